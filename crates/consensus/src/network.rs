@@ -16,7 +16,7 @@ use openraft::raft::{
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, alias::SnapshotOf};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 use crate::GroupId;
 use crate::disk_threads;
@@ -115,6 +115,10 @@ impl Client {
     }
 
     /// Sends the requests of a stream as they come; ends when they do, or with the first failure.
+    ///
+    /// openraft takes an ack for the answer to *all* requests that end at the acked entry, even to one without entries that it made
+    /// later, and would confirm a read by it. So the next request is taken from `input` only if it is sure to have entries, or when
+    /// openraft has `handled` all answers (docs/decisions/0001-openraft-alpha.md).
     async fn pump(
         link: Arc<Link>,
         group: GroupId,
@@ -122,6 +126,7 @@ impl Client {
         mut input: impl Stream<Item = AppendEntriesRequest<Types>> + Unpin,
         answers: mpsc::Sender<Result<Body, PeerError>>,
         sent: Arc<AtomicU64>,
+        mut handled: watch::Receiver<u64>,
     ) {
         let stream = link.next_call();
         let group_number = wire::group_number(group);
@@ -156,6 +161,12 @@ impl Client {
                     break;
                 }
             }
+            let is_catching_up =
+                request.entries.last().is_some_and(|last| request.leader_commit > Some(last.log_id));
+            let sent = sent.load(Ordering::Relaxed);
+            if !is_catching_up && handled.wait_for(|handled| *handled >= sent).await.is_err() {
+                break;
+            }
         }
         if connection.is_some() {
             let end = envelope(0, Body::AppendEnd(pb::AppendEnd { stream }));
@@ -173,11 +184,14 @@ struct Answers {
     sent: Arc<AtomicU64>,
     /// Answers received so far.
     got: u64,
+    /// Answers that openraft is done with: it has asked for the next one.
+    handled: watch::Sender<u64>,
 }
 
 impl Answers {
     /// The next answer; an error when a request has waited for [`APPEND_TIMEOUT`]; `None` at the end.
     async fn next(&mut self) -> Option<Result<StreamAppendResult<Types>, RPCError<Types>>> {
+        self.handled.send_replace(self.got);
         loop {
             let waiting = self.sent.load(Ordering::Relaxed) > self.got;
             match tokio::time::timeout(APPEND_TIMEOUT, self.received.recv()).await {
@@ -230,14 +244,18 @@ impl RaftNetworkV2<Types> for Client {
         }
         let (answers, received) = mpsc::channel(APPENDS_IN_FLIGHT);
         let sent = Arc::new(AtomicU64::new(0));
-        tokio::spawn(Self::pump(self.link.clone(), self.group, self.target, input, answers, sent.clone()));
-        let results =
-            futures::stream::unfold(Some(Answers { received, sent, got: 0 }), |answers| async move {
+        let (handled, progress) = watch::channel(0);
+        let link = self.link.clone();
+        tokio::spawn(Self::pump(link, self.group, self.target, input, answers, sent.clone(), progress));
+        let results = futures::stream::unfold(
+            Some(Answers { received, sent, got: 0, handled }),
+            |answers| async move {
                 let mut answers = answers?;
                 let result = answers.next().await?;
                 let next = matches!(result, Ok(Ok(_))).then_some(answers);
                 Some((result, next))
-            });
+            },
+        );
         async move { Ok(results.boxed()) }.boxed()
     }
 

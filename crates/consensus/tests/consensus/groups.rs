@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use roomkeeper_consensus::{
-    Change, Credentials, Group, GroupError, GroupId, LogRoom, Member, ProposeError, Role, ask_address,
+    Change, Credentials, Group, GroupError, LogRoom, Member, ProposeError, Role, ask_address,
 };
-use roomkeeper_types::{Epoch, NodeId, ReplicaId, ShardId};
+use roomkeeper_types::{Epoch, NodeId, ReplicaId};
 
-use crate::support::{self, Cluster, Counters, TIMING, counted, eventually, leader};
+use crate::support::{self, Cluster, TIMING, counted, eventually, leader};
 
 const A: Bytes = Bytes::from_static(b"a");
 
@@ -31,12 +31,7 @@ async fn proposal_is_applied_on_every_replica() {
 #[tokio::test(flavor = "multi_thread")]
 async fn last_entry_of_a_shard_is_applied_on_every_replica() {
     let (_cluster, mut nodes) = Cluster::three().await;
-    let voters =
-        [1, 2, 3].map(|node| Member { replica: ReplicaId(100 + u64::from(node)), node: NodeId(node) });
-    for (node, voter) in nodes.iter_mut().zip(&voters) {
-        let shard = GroupId::Shard(ShardId(0));
-        node.group = node.consensus.open(shard, voter.replica, TIMING, Counters, &voters).await.unwrap();
-    }
+    support::switch_to_a_shard(&mut nodes, TIMING).await;
     let lead = leader(&nodes).await;
     for _ in 0..3 {
         nodes[lead].group.propose(None, A).await.unwrap();

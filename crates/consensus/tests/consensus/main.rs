@@ -4,5 +4,6 @@
 
 mod groups;
 mod inherit;
+mod reads;
 mod removal;
 mod support;

@@ -1,6 +1,7 @@
 //! Nodes of one process, with real disks and a real transport on loopback.
 
 mod panics;
+mod valve;
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -19,11 +20,13 @@ use roomkeeper_consensus::{
 use roomkeeper_room::{RowsError, Write};
 use roomkeeper_storage::{DataStore, LogEngine, ReplicaStore};
 use roomkeeper_tls::Stream;
-use roomkeeper_types::{ClusterId, NodeId, ReplicaId};
+use roomkeeper_types::{ClusterId, NodeId, ReplicaId, ShardId};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tonic::transport::server::TcpIncoming;
+
+pub(crate) use valve::Flow;
 
 pub(crate) const TIMING: Timing = Timing {
     heartbeat: Duration::from_millis(50),
@@ -77,6 +80,8 @@ pub(crate) fn count(store: &ReplicaStore, name: &[u8]) -> Result<u64, RowsError>
 #[derive(Default)]
 pub(crate) struct Directory {
     pub(crate) addresses: RwLock<HashMap<NodeId, String>>,
+    /// Addresses that are called instead of those of the nodes.
+    valves: RwLock<HashMap<NodeId, String>>,
     /// The voters that a new group begins with; none once it had a leader.
     pub(crate) first_voters: RwLock<Vec<Member>>,
     pub(crate) held: Held,
@@ -115,7 +120,7 @@ impl PeerHandler for Handler {
     }
 
     fn address(&self, node: NodeId) -> Option<String> {
-        self.0.addresses.read().get(&node).cloned()
+        [&self.0.valves, &self.0.addresses].iter().find_map(|known| known.read().get(&node).cloned())
     }
 }
 
@@ -186,13 +191,19 @@ impl Cluster {
     /// These nodes of three that are to begin a group.
     pub(crate) async fn some_of_three(started: &[u32]) -> (Self, Vec<TestNode>) {
         let cluster = Self::new();
+        let nodes = cluster.begin(started).await;
+        (cluster, nodes)
+    }
+
+    /// Starts these nodes of three that are to begin a group.
+    pub(crate) async fn begin(&self, started: &[u32]) -> Vec<TestNode> {
         let member = |node: u32| Member { replica: ReplicaId(u64::from(node) * 10), node: NodeId(node) };
-        *cluster.directory.first_voters.write() = (1..=3).map(member).collect();
+        *self.directory.first_voters.write() = (1..=3).map(member).collect();
         let mut nodes = Vec::new();
         for node in started {
-            nodes.push(cluster.start(*node, u64::from(*node) * 10).await);
+            nodes.push(self.start(*node, u64::from(*node) * 10).await);
         }
-        (cluster, nodes)
+        nodes
     }
 }
 
@@ -200,6 +211,16 @@ impl TestNode {
     pub(crate) async fn stop(self) {
         self.consensus.shutdown().await;
         self.serving.await.unwrap();
+    }
+}
+
+/// Begins a shard's group on three nodes, and makes it their `group` instead of meta.
+pub(crate) async fn switch_to_a_shard(nodes: &mut [TestNode], timing: Timing) {
+    let voters =
+        [1, 2, 3].map(|node| Member { replica: ReplicaId(100 + u64::from(node)), node: NodeId(node) });
+    for (node, voter) in nodes.iter_mut().zip(&voters) {
+        let shard = GroupId::Shard(ShardId(0));
+        node.group = node.consensus.open(shard, voter.replica, timing, Counters, &voters).await.unwrap();
     }
 }
 

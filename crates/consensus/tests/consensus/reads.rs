@@ -1,0 +1,60 @@
+//! A leader answers a read only after a quorum has confirmed it, in answer to a request that was sent after the read began.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::poll;
+use roomkeeper_consensus::Timing;
+use roomkeeper_types::NodeId;
+
+use crate::support::{Cluster, Flow, eventually, leader, switch_to_a_shard};
+
+/// The leader's lease outlasts the steps of a test.
+const PATIENT: Timing = Timing {
+    heartbeat: Duration::from_millis(100),
+    election_min: Duration::from_secs(1),
+    election_max: Duration::from_secs(2),
+};
+
+/// A leader that was suspended finds such acks in its sockets. The followers may have elected another leader since they sent them.
+#[tokio::test(flavor = "multi_thread")]
+async fn acks_of_earlier_requests_do_not_confirm_a_read() {
+    let cluster = Cluster::new();
+    let mut valves = Vec::new();
+    for node in 1..=3 {
+        valves.push(cluster.valve(NodeId(node)).await);
+    }
+    let mut followers = cluster.begin(&[1, 2, 3]).await;
+    switch_to_a_shard(&mut followers, PATIENT).await;
+    let lead = leader(&followers).await;
+    let (node, _open) = (followers.remove(lead), valves.remove(lead));
+    let group = &node.group;
+    eventually("followers that have caught up", || {
+        let status = group.status();
+        status.matched.iter().all(|(_, matched)| *matched == status.last).then_some(())
+    })
+    .await;
+
+    valves.iter().for_each(|valve| valve.set(Flow::RequestsOnly));
+    let before = group.status().last;
+    let mut proposal = pin!(group.propose(None, Bytes::from_static(b"a")));
+    assert!(poll!(&mut proposal).is_pending());
+    let have_entry = || followers.iter().all(|node| node.group.status().last > before).then_some(());
+    eventually("the entry at both followers", have_entry).await;
+
+    valves.iter().for_each(|valve| valve.set(Flow::Nothing));
+    let mut read = pin!(group.read_index());
+    assert!(poll!(&mut read).is_pending());
+    // Raft handles requests in order, so the read has begun when this returns.
+    group.last_position().await.unwrap();
+
+    // The first ack commits the entry. The leader tells the other follower so, in a request that its old ack seems to answer.
+    valves[0].set(Flow::AnswersOnly);
+    tokio::time::timeout(Duration::from_secs(20), proposal).await.unwrap().unwrap();
+    valves[1].set(Flow::AnswersOnly);
+    assert!(
+        read.await.is_err(),
+        "confirmed, though no follower has heard from the leader since the read began"
+    );
+}
