@@ -21,6 +21,7 @@ mod protocol;
 mod rows;
 mod runner;
 mod sandbox;
+mod time;
 mod turn;
 mod typescript;
 mod waste;

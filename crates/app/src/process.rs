@@ -12,12 +12,13 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use futures::{SinkExt, StreamExt};
+use futures::{FutureExt, SinkExt, StreamExt};
 use nix::sys::resource::{Resource, setrlimit};
 use nix::time::{ClockId, clock_getcpuclockid, clock_gettime};
 use nix::unistd::Pid;
 use roomkeeper_types::AppName;
 use tokio::process::{Child, Command};
+use tokio::task::unconstrained;
 use tokio::time::timeout;
 use tokio_util::codec::{Framed, LengthDelimitedCodec};
 
@@ -77,6 +78,14 @@ pub fn run_worker() -> io::Result<()> {
     }
 }
 
+/// The CPU time that the worker has for one result, whatever it asks or logs before.
+#[derive(Clone, Copy)]
+pub(crate) struct Budget {
+    limit: Duration,
+    begun: Instant,
+    used_before: Duration,
+}
+
 /// A worker that runs.
 pub(crate) struct Process {
     frames: Framed<tokio::net::UnixStream, LengthDelimitedCodec>,
@@ -111,7 +120,8 @@ impl Process {
         let frames = Framed::new(tokio::net::UnixStream::from_std(ours)?, codec);
         let mut process =
             Self { frames, child, loaded: BTreeSet::new(), seen: (Instant::now(), Duration::ZERO) };
-        match process.read(START_MAX).await? {
+        let budget = process.allow(START_MAX);
+        match process.read(budget).await? {
             FromWorker::Ready => Ok(process),
             _ => Err(io::Error::other("the program is not a worker for apps")),
         }
@@ -121,33 +131,37 @@ impl Process {
         self.frames.send(Bytes::from(encode(message)?)).await
     }
 
-    /// The next message. The worker may work for `limit` on a processor before.
-    ///
-    /// # Errors
-    /// The worker has ended, or was too long at it.
-    pub(crate) async fn read(&mut self, limit: Duration) -> io::Result<FromWorker> {
+    /// Gives the worker this much CPU time from now on.
+    pub(crate) fn allow(&mut self, limit: Duration) -> Budget {
         let begun = Instant::now();
         if begun - self.seen.0 > STEP {
             self.seen = (begun, self.time_used());
         }
-        let mut wait = limit;
+        Budget { limit, begun, used_before: self.seen.1 }
+    }
+
+    /// The next message.
+    ///
+    /// # Errors
+    /// The worker has ended, or has used up its budget.
+    pub(crate) async fn read(&mut self, budget: Budget) -> io::Result<FromWorker> {
+        let Budget { limit, begun, used_before } = budget;
+        let silent_since = Instant::now();
+        // What has arrived counts, however late the node looks at it.
+        let mut next = unconstrained(self.frames.next()).now_or_never();
         loop {
-            match timeout(wait, self.frames.next()).await {
-                Ok(Some(frame)) => return decode(&frame?),
-                Ok(None) => return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "it crashed")),
-                Err(_) => {
-                    let used = self.time_used().saturating_sub(self.seen.1);
-                    // A thread cannot be ended, so there is no hurry.
-                    let is_starved = self.child.is_none() || used < limit;
-                    if !is_starved || begun.elapsed() > SILENCE_MAX {
-                        return Err(io::Error::new(
-                            io::ErrorKind::TimedOut,
-                            format!("it ran longer than {limit:?}"),
-                        ));
-                    }
-                    wait = limit.saturating_sub(used).max(STEP);
-                }
+            match next {
+                Some(Some(frame)) => return decode(&frame?),
+                Some(None) => return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "it crashed")),
+                None => {}
             }
+            // The clock is cheaper to read, and never shows less. A thread cannot be ended, and counts as using no time.
+            let left = limit.checked_sub(begun.elapsed());
+            let left = left.or_else(|| limit.checked_sub(self.time_used().saturating_sub(used_before)));
+            let Some(left) = left.filter(|_| silent_since.elapsed() < SILENCE_MAX) else {
+                return Err(io::Error::new(io::ErrorKind::TimedOut, format!("it ran longer than {limit:?}")));
+            };
+            next = timeout(left.max(STEP), self.frames.next()).await.ok();
         }
     }
 

@@ -57,7 +57,7 @@ pub(crate) enum FromWorker {
     /// The worker needs rows of the room whose task it does.
     Read(Range),
     Log(Line),
-    /// An event or view in this room has failed after this `time` on a processor, for which it needed `elapsed`. Its result follows.
+    /// A publish or view in this room has failed after this `time` on a processor, for which it needed `elapsed`. Its result follows.
     Failed {
         app: AppName,
         room: RoomName,
@@ -158,7 +158,7 @@ pub struct Publish {
 /// One event.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Event {
-    /// The message's id. Random numbers are drawn from it.
+    /// The message's id.
     pub id: MessageId,
     /// The text of one JSON value.
     pub data: Bytes,
@@ -210,9 +210,11 @@ pub struct Refusal {
 }
 
 impl Refusal {
+    /// The reason that the sender reads if the app failed.
+    pub const FAILED: &'static str = "the app failed at this, and its log says why";
+
     pub(crate) fn failed(index: u32, fault: String) -> Self {
-        let reason = "the app failed at this, and its log says why".to_owned();
-        Self { index, reason, fault: Some(fault) }
+        Self { index, reason: Self::FAILED.to_owned(), fault: Some(fault) }
     }
 }
 

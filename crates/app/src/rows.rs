@@ -158,7 +158,7 @@ impl KnownRows {
         while let Some((key, row)) = self.before.pop() {
             match row {
                 Some(row) => drop(self.put(key, row)),
-                None => self.remove(&key),
+                None => self.forget(&key),
             }
         }
     }
@@ -170,8 +170,18 @@ impl KnownRows {
         before
     }
 
-    fn remove(&mut self, key: &Bytes) {
+    /// Makes a row unknown again, and the range around it: a list may have skipped the node's row in favour of this one.
+    fn forget(&mut self, key: &Bytes) {
         self.bytes -= self.rows.remove(key).map_or(0, |row| cost(key, row.as_ref()));
+        if let Some((start, end)) = self.known.range(..=key.clone()).next_back()
+            && end > key
+        {
+            self.forget_range(&start.clone());
+        }
+    }
+
+    fn forget_range(&mut self, start: &Bytes) {
+        self.bytes -= self.known.remove(start).map_or(0, |end| cost(start, Some(&end)));
     }
 
     /// Where what is known at `key` ends.
@@ -192,9 +202,10 @@ impl KnownRows {
         {
             let start = start.clone();
             to = to.max(end.clone());
-            self.known.remove(&start);
+            self.forget_range(&start);
             from = from.min(start);
         }
+        self.bytes += cost(&from, Some(&to));
         self.known.insert(from, to);
     }
 }

@@ -19,13 +19,10 @@ use crate::protocol::{
     About, FromWorker, Line, Load, Outcome, Page, Publish, Range, Reads, Refusal, Run, Seen, Task, ToWorker,
     View,
 };
+use crate::time::{KILL_AFTER, PublishLimit};
 use crate::waste::Waste;
 
-/// The worker is ended when one event or view takes this long. It stops most code itself, after 50 ms.
-const EVENT_MAX: Duration = Duration::from_millis(250);
-/// How much longer a publish may take for each further event.
-const EVENT_MORE: Duration = Duration::from_millis(2);
-/// The same for loading an app.
+/// The worker is killed when it takes this long to load an app.
 const LOAD_MAX: Duration = Duration::from_secs(5);
 /// Jobs that wait for the worker; beyond that callers wait.
 const QUEUE: usize = 1_024;
@@ -311,8 +308,7 @@ impl Keeper {
                 }
                 Step::Job(Job::Run { run, rows, done, one_by_one, .. }) => {
                     while let Some(publish) = run.publishes.get(done.len()) {
-                        let further = publish.events.len().saturating_sub(1) as u32;
-                        let limit = EVENT_MAX + EVENT_MORE * further;
+                        let limit = PublishLimit::new(publish.events.len(), self.options.is_fresh).kill;
                         let FromWorker::Done(outcome) = self.report(process, limit, Some(&**rows)).await?
                         else {
                             return Err(out_of_turn());
@@ -328,7 +324,8 @@ impl Keeper {
                     }
                 }
                 Step::Job(Job::View { rows, .. }) => {
-                    let FromWorker::Seen(seen) = self.report(process, EVENT_MAX, Some(&**rows)).await? else {
+                    let FromWorker::Seen(seen) = self.report(process, KILL_AFTER, Some(&**rows)).await?
+                    else {
                         return Err(out_of_turn());
                     };
                     if let Some(Step::Job(Job::View { reply, .. })) = steps.pop_front() {
@@ -341,7 +338,7 @@ impl Keeper {
                 let _ = reply.send(Ok(done));
             }
         }
-        match self.report(process, EVENT_MAX, None).await? {
+        match self.report(process, KILL_AFTER, None).await? {
             FromWorker::Finished => Ok(()),
             _ => Err(out_of_turn()),
         }
@@ -354,8 +351,9 @@ impl Keeper {
         limit: Duration,
         rows: Option<&dyn Rows>,
     ) -> io::Result<FromWorker> {
+        let budget = process.allow(limit);
         loop {
-            match process.read(limit).await? {
+            match process.read(budget).await? {
                 FromWorker::Log(line) => (self.options.log)(line),
                 FromWorker::Failed { app, room, time, elapsed } => {
                     self.note_failure(&app, &room, (time, elapsed));
@@ -393,7 +391,8 @@ impl Keeper {
             }
             Some(Step::Job(job)) => {
                 if let (Some(app), Some(room)) = (job.needs(), job.room()) {
-                    self.note_failure(app, room, (EVENT_MAX, EVENT_MAX));
+                    let time = PublishLimit::new(job.running_events(), self.options.is_fresh).kill;
+                    self.note_failure(app, room, (time, time));
                 }
                 let suspects = job.suspects();
                 let job = match suspects[..] {
@@ -452,6 +451,12 @@ impl Job {
             Self::View { view, .. } => Some(&view.room),
             Self::Load { .. } | Self::Forget(_) => None,
         }
+    }
+
+    /// How many events the publish has that runs now.
+    fn running_events(&self) -> usize {
+        let Self::Run { run, done, .. } = self else { return 0 };
+        run.publishes.get(done.len()).map_or(0, |publish| publish.events.len())
     }
 
     /// Whether nobody waits for its result any more.

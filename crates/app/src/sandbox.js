@@ -4,7 +4,7 @@
   const { defineProperty, freeze, getOwnPropertyDescriptor, getPrototypeOf } = Object;
   const { ownKeys } = Reflect;
 
-  // The only clock is the event's, and the same event draws the same numbers.
+  // The only clock is the event's.
   const RealDate = globalThis.Date;
   const Date = function Date(...parts) {
     if (!new.target) return new RealDate(host.now()).toString();
@@ -16,6 +16,7 @@
   Date.prototype = RealDate.prototype;
   define(Date.prototype, "constructor", Date);
   define(globalThis, "Date", Date);
+  // QuickJS's own numbers can be predicted from a few of them.
   define(Math, "random", () => host.random());
 
   // Text that a client sent must not become code.

@@ -4,7 +4,6 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
-use nix::time::{ClockId, clock_gettime};
 use rquickjs::context::intrinsic;
 use rquickjs::convert::Coerced;
 use rquickjs::function::IntoArgs;
@@ -12,14 +11,13 @@ use rquickjs::{Context, Ctx, Error, Exception, Function, Module, Object, Persist
 
 use crate::files::Files;
 use crate::protocol::About;
+use crate::time::{EVENT_MAX, time_used};
 use crate::turn::{LINE_MAX, Phase, Turn, shorten};
 
 /// Most memory of a context, in bytes.
 pub(crate) const MEMORY_MAX: usize = 64 << 20;
 /// Deepest stack, in bytes. The worker's thread has more.
 pub(crate) const STACK_MAX: usize = 1 << 20;
-/// How long an event or view may run, in time of the processor: a busy machine makes nobody's event fail.
-const EVENT_MAX: Duration = Duration::from_millis(50);
 /// How long an app may take to load for the first time, types and all.
 pub(crate) const FIRST_LOAD_MAX: Duration = Duration::from_secs(1);
 /// How long it may take after that: an event may have to wait for it.
@@ -74,11 +72,6 @@ impl Watch {
     }
 }
 
-/// How long this thread has run on a processor.
-pub(crate) fn time_used() -> Duration {
-    clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID).map(Duration::from).unwrap_or_default()
-}
-
 pub(crate) struct Sandbox {
     // Dropped before the context, to which they belong.
     handle: Persistent<Function<'static>>,
@@ -88,8 +81,6 @@ pub(crate) struct Sandbox {
     runtime: Runtime,
     turn: Rc<RefCell<Turn>>,
     watch: Rc<Watch>,
-    /// Whether no event has run in it.
-    pub(crate) is_new: bool,
     /// Whether what ran last may have left it broken: it must not run anything more.
     pub(crate) is_spoiled: bool,
 }
@@ -160,8 +151,7 @@ impl Sandbox {
         let about =
             serde_json::from_str(&about).map_err(|error| format!("{entry}: app({{ … }}): {error}"))?;
         let turn = turn.clone();
-        let sandbox =
-            Self { handle, see, upgrade, context, runtime, turn, watch, is_new: true, is_spoiled: false };
+        let sandbox = Self { handle, see, upgrade, context, runtime, turn, watch, is_spoiled: false };
         Ok((sandbox, about))
     }
 
@@ -173,7 +163,11 @@ impl Sandbox {
 
     /// Changes the room's rows to those of this version, from those of an older one.
     pub(crate) fn upgrade(&mut self, from: f64) -> Result<(), Failure> {
-        self.call(Phase::Upgrade, self.upgrade.clone(), (from,)).map(drop)
+        match self.call(Phase::Upgrade, self.upgrade.clone(), (from,)) {
+            // That is no verdict on the event that comes next.
+            Err(Failure::Refused(why)) => Err(Failure::Fault(format!("upgrade refused: {why}"))),
+            result => result.map(drop),
+        }
     }
 
     /// The JSON text of a view's value.
@@ -192,7 +186,6 @@ impl Sandbox {
         A: for<'js> IntoArgs<'js>,
     {
         self.turn.borrow_mut().begin(phase);
-        self.is_new = false;
         self.watch.start(EVENT_MAX);
         let result = self.context.with(|ctx| {
             let result = function.restore(&ctx).and_then(|function| function.call::<_, Option<String>>(args));
@@ -286,7 +279,7 @@ fn host<'js>(ctx: &Ctx<'js>, turn: &Rc<RefCell<Turn>>, watch: &Rc<Watch>) -> rqu
         Ok(())
     });
     function!("now", |turn| turn.now().map(|now| now as f64));
-    function!("random", |turn| Ok(turn.random()));
+    host.set("random", Function::new(ctx.clone(), rand::random::<f64>)?)?;
     function!("log", |turn, level: String, text: String| {
         turn.log(level, text);
         Ok(())

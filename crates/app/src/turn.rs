@@ -4,10 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use bytes::Bytes;
-use roomkeeper_types::{
-    AppLimitError, AppLimits, AppName, Handled, MessageId, RoomName, RowWrite, Tell, Timestamp,
-};
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use roomkeeper_types::{AppLimitError, AppLimits, AppName, Handled, RoomName, RowWrite, Tell, Timestamp};
 
 use crate::link::Link;
 use crate::protocol::{FromWorker, Line, Reads};
@@ -36,7 +33,6 @@ pub(crate) enum Phase {
     /// The app's files: there is no room yet.
     Load,
     Event {
-        id: MessageId,
         now: Timestamp,
     },
     /// Rows change, and nothing else happens.
@@ -61,8 +57,6 @@ pub(crate) struct Turn {
     tells: Vec<Tell>,
     /// Of all writes, sends and tells.
     bytes: u64,
-    /// Random numbers drawn.
-    drawn: u64,
     lines: u32,
 }
 
@@ -82,7 +76,6 @@ impl Turn {
             sends: Vec::new(),
             tells: Vec::new(),
             bytes: 0,
-            drawn: 0,
             lines: 0,
         }
     }
@@ -96,7 +89,7 @@ impl Turn {
         self.writes.clear();
         self.sends.clear();
         self.tells.clear();
-        (self.bytes, self.drawn, self.lines) = (0, 0, 0);
+        (self.bytes, self.lines) = (0, 0);
     }
 
     /// What the event did, and its bytes.
@@ -209,21 +202,9 @@ impl Turn {
 
     pub(crate) fn now(&self) -> Result<u64, String> {
         match self.phase {
-            Phase::Event { now, .. } => Ok(now.millis()),
+            Phase::Event { now } => Ok(now.millis()),
             _ => Err("there is no clock here: the time is that of an event, `now`".into()),
         }
-    }
-
-    /// From 0 to 1, the same sequence for the same event.
-    pub(crate) fn random(&mut self) -> f64 {
-        let id = match self.phase {
-            Phase::Event { id, .. } => id.0,
-            _ => [0; 16],
-        };
-        self.drawn += 1;
-        // 53 bits are what a double holds.
-        let number = (xxh3_64_with_seed(&id, self.drawn) >> 11) as f64;
-        number / (1_u64 << 53) as f64
     }
 
     pub(crate) fn log(&mut self, level: String, mut text: String) {

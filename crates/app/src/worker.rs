@@ -6,7 +6,7 @@ use std::io;
 use std::num::NonZeroUsize;
 use std::os::unix::net::UnixStream;
 use std::rc::Rc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use lru::LruCache;
@@ -20,7 +20,8 @@ use crate::protocol::{
     View,
 };
 use crate::rows::{KnownRows, Rooms};
-use crate::sandbox::{self, FIRST_LOAD_MAX, Failure, LOAD_MAX, Sandbox, time_used};
+use crate::sandbox::{self, FIRST_LOAD_MAX, Failure, LOAD_MAX, Sandbox};
+use crate::time::{PublishLimit, Stopwatch};
 use crate::turn::{Halt, Phase, Turn};
 use crate::typescript::TypeScript;
 
@@ -123,25 +124,18 @@ impl Worker {
         turn.limits = limits;
     }
 
-    /// Lets an app's code run, and tells the node how long it took if it fails.
-    fn call<T>(
-        &mut self,
-        name: &AppName,
-        code: impl FnOnce(&mut Sandbox) -> Result<T, Failure>,
-    ) -> io::Result<Result<T, Failure>> {
-        let (begun, used) = (Instant::now(), time_used());
-        let result = self.call_untimed(name, code)?;
-        let room = self.turn.borrow().room.clone();
-        if matches!(result, Err(Failure::Fault(_) | Failure::OutOfMemory(_)))
-            && let Some(room) = room
-        {
-            let (time, elapsed) = (time_used() - used, begun.elapsed());
-            self.say(&FromWorker::Failed { app: name.clone(), room, time, elapsed })?;
-        }
-        Ok(result)
+    /// Tells the node how much time an attempt has wasted, if the app failed at it.
+    fn report_waste(&self, attempt: Stopwatch, failure: Option<&Failure>) -> io::Result<()> {
+        let turn = &mut *self.turn.borrow_mut();
+        let (Some(Failure::Fault(_) | Failure::OutOfMemory(_)), Some(room)) = (failure, &turn.room) else {
+            return Ok(());
+        };
+        let (app, room) = (turn.app.clone(), room.clone());
+        turn.link.write(&FromWorker::Failed { app, room, time: attempt.used(), elapsed: attempt.elapsed() })
     }
 
-    fn call_untimed<T>(
+    /// Lets an app's code run.
+    fn call<T>(
         &mut self,
         name: &AppName,
         code: impl FnOnce(&mut Sandbox) -> Result<T, Failure>,
@@ -171,10 +165,9 @@ impl Worker {
         self.stand_in(&app, Some(&room), limits);
         // Publishes keep their order: behind one that did not run, none does.
         let mut not_run = None;
-        let (begun, used) = (Instant::now(), time_used());
+        let stopwatch = Stopwatch::start();
         for publish in publishes {
-            // The clock is read faster, and never shows less.
-            if begun.elapsed() > TURN_MAX && time_used() - used > TURN_MAX {
+            if stopwatch.used() > TURN_MAX {
                 not_run.get_or_insert(Outcome::Unsettled);
             }
             let rows = if not_run.is_none() { self.rooms.take(&room, next, is_settled) } else { None };
@@ -221,10 +214,15 @@ impl Worker {
     ) -> io::Result<Outcome> {
         // What earlier events left behind may have taken the memory: then the publish gets a new context.
         let was_used = self.sandboxes.contains(app);
-        let mut result = self.attempt(app, room, now, ran_last, publish)?;
+        let attempt = |worker: &mut Self| {
+            let stopwatch = Stopwatch::start();
+            let result = worker.attempt(app, room, now, ran_last, publish, stopwatch)?;
+            worker.report_waste(stopwatch, result.as_ref().err().map(|(_, failure)| failure)).map(|()| result)
+        };
+        let mut result = attempt(self)?;
         if was_used && matches!(result, Err((_, Failure::OutOfMemory(_)))) {
             self.turn.borrow_mut().rows.roll_back();
-            result = self.attempt(app, room, now, ran_last, publish)?;
+            result = attempt(self)?;
         }
         Ok(match result {
             Ok(accepted) => Outcome::Accepted(accepted),
@@ -241,10 +239,12 @@ impl Worker {
         now: Timestamp,
         ran_last: Option<AppVersion>,
         publish: &Publish,
+        stopwatch: Stopwatch,
     ) -> io::Result<Result<Accepted, (u32, Failure)>> {
         let Some(app) = self.apps.get(name) else { return Ok(Err((0, unloaded()))) };
         let (version, limits, is_private, upgrades) =
             (app.version, app.limits, app.about.is_private && publish.via == Via::Client, app.about.upgrades);
+        let time_max = PublishLimit::new(publish.events.len(), app.is_fresh).stop;
         let mut accepted = Accepted { version, ..Accepted::default() };
         let mut bytes = 0;
         if let Some(old) = ran_last.filter(|old| upgrades && *old != version) {
@@ -256,6 +256,12 @@ impl Worker {
             }
         }
         for (index, event) in (0..).zip(&publish.events) {
+            if index > 0 && stopwatch.used() > time_max {
+                let count = publish.events.len();
+                let why =
+                    format!("a publish of {count} events ran longer than {time_max:?}: send fewer at a time");
+                return Ok(Err((index, Failure::Fault(why))));
+            }
             let handled = match readable(&event.data) {
                 Ok(data) => self.handle(name, room, now, publish, event, data)?,
                 Err(why) => Err(Failure::Refused(why)),
@@ -287,7 +293,7 @@ impl Worker {
         event: &Event,
         data: &str,
     ) -> io::Result<Result<Option<String>, Failure>> {
-        let (event_id, id) = (event.id, event.id.to_string());
+        let id = event.id.to_string();
         let via = match publish.via {
             Via::Client => "client",
             Via::Room => "room",
@@ -295,7 +301,7 @@ impl Worker {
         };
         let from = publish.from.as_str();
         let event = sandbox::Call { data, id: &id, from, via, now: now.millis() as f64, room: room.as_str() };
-        let phase = Phase::Event { id: event_id, now };
+        let phase = Phase::Event { now };
         self.call(app, |sandbox| sandbox.handle(phase, event))
     }
 
@@ -315,6 +321,7 @@ impl Worker {
     }
 
     fn attempt_view(&mut self, view: &View) -> io::Result<(Result<String, Failure>, Reads)> {
+        let stopwatch = Stopwatch::start();
         let app = self.apps.get(&view.app).map(|app| (app.version, app.limits, app.about.upgrades));
         let (version, limits, upgrades) = app.unwrap_or_default();
         self.stand_in(&view.app, Some(&view.room), limits);
@@ -334,6 +341,7 @@ impl Worker {
             (_, Err(why)) => Err(Failure::Refused(why)),
         };
         reads.extend(std::mem::take(&mut self.turn.borrow_mut().reads));
+        self.report_waste(stopwatch, value.as_ref().err())?;
         Ok((value, reads))
     }
 }

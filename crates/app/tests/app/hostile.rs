@@ -31,6 +31,11 @@ const FAULTS: &[(&str, &str, &str)] = &[
     ("evil pattern", "/^(a+)+$/.test('a'.repeat(40) + 'b')", "ran longer than 50ms"),
     ("evil pattern with references", "/(.*)*\\1{30}x/.test('ab'.repeat(200))", "ran longer than 50ms"),
     ("built-in that looks at no clock", "[].reverse.call({ length: 2 ** 53 - 1 })", "ended the worker twice"),
+    (
+        "slow built-in between questions to the node",
+        "for (let i = 0; i < 200; i++) { [].reverse.call({ length: 1e6 }); rows.get(`${i}`) }",
+        "ran longer",
+    ),
     ("memory by array", "const a = []; for (;;) a.push({ a: [1] })", ""),
     ("memory by string", "let s = 'ab'; for (;;) s += s + 'c'", ""),
     ("memory by repeat", "'a'.repeat(2 ** 28)", "out of memory"),
@@ -209,6 +214,17 @@ async fn hostile_events_cost_nobody_but_themselves() {
         clock_runs(&mut world, at, name).await;
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+/// Each event stays within its own limit, and shows the node that the worker is alive.
+#[tokio::test]
+async fn publish_of_many_slow_events_is_stopped() {
+    let mut world = with_clocks().await;
+    world.load("bad", 1, &app("[].reverse.call({ length: 7e5 }); console.log('alive')")).await.unwrap();
+    let answer = world.publish("bad:1", "eve", &vec![json!({ "type": "bad" }); 100]).await;
+    assert!(matches!(&answer, Answer::Failed(fault) if fault.contains("ran longer")), "{answer:?}");
+    room_counts(&mut world, "bad:1", 1, "slow events").await;
+    clock_runs(&mut world, 1, "slow events").await;
 }
 
 #[tokio::test]

@@ -290,17 +290,16 @@ async fn nothing_is_decided_upon_rows_that_cannot_be_read() {
 }
 
 #[tokio::test]
-async fn same_event_draws_the_same_numbers_and_knows_no_other_time() {
-    let mut world = world(Program::Thread).await;
-    let run = run(&mut world, &["draw", "draw"]);
-    let rows = world.room("counter:1");
-    let first = world.runner.run(run.clone(), rows.clone()).await.unwrap();
-    world.runner.forget(run.room.clone()).await;
-    assert_eq!(world.runner.run(run, rows).await.unwrap(), first);
-    let (one, two) = (answer(&first[0]), answer(&first[1]));
+async fn event_knows_no_other_time_than_its_own_and_its_id_does_not_decide_what_it_draws() {
+    let mut world = world(process()).await;
+    let (run, rows) = (run(&mut world, &["draw"]), world.room("counter:1"));
+    let one = answer(&world.runner.run(run.clone(), rows.clone()).await.unwrap()[0]);
+    let again = answer(&world.runner.run(run, rows).await.unwrap()[0]);
     assert_eq!((&one[1], &one[2]), (&json!(1_000), &json!(1_000)));
+    assert!((0.0..1.0).contains(&one[3].as_f64().unwrap()), "{one}");
     assert_ne!(one[3], one[4]);
-    assert_ne!(one[3], two[3]);
+    assert_eq!(one[0], again[0]);
+    assert_ne!(one[3], again[3], "a client could look for an id that wins");
 }
 
 #[tokio::test]
@@ -388,4 +387,46 @@ async fn rows_are_read_once_and_long_tables_in_parts() {
         .extend((0..1_001).map(|at| (format!("rows\0{at:04}").into(), "1".into())));
     let Answer::Failed(fault) = world.publish("counter:2", "ann", &event("list")).await else { panic!() };
     assert!(fault.contains("\"rows\" has more than 1000 rows here: list them in parts"), "{fault}");
+}
+
+#[tokio::test]
+async fn stored_row_that_a_refused_event_overwrote_and_listed_is_still_there() {
+    let mut world = World::new(Program::Thread);
+    let source = "
+        import { app, refuse, table } from 'roomkeeper:app';
+        const rows = table<number>('rows');
+        export default app({ on: {
+          exceed() { rows.set('a', 99); refuse(`${rows.list()} is too much`); },
+          read: () => [rows.get('a') ?? null, rows.list()],
+        } });";
+    world.load("budget", 1, source).await.unwrap();
+    world.room("budget:1").rows.lock().unwrap().insert("rows\0a".into(), "1".into());
+    assert!(matches!(world.publish("budget:1", "ann", &event("exceed")).await, Answer::Refused(..)));
+    assert_eq!(
+        world.publish("budget:1", "ann", &event("read")).await,
+        Answer::Ok(vec![json!([1, [["a", 1]]])])
+    );
+}
+
+#[tokio::test]
+async fn upgrade_that_fails_changes_nothing_and_runs_again_with_the_next_version() {
+    let mut world = world(Program::Thread).await;
+    world.publish("counter:1", "ann", &event("add")).await;
+    let upgrade = |then: &str| {
+        let upgrade = format!("export default app({{ upgrade() {{ count.set(10 * count.get()); {then} }},");
+        COUNTER.replace("export default app({", &upgrade).replace("{ app,", "{ app, refuse,")
+    };
+    let add = Run { ran_last: Some(AppVersion(1)), ..run(&mut world, &["add"]) };
+    for (version, then, says) in
+        [(2, "null.a", "counter.ts:7: TypeError"), (3, "refuse('no')", "upgrade refused: no")]
+    {
+        world.load("counter", version, &upgrade(then)).await.unwrap();
+        let outcomes = run_all(&mut world, add.clone()).await;
+        let Outcome::Refused(Refusal { fault: Some(fault), .. }) = &outcomes[0] else {
+            panic!("{outcomes:?}")
+        };
+        assert!(fault.contains(says), "{fault}");
+    }
+    world.load("counter", 4, &upgrade("")).await.unwrap();
+    assert_eq!(answer(&run_all(&mut world, add).await[0]), 11);
 }
