@@ -222,7 +222,7 @@ tests:
           - exp_labels: {severity: page, instance: stuck}
             exp_annotations:
               summary: "An event that an app told another room has been undelivered for 10m 0s"
-              description: "stuck delivers it as soon as that room takes events. Its shard has no owner, or its app does not load there."
+              description: "stuck delivers it as soon as that room takes events. Its shard has no owner, or its app does not load or fails at the event: see `roomkeeper app logs`."
       - eval_time: 15m
         alertname: RoomkeeperAppWorkerKeepsDying
         exp_alerts:

@@ -209,7 +209,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "An event that an app told another room has been undelivered for {{ $value | humanizeDuration }}"
-          description: "{{ $labels.instance }} delivers it as soon as that room takes events. Its shard has no owner, or its app does not load there."
+          description: "{{ $labels.instance }} delivers it as soon as that room takes events. Its shard has no owner, or its app does not load or fails at the event: see `roomkeeper app logs`."
 
       - alert: RoomkeeperAppWorkerKeepsDying
         expr: sum by (instance) (increase(roomkeeper_gateway_app_workers_lost_total[10m])) > 10

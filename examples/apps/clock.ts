@@ -26,6 +26,6 @@ export default app({
     },
   },
   views: { // what devices watch: pushed again whenever it changes
-    since: ({ day }) => entries.list().filter(([, entry]) => (entry.to ?? day) >= day),
+    since: ({ day }) => entries.list({ last: 1_000 }).filter(([, entry]) => (entry.to ?? day) >= day),
   },
 });

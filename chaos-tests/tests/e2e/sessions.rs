@@ -24,7 +24,8 @@ async fn deploy(cluster: &Cluster) {
     assert_ne!(hasty, shop);
     let file = folder.path().join("shop.ts");
     std::fs::write(&file, hasty).unwrap();
-    let (code, said) = cluster.roomkeeper(&["app", "deploy", file.to_str().unwrap()]).await.unwrap();
+    std::fs::copy("../examples/apps/orders.ts", folder.path().join("orders.ts")).unwrap();
+    let (code, said) = cluster.roomkeeper(&["app", "deploy", folder.path().to_str().unwrap()]).await.unwrap();
     assert_eq!(code, 0, "{said}");
 }
 

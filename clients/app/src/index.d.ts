@@ -28,7 +28,7 @@ export interface Context {
 }
 
 /**
- * Runs when an event of its name arrives. Synchronous, and without effects but those of this library: run again, it does the same.
+ * Runs when an event of its name arrives. Synchronous, and without effects but those of this library: it may run again, and one run counts.
  *
  * What it writes, sends and tells happens together with the event, or not at all.
  */
@@ -120,7 +120,9 @@ export function table<Row>(name: string): Table<Row>;
 export function value<Type>(name: string): Value<Type>;
 
 /**
- * Sends an event to another room, or to this one later. It arrives once, whatever fails meanwhile, and runs a handler of `told`.
+ * Sends an event to another room, or to this one later. It arrives once, also if nodes fail, and runs a handler of `told`.
+ *
+ * If that refuses it, the event is dropped and logged. If it throws, the event waits up to an hour for a version that does not.
  *
  * At most 1,000 an event: for more, tell this room to go on.
  */

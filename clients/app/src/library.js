@@ -264,11 +264,14 @@ export function library(host) {
       const about = { ...names, session: life, is_private: inputs === "private", upgrades: upgrade !== undefined };
 
       const clock = () => parse(host.get(...CLOCK) ?? "{}");
+      const timeLeft = (began, last, now) => Math.min(last + session.idle_ms, began + session.lifetime_ms) - now;
 
       /** Notes that a session is in use. Its first event starts its time. */
       const use = (via, now, room) => {
         const { began, last = now, events = 0, over } = clock();
-        if (over) refuse("the session is over");
+        // Its timer may be late. And another room cannot begin a session: it means one that has ended.
+        const isLate = via === "client" && timeLeft(began ?? now, last, now) <= 0;
+        if (over || isLate || (via === "room" && began === undefined)) refuse("the session is over");
         if (events === EVENTS_MAX) refuse(`a session takes at most ${EVENTS_MAX} events: begin a new one`);
         if (began === undefined) host.tell(room, EXPIRE, Math.min(session.idle_ms, session.lifetime_ms));
         host.set(...CLOCK, stringify({ began: began ?? now, last: via === "client" ? now : last, events: events + 1 }));
@@ -280,7 +283,7 @@ export function library(host) {
         const { began = now, last = now, over } = clock();
         if (over) return OVER;
         if (type === "expire") {
-          const left = Math.min(last + session.idle_ms, began + session.lifetime_ms) - now;
+          const left = timeLeft(began, last, now);
           if (left > 0) return void host.tell(room.name, EXPIRE, left);
           why = now >= began + session.lifetime_ms ? "lifetime" : "idle";
         }

@@ -13,7 +13,7 @@ use aes_gcm_siv::aead::{Aead, Payload};
 use aes_gcm_siv::{Aes256GcmSiv, KeyInit};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use roomkeeper_types::{RoomName, Timestamp, UserId};
+use roomkeeper_types::{AppName, RoomName, Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 
 use crate::{Identity, TokenRef};
@@ -38,6 +38,9 @@ pub struct SessionGrant {
     pub user: UserId,
     /// When the session is over at the latest.
     pub expires: Timestamp,
+    /// When the token expires that it was begun with. After that it begins no further session for its user.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub renewable_until: Option<Timestamp>,
     /// Whether the room is still to be created. Only nodes have such a token.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub begins: bool,
@@ -81,9 +84,23 @@ impl SessionGrant {
     /// The session's client: it may use this room and no other.
     #[must_use]
     pub fn identity(&self) -> Identity {
+        Identity::of_session(self.user.clone(), self.room.clone(), self.expires).with_token(self.token())
+    }
+
+    /// The user in whose name this grant may begin a further session. `None`: that is another app, or the user's own token has
+    /// expired.
+    #[must_use]
+    pub fn visitor(&self, app: &AppName, now: Timestamp) -> Option<Identity> {
+        // Earlier versions did not note when the user's token expires.
+        let is_anonymous = self.key.is_none() && self.issuer.is_none();
+        let is_renewable = self.renewable_until.map_or(is_anonymous, |until| now < until);
+        let visitor = Identity::new(self.user.clone(), Vec::new(), self.renewable_until);
+        (is_renewable && self.room.app().as_ref() == Some(app)).then(|| visitor.with_token(self.token()))
+    }
+
+    fn token(&self) -> TokenRef {
         let (issuer, id, key) = (self.issuer.clone(), self.id.clone(), self.key.clone());
-        let token = TokenRef { issuer, id, key, issued: self.issued };
-        Identity::of_session(self.user.clone(), self.room.clone(), self.expires).with_token(token)
+        TokenRef { issuer, id, key, issued: self.issued }
     }
 }
 
@@ -164,6 +181,7 @@ mod tests {
             id: None,
             key: None,
             issuer: None,
+            renewable_until: None,
         }
     }
 

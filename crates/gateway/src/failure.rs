@@ -115,11 +115,17 @@ pub(crate) fn not_owner(node: NodeId) -> Error {
 
 /// An earlier publish to the room has an unknown outcome.
 pub(crate) fn fenced() -> Error {
-    Error::new(
-        ErrorCode::Unavailable,
-        "an earlier publish to this room has no known outcome: join the room again, then publish again with \
-         the same ids, in order",
-    )
+    fenced_by("an earlier publish to this room has no known outcome".to_owned())
+}
+
+/// A socket takes no more publishes to the room, for this reason.
+pub(crate) fn fenced_by(mut cause: String) -> Error {
+    const ADVICE: &str = ": join the room again, then publish again with the same ids, in order";
+    // The owner behind a relay has added it already.
+    if !cause.ends_with(ADVICE) {
+        cause.push_str(ADVICE);
+    }
+    Error::new(ErrorCode::Unavailable, cause)
 }
 
 #[cfg(test)]

@@ -19,6 +19,14 @@ pub struct AppNameError;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AppName(Arc<str>);
 
+impl RoomName {
+    /// The app that the name stands for, deployed or not: `clock` for `clock:ann`.
+    #[must_use]
+    pub fn app(&self) -> Option<AppName> {
+        self.as_str().split_once(':')?.0.parse().ok()
+    }
+}
+
 impl AppName {
     /// Longest name, in bytes.
     pub const MAX_LEN: usize = 64;

@@ -22,11 +22,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use roomkeeper_app::{Line, Options, Runner, Session};
+use roomkeeper_app::{Line, Options, Refusal, Runner, Session};
 use roomkeeper_cluster::Reads;
-use roomkeeper_protocol::Error;
+use roomkeeper_protocol::{Error, ErrorCode};
+use roomkeeper_room::row::TellRow;
 use roomkeeper_room::{Publish, read};
-use roomkeeper_types::{AppName, AppVersion, Apps, RemovedApps, RoomName, ShardId};
+use roomkeeper_types::{AppName, AppVersion, Apps, Offset, RemovedApps, RoomName, ShardId};
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::timeout;
 
@@ -44,6 +45,11 @@ pub(crate) use views::{ViewId, Viewer, Watching};
 const WAITING_BYTES_MAX: u32 = 64 << 20;
 /// How long a room waits for a version of its app to be loaded.
 const LOAD_PATIENCE: Duration = Duration::from_secs(3);
+
+/// Whether a publish ended in a fault of the app or at one of its limits, and not because the app refused it.
+pub(crate) fn has_app_failed(error: &Error) -> bool {
+    error.code == ErrorCode::TooLarge || error.items.iter().any(|item| item.reason == Refusal::FAILED)
+}
 
 /// The apps of the rooms that this node owns.
 pub(crate) struct RoomApps {
@@ -117,15 +123,19 @@ impl RoomApps {
         let name = room.clone();
         let info = self.reads.read(&owned.view(), move |view| read::room(view, &name)).await;
         // Where the rows cannot be read the log decides, which refuses what an app has not handled.
-        let Ok(Some(info)) = info else { return false };
+        let Ok(info) = info else { return false };
+        let is_unused = info.as_ref().is_none_or(|info| info.next == Offset::FIRST);
+        if is_unused && self.awaited_by(room, owned.now()).is_some() {
+            return true;
+        }
+        let Some(info) = info else { return false };
         has_none.store(info.app.is_none(), Ordering::Release);
         info.app.is_some()
     }
 
     /// The deployed app whose name is the first part of the room's.
-    fn named_by(&self, room: &RoomName) -> Option<AppName> {
-        let app = room.as_str().split_once(':')?.0.parse().ok()?;
-        self.deployed.borrow().contains_key(&app).then_some(app)
+    pub(crate) fn named_by(&self, room: &RoomName) -> Option<AppName> {
+        room.app().filter(|app| self.deployed.borrow().contains_key(app))
     }
 
     /// Lets the room's app handle a publish, then hands it to the log. Waits while too much is waiting, as
@@ -186,14 +196,30 @@ impl RoomApps {
         }
     }
 
-    /// A room refused for good what another one told it. That is for the app's author.
-    pub(crate) fn undelivered(&self, from: &RoomName, to: &RoomName, error: &Error) {
+    /// Follows the version of each app that runs here.
+    pub(crate) fn versions(&self) -> watch::Receiver<BTreeMap<AppName, AppVersion>> {
+        self.loaded.subscribe()
+    }
+
+    /// Reports an event that its receiver's app failed at, and that is tried again for the time that is `left`.
+    pub(crate) fn postponed(&self, tell: &TellRow, error: &Error, left: Duration) {
+        self.log_tell(tell, &format!("is tried again for up to {} s", left.as_secs()), error);
+    }
+
+    /// Reports an event that is given up.
+    pub(crate) fn undelivered(&self, tell: &TellRow, error: &Error) {
         self.metrics.tells.of(TellOutcome::Refused).inc();
+        self.log_tell(tell, "was dropped", error);
+    }
+
+    /// Tells the author of the sender's app what became of an event.
+    fn log_tell(&self, TellRow { from, to, event, .. }: &TellRow, fate: &str, error: &Error) {
+        let event = String::from_utf8_lossy(event);
         match self.named_by(from) {
-            Some(app) => self.log(&app, Some(from), format!("{to} refused what it was told: {error}")),
+            Some(app) => self.log(&app, Some(from), format!("tell(\"{to}\", {event:.1000}) {fate}: {error}")),
             // A timer whose app was removed: the operator knows.
             None if from == to => {}
-            None => tracing::warn!(%from, %to, %error, "a room refused what it was told"),
+            None => tracing::warn!(%from, %to, fate, %error, "a room did not take what it was told"),
         }
     }
 

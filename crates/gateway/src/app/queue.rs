@@ -26,7 +26,7 @@ use roomkeeper_room::read::{self, RoomInfo};
 use roomkeeper_room::{Command, NewMessage, Outcome, PayloadKind, Publish, Ran, Refusal, RowsError};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{
-    AppName, AppVersion, Handled, LifeId, MessageId, Offset, RoomName, ShardId, Timestamp, UserId,
+    AppName, AppVersion, Handled, LifeId, MessageId, Offset, RoomName, ShardId, Timestamp, UserId, Via,
 };
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::unconstrained;
@@ -334,6 +334,7 @@ impl Queue {
             None => self.look().await?,
         };
         let app = found.app.as_ref().map(|(app, _)| app.clone()).or_else(|| self.apps.named_by(&self.room));
+        let app = app.or_else(|| self.apps.awaited_by(&self.room, self.owned.now()));
         let app = app.ok_or_else(|| SubmitError::Unknown("the room has no app any more".to_owned()))?;
         let ran_last = found.ran_last();
         if !self.apps.is_given_up(&app, self.owned.now()) {
@@ -561,11 +562,6 @@ impl Queue {
                     if as_expected && now == upon =>
                 {
                     let refusal = self.refused(app, &job.publish, refusal);
-                    let ids = job.publish.messages.iter().map(|new| new.id).collect();
-                    self.refusals.push_back((ids, refusal.clone()));
-                    if self.refusals.len() > REFUSALS_MAX {
-                        self.refusals.pop_front();
-                    }
                     (job.done)(Ok(Outcome::Refused(refusal)));
                 }
                 (Ok(Outcome::Refused(Refusal::Stale { .. } | Refusal::NeedsApp(_))), _) => {
@@ -597,16 +593,25 @@ impl Queue {
         failure.map_or(Ok(is_known), Err)
     }
 
-    /// The answer for the publisher. What is wrong with the app is for its author.
-    fn refused(&self, app: &AppName, publish: &Publish, refusal: AppRefusal) -> Refusal {
+    /// The answer for the publisher, which is remembered for copies. What is wrong with the app is for its author.
+    fn refused(&mut self, app: &AppName, publish: &Publish, refusal: AppRefusal) -> Refusal {
         let AppRefusal { index, reason, fault } = refusal;
         let outcome = if fault.is_some() { EventOutcome::Failed } else { EventOutcome::Refused };
         self.apps.metrics.events.of(outcome).inc();
+        // The courier sends an event again that the app failed at.
+        let is_final = fault.is_none() || publish.via == Via::Client;
         if let Some(fault) = fault {
             self.apps.log(app, Some(&self.room), fault);
         }
         let id = publish.messages.get(index as usize).map_or(MessageId([0; 16]), |new| new.id);
-        Refusal::Invalid { index, id, reason }
+        let refusal = Refusal::Invalid { index, id, reason };
+        if is_final {
+            if self.refusals.len() == REFUSALS_MAX {
+                self.refusals.pop_front();
+            }
+            self.refusals.push_back((publish.messages.iter().map(|new| new.id).collect(), refusal.clone()));
+        }
+        refusal
     }
 }
 

@@ -20,6 +20,12 @@ impl RoomApps {
         removed.is_some_and(|at| now.millis() >= at.millis().saturating_add(grace))
     }
 
+    /// The removed app whose name is the first part of the room's, while it may come back.
+    pub(super) fn awaited_by(&self, room: &RoomName, now: Timestamp) -> Option<AppName> {
+        let app = room.app().filter(|app| self.removed.borrow().contains_key(app))?;
+        (!self.is_given_up(&app, now)).then_some(app)
+    }
+
     /// Whether the room waits for its app, which was removed.
     pub(crate) async fn is_waiting(&self, owned: &Owned, room: &RoomName) -> bool {
         let name = room.clone();

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use roomkeeper_app::{Reads, Seen, View as Task};
+use roomkeeper_app::{Reads, Seen, SessionPlace, View as Task};
 use roomkeeper_protocol::{Error, ErrorCode, Push, ViewPush, Watch};
 use roomkeeper_room::read;
 use roomkeeper_types::{AppName, AppVersion, LifeId, RoomName, UserId};
@@ -225,6 +225,10 @@ impl RoomApps {
     }
 
     async fn run_view(&self, moment: &Moment, view: &ViewId, user: &UserId) -> Shown {
+        if view.view == SessionPlace::VIEW {
+            let error = Error::new(ErrorCode::Invalid, format!("there is no view \"{}\" here", view.view));
+            return Shown { value: Err(error), reads: Reads::default(), fault: None };
+        }
         let Moment { rows, life, app, ran_last } = moment;
         let rows = rows.clone();
         let rows = RoomRows { view: move || rows.clone(), life: Some(*life), reads: self.reads.clone() };

@@ -84,8 +84,10 @@ pub(crate) async fn begin(State(edge): State<Arc<Edge>>, request: Request) -> An
     let caller = edge.caller(&parts);
     let visitor = match session_token(&parts.headers) {
         // A former session's, perhaps.
-        Some(token) => edge.access.open_session(token).ok().map(|grant| grant.identity()),
-        None => edge.access.visitor(&parts, &caller)?,
+        Some(token) => {
+            edge.access.open_session(token).ok().and_then(|grant| grant.visitor(&app, edge.access.now()))
+        }
+        None => edge.access.visitor(&parts, &caller)?.filter(|visitor| !visitor.is_of_session()),
     };
     let event = read_event(&edge, event).await?;
     let visit = Visit { edge, parts, caller, event, options };
@@ -108,9 +110,11 @@ pub(crate) async fn publish(State(edge): State<Arc<Edge>>, request: Request) -> 
                 && !visit.caller.is_relay()
                 && is_lost(response.status()) =>
         {
-            let app = grant.room.as_str().split(':').next().unwrap_or_default().parse::<AppName>();
-            let app = app.map_err(|error| Error::bad_request(error.to_string()))?;
-            visit.begin(&app, Some(grant.identity())).await
+            let now = visit.edge.access.now();
+            match grant.room.app().and_then(|app| Some((grant.visitor(&app, now)?, app))) {
+                Some((visitor, app)) => visit.begin(&app, Some(visitor)).await,
+                None => Err(Failure(response)),
+            }
         }
         used => used,
     }
@@ -185,12 +189,14 @@ impl Visit {
         let TokenRef { issuer, id, key, .. } = token.unwrap_or_default();
         // Longer ones cannot be revoked.
         let id = id.filter(|id| id.len() <= Subject::NAME_MAX);
+        let renewable_until = visitor.as_ref().and_then(Identity::expires);
         let user = match visitor {
             Some(visitor) => visitor.user().clone(),
             None => name(format!("visitor-{:016x}", rand::random::<u64>()))?,
         };
         let room = self.draw(app, &shards)?;
-        let grant = SessionGrant { room, user, expires, begins: true, issued, id, key, issuer };
+        let grant =
+            SessionGrant { room, user, expires, renewable_until, begins: true, issued, id, key, issuer };
         self.publish(&grant).await
     }
 

@@ -2,7 +2,7 @@
 
 use roomkeeper_auth::{Action, Identity};
 use roomkeeper_protocol::{Command, Commit, Error, ErrorCode};
-use roomkeeper_types::{RoomName, UserId};
+use roomkeeper_types::{AppName, RoomName, UserId};
 
 use super::forbidden;
 
@@ -39,9 +39,26 @@ pub(crate) fn check(identity: &Identity, command: &Command, bound: Option<&RoomN
         Command::Confirm(hold) | Command::Rollback(hold) => allowed(Action::Publish, &hold.room.room),
         Command::History(history) => allowed(Action::History, &history.room.room),
         Command::Presence(presence) => allowed(Action::Presence, &presence.room.room),
-        Command::Create(create) => allowed(Action::Create, &create.room),
+        Command::Create(create) => {
+            allowed(Action::Create, &create.room)?;
+            let named = create.room.as_ref().or(bound).and_then(RoomName::app);
+            let other = create.app.as_ref().filter(|app| Some(*app) != named.as_ref());
+            other.map_or(Ok(()), |app| may_run_anywhere(identity, app))
+        }
         Command::Delete(room) => allowed(Action::Delete, &room.room),
     }
+}
+
+/// An app may tell any room, so scopes protect its rooms. A room of another name must be no way around them.
+fn may_run_anywhere(identity: &Identity, app: &AppName) -> Result<(), Error> {
+    // A scope for some of the app's rooms does not match this name; one for all of them does.
+    if format!("{app}:").parse().is_ok_and(|any| identity.allows(Action::Create, &any)) {
+        return Ok(());
+    }
+    Err(Error::new(
+        ErrorCode::Forbidden,
+        format!("app: this needs a token that may create the rooms {app}:*"),
+    ))
 }
 
 /// Whether a commit is about the cursor of another user than this one.

@@ -53,6 +53,8 @@ struct Pending {
     publish: Publish,
     /// How many owners it was handed to.
     handed: u32,
+    /// Why its owner left the outcome open, for the client if no other owner takes over.
+    cause: Option<String>,
 }
 
 impl Window {
@@ -73,7 +75,7 @@ impl Window {
         let number = state.next;
         state.next += 1;
         let handed = u32::from(!state.broken);
-        state.pending.insert(number, Pending { ticket, deadline, publish, handed });
+        state.pending.insert(number, Pending { ticket, deadline, publish, handed, cause: None });
         let round = state.round;
         (!state.broken).then(|| Answer { window: self.clone(), number, round })
     }
@@ -86,6 +88,7 @@ impl Window {
         let round = state.round;
         let again = state.pending.iter_mut().map(|(number, pending)| {
             pending.handed += 1;
+            pending.cause = None;
             (pending.publish.clone(), Answer { window: self.clone(), number: *number, round })
         });
         again.collect()
@@ -188,7 +191,8 @@ impl Window {
             ErrorCode::RateLimited => handed > 1,
             _ => false,
         };
-        if result.as_ref().is_err_and(open) {
+        if let Some(error) = result.as_ref().err().filter(|error| open(error)) {
+            state.pending.entry(number).and_modify(|pending| pending.cause = Some(error.message.clone()));
             state.broken = true;
             state.round += 1;
             drop(state);
@@ -213,8 +217,8 @@ impl Window {
     }
 
     fn fail(&self, pending: BTreeMap<u64, Pending>) {
-        for (_, Pending { ticket, .. }) in pending {
-            ticket.answer(Err(failure::fenced()));
+        for (_, Pending { ticket, cause, .. }) in pending {
+            ticket.answer(Err(cause.map_or_else(failure::fenced, failure::fenced_by)));
         }
         self.changed.notify_waiters();
     }

@@ -24,7 +24,7 @@ use crate::route::OWNERSHIP_ENDS;
 pub(crate) use list::{list_rooms, merge, own_rooms};
 pub(crate) use proofs::{Proven, Wanted, check_proofs_enabled, signers};
 pub(crate) use read::Span;
-pub(crate) use session::publish_of;
+pub(crate) use session::{Ending, publish_of};
 pub(crate) use write::{Cursor, open_holds};
 
 /// A room, existing or not, of a shard that this node owns. Each command checks whether it still does.

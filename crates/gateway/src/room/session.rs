@@ -8,7 +8,7 @@ use roomkeeper_types::{LifeId, MessageId, Via};
 use serde::Deserialize;
 
 use super::LocalRoom;
-use crate::app::REMOVED;
+use crate::app::{REMOVED, has_app_failed};
 use crate::identity::session_over;
 
 /// What an app answers to the event that ended its room's session. Same text in clients/app/src/library.js.
@@ -68,32 +68,37 @@ impl LocalRoom {
     pub(crate) async fn end_session(&self, id: MessageId) -> Result<(), Error> {
         let Some(info) = self.find(None).await? else { return Ok(()) };
         let event = Bytes::from_static(br#"{"type":"end","why":"closed"}"#);
-        self.wake(publish_of([(id, event)], Some(info.life))).await
+        self.wake(publish_of([(id, event)], Some(info.life)), true).await
     }
 
-    /// Publishes what the room has told itself for this time. If that ends a session, the room is deleted.
+    /// Publishes what the room has told itself for this time. An [`Ending`] has to come alone: if it ends a session, the
+    /// room is deleted.
     ///
     /// An owner that fails in between leaves the event due, and the next owner does all of it again. The event's id is known then,
     /// so it changes nothing, and its answer still says that the session is over.
     ///
     /// # Errors
     /// The outcome is unknown, or the app refused the event.
-    pub(crate) async fn wake(&self, publish: Publish) -> Result<(), Error> {
+    pub(crate) async fn wake(&self, publish: Publish, is_last_attempt: bool) -> Result<(), Error> {
         if self.edge.apps.is_waiting(&self.owned, &self.name).await {
             // The log would refuse the event, at the cost of an entry each time.
             return Err(Error::new(ErrorCode::Unavailable, "the room's app was removed, and may come back"));
         }
         let life = publish.room.life;
-        let ends = publish.messages.iter().any(|message| ends_session(message.data.bytes()));
+        let ending = publish.messages.first().and_then(|message| Ending::of(message.data.bytes()));
         let is_gone = |error: &Error| matches!(error.code, ErrorCode::NotFound | ErrorCode::Recreated);
         match self.publish(&Identity::of_app(&self.name, Via::Timer), publish).await {
             Ok(ok) if ok.answers.first().is_some_and(|answer| **answer == *OVER) => {}
             Ok(_) => return Ok(()),
             // What a room told itself ends with it.
             Err(error) if is_gone(&error) => return Ok(()),
-            // The session ends even if its app fails at that. The app's log has the reason.
-            Err(error) if error.code.is_retryable() || !ends => return Err(error),
+            Err(error) if error.code.is_retryable() || ending.is_none() => return Err(error),
+            // Only the app knows whether the time is up.
+            Err(error) if ending == Some(Ending::Expire) && has_app_failed(&error) && !is_last_attempt => {
+                return Err(error);
+            }
             Err(error) if !self.edge.apps.is_session(&self.owned, &self.name).await => return Err(error),
+            // The session ends even if its app fails at that. The app's log has the reason.
             Err(_) => {}
         }
         match self.delete(life).await {
@@ -108,12 +113,27 @@ fn is_refused_as_over(error: &Error) -> bool {
     error.items.iter().any(|item| ["the session is over", REMOVED].contains(&&*item.reason))
 }
 
-/// Whether this event is for the end of a session.
-fn ends_session(event: &[u8]) -> bool {
-    #[derive(Deserialize)]
-    struct Event<'a> {
-        #[serde(rename = "type")]
-        kind: &'a str,
+/// An event that may end a session, if its room tells it itself.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Ending {
+    /// The session ends if its time is up.
+    Expire,
+    /// It ends now.
+    End,
+}
+
+impl Ending {
+    /// `None`: it is another event.
+    pub(crate) fn of(event: &[u8]) -> Option<Self> {
+        #[derive(Deserialize)]
+        struct Event<'a> {
+            #[serde(rename = "type")]
+            kind: &'a str,
+        }
+        match serde_json::from_slice::<Event<'_>>(event).ok()?.kind {
+            "expire" => Some(Self::Expire),
+            "end" => Some(Self::End),
+            _ => None,
+        }
     }
-    serde_json::from_slice::<Event<'_>>(event).is_ok_and(|event| ["expire", "end"].contains(&event.kind))
 }

@@ -15,7 +15,7 @@ use roomkeeper_room::{
     PayloadKind, Publish as PublishEntry, Refusal, RoomOptions, RowsError, read,
 };
 use roomkeeper_sabotage::{self as sabotage, Bug};
-use roomkeeper_types::{AppName, LifeId, Offset, RoomName, UserId};
+use roomkeeper_types::{AppName, LifeId, Offset, RoomName, UserId, Via};
 use tokio::sync::oneshot;
 
 use super::LocalRoom;
@@ -30,7 +30,7 @@ impl LocalRoom {
     ///
     /// # Errors
     /// `already_exists`, `rate_limited`; `not_found`: there is no such app; `bad_request`: no operator has enabled
-    /// proofs; `unavailable`, …
+    /// proofs, or the name is that of another app; `unavailable`, …
     pub(crate) async fn create(
         &self,
         from: UserId,
@@ -39,6 +39,12 @@ impl LocalRoom {
     ) -> Result<CreateOk, Error> {
         if let Some(app) = &app {
             self.edge.apps.find(app)?;
+            if let Some(named) = self.edge.apps.named_by(&self.name).filter(|named| named != app) {
+                let text = format!(
+                    "app: the rooms {named}:… have the app {named}; choose another name for a room of {app}"
+                );
+                return Err(Error::bad_request(text));
+            }
         }
         let options = self.edge.config.room_defaults.with(options);
         if options.proofs {
@@ -60,9 +66,12 @@ impl LocalRoom {
         }
     }
 
-    /// Whether this client creates the room by joining or publishing to it.
+    /// Whether this client creates the room by joining or publishing to it. Apps create only rooms with an app, so that a
+    /// misspelt name is an error.
     pub(crate) fn may_be_created_by(&self, identity: &Identity) -> bool {
-        (self.edge.config.auto_create || self.name.is_audit()) && identity.allows(Action::Create, &self.name)
+        (self.edge.config.auto_create || self.name.is_audit())
+            && identity.allows(Action::Create, &self.name)
+            && (identity.via() == Via::Client || self.edge.apps.named_by(&self.name).is_some())
     }
 
     /// The options of a room that creates itself.

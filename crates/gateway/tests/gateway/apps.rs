@@ -304,6 +304,33 @@ async fn room_created_with_an_app_has_it_whatever_its_name() {
 }
 
 #[tokio::test]
+async fn room_cannot_be_created_with_another_app_than_its_name_says() {
+    let (cluster, _node, mut client) = with_sum().await;
+    cluster.deploy("clock", CLOCK);
+    assert_eq!(client.code("create", json!({ "room": "clock:a", "app": "sum" })).await, "bad_request");
+    client.ok("create", json!({ "room": "clock:a", "app": "clock" })).await;
+}
+
+/// Stored as a plain message, the event would be unchecked, and readable even if the app keeps its inputs private.
+#[tokio::test]
+async fn new_room_takes_no_event_while_its_app_is_removed_or_missing_on_the_node() {
+    let (cluster, node, mut client) = with_sum().await;
+    cluster.deploy("missing", "this is no TypeScript");
+    cluster.remove_app("sum");
+    client.ok("join", json!({ "room": "sum:joined" })).await;
+    for (room, why) in
+        [("sum:new", "removed"), ("sum:joined", "removed"), ("missing:a", "does not run on this node")]
+    {
+        let error = client.call("publish", publish(room, &[add(1)])).await.unwrap_err();
+        assert!(
+            error["code"] == "unavailable" && error["message"].as_str().unwrap().contains(why),
+            "{error}"
+        );
+        assert!(history(&node, room).await.is_empty());
+    }
+}
+
+#[tokio::test]
 async fn room_of_an_app_that_was_removed_is_read_and_takes_events_when_it_is_back() {
     let (cluster, node, mut client) = with_sum().await;
     cluster.deploy("clock", CLOCK);
@@ -340,7 +367,8 @@ async fn private_events_are_seen_without_their_data_whichever_way_clients_come()
         assert_eq!((&items[0]["from"], &items[2]["from"]), (&json!("ann"), &json!(room)));
         let read = client.ok("history", json!({ "room": room, "from": "beginning" })).await;
         assert_eq!(read["items"], json!(items), "{way:?}");
-        assert!(!read.to_string().contains("4711"));
+        // With its colon: ids and times may have these digits.
+        assert!(!read.to_string().contains(":4711"), "{read}");
     }
 }
 

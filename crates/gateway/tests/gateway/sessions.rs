@@ -4,10 +4,12 @@ use std::time::{Duration, Instant};
 
 use http::{Method, StatusCode};
 use roomkeeper_auth::{SessionGrant, SessionKey};
+use roomkeeper_room::RoomOptions;
 use roomkeeper_types::Timestamp;
 use serde_json::{Value, json};
 
 use crate::common::{Cluster, Log, Rest, Served, one_node, one_node_with, two_nodes, uuid};
+use crate::metrics::until;
 
 const SHOP: &str = include_str!("../../../../examples/apps/shop.ts");
 
@@ -21,7 +23,9 @@ const BRIEF: &str = "
         count(_, { from }) { count.set((count.get() ?? 0) + 1); return [count.get(), from]; },
         leave(_, { room }) { tell(room, { type: 'end' }); },
         fail() { count.set(-1); },
+        remind({ types, to }, { room }) { for (const type of types) tell(to ?? room, { type }); },
       },
+      told: { note() {} },
       ended(why) {
         if (count.get() === -1) throw new Error('a bug');
         tell('ends:all', { type: 'ended', why, count: count.get() });
@@ -137,6 +141,7 @@ async fn owner_lost_with_an_unknown_outcome_costs_no_event_and_begins_one_sessio
 async fn session_ends_once_by_idleness_lifetime_its_app_or_its_client() {
     let (cluster, owner, other) = two_nodes().await;
     cluster.deploy("brief", BRIEF);
+    cluster.create("ends:all", RoomOptions::default());
     let count = json!({ "type": "count" });
 
     let idle = begin(&owner, "brief", count.clone()).await;
@@ -165,10 +170,84 @@ async fn session_ends_once_by_idleness_lifetime_its_app_or_its_client() {
     let left = begin(&owner, "brief", json!({ "type": "leave" })).await;
     assert_eq!(ends(&owner, 4).await[3]["why"], "closed");
     gone(&owner, &left).await;
-
-    // An app that fails at the end does not keep the room.
-    gone(&owner, &begin(&owner, "brief", json!({ "type": "fail" })).await).await;
     assert_eq!(ends(&owner, 4).await.len(), 4);
+}
+
+#[tokio::test]
+async fn app_that_keeps_failing_at_the_end_does_not_keep_the_room() {
+    let (cluster, node) = one_node_with(|config| config.removed_app_grace = Duration::from_millis(300)).await;
+    cluster.deploy("brief", BRIEF);
+    gone(&node, &begin(&node, "brief", json!({ "type": "fail" })).await).await;
+}
+
+/// [`BRIEF`], with sessions that outlast a test.
+fn lasting() -> String {
+    BRIEF.replace("idle: '1s', lifetime: '2s'", "")
+}
+
+async fn with_lasting() -> (Cluster, Served) {
+    let (cluster, node) = one_node().await;
+    cluster.deploy("lasting", &lasting());
+    cluster.create("ends:all", RoomOptions::default());
+    (cluster, node)
+}
+
+fn remind(types: &[&str]) -> Value {
+    json!({ "type": "remind", "types": types })
+}
+
+#[tokio::test]
+async fn end_that_is_due_together_with_other_timers_runs_ended_and_deletes_the_room() {
+    let (_cluster, node) = with_lasting().await;
+    for (count, types) in (1..).zip([["end", "note"], ["note", "end"]]) {
+        gone(&node, &begin(&node, "lasting", remind(&types)).await).await;
+        assert_eq!(ends(&node, count).await.len(), count);
+    }
+}
+
+#[tokio::test]
+async fn refused_timer_beside_the_check_of_its_time_does_not_end_a_session() {
+    let (_cluster, node) = with_lasting().await;
+    let begun = begin(&node, "lasting", remind(&["unknown", "expire"])).await;
+    until(&node, "app_tells_total{outcome=\"delivered\"}", 1.0).await;
+    assert_eq!(use_it(&node, &begun, json!({ "type": "count" })).await.0, StatusCode::OK);
+}
+
+#[tokio::test]
+async fn session_whose_time_is_checked_under_a_broken_version_ends_properly_under_the_next() {
+    let (cluster, node) = with_lasting().await;
+    cluster.deploy("brief", &BRIEF.replace("ended(why) {", "ended(why) { throw new Error('broken');"));
+    let begun = begin(&node, "brief", json!({ "type": "count" })).await;
+    node.logged("broken").await;
+    assert_eq!(use_it(&node, &begun, json!({ "type": "count" })).await.0, StatusCode::GONE);
+    cluster.deploy(
+        "brief",
+        &BRIEF.replace("ended(why) {", "upgrade() { throw new Error('worse'); }, ended(why) {"),
+    );
+    node.logged("worse").await;
+    cluster.deploy("brief", BRIEF);
+    assert_eq!(ends(&node, 1).await[0]["count"], 1);
+    gone(&node, &begun).await;
+}
+
+#[tokio::test]
+async fn event_of_another_room_does_not_bring_a_session_back() {
+    let (_cluster, node) = with_lasting().await;
+    let ended = begin(&node, "lasting", remind(&["end"])).await;
+    gone(&node, &ended).await;
+    begin(&node, "lasting", json!({ "type": "remind", "types": ["note"], "to": ended["room"] })).await;
+    node.logged("the session is over").await;
+    assert_eq!(use_it(&node, &ended, json!({ "type": "count" })).await.0, StatusCode::GONE);
+}
+
+#[tokio::test]
+async fn function_that_places_sessions_is_no_view_for_clients() {
+    let (cluster, node) = one_node().await;
+    cluster.deploy("placed", &lasting().replace("session: {", "session: { place: () => 99"));
+    let begun = begin(&node, "placed", remind(&[])).await;
+    let path = format!("/v1/rooms/{}/views/session.place", begun["room"].as_str().unwrap());
+    let answer = node.rest().get(&path).await;
+    assert!(answer.status.is_client_error(), "{}", answer.body);
 }
 
 #[tokio::test]
@@ -246,6 +325,7 @@ async fn token_changed_expired_or_of_another_cluster_and_unknown_kind_are_told_a
         id: None,
         key: None,
         issuer: None,
+        renewable_until: None,
     };
     let seal = |secret: &str, expires| SessionKey::new(secret.as_bytes()).seal(&grant(expires)).unwrap();
     let table = [

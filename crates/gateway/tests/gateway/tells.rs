@@ -9,7 +9,7 @@ use roomkeeper_room::RoomOptions;
 
 use crate::apps::{add, history, publish, with_sum};
 use crate::auth::asking;
-use crate::common::{Cluster, PATIENCE, Served, config, one_node_with, two_nodes};
+use crate::common::{Cluster, PATIENCE, Served, config, one_node, one_node_with, two_nodes};
 use crate::metrics::until;
 
 #[tokio::test]
@@ -214,4 +214,53 @@ async fn what_one_room_has_told_another_meanwhile_arrives_with_few_publishes() {
         let publishes = cluster.submissions(shard) - before;
         assert!(is_one_refused || publishes < 20, "{publishes} publishes for 40 events");
     }
+}
+
+/// [`RELAY`] with a bug: it throws when it is told 13.
+fn buggy_relay() -> String {
+    RELAY.replace("if (n < 0)", "if (n === 13) throw new Error('a bug'); if (n < 0)")
+}
+
+#[tokio::test]
+async fn event_that_its_receiver_fails_at_waits_for_the_fix_and_holds_up_only_its_sender() {
+    let (cluster, owner, other) = two_nodes().await;
+    cluster.deploy("relay", &buggy_relay());
+    let (from, mut rooms) = ("relay:a", (0..100).map(|n| format!("relay:{n}")));
+    let to = rooms.find(|room| cluster.shard_of(room) != cluster.shard_of(from)).unwrap();
+    let neighbour = rooms.find(|room| cluster.shard_of(room) == cluster.shard_of(from)).unwrap();
+    cluster.set_owner(cluster.shard_of(&to), Some(other.id()));
+    let mut client = owner.client("/v1/ws").await;
+    client.ok("publish", publish(from, &[pass(&to, 12, 0), pass(&to, 13, 0), pass(&to, 14, 0)])).await;
+    other.logged("a bug").await;
+    client.ok("publish", publish(&neighbour, &[pass(&to, 1, 0)])).await;
+    counted(&other, &to, 2).await;
+    cluster.deploy("relay", RELAY);
+    let told: Vec<_> = counted(&other, &to, 4).await.iter().map(|told| told[1].clone()).collect();
+    assert_eq!(told, [12, 1, 13, 14]);
+}
+
+#[tokio::test]
+async fn event_that_its_receiver_keeps_failing_at_is_dropped_after_the_grace() {
+    let (cluster, node) = one_node_with(|config| config.removed_app_grace = Duration::from_millis(300)).await;
+    cluster.deploy("relay", &buggy_relay());
+    let events = [pass("relay:b", 13, 0), pass("relay:b", 14, 0)];
+    node.client("/v1/ws").await.ok("publish", publish("relay:a", &events)).await;
+    assert_eq!(counted(&node, "relay:b", 1).await, [json!([1, 14, "relay:a", "room"])]);
+    node.logged(r#"{"type":"got","n":13}"#).await;
+}
+
+#[tokio::test]
+async fn author_reads_what_was_refused_or_told_to_a_room_that_does_not_exist() {
+    let (cluster, node) = one_node().await;
+    cluster.deploy("relay", RELAY);
+    cluster.create("plain", RoomOptions::default());
+    let events = [pass("relay:b", -1, 0), pass("rleay:b", 2, 0), pass("plain", 3, 0)];
+    node.client("/v1/ws").await.ok("publish", publish("relay:a", &events)).await;
+    for (event, why) in [(r#""n":-1"#, "too few"), (r#""n":2"#, "not_found")] {
+        let line = node.logged(event).await;
+        assert!(line.text.contains(why) && line.room.as_ref().unwrap().as_str() == "relay:a", "{line:?}");
+    }
+    assert_eq!(node.rest().get("/v1/rooms/rleay:b").await.code(), "not_found");
+    until(&node, "app_tells_total{outcome=\"delivered\"}", 1.0).await;
+    assert_eq!(history(&node, "plain").await, [json!({ "type": "got", "n": 3 })]);
 }

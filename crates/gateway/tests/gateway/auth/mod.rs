@@ -1,5 +1,6 @@
 //! Tokens: who may do what, where it is asked, and for how long.
 
+mod apps;
 mod life;
 mod limits;
 mod lists;

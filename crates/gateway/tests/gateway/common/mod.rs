@@ -18,6 +18,7 @@ use roomkeeper_auth::{Behalf, Vouching};
 use roomkeeper_gateway::{Access, Drain, Gateway, GatewayConfig, Hub};
 use roomkeeper_types::{AppLimits, NodeId, Timestamp};
 use tokio::net::TcpListener;
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -35,6 +36,8 @@ pub(crate) struct Served {
     pub(crate) url: String,
     pub(crate) drain: Drain,
     registry: Registry,
+    /// What apps have logged here.
+    app_log: watch::Receiver<Vec<Line>>,
     stop: DropGuard,
     task: JoinHandle<std::io::Result<()>>,
 }
@@ -50,7 +53,7 @@ impl Served {
         let (listener, url) = listen().await;
         let hub = Hub::new();
         let node = cluster.add_node(url.clone(), Arc::clone(&hub));
-        Self::serve((listener, url), node.clone(), Gateway::new(node, hub, config, access, apps()))
+        Self::serve((listener, url), (node, hub), config, access)
     }
 
     /// Another gateway in place of a node's: it remembers nothing.
@@ -58,16 +61,35 @@ impl Served {
         let (listener, url) = listen().await;
         let hub = Hub::new();
         node.set_edge(url.clone(), Arc::clone(&hub));
-        Self::serve((listener, url), node.clone(), Gateway::new(node, hub, config(), open_access(), apps()))
+        Self::serve((listener, url), (node, hub), config(), open_access())
     }
 
-    fn serve((listener, url): (TcpListener, String), node: FakeNode, gateway: Gateway) -> Self {
+    fn serve(
+        (listener, url): (TcpListener, String),
+        (node, hub): (FakeNode, Arc<Hub>),
+        config: GatewayConfig,
+        access: Access,
+    ) -> Self {
+        let (lines, app_log) = watch::channel(Vec::new());
+        let log = Arc::new(move |line: Line| {
+            println!("{line:?}");
+            lines.send_modify(|lines| lines.push(line));
+        });
+        let gateway = Gateway::new(node.clone(), hub, config, access, Options { log, ..apps() });
         let stop = CancellationToken::new();
         let drain = gateway.drain();
         let mut registry = Registry::default();
         gateway.register_metrics(&mut registry);
         let task = tokio::spawn(gateway.serve(listener, stop.clone()));
-        Self { node, url, drain, registry, stop: stop.drop_guard(), task }
+        Self { node, url, drain, registry, app_log, stop: stop.drop_guard(), task }
+    }
+
+    /// Waits until an app has logged a line that contains this text.
+    pub(crate) async fn logged(&self, text: &str) -> Line {
+        let find = |lines: &Vec<Line>| lines.iter().find(|line| line.text.contains(text)).cloned();
+        let mut log = self.app_log.clone();
+        let lines = tokio::time::timeout(PATIENCE, log.wait_for(|lines| find(lines).is_some())).await;
+        find(&lines.unwrap_or_else(|_| panic!("no app logged {text:?}")).unwrap()).unwrap()
     }
 
     pub(crate) fn id(&self) -> NodeId {

@@ -3,8 +3,13 @@
 //! What a room's app tells stands in the rows of the room's shard until it is delivered. The shard's owner finds it there when it is
 //! due, publishes it in the room that it is for, and sweeps it. An owner that fails in between leaves it to the next one, which
 //! publishes it again: its id never changes, so the room takes it once.
+//!
+//! An event that its room refuses is dropped. One that the room's app fails at waits for a better version, for up to
+//! `removed_app_grace`, and later events of the same sender wait behind it (docs/decisions/0041-a-failure-is-no-refusal.md).
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+mod backoff;
+
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -20,13 +25,15 @@ use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{MessageId, RoomName, ShardId, Timestamp, Via};
 use tokio::sync::oneshot;
 
+use crate::app::has_app_failed;
 use crate::edge::Edge;
 use crate::failure;
 use crate::host::{Owned, Owner, Route, View};
 use crate::identity::{forbidden, node_identity};
 use crate::metrics::TellOutcome;
 use crate::relay::{Answer, Forwarded, Misdirected};
-use crate::room::{LocalRoom, publish_of};
+use crate::room::{Ending, LocalRoom, publish_of};
+use backoff::{Backoff, Obstacle};
 
 /// Longest pause between two looks at a shard: it may have a new owner.
 const LOOK: Duration = Duration::from_secs(1);
@@ -59,15 +66,16 @@ pub(crate) async fn run(edge: &Arc<Edge>) {
 async fn serve(edge: &Arc<Edge>, shard: ShardId) {
     // In the ownership that began then, nothing is due before that time: a store may be slow to pass what was deleted there.
     let mut begin = (None, Timestamp(0));
-    let mut retry = RETRY;
+    let (mut backoff, mut versions) = (Backoff::default(), edge.apps.versions());
     loop {
         let pause = match edge.host.route(shard) {
             Route::Owned(owned) => {
                 if begin.0 != Some(owned.begun()) {
                     let forgets = sabotage::is(Bug::TellDropped);
                     begin = (Some(owned.begun()), if forgets { owned.now() } else { Timestamp(0) });
+                    backoff = Backoff::default();
                 }
-                deliver_due(edge, &owned, &mut begin.1, &mut retry).await
+                deliver_due(edge, &owned, &mut begin.1, &mut backoff).await
             }
             Route::Elsewhere(_) | Route::Electing(_) => {
                 edge.apps.metrics.overdue.set(shard, None);
@@ -76,25 +84,24 @@ async fn serve(edge: &Arc<Edge>, shard: ShardId) {
         };
         tokio::select! {
             () = edge.apps.told(shard) => {}
+            // The new version may take what the old one failed at.
+            Ok(()) = versions.changed() => backoff = Backoff::default(),
             () = tokio::time::sleep(pause) => {}
         }
     }
 }
 
-/// Delivers what is due in a shard from `begin` on, and moves that. Returns when there may be more: after `retry` if something could not
-/// be delivered.
+/// Delivers what is due in a shard from `begin` on, and moves that. Returns when there may be more.
 async fn deliver_due(
     edge: &Arc<Edge>,
     owned: &Owned,
     begin: &mut Timestamp,
-    retry: &mut Duration,
+    backoff: &mut Backoff,
 ) -> Duration {
-    let mut last = None;
-    // Rooms that could not be told something: what they are told later must not overtake it.
-    let mut behindhand = BTreeSet::new();
-    // What is told from now on waits for the next call, or a busy shard would never try those rooms again.
-    let (view, now) = (owned.view(), owned.now());
-    loop {
+    // All of this pass goes by one moment, so that no pause ends between an event and those that must not overtake it.
+    let (view, now, started) = (owned.view(), owned.now(), Instant::now());
+    let (mut last, mut is_behind) = (None, false);
+    let next = loop {
         let (after, from) = (last.take(), *begin);
         let due = move |view: &View| {
             let due = read::tells(view, from..=now, after.as_ref(), PAGE_BYTES)?;
@@ -108,77 +115,104 @@ async fn deliver_due(
                 return LOOK;
             }
         };
-        if behindhand.is_empty() {
-            let overdue = |(due, _): &(Due, _)| now.millis().saturating_sub(due.time.millis());
-            edge.apps.metrics.overdue.set(owned.shard(), due.first().map(overdue).map(Duration::from_millis));
+        if !is_behind {
+            edge.apps.metrics.overdue.set(owned.shard(), due.first().map(|(due, _)| between(due.time, now)));
         }
-        let Some((behind, _)) = due.last() else {
-            let until = |next: Timestamp| next.millis().saturating_sub(owned.now().millis());
-            let wait = next.map_or(LOOK, |next| Duration::from_millis(until(next)));
-            if !behindhand.is_empty() {
-                let pause = *retry;
-                *retry = (pause * 2).min(RETRY_MAX);
-                return pause;
-            }
-            *retry = RETRY;
-            *begin = from.max(Timestamp(now.millis().saturating_sub(UNDER_WAY_MAX)));
-            return wait.min(LOOK);
-        };
+        let Some((behind, _)) = due.last().filter(|_| !(is_behind && backoff.is_full())) else { break next };
         last = Some(behind.clone());
-        // A room is told one thing after the other, in the order in which they became due.
-        let mut rooms: BTreeMap<RoomName, Vec<(Due, TellRow)>> = BTreeMap::new();
-        for (due, tell) in due.into_iter().filter(|(_, tell)| !behindhand.contains(&tell.to)) {
-            rooms.entry(tell.to.clone()).or_default().push((due, tell));
-        }
-        let telling = iter(rooms).map(async |(room, tells)| {
-            let count = tells.len();
-            let done = deliver_all(edge, tells).await;
-            ((done.len() < count).then_some(room), done)
-        });
-        let (left, done): (Vec<_>, Vec<_>) = telling.buffer_unordered(AT_ONCE).unzip().await;
-        behindhand.extend(left.into_iter().flatten());
-        let done = done.concat();
-        if !done.is_empty() {
-            *retry = RETRY;
-        }
+        let count = due.len();
+        let done = deliver_page(edge, due, (now, started), backoff).await;
+        is_behind |= done.len() < count;
         if !sweep(owned, &done).await {
             return RETRY;
         }
+    };
+    if !is_behind {
+        *begin = Timestamp(now.millis().saturating_sub(UNDER_WAY_MAX)).max(*begin);
     }
+    let retry = backoff.forget_before(started).map(|at| at.saturating_duration_since(Instant::now()));
+    retry.into_iter().chain(next.map(|next| between(owned.now(), next))).fold(LOOK, Duration::min)
 }
 
-/// Tells one room these, up to the first that cannot be delivered now. Returns what is done.
+/// Zero if `later` is earlier.
+fn between(earlier: Timestamp, later: Timestamp) -> Duration {
+    Duration::from_millis(later.millis().saturating_sub(earlier.millis()))
+}
+
+/// Delivers the events that do not have to wait, to several rooms at once. Returns what is done.
+async fn deliver_page(
+    edge: &Arc<Edge>,
+    page: Vec<(Due, TellRow)>,
+    (now, started): (Timestamp, Instant),
+    backoff: &mut Backoff,
+) -> Vec<Due> {
+    // A room is told one thing after the other, in the order in which they became due.
+    let mut rooms: BTreeMap<RoomName, Vec<(Due, TellRow)>> = BTreeMap::new();
+    for (due, tell) in page.into_iter().filter(|(_, tell)| !backoff.is_paused(&tell.from, &tell.to, started))
+    {
+        rooms.entry(tell.to.clone()).or_default().push((due, tell));
+    }
+    let telling = iter(rooms).map(async |(room, tells)| (room, deliver_all(edge, tells, now).await));
+    let mut all = Vec::new();
+    for (room, (done, obstacles)) in telling.buffer_unordered(AT_ONCE).collect::<Vec<_>>().await {
+        for obstacle in obstacles {
+            backoff.pause(room.clone(), obstacle, !done.is_empty(), Instant::now());
+        }
+        all.extend(done);
+    }
+    all
+}
+
+/// Tells one room these. Returns what is done, and why the rest is not.
 ///
 /// What comes from the same room goes with one publish, as each publish waits for a commit. If the room refuses one of them, or
-/// knows some already, each goes alone.
-async fn deliver_all(edge: &Arc<Edge>, tells: Vec<(Due, TellRow)>) -> Vec<Due> {
-    let mut done = Vec::with_capacity(tells.len());
+/// knows some already, each goes alone. So does an event that may end a session: its own outcome decides that.
+async fn deliver_all(
+    edge: &Arc<Edge>,
+    tells: Vec<(Due, TellRow)>,
+    now: Timestamp,
+) -> (Vec<Due>, Vec<Obstacle>) {
+    let (mut done, mut obstacles) = (Vec::with_capacity(tells.len()), Vec::new());
+    let goes_alone = |tell: &TellRow| tell.via() == Via::Timer && Ending::of(&tell.event).is_some();
     let is_together = |(due, tell): &(Due, TellRow), (next, other): &(Due, TellRow)| {
-        (due.life, &tell.from, tell.via()) == (next.life, &other.from, other.via())
+        (due.life, &tell.from) == (next.life, &other.from) && !goes_alone(tell) && !goes_alone(other)
     };
     let together = tells.chunk_by(is_together).flat_map(|tells| tells.chunks(TOGETHER_MAX));
     let mut waiting: VecDeque<&[(Due, TellRow)]> = together.collect();
-    while let Some(some) = waiting.pop_front() {
-        match (deliver(edge, some).await, some) {
-            (Ok(()), _) => {
+    while let Some(some @ [(due, tell), ..]) = waiting.pop_front() {
+        let left = edge.config.removed_app_grace.saturating_sub(between(due.time, now));
+        match deliver(edge, some, left.is_zero()).await {
+            Ok(()) => {
                 edge.apps.metrics.tells.of(TellOutcome::Delivered).inc_by(some.len() as u64);
             }
-            (Err(error), [(_, tell), ..]) if may_be_told_later(&error) => {
+            Err(error) if may_be_told_later(&error) || owner_lacks_app(edge, &tell.to, &error, left) => {
                 tracing::debug!(from = %tell.from, to = %tell.to, %error, "a room is told later");
+                obstacles.push(Obstacle::Unavailable);
                 break;
             }
-            (Err(error), [(_, tell)]) => {
-                // A definite no stays one.
-                edge.apps.undelivered(&tell.from, &tell.to, &error);
-            }
-            (Err(_), _) => {
+            Err(_) if some.len() > 1 => {
                 some.chunks(1).rev().for_each(|one| waiting.push_front(one));
                 continue;
             }
+            Err(error) if has_app_failed(&error) && !left.is_zero() => {
+                edge.apps.postponed(tell, &error, left);
+                obstacles.push(Obstacle::AppFailed { from: tell.from.clone(), left });
+                waiting.retain(|later| later[0].1.from != tell.from);
+                continue;
+            }
+            Err(error) => edge.apps.undelivered(tell, &error),
         }
         done.extend(some.iter().map(|(due, _)| due.clone()));
     }
-    done
+    (done, obstacles)
+}
+
+/// Whether the room's owner will create it once it has heard of the app that was just deployed, within the time that is `left`.
+fn owner_lacks_app(edge: &Edge, room: &RoomName, error: &Error, left: Duration) -> bool {
+    error.code == ErrorCode::NotFound
+        && edge.config.auto_create
+        && edge.apps.named_by(room).is_some()
+        && !left.is_zero()
 }
 
 /// Whether the room itself did not refuse the event. Apps and nodes have no token, so `unauthorized` means that the room's owner does
@@ -191,7 +225,7 @@ fn may_be_told_later(error: &Error) -> bool {
 ///
 /// # Errors
 /// As the command `publish`.
-async fn deliver(edge: &Arc<Edge>, tells: &[(Due, TellRow)]) -> Result<(), Error> {
+async fn deliver(edge: &Arc<Edge>, tells: &[(Due, TellRow)], is_last_attempt: bool) -> Result<(), Error> {
     let Some((due, tell)) = tells.first() else { return Ok(()) };
     let identity = Identity::of_app(&tell.from, tell.via());
     // What a room told itself is for the life that told it.
@@ -205,7 +239,9 @@ async fn deliver(edge: &Arc<Edge>, tells: &[(Due, TellRow)]) -> Result<(), Error
         return self::publish(edge, &tell.to, identity, publish).await;
     }
     match edge.whereabouts.route(&tell.to, false, None, Instant::now() + PATIENCE).await {
-        Route::Owned(owned) => LocalRoom::new(edge.clone(), owned, tell.to.clone()).wake(publish).await,
+        Route::Owned(owned) => {
+            LocalRoom::new(edge.clone(), owned, tell.to.clone()).wake(publish, is_last_attempt).await
+        }
         // The room's next owner finds it there.
         Route::Elsewhere(_) | Route::Electing(_) => Err(failure::no_owner()),
     }
