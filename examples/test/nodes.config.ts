@@ -4,7 +4,7 @@ import { defineConfig } from "vitest/config";
 export default defineConfig({
   test: {
     name: "examples",
-    include: ["apps.test.ts", "qt.test.ts"],
+    include: ["apps.test.ts", "dev.test.ts", "qt.test.ts"],
     globalSetup: "support/cluster.ts",
     // They kill nodes.
     fileParallelism: false,

@@ -37,6 +37,7 @@ mod i28_events;
 mod i29_told_once;
 mod i30_no_guess;
 mod i31_app_versions;
+mod i32_views;
 mod lost;
 mod verdict;
 
@@ -112,6 +113,7 @@ pub const INVARIANTS: &[Invariant] = &[
     safety("I29", "what rooms tell arrives once", i29_told_once::check),
     safety("I30", "no refusal from a guess", i30_no_guess::check),
     safety("I31", "no older app behind a newer one", i31_app_versions::check),
+    safety("I32", "views show what is stored", i32_views::check),
 ];
 
 /// Judges a history by all invariants, and whether it could have shown that they are broken.

@@ -321,6 +321,15 @@ pub enum Event {
     #[serde(rename = "guest.end")]
     GuestEnd(GuestEnd),
 
+    /// The one client that watches the view of a purse was shown a value.
+    #[serde(rename = "view.shown")]
+    Viewed {
+        /// The purse.
+        room: RoomName,
+        /// What is in it.
+        left: i64,
+    },
+
     /// Something is about to be done to the cluster.
     #[serde(rename = "fault.begin")]
     FaultBegin(FaultBegin),

@@ -61,6 +61,8 @@ pub struct Room {
     pub pictures: Vec<Picture>,
     /// What apps told it or sent there, as its owner held it in the end.
     pub told: BTreeMap<MessageId, Value>,
+    /// What the view of a purse showed, in order.
+    pub viewed: Vec<(At, i64)>,
 }
 
 /// A publish.

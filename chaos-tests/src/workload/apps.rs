@@ -68,7 +68,7 @@ fn is_clock(room: &RoomName) -> bool {
     room.as_str().starts_with("clock:")
 }
 
-fn is_purse(room: &RoomName) -> bool {
+pub(super) fn is_purse(room: &RoomName) -> bool {
     room.as_str().starts_with("purse:")
 }
 

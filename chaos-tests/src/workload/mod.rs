@@ -8,6 +8,7 @@ mod guests;
 mod holder;
 mod messages;
 mod plan;
+mod viewer;
 mod watcher;
 
 use std::collections::{BTreeSet, HashMap};
@@ -28,6 +29,7 @@ use tokio::time::sleep;
 use self::features::{Features, device, wishes};
 use self::guests::company;
 use self::messages::{Reader, Retrier, Writer};
+use self::viewer::Viewer;
 use self::watcher::{Watcher, Wishes};
 use crate::history::{Event, Id, Phase, Recorder};
 
@@ -129,6 +131,11 @@ impl Workload {
                 let rng = plan.rng("watcher", load.watchers.len());
                 load.watchers.spawn(watcher.run(churn, rng, plan.patience(), heads_known.clone()));
             }
+        }
+        let purses = plan.rooms.iter().filter(|room| apps::is_purse(room));
+        for (purse, client) in purses.zip([&client, &relayed].into_iter().cycle()) {
+            let viewer = Viewer::watch(recorder.clone(), client.room(purse.clone())).await?;
+            load.watchers.spawn(viewer.run(plan.patience(), heads_known.clone()));
         }
         for room in &plan.rooms {
             let (retries, to_retry) = mpsc::channel(RETRIES);

@@ -19,4 +19,5 @@ export default app({
   told: {
     paid({ amount }) { balance.set(left() + amount); },
   },
+  views: { left },
 });
