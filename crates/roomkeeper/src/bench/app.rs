@@ -39,11 +39,11 @@ struct AppLoad {
     /// Publishes of each socket that wait for their answer at a time, at full speed
     #[arg(long, default_value_t = 512, value_parser = clap::value_parser!(u32).range(1..=16_384))]
     window: u32,
-    /// Publishes per second where their time is taken, every other one to a time clock
+    /// Publishes per second where their time is taken, half of them to a time clock
     #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     rate: u32,
     /// How often it is all measured
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=1_000))]
+    #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=1_000))]
     rounds: u32,
 }
 
@@ -109,8 +109,8 @@ async fn compare(bench: &Bench, common: &CommonArgs, load: AppLoad, clocks: &[Ro
     let with = open(bench, clocks).await?;
     see_that_it_runs(&with[0].room).await?;
     let mut rounds = Vec::new();
-    for _ in 0..load.rounds {
-        rounds.push(measure(common, load, &without, &with).await?);
+    for round in 0..load.rounds as usize {
+        rounds.push(measure(common, load, round, [&without, &with]).await?);
     }
     let speed =
         |round: &Round| round.with.events_per_second as f64 / round.without.events_per_second.max(1) as f64;
@@ -140,15 +140,24 @@ pub(super) async fn see_that_it_runs(clock: &Room) -> Result<()> {
     }
 }
 
-async fn measure(common: &CommonArgs, load: AppLoad, without: &[Clock], with: &[Clock]) -> Result<Round> {
-    let speeds = [full_speed(common, load, without).await?, full_speed(common, load, with).await?];
-    let pairs = without.iter().zip(with);
-    let clocks: Vec<&Clock> = pairs.flat_map(|(without, with)| [without, with]).collect();
+/// Which kind of room has this turn: 0 without an app, 1 with it. The order is 0 1 1 0, so that each kind follows the other as
+/// often as itself. With 0 1 0 1 at 500/s, each would also keep its own phase to a kernel that ticks at 250 Hz.
+fn kind_of(turn: usize) -> usize {
+    [0, 1, 1, 0][turn % 4]
+}
+
+async fn measure(common: &CommonArgs, load: AppLoad, round: usize, kinds: [&[Clock]; 2]) -> Result<Round> {
+    let mut speeds = [0; 2];
+    for kind in [2 * round, 2 * round + 1].map(kind_of) {
+        speeds[kind] = full_speed(common, load, kinds[kind]).await?;
+    }
+    let clocks: Vec<&Clock> =
+        (0..2 * load.rooms as usize).map(|turn| &kinds[kind_of(turn)][turn / 2]).collect();
     let rooms = clocks.iter().map(|clock| clock.room.clone()).collect();
     let mut times = [Times::default(), Times::default()];
     let measured = time_acks(rooms, common.span(), load.rate, |turn| clocks[turn].event()).await?;
     for (turn, room) in measured.iter().enumerate() {
-        times[turn % 2].add(room);
+        times[kind_of(turn)].add(room);
     }
     let [without, with] = [0, 1]
         .map(|kind| Measured { events_per_second: speeds[kind], latency_ms: times[kind].percentiles() });
