@@ -35,7 +35,7 @@ export default app({
       tell(room, { type: "spread", id: tweet });
     },
   },
-  told: { // by rooms, never by clients; each once, whatever fails meanwhile
+  told: { // by rooms, never by clients; each once, also if nodes fail
     followed(_, { from }) {
       followers.set(from, true);
       for (const [id, tweet] of tweets.list({ last: 10 })) tell(from, { type: "arrived", id, tweet });

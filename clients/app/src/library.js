@@ -4,7 +4,8 @@
 const { parse, stringify } = JSON;
 const { isArray } = Array;
 const { freeze, getPrototypeOf, hasOwn, keys } = Object;
-const { isInteger } = Number;
+const { isFinite, isInteger } = Number;
+const plainObject = Object.prototype;
 
 /** Deepest nesting of a value. */
 const DEPTH_MAX = 100;
@@ -21,20 +22,16 @@ export class Refused extends Error {
   name = "Refused";
 }
 
-/** What JSON would lose of `value`: `{at, why}` with the path to it, or undefined if nothing. */
+/**
+ * What JSON would lose of `value`: `{at, why}` with the path to it, or undefined if nothing.
+ *
+ * Runs for every row that is written. QuickJS is slow at `for … of`, so it uses none.
+ */
 function loss(value, depth) {
-  switch (typeof value) {
-    case "string":
-    case "boolean":
-      return undefined;
-    case "number":
-      return Number.isFinite(value) ? undefined : { at: "", why: `is ${value}` };
-    case "object":
-      break;
-    case "undefined":
-      return { at: "", why: "is undefined" };
-    default:
-      return { at: "", why: `is a ${typeof value}` };
+  const type = typeof value;
+  if (type !== "object") {
+    if (type === "string" || isFinite(value) || type === "boolean") return undefined;
+    return { at: "", why: type === "number" || type === "undefined" ? `is ${value}` : `is a ${type}` };
   }
   if (value === null) return undefined;
   if (depth === DEPTH_MAX) return { at: "", why: `is nested more than ${DEPTH_MAX} levels deep, or contains itself` };
@@ -47,12 +44,15 @@ function loss(value, depth) {
   }
   const prototype = getPrototypeOf(value);
   // Test runners give tests an `Object` of their own, so a plain object is known by having nothing above its prototype.
-  if (prototype !== null && getPrototypeOf(prototype) !== null) {
+  if (prototype !== plainObject && prototype !== null && getPrototypeOf(prototype) !== null) {
     return { at: "", why: `is a ${prototype.constructor?.name || "class instance"}, not a plain object` };
   }
-  for (const key of keys(value)) {
+  const names = keys(value);
+  for (let index = 0; index < names.length; index++) {
+    const key = names[index];
     const field = value[key];
-    if (field === undefined) continue; // reads back as undefined
+    // A field that is undefined reads back as such.
+    if (field === undefined || isFinite(field) || typeof field === "string") continue;
     const lost = loss(field, depth + 1);
     if (lost) return { at: depth > 8 ? "…" : `.${key}${lost.at}`, why: lost.why };
   }
@@ -206,17 +206,16 @@ export function library(host) {
     table(name) {
       text(name, "table(name)");
       const what = `the key of a row of "${name}"`;
-      const id = (key) => text(key, what);
       return freeze({
         get(key) {
-          const row = host.get(name, id(key));
+          const row = host.get(name, text(key, what));
           return row === undefined ? undefined : parse(row);
         },
         set(key, row) {
-          host.set(name, id(key), encode(row, name, key));
+          host.set(name, text(key, what), encode(row, name, key));
         },
         delete(key) {
-          host.set(name, id(key), undefined);
+          host.set(name, text(key, what), undefined);
         },
         list({ after, before, limit, last } = {}) {
           whole(limit, LIST_MAX, "list({ limit })");

@@ -5,7 +5,7 @@
 //! event that broke it, and the next one takes over.
 //!
 //! ```text
-//! node     runner ─ process ──┐ protocol (socket pair)
+//! node     runner ─ process ──┐ protocol (two pipes)
 //! worker                      └── link ─ worker ─ sandbox (QuickJS) ─ library.js ─ the app
 //!                                           │        │
 //!                                          rows     turn: what an event reads and does

@@ -1,7 +1,6 @@
-//! The worker's end of the socket pair, and the frames on it.
+//! The worker's ends of the pipes to its node, and the frames in them.
 
-use std::io::{self, BufReader, Read, Write};
-use std::os::unix::net::UnixStream;
+use std::io::{self, BufReader, PipeReader, PipeWriter, Read, Write};
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
@@ -10,12 +9,13 @@ use serde::de::DeserializeOwned;
 use crate::protocol::{FRAME_MAX, FromWorker, Page, Range, ToWorker};
 
 /// How long a message may wait for others to be sent with it. Sending one and waking the node for it takes as long as an event.
-const DELAY_MAX: Duration = Duration::from_millis(1);
+const DELAY_MAX: Duration = Duration::from_millis(10);
 /// Bytes that may wait.
 const UNSENT_MAX: usize = 64 << 10;
 
 pub(crate) struct Link {
-    stream: BufReader<UnixStream>,
+    input: BufReader<PipeReader>,
+    output: PipeWriter,
     /// Frames that wait.
     unsent: Vec<u8>,
     /// When the node last got something, or sent something.
@@ -23,14 +23,14 @@ pub(crate) struct Link {
 }
 
 impl Link {
-    pub(crate) fn new(stream: UnixStream) -> Self {
-        Self { stream: BufReader::new(stream), unsent: Vec::new(), active: Instant::now() }
+    pub(crate) fn new(input: PipeReader, output: PipeWriter) -> Self {
+        Self { input: BufReader::new(input), output, unsent: Vec::new(), active: Instant::now() }
     }
 
     /// The next message. `None`: the node is gone.
     pub(crate) fn read(&mut self) -> io::Result<Option<ToWorker>> {
         let mut len = [0; 4];
-        match self.stream.read_exact(&mut len) {
+        match self.input.read_exact(&mut len) {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
             other => other?,
         }
@@ -39,7 +39,7 @@ impl Link {
             return Err(io::Error::other(format!("a frame of {len} bytes")));
         }
         let mut frame = vec![0; len];
-        self.stream.read_exact(&mut frame)?;
+        self.input.read_exact(&mut frame)?;
         self.active = Instant::now();
         decode(&frame).map(Some)
     }
@@ -72,7 +72,7 @@ impl Link {
         if self.unsent.is_empty() {
             return Ok(());
         }
-        self.stream.get_mut().write_all(&self.unsent)?;
+        self.output.write_all(&self.unsent)?;
         self.unsent.clear();
         self.unsent.shrink_to(UNSENT_MAX);
         self.active = Instant::now();

@@ -2,11 +2,9 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::os::fd::{AsFd, OwnedFd};
-use std::os::unix::net::UnixStream;
+use std::os::fd::AsFd;
 use std::os::unix::process::parent_id;
 use std::path::PathBuf;
-use std::process::Stdio;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -17,12 +15,14 @@ use nix::sys::resource::{Resource, setrlimit};
 use nix::time::{ClockId, clock_getcpuclockid, clock_gettime};
 use nix::unistd::Pid;
 use roomkeeper_types::AppName;
+use tokio::io::{Join, join};
+use tokio::net::unix::pipe;
 use tokio::process::{Child, Command};
 use tokio::task::unconstrained;
 use tokio::time::timeout;
 use tokio_util::codec::{Framed, LengthDelimitedCodec};
 
-use crate::link::{decode, encode};
+use crate::link::{Link, decode, encode};
 use crate::protocol::{FRAME_MAX, FromWorker, ToWorker};
 use crate::sandbox::MEMORY_MAX;
 use crate::worker::{CONTEXTS_MAX, serve};
@@ -49,13 +49,14 @@ pub enum Program {
     Thread,
 }
 
-/// Is the worker until the node is gone. The program's standard input is the socket to the node.
+/// Is the worker until the node is gone. The program's standard input and output lead to the node.
 ///
 /// # Errors
-/// Standard input is no socket, or the node does not keep to the protocol.
+/// The node does not keep to the protocol.
 pub fn run_worker() -> io::Result<()> {
     let node = parent_id();
-    let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
+    let input = io::stdin().as_fd().try_clone_to_owned()?;
+    let link = Link::new(input.into(), io::stdout().as_fd().try_clone_to_owned()?.into());
     setrlimit(Resource::RLIMIT_AS, SPACE_MAX, SPACE_MAX)?;
     setrlimit(Resource::RLIMIT_CORE, 0, 0)?;
     // Where memory is short, the kernel ends the worker and not the node.
@@ -64,7 +65,7 @@ pub fn run_worker() -> io::Result<()> {
     setrlimit(Resource::RLIMIT_NOFILE, 0, 0)?;
     let (result, ended) = mpsc::channel();
     // Nobody waits for the result when the node is gone.
-    thread::Builder::new().stack_size(STACK).spawn(move || drop(result.send(serve(socket))))?;
+    thread::Builder::new().stack_size(STACK).spawn(move || drop(result.send(serve(link))))?;
     loop {
         match ended.recv_timeout(ORPHAN_CHECK) {
             // The node ended while the worker wrote.
@@ -88,7 +89,7 @@ pub(crate) struct Budget {
 
 /// A worker that runs.
 pub(crate) struct Process {
-    frames: Framed<tokio::net::UnixStream, LengthDelimitedCodec>,
+    frames: Framed<Join<pipe::Receiver, pipe::Sender>, LengthDelimitedCodec>,
     child: Option<Child>,
     /// The apps that it has.
     pub(crate) loaded: BTreeSet<AppName>,
@@ -98,18 +99,17 @@ pub(crate) struct Process {
 
 impl Process {
     pub(crate) async fn start(program: &Program) -> io::Result<Self> {
-        let (ours, theirs) = UnixStream::pair()?;
-        ours.set_nonblocking(true)?;
+        let ((input, to_worker), (from_worker, output)) = (io::pipe()?, io::pipe()?);
         let child = match program {
             Program::Process(path, args) => {
                 let mut command = Command::new(path);
                 // Of its own group: a Ctrl+C is for the node. Local times are the same everywhere.
                 command.args(args).env_clear().env("TZ", "UTC").process_group(0).kill_on_drop(true);
-                Some(command.stdin(Stdio::from(OwnedFd::from(theirs))).stdout(Stdio::null()).spawn()?)
+                Some(command.stdin(input).stdout(output).spawn()?)
             }
             Program::Thread => {
                 thread::Builder::new().stack_size(STACK).spawn(move || {
-                    if let Err(error) = serve(theirs) {
+                    if let Err(error) = serve(Link::new(input, output)) {
                         tracing::debug!(%error, "app worker ended");
                     }
                 })?;
@@ -117,7 +117,8 @@ impl Process {
             }
         };
         let codec = LengthDelimitedCodec::builder().max_frame_length(FRAME_MAX).new_codec();
-        let frames = Framed::new(tokio::net::UnixStream::from_std(ours)?, codec);
+        let from_worker = pipe::Receiver::from_owned_fd(from_worker.into())?;
+        let frames = Framed::new(join(from_worker, pipe::Sender::from_owned_fd(to_worker.into())?), codec);
         let mut process =
             Self { frames, child, loaded: BTreeSet::new(), seen: (Instant::now(), Duration::ZERO) };
         let budget = process.allow(START_MAX);

@@ -1,4 +1,4 @@
-//! What a node and its worker say to each other over a socket pair.
+//! What a node and its worker say to each other over two pipes. With a socket pair, each read would wake the other side for nothing.
 //!
 //! ```text
 //! frame    length u32 big-endian, then a message in postcard

@@ -1,7 +1,7 @@
 //! What an app's code can do while it runs: the functions behind `roomkeeper:app`, for one event or view at a time.
 
 use std::collections::BTreeMap;
-use std::io;
+use std::{io, slice};
 
 use bytes::Bytes;
 use roomkeeper_types::{AppLimitError, AppLimits, AppName, Handled, RoomName, RowWrite, Tell, Timestamp};
@@ -109,7 +109,7 @@ impl Turn {
     pub(crate) fn get(&mut self, table: &str, id: &str) -> Result<Option<String>, String> {
         let key = key(table, id)?;
         self.needs_rows()?;
-        self.note(&key, successor(&key));
+        self.note(&key, || successor(&key));
         let Self { rows, link, halt, .. } = self;
         let row = rows.get(&key, &mut |range| answered(link.ask(range), halt))?;
         row.map(text).transpose()
@@ -121,11 +121,12 @@ impl Turn {
         if self.phase == Phase::View {
             return Err("a view only reads: write rows in a handler of `on` or `told`".into());
         }
-        let row = row.map(Bytes::from);
-        let replaced = self.writes.get(&key).map(|row| RowWrite { key: key.clone(), row: row.clone() });
-        let replaced = replaced.map(|write| Handled { writes: vec![write], ..Handled::default() });
-        let write = RowWrite { key: key.clone(), row: row.clone() };
-        self.charge(&Handled { writes: vec![write], ..Handled::default() }, replaced.as_ref())?;
+        let write = RowWrite { key, row: row.map(Bytes::from) };
+        let replaced =
+            self.writes.get(&write.key).map(|row| RowWrite { key: write.key.clone(), row: row.clone() });
+        let refund = self.limits.check_writes(replaced.as_slice()).map_err(|error| error.to_string())?;
+        self.charge(self.limits.check_writes(slice::from_ref(&write)), refund)?;
+        let RowWrite { key, row } = write;
         self.writes.insert(key.clone(), row.clone());
         self.count(self.writes.len())?;
         self.rows.set(key, row);
@@ -152,7 +153,7 @@ impl Turn {
         let Self { rows, link, halt, .. } = self;
         let found = rows.list(&from, &to, wanted, is_last, &mut |range| answered(link.ask(range), halt))?;
         if found.len() > LIST_MAX {
-            self.note(&from, to);
+            self.note(&from, || to);
             return Err(format!(
                 "\"{table}\" has more than {LIST_MAX} rows here: list them in parts, with limit and after"
             ));
@@ -165,7 +166,7 @@ impl Turn {
             (true, true) => (first.unwrap_or(from), to),
             (false, _) => (from, to),
         };
-        self.note(&from, to);
+        self.note(&from, || to);
 
         let mut json = String::from("[");
         for (key, row) in found {
@@ -182,7 +183,7 @@ impl Turn {
         self.needs_event("tell")?;
         let room = room.parse().map_err(|error| format!("tell(\"{room}\"): {error}"))?;
         let tell = Tell { room, event: event.into(), after_ms };
-        self.charge(&Handled { tells: vec![tell.clone()], ..Handled::default() }, None)?;
+        self.charge(self.limits.check_part(tell.event.len()), 0)?;
         self.tells.push(tell);
         self.count(self.tells.len())
     }
@@ -190,7 +191,7 @@ impl Turn {
     pub(crate) fn send(&mut self, data: String) -> Result<(), String> {
         self.needs_event("send")?;
         let data = Bytes::from(data);
-        self.charge(&Handled { sends: vec![data.clone()], ..Handled::default() }, None)?;
+        self.charge(self.limits.check_part(data.len()), 0)?;
         self.sends.push(data);
         self.count(self.sends.len())
     }
@@ -223,9 +224,9 @@ impl Turn {
     }
 
     /// A view depends on these rows.
-    fn note(&mut self, from: &Bytes, to: Bytes) {
+    fn note(&mut self, from: &Bytes, to: impl FnOnce() -> Bytes) {
         if matches!(self.phase, Phase::View | Phase::Upgrade) {
-            self.reads.add(from.clone(), to);
+            self.reads.add(from.clone(), to());
         }
     }
 
@@ -245,10 +246,9 @@ impl Turn {
         }
     }
 
-    /// Counts a row, message or event, instead of the one that it replaces, so that an error names the line that goes too far.
-    fn charge(&mut self, part: &Handled, replaced: Option<&Handled>) -> Result<(), String> {
-        let count = |part: &Handled| self.limits.check(part).map_err(|error| error.to_string());
-        let bytes = self.bytes + count(part)? - replaced.map_or(Ok(0), count)?;
+    /// Counts a row, message or event, less the `refund` for one that it replaces, so that an error names the line that goes too far.
+    fn charge(&mut self, bytes: Result<u64, AppLimitError>, refund: u64) -> Result<(), String> {
+        let bytes = self.bytes + bytes.map_err(|error| error.to_string())? - refund;
         let max = self.limits.event_bytes;
         if bytes > u64::from(max) {
             return Err(AppLimitError::Event { bytes, max }.to_string());

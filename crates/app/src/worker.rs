@@ -4,7 +4,6 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
 use std::num::NonZeroUsize;
-use std::os::unix::net::UnixStream;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -51,13 +50,13 @@ struct Worker {
 ///
 /// # Errors
 /// The node is gone in the middle of a task, or does not keep to the protocol.
-pub(crate) fn serve(stream: UnixStream) -> io::Result<()> {
+pub(crate) fn serve(link: Link) -> io::Result<()> {
     let nobody = "none".parse().map_err(io::Error::other)?;
     let mut worker = Worker {
         apps: BTreeMap::new(),
         sandboxes: LruCache::new(NonZeroUsize::new(CONTEXTS_MAX).unwrap_or(NonZeroUsize::MIN)),
         rooms: Rooms::new(),
-        turn: Rc::new(RefCell::new(Turn::new(Link::new(stream), nobody))),
+        turn: Rc::new(RefCell::new(Turn::new(link, nobody))),
         typescript: Rc::default(),
     };
     worker.say(&FromWorker::Ready)?;
@@ -141,17 +140,14 @@ impl Worker {
         code: impl FnOnce(&mut Sandbox) -> Result<T, Failure>,
     ) -> io::Result<Result<T, Failure>> {
         let Some(app) = self.apps.get(name) else { return Ok(Err(unloaded())) };
-        let sandbox = match self.sandboxes.pop(name) {
-            Some(sandbox) => Ok(sandbox),
-            None => Sandbox::load(&app.files, &self.turn, LOAD_MAX).map(|(sandbox, _)| sandbox),
-        };
-        let mut sandbox = match sandbox {
+        let load = || Sandbox::load(&app.files, &self.turn, LOAD_MAX).map(|(sandbox, _)| sandbox);
+        let sandbox = match self.sandboxes.try_get_or_insert_mut_ref(name, load) {
             Ok(sandbox) => sandbox,
             Err(why) => return Ok(Err(Failure::Fault(why))),
         };
-        let result = code(&mut sandbox);
-        if !sandbox.is_spoiled && !app.is_fresh {
-            self.sandboxes.put(name.clone(), sandbox);
+        let result = code(sandbox);
+        if sandbox.is_spoiled || app.is_fresh {
+            self.sandboxes.pop(name);
         }
         match self.turn.borrow_mut().halt.take() {
             Some(Halt::Lost(error)) => Err(error),
@@ -260,7 +256,9 @@ impl Worker {
                 let count = publish.events.len();
                 let why =
                     format!("a publish of {count} events ran longer than {time_max:?}: send fewer at a time");
-                return Ok(Err((index, Failure::Fault(why))));
+                // It is no fault of the app that the node put many events of another room together: it sends them again one by one.
+                let failure = if publish.via == Via::Client { Failure::Fault } else { Failure::Refused };
+                return Ok(Err((index, failure(why))));
             }
             let handled = match readable(&event.data) {
                 Ok(data) => self.handle(name, room, now, publish, event, data)?,

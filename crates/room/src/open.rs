@@ -33,8 +33,8 @@ pub(crate) struct OpenRoom {
     shares: HashMap<UserId, ShareRow>,
     /// What the run appended, if the room may have to trim it.
     pub(crate) tail: HashMap<Offset, Kept>,
-    /// The app's rows that the run wrote, as it left them; `None`: it deleted them. Sorted, since they are written in this order.
-    pub(crate) app_rows: BTreeMap<Bytes, Option<Bytes>>,
+    /// The app's rows that the run wrote, as it left them; `None`: it deleted them.
+    pub(crate) app_rows: HashMap<Bytes, Option<Bytes>>,
     /// The last complete subtree of each level that the run made, if the room has proofs.
     subtrees: BTreeMap<u32, TreeHash>,
 }
@@ -50,7 +50,7 @@ impl OpenRoom {
             cursors: HashMap::new(),
             shares: HashMap::new(),
             tail: HashMap::new(),
-            app_rows: BTreeMap::new(),
+            app_rows: HashMap::new(),
             subtrees: BTreeMap::new(),
         }
     }

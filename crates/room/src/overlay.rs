@@ -199,6 +199,8 @@ impl<'r, R: Rows> Overlay<'r, R> {
         for OpenRoom { life, row, app_rows, .. } in
             self.rooms.into_iter().flatten().filter(|room| room.changed)
         {
+            let mut app_rows = Vec::from_iter(app_rows);
+            app_rows.sort_unstable();
             for (key, row) in app_rows {
                 let key = keys::app(life, &key);
                 match row {

@@ -157,7 +157,7 @@ impl RowWrite {
     pub const KEY_MAX: usize = 1_024;
 }
 
-/// An event for another room, or for the same one later. Delivered once, whatever fails meanwhile.
+/// An event for another room, or for the same one later. Delivered once, also if nodes fail.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tell {
     /// To which room.
@@ -295,7 +295,11 @@ impl AppLimits {
         Ok(bytes)
     }
 
-    fn check_part(&self, len: usize) -> Result<u64, AppLimitError> {
+    /// Checks one row, message or event of `len` bytes. Returns what it counts.
+    ///
+    /// # Errors
+    /// It is too long.
+    pub fn check_part(&self, len: usize) -> Result<u64, AppLimitError> {
         let bytes = len as u64;
         match bytes > u64::from(self.row_bytes) {
             true => Err(AppLimitError::Row { bytes, max: self.row_bytes }),

@@ -1,9 +1,7 @@
 //! What the node can rely on, whatever apps do to the worker.
 
 use std::io::Read;
-use std::os::fd::OwnedFd;
-use std::os::unix::net::UnixStream;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -190,31 +188,29 @@ async fn view_that_ends_its_worker_twice_is_refused() {
     assert_eq!(world.value("counter:1", "count", json!({}), "ann").await, Value::Null);
 }
 
-/// A worker without a node that gives it work, and the node's end of its socket.
-fn lone_worker() -> (Child, UnixStream) {
-    let (node, socket) = UnixStream::pair().unwrap();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_app-worker"));
-    (command.stdin(Stdio::from(OwnedFd::from(socket))).spawn().unwrap(), node)
+/// Starts a worker that gets no work, and waits until it has begun. Returns the node's end of its input, too.
+fn lone_worker(command: &mut Command) -> (Child, ChildStdin) {
+    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    assert_ne!(child.stdout.as_mut().unwrap().read(&mut [0; 64]).unwrap(), 0);
+    let node = child.stdin.take().unwrap();
+    (child, node)
 }
+
+const WORKER: &str = env!("CARGO_BIN_EXE_app-worker");
 
 #[test]
 fn worker_ends_with_its_node() {
-    let (mut worker, node) = lone_worker();
+    let (mut worker, node) = lone_worker(&mut Command::new(WORKER));
     drop(node);
-    // Its first word may still find the node's end, or not.
-    worker.wait().unwrap();
+    assert!(worker.wait().unwrap().success());
 }
 
 #[test]
-fn worker_whose_node_ended_but_not_the_socket_ends_without_a_word() {
-    let (mut node, socket) = UnixStream::pair().unwrap();
-    let mut shell = Command::new("sh");
+fn worker_whose_node_ended_but_not_its_input_ends_without_a_word() {
     // A shell takes standard input from what it starts in the background.
     let script = "exec 3<&0; \"$0\" <&3 3<&- & wait";
-    shell.args(["-c", script, env!("CARGO_BIN_EXE_app-worker")]).stderr(Stdio::piped());
-    let mut parent = shell.stdin(Stdio::from(OwnedFd::from(socket))).spawn().unwrap();
-    drop(shell);
-    assert_ne!(node.read(&mut [0; 64]).unwrap(), 0);
+    let (mut parent, _input) =
+        lone_worker(Command::new("sh").args(["-c", script, WORKER]).stderr(Stdio::piped()));
     parent.kill().unwrap();
     parent.wait().unwrap();
     // The worker holds it open until it ends.
@@ -225,9 +221,7 @@ fn worker_whose_node_ended_but_not_the_socket_ends_without_a_word() {
 
 #[test]
 fn worker_can_open_neither_files_nor_connections() {
-    let (mut worker, mut node) = lone_worker();
-    // It has begun.
-    assert_ne!(node.read(&mut [0; 64]).unwrap(), 0);
+    let (mut worker, node) = lone_worker(&mut Command::new(WORKER));
     let limits = std::fs::read_to_string(format!("/proc/{}/limits", worker.id())).unwrap();
     let files = limits.lines().find_map(|line| line.strip_prefix("Max open files")).unwrap();
     let files: Vec<&str> = files.split_whitespace().collect();

@@ -69,10 +69,15 @@ impl RoomApps {
         };
     }
 
+    /// Whether the rooms of an app that this node has loaded are sessions.
+    pub(crate) fn has_sessions(&self, app: &AppName) -> bool {
+        self.sessions.lock().contains_key(app)
+    }
+
     /// Whether the room is a session: by its app, as far as this node has loaded it, or by what a removed app has left there.
     pub(crate) async fn is_session(&self, owned: &Owned, room: &RoomName) -> bool {
         if let Some(app) = self.named_by(room) {
-            return self.sessions.lock().contains_key(&app);
+            return self.has_sessions(&app);
         }
         let name = room.clone();
         let has_clock = move |rows: &View| {
@@ -85,7 +90,7 @@ impl RoomApps {
     /// What the app may keep in a room.
     pub(super) fn limits(&self, app: &AppName) -> AppLimits {
         let limits = self.options.limits;
-        match self.sessions.lock().contains_key(app) {
+        match self.has_sessions(app) {
             true => AppLimits { room_bytes: limits.room_bytes.min(SESSION_BYTES), ..limits },
             false => limits,
         }

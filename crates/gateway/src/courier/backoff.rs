@@ -7,7 +7,7 @@ use roomkeeper_types::RoomName;
 
 use super::{RETRY, RETRY_MAX};
 
-/// First pause after an app has failed. Each further one is four times as long, since it usually takes a deploy to help.
+/// Shortest pause after an app has failed.
 const APP_RETRY: Duration = Duration::from_secs(1);
 /// Pauses of one shard. Beyond that, all later events of the shard wait until one ends.
 const PAUSES_MAX: usize = 65_536;
@@ -15,9 +15,12 @@ const PAUSES_MAX: usize = 65_536;
 /// Why an event was not delivered.
 pub(super) enum Obstacle {
     /// The room takes no events now, from any sender.
-    Unavailable,
+    Unavailable {
+        /// Whether it took some just before.
+        has_progressed: bool,
+    },
     /// The room's app failed at an event of this sender. The event is dropped after the time that is `left`.
-    AppFailed { from: RoomName, left: Duration },
+    AppFailed { from: RoomName, overdue: Duration, left: Duration },
 }
 
 struct Pause {
@@ -25,30 +28,36 @@ struct Pause {
     until: Instant,
 }
 
-/// The pauses of one shard's deliveries.
-#[derive(Default)]
+/// The pauses of one shard's deliveries, since the last deploy or change of owner.
 pub(super) struct Backoff {
+    since: Instant,
     /// By receiver and sender; `None`: all senders.
     pauses: HashMap<(RoomName, Option<RoomName>), Pause>,
 }
 
 impl Backoff {
-    /// Whether events from one room to another have to wait at that time.
-    pub(super) fn is_paused(&self, from: &RoomName, to: &RoomName, at: Instant) -> bool {
-        let is_paused = |from| self.pauses.get(&(to.clone(), from)).is_some_and(|pause| pause.until >= at);
-        !self.pauses.is_empty() && (is_paused(None) || is_paused(Some(from.clone())))
+    pub(super) fn new() -> Self {
+        Self { since: Instant::now(), pauses: HashMap::new() }
     }
 
-    /// Begins a pause that is longer than the one before, unless the room has taken events since.
-    pub(super) fn pause(&mut self, to: RoomName, obstacle: Obstacle, has_progressed: bool, now: Instant) {
-        let (key, first, factor, longest) = match obstacle {
-            Obstacle::Unavailable => ((to, None), RETRY, 2, RETRY_MAX),
-            Obstacle::AppFailed { from, left } => ((to, Some(from)), APP_RETRY, 4, left),
+    /// Whether events to a room have to wait at that time: those of one sender, or with `None` those of all.
+    pub(super) fn is_paused(&self, to: &RoomName, from: Option<&RoomName>, at: Instant) -> bool {
+        self.pauses.get(&(to.clone(), from.cloned())).is_some_and(|pause| pause.until >= at)
+    }
+
+    /// Begins a pause, which is the longer the longer the obstacle has lasted.
+    pub(super) fn pause(&mut self, to: RoomName, obstacle: Obstacle, now: Instant) {
+        let (from, length) = match obstacle {
+            Obstacle::Unavailable { has_progressed } => {
+                let before = self.pauses.get(&(to.clone(), None)).filter(|_| !has_progressed);
+                (None, before.map_or(RETRY, |before| RETRY_MAX.min(2 * before.length)))
+            }
+            // These grow fast: each attempt costs the worker's time, and it usually takes a deploy to help.
+            Obstacle::AppFailed { from, overdue, left } => {
+                (Some(from), APP_RETRY.max(3 * overdue.min(now - self.since)).min(left))
+            }
         };
-        // Progress of other senders says nothing about the event that an app fails at.
-        let before = self.pauses.get(&key).filter(|_| !has_progressed || key.1.is_some());
-        let length = before.map_or(first, |before| before.length * factor).max(first).min(longest);
-        self.pauses.insert(key, Pause { length, until: now + length });
+        self.pauses.insert((to, from), Pause { length, until: now + length });
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -71,24 +80,26 @@ mod tests {
     }
 
     #[test]
-    fn pauses_grow_up_to_their_bound_and_hold_up_no_other_receiver() {
-        let failed = || Obstacle::AppFailed { from: room("a"), left: Duration::from_secs(100) };
-        let table: [(fn() -> Obstacle, _, _); 2] = [
-            (|| Obstacle::Unavailable, [250, 500, 1_000, 2_000, 4_000, 4_000], true),
-            (failed, [1_000, 4_000, 16_000, 64_000, 100_000, 100_000], false),
-        ];
-        for (obstacle, pauses, holds_up_other_senders) in table {
-            let (mut backoff, mut now) = (Backoff::default(), Instant::now());
-            for pause in pauses.map(Duration::from_millis) {
-                assert!(!backoff.is_paused(&room("a"), &room("to"), now));
-                backoff.pause(room("to"), obstacle(), false, now);
-                assert_eq!(backoff.forget_before(now), Some(now + pause));
-                assert!(backoff.is_paused(&room("a"), &room("to"), now));
-                assert!(!backoff.is_paused(&room("a"), &room("other"), now));
-                assert_eq!(backoff.is_paused(&room("b"), &room("to"), now), holds_up_other_senders);
-                now += pause + Duration::from_millis(1);
-            }
-            assert_eq!(backoff.forget_before(now), None);
+    fn pauses_for_an_unavailable_room_double_until_it_takes_events() {
+        let (mut backoff, now) = (Backoff::new(), Instant::now());
+        let pauses = [false, false, false, false, false, false, true].map(|has_progressed| {
+            backoff.pause(room("to"), Obstacle::Unavailable { has_progressed }, now);
+            (backoff.forget_before(now).unwrap() - now).as_millis()
+        });
+        assert_eq!(pauses, [250, 500, 1_000, 2_000, 4_000, 4_000, 250]);
+        assert!(backoff.is_paused(&room("to"), None, now) && !backoff.is_paused(&room("other"), None, now));
+        assert_eq!(backoff.forget_before(now + RETRY_MAX), None);
+    }
+
+    #[test]
+    fn pause_after_a_failure_follows_how_long_this_version_has_failed_at_the_event() {
+        for seconds in [[0, 900, 3_600, 1], [16, 900, 3_584, 48], [900, 0, 2_700, 1], [3_590, 9_000, 10, 10]]
+        {
+            let [overdue, deployed_for, left, expected] = seconds.map(Duration::from_secs);
+            let mut backoff = Backoff::new();
+            let now = backoff.since + deployed_for;
+            backoff.pause(room("to"), Obstacle::AppFailed { from: room("a"), overdue, left }, now);
+            assert_eq!(backoff.forget_before(now), Some(now + expected), "{seconds:?}");
         }
     }
 }

@@ -66,14 +66,14 @@ pub(crate) async fn run(edge: &Arc<Edge>) {
 async fn serve(edge: &Arc<Edge>, shard: ShardId) {
     // In the ownership that began then, nothing is due before that time: a store may be slow to pass what was deleted there.
     let mut begin = (None, Timestamp(0));
-    let (mut backoff, mut versions) = (Backoff::default(), edge.apps.versions());
+    let (mut backoff, mut versions) = (Backoff::new(), edge.apps.versions());
     loop {
         let pause = match edge.host.route(shard) {
             Route::Owned(owned) => {
                 if begin.0 != Some(owned.begun()) {
                     let forgets = sabotage::is(Bug::TellDropped);
                     begin = (Some(owned.begun()), if forgets { owned.now() } else { Timestamp(0) });
-                    backoff = Backoff::default();
+                    backoff = Backoff::new();
                 }
                 deliver_due(edge, &owned, &mut begin.1, &mut backoff).await
             }
@@ -85,7 +85,7 @@ async fn serve(edge: &Arc<Edge>, shard: ShardId) {
         tokio::select! {
             () = edge.apps.told(shard) => {}
             // The new version may take what the old one failed at.
-            Ok(()) = versions.changed() => backoff = Backoff::default(),
+            Ok(()) = versions.changed() => backoff = Backoff::new(),
             () = tokio::time::sleep(pause) => {}
         }
     }
@@ -100,7 +100,7 @@ async fn deliver_due(
 ) -> Duration {
     // All of this pass goes by one moment, so that no pause ends between an event and those that must not overtake it.
     let (view, now, started) = (owned.view(), owned.now(), Instant::now());
-    let (mut last, mut is_behind) = (None, false);
+    let (mut last, mut is_behind, mut skipping) = (None, false, Duration::ZERO);
     let next = loop {
         let (after, from) = (last.take(), *begin);
         let due = move |view: &View| {
@@ -108,6 +108,7 @@ async fn deliver_due(
             let next = read::tells(view, now..=Timestamp(u64::MAX), None, 1)?;
             Ok((due, next.first().map(|(due, _)| due.time)))
         };
+        let reading = Instant::now();
         let (due, next) = match edge.reads.read(&view, due).await {
             Ok(read) => read,
             Err(error) => {
@@ -120,17 +121,24 @@ async fn deliver_due(
         }
         let Some((behind, _)) = due.last().filter(|_| !(is_behind && backoff.is_full())) else { break next };
         last = Some(behind.clone());
-        let count = due.len();
+        let (count, read_in) = (due.len(), reading.elapsed());
         let done = deliver_page(edge, due, (now, started), backoff).await;
-        is_behind |= done.len() < count;
+        if done.len() < count {
+            is_behind = true;
+            skipping += read_in;
+        }
         if !sweep(owned, &done).await {
             return RETRY;
         }
     };
-    if !is_behind {
+    if is_behind {
+        // Each pass reads all events that wait. However many there are, that takes only a small part of the node's time.
+        tokio::time::sleep(LOOK.min(20 * skipping)).await;
+    } else {
         *begin = Timestamp(now.millis().saturating_sub(UNDER_WAY_MAX)).max(*begin);
     }
-    let retry = backoff.forget_before(started).map(|at| at.saturating_duration_since(Instant::now()));
+    let retry =
+        backoff.forget_before(started).map(|at| at.saturating_duration_since(Instant::now()).max(RETRY));
     retry.into_iter().chain(next.map(|next| between(owned.now(), next))).fold(LOOK, Duration::min)
 }
 
@@ -148,15 +156,18 @@ async fn deliver_page(
 ) -> Vec<Due> {
     // A room is told one thing after the other, in the order in which they became due.
     let mut rooms: BTreeMap<RoomName, Vec<(Due, TellRow)>> = BTreeMap::new();
-    for (due, tell) in page.into_iter().filter(|(_, tell)| !backoff.is_paused(&tell.from, &tell.to, started))
-    {
+    let waits = |tell: &TellRow| {
+        backoff.is_paused(&tell.to, None, started)
+            || (backoff.is_paused(&tell.to, Some(&tell.from), started) && !is_logout(edge, tell))
+    };
+    for (due, tell) in page.into_iter().filter(|(_, tell)| !waits(tell)) {
         rooms.entry(tell.to.clone()).or_default().push((due, tell));
     }
     let telling = iter(rooms).map(async |(room, tells)| (room, deliver_all(edge, tells, now).await));
     let mut all = Vec::new();
     for (room, (done, obstacles)) in telling.buffer_unordered(AT_ONCE).collect::<Vec<_>>().await {
         for obstacle in obstacles {
-            backoff.pause(room.clone(), obstacle, !done.is_empty(), Instant::now());
+            backoff.pause(room.clone(), obstacle, Instant::now());
         }
         all.extend(done);
     }
@@ -180,14 +191,15 @@ async fn deliver_all(
     let together = tells.chunk_by(is_together).flat_map(|tells| tells.chunks(TOGETHER_MAX));
     let mut waiting: VecDeque<&[(Due, TellRow)]> = together.collect();
     while let Some(some @ [(due, tell), ..]) = waiting.pop_front() {
-        let left = edge.config.removed_app_grace.saturating_sub(between(due.time, now));
+        let overdue = between(due.time, now);
+        let left = edge.config.removed_app_grace.saturating_sub(overdue);
         match deliver(edge, some, left.is_zero()).await {
             Ok(()) => {
                 edge.apps.metrics.tells.of(TellOutcome::Delivered).inc_by(some.len() as u64);
             }
             Err(error) if may_be_told_later(&error) || owner_lacks_app(edge, &tell.to, &error, left) => {
                 tracing::debug!(from = %tell.from, to = %tell.to, %error, "a room is told later");
-                obstacles.push(Obstacle::Unavailable);
+                obstacles.push(Obstacle::Unavailable { has_progressed: !done.is_empty() });
                 break;
             }
             Err(_) if some.len() > 1 => {
@@ -196,8 +208,10 @@ async fn deliver_all(
             }
             Err(error) if has_app_failed(&error) && !left.is_zero() => {
                 edge.apps.postponed(tell, &error, left);
-                obstacles.push(Obstacle::AppFailed { from: tell.from.clone(), left });
-                waiting.retain(|later| later[0].1.from != tell.from);
+                obstacles.push(Obstacle::AppFailed { from: tell.from.clone(), overdue, left });
+                waiting.retain(|later| {
+                    later.iter().all(|(_, later)| later.from != tell.from || is_logout(edge, later))
+                });
                 continue;
             }
             Err(error) => edge.apps.undelivered(tell, &error),
@@ -205,6 +219,13 @@ async fn deliver_all(
         done.extend(some.iter().map(|(due, _)| due.clone()));
     }
     (done, obstacles)
+}
+
+/// Whether a session tells itself to end. That does not wait behind a timer that fails.
+fn is_logout(edge: &Edge, tell: &TellRow) -> bool {
+    tell.via() == Via::Timer
+        && Ending::of(&tell.event) == Some(Ending::End)
+        && tell.to.app().is_some_and(|app| edge.apps.has_sessions(&app))
 }
 
 /// Whether the room's owner will create it once it has heard of the app that was just deployed, within the time that is `left`.

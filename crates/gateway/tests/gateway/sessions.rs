@@ -25,7 +25,7 @@ const BRIEF: &str = "
         fail() { count.set(-1); },
         remind({ types, to }, { room }) { for (const type of types) tell(to ?? room, { type }); },
       },
-      told: { note() {} },
+      told: { note() {}, bug() { throw new Error('a bug'); } },
       ended(why) {
         if (count.get() === -1) throw new Error('a bug');
         tell('ends:all', { type: 'ended', why, count: count.get() });
@@ -199,7 +199,7 @@ fn remind(types: &[&str]) -> Value {
 #[tokio::test]
 async fn end_that_is_due_together_with_other_timers_runs_ended_and_deletes_the_room() {
     let (_cluster, node) = with_lasting().await;
-    for (count, types) in (1..).zip([["end", "note"], ["note", "end"]]) {
+    for (count, types) in (1..).zip([["end", "note"], ["note", "end"], ["bug", "end"]]) {
         gone(&node, &begin(&node, "lasting", remind(&types)).await).await;
         assert_eq!(ends(&node, count).await.len(), count);
     }

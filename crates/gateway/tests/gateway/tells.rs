@@ -264,3 +264,14 @@ async fn author_reads_what_was_refused_or_told_to_a_room_that_does_not_exist() {
     until(&node, "app_tells_total{outcome=\"delivered\"}", 1.0).await;
     assert_eq!(history(&node, "plain").await, [json!({ "type": "got", "n": 3 })]);
 }
+
+/// The node sends them 64 at a time, for which the worker has too little time.
+#[tokio::test]
+async fn events_that_are_only_too_slow_together_arrive_and_are_no_fault() {
+    let (cluster, node) = one_node().await;
+    cluster.deploy("relay", &RELAY.replace("if (n < 0)", "[].reverse.call({ length: 2e5 }); if (n < 0)"));
+    let events: Vec<_> = (0..64).map(|n| pass("relay:b", n, 0)).collect();
+    node.client("/v1/ws").await.ok("publish", publish("relay:a", &events)).await;
+    assert_eq!(counted(&node, "relay:b", 64).await[63], json!([64, 63, "relay:a", "room"]));
+    assert_eq!(node.scrape().value("app_events_total{outcome=\"failed\"}"), 0.0);
+}

@@ -1,144 +1,46 @@
-//! The publishes to one room with an app: run, proposed and answered, in rounds.
+//! One round of a room's queue: its publishes are run, proposed and answered.
 //!
 //! A round takes what has queued. The app runs each publish upon the ones before it, all of them are proposed, and the next
 //! round begins when the log has answered: then the rows are what they are. The log compares what the app saw with what is
 //! there, and what was run upon something else is run again. So a round may begin with what the last one left, without a look at
 //! the rows, and run a publish that is already stored: the log answers that as it did before.
 //!
-//! A publish that has not run by its deadline does not run any more. Neither does anything else that the same user has sent by then, so
-//! that nothing overtakes a publish that is sent again.
-//!
 //! A refusal goes through the log as well, as a publish upon a state that no room has. The log answers what it would have
 //! answered without an app, and otherwise says what the room is now: if that is what the app saw, the refusal stands. So no
 //! message is refused that an earlier attempt has stored, or may still store. Neither is one accepted later on: the queue remembers
 //! its last refusals for copies that are still on their way.
 
-use std::collections::{HashSet, VecDeque};
+use std::collections::HashSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use futures::future::BoxFuture;
 use roomkeeper_app::{
     Accepted, Error as RunError, Event, Outcome as Handling, Publish as Events, Refusal as AppRefusal, Run,
 };
 use roomkeeper_room::read::{self, RoomInfo};
 use roomkeeper_room::{Command, NewMessage, Outcome, PayloadKind, Publish, Ran, Refusal, RowsError};
 use roomkeeper_sabotage::{self as sabotage, Bug};
-use roomkeeper_types::{
-    AppName, AppVersion, Handled, LifeId, MessageId, Offset, RoomName, ShardId, Timestamp, UserId, Via,
-};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use roomkeeper_types::{AppName, AppVersion, Handled, LifeId, MessageId, Offset, ShardId, Timestamp, Via};
+use tokio::sync::oneshot;
 use tokio::task::unconstrained;
 use tokio::time::{timeout, timeout_at};
 
-use super::removal::REMOVED;
-use super::rows::RoomRows;
-use super::{RoomApps, WAITING_BYTES_MAX};
-use crate::host::{Completion, Owned, SubmitError, View};
+use super::{Job, Queue, WAITING_MAX, bytes_of};
+use crate::app::removal::REMOVED;
+use crate::app::rows::RoomRows;
+use crate::host::{SubmitError, View};
 use crate::metrics::EventOutcome;
 
-/// Publishes that wait for one room's app. Beyond that publishers wait.
-const WAITING_MAX: usize = 256;
 /// Bytes of data after which a round takes no more publishes.
 const ROUND_BYTES: usize = 4 << 20;
-/// How long a room without publishes keeps its queue.
-const IDLE_MAX: Duration = Duration::from_secs(30);
 /// How long the disk may take to say what the room is.
 const READ_MAX: Duration = Duration::from_secs(5);
 
 /// Refusals that a queue remembers. A copy that comes after that many others is handled anew.
 const REFUSALS_MAX: usize = 256;
 
-/// Where publishes to a room come in.
-#[derive(Clone)]
-pub(super) struct Entrance {
-    /// Boxed: the channel of a room that rests has space for many.
-    jobs: mpsc::Sender<Box<Job>>,
-    failures: Arc<AtomicU64>,
-}
-
-struct Job {
-    publish: Publish,
-    done: Completion,
-    /// How many failures there had been when it came.
-    failures: u64,
-    /// After that its sender waits no more.
-    deadline: Instant,
-    /// The room was found to know one of its ids.
-    is_known: bool,
-    _bytes: OwnedSemaphorePermit,
-}
-
-impl Entrance {
-    /// Waits while the queue is full. Dropped while it waits, the publish was never here.
-    pub(super) async fn enter(
-        self,
-        waiting: &Arc<Semaphore>,
-        publish: Publish,
-        deadline: Instant,
-        done: Completion,
-    ) {
-        let failures = self.failures.load(Ordering::Acquire);
-        let bytes = u32::try_from(bytes_of(&publish)).unwrap_or(u32::MAX).min(WAITING_BYTES_MAX);
-        // Never closed.
-        let Ok(bytes) = waiting.clone().acquire_many_owned(bytes).await else { return };
-        let job = Box::new(Job { publish, done, failures, deadline, is_known: false, _bytes: bytes });
-        if let Err(mpsc::error::SendError(job)) = self.jobs.send(job).await {
-            // Not on the caller's stack.
-            tokio::spawn(async move { (job.done)(Err(SubmitError::NotProposed)) });
-        }
-    }
-}
-
-fn bytes_of(publish: &Publish) -> usize {
-    publish.messages.iter().map(|new| new.payload.bytes.len()).sum()
-}
-
-/// Opens the queue of a room for one ownership.
-pub(super) fn open(apps: Arc<RoomApps>, owned: Owned, room: RoomName) -> Entrance {
-    let (sender, jobs) = mpsc::channel(WAITING_MAX);
-    let entrance = Entrance { jobs: sender, failures: Arc::default() };
-    let (lost, failures) = (owned.lost(), entrance.failures.clone());
-    let queue = Queue {
-        apps,
-        owned,
-        room,
-        jobs,
-        failures,
-        lost,
-        waiting: VecDeque::new(),
-        refusals: VecDeque::new(),
-        left: None,
-        life: None,
-        is_certain: false,
-    };
-    tokio::spawn(queue.run());
-    entrance
-}
-
-struct Queue {
-    apps: Arc<RoomApps>,
-    owned: Owned,
-    room: RoomName,
-    jobs: mpsc::Receiver<Box<Job>>,
-    failures: Arc<AtomicU64>,
-    lost: BoxFuture<'static, ()>,
-    /// In order.
-    waiting: VecDeque<Job>,
-    /// The last refusals by the app, each with the publish's ids: one of its messages alone may be fine.
-    refusals: VecDeque<(Vec<MessageId>, Refusal)>,
-    /// The room as the last round left it. `None`: something went otherwise than the queue expected.
-    left: Option<Found>,
-    /// The life whose rows the worker may know. `None`: it may know others.
-    life: Option<Option<LifeId>>,
-    /// Whether no earlier publish can be applied any more that this queue does not know of. If one can, it may take the place
-    /// of the first one of a round, and the second would be taken for one that ran upon it.
-    is_certain: bool,
-}
-
 /// The room as a round finds it.
-struct Found {
+pub(super) struct Found {
     /// Its life, and the offset of its next message. `None`: there is no room yet.
     at: Option<(LifeId, Offset)>,
     /// The app that handles what is published there, and the version that did so last.
@@ -196,134 +98,11 @@ fn is_new(outcome: &Result<Outcome, SubmitError>) -> bool {
 }
 
 impl Queue {
-    async fn run(mut self) {
-        while self.collect().await {
-            if let Err(error) = self.round().await {
-                self.fail(&error);
-            }
-        }
-        // The next queue begins with the rows that are applied.
-        self.apps.runner.forget(self.room).await;
-    }
-
-    /// Waits for publishes. `false`: the queue has ended.
-    async fn collect(&mut self) -> bool {
-        loop {
-            while self.waiting.len() < WAITING_MAX
-                && let Ok(job) = self.jobs.try_recv()
-            {
-                self.take(*job);
-            }
-            if !self.waiting.is_empty() {
-                return true;
-            }
-            let next = tokio::select! {
-                next = timeout(IDLE_MAX, self.jobs.recv()) => next,
-                () = &mut self.lost => {
-                    self.end().await;
-                    return false;
-                }
-            };
-            match next {
-                Ok(Some(job)) => self.take(*job),
-                _ if self.leave() => return false,
-                _ => {}
-            }
-        }
-    }
-
-    fn take(&mut self, job: Job) {
-        if job.failures == self.failures.load(Ordering::Acquire) {
-            self.waiting.push_back(job);
-        } else {
-            (job.done)(Err(SubmitError::NotProposed));
-        }
-    }
-
-    /// Answers copies of what was refused as before: their sender may have been told.
-    fn refuse_copies(&mut self) {
-        let refusal = |job: &Job| {
-            let is_copy =
-                |(ids, _): &&(Vec<_>, _)| ids.iter().eq(job.publish.messages.iter().map(|new| &new.id));
-            self.refusals.iter().find(is_copy).map(|(_, refusal)| refusal.clone())
-        };
-        let refusals: Vec<_> = self.waiting.iter().map(refusal).collect();
-        let mut waiting = VecDeque::with_capacity(refusals.len());
-        for (job, refusal) in self.waiting.drain(..).zip(refusals) {
-            match refusal {
-                Some(refusal) => (job.done)(Ok(Outcome::Refused(refusal))),
-                None => waiting.push_back(job),
-            }
-        }
-        self.waiting = waiting;
-    }
-
-    /// Ends everything that came before this failure was known: nothing may overtake what has failed.
-    fn fail(&mut self, error: &SubmitError) {
-        for job in self.waiting.drain(..) {
-            (job.done)(Err(error.clone()));
-        }
-        self.is_certain = false;
-        self.failures.fetch_add(1, Ordering::AcqRel);
-    }
-
-    /// Ends publishes whose deadline has passed, and everything that their users have sent by now: none of it could know, also
-    /// of copies that were sent through another connection.
-    fn expire(&mut self) {
-        let now = Instant::now();
-        if self.waiting.iter().all(|job| job.deadline > now) {
-            return;
-        }
-        while let Ok(job) = self.jobs.try_recv() {
-            self.take(*job);
-        }
-        let overdue = self.waiting.iter().filter(|job| job.deadline <= now);
-        let users: HashSet<UserId> = overdue.map(|job| job.publish.from.clone()).collect();
-        let is_over = |job: &Job| users.contains(&job.publish.from);
-        let (over, waiting): (VecDeque<_>, _) = self.waiting.drain(..).partition(is_over);
-        self.waiting = waiting;
-        for job in over {
-            (job.done)(Err(SubmitError::Unknown("the room's app had no time for it".to_owned())));
-        }
-        // What is still on its way into the queue could not know either.
-        self.failures.fetch_add(1, Ordering::AcqRel);
-    }
-
-    /// Refuses everything that waits: the room's app rests.
-    fn refuse_all(&mut self, rest: Duration) {
-        // Rounded up, or the retry would come too early.
-        let ms = u32::try_from(rest.as_nanos().div_ceil(1_000_000)).unwrap_or(u32::MAX);
-        for job in self.waiting.drain(..) {
-            (job.done)(Ok(Outcome::Refused(Refusal::AppRests(ms))));
-        }
-    }
-
-    /// Takes the queue away, unless somebody is coming.
-    fn leave(&self) -> bool {
-        let mut queues = self.apps.queues.lock();
-        let key = (self.owned.tenure(), self.room.clone());
-        let is_idle = queues.get(&key).is_none_or(|entrance| entrance.jobs.strong_count() == 1);
-        let leaves = is_idle && self.jobs.is_empty();
-        if leaves {
-            queues.remove(&key);
-        }
-        leaves
-    }
-
-    /// The ownership is over.
-    async fn end(&mut self) {
-        self.apps.queues.lock().remove(&(self.owned.tenure(), self.room.clone()));
-        self.jobs.close();
-        while let Some(job) = self.jobs.recv().await {
-            (job.done)(Err(SubmitError::NotProposed));
-        }
-    }
-
     /// Runs what waits, as far as possible, and answers it.
     ///
     /// # Errors
     /// A publish failed, or nothing can be run now.
-    async fn round(&mut self) -> Result<(), SubmitError> {
+    pub(super) async fn round(&mut self) -> Result<(), SubmitError> {
         self.expire();
         self.refuse_copies();
         if self.waiting.is_empty() {
@@ -365,7 +144,7 @@ impl Queue {
     async fn look(&mut self) -> Result<Found, SubmitError> {
         let (view, name) = (self.owned.view(), self.room.clone());
         let ids = |job: &Job| job.publish.messages.iter().map(|new| new.id).collect::<Vec<_>>();
-        let ids: Vec<_> = self.waiting.iter().map(ids).collect();
+        let ids: Vec<_> = self.waiting.iter().map(|job| ids(job)).collect();
         let read = move |view: &View| {
             let info = read::room(view, &name)?;
             let life = info.as_ref().map(|info| info.life);
@@ -403,7 +182,7 @@ impl Queue {
             let is_new = job.publish.messages.iter().all(|new| ids.insert(new.id));
             is_new && bytes <= ROUND_BYTES
         };
-        self.waiting.iter().take(most).take_while(fits).count().max(1)
+        self.waiting.iter().take(most).map(Box::as_ref).take_while(fits).count().max(1)
     }
 
     /// Lets the app handle the first `count` publishes. Returns a verdict on each, or on fewer: on none if they were refused, or are
@@ -496,7 +275,7 @@ impl Queue {
                 seed: rand::random(),
                 limits: self.apps.limits(app),
                 upgrade: Vec::new(),
-                handled: vec![Handled::default(); job.publish.messages.len()],
+                handled: Vec::new(),
             };
             let (mut is_accepted, mut tells, mut refusal) = (false, false, None);
             match verdict {
@@ -511,6 +290,7 @@ impl Queue {
                     ran = Ran { upon: before, version, upgrade, handled, ..ran };
                 }
             }
+            ran.handled.resize_with(job.publish.messages.len(), Handled::default);
             let publish = Publish { ran: Some(Box::new(ran)), ..job.publish.clone() };
             are_accepted &= is_accepted;
             let (settle, settled) = oneshot::channel();
@@ -528,7 +308,7 @@ impl Queue {
                     (job.done)(outcome);
                     Settled::Answered
                 } else {
-                    Settled::Open(Box::new(job), outcome)
+                    Settled::Open(job, outcome)
                 };
                 // The queue may have ended with its node.
                 drop(settle.send(settled));
@@ -550,7 +330,7 @@ impl Queue {
         for Proposed { upon, is_accepted, refusal, settled } in proposed {
             let (job, outcome) = match settled.await {
                 Ok(Settled::Answered) => continue,
-                Ok(Settled::Open(job, outcome)) => (*job, outcome),
+                Ok(Settled::Open(job, outcome)) => (job, outcome),
                 Err(_) => {
                     as_expected = false;
                     failure.get_or_insert_with(|| SubmitError::Unknown("it was dropped".to_owned()));
@@ -598,8 +378,8 @@ impl Queue {
         let AppRefusal { index, reason, fault } = refusal;
         let outcome = if fault.is_some() { EventOutcome::Failed } else { EventOutcome::Refused };
         self.apps.metrics.events.of(outcome).inc();
-        // The courier sends an event again that the app failed at.
-        let is_final = fault.is_none() || publish.via == Via::Client;
+        // The courier sends an event again that the app failed at, but alone.
+        let is_final = fault.is_none() || publish.via == Via::Client || publish.messages.len() > 1;
         if let Some(fault) = fault {
             self.apps.log(app, Some(&self.room), fault);
         }

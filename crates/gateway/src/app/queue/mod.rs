@@ -1,0 +1,241 @@
+//! The publishes to one room with an app, which wait in order for their [`round`].
+//!
+//! A publish that has not run by its deadline does not run any more. Neither does anything else that the same user has sent by then, so
+//! that nothing overtakes a publish that is sent again.
+
+mod round;
+
+use std::collections::{HashSet, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use futures::future::BoxFuture;
+use roomkeeper_room::{Outcome, Publish, Refusal};
+use roomkeeper_types::{LifeId, MessageId, RoomName, UserId};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::time::timeout;
+
+use super::{RoomApps, WAITING_BYTES_MAX};
+use crate::host::{Completion, Owned, SubmitError};
+use round::Found;
+
+/// Publishes that wait for one room's app. Beyond that publishers wait.
+const WAITING_MAX: usize = 1_024;
+/// How long a room without publishes keeps its queue.
+const IDLE_MAX: Duration = Duration::from_secs(30);
+
+/// Where publishes to a room come in.
+#[derive(Clone)]
+pub(super) struct Entrance {
+    /// Boxed: the channel of a room that rests has space for many.
+    jobs: mpsc::Sender<Box<Job>>,
+    failures: Arc<AtomicU64>,
+}
+
+struct Job {
+    publish: Publish,
+    done: Completion,
+    /// How many failures there had been when it came.
+    failures: u64,
+    /// After that its sender waits no more.
+    deadline: Instant,
+    /// The room was found to know one of its ids.
+    is_known: bool,
+    _bytes: OwnedSemaphorePermit,
+}
+
+impl Entrance {
+    /// Waits while the queue is full. Dropped while it waits, the publish was never here.
+    pub(super) async fn enter(
+        self,
+        waiting: &Arc<Semaphore>,
+        publish: Publish,
+        deadline: Instant,
+        done: Completion,
+    ) {
+        let failures = self.failures.load(Ordering::Acquire);
+        let bytes = u32::try_from(bytes_of(&publish)).unwrap_or(u32::MAX).min(WAITING_BYTES_MAX);
+        // Never closed.
+        let Ok(bytes) = waiting.clone().acquire_many_owned(bytes).await else { return };
+        let job = Box::new(Job { publish, done, failures, deadline, is_known: false, _bytes: bytes });
+        if let Err(mpsc::error::SendError(job)) = self.jobs.send(job).await {
+            // Not on the caller's stack.
+            tokio::spawn(async move { (job.done)(Err(SubmitError::NotProposed)) });
+        }
+    }
+}
+
+fn bytes_of(publish: &Publish) -> usize {
+    publish.messages.iter().map(|new| new.payload.bytes.len()).sum()
+}
+
+/// Opens the queue of a room for one ownership.
+pub(super) fn open(apps: Arc<RoomApps>, owned: Owned, room: RoomName) -> Entrance {
+    let (sender, jobs) = mpsc::channel(WAITING_MAX);
+    let entrance = Entrance { jobs: sender, failures: Arc::default() };
+    let (lost, failures) = (owned.lost(), entrance.failures.clone());
+    let queue = Queue {
+        apps,
+        owned,
+        room,
+        jobs,
+        failures,
+        lost,
+        waiting: VecDeque::new(),
+        refusals: VecDeque::new(),
+        left: None,
+        life: None,
+        is_certain: false,
+    };
+    tokio::spawn(queue.run());
+    entrance
+}
+
+struct Queue {
+    apps: Arc<RoomApps>,
+    owned: Owned,
+    room: RoomName,
+    jobs: mpsc::Receiver<Box<Job>>,
+    failures: Arc<AtomicU64>,
+    lost: BoxFuture<'static, ()>,
+    /// In order.
+    waiting: VecDeque<Box<Job>>,
+    /// The last refusals by the app, each with the publish's ids: one of its messages alone may be fine.
+    refusals: VecDeque<(Vec<MessageId>, Refusal)>,
+    /// The room as the last round left it. `None`: something went otherwise than the queue expected.
+    left: Option<Found>,
+    /// The life whose rows the worker may know. `None`: it may know others.
+    life: Option<Option<LifeId>>,
+    /// Whether no earlier publish can be applied any more that this queue does not know of. If one can, it may take the place
+    /// of the first one of a round, and the second would be taken for one that ran upon it.
+    is_certain: bool,
+}
+
+impl Queue {
+    async fn run(mut self) {
+        while self.collect().await {
+            if let Err(error) = self.round().await {
+                self.fail(&error);
+            }
+        }
+        // The next queue begins with the rows that are applied.
+        self.apps.runner.forget(self.room).await;
+    }
+
+    /// Waits for publishes. `false`: the queue has ended.
+    async fn collect(&mut self) -> bool {
+        loop {
+            while self.waiting.len() < WAITING_MAX
+                && let Ok(job) = self.jobs.try_recv()
+            {
+                self.take(job);
+            }
+            if !self.waiting.is_empty() {
+                return true;
+            }
+            let next = tokio::select! {
+                next = timeout(IDLE_MAX, self.jobs.recv()) => next,
+                () = &mut self.lost => {
+                    self.end().await;
+                    return false;
+                }
+            };
+            match next {
+                Ok(Some(job)) => self.take(job),
+                _ if self.leave() => return false,
+                _ => {}
+            }
+        }
+    }
+
+    fn take(&mut self, job: Box<Job>) {
+        if job.failures == self.failures.load(Ordering::Acquire) {
+            self.waiting.push_back(job);
+        } else {
+            (job.done)(Err(SubmitError::NotProposed));
+        }
+    }
+
+    /// Answers copies of what was refused as before: their sender may have been told.
+    fn refuse_copies(&mut self) {
+        if self.refusals.is_empty() {
+            return;
+        }
+        let refusal = |job: &Job| {
+            let is_copy =
+                |(ids, _): &&(Vec<_>, _)| ids.iter().eq(job.publish.messages.iter().map(|new| &new.id));
+            self.refusals.iter().find(is_copy).map(|(_, refusal)| refusal.clone())
+        };
+        let refusals: Vec<_> = self.waiting.iter().map(|job| refusal(job)).collect();
+        let mut waiting = VecDeque::with_capacity(refusals.len());
+        for (job, refusal) in self.waiting.drain(..).zip(refusals) {
+            match refusal {
+                Some(refusal) => (job.done)(Ok(Outcome::Refused(refusal))),
+                None => waiting.push_back(job),
+            }
+        }
+        self.waiting = waiting;
+    }
+
+    /// Ends everything that came before this failure was known: nothing may overtake what has failed.
+    fn fail(&mut self, error: &SubmitError) {
+        for job in self.waiting.drain(..) {
+            (job.done)(Err(error.clone()));
+        }
+        self.is_certain = false;
+        self.failures.fetch_add(1, Ordering::AcqRel);
+    }
+
+    /// Ends publishes whose deadline has passed, and everything that their users have sent by now: none of it could know, also
+    /// of copies that were sent through another connection.
+    fn expire(&mut self) {
+        let now = Instant::now();
+        if self.waiting.iter().all(|job| job.deadline > now) {
+            return;
+        }
+        while let Ok(job) = self.jobs.try_recv() {
+            self.take(job);
+        }
+        let overdue = self.waiting.iter().filter(|job| job.deadline <= now);
+        let users: HashSet<UserId> = overdue.map(|job| job.publish.from.clone()).collect();
+        let is_over = |job: &Job| users.contains(&job.publish.from);
+        let (over, waiting): (VecDeque<_>, _) = self.waiting.drain(..).partition(|job| is_over(job));
+        self.waiting = waiting;
+        for job in over {
+            (job.done)(Err(SubmitError::Unknown("the room's app had no time for it".to_owned())));
+        }
+        // What is still on its way into the queue could not know either.
+        self.failures.fetch_add(1, Ordering::AcqRel);
+    }
+
+    /// Refuses everything that waits: the room's app rests.
+    fn refuse_all(&mut self, rest: Duration) {
+        // Rounded up, or the retry would come too early.
+        let ms = u32::try_from(rest.as_nanos().div_ceil(1_000_000)).unwrap_or(u32::MAX);
+        for job in self.waiting.drain(..) {
+            (job.done)(Ok(Outcome::Refused(Refusal::AppRests(ms))));
+        }
+    }
+
+    /// Takes the queue away, unless somebody is coming.
+    fn leave(&self) -> bool {
+        let mut queues = self.apps.queues.lock();
+        let key = (self.owned.tenure(), self.room.clone());
+        let is_idle = queues.get(&key).is_none_or(|entrance| entrance.jobs.strong_count() == 1);
+        let leaves = is_idle && self.jobs.is_empty();
+        if leaves {
+            queues.remove(&key);
+        }
+        leaves
+    }
+
+    /// The ownership is over.
+    async fn end(&mut self) {
+        self.apps.queues.lock().remove(&(self.owned.tenure(), self.room.clone()));
+        self.jobs.close();
+        while let Some(job) = self.jobs.recv().await {
+            (job.done)(Err(SubmitError::NotProposed));
+        }
+    }
+}
