@@ -12,7 +12,7 @@ export default app({
   },
   views: {
     result() {
-      const counts: Record<string, number> = {};
+      const counts: Record<string, number> = Object.create(null); // a choice may be "constructor"
       for (const [, choice] of votes.list()) counts[choice] = (counts[choice] ?? 0) + 1;
       return counts;
     },

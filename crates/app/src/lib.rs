@@ -18,6 +18,7 @@ mod link;
 mod numbers;
 mod process;
 mod protocol;
+mod rota;
 mod rows;
 mod runner;
 mod sandbox;

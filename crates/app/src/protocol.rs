@@ -64,7 +64,7 @@ pub(crate) enum FromWorker {
         time: Duration,
         elapsed: Duration,
     },
-    /// All tasks are done.
+    /// All tasks are done, or their turn is over: then the node sends the rest again.
     Finished,
 }
 

@@ -1,8 +1,11 @@
 //! The node's side: gives the worker what is to be run, answers its questions, and starts another one when it is lost.
 
+mod job;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::io;
+use std::iter;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,19 +15,19 @@ use futures::future::BoxFuture;
 use lru::LruCache;
 use roomkeeper_types::{AppCode, AppLimits, AppName, AppVersion, RoomName};
 use tokio::sync::{mpsc, oneshot};
-use xxhash_rust::xxh3::xxh3_64;
 
 use crate::process::{Process, Program};
-use crate::protocol::{
-    About, FromWorker, Line, Load, Outcome, Page, Publish, Range, Reads, Refusal, Run, Seen, Task, ToWorker,
-    View,
-};
+use crate::protocol::{About, FromWorker, Line, Load, Outcome, Page, Range, Run, Seen, Task, ToWorker, View};
+use crate::rota::Rota;
 use crate::time::{KILL_AFTER, PublishLimit};
 use crate::waste::Waste;
+use job::{Job, Reply, suspect};
 
 /// The worker is killed when it takes this long to load an app.
 const LOAD_MAX: Duration = Duration::from_secs(5);
-/// Jobs that wait for the worker; beyond that callers wait.
+/// Jobs of one app that wait for the worker; beyond that its events and views fail, and may be retried.
+const WAITING_MAX: usize = 16_384;
+/// Jobs that arrive during one turn; beyond that callers wait.
 const QUEUE: usize = 1_024;
 /// Jobs that the worker gets at a time. Others collect meanwhile.
 const BATCH_MAX: usize = 256;
@@ -84,30 +87,6 @@ pub struct Runner {
     workers_lost: Arc<AtomicU64>,
 }
 
-type Reply<T> = oneshot::Sender<Result<T, Error>>;
-
-enum Job {
-    Load {
-        load: Load,
-        reply: Reply<Result<About, String>>,
-    },
-    Run {
-        run: Run,
-        rows: Arc<dyn Rows>,
-        /// Of the first publishes.
-        done: Vec<Outcome>,
-        /// Whether one of the publishes may have ended a worker: then the worker tells of each one before the next one runs.
-        one_by_one: bool,
-        reply: Reply<Vec<Outcome>>,
-    },
-    View {
-        view: View,
-        rows: Arc<dyn Rows>,
-        reply: Reply<Seen>,
-    },
-    Forget(RoomName),
-}
-
 impl Runner {
     /// Starts the worker when there is something to run. Needs a tokio runtime.
     #[must_use]
@@ -118,6 +97,7 @@ impl Runner {
         let keeper = Keeper {
             options,
             apps: BTreeMap::new(),
+            waiting: Rota::new(),
             process: None,
             suspects: LruCache::new(SUSPECTS),
             waste: Waste::new(),
@@ -181,11 +161,21 @@ impl Runner {
 struct Keeper {
     options: Options,
     apps: BTreeMap<AppName, Load>,
+    waiting: Rota<Party, Job>,
     process: Option<Process>,
     /// Publishes, views and loads that may have ended a worker, by [`Job::suspects`].
     suspects: LruCache<u64, ()>,
     waste: Waste,
     workers_lost: Arc<AtomicU64>,
+}
+
+/// Those who take turns at the worker.
+#[derive(PartialEq)]
+enum Party {
+    /// New versions: a fix does not wait behind the events of the app that it fixes.
+    Loads,
+    /// The rooms named after an app; `None`: all rooms with other names.
+    Rooms(Option<AppName>),
 }
 
 /// What the worker does next.
@@ -196,19 +186,14 @@ enum Step {
 }
 
 impl Keeper {
-    async fn run(mut self, mut queue: mpsc::Receiver<Job>) {
-        while let Some(job) = queue.recv().await {
-            let mut bytes = job.bytes();
-            let mut jobs = vec![job];
-            while jobs.len() < BATCH_MAX
-                && bytes < BATCH_BYTES
-                && let Ok(job) = queue.try_recv()
-            {
-                bytes += job.bytes();
-                jobs.push(job);
-            }
-            while !jobs.is_empty() {
-                jobs = self.work(jobs).await;
+    async fn run(mut self, mut inbox: mpsc::Receiver<Job>) {
+        while let Some(job) = inbox.recv().await {
+            self.enqueue(job);
+            self.enqueue_all(&mut inbox);
+            while let Some(batch) = self.waiting.current().map(take_batch) {
+                let unfinished = self.work(batch).await;
+                self.enqueue_all(&mut inbox);
+                self.waiting.pass(unfinished);
             }
         }
         if let Some(process) = self.process {
@@ -216,7 +201,21 @@ impl Keeper {
         }
     }
 
-    /// Lets the worker do these jobs. Returns those that another worker has to do, since this one ended.
+    fn enqueue_all(&mut self, inbox: &mut mpsc::Receiver<Job>) {
+        iter::from_fn(|| inbox.try_recv().ok()).take(QUEUE).for_each(|job| self.enqueue(job));
+    }
+
+    fn enqueue(&mut self, job: Job) {
+        // By the room's name, so that all jobs of a room keep their order.
+        let of_room = |room: &RoomName| Party::Rooms(room.app().filter(|app| self.apps.contains_key(app)));
+        let queue = self.waiting.queue(job.room().map_or(Party::Loads, of_room));
+        if queue.len() >= WAITING_MAX && job.needs().is_some() {
+            return job.fail(&Error::Worker("too many rooms of this app wait for it".into()));
+        }
+        queue.push_back(job);
+    }
+
+    /// Lets the worker do these jobs. Returns those that are left when their turn is over, or the worker has ended.
     async fn work(&mut self, jobs: Vec<Job>) -> Vec<Job> {
         let process = match self.process.take() {
             Some(process) => Ok(process),
@@ -261,8 +260,15 @@ impl Keeper {
         }
         match self.carry_out(&mut process, tasks, &mut steps).await {
             Ok(()) => {
+                let mut unfinished = Vec::new();
+                for step in steps {
+                    match step {
+                        Step::Job(job) => unfinished.push(job),
+                        Step::Reload(app) => _ = process.loaded.remove(&app),
+                    }
+                }
                 self.process = Some(process);
-                Vec::new()
+                unfinished
             }
             Err(error) => {
                 tracing::warn!(%error, "app worker ended: starting another one");
@@ -309,9 +315,10 @@ impl Keeper {
                 Step::Job(Job::Run { run, rows, done, one_by_one, .. }) => {
                     while let Some(publish) = run.publishes.get(done.len()) {
                         let limit = PublishLimit::new(publish.events.len(), self.options.is_fresh).kill;
-                        let FromWorker::Done(outcome) = self.report(process, limit, Some(&**rows)).await?
-                        else {
-                            return Err(out_of_turn());
+                        let outcome = match self.report(process, limit, Some(&**rows)).await? {
+                            FromWorker::Done(outcome) => outcome,
+                            FromWorker::Finished => return Ok(()),
+                            _ => return Err(out_of_turn()),
                         };
                         if let Outcome::Accepted(accepted) = &outcome {
                             run.next = accepted.next(run.next);
@@ -324,9 +331,10 @@ impl Keeper {
                     }
                 }
                 Step::Job(Job::View { rows, .. }) => {
-                    let FromWorker::Seen(seen) = self.report(process, KILL_AFTER, Some(&**rows)).await?
-                    else {
-                        return Err(out_of_turn());
+                    let seen = match self.report(process, KILL_AFTER, Some(&**rows)).await? {
+                        FromWorker::Seen(seen) => seen,
+                        FromWorker::Finished => return Ok(()),
+                        _ => return Err(out_of_turn()),
                     };
                     if let Some(Step::Job(Job::View { reply, .. })) = steps.pop_front() {
                         let _ = reply.send(Ok(seen));
@@ -412,128 +420,18 @@ impl Keeper {
     }
 }
 
+fn take_batch(queue: &mut VecDeque<Job>) -> Vec<Job> {
+    let (mut batch, mut bytes) = (Vec::new(), 0);
+    while batch.len() < BATCH_MAX
+        && bytes < BATCH_BYTES
+        && let Some(job) = queue.pop_front()
+    {
+        bytes += job.bytes();
+        batch.push(job);
+    }
+    batch
+}
+
 fn out_of_turn() -> io::Error {
     io::Error::other("it does not keep to the protocol")
-}
-
-/// Names a publish; again, it has the same number.
-fn suspect(publish: &Publish) -> u64 {
-    xxh3_64(&publish.events.first().map_or([0; 16], |event| event.id.0))
-}
-
-impl Job {
-    fn task(&self) -> Task {
-        match self {
-            Self::Load { load, .. } => Task::Load(load.clone()),
-            Self::Run { run, done, one_by_one, .. } => {
-                let mut run = run.clone();
-                run.publishes.drain(..done.len());
-                Task::Run { run, one_by_one: *one_by_one }
-            }
-            Self::View { view, .. } => Task::View(view.clone()),
-            Self::Forget(room) => Task::Forget(room.clone()),
-        }
-    }
-
-    /// The app that must be loaded before.
-    fn needs(&self) -> Option<&AppName> {
-        match self {
-            Self::Run { run, .. } => Some(&run.app),
-            Self::View { view, .. } => Some(&view.app),
-            Self::Load { .. } | Self::Forget(_) => None,
-        }
-    }
-
-    /// The room whose events or view it is.
-    fn room(&self) -> Option<&RoomName> {
-        match self {
-            Self::Run { run, .. } => Some(&run.room),
-            Self::View { view, .. } => Some(&view.room),
-            Self::Load { .. } | Self::Forget(_) => None,
-        }
-    }
-
-    /// How many events the publish has that runs now.
-    fn running_events(&self) -> usize {
-        let Self::Run { run, done, .. } = self else { return 0 };
-        run.publishes.get(done.len()).map_or(0, |publish| publish.events.len())
-    }
-
-    /// Whether nobody waits for its result any more.
-    fn is_abandoned(&self) -> bool {
-        match self {
-            Self::Run { reply, .. } => reply.is_closed(),
-            Self::View { reply, .. } => reply.is_closed(),
-            Self::Load { .. } | Self::Forget(_) => false,
-        }
-    }
-
-    /// About how long its task is.
-    fn bytes(&self) -> usize {
-        match self {
-            Self::Load { load, .. } => load.code.files.values().map(String::len).sum(),
-            Self::Run { run, .. } => {
-                run.publishes.iter().flat_map(|publish| &publish.events).map(|event| event.data.len()).sum()
-            }
-            Self::View { view, .. } => view.args.len(),
-            Self::Forget(_) => 0,
-        }
-    }
-
-    /// Names what may have ended the worker: the same publish, view or load again has the same number. Several publishes may have if
-    /// the worker did not tell of them one by one.
-    fn suspects(&self) -> Vec<u64> {
-        match self {
-            Self::Load { load, .. } => {
-                vec![xxh3_64(format!("load {} {}", load.app, load.version).as_bytes())]
-            }
-            Self::Run { run, done, one_by_one, .. } => {
-                let most = if *one_by_one { 1 } else { usize::MAX };
-                run.publishes.iter().skip(done.len()).take(most).map(suspect).collect()
-            }
-            Self::View { view, .. } => {
-                let View { app, room, name, args, from, .. } = view;
-                vec![xxh3_64(format!("view {app} {room} {name} {args:?} {from}").as_bytes())]
-            }
-            Self::Forget(_) => Vec::new(),
-        }
-    }
-
-    /// Answers what runs now with a refusal. Returns what is left of the job.
-    fn refuse(self, fault: &str) -> Option<Self> {
-        let refusal = Refusal::failed(0, fault.to_owned());
-        match self {
-            Self::Load { reply, .. } => drop(reply.send(Ok(Err(fault.to_owned())))),
-            // It depends on no row, so that no change runs it again.
-            Self::View { reply, .. } => {
-                drop(reply.send(Ok(Seen::Refused { refusal, reads: Reads::default() })))
-            }
-            Self::Run { run, rows, mut done, one_by_one, reply } => {
-                done.push(Outcome::Refused(refusal));
-                if done.len() < run.publishes.len() {
-                    return Some(Self::Run { run, rows, done, one_by_one, reply });
-                }
-                drop(reply.send(Ok(done)));
-            }
-            Self::Forget(_) => {}
-        }
-        None
-    }
-
-    /// Tells the caller that nothing was run.
-    fn fail(self, error: &Error) {
-        match self {
-            Self::Load { reply, .. } => drop(reply.send(Err(error.clone()))),
-            Self::Run { mut done, reply, run, .. } => match done.is_empty() {
-                true => drop(reply.send(Err(error.clone()))),
-                // What is done stands; the rest is to be run again.
-                false => {
-                    done.resize(run.publishes.len(), Outcome::Unsettled);
-                    drop(reply.send(Ok(done)));
-                }
-            },
-            Self::View { reply, .. } => drop(reply.send(Err(error.clone()))),
-            Self::Forget(_) => {}
-        }
-    }
 }

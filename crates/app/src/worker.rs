@@ -27,7 +27,7 @@ use crate::typescript::TypeScript;
 /// Contexts that are kept, one an app: with [`sandbox::MEMORY_MAX`] this bounds the worker's memory. The app that was used longest
 /// ago gets a new one when it is needed.
 pub(crate) const CONTEXTS_MAX: usize = 16;
-/// A room that has used the processor for this long leaves the rest of its publishes for its next turn.
+/// An app or room that has used the processor for this long leaves the rest of its work for its next turn.
 const TURN_MAX: Duration = Duration::from_millis(50);
 
 struct App {
@@ -65,7 +65,12 @@ pub(crate) fn serve(link: Link) -> io::Result<()> {
         match message {
             None => return Ok(()),
             Some(ToWorker::Work(tasks)) => {
+                let mut turn = None;
                 for task in tasks {
+                    let runs_code = matches!(task, Task::Run { .. } | Task::View(_));
+                    if runs_code && turn.get_or_insert_with(Stopwatch::start).used() > TURN_MAX {
+                        break;
+                    }
                     // So that the node knows which one runs.
                     worker.turn.borrow_mut().link.send()?;
                     worker.work(task)?;

@@ -1,7 +1,9 @@
 //! Apps that do what they should not. Each gets a clear error, to the client or to the app's author, and the worker serves the next
 //! room unharmed.
 
+use futures::stream::{FuturesUnordered, StreamExt};
 use roomkeeper_app::Program;
+use roomkeeper_types::Via;
 use serde_json::{Value, json};
 
 use crate::world::{Answer, World, process};
@@ -262,7 +264,7 @@ async fn hostile_clients_are_refused_and_the_app_is_not_blamed() {
         ("{", "cannot be read as JSON"),
         (&deep, "cannot be read as JSON"),
     ] {
-        let mut publish = world.publishes("eve", roomkeeper_types::Via::Client, &[Value::Null]);
+        let mut publish = world.publishes("eve", Via::Client, &[Value::Null]);
         publish.events[0].data = data.to_owned().into();
         let run = world.run_of("good:1", vec![publish]);
         let rows = world.room("good:1");
@@ -280,4 +282,29 @@ async fn hostile_clients_are_refused_and_the_app_is_not_blamed() {
         world.publish("good:1", "ann", std::slice::from_ref(&polite)).await,
         Answer::Ok(vec![polite["data"].clone()])
     );
+}
+
+/// Counts turns, not time: the clock's event comes last, and does not wait for all that came before.
+#[tokio::test]
+async fn app_with_many_slow_rooms_holds_up_another_app_for_one_turn() {
+    for handler in
+        ["for (;;);", "[].reverse.call({ length: 1e6 })", "'a'.repeat(4e6).indexOf('a'.repeat(1e6) + 'b')"]
+    {
+        let mut world = with_clocks().await;
+        world.load("bad", 1, &app(handler)).await.unwrap();
+        let runner = world.runner.clone();
+        let rooms = (0..24).map(|n| (format!("bad:{n}"), "bad")).chain([("clock:a".to_owned(), "start")]);
+        let mut runs = FuturesUnordered::new();
+        for (room, kind) in rooms {
+            let publish =
+                world.publishes("eve", Via::Client, &[json!({ "type": kind, "entry": "a", "at": 1 })]);
+            let run = runner.run(world.run_of(&room, vec![publish]), world.room(&room));
+            runs.push(async move { (kind, run.await) });
+        }
+        let mut before = 0;
+        while let ("bad", _) = runs.next().await.unwrap() {
+            before += 1;
+        }
+        assert!(before < 12, "{handler}: the clock waited for {before} rooms");
+    }
 }
