@@ -30,11 +30,16 @@ async fn acks_of_earlier_requests_do_not_confirm_a_read() {
     let lead = leader(&followers).await;
     let (node, _open) = (followers.remove(lead), valves.remove(lead));
     let group = &node.group;
-    eventually("followers that have caught up", || {
+    let caught_up = || {
         let status = group.status();
         status.matched.iter().all(|(_, matched)| *matched == status.last).then_some(())
-    })
-    .await;
+    };
+    // Once a follower has caught up, the leader opens a stream to it, which may begin with a request without entries. A valve that held
+    // back that ack would stop the stream. The ack of a later entry shows that nothing is in flight.
+    eventually("followers that have caught up", caught_up).await;
+    let before = group.status().last;
+    group.propose(None, Bytes::from_static(b"first")).await.unwrap();
+    eventually("the acks of the first entry", || caught_up().filter(|()| group.status().last > before)).await;
 
     valves.iter().for_each(|valve| valve.set(Flow::RequestsOnly));
     let before = group.status().last;
