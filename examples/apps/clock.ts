@@ -4,12 +4,16 @@ type Entry = { from: number; to?: number };
 const entries = table<Entry>("entries"); // rows of this room: kept, replicated, sorted by key
 const newest = value<{ entry: string; to?: number }>("newest");
 const SKEW_MS = 60_000; // how far the clocks of two devices may differ
-const checkTime = (at: number, now: number) => at <= now + SKEW_MS || refuse("this device's clock is ahead");
+
+function check(entry: string, at: number, now: number) { // clients can send anything, whatever the types say
+  if (typeof entry !== "string" || entry.length > 120 || typeof at !== "number") refuse("expected a short `entry` and a time `at`");
+  if (at > now + SKEW_MS) refuse("this device's clock is ahead");
+}
 
 export default app({
   on: { // what clients publish: {"type": "start", "entry": …, "at": …}
     start({ entry, at }, { now }) {
-      checkTime(at, now);
+      check(entry, at, now);
       const { entry: before, to } = newest.get() ?? { entry, to: at };
       if (to === undefined) return refuse(`${before} is still running`);
       if (at < to - SKEW_MS) refuse(`${entry} begins before ${before} ended`); // it comes late, from a device that was offline
@@ -17,7 +21,7 @@ export default app({
       entries.set(entry, { from: Math.max(at, to) });
     },
     stop({ entry, at }, { now }) {
-      checkTime(at, now);
+      check(entry, at, now);
       const open = entries.get(entry);
       if (!open || open.to !== undefined) return refuse(`${entry} is not running`);
       const to = Math.max(at, open.from);

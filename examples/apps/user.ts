@@ -12,7 +12,7 @@ export default app({
   on: {
     tweet({ text }, { id, from, now, room }) {
       mine(from, room);
-      if (!text || text.length > 280) refuse("a tweet has 1 to 280 characters");
+      if (typeof text !== "string" || !text || text.length > 280) refuse("a tweet has 1 to 280 characters");
       tweets.set(id, { by: from, text, at: now, likes: 0 });
       tell(room, { type: "spread", id });
     },

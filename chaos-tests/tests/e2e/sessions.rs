@@ -95,7 +95,7 @@ async fn session_goes_on_when_its_owner_is_killed_and_ends_once() {
     // The next owner dies before the visitor's time is up.
     cluster.start_node(owner).await.unwrap();
     let next = cluster.owner_of(&room).await.unwrap();
-    assert_eq!(add(&cluster, next, &token, "milk").await["milk"], 1);
+    assert_eq!(add(&cluster, next, &token, "coffee").await["coffee"], 1);
     cluster.kill9(next).await.unwrap();
     let (left, since) = ((next + 1) % 3, Instant::now());
     while orders(&cluster, left).await.is_empty() {
