@@ -74,7 +74,7 @@ export interface Definition {
   };
   /** Runs once at the end of a session, before it is deleted. If it fails, the session is deleted all the same. */
   ended?: (why: "idle" | "lifetime" | "closed", context: Context) => void;
-  /** Changes a room's rows before its first event under a new version of the app. Added fields need none. */
+  /** Changes a room's rows before its first event under each new version of the app; `from` is the version before. Added fields need none. */
   upgrade?: (from: number) => void;
 }
 

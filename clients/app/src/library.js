@@ -76,6 +76,11 @@ function text(value, what) {
   return value;
 }
 
+/** A key at which a list begins or ends. It may be left out, or be empty. */
+function bound(key, what) {
+  return key === undefined || key === null ? undefined : key === "" ? key : text(key, what);
+}
+
 function nameOf(value) {
   return value === null || value === undefined ? String(value) : `a ${typeof value}`;
 }
@@ -163,7 +168,7 @@ export function library(host) {
   const apps = new WeakSet();
 
   const refuse = (reason) => {
-    const why = String(reason);
+    const why = String(reason).toWellFormed();
     host.refuse(why);
     throw new Refused(why);
   };
@@ -221,7 +226,8 @@ export function library(host) {
           whole(limit, LIST_MAX, "list({ limit })");
           whole(last, LIST_MAX, "list({ last })");
           if (limit !== undefined && last !== undefined) throw new TypeError("list: use limit or last, not both");
-          return parse(host.list(name, after ?? undefined, before ?? undefined, limit ?? last, last !== undefined));
+          const [from, to] = [bound(after, "list({ after })"), bound(before, "list({ before })")];
+          return parse(host.list(name, from, to, limit ?? last, last !== undefined));
         },
       });
     },

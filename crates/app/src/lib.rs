@@ -35,3 +35,4 @@ pub use protocol::{
     SessionPlace, View,
 };
 pub use runner::{Error, Options, Rows, Runner};
+pub use worker::TURN_MAX;

@@ -3,7 +3,7 @@
 //! ```text
 //! frame    length u32 big-endian, then a message in postcard
 //! node     Work(tasks) ………………………………………………………………… Rows(page) …………
-//! worker        Loaded │ Done │ Seen, one a publish, view or load … Read(range) … Log … Failed … Finished
+//! worker        Loaded │ Done │ Seen, one a publish, view or load … Read(range) … Log … Stopped … Finished
 //! ```
 //!
 //! The worker does one [`ToWorker::Work`] at a time, in order, and sends the results of several publishes together. Between a
@@ -52,13 +52,13 @@ pub(crate) enum FromWorker {
     Loaded(Result<About, String>),
     /// Of one publish of [`Task::Run`].
     Done(Outcome),
-    /// Of [`Task::View`].
-    Seen(Seen),
+    /// Of [`Task::View`], with its CPU time.
+    Seen(Seen, Duration),
     /// The worker needs rows of the room whose task it does.
     Read(Range),
     Log(Line),
-    /// A publish or view in this room has failed after this `time` on a processor, for which it needed `elapsed`. Its result follows.
-    Failed {
+    /// A publish or view in this room was stopped after this `time` on a processor, for which it needed `elapsed`. Its result follows.
+    Stopped {
         app: AppName,
         room: RoomName,
         time: Duration,

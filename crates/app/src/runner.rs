@@ -9,7 +9,7 @@ use std::iter;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use lru::LruCache;
@@ -17,7 +17,7 @@ use roomkeeper_types::{AppCode, AppLimits, AppName, AppVersion, RoomName};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::process::{Process, Program};
-use crate::protocol::{About, FromWorker, Line, Load, Outcome, Page, Range, Run, Seen, Task, ToWorker, View};
+use crate::protocol::{About, FromWorker, Line, Load, Outcome, Page, Range, Run, Seen, ToWorker, View};
 use crate::rota::Rota;
 use crate::time::{KILL_AFTER, PublishLimit};
 use crate::waste::Waste;
@@ -73,7 +73,7 @@ pub enum Error {
     /// Retry later.
     #[error("the worker that runs apps is not available: {0}")]
     Worker(String),
-    /// Events of the room or of its app have failed for too long in all. Retry after this time.
+    /// Too many events of the room or of its app had to be stopped. Retry after this time.
     #[error("the room's app has spent too much time on events that failed: try again in {} ms", .0.as_millis())]
     Rests(Duration),
 }
@@ -136,18 +136,19 @@ impl Runner {
         self.ask(|reply| Job::Run { run, rows, done: Vec::new(), one_by_one: false, reply }).await
     }
 
-    /// Computes a view of what is applied at this node.
+    /// Computes a view of what is applied at this node. Also returns the CPU time that this took.
     ///
     /// # Errors
     /// Nothing was run.
-    pub async fn view(&self, view: View, rows: Arc<dyn Rows>) -> Result<Seen, Error> {
+    pub async fn view(&self, view: View, rows: Arc<dyn Rows>) -> Result<(Seen, Duration), Error> {
         self.ask(|reply| Job::View { view, rows, reply }).await
     }
 
-    /// Forgets a room's rows: what the worker ran upon them was not applied, or another node owns the room now.
-    pub async fn forget(&self, room: RoomName) {
+    /// Forgets a room's rows: what the worker ran upon them was not applied, or another node owns the room now. Later runs of
+    /// `app` do not overtake this.
+    pub async fn forget(&self, app: AppName, room: RoomName) {
         // A keeper that is gone knows no rows.
-        let _ = self.jobs.send(Job::Forget(room)).await;
+        let _ = self.jobs.send(Job::Forget(app, room)).await;
     }
 
     async fn ask<T>(&self, job: impl FnOnce(Reply<T>) -> Job) -> Result<T, Error> {
@@ -161,28 +162,13 @@ impl Runner {
 struct Keeper {
     options: Options,
     apps: BTreeMap<AppName, Load>,
-    waiting: Rota<Party, Job>,
+    /// By [`Job::party`].
+    waiting: Rota<Option<AppName>, Job>,
     process: Option<Process>,
     /// Publishes, views and loads that may have ended a worker, by [`Job::suspects`].
     suspects: LruCache<u64, ()>,
     waste: Waste,
     workers_lost: Arc<AtomicU64>,
-}
-
-/// Those who take turns at the worker.
-#[derive(PartialEq)]
-enum Party {
-    /// New versions: a fix does not wait behind the events of the app that it fixes.
-    Loads,
-    /// The rooms named after an app; `None`: all rooms with other names.
-    Rooms(Option<AppName>),
-}
-
-/// What the worker does next.
-enum Step {
-    /// Load an app that it had before it was started again.
-    Reload(AppName),
-    Job(Job),
 }
 
 impl Keeper {
@@ -206,103 +192,120 @@ impl Keeper {
     }
 
     fn enqueue(&mut self, job: Job) {
-        // By the room's name, so that all jobs of a room keep their order.
-        let of_room = |room: &RoomName| Party::Rooms(room.app().filter(|app| self.apps.contains_key(app)));
-        let queue = self.waiting.queue(job.room().map_or(Party::Loads, of_room));
+        let queue = self.waiting.queue(job.party().cloned());
         if queue.len() >= WAITING_MAX && job.needs().is_some() {
             return job.fail(&Error::Worker("too many rooms of this app wait for it".into()));
         }
         queue.push_back(job);
     }
 
-    /// Lets the worker do these jobs. Returns those that are left when their turn is over, or the worker has ended.
+    /// Lets the worker do these jobs of one party. Returns those that are left when their turn is over, or the worker has ended.
     async fn work(&mut self, jobs: Vec<Job>) -> Vec<Job> {
-        let process = match self.process.take() {
-            Some(process) => Ok(process),
-            None => Process::start(&self.options.program).await,
-        };
-        let mut process = match process {
+        let mut jobs: VecDeque<Job> = jobs.into_iter().filter_map(|job| self.admit(job)).collect();
+        if jobs.is_empty() {
+            return Vec::new();
+        }
+        let mut process = match self.process_for(jobs.iter().find_map(Job::needs)).await {
             Ok(process) => process,
+            // A worker that is still there has to forget what it was asked to.
+            Err(error) if self.process.is_some() => {
+                let (failed, others): (Vec<_>, _) = jobs.into_iter().partition(|job| job.needs().is_some());
+                failed.into_iter().for_each(|job| job.fail(&error));
+                return others;
+            }
             Err(error) => {
-                tracing::error!(%error, "app worker does not start");
-                self.workers_lost.fetch_add(1, Ordering::Relaxed);
-                jobs.into_iter().for_each(|job| job.fail(&Error::Worker(error.to_string())));
+                jobs.into_iter().for_each(|job| job.fail(&error));
                 return Vec::new();
             }
         };
-        let (mut tasks, mut steps) = (Vec::new(), VecDeque::new());
-        for mut job in jobs {
-            if job.is_abandoned() {
-                continue;
-            }
-            if let Job::Run { run, one_by_one, .. } = &mut job {
-                let is_suspect = |publish| self.suspects.contains(&suspect(publish));
-                *one_by_one = !self.suspects.is_empty() && run.publishes.iter().any(is_suspect);
-            }
-            if let Some(app) = job.needs() {
-                let Some(load) = self.apps.get(app) else {
-                    let error = Error::NoApp(app.clone());
-                    job.fail(&error);
-                    continue;
-                };
-                let rest = job.room().and_then(|room| self.waste.rest((app, load.version), room));
-                if let Some(rest) = rest {
-                    job.fail(&Error::Rests(rest));
-                    continue;
-                }
-                if process.loaded.insert(app.clone()) {
-                    tasks.push(Task::Load(load.clone()));
-                    steps.push_back(Step::Reload(app.clone()));
-                }
-            }
-            tasks.push(job.task());
-            steps.push_back(Step::Job(job));
-        }
-        match self.carry_out(&mut process, tasks, &mut steps).await {
+        match self.carry_out(&mut process, &mut jobs).await {
             Ok(()) => {
-                let mut unfinished = Vec::new();
-                for step in steps {
-                    match step {
-                        Step::Job(job) => unfinished.push(job),
-                        Step::Reload(app) => _ = process.loaded.remove(&app),
-                    }
-                }
                 self.process = Some(process);
-                unfinished
+                jobs.into()
             }
             Err(error) => {
-                tracing::warn!(%error, "app worker ended: starting another one");
-                self.workers_lost.fetch_add(1, Ordering::Relaxed);
-                process.end().await;
-                self.blame(steps, &error)
+                self.discard(process, &error).await;
+                self.blame(jobs, &error)
             }
         }
     }
 
-    /// Removes from `steps` what is done.
-    async fn carry_out(
-        &mut self,
-        process: &mut Process,
-        tasks: Vec<Task>,
-        steps: &mut VecDeque<Step>,
-    ) -> io::Result<()> {
-        process.write(&ToWorker::Work(tasks)).await?;
-        while let Some(step) = steps.front_mut() {
-            match step {
-                Step::Reload(app) => match self.report(process, LOAD_MAX, None).await? {
-                    FromWorker::Loaded(Ok(_)) => {}
-                    // Its events will say so too.
-                    FromWorker::Loaded(Err(error)) => {
-                        tracing::error!(%app, %error, "app does not load any more")
-                    }
-                    _ => return Err(out_of_turn()),
-                },
-                Step::Job(Job::Forget(_)) => {}
-                Step::Job(Job::Load { .. }) => {
+    /// Returns the job if it is to be done now. Otherwise it is answered, if anybody still waits for it.
+    fn admit(&mut self, mut job: Job) -> Option<Job> {
+        if job.is_abandoned() {
+            return None;
+        }
+        if let Job::Run { run, one_by_one, .. } = &mut job {
+            let is_suspect = |publish| self.suspects.contains(&suspect(publish));
+            *one_by_one = !self.suspects.is_empty() && run.publishes.iter().any(is_suspect);
+        }
+        let Some((app, room)) = job.needs().zip(job.room()) else { return Some(job) };
+        let error = match self.apps.get(app).map(|load| self.waste.rest((app, load.version), room)) {
+            None => Error::NoApp(app.clone()),
+            Some(Some(rest)) => Error::Rests(rest),
+            Some(None) => return Some(job),
+        };
+        job.fail(&error);
+        None
+    }
+
+    /// Takes the worker, with this app loaded. Starts a new one if there is none.
+    async fn process_for(&mut self, app: Option<&AppName>) -> Result<Process, Error> {
+        let process = match self.process.take() {
+            Some(process) => process,
+            None => Process::start(&self.options.program).await.map_err(|error| {
+                tracing::error!(%error, "app worker does not start");
+                self.workers_lost.fetch_add(1, Ordering::Relaxed);
+                Error::Worker(error.to_string())
+            })?,
+        };
+        match app.filter(|app| !process.loaded.contains(*app)).and_then(|app| self.apps.get(app)) {
+            Some(load) => self.reload(process, load.clone()).await,
+            None => Ok(process),
+        }
+    }
+
+    /// Gives a new worker an app that the last one had. If that fails, the app's next turn tries again.
+    async fn reload(&mut self, mut process: Process, load: Load) -> Result<Process, Error> {
+        let (app, begun) = (load.app.clone(), Instant::now());
+        let (reply, loaded) = oneshot::channel();
+        let ran = self.carry_out(&mut process, &mut VecDeque::from([Job::Load { load, reply }])).await;
+        let why = match ran {
+            Ok(()) => {
+                let Ok(Ok(Err(why))) = loaded.await else { return Ok(process) };
+                self.process = Some(process);
+                why
+            }
+            Err(error) => {
+                self.discard(process, &error).await;
+                error.to_string()
+            }
+        };
+        let time = begun.elapsed().min(KILL_AFTER);
+        self.charge(&app, None, (time, time));
+        let error = Error::Worker(format!("the app {app} did not load, and its log says why"));
+        let text = format!("the app did not load in a new worker: {why}");
+        (self.options.log)(Line { app, room: None, level: "error".to_owned(), text });
+        Err(error)
+    }
+
+    async fn discard(&mut self, process: Process, error: &io::Error) {
+        tracing::warn!(%error, "app worker ended: starting another one");
+        self.workers_lost.fetch_add(1, Ordering::Relaxed);
+        process.end().await;
+    }
+
+    /// Removes from `jobs` what is done.
+    async fn carry_out(&mut self, process: &mut Process, jobs: &mut VecDeque<Job>) -> io::Result<()> {
+        process.write(&ToWorker::Work(jobs.iter().map(Job::task).collect())).await?;
+        while let Some(job) = jobs.front_mut() {
+            match job {
+                Job::Forget(..) => {}
+                Job::Load { .. } => {
                     let FromWorker::Loaded(loaded) = self.report(process, LOAD_MAX, None).await? else {
                         return Err(out_of_turn());
                     };
-                    if let Some(Step::Job(Job::Load { load, reply })) = steps.pop_front() {
+                    if let Some(Job::Load { load, reply }) = jobs.pop_front() {
                         if loaded.is_ok() {
                             process.loaded.insert(load.app.clone());
                             self.apps.insert(load.app.clone(), load);
@@ -312,7 +315,7 @@ impl Keeper {
                     }
                     continue;
                 }
-                Step::Job(Job::Run { run, rows, done, one_by_one, .. }) => {
+                Job::Run { run, rows, done, one_by_one, .. } => {
                     while let Some(publish) = run.publishes.get(done.len()) {
                         let limit = PublishLimit::new(publish.events.len(), self.options.is_fresh).kill;
                         let outcome = match self.report(process, limit, Some(&**rows)).await? {
@@ -330,19 +333,19 @@ impl Keeper {
                         done.push(outcome);
                     }
                 }
-                Step::Job(Job::View { rows, .. }) => {
+                Job::View { rows, .. } => {
                     let seen = match self.report(process, KILL_AFTER, Some(&**rows)).await? {
-                        FromWorker::Seen(seen) => seen,
+                        FromWorker::Seen(seen, time) => (seen, time),
                         FromWorker::Finished => return Ok(()),
                         _ => return Err(out_of_turn()),
                     };
-                    if let Some(Step::Job(Job::View { reply, .. })) = steps.pop_front() {
+                    if let Some(Job::View { reply, .. }) = jobs.pop_front() {
                         let _ = reply.send(Ok(seen));
                     }
                     continue;
                 }
             }
-            if let Some(Step::Job(Job::Run { done, reply, .. })) = steps.pop_front() {
+            if let Some(Job::Run { done, reply, .. }) = jobs.pop_front() {
                 let _ = reply.send(Ok(done));
             }
         }
@@ -363,8 +366,8 @@ impl Keeper {
         loop {
             match process.read(budget).await? {
                 FromWorker::Log(line) => (self.options.log)(line),
-                FromWorker::Failed { app, room, time, elapsed } => {
-                    self.note_failure(&app, &room, (time, elapsed));
+                FromWorker::Stopped { app, room, time, elapsed } => {
+                    self.charge(&app, Some(&room), (time, elapsed));
                 }
                 FromWorker::Read(range) => {
                     let rows = rows.ok_or_else(out_of_turn)?;
@@ -376,47 +379,34 @@ impl Keeper {
         }
     }
 
-    fn note_failure(&mut self, app: &AppName, room: &RoomName, time: (Duration, Duration)) {
+    /// See [`Waste::add`].
+    fn charge(&mut self, app: &AppName, room: Option<&RoomName>, time: (Duration, Duration)) {
         if let Some(load) = self.apps.get(app) {
             self.waste.add((app, load.version), room, time);
         }
     }
 
-    /// The worker ended at the first of these steps. What ended it twice is refused; the rest is to be done again.
-    fn blame(&mut self, mut steps: VecDeque<Step>, error: &io::Error) -> Vec<Job> {
-        let culprit = steps.pop_front();
-        let jobs = steps.into_iter().filter_map(|step| match step {
-            Step::Job(job) => Some(job),
-            Step::Reload(_) => None,
-        });
-        match culprit {
-            None => jobs.collect(),
-            Some(Step::Reload(app)) => {
-                let (lost, rest): (Vec<_>, Vec<_>) = jobs.partition(|job| job.needs() == Some(&app));
-                let why = Error::Worker(format!("it ended while it loaded \"{app}\": {error}"));
-                lost.into_iter().for_each(|job| job.fail(&why));
-                rest
-            }
-            Some(Step::Job(job)) => {
-                if let (Some(app), Some(room)) = (job.needs(), job.room()) {
-                    let time = PublishLimit::new(job.running_events(), self.options.is_fresh).kill;
-                    self.note_failure(app, room, (time, time));
-                }
-                let suspects = job.suspects();
-                let job = match suspects[..] {
-                    [suspect] if self.suspects.pop(&suspect).is_some() => {
-                        job.refuse(&format!("it ended the worker twice: {error}"))
-                    }
-                    _ => {
-                        for suspect in suspects {
-                            self.suspects.put(suspect, ());
-                        }
-                        Some(job)
-                    }
-                };
-                job.into_iter().chain(jobs).collect()
-            }
+    /// The worker ended at the first of these jobs. What ended it twice is refused; the rest is to be done again.
+    fn blame(&mut self, mut jobs: VecDeque<Job>, error: &io::Error) -> Vec<Job> {
+        let Some(job) = jobs.pop_front() else { return Vec::new() };
+        if let Some(app) = job.needs() {
+            let time = PublishLimit::new(job.running_events(), self.options.is_fresh).kill;
+            self.charge(app, job.room(), (time, time));
+            self.charge(app, None, (time, time));
         }
+        let suspects = job.suspects();
+        let job = match suspects[..] {
+            [suspect] if self.suspects.pop(&suspect).is_some() => {
+                job.refuse(&format!("it ended the worker twice: {error}"))
+            }
+            _ => {
+                for suspect in suspects {
+                    self.suspects.put(suspect, ());
+                }
+                Some(job)
+            }
+        };
+        job.into_iter().chain(jobs).collect()
     }
 }
 

@@ -37,6 +37,10 @@
     delete globalThis[name];
   }
 
+  // Their setters would work on a frozen object too.
+  delete Error.prepareStackTrace;
+  define(Error, "stackTraceLimit", Error.stackTraceLimit);
+
   const shown = (value) => {
     if (typeof value === "string") return value;
     if (value instanceof Error) return `${value}\n${value.stack ?? ""}`.trimEnd();
@@ -46,7 +50,7 @@
       return String(value);
     }
   };
-  const log = (level) => (...values) => host.log(level, values.map(shown).join(" "));
+  const log = (level) => (...values) => host.log(level, values.map(shown).join(" ").toWellFormed());
   const console = { debug: log("debug"), log: log("info"), info: log("info"), warn: log("warn"), error: log("error") };
   define(globalThis, "console", console);
 
@@ -76,6 +80,7 @@
       globalThis,
       ...[function* () {}, async function () {}, async function* () {}].map(getPrototypeOf),
       ...[[][Symbol.iterator](), new Map().entries(), new Set().values(), ""[Symbol.iterator](), "".matchAll(/a/g)].map(getPrototypeOf),
+      ...[[].values().drop(0), Iterator.from({ next() {} }), Iterator.concat()].map(getPrototypeOf),
     ]);
     for (const object of found) {
       const add = (value) => {

@@ -43,6 +43,8 @@ pub(crate) enum Failure {
     Refused(String),
     /// The app failed: for its author.
     Fault(String),
+    /// The code was stopped at a time limit: for its author.
+    TooSlow(String),
     /// The context has no memory left.
     OutOfMemory(String),
     /// [`Turn::halt`] says why.
@@ -142,7 +144,8 @@ impl Sandbox {
                     match files.take_failure() {
                         Some(why) => why,
                         None if watch.is_over.get() => format!("{entry} took more than {limit:?} to load"),
-                        None => what,
+                        None if files.code.files.keys().any(|file| what.starts_with(file)) => what,
+                        None => format!("{entry}: {what}"),
                     }
                 }
             })
@@ -206,7 +209,7 @@ impl Sandbox {
             let stopped = result.as_ref().err().and_then(|(what, _)| what.split_once(": "));
             let place = stopped.map(|(place, _)| place).filter(|place| place.contains(':'));
             let place = place.map_or_else(String::new, |place| format!("{place}: "));
-            return Err(Failure::Fault(format!("{place}it ran longer than {EVENT_MAX:?} and was stopped")));
+            return Err(Failure::TooSlow(format!("{place}it ran longer than {EVENT_MAX:?} and was stopped")));
         }
         if let Some(reason) = turn.refused.take() {
             return Err(Failure::Refused(reason));

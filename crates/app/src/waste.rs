@@ -1,7 +1,9 @@
-//! How long rooms and apps may keep the worker busy with events that fail.
+//! How long rooms and apps may keep the worker busy with code that has to be stopped.
 //!
-//! All apps of a node share one worker, which takes 50 ms to stop an event that loops. So it counts the time of events and views that
-//! fail, for each room and each app. One that exceeds its allowance rests: none of its events run until enough time has passed.
+//! All apps of a node share one worker, which takes 50 ms to stop an event that loops. That time is charged to the event's room. The
+//! app as a whole is charged only for what harms other apps in spite of their turns, such as killing the worker: anybody may be able to
+//! create rooms, and must not lock other users out. A room or app that exceeds its allowance rests: none of its events run until enough
+//! time has passed.
 
 use std::num::NonZeroUsize;
 use std::time::{Duration, Instant};
@@ -37,12 +39,12 @@ impl Waste {
         Self { settled_at: LruCache::new(REMEMBERED) }
     }
 
-    /// Counts the time that a failed event or view of a room took: on a processor, and by the clock until now. On a busy machine the
-    /// second is longer; it makes up for nothing.
+    /// Charges a room, or with `None` its whole app, with wasted time: on a processor, and by the clock until now. On a busy machine
+    /// the second is longer; it makes up for nothing.
     pub(crate) fn add(
         &mut self,
         (app, version): (&AppName, AppVersion),
-        room: &RoomName,
+        room: Option<&RoomName>,
         time: (Duration, Duration),
     ) {
         self.add_at((app, version), room, time, Instant::now());
@@ -61,15 +63,14 @@ impl Waste {
     fn add_at(
         &mut self,
         (app, version): (&AppName, AppVersion),
-        room: &RoomName,
+        room: Option<&RoomName>,
         (time, elapsed): (Duration, Duration),
         now: Instant,
     ) {
         let begun = now.checked_sub(elapsed).unwrap_or(now);
-        for (room, allowance) in [(Some(room.clone()), ROOM), (None, APP)] {
-            let settled_at = self.settled_at.get_or_insert_mut((app.clone(), version, room), || begun);
-            *settled_at = now.max(*settled_at + elapsed) + time * allowance.one_in;
-        }
+        let allowance = if room.is_some() { ROOM } else { APP };
+        let settled_at = self.settled_at.get_or_insert_mut((app.clone(), version, room.cloned()), || begun);
+        *settled_at = now.max(*settled_at + elapsed) + time * allowance.one_in;
     }
 
     fn rest_at(
@@ -106,10 +107,10 @@ mod tests {
         let [bad, good] = ["clock:bad", "clock:good"].map(|room| room.parse().unwrap());
         for _ in 0..12 {
             assert_eq!(waste.rest_at((&app, V1), &bad, now), None);
-            waste.add_at((&app, V1), &bad, (LOOP, Duration::ZERO), now);
+            waste.add_at((&app, V1), Some(&bad), (LOOP, Duration::ZERO), now);
         }
         assert_eq!(waste.rest_at((&app, V1), &bad, now), None, "the allowance is used up, not exceeded");
-        waste.add_at((&app, V1), &bad, (LOOP, Duration::ZERO), now);
+        waste.add_at((&app, V1), Some(&bad), (LOOP, Duration::ZERO), now);
         assert_eq!(waste.rest_at((&app, V1), &bad, now), Some(ms(1_000)));
         assert_eq!(waste.rest_at((&app, V1), &good, now), None);
         assert_eq!(waste.rest_at((&app, AppVersion(2)), &bad, now), None, "the new version may be better");
@@ -118,14 +119,14 @@ mod tests {
     }
 
     #[test]
-    fn app_that_fails_in_many_rooms_gets_a_fifth_of_the_time_and_others_go_on() {
+    fn app_that_keeps_wasting_time_gets_a_fifth_of_the_time_and_others_go_on() {
         let (mut waste, begun) = (Waste::new(), Instant::now());
         let (app, other) = ("bad".parse().unwrap(), "good".parse().unwrap());
         let mut wasted = Duration::ZERO;
         for step in 0..60_000_u64 {
             let (now, room) = (begun + ms(step), format!("bad:{step}").parse().unwrap());
             if waste.rest_at((&app, V1), &room, now).is_none() {
-                waste.add_at((&app, V1), &room, (LOOP, Duration::ZERO), now);
+                waste.add_at((&app, V1), None, (LOOP, Duration::ZERO), now);
                 wasted += LOOP;
             }
             assert_eq!(waste.rest_at((&other, V1), &room, now), None);
@@ -141,7 +142,7 @@ mod tests {
         for _ in 0..13 {
             assert_eq!(waste.rest_at((&app, V1), &room, now), None);
             now += ms(2_000);
-            waste.add_at((&app, V1), &room, (LOOP, ms(2_000)), now);
+            waste.add_at((&app, V1), Some(&room), (LOOP, ms(2_000)), now);
         }
         assert_eq!(waste.rest_at((&app, V1), &room, now), Some(ms(1_000)));
     }
@@ -150,7 +151,7 @@ mod tests {
     fn time_that_was_made_up_for_is_forgotten() {
         let (mut waste, now, app) = (Waste::new(), Instant::now(), "a".parse().unwrap());
         let room = "a:1".parse().unwrap();
-        waste.add_at((&app, V1), &room, (LOOP, Duration::ZERO), now);
+        waste.add_at((&app, V1), Some(&room), (LOOP, Duration::ZERO), now);
         waste.rest_at((&app, V1), &room, now + ms(1_000));
         assert!(waste.settled_at.is_empty());
     }

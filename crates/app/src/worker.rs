@@ -28,7 +28,7 @@ use crate::typescript::TypeScript;
 /// ago gets a new one when it is needed.
 pub(crate) const CONTEXTS_MAX: usize = 16;
 /// An app or room that has used the processor for this long leaves the rest of its work for its next turn.
-const TURN_MAX: Duration = Duration::from_millis(50);
+pub const TURN_MAX: Duration = Duration::from_millis(50);
 
 struct App {
     version: AppVersion,
@@ -99,8 +99,9 @@ impl Worker {
             }
             Task::Run { run, one_by_one } => self.run(run, one_by_one),
             Task::View(view) => {
+                let stopwatch = Stopwatch::start();
                 let seen = self.see(&view)?;
-                self.say(&FromWorker::Seen(seen))
+                self.say(&FromWorker::Seen(seen, stopwatch.used()))
             }
             Task::Forget(room) => {
                 self.rooms.forget(&room);
@@ -128,14 +129,14 @@ impl Worker {
         turn.limits = limits;
     }
 
-    /// Tells the node how much time an attempt has wasted, if the app failed at it.
+    /// Tells the node how much time an attempt has wasted, if it was stopped at a limit. An exception costs no more than a refusal.
     fn report_waste(&self, attempt: Stopwatch, failure: Option<&Failure>) -> io::Result<()> {
         let turn = &mut *self.turn.borrow_mut();
-        let (Some(Failure::Fault(_) | Failure::OutOfMemory(_)), Some(room)) = (failure, &turn.room) else {
+        let (Some(Failure::TooSlow(_) | Failure::OutOfMemory(_)), Some(room)) = (failure, &turn.room) else {
             return Ok(());
         };
         let (app, room) = (turn.app.clone(), room.clone());
-        turn.link.write(&FromWorker::Failed { app, room, time: attempt.used(), elapsed: attempt.elapsed() })
+        turn.link.write(&FromWorker::Stopped { app, room, time: attempt.used(), elapsed: attempt.elapsed() })
     }
 
     /// Lets an app's code run.
@@ -262,10 +263,10 @@ impl Worker {
                 let why =
                     format!("a publish of {count} events ran longer than {time_max:?}: send fewer at a time");
                 // It is no fault of the app that the node put many events of another room together: it sends them again one by one.
-                let failure = if publish.via == Via::Client { Failure::Fault } else { Failure::Refused };
+                let failure = if publish.via == Via::Client { Failure::TooSlow } else { Failure::Refused };
                 return Ok(Err((index, failure(why))));
             }
-            let handled = match readable(&event.data) {
+            let handled = match readable(&event.data, publish.via) {
                 Ok(data) => self.handle(name, room, now, publish, event, data)?,
                 Err(why) => Err(Failure::Refused(why)),
             };
@@ -336,7 +337,7 @@ impl Worker {
             None => Ok(()),
         };
         let mut reads = std::mem::take(&mut self.turn.borrow_mut().reads);
-        let value = match (upgraded, readable(&view.args)) {
+        let value = match (upgraded, readable(&view.args, Via::Client)) {
             (Ok(()), Ok(args)) => self.call(&view.app, |sandbox| {
                 sandbox.see(&view.name, args, view.from.as_str(), view.room.as_str())
             })?,
@@ -349,10 +350,10 @@ impl Worker {
     }
 }
 
-/// JSON of a client that JavaScript reads as it is.
-fn readable(json: &[u8]) -> Result<&str, String> {
+/// JSON that JavaScript reads as its sender meant it. Rooms and timers send numbers that JavaScript wrote, so only clients are checked.
+fn readable(json: &[u8], via: Via) -> Result<&str, String> {
     let text = str::from_utf8(json).map_err(|_| "the data is not JSON text".to_owned())?;
-    match first_inexact(json) {
+    match first_inexact(json).filter(|_| via == Via::Client) {
         Some(number) => {
             Err(format!("{number:.40} is a number that JavaScript would change: send it as a string"))
         }
@@ -360,9 +361,9 @@ fn readable(json: &[u8]) -> Result<&str, String> {
     }
 }
 
-/// It loaded once, and not again after the worker was started anew.
+/// The node loads an app before it sends work for it.
 fn unloaded() -> Failure {
-    Failure::Fault("the app could not be loaded again".into())
+    Failure::Fault("the worker does not have the app".into())
 }
 
 fn over(error: AppLimitError) -> Failure {
@@ -372,7 +373,9 @@ fn over(error: AppLimitError) -> Failure {
 fn refusal(index: u32, failure: Failure) -> Refusal {
     match failure {
         Failure::Refused(reason) => Refusal { index, reason, fault: None },
-        Failure::Fault(fault) | Failure::OutOfMemory(fault) => Refusal::failed(index, fault),
+        Failure::Fault(fault) | Failure::TooSlow(fault) | Failure::OutOfMemory(fault) => {
+            Refusal::failed(index, fault)
+        }
         Failure::Halted => Refusal::failed(index, "its rows could not be read".into()),
     }
 }

@@ -68,7 +68,7 @@ async fn figures() -> Result<()> {
         let (room, from) = ("clock:view".parse()?, "ann".parse()?);
         let (name, args) = ("since".into(), r#"{"day": 0}"#.into());
         let view = View { app: app.clone(), room, name, args, from, ran_last: None };
-        let Seen::Value { .. } = runner.view(view, Arc::new(NewRoom)).await? else {
+        let (Seen::Value { .. }, _) = runner.view(view, Arc::new(NewRoom)).await? else {
             return Err("no value".into());
         };
     }

@@ -1,6 +1,7 @@
 //! What callers want of the worker, and how they are answered if it cannot do that.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use roomkeeper_types::{AppName, RoomName};
 use tokio::sync::oneshot;
@@ -8,6 +9,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Error, Rows};
 use crate::protocol::{About, Load, Outcome, Publish, Reads, Refusal, Run, Seen, Task, View};
+use crate::time::KILL_AFTER;
 
 pub(super) type Reply<T> = oneshot::Sender<Result<T, Error>>;
 
@@ -28,9 +30,9 @@ pub(super) enum Job {
     View {
         view: View,
         rows: Arc<dyn Rows>,
-        reply: Reply<Seen>,
+        reply: Reply<(Seen, Duration)>,
     },
-    Forget(RoomName),
+    Forget(AppName, RoomName),
 }
 
 /// Names a publish; again, it has the same number.
@@ -48,7 +50,7 @@ impl Job {
                 Task::Run { run, one_by_one: *one_by_one }
             }
             Self::View { view, .. } => Task::View(view.clone()),
-            Self::Forget(room) => Task::Forget(room.clone()),
+            Self::Forget(_, room) => Task::Forget(room.clone()),
         }
     }
 
@@ -57,7 +59,16 @@ impl Job {
         match self {
             Self::Run { run, .. } => Some(&run.app),
             Self::View { view, .. } => Some(&view.app),
-            Self::Load { .. } | Self::Forget(_) => None,
+            Self::Load { .. } | Self::Forget(..) => None,
+        }
+    }
+
+    /// The app in whose turn it runs. New versions have a turn of their own: a fix does not wait behind the events of the app that it
+    /// fixes.
+    pub(super) fn party(&self) -> Option<&AppName> {
+        match self {
+            Self::Forget(app, _) => Some(app),
+            _ => self.needs(),
         }
     }
 
@@ -66,7 +77,7 @@ impl Job {
         match self {
             Self::Run { run, .. } => Some(&run.room),
             Self::View { view, .. } => Some(&view.room),
-            Self::Forget(room) => Some(room),
+            Self::Forget(_, room) => Some(room),
             Self::Load { .. } => None,
         }
     }
@@ -82,7 +93,7 @@ impl Job {
         match self {
             Self::Run { reply, .. } => reply.is_closed(),
             Self::View { reply, .. } => reply.is_closed(),
-            Self::Load { .. } | Self::Forget(_) => false,
+            Self::Load { .. } | Self::Forget(..) => false,
         }
     }
 
@@ -94,7 +105,7 @@ impl Job {
                 run.publishes.iter().flat_map(|publish| &publish.events).map(|event| event.data.len()).sum()
             }
             Self::View { view, .. } => view.args.len(),
-            Self::Forget(_) => 0,
+            Self::Forget(..) => 0,
         }
     }
 
@@ -113,7 +124,7 @@ impl Job {
                 let View { app, room, name, args, from, .. } = view;
                 vec![xxh3_64(format!("view {app} {room} {name} {args:?} {from}").as_bytes())]
             }
-            Self::Forget(_) => Vec::new(),
+            Self::Forget(..) => Vec::new(),
         }
     }
 
@@ -121,10 +132,10 @@ impl Job {
     pub(super) fn refuse(self, fault: &str) -> Option<Self> {
         let refusal = Refusal::failed(0, fault.to_owned());
         match self {
-            Self::Load { reply, .. } => drop(reply.send(Ok(Err(fault.to_owned())))),
+            Self::Load { load, reply } => drop(reply.send(Ok(Err(format!("{}: {fault}", load.code.entry))))),
             // It depends on no row, so that no change runs it again.
             Self::View { reply, .. } => {
-                drop(reply.send(Ok(Seen::Refused { refusal, reads: Reads::default() })))
+                drop(reply.send(Ok((Seen::Refused { refusal, reads: Reads::default() }, KILL_AFTER))))
             }
             Self::Run { run, rows, mut done, one_by_one, reply } => {
                 done.push(Outcome::Refused(refusal));
@@ -133,7 +144,7 @@ impl Job {
                 }
                 drop(reply.send(Ok(done)));
             }
-            Self::Forget(_) => {}
+            Self::Forget(..) => {}
         }
         None
     }
@@ -151,7 +162,7 @@ impl Job {
                 }
             },
             Self::View { reply, .. } => drop(reply.send(Err(error.clone()))),
-            Self::Forget(_) => {}
+            Self::Forget(..) => {}
         }
     }
 }

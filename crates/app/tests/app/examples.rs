@@ -99,3 +99,27 @@ async fn session_answers_its_sender_and_tells_of_its_end() {
     let event: Value = serde_json::from_slice(&tell.event).unwrap();
     assert_eq!(event, json!({"type": "abandoned", "by": "ann", "why": "idle"}));
 }
+
+/// Such values would make the views of other users too long.
+#[tokio::test]
+async fn examples_refuse_values_of_the_wrong_type_or_size() {
+    let mut world = World::new(Program::Thread);
+    for app in ["clock", "poll", "shop", "user"] {
+        world.load_example(app).await;
+    }
+    world.publish("shop:ann", "ann", &[json!({"type": "login", "user": "ann"})]).await;
+    let long = "x".repeat(900);
+    for (app, event) in [
+        ("clock", json!({"type": "start", "entry": long, "at": 1})),
+        ("clock", json!({"type": "start", "entry": "a", "at": "1"})),
+        ("poll", json!({"type": "vote", "choice": long})),
+        ("shop", json!({"type": "login", "user": long})),
+        ("shop", json!({"type": "add", "item": long})),
+        ("shop", json!({"type": "add", "item": "tea", "count": long})),
+        ("shop", json!({"type": "add"})),
+        ("user", json!({"type": "tweet", "text": [long]})),
+    ] {
+        let answer = world.publish(&format!("{app}:ann"), "ann", std::slice::from_ref(&event)).await;
+        assert!(matches!(answer, Answer::Refused(..)), "{:.80}: {answer:?}", event.to_string());
+    }
+}

@@ -62,6 +62,14 @@ const FAULTS: &[(&str, &str, &str)] = &[
     ("method pollution", "Array.prototype.map = () => []", "TypeError"),
     ("pollution by __proto__", "({}).__proto__.x = 1", "TypeError"),
     ("pollution of a constructor", "({}).constructor.assign = null", "TypeError"),
+    ("pollution of iterator helpers", "Object.getPrototypeOf([].values().drop(1)).left = 1", "TypeError"),
+    (
+        "pollution of wrapped iterators",
+        "Object.getPrototypeOf(Iterator.from({ next() {} })).left = 1",
+        "TypeError",
+    ),
+    ("hook for stack traces", "Error.prepareStackTrace = () => 1", "TypeError"),
+    ("stack traces turned off", "Error.stackTraceLimit = 0", "TypeError"),
     ("global left behind", "globalThis.left = 1", "TypeError"),
     ("global replaced", "JSON.parse = () => 1", "TypeError"),
     ("undeclared variable", "undeclared = 1", "undeclared"),
@@ -134,6 +142,7 @@ const FAULTS: &[(&str, &str, &str)] = &[
     ("empty key", "rows.set('', 1)", "is empty"),
     ("number as key", "rows.get(1)", "is a number: expected a string"),
     ("half a character", "rows.set('\\ud800', 1)", "half a character"),
+    ("half a character as a bound", "rows.list({ after: '\\ud800' })", "half a character"),
     ("tell to no room", "tell('no room', { type: 'a' })", "a room name is made of"),
     ("tell without type", "tell(room, {})", "an event is an object with a \"type\""),
     ("list too long", "rows.list({ limit: 1e9 })", "expected a whole number from 0 to 1000"),
@@ -143,7 +152,8 @@ const FAULTS: &[(&str, &str, &str)] = &[
 const FILES: &[(&str, &str, &str)] = &[
     ("syntax", "let a = 1;\nlet b: = 2;", "clock.ts:2:8: SyntaxError"),
     ("script syntax", "let a = 1;\nlet a = 2;", "clock.ts:2: SyntaxError"),
-    ("no app", "export const a = 1;", "no `export default app({ … })`"),
+    ("no app", "export const a = 1;", "clock.ts: TypeError: the file has no `export default app({ … })`"),
+    ("throws a string", "throw 'no';", "clock.ts: threw no"),
     ("not an app", "export default { on: {} };", "no `export default app({ … })`"),
     ("empty file", "", "no `export default app({ … })`"),
     ("missing file", "import { a } from './missing'; a();", "the app has no file missing"),
@@ -287,9 +297,13 @@ async fn hostile_clients_are_refused_and_the_app_is_not_blamed() {
 /// Counts turns, not time: the clock's event comes last, and does not wait for all that came before.
 #[tokio::test]
 async fn app_with_many_slow_rooms_holds_up_another_app_for_one_turn() {
-    for handler in
-        ["for (;;);", "[].reverse.call({ length: 1e6 })", "'a'.repeat(4e6).indexOf('a'.repeat(1e6) + 'b')"]
-    {
+    for (handler, is_named) in [
+        ("for (;;);", true),
+        ("'a'.repeat(4e6).indexOf('a'.repeat(1e6) + 'b')", true),
+        ("[].reverse.call({ length: 1e6 })", true),
+        // Rooms that were created with an app have any name.
+        ("[].reverse.call({ length: 1e6 })", false),
+    ] {
         let mut world = with_clocks().await;
         world.load("bad", 1, &app(handler)).await.unwrap();
         let runner = world.runner.clone();
@@ -298,7 +312,11 @@ async fn app_with_many_slow_rooms_holds_up_another_app_for_one_turn() {
         for (room, kind) in rooms {
             let publish =
                 world.publishes("eve", Via::Client, &[json!({ "type": kind, "entry": "a", "at": 1 })]);
-            let run = runner.run(world.run_of(&room, vec![publish]), world.room(&room));
+            let mut run = world.run_of(&room, vec![publish]);
+            if !is_named {
+                run.room = room.replace(':', "-").parse().unwrap();
+            }
+            let run = runner.run(run, world.room(&room));
             runs.push(async move { (kind, run.await) });
         }
         let mut before = 0;
@@ -307,4 +325,30 @@ async fn app_with_many_slow_rooms_holds_up_another_app_for_one_turn() {
         }
         assert!(before < 12, "{handler}: the clock waited for {before} rooms");
     }
+}
+
+/// Anybody may begin a session, and so have any number of rooms.
+#[tokio::test]
+async fn rooms_whose_events_loop_lock_no_other_room_of_their_app_out() {
+    let mut world = World::new(Program::Thread);
+    world.load("bad", 1, &app("for (;;);")).await.unwrap();
+    for room in 0..45 {
+        world.publish(&format!("bad:{room}"), "eve", &[json!({ "type": "bad" })]).await;
+    }
+    room_counts(&mut world, "bad:innocent", 1, "a room without a failure").await;
+}
+
+/// Most handlers throw when a field is missing, and many users may share a room.
+#[tokio::test]
+async fn events_that_throw_lock_nobody_out_of_their_room() {
+    let mut world = World::new(Program::Thread);
+    world.load("bad", 1, &app("[].reverse.call({ length: 1e5 }); _.missing.field")).await.unwrap();
+    let mut events = vec![json!({ "type": "good" }); 30];
+    events.push(json!({ "type": "bad" }));
+    for _ in 0..150 {
+        let publish = world.publishes("eve", Via::Client, &events);
+        let (run, rows) = (world.run_of("bad:1", vec![publish]), world.room("bad:1"));
+        world.runner.run(run, rows).await.unwrap();
+    }
+    room_counts(&mut world, "bad:1", 1, "events that throw").await;
 }

@@ -256,7 +256,7 @@ async fn room_that_the_worker_does_not_know_waits_until_it_is_settled() {
     assert_eq!(answer(&world.runner.run(second, rows.clone()).await.unwrap()[0]), 2);
 
     // None of it was applied after all.
-    world.runner.forget("counter:1".parse().unwrap()).await;
+    world.runner.forget("counter".parse().unwrap(), "counter:1".parse().unwrap()).await;
     let third = Run { next: next.next(), ..unsettled };
     assert_eq!(world.runner.run(third, rows.clone()).await.unwrap()[0], Outcome::Unsettled);
     let again = run(&mut world, &["add"]);
@@ -423,4 +423,55 @@ async fn upgrade_that_fails_changes_nothing_and_runs_again_with_the_next_version
     }
     world.load("counter", 4, &upgrade("")).await.unwrap();
     assert_eq!(answer(&run_all(&mut world, add).await[0]), 11);
+}
+
+#[tokio::test]
+async fn text_that_is_cut_within_a_character_can_be_logged_and_be_a_reason() {
+    let mut world = World::new(Program::Thread);
+    let source = "import { app, refuse } from 'roomkeeper:app';
+        export default app({ on: { cut() { console.log('hi😀'.slice(0, 3)); refuse('no😀'.slice(0, 3)); } } });";
+    world.load("cut", 1, source).await.unwrap();
+    assert_eq!(world.publish("cut:1", "ann", &event("cut")).await, Answer::Refused(0, "no\u{fffd}".into()));
+    assert_eq!(world.log.lock().unwrap()[0].text, "hi\u{fffd}");
+}
+
+/// JavaScript writes 2^60 as 1152921504606847000, which would be refused from a client.
+#[tokio::test]
+async fn large_number_that_an_app_tells_arrives_unchanged() {
+    let mut world = World::new(Program::Thread);
+    let source = "import { app, tell, value } from 'roomkeeper:app';
+        const same = value('same');
+        export default app({
+          on: { go: () => tell('large:b', { type: 'got', n: 2 ** 60 }) },
+          told: { got: ({ n }) => same.set(n === 2 ** 60) },
+          views: { same: () => same.get() },
+        });";
+    world.load("large", 1, source).await.unwrap();
+    world.publish("large:a", "ann", &event("go")).await;
+    assert_eq!(world.value("large:b", "same", json!({}), "ann").await, true);
+}
+
+/// As an app may that is close to the time limit for loading.
+#[tokio::test]
+async fn app_that_does_not_load_in_the_next_worker_is_tried_again_and_refuses_nothing() {
+    let mut world = world(process()).await;
+    let source = format!("{COUNTER} if (Math.random() < 0.6) throw new Error('not now');");
+    while world.load("moody", 1, &source).await.is_err() {}
+    for round in 0..2 {
+        let stuck = world.publish(&format!("counter:{round}"), "ann", &event("stuck")).await;
+        assert!(matches!(stuck, Answer::Failed(_)), "{stuck:?}");
+        let room = format!("moody:{round}");
+        let publish = world.publishes("ann", Via::Client, &event("add"));
+        let (run, rows) = (world.run_of(&room, vec![publish]), world.room(&room));
+        let outcomes = loop {
+            match world.runner.run(run.clone(), rows.clone()).await {
+                Err(Error::Worker(_)) => {
+                    assert!(world.log.lock().unwrap().pop().unwrap().text.contains("not now"))
+                }
+                Err(Error::Rests(rest)) => tokio::time::sleep(rest).await,
+                ran => break ran.unwrap(),
+            }
+        };
+        assert_eq!(answer(&outcomes[0]), 1);
+    }
 }

@@ -9,16 +9,18 @@ use roomkeeper_types::{AppName, AppVersion};
 
 use super::RoomApps;
 
-/// Pause before the next attempt when the worker is not available.
+/// Pause before the next attempt.
 const RETRY: Duration = Duration::from_secs(1);
+/// Attempts to load a version. It has loaded when it was deployed, but it may be close to the time limit.
+const ATTEMPTS: u32 = 10;
 
 impl RoomApps {
     /// Loads each version that is deployed, for as long as the node runs. Rooms go on with it between two events. Where one
     /// does not load the version before it stays.
     pub(crate) async fn load(&self) -> Infallible {
         let mut deployed = self.deployed.clone();
-        // The last version of each app that was loaded or refused.
-        let mut seen: BTreeMap<AppName, AppVersion> = BTreeMap::new();
+        // The last version of each app, and the attempts that are left for it: none once it is loaded.
+        let mut seen: BTreeMap<AppName, (AppVersion, u32)> = BTreeMap::new();
         loop {
             let apps = deployed.borrow_and_update().clone();
             // One that was removed: what its rooms are sent waits.
@@ -31,39 +33,40 @@ impl RoomApps {
             let mut is_done = true;
             for (app, release) in apps.iter() {
                 let version = release.version;
-                let stays = sabotage::is(Bug::OldVersionStays) && seen.contains_key(app);
-                if stays || seen.get(app) == Some(&version) {
+                let (last, attempts) = seen.entry(app.clone()).or_insert((version, ATTEMPTS));
+                if *last != version && !sabotage::is(Bug::OldVersionStays) {
+                    (*last, *attempts) = (version, ATTEMPTS);
+                }
+                if *attempts == 0 {
                     continue;
                 }
                 match self.runner.load(app.clone(), version, release.code.as_ref().clone()).await {
                     Ok(Ok(about)) => {
                         tracing::info!(%app, %version, "app loaded");
+                        *attempts = 0;
                         self.note_session(app, about.session);
                         self.loaded.send_modify(|loaded| {
                             loaded.insert(app.clone(), version);
                         });
                     }
                     Ok(Err(why)) => {
-                        tracing::warn!(%app, %version, "app does not load: its log says why");
-                        self.log(
-                            app,
-                            None,
-                            format!("{version} does not load, so the one before goes on: {why}"),
-                        );
+                        if *attempts == ATTEMPTS {
+                            tracing::warn!(%app, %version, "app does not load: its log says why");
+                            let text = format!("{version} does not load, so the one before goes on: {why}");
+                            self.log(app, None, text);
+                        }
+                        *attempts -= 1;
                     }
-                    Err(error) => {
-                        tracing::error!(%app, %version, %error, "app is not loaded yet");
-                        is_done = false;
-                        continue;
-                    }
+                    Err(error) => tracing::error!(%app, %version, %error, "app is not loaded yet"),
                 }
-                seen.insert(app.clone(), version);
+                is_done &= *attempts == 0;
             }
-            if !is_done {
-                tokio::time::sleep(RETRY).await;
-            } else if deployed.changed().await.is_err() {
-                // The cluster has stopped.
-                return std::future::pending().await;
+            tokio::select! {
+                () = tokio::time::sleep(RETRY), if !is_done => {}
+                changed = deployed.changed() => if changed.is_err() {
+                    // The cluster has stopped.
+                    return std::future::pending().await;
+                },
             }
         }
     }

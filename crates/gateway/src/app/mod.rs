@@ -2,6 +2,7 @@
 //!
 //! - `loading`: gives the worker the apps that are deployed.
 //! - `queue`: the publishes to one room, each run upon the one before, proposed and answered.
+//! - `budget`: how many bytes may wait in those queues.
 //! - `rows`: the room's rows, for the worker.
 //! - `views`: what is made of them, for those who watch.
 //! - `sessions`: apps whose rooms are sessions.
@@ -9,6 +10,7 @@
 //!
 //! The [`courier`](crate::courier) delivers what apps tell.
 
+mod budget;
 mod loading;
 mod queue;
 mod removal;
@@ -28,12 +30,13 @@ use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::row::TellRow;
 use roomkeeper_room::{Publish, read};
 use roomkeeper_types::{AppName, AppVersion, Apps, Offset, RemovedApps, RoomName, ShardId};
-use tokio::sync::{Notify, Semaphore, watch};
+use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 
 use crate::host::{Completion, Host, Owned, SubmitError, Tenure};
 use crate::hub::Hub;
 use crate::metrics::{AppMetrics, TellOutcome};
+use budget::Budget;
 use queue::Entrance;
 use views::AllViews;
 
@@ -41,8 +44,6 @@ pub(crate) use removal::REMOVED;
 pub(crate) use sessions::SessionNode;
 pub(crate) use views::{ViewId, Viewer, Watching};
 
-/// Most bytes of data that wait for apps, or for the log behind them. Beyond that publishers wait.
-const WAITING_BYTES_MAX: u32 = 64 << 20;
 /// How long a room waits for a version of its app to be loaded.
 const LOAD_PATIENCE: Duration = Duration::from_secs(3);
 
@@ -67,8 +68,7 @@ pub(crate) struct RoomApps {
     /// The rooms whose views are watched.
     views: AllViews,
     hub: Arc<Hub>,
-    /// One permit per byte that waits.
-    bytes: Arc<Semaphore>,
+    budget: Budget,
     reads: Reads,
     /// By shard: notified when an app there has told something.
     told: Vec<Notify>,
@@ -96,7 +96,7 @@ impl RoomApps {
             queues: Mutex::default(),
             views: Mutex::default(),
             hub,
-            bytes: Arc::new(Semaphore::new(WAITING_BYTES_MAX as usize)),
+            budget: Budget::new(),
             reads,
             told: host.shards().iter().map(|_| Notify::new()).collect(),
             metrics,
@@ -108,29 +108,31 @@ impl RoomApps {
         self.runner.workers_lost()
     }
 
-    /// Whether a room has an app: its name says so, or its row. `has_none` remembers that it has none, so that the row is
-    /// not read for each publish.
-    pub(crate) async fn serve(&self, owned: &Owned, room: &RoomName, has_none: &AtomicBool) -> bool {
+    /// The app of a room: its name says which, or its row. `has_none` remembers that it has none, so that the row is not read for
+    /// each publish.
+    pub(crate) async fn app_of(
+        &self,
+        owned: &Owned,
+        room: &RoomName,
+        has_none: &AtomicBool,
+    ) -> Option<AppName> {
         if self.deployed.borrow().is_empty() && self.removed.borrow().is_empty() {
-            return false;
+            return None;
         }
-        if self.named_by(room).is_some() {
-            return true;
-        }
-        if has_none.load(Ordering::Acquire) {
-            return false;
+        let named = self.named_by(room);
+        if named.is_some() || has_none.load(Ordering::Acquire) {
+            return named;
         }
         let name = room.clone();
-        let info = self.reads.read(&owned.view(), move |view| read::room(view, &name)).await;
         // Where the rows cannot be read the log decides, which refuses what an app has not handled.
-        let Ok(info) = info else { return false };
+        let info = self.reads.read(&owned.view(), move |view| read::room(view, &name)).await.ok()?;
         let is_unused = info.as_ref().is_none_or(|info| info.next == Offset::FIRST);
-        if is_unused && self.awaited_by(room, owned.now()).is_some() {
-            return true;
+        if is_unused && let Some(app) = self.awaited_by(room, owned.now()) {
+            return Some(app);
         }
-        let Some(info) = info else { return false };
-        has_none.store(info.app.is_none(), Ordering::Release);
-        info.app.is_some()
+        let app = info?.app.map(|app| app.name);
+        has_none.store(app.is_none(), Ordering::Release);
+        app
     }
 
     /// The deployed app whose name is the first part of the room's.
@@ -144,12 +146,13 @@ impl RoomApps {
     pub(crate) async fn publish(
         self: &Arc<Self>,
         owned: &Owned,
+        app: AppName,
         publish: Publish,
         deadline: Instant,
         done: Completion,
     ) {
         let entrance = self.entrance(owned, &publish.room);
-        entrance.enter(&self.bytes, publish, deadline, done).await;
+        entrance.enter(&self.budget, app, publish, deadline, done).await;
     }
 
     fn entrance(self: &Arc<Self>, owned: &Owned, room: &RoomName) -> Entrance {

@@ -115,7 +115,7 @@ impl RoomApps {
         let room = format!("{app}:new").parse().ok()?;
         let (name, from) = (SessionPlace::VIEW.to_owned(), UserId::anonymous());
         let view = Task { app: app.clone(), room, name, args, from, ran_last: None };
-        let why = match self.runner.view(view, Arc::new(NoRows)).await {
+        let why = match self.runner.view(view, Arc::new(NoRows)).await.map(|(seen, _)| seen) {
             Ok(Seen::Value { value, .. }) => match serde_json::from_slice::<Option<u32>>(&value) {
                 Ok(node) => return node.map(NodeId),
                 Err(_) => {

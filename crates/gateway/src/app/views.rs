@@ -1,17 +1,19 @@
 //! Views of rooms with an app, for those who watch them.
 //!
 //! A room that somebody watches has one task here. It runs views upon the rows that are applied at this node: for newcomers, and
-//! again when a row has changed that a view has read. One view runs at a time, and changes collect meanwhile. A view that does not look
-//! at who watches runs once for all. Its value is shown if it differs from the one before, and if this node still owns the room.
+//! again when a row has changed that a view has read. It gives the worker as many at a time as fit into one turn, and changes collect
+//! meanwhile. A view that does not look at who watches runs once for all. Its value is shown if it differs from the one before, and if
+//! this node still owns the room.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
+use futures::stream::{FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
-use roomkeeper_app::{Reads, Seen, SessionPlace, View as Task};
+use roomkeeper_app::{Reads, Seen, SessionPlace, TURN_MAX, View as Task};
 use roomkeeper_protocol::{Error, ErrorCode, Push, ViewPush, Watch};
 use roomkeeper_room::read;
 use roomkeeper_types::{AppName, AppVersion, LifeId, RoomName, UserId};
@@ -26,9 +28,11 @@ use crate::hub::{ChangedRows, Event, RowWatch};
 
 /// Shortest pause between two rounds of one room's views.
 const PAUSE: Duration = Duration::from_millis(10);
-/// A round is followed by a pause of at least so many times what its views took: the worker's time is for events first. How long it takes to
+/// A round is followed by a pause of at least so many times its views' CPU time: the worker's time is for events first. How long it takes to
 /// show them to a thousand watchers is no matter.
 const PAUSE_PART: u32 = 3;
+/// Most views of one room that wait for the worker at a time.
+const AT_ONCE_MAX: usize = 64;
 /// Pause before another attempt when the ownership is in doubt, or rows cannot be read.
 const RETRY: Duration = Duration::from_millis(100);
 /// How long the disk may take to say what the room is.
@@ -116,8 +120,11 @@ struct Entry {
     is_stale: bool,
 }
 
-/// Views that have to run, and for whom.
-type Stale = HashMap<Arc<ViewId>, Vec<(u64, UserId)>>;
+/// A view that has to run, and for whom: the ids of the viewers, by user.
+struct Stale {
+    view: Arc<ViewId>,
+    viewers: BTreeMap<UserId, Vec<u64>>,
+}
 
 /// What a run of a view led to, as far as it is remembered.
 struct Sight {
@@ -140,11 +147,13 @@ struct Shown {
     reads: Reads,
     /// What is wrong with the app, for its author.
     fault: Option<(AppName, String)>,
+    /// The worker's CPU time.
+    time: Duration,
 }
 
 impl Shown {
     fn unavailable(error: Error) -> Self {
-        Self { value: Err(error), reads: Reads::everything(), fault: None }
+        Self { value: Err(error), reads: Reads::everything(), fault: None, time: Duration::ZERO }
     }
 
     /// Whether it may be another one soon, though no row changes.
@@ -227,7 +236,7 @@ impl RoomApps {
     async fn run_view(&self, moment: &Moment, view: &ViewId, user: &UserId) -> Shown {
         if view.view == SessionPlace::VIEW {
             let error = Error::new(ErrorCode::Invalid, format!("there is no view \"{}\" here", view.view));
-            return Shown { value: Err(error), reads: Reads::default(), fault: None };
+            return Shown { value: Err(error), reads: Reads::default(), fault: None, time: Duration::ZERO };
         }
         let Moment { rows, life, app, ran_last } = moment;
         let rows = rows.clone();
@@ -241,12 +250,12 @@ impl RoomApps {
             ran_last: *ran_last,
         };
         match self.runner.view(task, Arc::new(rows)).await {
-            Ok(Seen::Value { value, reads }) => Shown { value: Ok(value), reads, fault: None },
-            Ok(Seen::Refused { refusal, reads }) => {
+            Ok((Seen::Value { value, reads }, time)) => Shown { value: Ok(value), reads, fault: None, time },
+            Ok((Seen::Refused { refusal, reads }, time)) => {
                 let value = Err(Error::new(ErrorCode::Invalid, refusal.reason));
-                Shown { value, reads, fault: refusal.fault.map(|fault| (app.clone(), fault)) }
+                Shown { value, reads, fault: refusal.fault.map(|fault| (app.clone(), fault)), time }
             }
-            Ok(Seen::Unreadable) => {
+            Ok((Seen::Unreadable, _)) => {
                 Shown::unavailable(Error::new(ErrorCode::Unavailable, "the room's rows cannot be read now"))
             }
             Err(error) => Shown::unavailable(Error::new(ErrorCode::Unavailable, error.to_string())),
@@ -288,25 +297,37 @@ impl RoomViews {
 
     /// Runs the views that have to, and pauses. Returns whether everybody sees what there is.
     async fn round(&self, apps: &RoomApps) -> bool {
-        let (stale, is_again) = self.take_stale();
+        let (mut stale, is_again) = self.take_stale();
         if stale.is_empty() {
             return true;
         }
-        let (mut ran, mut is_done) = (Duration::ZERO, true);
+        let (mut ran, mut is_done, mut at_once) = (Duration::ZERO, true, 1);
         let moment = apps.moment(&self.owned, &self.room).await;
-        for (view, mut viewers) in stale {
-            while let Some((_, user)) = viewers.first().cloned() {
-                let begun = Instant::now();
-                let shown = match &moment {
-                    Ok(moment) => apps.run_view(moment, &view, &user).await,
-                    Err(error) => Shown::unavailable(error.clone()),
-                };
-                ran += begun.elapsed();
-                let sees_it = |other: &UserId| !shown.reads.from || *other == user;
-                let (these, others) = viewers.into_iter().partition(|(_, other)| sees_it(other));
-                viewers = others;
-                is_done &= self.show(apps, &view, these, shown);
+        let run = async |stale: Stale| {
+            let user = stale.viewers.keys().next().expect("a stale view has a viewer");
+            let shown = match &moment {
+                Ok(moment) => apps.run_view(moment, &stale.view, user).await,
+                Err(error) => Shown::unavailable(error.clone()),
+            };
+            (stale, shown)
+        };
+        while !stale.is_empty() {
+            let mut running: FuturesUnordered<_> = stale.drain(..at_once.min(stale.len())).map(run).collect();
+            let mut longest = Duration::from_micros(1);
+            while let Some((Stale { view, mut viewers }, shown)) = running.next().await {
+                (ran, longest) = (ran + shown.time, longest.max(shown.time));
+                if shown.reads.from {
+                    // It ran for the first user. Each of the others needs a run of their own.
+                    while viewers.len() > 1 {
+                        stale.push_back(Stale {
+                            view: view.clone(),
+                            viewers: viewers.pop_last().into_iter().collect(),
+                        });
+                    }
+                }
+                is_done &= self.show(apps, &view, viewers.into_values().flatten(), shown);
             }
+            at_once = (TURN_MAX.div_duration_f32(longest) as usize).clamp(1, AT_ONCE_MAX);
         }
         // Newcomers wait for their answers one after the other anyway.
         match (is_done, is_again) {
@@ -318,26 +339,26 @@ impl RoomViews {
     }
 
     /// For which viewers views have to run, and whether any of them has seen an older value.
-    fn take_stale(&self) -> (Stale, bool) {
+    fn take_stale(&self) -> (VecDeque<Stale>, bool) {
         let changed = self.rows.take();
         let may_change = |sight: &Arc<Sight>| match &changed {
             ChangedRows::All => true,
             ChangedRows::Keys(keys) => keys.iter().any(|key| sight.reads.includes(key)),
         };
-        let (mut stale, mut is_again) = (Stale::new(), false);
+        let (mut stale, mut is_again) = (HashMap::<_, BTreeMap<_, Vec<_>>>::new(), false);
         for (id, entry) in &mut self.viewers.lock().all {
             if std::mem::take(&mut entry.is_stale) || entry.seen.as_ref().is_some_and(may_change) {
                 is_again |= entry.seen.is_some();
-                stale.entry(entry.view.clone()).or_default().push((*id, entry.user.clone()));
+                stale.entry(entry.view.clone()).or_default().entry(entry.user.clone()).or_default().push(*id);
             }
         }
-        (stale, is_again)
+        (stale.into_iter().map(|(view, viewers)| Stale { view, viewers }).collect(), is_again)
     }
 
     /// Shows a value to those who have not seen it. `false`: not now, or it may be another one soon.
-    fn show(&self, apps: &RoomApps, view: &ViewId, viewers: Vec<(u64, UserId)>, shown: Shown) -> bool {
+    fn show(&self, apps: &RoomApps, view: &ViewId, viewers: impl Iterator<Item = u64>, shown: Shown) -> bool {
         let (is_current, is_to_be_repeated) = (self.owned.is_current(), shown.is_to_be_repeated());
-        let Shown { value, reads, fault } = shown;
+        let Shown { value, reads, fault, .. } = shown;
         let hash = self.hasher.hash_one(match &value {
             Ok(value) => (true, &value[..]),
             Err(error) => (false, error.message.as_bytes()),
@@ -345,7 +366,7 @@ impl RoomViews {
         let sight = Arc::new(Sight { hash, reads });
         let (mut first, mut again) = (Vec::new(), Vec::new());
         let mut all = self.viewers.lock();
-        for (id, _) in viewers {
+        for id in viewers {
             let Some(entry) = all.all.get_mut(&id) else { continue };
             entry.is_stale = !is_current || is_to_be_repeated;
             if !is_current {

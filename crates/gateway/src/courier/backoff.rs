@@ -9,7 +9,7 @@ use super::{RETRY, RETRY_MAX};
 
 /// Shortest pause after an app has failed.
 const APP_RETRY: Duration = Duration::from_secs(1);
-/// Pauses of one shard. Beyond that, all later events of the shard wait until one ends.
+/// Pauses of one [`Backoff`]. Beyond that, all its later events wait until one ends.
 const PAUSES_MAX: usize = 65_536;
 
 /// Why an event was not delivered.
@@ -28,16 +28,17 @@ struct Pause {
     until: Instant,
 }
 
-/// The pauses of one shard's deliveries, since the last deploy or change of owner.
+/// The pauses of one shard's deliveries to the rooms of one app.
 pub(super) struct Backoff {
-    since: Instant,
+    /// The last deploy or change of owner.
+    pub(super) since: Instant,
     /// By receiver and sender; `None`: all senders.
     pauses: HashMap<(RoomName, Option<RoomName>), Pause>,
 }
 
 impl Backoff {
-    pub(super) fn new() -> Self {
-        Self { since: Instant::now(), pauses: HashMap::new() }
+    pub(super) fn new(since: Instant) -> Self {
+        Self { since, pauses: HashMap::new() }
     }
 
     /// Whether events to a room have to wait at that time: those of one sender, or with `None` those of all.
@@ -81,7 +82,7 @@ mod tests {
 
     #[test]
     fn pauses_for_an_unavailable_room_double_until_it_takes_events() {
-        let (mut backoff, now) = (Backoff::new(), Instant::now());
+        let (mut backoff, now) = (Backoff::new(Instant::now()), Instant::now());
         let pauses = [false, false, false, false, false, false, true].map(|has_progressed| {
             backoff.pause(room("to"), Obstacle::Unavailable { has_progressed }, now);
             (backoff.forget_before(now).unwrap() - now).as_millis()
@@ -96,7 +97,7 @@ mod tests {
         for seconds in [[0, 900, 3_600, 1], [16, 900, 3_584, 48], [900, 0, 2_700, 1], [3_590, 9_000, 10, 10]]
         {
             let [overdue, deployed_for, left, expected] = seconds.map(Duration::from_secs);
-            let mut backoff = Backoff::new();
+            let mut backoff = Backoff::new(Instant::now());
             let now = backoff.since + deployed_for;
             backoff.pause(room("to"), Obstacle::AppFailed { from: room("a"), overdue, left }, now);
             assert_eq!(backoff.forget_before(now), Some(now + expected), "{seconds:?}");

@@ -6,8 +6,11 @@
 //!
 //! An event that its room refuses is dropped. One that the room's app fails at waits for a better version, for up to
 //! `removed_app_grace`, and later events of the same sender wait behind it (docs/decisions/0041-a-failure-is-no-refusal.md).
+//!
+//! `dispatch` decides when to deliver, and this file how.
 
 mod backoff;
+mod dispatch;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -20,131 +23,53 @@ use http_body_util::{BodyExt, Limited};
 use roomkeeper_auth::{Action, Behalf, Identity};
 use roomkeeper_protocol::{Command, Error, ErrorCode, Publish, decode_error_json, encode_command_json};
 use roomkeeper_room::row::TellRow;
-use roomkeeper_room::{Command as Entry, Due, read};
+use roomkeeper_room::{Command as Entry, Due};
 use roomkeeper_sabotage::{self as sabotage, Bug};
-use roomkeeper_types::{MessageId, RoomName, ShardId, Timestamp, Via};
+use roomkeeper_types::{MessageId, RoomName, Timestamp, Via};
 use tokio::sync::oneshot;
 
 use crate::app::has_app_failed;
 use crate::edge::Edge;
 use crate::failure;
-use crate::host::{Owned, Owner, Route, View};
+use crate::host::{Owned, Owner, Route};
 use crate::identity::{forbidden, node_identity};
 use crate::metrics::TellOutcome;
 use crate::relay::{Answer, Forwarded, Misdirected};
 use crate::room::{Ending, LocalRoom, publish_of};
 use backoff::{Backoff, Obstacle};
 
-/// Longest pause between two looks at a shard: it may have a new owner.
-const LOOK: Duration = Duration::from_secs(1);
 /// Pause before what could not be delivered is tried again. While nothing can be, each is twice as long.
 const RETRY: Duration = Duration::from_millis(250);
 /// No such pause is longer.
 const RETRY_MAX: Duration = Duration::from_secs(4);
-/// Bytes of events that are read at a time.
-const PAGE_BYTES: usize = 256 << 10;
-/// Rooms of one shard's apps that are told something at the same time.
+/// Rooms of one app that a shard tells something at the same time.
 const AT_ONCE: usize = 64;
 /// Events that a room is told with one publish.
 const TOGETHER_MAX: usize = 64;
 /// Dues of one sweep.
 const SWEEP_MAX: usize = 256;
-/// How long a room's owner is waited for. The others wait meanwhile.
+/// How long a room's owner is waited for. Other rooms of its app wait meanwhile.
 const PATIENCE: Duration = Duration::from_millis(500);
-/// An entry with a stamp this old, in milliseconds, is applied, or the shard has another owner by now.
-const UNDER_WAY_MAX: u64 = 10 * 60_000;
 /// Longest error of another node.
 const ERROR_BYTES: usize = 64 << 10;
 
 /// Delivers for as long as the node runs.
 pub(crate) async fn run(edge: &Arc<Edge>) {
     edge.apps.first_deployed().await;
-    let shards: FuturesUnordered<_> = edge.host.shards().iter().map(|shard| serve(edge, shard)).collect();
+    let shards: FuturesUnordered<_> =
+        edge.host.shards().iter().map(|shard| dispatch::serve(edge, shard)).collect();
     shards.for_each(|()| async {}).await;
-}
-
-async fn serve(edge: &Arc<Edge>, shard: ShardId) {
-    // In the ownership that began then, nothing is due before that time: a store may be slow to pass what was deleted there.
-    let mut begin = (None, Timestamp(0));
-    let (mut backoff, mut versions) = (Backoff::new(), edge.apps.versions());
-    loop {
-        let pause = match edge.host.route(shard) {
-            Route::Owned(owned) => {
-                if begin.0 != Some(owned.begun()) {
-                    let forgets = sabotage::is(Bug::TellDropped);
-                    begin = (Some(owned.begun()), if forgets { owned.now() } else { Timestamp(0) });
-                    backoff = Backoff::new();
-                }
-                deliver_due(edge, &owned, &mut begin.1, &mut backoff).await
-            }
-            Route::Elsewhere(_) | Route::Electing(_) => {
-                edge.apps.metrics.overdue.set(shard, None);
-                LOOK
-            }
-        };
-        tokio::select! {
-            () = edge.apps.told(shard) => {}
-            // The new version may take what the old one failed at.
-            Ok(()) = versions.changed() => backoff = Backoff::new(),
-            () = tokio::time::sleep(pause) => {}
-        }
-    }
-}
-
-/// Delivers what is due in a shard from `begin` on, and moves that. Returns when there may be more.
-async fn deliver_due(
-    edge: &Arc<Edge>,
-    owned: &Owned,
-    begin: &mut Timestamp,
-    backoff: &mut Backoff,
-) -> Duration {
-    // All of this pass goes by one moment, so that no pause ends between an event and those that must not overtake it.
-    let (view, now, started) = (owned.view(), owned.now(), Instant::now());
-    let (mut last, mut is_behind, mut skipping) = (None, false, Duration::ZERO);
-    let next = loop {
-        let (after, from) = (last.take(), *begin);
-        let due = move |view: &View| {
-            let due = read::tells(view, from..=now, after.as_ref(), PAGE_BYTES)?;
-            let next = read::tells(view, now..=Timestamp(u64::MAX), None, 1)?;
-            Ok((due, next.first().map(|(due, _)| due.time)))
-        };
-        let reading = Instant::now();
-        let (due, next) = match edge.reads.read(&view, due).await {
-            Ok(read) => read,
-            Err(error) => {
-                tracing::error!(shard = %owned.shard(), %error, "what apps have told is unreadable");
-                return LOOK;
-            }
-        };
-        if !is_behind {
-            edge.apps.metrics.overdue.set(owned.shard(), due.first().map(|(due, _)| between(due.time, now)));
-        }
-        let Some((behind, _)) = due.last().filter(|_| !(is_behind && backoff.is_full())) else { break next };
-        last = Some(behind.clone());
-        let (count, read_in) = (due.len(), reading.elapsed());
-        let done = deliver_page(edge, due, (now, started), backoff).await;
-        if done.len() < count {
-            is_behind = true;
-            skipping += read_in;
-        }
-        if !sweep(owned, &done).await {
-            return RETRY;
-        }
-    };
-    if is_behind {
-        // Each pass reads all events that wait. However many there are, that takes only a small part of the node's time.
-        tokio::time::sleep(LOOK.min(20 * skipping)).await;
-    } else {
-        *begin = Timestamp(now.millis().saturating_sub(UNDER_WAY_MAX)).max(*begin);
-    }
-    let retry =
-        backoff.forget_before(started).map(|at| at.saturating_duration_since(Instant::now()).max(RETRY));
-    retry.into_iter().chain(next.map(|next| between(owned.now(), next))).fold(LOOK, Duration::min)
 }
 
 /// Zero if `later` is earlier.
 fn between(earlier: Timestamp, later: Timestamp) -> Duration {
     Duration::from_millis(later.millis().saturating_sub(earlier.millis()))
+}
+
+/// Whether an event has to wait at that time, behind one that could not be delivered.
+fn waits(edge: &Edge, backoff: &Backoff, tell: &TellRow, at: Instant) -> bool {
+    backoff.is_paused(&tell.to, None, at)
+        || (backoff.is_paused(&tell.to, Some(&tell.from), at) && !is_logout(edge, tell))
 }
 
 /// Delivers the events that do not have to wait, to several rooms at once. Returns what is done.
@@ -156,11 +81,7 @@ async fn deliver_page(
 ) -> Vec<Due> {
     // A room is told one thing after the other, in the order in which they became due.
     let mut rooms: BTreeMap<RoomName, Vec<(Due, TellRow)>> = BTreeMap::new();
-    let waits = |tell: &TellRow| {
-        backoff.is_paused(&tell.to, None, started)
-            || (backoff.is_paused(&tell.to, Some(&tell.from), started) && !is_logout(edge, tell))
-    };
-    for (due, tell) in page.into_iter().filter(|(_, tell)| !waits(tell)) {
+    for (due, tell) in page.into_iter().filter(|(_, tell)| !waits(edge, backoff, tell, started)) {
         rooms.entry(tell.to.clone()).or_default().push((due, tell));
     }
     let telling = iter(rooms).map(async |(room, tells)| (room, deliver_all(edge, tells, now).await));

@@ -157,14 +157,17 @@ impl LocalRoom {
     /// waiting. After `deadline` nobody waits for the outcome.
     pub(crate) async fn propose(&self, command: Command, deadline: Instant, done: Completion) {
         let apps = &self.edge.apps;
-        let is_for_app = matches!(command, Command::Publish(_) | Command::Hold(_));
-        match command {
-            command
-                if !is_for_app || !apps.serve(&self.owned, &self.name, &self.learned.has_no_app).await =>
-            {
-                self.owned.submit(command, done).await;
+        let app = match command {
+            Command::Publish(_) | Command::Hold(_) => {
+                apps.app_of(&self.owned, &self.name, &self.learned.has_no_app).await
             }
-            Command::Publish(publish) => apps.publish(&self.owned, publish, deadline, done).await,
+            _ => None,
+        };
+        match (app, command) {
+            (None, command) => self.owned.submit(command, done).await,
+            (Some(app), Command::Publish(publish)) => {
+                apps.publish(&self.owned, app, publish, deadline, done).await
+            }
             _ => {
                 let refusal = Refusal::Malformed("the room has an app, which takes no held messages");
                 // Not on the caller's stack.

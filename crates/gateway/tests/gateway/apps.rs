@@ -496,3 +496,41 @@ async fn room_without_an_app_is_looked_up_once_for_each_socket() {
     };
     assert_eq!(answered["answers"], json!([5]));
 }
+
+/// As a version may that is close to the time limit for loading. At least one of these nearly always fails at first.
+#[tokio::test]
+async fn version_that_does_not_load_at_first_is_tried_again() {
+    let (cluster, node) = one_node().await;
+    let apps: Vec<_> = (0..16).map(|n| format!("sum{n}")).collect();
+    for app in &apps {
+        cluster.deploy(app, &format!("{SUM} if (Math.random() < 0.1) throw new Error('not now');"));
+    }
+    let begun = Instant::now();
+    for app in apps {
+        let event = publish(&format!("{app}:a"), &[add(1)]);
+        while let Err(error) = node.client("/v1/ws").await.call("publish", event.clone()).await {
+            assert!(error["retry"] == true && begun.elapsed() < PATIENCE, "{error}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn stored_event_is_answered_while_its_room_rests() {
+    let (cluster, node, mut client) = with_sum().await;
+    let stored = publish("sum:a", &[add(1)]);
+    client.ok("publish", stored.clone()).await;
+    let looping = || publish("sum:a", &[json!({ "type": "loop" })]);
+    while client.code("publish", looping()).await != "rate_limited" {}
+    // Both wait behind a publish that the log does not answer yet, and then share a round.
+    let shard = cluster.shard_of("sum:a");
+    cluster.set_log(shard, Log::Stalls);
+    let (before, mut other) = (cluster.submissions(shard), node.client("/v1/ws").await);
+    other.send("publish", stored.clone()).await;
+    cluster.submitted(shard, before + 1).await;
+    client.send("publish", stored).await;
+    client.send("publish", looping()).await;
+    client.ok("heartbeat", json!({ "rooms": {} })).await;
+    cluster.set_log(shard, Log::Works);
+    let replies = [client.reply().await, client.reply().await];
+    assert!(replies.iter().any(|reply| reply["ok"]["answers"] == json!([1])), "{replies:?}");
+}

@@ -9,7 +9,7 @@ use roomkeeper_room::RoomOptions;
 
 use crate::apps::{add, history, publish, with_sum};
 use crate::auth::asking;
-use crate::common::{Cluster, PATIENCE, Served, config, one_node, one_node_with, two_nodes};
+use crate::common::{Cluster, Log, PATIENCE, Served, config, one_node, one_node_with, two_nodes};
 use crate::metrics::until;
 
 #[tokio::test]
@@ -274,4 +274,22 @@ async fn events_that_are_only_too_slow_together_arrive_and_are_no_fault() {
     node.client("/v1/ws").await.ok("publish", publish("relay:a", &events)).await;
     assert_eq!(counted(&node, "relay:b", 64).await[63], json!([64, 63, "relay:a", "room"]));
     assert_eq!(node.scrape().value("app_events_total{outcome=\"failed\"}"), 0.0);
+}
+
+#[tokio::test]
+async fn receiver_that_takes_long_holds_up_no_timer_of_another_app() {
+    let (cluster, node) = one_node_with(|config| config.command_timeout = 10 * PATIENCE).await;
+    cluster.deploy("relay", RELAY);
+    cluster.deploy("slow", RELAY);
+    let mut rooms = (0..100).map(|n| format!("slow:{n}"));
+    let to = rooms.find(|to| cluster.shard_of(to) != cluster.shard_of("relay:a")).unwrap();
+    let shard = cluster.shard_of(&to);
+    cluster.set_log(shard, Log::Stalls);
+    let (before, mut client) = (cluster.submissions(shard), node.client("/v1/ws").await);
+    client.ok("publish", publish("relay:a", &[pass(&to, 1, 0)])).await;
+    cluster.submitted(shard, before + 1).await;
+    client.ok("publish", publish("relay:a", &[pass(&to, 2, 0), pass("relay:a", 3, 10)])).await;
+    assert_eq!(counted(&node, "relay:a", 1).await, [json!([1, 3, "relay:a", "timer"])]);
+    cluster.set_log(shard, Log::Works);
+    assert_eq!(counted(&node, &to, 2).await, [1, 2].map(|n| json!([n, n, "relay:a", "room"])));
 }

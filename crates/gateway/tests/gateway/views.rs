@@ -6,6 +6,7 @@ use http::StatusCode;
 use roomkeeper_gateway::GatewayConfig;
 use serde_json::{Value, json};
 
+use crate::apps::publish;
 use crate::common::{Client, Cluster, Served, Way, config, one_node, two_nodes, uuid};
 
 /// Rows by key; views of one, of all, and of what belongs to who watches.
@@ -289,4 +290,36 @@ async fn slow_watcher_gets_the_newest_value_and_not_all_of_them() {
         }
         assert!(seen.is_sorted() && seen.len() < CHANGES / 2, "{way:?}: {} of {CHANGES}", seen.len());
     }
+}
+
+/// Counts turns, not time: apps take turns at the worker, and the log shows in which order their code ran.
+#[tokio::test]
+async fn views_of_many_users_wait_for_few_turns_of_a_busy_app() {
+    let (cluster, node) = one_node().await;
+    cluster.deploy("board", &BOARD.replace("rows.get(from) ??", "(console.log('view'), rows.get('all')) ??"));
+    let busy = "import { app, tell } from 'roomkeeper:app';
+        function work(_, { room }) { console.log('busy'); [].reverse.call({ length: 3e5 }); tell(room, { type: 'work' }); }
+        export default app({ on: { work }, told: { work } });";
+    cluster.deploy("busy", busy);
+    let mut writer = node.client("/v1/ws").await;
+    set(&mut writer, "board:a", "all", 1).await;
+    let mut clients = Vec::new();
+    for user in 0..40 {
+        let mut client = node.client("/v1/ws").await;
+        client.ok("hello", json!({ "user": format!("user{user}") })).await;
+        client.ok("watch", json!({ "room": "board:a", "view": "mine" })).await;
+        clients.push(client);
+    }
+    for room in 0..16 {
+        writer.ok("publish", publish(&format!("busy:{room}"), &[json!({ "type": "work" })])).await;
+    }
+    let before = node.lines().len();
+    set(&mut writer, "board:a", "all", 2).await;
+    for client in &mut clients {
+        assert_eq!(shown(client).await, 2);
+    }
+    let lines = node.lines().split_off(before);
+    let turns = lines.chunk_by(|a, b| a.text == b.text).filter(|turn| turn[0].text == "view").count();
+    cluster.remove_app("busy");
+    assert!(turns < 12, "40 views took {turns} turns");
 }

@@ -188,7 +188,7 @@ impl World {
             ran_last: self.ran_last,
         };
         let rows = self.room(room);
-        self.runner.view(view, rows).await.unwrap()
+        self.runner.view(view, rows).await.unwrap().0
     }
 
     pub(crate) async fn value(&mut self, room: &str, view: &str, args: Value, from: &str) -> Value {

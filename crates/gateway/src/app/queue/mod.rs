@@ -12,11 +12,12 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use roomkeeper_room::{Outcome, Publish, Refusal};
-use roomkeeper_types::{LifeId, MessageId, RoomName, UserId};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use roomkeeper_types::{AppName, LifeId, MessageId, RoomName, UserId};
+use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use super::{RoomApps, WAITING_BYTES_MAX};
+use super::RoomApps;
+use super::budget::{Budget, Reserved};
 use crate::host::{Completion, Owned, SubmitError};
 use round::Found;
 
@@ -42,22 +43,21 @@ struct Job {
     deadline: Instant,
     /// The room was found to know one of its ids.
     is_known: bool,
-    _bytes: OwnedSemaphorePermit,
+    _bytes: Reserved,
 }
 
 impl Entrance {
     /// Waits while the queue is full. Dropped while it waits, the publish was never here.
     pub(super) async fn enter(
         self,
-        waiting: &Arc<Semaphore>,
+        budget: &Budget,
+        app: AppName,
         publish: Publish,
         deadline: Instant,
         done: Completion,
     ) {
         let failures = self.failures.load(Ordering::Acquire);
-        let bytes = u32::try_from(bytes_of(&publish)).unwrap_or(u32::MAX).min(WAITING_BYTES_MAX);
-        // Never closed.
-        let Ok(bytes) = waiting.clone().acquire_many_owned(bytes).await else { return };
+        let bytes = budget.reserve(app, bytes_of(&publish)).await;
         let job = Box::new(Job { publish, done, failures, deadline, is_known: false, _bytes: bytes });
         if let Err(mpsc::error::SendError(job)) = self.jobs.send(job).await {
             // Not on the caller's stack.
@@ -85,6 +85,7 @@ pub(super) fn open(apps: Arc<RoomApps>, owned: Owned, room: RoomName) -> Entranc
         waiting: VecDeque::new(),
         refusals: VecDeque::new(),
         left: None,
+        app: None,
         life: None,
         is_certain: false,
     };
@@ -105,6 +106,8 @@ struct Queue {
     refusals: VecDeque<(Vec<MessageId>, Refusal)>,
     /// The room as the last round left it. `None`: something went otherwise than the queue expected.
     left: Option<Found>,
+    /// The app that the worker has run for this queue last.
+    app: Option<AppName>,
     /// The life whose rows the worker may know. `None`: it may know others.
     life: Option<Option<LifeId>>,
     /// Whether no earlier publish can be applied any more that this queue does not know of. If one can, it may take the place
@@ -120,7 +123,9 @@ impl Queue {
             }
         }
         // The next queue begins with the rows that are applied.
-        self.apps.runner.forget(self.room).await;
+        if let Some(app) = self.app {
+            self.apps.runner.forget(app, self.room).await;
+        }
     }
 
     /// Waits for publishes. `false`: the queue has ended.
@@ -209,11 +214,13 @@ impl Queue {
         self.failures.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// Refuses everything that waits: the room's app rests.
-    fn refuse_all(&mut self, rest: Duration) {
+    /// Refuses what waits and is not stored yet: the room's app rests.
+    fn refuse_new(&mut self, rest: Duration) {
         // Rounded up, or the retry would come too early.
         let ms = u32::try_from(rest.as_nanos().div_ceil(1_000_000)).unwrap_or(u32::MAX);
-        for job in self.waiting.drain(..) {
+        let (known, new): (VecDeque<_>, _) = self.waiting.drain(..).partition(|job| job.is_known);
+        self.waiting = known;
+        for job in new {
             (job.done)(Ok(Outcome::Refused(Refusal::AppRests(ms))));
         }
     }

@@ -119,9 +119,9 @@ impl Queue {
         if !self.apps.is_given_up(&app, self.owned.now()) {
             self.apps.wait_for(&app, ran_last.unwrap_or_default()).await?;
         }
-        if self.life != Some(found.life()) {
-            self.apps.runner.forget(self.room.clone()).await;
-            self.life = Some(found.life());
+        if self.life != Some(found.life()) || self.app.as_ref() != Some(&app) {
+            self.apps.runner.forget(app.clone(), self.room.clone()).await;
+            (self.app, self.life) = (Some(app.clone()), Some(found.life()));
         }
 
         // A room that has no app yet also takes publishes past it.
@@ -222,11 +222,12 @@ impl Queue {
             handled = match ran {
                 Ok(Ok(handled)) => handled.into_iter(),
                 Ok(Err(RunError::Rests(rest))) => {
-                    // Otherwise the next round finds out what is stored already, which needs no app.
-                    if found.is_read {
-                        self.refuse_all(rest);
+                    // What is stored already needs no app. The next round finds out what that is.
+                    if !found.is_read {
+                        return Ok(Vec::new());
                     }
-                    return Ok(Vec::new());
+                    self.refuse_new(rest);
+                    return Ok(self.waiting.iter().take(count).map(|_| Verdict::Known).collect());
                 }
                 Ok(Err(error)) => return Err(SubmitError::Unknown(error.to_string())),
                 Err(_) => {

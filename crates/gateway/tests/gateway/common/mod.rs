@@ -84,6 +84,11 @@ impl Served {
         Self { node, url, drain, registry, app_log, stop: stop.drop_guard(), task }
     }
 
+    /// What apps have logged so far.
+    pub(crate) fn lines(&self) -> Vec<Line> {
+        self.app_log.borrow().clone()
+    }
+
     /// Waits until an app has logged a line that contains this text.
     pub(crate) async fn logged(&self, text: &str) -> Line {
         let find = |lines: &Vec<Line>| lines.iter().find(|line| line.text.contains(text)).cloned();

@@ -1,0 +1,219 @@
+//! Finds the events that are due in a shard, and starts a pass for each app that has rooms to receive some.
+//!
+//! A pass delivers page by page, in order, and waits for its receivers. The passes of different apps run side by side, so that a slow
+//! app holds up only the events for its own rooms.
+
+use std::collections::{HashMap, HashSet};
+use std::panic::resume_unwind;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use roomkeeper_room::row::TellRow;
+use roomkeeper_room::{Due, RowsError, read};
+use roomkeeper_sabotage::{self as sabotage, Bug};
+use roomkeeper_types::{AppName, Apps, ShardId, Timestamp};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+use super::backoff::Backoff;
+use super::{RETRY, between, deliver_page, sweep, waits};
+use crate::edge::Edge;
+use crate::host::{Owned, Route, View};
+
+/// Longest pause between two looks at a shard: it may have a new owner.
+const LOOK: Duration = Duration::from_secs(1);
+/// Bytes of events that are read at a time.
+const PAGE_BYTES: usize = 256 << 10;
+/// An entry with a stamp this old, in milliseconds, is applied, or the shard has another owner by now.
+const UNDER_WAY_MAX: u64 = 10 * 60_000;
+/// Each look reads all events that wait. It is followed by a pause of this much for each, some 20 times what reading took.
+const PAUSE_PER_WAITING: Duration = Duration::from_micros(20);
+
+/// The receivers of one pass: the rooms that are named after this app. `None`: all other rooms.
+type Party = Option<AppName>;
+
+fn party_of(tell: &TellRow, deployed: &Apps) -> Party {
+    tell.to.app().filter(|app| deployed.contains_key(app))
+}
+
+/// Delivers a shard's events whenever this node owns it.
+pub(super) async fn serve(edge: &Arc<Edge>, shard: ShardId) {
+    let (mut dispatcher, mut versions) = (Dispatcher::new(None), edge.apps.versions());
+    loop {
+        let pause = match edge.host.route(shard) {
+            Route::Owned(owned) => {
+                if dispatcher.begun != Some(owned.begun()) {
+                    dispatcher = Dispatcher::new(Some(&owned));
+                }
+                dispatcher.dispatch(edge, &owned).await.unwrap_or_else(|error| unreadable(shard, &error))
+            }
+            Route::Elsewhere(_) | Route::Electing(_) => {
+                edge.apps.metrics.overdue.set(shard, None);
+                LOOK
+            }
+        };
+        tokio::select! {
+            () = edge.apps.told(shard) => {}
+            Some(ended) = dispatcher.passes.join_next() => match ended {
+                Ok((party, backoff)) => dispatcher.end_pass(party, backoff),
+                Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
+                // The node is stopping.
+                Err(_) => return,
+            },
+            // The new version may take what the old one failed at.
+            Ok(()) = versions.changed() => dispatcher.forget_pauses(),
+            () = sleep(pause) => {}
+        }
+    }
+}
+
+/// Logs the error. Returns the pause before the next attempt.
+fn unreadable(shard: ShardId, error: &RowsError) -> Duration {
+    tracing::error!(%shard, %error, "what apps have told is unreadable");
+    LOOK
+}
+
+/// The deliveries of one ownership. Dropping it ends them.
+struct Dispatcher {
+    /// When the ownership began.
+    begun: Option<Instant>,
+    /// Nothing is due before this time: a store may be slow to pass what was deleted there.
+    earliest: Timestamp,
+    /// The last deploy or change of owner.
+    changed: Instant,
+    passes: JoinSet<(Party, Backoff)>,
+    /// The parties whose pass is running.
+    busy: HashSet<Party>,
+    /// The pauses of the others.
+    backoffs: HashMap<Party, Backoff>,
+}
+
+impl Dispatcher {
+    fn new(owned: Option<&Owned>) -> Self {
+        let forgets = owned.filter(|_| sabotage::is(Bug::TellDropped));
+        Self {
+            begun: owned.map(|owned| owned.begun()),
+            earliest: forgets.map_or(Timestamp(0), |owned| owned.now()),
+            changed: Instant::now(),
+            passes: JoinSet::new(),
+            busy: HashSet::new(),
+            backoffs: HashMap::new(),
+        }
+    }
+
+    /// Starts a pass for each party that has an event to receive now. Returns when there may be more.
+    async fn dispatch(&mut self, edge: &Arc<Edge>, owned: &Owned) -> Result<Duration, RowsError> {
+        let (mut pages, started) = (Pages::new(owned, self.earliest), Instant::now());
+        let (mut oldest, mut waiting) = (None, 0);
+        let (apps, mut starting) = (edge.host.apps().borrow().clone(), HashSet::new());
+        while let Some(page) = pages.next(edge).await? {
+            for (due, tell) in page {
+                oldest.get_or_insert(due.time);
+                let party = party_of(&tell, &apps);
+                let backoff = self.backoffs.get(&party);
+                if starting.contains(&party) {
+                    continue;
+                }
+                if self.busy.contains(&party) || backoff.is_some_and(|it| waits(edge, it, &tell, started)) {
+                    waiting += 1;
+                    continue;
+                }
+                self.start_pass(edge, owned, party.clone());
+                starting.insert(party);
+            }
+        }
+        let now = pages.now;
+        edge.apps.metrics.overdue.set(owned.shard(), oldest.map(|oldest| between(oldest, now)));
+        let settled = Timestamp(now.millis().saturating_sub(UNDER_WAY_MAX));
+        self.earliest = self.earliest.max(settled.min(oldest.unwrap_or(now)));
+
+        let pause = LOOK.min(waiting * PAUSE_PER_WAITING);
+        // Timers are no finer than that.
+        if pause >= Duration::from_millis(1) {
+            sleep(pause).await;
+        }
+        let retries = self.backoffs.values_mut().filter_map(|backoff| backoff.forget_before(started));
+        let retries = retries.map(|at| at.saturating_duration_since(Instant::now()).max(RETRY));
+        Ok(retries.chain(pages.next_due.map(|next| between(owned.now(), next))).fold(LOOK, Duration::min))
+    }
+
+    fn start_pass(&mut self, edge: &Arc<Edge>, owned: &Owned, party: Party) {
+        let mut backoff = self.backoffs.remove(&party).unwrap_or_else(|| Backoff::new(self.changed));
+        self.busy.insert(party.clone());
+        let (edge, owned, earliest) = (edge.clone(), owned.clone(), self.earliest);
+        self.passes.spawn(async move {
+            if let Err(pause) = pass(&edge, &owned, earliest, &party, &mut backoff).await {
+                sleep(pause).await;
+            }
+            (party, backoff)
+        });
+    }
+
+    fn end_pass(&mut self, party: Party, backoff: Backoff) {
+        self.busy.remove(&party);
+        if backoff.since == self.changed {
+            self.backoffs.insert(party, backoff);
+        }
+    }
+
+    fn forget_pauses(&mut self) {
+        self.changed = Instant::now();
+        self.backoffs.clear();
+    }
+}
+
+/// Delivers and sweeps the events that are due for one party, as far as they do not have to wait.
+///
+/// # Errors
+/// The pause before the next pass, if this one could not go on.
+async fn pass(
+    edge: &Arc<Edge>,
+    owned: &Owned,
+    earliest: Timestamp,
+    party: &Party,
+    backoff: &mut Backoff,
+) -> Result<(), Duration> {
+    // All of a pass goes by one moment, so that no pause ends and no room changes its party between an event and those that must not
+    // overtake it.
+    let (mut pages, started) = (Pages::new(owned, earliest), Instant::now());
+    let apps = edge.host.apps().borrow().clone();
+    while let Some(mut page) = pages.next(edge).await.map_err(|error| unreadable(owned.shard(), &error))? {
+        page.retain(|(_, tell)| party_of(tell, &apps) == *party);
+        let count = page.len();
+        let done = deliver_page(edge, page, (pages.now, started), backoff).await;
+        if !sweep(owned, &done).await || (done.len() < count && backoff.is_full()) {
+            return Err(RETRY);
+        }
+    }
+    backoff.forget_before(started);
+    Ok(())
+}
+
+/// Reads the events that are due at one moment, oldest first.
+struct Pages {
+    view: View,
+    earliest: Timestamp,
+    now: Timestamp,
+    last: Option<Due>,
+    /// When the first of the other events is due. Known after the last page.
+    next_due: Option<Timestamp>,
+}
+
+impl Pages {
+    fn new(owned: &Owned, earliest: Timestamp) -> Self {
+        Self { view: owned.view(), earliest, now: owned.now(), last: None, next_due: None }
+    }
+
+    async fn next(&mut self, edge: &Edge) -> Result<Option<Vec<(Due, TellRow)>>, RowsError> {
+        let (earliest, now, after) = (self.earliest, self.now, self.last.clone());
+        let read = move |view: &View| {
+            let page = read::tells(view, earliest..=now, after.as_ref(), PAGE_BYTES)?;
+            let later = Timestamp(now.millis() + 1)..=Timestamp(u64::MAX);
+            let next = if page.is_empty() { read::tells(view, later, None, 1)? } else { Vec::new() };
+            Ok((page, next.first().map(|(due, _)| due.time)))
+        };
+        let (page, next_due) = edge.reads.read(&self.view, read).await?;
+        (self.last, self.next_due) = (page.last().map(|(due, _)| due.clone()), next_due);
+        Ok(self.last.is_some().then_some(page))
+    }
+}
