@@ -25,7 +25,7 @@ use job::{Job, Reply, suspect};
 
 /// The worker is killed when it takes this long to load an app.
 const LOAD_MAX: Duration = Duration::from_secs(5);
-/// Jobs of one app that wait for the worker; beyond that its events and views fail, and may be retried.
+/// Jobs of one app that wait for the worker; beyond that its events fail, and may be retried. Views fail at half of it.
 const WAITING_MAX: usize = 16_384;
 /// Jobs that arrive during one turn; beyond that callers wait.
 const QUEUE: usize = 1_024;
@@ -193,7 +193,8 @@ impl Keeper {
 
     fn enqueue(&mut self, job: Job) {
         let queue = self.waiting.queue(job.party().cloned());
-        if queue.len() >= WAITING_MAX && job.needs().is_some() {
+        let most = if matches!(job, Job::View { .. }) { WAITING_MAX / 2 } else { WAITING_MAX };
+        if queue.len() >= most && job.needs().is_some() {
             return job.fail(&Error::Worker("too many rooms of this app wait for it".into()));
         }
         queue.push_back(job);
@@ -281,7 +282,7 @@ impl Keeper {
                 error.to_string()
             }
         };
-        let time = begun.elapsed().min(KILL_AFTER);
+        let time = begun.elapsed();
         self.charge(&app, None, (time, time));
         let error = Error::Worker(format!("the app {app} did not load, and its log says why"));
         let text = format!("the app did not load in a new worker: {why}");

@@ -149,7 +149,8 @@ impl Worker {
         let load = || Sandbox::load(&app.files, &self.turn, LOAD_MAX).map(|(sandbox, _)| sandbox);
         let sandbox = match self.sandboxes.try_get_or_insert_mut_ref(name, load) {
             Ok(sandbox) => sandbox,
-            Err(why) => return Ok(Err(Failure::Fault(why))),
+            // It loaded before, so this is the time limit.
+            Err(why) => return Ok(Err(Failure::TooSlow(why))),
         };
         let result = code(sandbox);
         if sandbox.is_spoiled || app.is_fresh {

@@ -451,7 +451,7 @@ async fn large_number_that_an_app_tells_arrives_unchanged() {
     assert_eq!(world.value("large:b", "same", json!({}), "ann").await, true);
 }
 
-/// As an app may that is close to the time limit for loading.
+/// An app that is close to the time limit loads only sometimes.
 #[tokio::test]
 async fn app_that_does_not_load_in_the_next_worker_is_tried_again_and_refuses_nothing() {
     let mut world = world(process()).await;

@@ -29,7 +29,7 @@ impl Budget {
         Self { all: Arc::new(Semaphore::new(BYTES_MAX as usize)), by_app: Mutex::default() }
     }
 
-    /// Waits until there is room for so many bytes, first come first served. More than an app may have count as that much.
+    /// Waits for `bytes`, in order of arrival. Larger requests are capped at [`APP_BYTES_MAX`].
     pub(super) async fn reserve(&self, app: AppName, bytes: usize) -> Reserved {
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX).min(APP_BYTES_MAX);
         let new = || Arc::new(Semaphore::new(APP_BYTES_MAX as usize));

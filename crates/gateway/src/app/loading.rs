@@ -11,7 +11,7 @@ use super::RoomApps;
 
 /// Pause before the next attempt.
 const RETRY: Duration = Duration::from_secs(1);
-/// Attempts to load a version. It has loaded when it was deployed, but it may be close to the time limit.
+/// Attempts to load a version. It loaded once at deploy time, but it may be close to the time limit.
 const ATTEMPTS: u32 = 10;
 
 impl RoomApps {

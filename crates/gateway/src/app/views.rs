@@ -1,8 +1,8 @@
 //! Views of rooms with an app, for those who watch them.
 //!
 //! A room that somebody watches has one task here. It runs views upon the rows that are applied at this node: for newcomers, and
-//! again when a row has changed that a view has read. It gives the worker as many at a time as fit into one turn, and changes collect
-//! meanwhile. A view that does not look at who watches runs once for all. Its value is shown if it differs from the one before, and if
+//! again when a row has changed that a view has read. It gives the worker as many at a time as seem to fit into one turn, and changes
+//! collect meanwhile. A view that does not look at who watches runs once for all. Its value is shown if it differs from the one before, and if
 //! this node still owns the room.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -327,7 +327,8 @@ impl RoomViews {
                 }
                 is_done &= self.show(apps, &view, viewers.into_values().flatten(), shown);
             }
-            at_once = (TURN_MAX.div_duration_f32(longest) as usize).clamp(1, AT_ONCE_MAX);
+            // In steps, as one quick view says little about the next ones.
+            at_once = (TURN_MAX.div_duration_f32(longest) as usize).clamp(1, AT_ONCE_MAX.min(4 * at_once));
         }
         // Newcomers wait for their answers one after the other anyway.
         match (is_done, is_again) {

@@ -1,7 +1,7 @@
 //! Finds the events that are due in a shard, and starts a pass for each app that has rooms to receive some.
 //!
-//! A pass delivers page by page, in order, and waits for its receivers. The passes of different apps run side by side, so that a slow
-//! app holds up only the events for its own rooms.
+//! A pass delivers page by page, in order, and waits for its receivers. The passes of different apps run side by side, so that none
+//! waits for a slow app's handlers. They share one table, so a large backlog delays the others by up to [`LOOK`].
 
 use std::collections::{HashMap, HashSet};
 use std::panic::resume_unwind;
@@ -26,8 +26,10 @@ const LOOK: Duration = Duration::from_secs(1);
 const PAGE_BYTES: usize = 256 << 10;
 /// An entry with a stamp this old, in milliseconds, is applied, or the shard has another owner by now.
 const UNDER_WAY_MAX: u64 = 10 * 60_000;
-/// Each look reads all events that wait. It is followed by a pause of this much for each, some 20 times what reading took.
-const PAUSE_PER_WAITING: Duration = Duration::from_micros(20);
+/// Each look reads all events that wait. The next one is put off by this much for each event and each KiB: some 20 times what reading takes.
+const DELAY_PER_WAITING: Duration = Duration::from_micros(20);
+/// Timers cannot wait for less.
+const DELAY_MIN: Duration = Duration::from_millis(1);
 
 /// The receivers of one pass: the rooms that are named after this app. `None`: all other rooms.
 type Party = Option<AppName>;
@@ -84,8 +86,12 @@ struct Dispatcher {
     passes: JoinSet<(Party, Backoff)>,
     /// The parties whose pass is running.
     busy: HashSet<Party>,
-    /// The pauses of the others.
+    /// The backoffs of idle parties.
     backoffs: HashMap<Party, Backoff>,
+    /// When the last look ended.
+    looked: Instant,
+    /// By how much each party's waiting events put off the next look, until its pass ends.
+    delays: HashMap<Party, Duration>,
 }
 
 impl Dispatcher {
@@ -98,13 +104,19 @@ impl Dispatcher {
             passes: JoinSet::new(),
             busy: HashSet::new(),
             backoffs: HashMap::new(),
+            looked: Instant::now(),
+            delays: HashMap::new(),
         }
     }
 
     /// Starts a pass for each party that has an event to receive now. Returns when there may be more.
     async fn dispatch(&mut self, edge: &Arc<Edge>, owned: &Owned) -> Result<Duration, RowsError> {
-        let (mut pages, started) = (Pages::new(owned, self.earliest), Instant::now());
-        let (mut oldest, mut waiting) = (None, 0);
+        let delay = LOOK.min(self.delays.values().sum()).saturating_sub(self.looked.elapsed());
+        if delay >= DELAY_MIN {
+            return Ok(delay);
+        }
+        self.delays.clear();
+        let (mut pages, started, mut oldest) = (Pages::new(owned, self.earliest), Instant::now(), None);
         let (apps, mut starting) = (edge.host.apps().borrow().clone(), HashSet::new());
         while let Some(page) = pages.next(edge).await? {
             for (due, tell) in page {
@@ -115,7 +127,8 @@ impl Dispatcher {
                     continue;
                 }
                 if self.busy.contains(&party) || backoff.is_some_and(|it| waits(edge, it, &tell, started)) {
-                    waiting += 1;
+                    let kib = u32::try_from(tell.event.len() / 1_024).unwrap_or(u32::MAX);
+                    *self.delays.entry(party).or_default() += DELAY_PER_WAITING + kib * DELAY_PER_WAITING;
                     continue;
                 }
                 self.start_pass(edge, owned, party.clone());
@@ -126,12 +139,7 @@ impl Dispatcher {
         edge.apps.metrics.overdue.set(owned.shard(), oldest.map(|oldest| between(oldest, now)));
         let settled = Timestamp(now.millis().saturating_sub(UNDER_WAY_MAX));
         self.earliest = self.earliest.max(settled.min(oldest.unwrap_or(now)));
-
-        let pause = LOOK.min(waiting * PAUSE_PER_WAITING);
-        // Timers are no finer than that.
-        if pause >= Duration::from_millis(1) {
-            sleep(pause).await;
-        }
+        self.looked = Instant::now();
         let retries = self.backoffs.values_mut().filter_map(|backoff| backoff.forget_before(started));
         let retries = retries.map(|at| at.saturating_duration_since(Instant::now()).max(RETRY));
         Ok(retries.chain(pages.next_due.map(|next| between(owned.now(), next))).fold(LOOK, Duration::min))
@@ -151,6 +159,7 @@ impl Dispatcher {
 
     fn end_pass(&mut self, party: Party, backoff: Backoff) {
         self.busy.remove(&party);
+        self.delays.remove(&party);
         if backoff.since == self.changed {
             self.backoffs.insert(party, backoff);
         }
@@ -181,8 +190,12 @@ async fn pass(
         page.retain(|(_, tell)| party_of(tell, &apps) == *party);
         let count = page.len();
         let done = deliver_page(edge, page, (pages.now, started), backoff).await;
-        if !sweep(owned, &done).await || (done.len() < count && backoff.is_full()) {
+        if !sweep(owned, &done).await {
             return Err(RETRY);
+        }
+        if done.len() < count && backoff.is_full() {
+            backoff.forget_before(started);
+            return Err(LOOK);
         }
     }
     backoff.forget_before(started);

@@ -497,7 +497,7 @@ async fn room_without_an_app_is_looked_up_once_for_each_socket() {
     assert_eq!(answered["answers"], json!([5]));
 }
 
-/// As a version may that is close to the time limit for loading. At least one of these nearly always fails at first.
+/// A version that is close to the time limit loads only sometimes. At least one of these nearly always fails at first.
 #[tokio::test]
 async fn version_that_does_not_load_at_first_is_tried_again() {
     let (cluster, node) = one_node().await;
