@@ -354,7 +354,10 @@ impl Worker {
 /// JSON that JavaScript reads as its sender meant it. Rooms and timers send numbers that JavaScript wrote, so only clients are checked.
 fn readable(json: &[u8], via: Via) -> Result<&str, String> {
     let text = str::from_utf8(json).map_err(|_| "the data is not JSON text".to_owned())?;
-    match first_inexact(json).filter(|_| via == Via::Client) {
+    if via != Via::Client {
+        return Ok(text);
+    }
+    match first_inexact(json) {
         Some(number) => {
             Err(format!("{number:.40} is a number that JavaScript would change: send it as a string"))
         }

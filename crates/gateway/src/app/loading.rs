@@ -50,12 +50,18 @@ impl RoomApps {
                         });
                     }
                     Ok(Err(why)) => {
-                        if *attempts == ATTEMPTS {
-                            tracing::warn!(%app, %version, "app does not load: its log says why");
-                            let text = format!("{version} does not load, so the one before goes on: {why}");
-                            self.log(app, None, text);
-                        }
                         *attempts -= 1;
+                        let fate = match *attempts {
+                            0 => Some("is not tried again, so the one before goes on"),
+                            left if left == ATTEMPTS - 1 => {
+                                Some("the one before goes on while it is tried again")
+                            }
+                            _ => None,
+                        };
+                        if let Some(fate) = fate {
+                            tracing::warn!(%app, %version, attempts_left = *attempts, "app does not load: its log says why");
+                            self.log(app, None, format!("{version} does not load, and {fate}: {why}"));
+                        }
                     }
                     Err(error) => tracing::error!(%app, %version, %error, "app is not loaded yet"),
                 }
