@@ -463,9 +463,12 @@ async fn app_that_does_not_load_in_the_next_worker_is_tried_again_and_refuses_no
         let room = format!("moody:{round}");
         let publish = world.publishes("ann", Via::Client, &event("add"));
         let (run, rows) = (world.run_of(&room, vec![publish]), world.room(&room));
+        let mut failures = 0;
         let outcomes = loop {
             match world.runner.run(run.clone(), rows.clone()).await {
                 Err(Error::Worker(_)) => {
+                    failures += 1;
+                    assert!(failures < 200, "one attempt in six should load");
                     assert!(world.log.lock().unwrap().pop().unwrap().text.contains("not now"))
                 }
                 Err(Error::Rests(rest)) => tokio::time::sleep(rest).await,

@@ -520,7 +520,10 @@ async fn stored_event_is_answered_while_its_room_rests() {
     let stored = publish("sum:a", &[add(1)]);
     client.ok("publish", stored.clone()).await;
     let looping = || publish("sum:a", &[json!({ "type": "loop" })]);
-    while client.code("publish", looping()).await != "rate_limited" {}
+    let begun = Instant::now();
+    while client.code("publish", looping()).await != "rate_limited" {
+        assert!(begun.elapsed() < PATIENCE, "the room does not rest");
+    }
     // Both wait behind a publish that the log does not answer yet, and then share a round.
     let shard = cluster.shard_of("sum:a");
     cluster.set_log(shard, Log::Stalls);
