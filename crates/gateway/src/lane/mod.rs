@@ -452,6 +452,10 @@ impl Lane {
     /// Adds credit where the client's messages come from: at this node, unless the owner sends them to this client
     /// alone.
     async fn credit(&mut self, credit: Credit, ticket: Ticket) {
+        if !self.joined && self.life.is_some() {
+            // It has crossed `moved`, which is no mistake of the client. The next join has its own credit.
+            return ticket.answer(Ok(Reply::Credit));
+        }
         let refusal = match (credit.room.life, self.life) {
             _ if !self.joined => Some(Error::bad_request("credit: join the room first")),
             (Some(meant), Some(joined)) if meant != joined => Some(failure::recreated(joined)),
