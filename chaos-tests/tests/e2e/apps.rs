@@ -17,7 +17,7 @@ async fn app(cluster: &Cluster, args: &[&str], expected: i32) -> String {
     said
 }
 
-/// Waits until a node lists these apps as running: it hears of a deploy a moment later than the operator does.
+/// Waits until a node lists these apps as running: one that was down, or is new, has to catch up.
 async fn wait_running(cluster: &Cluster, k: usize, expected: &[&str]) {
     let admin = cluster.addresses(k).admin.to_string();
     let end = Instant::now() + LIMIT;

@@ -18,9 +18,10 @@ use crate::meta::client::{Meta, MetaError};
 use crate::meta::machine::DeployedHere;
 use crate::meta::secrets::Rotation;
 use crate::meta::{
-    AppChange, AppOrder, AppRefusal, CertificateOrder, Deployment, MetaCommand, MetaReply, Refusal,
-    SessionSecret,
+    AppChange, AppOrder, AppRefusal, CertificateOrder, Deployment, Deployments, MetaCommand, MetaReply,
+    Refusal, SessionSecret,
 };
+use crate::node::Shared;
 use crate::peer::{Answer, Request};
 use crate::ring::now_ms;
 use crate::{Node, OperateError};
@@ -29,7 +30,7 @@ use crate::{Node, OperateError};
 const TIMEOUT: Duration = Duration::from_secs(8);
 /// Tokens of sessions are sealed with a new key only after so many milliseconds: every node has to know it, or it would refuse them.
 const SPREAD_MS: u64 = 10 * 60_000;
-/// Longest wait for a node that is asked what it can read.
+/// Longest wait for a node that is asked what it can read, or to confirm a version.
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Node {
@@ -57,7 +58,8 @@ impl Node {
         self.shared.apps.deployed.all.borrow().versions.clone()
     }
 
-    /// Deploys an app, in place of its present version. Returns its version: the present one if the code is the same.
+    /// Deploys an app, in place of its present version. Returns its version, the present one if the code is the same, when
+    /// all nodes that run have confirmed it, or have had two seconds for that.
     ///
     /// # Errors
     /// [`OperateError`].
@@ -101,7 +103,6 @@ impl Node {
         let apps = &self.shared.apps;
         // Also here: a leader of an older version could not read the order.
         apps.check_readers().await.map_err(OperateError::Refused)?;
-        let is_removal = change == AppChange::Remove;
         let order = AppOrder { app: app.clone(), change, by, at_ms: now_ms() };
         let understand = |answer| match answer {
             Answer::Reply(reply) => MetaReply::decode(&reply).ok(),
@@ -115,14 +116,28 @@ impl Node {
             Ok(reply) => return Err(OperateError::Unavailable(format!("meta answered {reply:?}"))),
             Err(error) => return Err(OperateError::Unavailable(error.to_string())),
         };
-        let mut apps = self.apps();
-        let is_here = |apps: &Arc<Apps>| match apps.get(&app) {
-            Some(release) => release.version >= version,
-            None => is_removal,
-        };
-        // So that the next request to this node sees it. If that takes long, the app is deployed all the same.
-        let _ = tokio::time::timeout(ASK_TIMEOUT, apps.wait_for(is_here)).await;
+        self.wait_for_all(&app, version).await;
         Ok(version)
+    }
+
+    /// Waits until every node that runs knows of a version. An owner that has not heard of a new app would store its events as
+    /// plain messages. The app is deployed even if a node does not confirm it.
+    async fn wait_for_all(&self, app: &AppName, version: AppVersion) {
+        let Shared { apps, pings, .. } = &*self.shared;
+        let request = Request::AwaitApp { app: app.clone(), version }.encode();
+        let confirms = async |node| {
+            if node == self.identity().node {
+                return apps.wait_for(app, version).await;
+            }
+            says_yes(&apps.consensus.ask(node, request.clone(), ASK_TIMEOUT).await)
+        };
+        let mut nodes = apps.meta.other_nodes();
+        nodes.retain(|node| pings.is_alive(*node));
+        nodes.push(self.identity().node);
+        let confirmed = join_all(nodes.iter().map(|node| confirms(*node))).await;
+        for (node, _) in nodes.iter().zip(confirmed).filter(|(_, has_confirmed)| !has_confirmed) {
+            tracing::warn!(%node, %app, %version, "a node has not confirmed the new version of an app");
+        }
     }
 }
 
@@ -151,6 +166,18 @@ pub(crate) struct DeployedApps {
 }
 
 impl DeployedApps {
+    /// Waits until this node knows of a version of an app, or of a later one. `false`: not within [`ASK_TIMEOUT`].
+    pub(crate) async fn wait_for(&self, app: &AppName, version: AppVersion) -> bool {
+        let mut all = self.deployed.all.subscribe();
+        let is_here = |all: &Arc<Deployments>| {
+            all.versions
+                .get(app)
+                .and_then(|versions| versions.last())
+                .is_some_and(|last| last.version >= version)
+        };
+        matches!(tokio::time::timeout(ASK_TIMEOUT, all.wait_for(is_here)).await, Ok(Ok(_)))
+    }
+
     /// At meta's leader.
     pub(crate) async fn change_here(&self, order: AppOrder) -> Result<MetaReply, MetaError> {
         let _alone = self.admission.lock().await;

@@ -63,9 +63,10 @@ pub(crate) struct DeployedHere {
 impl DeployedHere {
     fn show(&self, apps: Arc<Deployments>) {
         let (latest, removed) = (Arc::new(apps.latest()), Arc::new(apps.removed()));
-        self.all.send_replace(apps);
         self.removed.send_replace(removed);
         self.latest.send_replace(latest);
+        // Last, because a deploy returns when it is here.
+        self.all.send_replace(apps);
     }
 
     /// Shows a list of revocations, unless a newer one is known.

@@ -168,6 +168,10 @@ impl Shared {
                 let reply = self.apps.change_here(order).await;
                 Ok(reply.map_or_else(|error| self.no_reply(error), |reply| Answer::Reply(reply.encode())))
             }
+            Request::AwaitApp { app, version } => match self.apps.wait_for(&app, version).await {
+                true => Ok(Answer::Done),
+                false => Ok(Answer::Later(format!("{app} {version} has not arrived"))),
+            },
             Request::Revoked(revocations) => {
                 self.apps.learn_revocations(revocations);
                 Ok(Answer::Done)

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use roomkeeper_auth::Revocations;
 use roomkeeper_consensus::{GroupId, Standing};
-use roomkeeper_types::{AppName, ClusterId, Epoch, NodeId, ReplicaId, ShardId};
+use roomkeeper_types::{AppName, AppVersion, ClusterId, Epoch, NodeId, ReplicaId, ShardId};
 use serde::{Deserialize, Serialize};
 
 use crate::failover::{Accusation, Testimony};
@@ -85,6 +85,8 @@ pub(crate) enum Request {
     Certify(CertificateOrder),
     /// Can you read what is remembered about certificates? Anybody may ask; nodes of a version that cannot refuse.
     ReadsCertificates,
+    /// Answer when you know of this version of an app, or of a later one.
+    AwaitApp { app: AppName, version: AppVersion },
 }
 
 /// A node that wants in.
@@ -124,8 +126,9 @@ pub(crate) enum Answer {
     State(Bytes),
     /// To `Accuse`: of every group that this node has a replica of.
     Testimonies(Vec<(GroupId, Testimony)>),
-    /// To `AreYou`, `ReadsSecrets`, `ReadsRevocations` and `ReadsCertificates`: yes. To `Revoked`: it is known here. To `RevokedSince`: no. To `TakeOver`: the replica campaigns. To `AmIIn`: as far as is known here. To `Standings`: they are remembered. To `Load`: it is taken note of, if it
-    /// was readable.
+    /// To `AreYou`, `ReadsSecrets`, `ReadsRevocations` and `ReadsCertificates`: yes. To `Revoked` and `AwaitApp`: it is known
+    /// here. To `RevokedSince`: no. To `TakeOver`: the replica campaigns. To `AmIIn`: as far as is known here. To `Standings`:
+    /// they are remembered. To `Load`: it is taken note of, if it was readable.
     Done,
     /// To anything from a node that was removed from the cluster.
     Removed,

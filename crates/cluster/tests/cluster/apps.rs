@@ -24,6 +24,17 @@ fn clock() -> AppName {
     "clock".parse().unwrap()
 }
 
+/// Otherwise the first event after a deploy could reach an owner that knows no app, and be stored as a plain message.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn deploy_returns_when_every_node_has_the_app() {
+    let sites = three(2).await;
+    for (version, site) in (1..=12).zip(sites.iter().cycle()) {
+        site.node().deploy(clock(), code(&version.to_string()), "ann".into()).await.unwrap();
+        let known = |site: &Site| site.node().apps().borrow().get(&clock()).map(|release| release.version);
+        assert_eq!(sites.each_ref().map(known), [Some(AppVersion(version)); 3]);
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn app_deployed_at_one_node_is_at_all_of_them_and_at_those_that_come_later() {
     let [mut a, b, c] = three(2).await;
