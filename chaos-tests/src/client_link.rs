@@ -1,6 +1,10 @@
 //! The way between one client and one node, which a test can break.
+//!
+//! `CLIENT_LAG_MS=30` delays each read on each connection by a random time of up to 30 ms. Frames then cross in orders that are
+//! rare on loopback, as a `credit` does with `moved`.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use reqwest::Url;
@@ -31,6 +35,7 @@ struct State {
     weather: Weather,
     /// A connection ends with the next cut, however short that is.
     cuts: u64,
+    lag_max: Duration,
 }
 
 /// A proxy in front of one node. It ends when it is dropped.
@@ -45,7 +50,7 @@ impl ClientLink {
     /// Opens a way to the node with this URL.
     ///
     /// # Errors
-    /// The URL has no address, or there is no free port.
+    /// The URL has no address, there is no free port, or `CLIENT_LAG_MS` is not a number.
     pub async fn open(node: &str) -> Result<Self> {
         let node_url = Url::parse(node)?;
         let to = node_url.socket_addrs(|| None)?;
@@ -53,7 +58,9 @@ impl ClientLink {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         // The node's certificate is for this address too.
         let url = format!("{}://{}", node_url.scheme(), listener.local_addr()?);
-        let state = watch::Sender::new(State::default());
+        let lag_ms = std::env::var("CLIENT_LAG_MS").map_or(Ok(0), |ms| ms.parse());
+        let lag_max = Duration::from_millis(lag_ms.context("CLIENT_LAG_MS: expected milliseconds")?);
+        let state = watch::Sender::new(State { lag_max, ..State::default() });
         let accepting = tokio::spawn(accept(listener, to, state.clone()));
         Ok(Self { url, state, accepting })
     }
@@ -110,11 +117,14 @@ async fn pass(
     mut state: watch::Receiver<State>,
     passes_in: &[Weather],
 ) -> Result<()> {
-    let mut buffer = vec![0; 64 << 10];
+    let (mut buffer, lag_max) = (vec![0; 64 << 10], state.borrow().lag_max);
     loop {
         let read = from.read(&mut buffer).await?;
         if read == 0 {
             return Ok(());
+        }
+        if !lag_max.is_zero() {
+            tokio::time::sleep(lag_max.mul_f64(rand::random())).await;
         }
         state.wait_for(|state| passes_in.contains(&state.weather)).await?;
         to.write_all(&buffer[..read]).await?;

@@ -15,8 +15,8 @@ use parking_lot::Mutex;
 use roomkeeper_client::protocol::{Data, ErrorCode, RoomOptions};
 use roomkeeper_client::types::{MessageId, RoomName};
 use roomkeeper_client::{
-    Client, ClientConfig, Connection, ConnectionState, Delivery, Entry, GapReason, Outbox, Route, Timeline,
-    TimelineStatus, ViewSnapshot, ViewStatus, message,
+    Client, ClientConfig, Connection, ConnectionState, Delivery, Entry, GapReason, Outbox, Receipt, Route,
+    Timeline, TimelineStatus, ViewSnapshot, ViewStatus, message,
 };
 use roomkeeper_load::read_back::read_log;
 use serde::Deserialize;
@@ -144,6 +144,8 @@ struct Player {
     other: Client,
     outbox: Outbox,
     timeline: Timeline,
+    /// Of what this outbox was given last.
+    receipt: Option<Receipt>,
     /// Of the room's app, from when it is looked at.
     view: Option<watch::Receiver<ViewSnapshot>>,
     /// States of the connection, in their order.
@@ -166,7 +168,7 @@ impl Player {
         let mut config = ClientConfig::new(urls);
         config.user = Some("other".parse()?);
         let other = Client::new(config)?;
-        Ok(Self { cluster, room, link, folder, other, outbox, timeline, view: None, events })
+        Ok(Self { cluster, room, link, folder, other, outbox, timeline, receipt: None, view: None, events })
     }
 
     async fn step(&mut self, step: &Step) -> Result<()> {
@@ -210,8 +212,8 @@ impl Player {
             self.link.set(weather);
         }
         if let Some(state) = &step.until {
-            let connection = self.timeline.connection();
-            until(async || same(name(&connection.borrow().state), state.as_str())).await?;
+            // When it is noted, as above.
+            until(async || same(&self.events.lock().last().copied(), &Some(state.as_str()))).await?;
         }
         if let Some(status) = &step.room {
             until(async || same(status_name(&self.timeline.view().status), status.as_str())).await?;
@@ -251,9 +253,10 @@ impl Player {
     async fn act(&mut self, word: Word) -> Result<()> {
         let unsent = self.outbox.view().messages.first().map(|message| message.id);
         match word {
-            Word::Drained => timeout(2 * LIMIT, self.outbox.drained()).await.context("not drained")?,
+            Word::Drained => timeout(2 * LIMIT, self.drained()).await.context("not drained")?,
             Word::Restart => {
                 self.outbox.clone().close().await;
+                self.receipt = None;
                 (self.outbox, self.timeline) =
                     begin(&self.link, &self.folder, &self.room, &self.events).await?;
             }
@@ -295,6 +298,7 @@ impl Player {
             // The newest ones: older ones are loaded when somebody asks for them.
             ensure!(!shown.is_empty() || all.is_empty(), "nothing is shown");
             same(&shown, &all[all.len().saturating_sub(shown.len())..].to_vec())
+                .with_context(|| format!("the timeline is {:?}", self.timeline.view().status))
         })
         .await?;
         let left = self.outbox.view();
@@ -317,10 +321,20 @@ impl Player {
         .await
     }
 
-    fn send(&self, values: Vec<Value>) -> Result<()> {
+    fn send(&mut self, values: Vec<Value>) -> Result<()> {
         let values = values.iter().map(data).collect::<Result<_>>()?;
-        self.outbox.send_all(&self.room, values)?;
+        self.receipt = Some(self.outbox.send_all(&self.room, values)?);
         Ok(())
+    }
+
+    /// Waits until nothing is queued, and for the reply to the last publish. The room may deliver a message before that reply.
+    /// If the next step held the reply back, the outbox would publish nothing more.
+    async fn drained(&mut self) {
+        self.outbox.drained().await;
+        if let Some(receipt) = self.receipt.take() {
+            // A refusal is a reply too. `end` checks what was refused.
+            drop(receipt.answers().await);
+        }
     }
 
     /// The content of all messages of the room.

@@ -8,6 +8,7 @@ import { WebSocket } from "ws";
 import { createClient } from "../src/index.js";
 import type { Client, ConnectionSnapshot, Room, RoomSnapshot } from "../src/index.js";
 import { fileStorage } from "../src/node.js";
+import { until } from "./support/data.js";
 import { Network } from "./support/network.js";
 import type { Weather } from "./support/network.js";
 import { allReady, deploy, killOwner, logOf, url } from "./support/nodes.js";
@@ -115,7 +116,7 @@ class Player {
     if (connection === "offline") this.#client.disconnect();
     if (connection === "online") this.#client.connect();
     if (network) this.network.set(network);
-    if (step.until) await this.#until(() => expect(this.#client.connection.getSnapshot().status).toBe(step.until));
+    if (step.until) await until(this.#client, step.until);
     if (step.room) await this.#until(() => expect(this.#room.getSnapshot().status).toBe(step.room));
     if (step.stored) await this.#until(async () => expect(await logOf(this.name)).toEqual(step.stored));
     if (step.stored_at_least) await this.#until(async () => expect((await logOf(this.name)).length).toBeGreaterThanOrEqual(step.stored_at_least!));
@@ -141,6 +142,7 @@ class Player {
       case "kill_owner":
         return killOwner(this.name);
       case "delete_room":
+        await until(this.#other, "online");
         return this.#other.deleteRoom(this.name);
     }
   }
