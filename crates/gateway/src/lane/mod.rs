@@ -334,7 +334,7 @@ impl Lane {
     }
 
     /// Finds a seat for a publish. If there is no owner in time, the outcome is unknown and the client has to join
-    /// again. Until it does, no publish is taken, as none may overtake this one.
+    /// or leave. Until it does, no publish is taken, as none may overtake this one.
     async fn seat_publish(&mut self, taken: Instant, deadline: Instant) -> Result<(), Error> {
         if self.window.is_fenced() {
             return Err(failure::fenced());
@@ -435,8 +435,8 @@ impl Lane {
     async fn leave(&mut self, ticket: Ticket) {
         let joined = std::mem::take(&mut self.joined);
         (self.life, self.handed) = (None, None);
-        if self.conn.relayed {
-            // The relaying node keeps this client's order, and starts afresh.
+        // The client starts afresh, as with a join. A relaying node keeps its client's order itself.
+        if self.conn.relayed || !(self.conn.single || self.window.is_fenced_since(ticket.taken())) {
             self.window.reopen();
             self.fence_told = false;
         }

@@ -196,6 +196,12 @@ impl Lane {
             self.window.give_up();
         }
         seat.abandon();
+        if let Seat::Remote(seat) = &seat
+            && self.window.is_fenced()
+        {
+            // The client may start afresh with a leave, which does not reach the owner.
+            seat.begin_anew();
+        }
         if self.conn.single {
             if !resend {
                 return Flow::End;

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::common::{Client, Log, one_node, two_nodes, uuid};
+use crate::common::{Client, Log, Way, one_node, two_nodes, uuid};
 
 fn one(data: impl Into<Value>) -> Value {
     json!({ "messages": [{ "id": uuid(), "data": data.into() }] })
@@ -128,6 +128,31 @@ async fn session_socket_takes_no_publish_behind_an_unknown_one_until_it_joins() 
         assert_eq!(socket.ok("publish", publish(batch)).await["offsets"], json!([offset]));
     }
     assert_eq!(socket.offsets(2).await, [2, 3]);
+}
+
+/// For clients that only publish, and may have no right to join.
+#[tokio::test]
+async fn session_socket_takes_publishes_again_after_a_leave() {
+    for way in [Way::Session, Way::FarSession] {
+        let (cluster, owner, other) = two_nodes().await;
+        let shard = cluster.shard_of("a");
+        let mut socket = way.open(&owner, &other, "a", "ann").await;
+        let publish = json!({ "room": "a", "messages": [{ "id": uuid(), "data": 1 }] });
+        let mut hasty = publish.clone();
+        hasty["timeout_ms"] = 200.into();
+        cluster.set_log(shard, Log::Stalls);
+        assert_eq!(socket.code("publish", hasty).await, "timeout", "{way:?}");
+        until_moved(&mut socket, "a").await;
+        cluster.set_log(shard, Log::Works);
+        // The owner may time out later than a relaying node, and then refuses one more publish.
+        for is_last in [false, true] {
+            socket.ok("leave", json!({ "room": "a" })).await;
+            match socket.call("publish", publish.clone()).await {
+                Ok(ok) => assert_eq!(ok["offsets"], json!([1]), "{way:?}"),
+                Err(error) => assert!(!is_last && error["code"] == "unavailable", "{way:?}: {error}"),
+            }
+        }
+    }
 }
 
 #[tokio::test]
