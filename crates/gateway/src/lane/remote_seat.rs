@@ -214,10 +214,12 @@ impl RemoteSeat {
 
     /// Has the owner show a view. `ticket` gets the first value; the others come as pushes.
     pub(crate) async fn begin_view(&mut self, view: Arc<ViewId>, watch: Watch, ticket: Ticket) {
-        let conn = self.conn.clone();
+        let (conn, place) = (self.conn.clone(), self.place.clone());
         let command = self.name(Command::Watch(watch));
         let done = move |reply: Result<Reply, Error>| {
-            if reply.is_err() {
+            // Views end with their seat. After that, the client may watch this one through another seat.
+            let is_seated = place.has_changed().is_ok();
+            if reply.is_err() && is_seated {
                 conn.watches.end(&view);
             }
             ticket.answer(reply);

@@ -1,7 +1,6 @@
 //! Where a lane's commands go: to a room of this node, or to the room's owner through another socket.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use roomkeeper_protocol::{Command, Error, Isolation, Join, JoinOk, OwnerHint, Publish, Reply, Seen};
@@ -182,9 +181,7 @@ impl LocalSeat {
         life: Option<LifeId>,
         answer: Answer,
     ) {
-        let count = publish.messages.len();
-        let timeout = publish.timeout_ms.map_or(conn.edge.config.command_timeout, Duration::from_millis);
-        let deadline = Instant::now() + timeout;
+        let (count, deadline) = (publish.messages.len(), answer.deadline);
         let command = self.room.publish_command(life, &conn.identity(), publish);
         let room = self.room.clone();
         let done = Box::new(move |outcome: Result<_, _>| {

@@ -3,7 +3,7 @@
 //! Where the log refuses one of them or leaves its outcome open, the window is broken: nothing more is handed to
 //! that owner, and what is still to come of it does not count. If the room has moved, all that is under way goes
 //! to the next owner, in its order; the ids tell what is known there. If not, or if one is overdue, all end
-//! unknown, at once, and no further one is taken: the client sends them again, in order, after it joined again.
+//! unknown, at once, and no further one is taken: the client sends them again, in order, after a join or a leave.
 //! (The owner's log keeps the other half of the promise: of the publishes handed to it in one epoch, none is
 //! stored unless those before it are.)
 
@@ -77,7 +77,7 @@ impl Window {
         let handed = u32::from(!state.broken);
         state.pending.insert(number, Pending { ticket, deadline, publish, handed, cause: None });
         let round = state.round;
-        (!state.broken).then(|| Answer { window: self.clone(), number, round })
+        (!state.broken).then(|| Answer { window: self.clone(), number, round, deadline })
     }
 
     /// Everything under way, in order, for the next owner.
@@ -89,7 +89,8 @@ impl Window {
         let again = state.pending.iter_mut().map(|(number, pending)| {
             pending.handed += 1;
             pending.cause = None;
-            (pending.publish.clone(), Answer { window: self.clone(), number: *number, round })
+            let answer = Answer { window: self.clone(), number: *number, round, deadline: pending.deadline };
+            (pending.publish.clone(), answer)
         });
         again.collect()
     }
@@ -156,7 +157,7 @@ impl Window {
         self.state.lock().fence();
     }
 
-    /// Takes publishes again: the client has joined.
+    /// Takes publishes again: the client has joined or left.
     pub(crate) fn reopen(&self) {
         self.state.lock().fenced = None;
     }
@@ -242,6 +243,8 @@ pub(crate) struct Answer {
     window: Arc<Window>,
     number: u64,
     round: u64,
+    /// After this time the client is told `timeout`.
+    pub(super) deadline: Instant,
 }
 
 impl Answer {

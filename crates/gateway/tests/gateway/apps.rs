@@ -453,8 +453,6 @@ async fn nothing_overtakes_what_ended_with_an_overdue_copy() {
     // Carried out behind the publishes before it.
     eve.send("heartbeat", json!({ "rooms": {} })).await;
     assert!(eve.reply().await["ok"].is_object());
-    // The room counts the time-out from when the publish reached it: later than the socket did.
-    tokio::time::sleep(Duration::from_millis(500)).await;
     cluster.set_log(shard, Log::Works);
     assert!(client.reply().await["ok"].is_object());
     for _ in 0..2 {

@@ -7,7 +7,7 @@ use roomkeeper_gateway::GatewayConfig;
 use serde_json::{Value, json};
 
 use crate::apps::publish;
-use crate::common::{Client, Cluster, Served, Way, config, one_node, two_nodes, uuid};
+use crate::common::{Client, Cluster, Gate, Served, Way, config, one_node, three_nodes, two_nodes, uuid};
 
 /// Rows by key; views of one, of all, and of what belongs to who watches.
 const BOARD: &str = "
@@ -58,6 +58,32 @@ async fn with_board() -> (Cluster, Served, Client) {
     cluster.deploy("board", BOARD);
     let client = node.client("/v1/ws").await;
     (cluster, node, client)
+}
+
+#[tokio::test]
+async fn watch_that_fails_late_at_a_silent_owner_leaves_the_next_one_alone() {
+    let (cluster, [relay, silent, next]) = three_nodes().await;
+    cluster.deploy("board", BOARD);
+    let (shard, gate) = (cluster.shard_of("board:a"), Gate::before(&silent.url).await);
+    cluster.set_owner(shard, Some(silent.id()));
+    cluster.set_url(silent.id(), gate.url.clone());
+    let mut client = relay.client("/v1/ws").await;
+    set(&mut client, "board:a", "k", 1).await;
+    gate.back.hold();
+    let before = gate.there.passed();
+    let unanswered = client.send("watch", one("board:a", "k")).await;
+    while gate.there.passed() == before {
+        tokio::task::yield_now().await;
+    }
+    cluster.set_owner(shard, Some(next.id()));
+    assert_eq!(client.push().await.unwrap()["moved"]["room"], "board:a");
+    client.send("watch", one("board:a", "k")).await;
+    for _ in 0..2 {
+        let reply = client.reply().await;
+        assert_eq!(reply["error"].is_object(), reply["id"] == unanswered, "{reply}");
+    }
+    set(&mut client, "board:a", "k", 2).await;
+    assert_eq!(shown(&mut client).await, 2);
 }
 
 #[tokio::test]
