@@ -127,7 +127,7 @@ export class RoomState<T> {
 
   /** Resolves when no join is in progress. */
   async joined(): Promise<void> {
-    await this.#joining;
+    while (this.#joining) await this.#joining;
   }
 
   /** This room's part of a heartbeat. */
@@ -499,6 +499,8 @@ export class RoomState<T> {
     const wasDeleted = this.#status === "deleted";
     this.#show("loading");
     if (wasDeleted) {
+      // Until a leave or a join, the server takes what is sent as meant for the deleted room.
+      void this.host.connection.request("leave", { room: this.name }).catch(ignoreOffline);
       this.#log.clear();
       this.#acked.clear();
       this.#life = undefined;

@@ -40,6 +40,64 @@ it("a server that does not speak this protocol is a state, not a loop", async ()
   expect(connections).toBe(1);
 });
 
+it("a client that only sends goes on after a publish whose result is unknown, through every node", async () => {
+  const name = newRoom();
+  for (const node of [1, 2, 3] as const) {
+    let hasty = 3;
+    class Hasty extends WebSocket {
+      override send(text: string): void {
+        const frame = JSON.parse(text) as { publish?: object };
+        if (frame.publish && hasty-- > 0) frame.publish = { ...frame.publish, timeout_ms: 1 };
+        super.send(JSON.stringify(frame));
+      }
+    }
+    const client = createClient({ url: url(node), user: "ann", WebSocket: Hasty });
+    ends.push(() => client.close());
+    client.room(name).send(node);
+    await client.outbox.drained();
+  }
+  expect(await logOf(name)).toEqual([1, 2, 3]);
+});
+
+it("a room that moves twice while a publish fails stays joined", async () => {
+  const heard: { id: number; command: string }[] = [];
+  let say = (_: object) => {};
+  const client = await clientOf((socket) => {
+    say = (frame) => socket.send(JSON.stringify(frame));
+    socket.on("message", (text) => {
+      const { id, ...fields } = JSON.parse(String(text)) as { id: number };
+      const [command = ""] = Object.keys(fields);
+      if (["join", "leave", "publish"].includes(command)) heard.push({ id, command });
+      else say({ id, ok: command === "hello" ? helloOk : { rooms: [] } });
+    });
+  });
+  /** The id of the next command, which has to be this one. */
+  const next = async (command: string) => {
+    await expect.poll(() => heard.length).toBeGreaterThan(0);
+    expect(heard[0]!.command).toBe(command);
+    return heard.shift()!.id;
+  };
+  const ok = { owner: 1, life: "1-1-1", first: 1, next: 1, from: 1 };
+  const error = { code: "unavailable", message: "no owner", retry: true, retry_after_ms: 0 };
+  const room = client.room("a");
+  room.subscribe(() => {});
+  const joined = await next("join");
+  say({ id: joined, ok });
+  room.send("a");
+  const publish = await next("publish");
+  say({ moved: { room: "a" } });
+  const first = await next("join");
+  say({ id: publish, error });
+  await expect.poll(() => client.outbox.getSnapshot().messages[0]?.error).toBeDefined();
+  say({ moved: { room: "a" } });
+  const second = await next("join");
+  say({ id: first, error });
+  // A round trip, so that the client has read that.
+  await client.rooms();
+  say({ id: second, ok });
+  await next("publish");
+});
+
 it("what a newer server adds is ignored", async () => {
   const client = await clientOf((socket) => {
     const say = (frame: object) => socket.send(JSON.stringify(frame));
