@@ -54,6 +54,16 @@ impl Feed {
         Ok(())
     }
 
+    /// Has the next join begin at `first`, if what lies before it was received but not committed. Returns whether that is so.
+    pub(crate) fn skip_to(&mut self, first: Offset) -> bool {
+        let Flow::Commits { processed, .. } = &mut self.flow else { return false };
+        let is_received = first.get() > *processed + 1 && Some(first) <= self.resume.next();
+        if is_received {
+            *processed = first.get() - 1;
+        }
+        is_received
+    }
+
     /// Messages, pushed as they were stored or because a heartbeat showed that they are missing.
     ///
     /// # Errors

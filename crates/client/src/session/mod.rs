@@ -372,8 +372,13 @@ impl<W> Session<W> {
                 self.effects.push_back(Effect::Answer(waiter, Err(error)));
             }
             (Origin::Session, Command::Hello(_)) => self.fail(error),
+            (Origin::Session, Command::Join(_)) => self.join_refused(error),
+            // Older nodes answer so when the room has moved. The next join has its own credit.
+            (Origin::Session, Command::Credit(_)) if error.code() == Some(ErrorCode::BadRequest) => {
+                self.reconnect(Error::disconnected("the server", error));
+            }
             // Without the credit that it was refused the subscription would stand still.
-            (Origin::Session, Command::Join(_) | Command::Credit(_)) => self.end_subscription(Some(error)),
+            (Origin::Session, Command::Credit(_)) => self.end_subscription(Some(error)),
             (Origin::Session, Command::Watch(watch)) => self.watched(watch, Err(error)),
             (Origin::Session, _) => {}
         }

@@ -90,6 +90,17 @@ impl<W> Session<W> {
         self.grant();
     }
 
+    /// Ends the subscription, unless only messages that it has received already were trimmed.
+    pub(super) fn join_refused(&mut self, error: Error) {
+        if let (Error::Trimmed { first: Some(first) }, Some(subscription)) = (&error, &mut self.subscription)
+            && subscription.feed.skip_to(*first)
+            && let Some(join) = self.join()
+        {
+            return self.calls.push(join);
+        }
+        self.end_subscription(Some(error));
+    }
+
     /// Something of the room. What comes before the join's reply belongs to a subscription that was left.
     pub(super) fn pushed(&mut self, push: Push, now: Instant) {
         let Some(subscription) = self.subscription.as_mut().filter(|s| s.joined) else { return };

@@ -153,3 +153,34 @@ fn credit_refused_ends_the_subscription_as_it_would_stand_still() {
     story.refused(3, ErrorCode::Forbidden);
     assert_eq!(story.told(), [Told::Items(vec![1, 2]), Told::Over(Some("forbidden"))]);
 }
+
+/// Older nodes answer so to a credit that arrives after the room has moved.
+#[test]
+fn credit_refused_as_a_bad_request_is_made_up_for_by_the_next_join() {
+    let mut story = Story::joined_with(reads(2), 1);
+    story.push([1, 2]);
+    story.session.read(Offset(2));
+    assert_eq!(story.said(), ["credit 2"]);
+    story.refused(3, ErrorCode::BadRequest);
+    assert_eq!(story.told(), [Told::Items(vec![1, 2]), Told::Reconnect]);
+    story.lose();
+    assert_eq!(story.connect(3), "join o3 credit 2");
+}
+
+#[test]
+fn consumer_goes_on_after_a_reconnect_unless_it_has_missed_what_was_trimmed() {
+    for (first, has_missed) in [(6, false), (7, true)] {
+        let mut story = Story::joined_with(commits(5), 1);
+        story.push(1..=5);
+        story.lose();
+        story.session.connected(None);
+        assert_eq!(story.said(), ["hello", "join o1 credit 5"]);
+        story.greeted(1);
+        story.reply(
+            2,
+            Err(roomkeeper_protocol::Error { first: Some(first), ..server_error(ErrorCode::Trimmed) }),
+        );
+        assert_eq!(story.told().contains(&Told::Over(Some("trimmed"))), has_missed);
+        assert_eq!(story.said(), if has_missed { vec![] } else { vec!["join o6 credit 5"] });
+    }
+}
