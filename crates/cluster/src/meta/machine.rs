@@ -48,7 +48,7 @@ pub(crate) struct DeployedHere {
     pub(crate) all: watch::Sender<Arc<Deployments>>,
     /// What was removed. Set before `latest`.
     pub(crate) removed: watch::Sender<Arc<RemovedApps>>,
-    /// What runs. Set after `all`.
+    /// What runs. Set before `all`.
     pub(crate) latest: watch::Sender<Arc<Apps>>,
     /// What the tokens of sessions are sealed with, oldest first. Empty: still with the founder's key.
     pub(crate) secrets: watch::Sender<Arc<Vec<SessionSecret>>>,
