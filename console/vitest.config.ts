@@ -5,6 +5,8 @@ export default defineConfig({
     name: "console",
     include: ["test/*.test.ts"],
     globalSetup: "../clients/typescript/test/support/cluster.ts",
+    // Some tests kill nodes.
+    fileParallelism: false,
     // Real nodes and a browser, on a busy machine.
     testTimeout: 120_000,
     hookTimeout: 60_000,

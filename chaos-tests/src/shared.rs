@@ -3,7 +3,7 @@
 use parking_lot::Mutex;
 use tokio::runtime::Runtime;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Setup};
 
 /// The shared cluster that runs now. It ends when a test starts another cluster, as idle nodes take their share of the
 /// machine too, or with the process, by the nodes' standard input; then its folder is swept by the next run.
@@ -64,7 +64,9 @@ impl Running {
             Ok(runtime) => runtime,
             Err(error) => panic!("no runtime: {error}"),
         };
-        match runtime.block_on(Cluster::start(size)) {
+        // No node is killed here, and tests rely on the owners that they have looked up.
+        let patient = [("ROOMKEEPER_FAILOVER_SUSPECT_AFTER", "10s")];
+        match runtime.block_on(Cluster::start_with_settings(Setup::plain(size), &patient)) {
             Ok(cluster) => Self { runtime, cluster },
             Err(error) => panic!("the cluster does not start: {error:#}"),
         }

@@ -2,7 +2,7 @@ import type { Browser, BrowserContext, Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 
 import { allReady, killOwner, url } from "../../clients/typescript/test/support/nodes.js";
-import { launch, picture } from "./chromium.js";
+import { isOnDisk, launch, picture } from "./chromium.js";
 
 /** Waits for real nodes on a busy machine. */
 const PATIENCE_MS = 45_000;
@@ -48,25 +48,6 @@ async function say(page: Page, text: string): Promise<void> {
   await page.keyboard.press("Enter");
 }
 
-/** Whether the browser has saved the text, which it does a moment after the page shows it. */
-function isOnDisk(page: Page, text: string): Promise<boolean> {
-  return page.evaluate(async (text) => {
-    const result = <T>(request: IDBRequest<T>) =>
-      new Promise<T>((resolve, reject) => {
-        request.onsuccess = () => resolve(request.result);
-        request.onerror = () => reject(request.error);
-      });
-    for (const { name } of await indexedDB.databases()) {
-      const database = await result(indexedDB.open(name!));
-      const stores = [...database.objectStoreNames];
-      const rows = await Promise.all(stores.map((store) => result(database.transaction(store).objectStore(store).getAll())));
-      database.close();
-      if (JSON.stringify(rows).includes(text)) return true;
-    }
-    return false;
-  }, text);
-}
-
 /** The messages of the open room with their places, in the order of the page. */
 function shown(page: Page): Promise<string[]> {
   return page
@@ -95,6 +76,7 @@ test("two people chat through two nodes; one writes offline, reloads and comes b
   }
   await say(bob, "Are you there?");
   await ann.getByText("10 messages in the outbox").waitFor();
+  await expect.poll(() => isOnDisk(ann, "from the tunnel 10")).toBe(true);
   await ann.reload();
   await ann.getByText("10 messages in the outbox").waitFor();
   await picture(ann, "2-offline");

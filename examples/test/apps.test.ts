@@ -210,6 +210,8 @@ test("people follow each other, tweet and like, and their feeds update themselve
   await expect.poll(isListed).toBe(true);
   await follow.press("Enter");
   await bobsPage.getByRole("button", { name: `Unfollow ${ann}` }).waitFor();
+  // Her room is told a moment later.
+  await expect.poll(() => logOf(`user:${ann}`)).toContainEqual({ type: "followed" });
 
   const tweet = async (text: string) => {
     await annsPage.getByLabel("What is happening?").fill(text);
@@ -231,7 +233,6 @@ test("people follow each other, tweet and like, and their feeds update themselve
   await picture(bobsPage, "user");
 
   await bobsPage.getByRole("button", { name: `Unfollow ${ann}` }).press("Enter");
-  // Her room is told a moment later.
   await expect.poll(() => logOf(`user:${ann}`)).toContainEqual({ type: "unfollowed" });
   await tweet("Third");
   await expect.poll(() => feed(annsPage)).toEqual(["Third", "Second", "Hello <b>world</b>"]);
@@ -294,6 +295,8 @@ test("a visit to the shop goes on after a reload and when its node dies, and end
   await press("Buy");
   await page.getByText("Thank you! Your order is on its way.").waitFor();
   await orders.getByText(`${name}: 1 × cake, 2 × tea`).waitFor();
+  // The session ends a moment after the order.
+  await page.getByLabel("Your name").waitFor();
   expect((await fetch(`${url()}/v1/session`, { method: "POST", headers: { Authorization: `Bearer ${token}` }, body: '{"type": "buy"}' })).status).toBe(410);
 
   await comeIn();

@@ -7,7 +7,7 @@ import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { freePorts } from "../../clients/typescript/test/support/cluster.js";
-import { launch, picture } from "../../console/test/chromium.js";
+import { isOnDisk, launch, picture } from "../../console/test/chromium.js";
 import { PATIENCE_MS, Program, repository } from "./support/program.js";
 import { buildDriver, QtWindow } from "./support/qt.js";
 import { code, commands, take } from "./support/tutorial.js";
@@ -110,6 +110,7 @@ test("the same with React; messages that are written without a cluster survive a
   await say(page, "in the tunnel");
   await page.locator("li.queued", { hasText: "in the tunnel" }).waitFor();
   await page.getByText("Waiting to be sent: 1").waitFor();
+  await expect.poll(() => isOnDisk(page, "in the tunnel"), eventually).toBe(true);
   await page.reload();
   await page.locator("li.queued", { hasText: "in the tunnel" }).waitFor();
   await page.locator("li.stored", { hasText: "from React" }).waitFor();

@@ -74,6 +74,19 @@ async fn close_code(mut socket: Socket) -> Option<u16> {
     }
 }
 
+/// What `roomkeeper audit` says, once it has these words.
+async fn audit_with(cluster: &Cluster, words: &str, token: &str) -> String {
+    let begun = Instant::now();
+    loop {
+        let said = run(&["audit", "--url", &cluster.url(0)], token).await;
+        if said.contains(words) {
+            return said;
+        }
+        assert!(begun.elapsed() < LIMIT, "{said}");
+        sleep(Duration::from_millis(100)).await;
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn revoked_token_is_of_no_use_at_any_node_and_the_act_is_recorded() {
     let mut cluster = Cluster::start_with_settings(Setup::plain(3), &KEYS).await.unwrap();
@@ -81,7 +94,6 @@ async fn revoked_token_is_of_no_use_at_any_node_and_the_act_is_recorded() {
     let viewer = token("vic", Some("viewer"));
     let (stolen, mut others) = (sockets(&cluster, &ann).await, sockets(&cluster, &bob).await);
 
-    let begun = Instant::now();
     let revoked = admin(&cluster, 1).post("/v1/revocations", &json!({ "subject": { "user": "ann" } })).await;
     let revoked = revoked.unwrap();
     assert_eq!((revoked.status, &revoked.body), (200, &json!({ "unconfirmed": [] })));
@@ -89,10 +101,12 @@ async fn revoked_token_is_of_no_use_at_any_node_and_the_act_is_recorded() {
         let code = timeout(Duration::from_secs(1), close_code(socket)).await.expect("closed in time");
         assert_eq!(code, Some(4500));
     }
-    assert!(begun.elapsed() < Duration::from_secs(1), "{:?}", begun.elapsed());
     for socket in &mut others {
         socket.ok("rooms", json!({})).await.unwrap();
     }
+
+    // Nodes write their records in the background, so those of two nodes have no order.
+    audit_with(&cluster, "user ann", &viewer).await;
 
     // While a node is away.
     cluster.kill9(2).await.unwrap();
@@ -102,16 +116,7 @@ async fn revoked_token_is_of_no_use_at_any_node_and_the_act_is_recorded() {
     let refused = admin(&cluster, 0).send(Method::DELETE, "/v1/nodes/9", "").await.unwrap();
     assert_eq!(refused.status, 409, "{}", refused.body);
 
-    let url = cluster.url(0);
-    let begun = Instant::now();
-    let said = loop {
-        let said = run(&["audit", "--url", &url], &viewer).await;
-        if said.contains("DELETE /v1/nodes/9") {
-            break said;
-        }
-        assert!(begun.elapsed() < LIMIT, "{said}");
-        sleep(Duration::from_millis(100)).await;
-    };
+    let said = audit_with(&cluster, "DELETE /v1/nodes/9", &viewer).await;
     let lines: Vec<&str> = said.lines().collect();
     assert_eq!(lines.len(), 3, "{said}");
     for (line, words) in lines.iter().zip([

@@ -215,9 +215,10 @@ async fn with_a_token_for_something_else(cluster: &Cluster, theirs: &RoomName) {
 async fn while_a_token_runs_out(cluster: &Cluster) {
     let mine = room("mine.own");
     for (node, (path, named)) in sockets(&mine).into_iter().enumerate() {
-        let exp = now() + 2;
-        let token = token(exp, &everything());
         let mut socket = Socket::open(&socket_url(&cluster.url(node), &path), &[]).await.unwrap();
+        // In whole seconds: it lasts for two to three.
+        let exp = now() + 3;
+        let token = token(exp, &everything());
         socket.ok("hello", json!({ "token": token })).await.unwrap();
         let mut fields = json!({ "from": "beginning", "limit": 1 });
         if let Some(room) = named {

@@ -180,7 +180,8 @@ async fn holds_confirmed_rolled_back_expired_and_open_outlive_their_owner() {
     let mut ids = Vec::new();
     for name in names {
         let id = new_id();
-        let hold_ms = if name == "expired" { 3_000 } else { 600_000 };
+        // The short one has to outlast a slow election.
+        let hold_ms = if name == "expired" { 7_000 } else { 600_000 };
         let body = json!({ "messages": [{ "id": id, "data": name }], "hold_ms": hold_ms });
         assert_eq!(publish(&cluster, "holds", &body).await["held"], json!(true));
         ids.push(id);

@@ -27,20 +27,21 @@ it("two people chat through different nodes, also across a reload offline and th
   const bob = await pages.tab(await pages.person(), { url: [url(2), url(3)], user: "bob", room: name });
   await ann.evaluate(() => room.send("hello"));
   await expect.poll(() => shown(bob)).toEqual(stored("hello"));
+  await drained(ann);
 
   network.set("cut");
-  await ann.evaluate(() => {
-    for (let n = 0; n < 10; n++) room.send(n);
-  });
+  const offline = Array.from({ length: 10 }, (_, n) => `offline ${n}`);
+  await ann.evaluate((texts) => texts.forEach((text) => room.send(text)), offline);
+  await onDisk(ann, "offline 9");
   await bob.evaluate(() => room.send("are you there?"));
   await drained(bob);
   await ann.reload();
-  const queued = Array.from({ length: 10 }, (_, n) => `${n} queued`);
+  const queued = offline.map((text) => `${text} queued`);
   await expect.poll(() => shown(ann)).toEqual([...stored("hello"), ...queued]);
 
   await killOwner(name);
   network.set("ok");
-  const all = ["hello", "are you there?", ...Array.from({ length: 10 }, (_, n) => n)];
+  const all = ["hello", "are you there?", ...offline];
   for (const page of [ann, bob]) await expect.poll(() => shown(page)).toEqual(stored(...all));
   expect(await logOf(name)).toEqual(all);
   network.close();

@@ -1,5 +1,5 @@
 /** What rooms show beside the messages that scenarios are about. */
-import { afterAll, afterEach, expect, it } from "vitest";
+import { afterAll, afterEach, expect, it, onTestFinished, vi } from "vitest";
 import { WebSocket } from "ws";
 import { createClient, memoryStorage } from "../src/index.js";
 import type { Client, ClientOptions } from "../src/index.js";
@@ -201,8 +201,11 @@ it("messages that the application cannot read are gaps", async () => {
 
 it("a client that was given one node goes on with another when that dies", async () => {
   const name = newRoom();
+  const bodies = vi.spyOn(Response.prototype, "json");
+  onTestFinished(() => bodies.mockRestore());
   const ann = connect("ann", { url: url(1) });
-  await until(ann, "online");
+  // It reads the list of nodes in the background.
+  await expect.poll(() => bodies.mock.settledResults).toMatchObject([{ type: "fulfilled" }]);
   ann.room(name).send("a");
   await ann.outbox.drained();
   killNode(url(1));

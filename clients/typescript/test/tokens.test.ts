@@ -37,7 +37,8 @@ function token(sub: string, seconds: number, secret = SECRET): string {
 
 it("a token is renewed before it expires, on the same connection", async () => {
   let asked = 0;
-  const client = createClient({ url, WebSocket, token: () => token("ann", 4 + asked++) });
+  // A token is renewed when a fifth of its time is left: here 2 s, which is enough for a busy machine.
+  const client = createClient({ url, WebSocket, token: () => token("ann", 11 + asked++) });
   const states: string[] = [];
   client.connection.subscribe(() => states.push(client.connection.getSnapshot().status));
   const room = client.room(newRoom());

@@ -131,10 +131,11 @@ test("a browser signs in at the provider, uses the rooms that the rules grant, s
     body: JSON.stringify({ subject: { user: "corp.ann" } }),
   });
   expect(await revoked.json()).toEqual({ unconfirmed: [] });
+  const confirmed = Date.now();
   for (const { code, at } of await sockets.evaluate((all) => Promise.all(all.map(({ closed }) => closed)))) {
     expect(code).toBe(4500);
     expect(at - begun).toBeGreaterThanOrEqual(0);
-    expect(at - begun).toBeLessThan(1_000);
+    expect(at - confirmed).toBeLessThan(1_000);
   }
   // The provider still gives tokens, which are of no use.
   await page.getByRole("alert").getByText("revoked").waitFor();

@@ -184,3 +184,23 @@ impl Draining {
         tokio::time::sleep(within.mul_f64(rand::random())).await;
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn clients_are_dismissed_one_after_the_other() {
+        let (draining, begun) = (Draining::default(), tokio::time::Instant::now());
+        draining.within.set(Duration::from_secs(10)).unwrap();
+        draining.dismissed.cancel();
+        let second = async |_| {
+            draining.dismissed().await;
+            begun.elapsed().as_secs()
+        };
+        let seconds = futures::future::join_all((0..1_000).map(second)).await;
+        assert!(
+            (0..10).all(|second| seconds.contains(&second)) && seconds.iter().all(|second| *second <= 10)
+        );
+    }
+}

@@ -75,8 +75,16 @@ async fn drained_node_owns_nothing_and_no_command_ends_unknown() {
     for publisher in publishers {
         total += publisher.await.unwrap();
     }
-    let next: u64 = rooms.iter().map(|room| copy_of(&nodes[1], room).map_or(0, |(next, _)| next.get())).sum();
-    assert!(next >= total, "{total} were stored, the copy on another node has {next}");
+    until(|| {
+        let next: u64 =
+            rooms.iter().map(|room| copy_of(&nodes[1], room).map_or(0, |(next, _)| next.get())).sum();
+        if next >= total {
+            Ok(())
+        } else {
+            Err(format!("{total} were stored, the copy on another node has {next}"))
+        }
+    })
+    .await;
     let hand_overs = nodes[0].events(0).into_iter().filter(|event| event.event.kind == EventKind::HandOver);
     assert!(hand_overs.count() >= owned);
     stop_all(sites).await;

@@ -178,26 +178,19 @@ async fn credit_of_0_gets_nothing_until_it_is_granted() {
 /// The client sent it before it heard of the move. An error would end its subscription for good.
 #[tokio::test]
 async fn credit_that_crosses_a_move_is_no_error() {
-    Way::each(async |way| {
+    // A room socket takes the same path, but may be closed before it has read the command.
+    for way in [Way::Session, Way::FarSession] {
         let (cluster, owner, other) = two_nodes().await;
         let (mut socket, _) = way.join((&owner, &other), "a", "ann", json!({ "credit": 1 })).await;
         cluster.set_owner(cluster.shard_of("a"), Some(other.id()));
         assert_eq!(socket.push().await.unwrap()["moved"]["room"], "a", "{way:?}");
-        if matches!(way, Way::Room | Way::ProxiedRoom) {
-            socket.send("credit", json!({ "room": "a", "more": 1 })).await;
-            // It may be closed before it has read the command.
-            let (_, replies, _) = socket.rest().await;
-            assert!(replies.iter().all(|reply| reply.get("ok").is_some()), "{way:?}: {replies:?}");
-            return;
-        }
         socket.ok("credit", json!({ "room": "a", "more": 1 })).await;
         // The next join starts with its own credit.
         socket.ok("join", json!({ "room": "a", "credit": 1 })).await;
         fill(&mut socket, "a", 3).await;
         assert_eq!(socket.offsets(1).await, [1], "{way:?}");
         assert!(socket.is_quiet_for(QUIET).await, "{way:?}");
-    })
-    .await;
+    }
 }
 
 #[tokio::test]

@@ -33,9 +33,8 @@ async fn rooms_of_a_draining_node_are_sent_to_their_new_owner() {
     assert_eq!(redirected.status, 307);
 }
 
-/// Each at a time of its own, and nothing that was under way fails.
 #[tokio::test]
-async fn sockets_that_are_left_are_closed_one_after_the_other() {
+async fn sockets_that_are_left_are_closed() {
     let (cluster, first, second) = two_nodes().await;
     let mut sockets = Vec::new();
     cluster.set_owner_of_all(second.id());
@@ -50,12 +49,8 @@ async fn sockets_that_are_left_are_closed_one_after_the_other() {
     let ends = sockets.into_iter().map(|socket| async move {
         let (_, _, ended) = Client::rest(socket).await;
         assert_eq!(ended.0, Some(4301));
-        Instant::now()
     });
-    let ends = futures::future::join_all(ends);
-    let (mut ends, ()) = tokio::join!(ends, first.drain.dismiss(Duration::from_secs(5)));
-    ends.sort();
-    assert!(ends[4] - ends[0] > Duration::from_millis(1), "all at once: {:?}", ends[4] - ends[0]);
+    tokio::join!(futures::future::join_all(ends), first.drain.dismiss(Duration::from_secs(5)));
     assert!(begun.elapsed() < Duration::from_secs(5));
     first.stop().await;
 }

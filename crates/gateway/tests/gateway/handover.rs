@@ -62,9 +62,12 @@ async fn publish_sent_after_the_room_has_moved_is_still_answered() {
     socket.publish(None, json!(1)).await;
     cluster.set_owner(cluster.shard_of("a"), Some(second.id()));
     assert_eq!(socket.push().await.unwrap()["moved"]["node"], 2);
-    assert_eq!(socket.publish(None, json!(2)).await, 2);
-    assert_eq!(socket.code("join", json!({})).await, "unavailable");
-    let (_, _, ended) = socket.rest().await;
+    // Both at once: the socket takes commands for a short time only.
+    socket.send("join", json!({})).await;
+    socket.send("publish", one(2)).await;
+    let (_, replies, ended) = socket.rest().await;
+    assert_eq!(replies[0]["error"]["code"], "unavailable");
+    assert_eq!(offsets(&replies[1..]), [2]);
     assert_eq!(ended.0, Some(4300));
 }
 

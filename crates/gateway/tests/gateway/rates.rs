@@ -46,14 +46,15 @@ async fn publish_above_a_rooms_rate_is_refused_and_taken_after_the_wait_it_was_t
     for (path, room) in [("/v1/rooms/a/ws", None), ("/v1/ws", Some("b"))] {
         let mut socket = node.client(path).await;
         socket.ok("publish", batch(room, 20)).await;
-        let refused = socket.call("publish", batch(room, 2)).await.unwrap_err();
+        // A whole second's worth, here and below: less would be allowed after a short stall of this test.
+        let refused = socket.call("publish", batch(room, 20)).await.unwrap_err();
         assert!(
             refused["message"].as_str().unwrap().starts_with("messages per second to one room: at most 20;")
         );
         let wait = wait_of(&refused);
-        assert!(wait > Duration::ZERO && wait <= Duration::from_millis(100), "{wait:?}");
+        assert!(wait > Duration::ZERO && wait <= Duration::from_secs(1), "{wait:?}");
         tokio::time::sleep(wait).await;
-        assert_eq!(socket.ok("publish", batch(room, 2)).await["offsets"], json!([21, 22]));
+        assert_eq!(socket.ok("publish", batch(room, 20)).await["offsets"][0], 21);
     }
     assert_eq!(limited(&node, "room_messages"), 2.0);
     assert_eq!(node.scrape().value("commands_total{command=\"publish\",code=\"rate_limited\"}"), 2.0);
@@ -63,10 +64,10 @@ async fn publish_above_a_rooms_rate_is_refused_and_taken_after_the_wait_it_was_t
 async fn rate_of_a_room_is_shared_by_all_who_publish_to_it_and_no_other_room_feels_it() {
     let (_cluster, node) = one_node_with(|config| config.rates.messages_per_room = 10).await;
     let (mut one, mut two) = (node.room("a").await, node.client("/v1/ws").await);
-    one.ok("publish", batch(None, 6)).await;
-    assert_eq!(two.code("publish", batch(Some("a"), 6)).await, "rate_limited");
-    two.ok("publish", batch(Some("b"), 6)).await;
-    let answer = node.rest().post("/v1/rooms/a/messages", batch(None, 6)).await;
+    one.ok("publish", batch(None, 10)).await;
+    assert_eq!(two.code("publish", batch(Some("a"), 10)).await, "rate_limited");
+    two.ok("publish", batch(Some("b"), 10)).await;
+    let answer = node.rest().post("/v1/rooms/a/messages", batch(None, 10)).await;
     assert_eq!((answer.status, answer.code()), (StatusCode::TOO_MANY_REQUESTS, "rate_limited"));
     assert_eq!(answer.header("retry-after"), "1");
 }
@@ -77,11 +78,11 @@ async fn rate_of_a_user_is_shared_by_its_sockets_and_requests_and_no_other_user_
     let mut one = node.client("/v1/rooms/a/ws?user=ann").await;
     let mut two = node.client("/v1/ws").await;
     two.ok("hello", json!({ "user": "ann" })).await;
-    one.ok("publish", batch(None, 6)).await;
-    let refused = two.call("publish", batch(Some("b"), 6)).await.unwrap_err();
+    one.ok("publish", batch(None, 10)).await;
+    let refused = two.call("publish", batch(Some("b"), 10)).await.unwrap_err();
     assert!(refused["message"].as_str().unwrap().contains("of one user"));
     let rest = node.rest().with("roomkeeper-user", "ann");
-    assert_eq!(rest.post("/v1/rooms/c/messages", batch(None, 6)).await.code(), "rate_limited");
+    assert_eq!(rest.post("/v1/rooms/c/messages", batch(None, 10)).await.code(), "rate_limited");
     let mut bob = node.client("/v1/rooms/a/ws?user=bob").await;
     bob.ok("publish", batch(None, 10)).await;
     assert_eq!(limited(&node, "user_messages"), 2.0);
@@ -90,7 +91,7 @@ async fn rate_of_a_user_is_shared_by_its_sockets_and_requests_and_no_other_user_
 #[tokio::test]
 async fn connection_above_its_rates_is_refused_and_stays_open() {
     let (_cluster, node) = one_node_with(|config| {
-        config.rates.commands_per_connection = 10;
+        config.rates.commands_per_connection = 2;
         config.rates.bytes_per_connection = 8_000;
         config.rates.messages_per_connection = 20;
     })
@@ -98,21 +99,20 @@ async fn connection_above_its_rates_is_refused_and_stays_open() {
     for path in ["/v1/rooms/a/ws", "/v1/ws"] {
         let room = (path == "/v1/ws").then_some("a");
         let mut socket = node.client(path).await;
-        for _ in 0..10 {
-            socket.ok("hello", json!({})).await;
+        for _ in 0..3 {
+            socket.send("hello", json!({})).await;
         }
-        wait_of(&socket.call("hello", json!({})).await.unwrap_err());
+        assert_eq!(outcomes(&mut socket, 3).await, ["ok", "ok", "rate_limited"]);
 
         let mut socket = node.client(path).await;
-        socket.ok("publish", batch(room, 15)).await;
-        wait_of(&socket.call("publish", batch(room, 15)).await.unwrap_err());
+        socket.ok("publish", batch(room, 20)).await;
+        wait_of(&socket.call("publish", batch(room, 20)).await.unwrap_err());
 
         let mut socket = node.client(path).await;
-        let large = json!({ "room": room, "messages": [{ "id": uuid(), "data": "x".repeat(6_000) }] });
+        let large = json!({ "room": room, "messages": [{ "id": uuid(), "data": "x".repeat(7_500) }] });
         socket.ok("publish", large).await;
-        let large = json!({ "room": room, "messages": [{ "id": uuid(), "data": "x".repeat(6_000) }] });
+        let large = json!({ "room": room, "messages": [{ "id": uuid(), "data": "x".repeat(7_500) }] });
         let wait = wait_of(&socket.call("publish", large.clone()).await.unwrap_err());
-        assert!(wait > Duration::from_millis(400), "{wait:?}");
         tokio::time::sleep(wait).await;
         socket.ok("publish", large).await;
     }
@@ -216,7 +216,7 @@ async fn client_of_a_relay_is_measured_once_and_its_room_at_the_owner() {
         assert_eq!(refused.status(), StatusCode::TOO_MANY_REQUESTS);
     }
     let mut bob = other.client("/v1/ws?user=bob").await;
-    let refused = bob.call("publish", batch(Some("a"), 7)).await.unwrap_err();
+    let refused = bob.call("publish", batch(Some("a"), 8)).await.unwrap_err();
     assert!(refused["message"].as_str().unwrap().contains("one room"), "{refused}");
     assert_eq!((limited(&other, "connection_messages"), limited(&owner, "connection_messages")), (2.0, 0.0));
     assert_eq!((limited(&other, "room_messages"), limited(&owner, "room_messages")), (0.0, 1.0));

@@ -153,8 +153,8 @@ async fn session_ends_once_by_idleness_lifetime_its_app_or_its_client() {
     assert_eq!((status, &error["error"]["code"]), (StatusCode::GONE, &json!("gone")));
 
     // Used all the time, it lives as long as it may.
-    let busy = begin(&owner, "brief", count.clone()).await;
     let since = Instant::now();
+    let busy = begin(&owner, "brief", count.clone()).await;
     while use_it(&other, &busy, count.clone()).await.0 == StatusCode::OK {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }

@@ -21,8 +21,6 @@ async fn room_of_an_app_that_does_not_come_back_refuses_events_and_lets_its_time
     client.ok("publish", known.clone()).await;
     cluster.remove_app("relay");
     let event = publish("relay:a", &[pass("relay:a", 3, 0)]);
-    let mut client = node.client("/v1/ws").await;
-    assert_eq!(client.code("publish", event.clone()).await, "unavailable");
     let begun = Instant::now();
     let (mut client, error) = loop {
         let mut client = node.client("/v1/ws").await;

@@ -134,10 +134,21 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
+/// Where the entries are when the log is damaged.
+#[derive(Clone, Copy, PartialEq)]
+enum Entries {
+    InWal,
+    InTable,
+}
+
 /// Damages the file that `which` names in a fresh copy, in each way; returns how many replicas were refused.
-async fn grid(options: LogOptions, which: impl Fn(&Path) -> PathBuf) -> Vec<(Damage, usize)> {
+async fn grid(entries: Entries, which: impl Fn(&Path) -> PathBuf) -> Vec<(Damage, usize)> {
     let whole = tempfile::tempdir().unwrap();
-    write(whole.path(), options).await;
+    write(whole.path(), options(64 << 20)).await;
+    if entries == Entries::InTable {
+        // Opening moves them there. A full write buffer does so in the background, and maybe not before the log is closed.
+        LogEngine::open(whole.path()).unwrap().close();
+    }
     ALL.into_iter()
         .map(|damage| {
             let dir = tempfile::tempdir().unwrap();
@@ -163,7 +174,7 @@ async fn undamaged_log_is_opened() {
 
 #[tokio::test]
 async fn wal_damaged_is_refused() {
-    for (damage, refused) in grid(options(64 << 20), |dir| the_largest(dir, ".log")).await {
+    for (damage, refused) in grid(Entries::InWal, |dir| the_largest(dir, ".log")).await {
         // The end of the WAL holds the last entry of one replica only.
         let at_the_end = matches!(damage, Damage::FlipLast | Damage::TruncateLast | Damage::ZeroTail);
         assert!(refused == 2 || (at_the_end && refused == 1), "{damage:?}: {refused} refused");
@@ -173,7 +184,7 @@ async fn wal_damaged_is_refused() {
 #[tokio::test]
 async fn table_damaged_is_refused_or_does_not_matter() {
     let mut seen = 0;
-    for (damage, refused) in grid(options(16 << 10), |dir| the_largest(dir, ".sst")).await {
+    for (damage, refused) in grid(Entries::InTable, |dir| the_largest(dir, ".sst")).await {
         seen += usize::from(refused > 0);
         // A flip at the end meets the magic number; one in an index block nobody used may not be read.
         let must = !matches!(damage, Damage::FlipFirst | Damage::FlipMiddle);
@@ -193,7 +204,7 @@ async fn manifest_damaged_is_refused_or_does_not_matter() {
         found.sort();
         found.pop().unwrap()
     };
-    for (damage, refused) in grid(options(16 << 10), manifest).await {
+    for (damage, refused) in grid(Entries::InTable, manifest).await {
         // The check is that what is opened is whole; what must be refused is what leaves no manifest.
         let must = matches!(damage, Damage::Empty | Damage::Zero | Damage::Missing | Damage::FlipFirst);
         assert!(refused > 0 || !must, "{damage:?} was not seen");
@@ -202,14 +213,14 @@ async fn manifest_damaged_is_refused_or_does_not_matter() {
 
 #[tokio::test]
 async fn current_damaged_is_refused() {
-    for (damage, refused) in grid(options(16 << 10), |dir| dir.join("db/CURRENT")).await {
+    for (damage, refused) in grid(Entries::InTable, |dir| dir.join("db/CURRENT")).await {
         assert_eq!(refused, 2, "{damage:?}");
     }
 }
 
 #[tokio::test]
 async fn marks_damaged_quarantine_what_they_covered() {
-    for (damage, refused) in grid(options(64 << 20), |dir| dir.join("marks")).await {
+    for (damage, refused) in grid(Entries::InWal, |dir| dir.join("marks")).await {
         // The last slot is one replica's; all others cover both.
         let expected = match damage {
             Damage::FlipLast | Damage::TruncateLast | Damage::FlipMiddle => 1,

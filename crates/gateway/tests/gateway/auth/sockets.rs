@@ -124,12 +124,12 @@ async fn commands_before_a_valid_hello_are_each_unauthorized_and_nothing_is_done
 
 #[tokio::test]
 async fn socket_whose_client_does_not_say_who_it_is_is_closed() {
-    let (_cluster, owner, other) = nodes_asking_within(Duration::from_millis(300)).await;
+    let (_cluster, owner, other) = nodes_asking_within(Duration::from_secs(1)).await;
     for (node, path) in
         [(&owner, "/v1/ws"), (&owner, "/v1/rooms/chat/ws"), (&other, "/v1/rooms/chat/ws?route=proxy")]
     {
-        let mut busy = node.client(path).await;
         let quiet = node.client(path).await;
+        let mut busy = node.client(path).await;
         // Nor does it help to be busy.
         assert_eq!(busy.code("rooms", json!({})).await, "unauthorized");
         drop(busy.socket.send(Message::Ping(bytes::Bytes::new())).await);
