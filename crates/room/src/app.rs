@@ -3,6 +3,8 @@
 //! A room with an app is a fold over its log: the app's rows change only with an event that it handled, in the same
 //! command, and only if it saw them as they are. No app runs here.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{AppLimitError, RoomName, RowWrite, UserId, Via};
@@ -66,7 +68,7 @@ impl<R: Rows> Applier<'_, R> {
             effects.push(Effect::Appended { room: name.clone(), life, items: sent.into() });
         }
         if !keys.is_empty() {
-            effects.push(Effect::Changed { room: name, life, keys: keys.into() });
+            effects.push(Effect::Changed { room: name, life, keys });
         }
         effects.extend(trimmed);
         let answers = answers(ran.handled.iter().map(|handled| &handled.answer));
@@ -143,7 +145,7 @@ impl OpenRoom {
     }
 
     /// Changes what the app keeps. Returns the keys of the rows.
-    fn change(&mut self, ran: &Ran, change: Change) -> Vec<Bytes> {
+    fn change(&mut self, ran: &Ran, change: Change) -> Arc<[Bytes]> {
         self.row.app = Some(RoomApp { name: ran.app.clone(), version: ran.version, bytes: change.bytes });
         self.changed = true;
         let keys = change.rows.iter().map(|(key, _)| key.clone()).collect();

@@ -31,12 +31,12 @@ const MESSAGE_MIN: usize = 26;
 pub(crate) struct Reader<'a> {
     rest: &'a [u8],
     /// The last names read. The commands of a batch mostly name the same, which are then checked and kept once.
-    names: (Option<RoomName>, Option<UserId>),
+    names: (Option<RoomName>, Option<UserId>, Option<AppName>),
 }
 
 impl<'a> Reader<'a> {
     pub(crate) fn new(bytes: &'a [u8]) -> Self {
-        Self { rest: bytes, names: (None, None) }
+        Self { rest: bytes, names: (None, None, None) }
     }
 
     /// How many bytes are left: an upper bound for any count that the bytes claim.
@@ -114,7 +114,13 @@ impl<'a> Reader<'a> {
     }
 
     pub(crate) fn app(&mut self) -> Result<AppName, Reason> {
-        self.short_text()?.parse().map_err(|_| "an app's name is outside the grammar")
+        let text = self.short_text()?;
+        if let Some(last) = self.names.2.as_ref().filter(|last| last.as_str() == text) {
+            return Ok(last.clone());
+        }
+        let app: AppName = text.parse().map_err(|_| "an app's name is outside the grammar")?;
+        self.names.2 = Some(app.clone());
+        Ok(app)
     }
 
     /// Long bytes as a slice of `whole`, the bytes that this reads.
@@ -196,7 +202,12 @@ impl<'a> Reader<'a> {
         if count > self.left() / min {
             return Err("it ends too early");
         }
-        (0..count).map(|_| element(self)).collect()
+        // `collect` would reserve four elements at least, and most lists have one.
+        let mut list = Vec::with_capacity(count);
+        for _ in 0..count {
+            list.push(element(self)?);
+        }
+        Ok(list)
     }
 
     /// Nothing may be left.
