@@ -42,21 +42,26 @@ it("a server that does not speak this protocol is a state, not a loop", async ()
 
 it("a client that only sends goes on after a publish whose result is unknown, through every node", async () => {
   const name = newRoom();
+  let sent = 0;
   for (const node of [1, 2, 3] as const) {
-    let hasty = 3;
+    let hasLeft = false;
     class Hasty extends WebSocket {
       override send(text: string): void {
-        const frame = JSON.parse(text) as { publish?: object };
-        if (frame.publish && hasty-- > 0) frame.publish = { ...frame.publish, timeout_ms: 1 };
+        const frame = JSON.parse(text) as { publish?: object; leave?: object };
+        hasLeft ||= frame.leave !== undefined;
+        if (frame.publish && !hasLeft) frame.publish = { ...frame.publish, timeout_ms: 1 };
         super.send(JSON.stringify(frame));
       }
     }
     const client = createClient({ url: url(node), user: "ann", WebSocket: Hasty });
     ends.push(() => client.close());
-    client.room(name).send(node);
-    await client.outbox.drained();
+    // Until one has timed out, and the client has started afresh.
+    while (!hasLeft) {
+      client.room(name).send(sent++);
+      await client.outbox.drained();
+    }
   }
-  expect(await logOf(name)).toEqual([1, 2, 3]);
+  expect(await logOf(name)).toEqual(Array.from({ length: sent }, (_, n) => n));
 });
 
 it("a room that moves twice while a publish fails stays joined", async () => {

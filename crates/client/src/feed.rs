@@ -54,14 +54,16 @@ impl Feed {
         Ok(())
     }
 
-    /// Has the next join begin at `first`, if what lies before it was received but not committed. Returns whether that is so.
-    pub(crate) fn skip_to(&mut self, first: Offset) -> bool {
+    /// A join from `asked` was refused, because the room keeps messages from `first` on. Returns whether another join helps: a
+    /// consumer with credit asks again for what it has received and not committed, but does not need it.
+    pub(crate) fn trimmed(&mut self, asked: From, first: Offset) -> bool {
         let Flow::Commits { processed, .. } = &mut self.flow else { return false };
-        let is_received = first.get() > *processed + 1 && Some(first) <= self.resume.next();
-        if is_received {
-            *processed = first.get() - 1;
+        let is_behind = matches!(asked, From::Offset(from) | From::Range(from, _) if from < first);
+        let has_missed_nothing = is_behind && Some(first) <= self.resume.next();
+        if has_missed_nothing {
+            *processed = (first.get() - 1).max(*processed);
         }
-        is_received
+        has_missed_nothing
     }
 
     /// Messages, pushed as they were stored or because a heartbeat showed that they are missing.

@@ -372,7 +372,7 @@ impl<W> Session<W> {
                 self.effects.push_back(Effect::Answer(waiter, Err(error)));
             }
             (Origin::Session, Command::Hello(_)) => self.fail(error),
-            (Origin::Session, Command::Join(_)) => self.join_refused(error),
+            (Origin::Session, Command::Join(join)) => self.join_refused(join, error),
             // Older nodes answer so when the room has moved. The next join has its own credit.
             (Origin::Session, Command::Credit(_)) if error.code() == Some(ErrorCode::BadRequest) => {
                 self.reconnect(Error::disconnected("the server", error));

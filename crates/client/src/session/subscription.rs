@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use roomkeeper_protocol::{
-    Command, Credit, Heartbeat, Item, JoinOk, Member, Presence, PresenceOk, Push, RoomRef, SignalPush,
+    Command, Credit, Heartbeat, Item, Join, JoinOk, Member, Presence, PresenceOk, Push, RoomRef, SignalPush,
 };
 use roomkeeper_types::Offset;
 use tokio::time::Instant;
@@ -91,9 +91,9 @@ impl<W> Session<W> {
     }
 
     /// Ends the subscription, unless only messages that it has received already were trimmed.
-    pub(super) fn join_refused(&mut self, error: Error) {
+    pub(super) fn join_refused(&mut self, refused: &Join, error: Error) {
         if let (Error::Trimmed { first: Some(first) }, Some(subscription)) = (&error, &mut self.subscription)
-            && subscription.feed.skip_to(*first)
+            && subscription.feed.trimmed(refused.from, *first)
             && let Some(join) = self.join()
         {
             return self.calls.push(join);

@@ -434,9 +434,12 @@ impl Lane {
 
     async fn leave(&mut self, ticket: Ticket) {
         let joined = std::mem::take(&mut self.joined);
+        // A client that had not joined has only one reason to leave: it starts afresh, as others do with a join.
+        let starts_afresh =
+            self.life.is_none() && !self.conn.single && !self.window.is_fenced_since(ticket.taken());
         (self.life, self.handed) = (None, None);
-        // The client starts afresh, as with a join. A relaying node keeps its client's order itself.
-        if self.conn.relayed || !(self.conn.single || self.window.is_fenced_since(ticket.taken())) {
+        // A relaying node keeps its client's order itself.
+        if starts_afresh || self.conn.relayed {
             self.window.reopen();
             self.fence_told = false;
         }

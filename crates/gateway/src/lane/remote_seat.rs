@@ -24,7 +24,7 @@ use tokio::sync::{OnceCell, Semaphore, oneshot, watch};
 use tokio_tungstenite::tungstenite::Message;
 
 use super::conn::{Conn, Outgoing};
-use super::watches::NewValue;
+use super::watches::{Attempt, NewValue};
 use super::window::{Answer, Ticket};
 use crate::app::ViewId;
 use crate::host::{Owner, Tenure};
@@ -213,14 +213,18 @@ impl RemoteSeat {
     }
 
     /// Has the owner show a view. `ticket` gets the first value; the others come as pushes.
-    pub(crate) async fn begin_view(&mut self, view: Arc<ViewId>, watch: Watch, ticket: Ticket) {
-        let (conn, place) = (self.conn.clone(), self.place.clone());
+    pub(crate) async fn begin_view(
+        &mut self,
+        view: Arc<ViewId>,
+        attempt: Attempt,
+        watch: Watch,
+        ticket: Ticket,
+    ) {
+        let conn = self.conn.clone();
         let command = self.name(Command::Watch(watch));
         let done = move |reply: Result<Reply, Error>| {
-            // Views end with their seat. After that, the client may watch this one through another seat.
-            let is_seated = place.has_changed().is_ok();
-            if reply.is_err() && is_seated {
-                conn.watches.end(&view);
+            if reply.is_err() {
+                conn.watches.fail(&view, attempt);
             }
             ticket.answer(reply);
         };

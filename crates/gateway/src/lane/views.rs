@@ -38,14 +38,14 @@ impl Lane {
             if let Err(error) = self.take_seat(stale, deadline).await {
                 return ticket.answer(Err(error));
             }
-            if !self.conn.watches.begin(&view, most) {
+            let Some(attempt) = self.conn.watches.begin(&view, most) else {
                 self.conn.edge.metrics.limited(Limit::SocketWatches);
                 let text = format!("too many views on one socket, which has at most {most}: end some first");
                 return ticket.answer(Err(Error::new(ErrorCode::RateLimited, text)));
-            }
+            };
             let unanswered = match &mut self.seat {
                 Some(Seat::Local(seat)) => seat.begin_view(&self.conn, &view, watch.room.life, ticket).await,
-                Some(Seat::Remote(seat)) => return seat.begin_view(view, watch, ticket).await,
+                Some(Seat::Remote(seat)) => return seat.begin_view(view, attempt, watch, ticket).await,
                 None => Some(ticket),
             };
             let Some(unanswered) = unanswered else { return };

@@ -23,10 +23,18 @@ struct State {
     views: HashMap<Arc<ViewId>, Watch>,
     /// Of all that is unwritten.
     bytes: usize,
+    /// Counts the calls of [`Watches::begin`].
+    attempts: u64,
 }
+
+/// One `watch` command among all of a client.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Attempt(u64);
 
 #[derive(Default)]
 struct Watch {
+    /// The last one for this view.
+    attempt: Attempt,
     unwritten: Option<NewValue>,
     /// `None`: at another node, or not yet.
     here: Option<Watching>,
@@ -50,14 +58,24 @@ pub(crate) enum Unwritten {
 }
 
 impl Watches {
-    /// Adds a view, if there are fewer than `most`. Returns whether it is there now.
-    pub(crate) fn begin(&self, view: &Arc<ViewId>, most: usize) -> bool {
-        let views = &mut self.0.lock().views;
-        let has_place = views.len() < most || views.contains_key(view);
-        if has_place {
-            views.entry(view.clone()).or_default();
+    /// Adds a view, unless it is there. `None`: there are `most` others.
+    pub(crate) fn begin(&self, view: &Arc<ViewId>, most: usize) -> Option<Attempt> {
+        let State { views, attempts, .. } = &mut *self.0.lock();
+        if views.len() >= most && !views.contains_key(view) {
+            return None;
         }
-        has_place
+        *attempts += 1;
+        views.entry(view.clone()).or_default().attempt = Attempt(*attempts);
+        Some(Attempt(*attempts))
+    }
+
+    /// Ends a view after this attempt has failed, unless the client has made another one since.
+    pub(crate) fn fail(&self, view: &ViewId, attempt: Attempt) {
+        let mut state = self.0.lock();
+        let is_last = state.views.get(view).is_some_and(|watch| watch.attempt == attempt);
+        let ended = is_last.then(|| state.remove(view));
+        drop(state);
+        drop(ended);
     }
 
     /// Keeps what lets the client watch a view of this node's, as long as it does.
@@ -94,7 +112,7 @@ impl Watches {
 
     /// Puts a new value in the place of what is unwritten of the view. Returns whether the writer has to be told.
     pub(super) fn put(&self, view: &ViewId, mut value: NewValue) -> bool {
-        let State { views, bytes } = &mut *self.0.lock();
+        let State { views, bytes, .. } = &mut *self.0.lock();
         let Some(watch) = views.get_mut(view) else { return false };
         let former = watch.unwritten.take();
         *bytes -= former.as_ref().map_or(0, |former| former.event.bytes());
@@ -109,7 +127,7 @@ impl Watches {
 
     /// Takes what is to be written of a view.
     pub(crate) fn take(&self, view: &ViewId) -> Unwritten {
-        let State { views, bytes } = &mut *self.0.lock();
+        let State { views, bytes, .. } = &mut *self.0.lock();
         let unwritten = views.get_mut(view).map(|watch| &mut watch.unwritten);
         let Some(Some(value)) = unwritten.as_deref() else { return Unwritten::Nothing };
         if value.owned.as_ref().is_some_and(|owned| !owned.is_current()) {
@@ -155,7 +173,7 @@ mod tests {
     #[test]
     fn slow_client_gets_the_newest_value_alone() {
         let (watches, a) = (Watches::default(), view("1"));
-        assert!(watches.begin(&a, 1) && watches.begin(&a, 1) && !watches.begin(&view("2"), 1));
+        assert_eq!([&a, &a, &view("2")].map(|view| watches.begin(view, 1).is_some()), [true, true, false]);
         assert!(watches.put(&a, value(&a, 1)));
         assert!(!watches.put(&a, value(&a, 2)), "it is queued already");
         assert_eq!((written(&watches, &a), written(&watches, &a)), (Some(Ok(2)), None));
@@ -166,9 +184,22 @@ mod tests {
     }
 
     #[test]
+    fn only_the_last_attempt_ends_a_view_when_it_fails() {
+        let (watches, a) = (Watches::default(), view("1"));
+        let unwatched = watches.begin(&a, 1).unwrap();
+        watches.end(&a);
+        let [first, last] = [(); 2].map(|()| watches.begin(&a, 1).unwrap());
+        watches.fail(&a, unwatched);
+        watches.fail(&a, first);
+        assert!(watches.has(&a.room));
+        watches.fail(&a, last);
+        assert!(!watches.has(&a.room));
+    }
+
+    #[test]
     fn client_that_reads_nothing_is_told_what_it_misses() {
         let (watches, a, b) = (Watches::default(), view("1"), view("2"));
-        assert!(watches.begin(&a, 2) && watches.begin(&b, 2));
+        assert!(watches.begin(&a, 2).is_some() && watches.begin(&b, 2).is_some());
         watches.put(&a, value(&a, UNWRITTEN_MAX - 1_000));
         watches.put(&b, value(&b, 1_000));
         assert_eq!(written(&watches, &b), Some(Err(ErrorCode::Unavailable)));

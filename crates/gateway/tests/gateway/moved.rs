@@ -1,6 +1,9 @@
 //! What a socket hears when its room loses its owner, and that its publishes keep their order.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
+use tokio::time::{sleep, timeout};
 
 use crate::common::{Client, Log, Way, one_node, two_nodes, uuid};
 
@@ -143,8 +146,14 @@ async fn session_socket_takes_publishes_again_after_a_leave() {
         cluster.set_log(shard, Log::Stalls);
         assert_eq!(socket.code("publish", hasty).await, "timeout", "{way:?}");
         until_moved(&mut socket, "a").await;
+        let timed_out = async {
+            while owner.scrape().value("commands_total{command=\"publish\",code=\"timeout\"}") == 0.0 {
+                sleep(Duration::from_millis(10)).await;
+            }
+        };
+        timeout(Duration::from_secs(20), timed_out).await.expect("the owner times out too");
         cluster.set_log(shard, Log::Works);
-        // The owner may time out later than a relaying node, and then refuses one more publish.
+        // The owner times out later than a relaying node, and may then refuse one more publish.
         for is_last in [false, true] {
             socket.ok("leave", json!({ "room": "a" })).await;
             match socket.call("publish", publish.clone()).await {
@@ -153,6 +162,22 @@ async fn session_socket_takes_publishes_again_after_a_leave() {
             }
         }
     }
+}
+
+/// Its client may have sent the leave and the next publish before it knew.
+#[tokio::test]
+async fn leave_that_ends_a_subscription_lets_no_publish_overtake() {
+    let (cluster, node) = one_node().await;
+    let mut socket = node.client("/v1/ws").await;
+    let publish = || json!({ "room": "a", "messages": [{ "id": uuid(), "data": 1 }] });
+    socket.ok("join", json!({ "room": "a" })).await;
+    cluster.set_log(cluster.shard_of("a"), Log::LosesAnswers);
+    assert_eq!(socket.code("publish", publish()).await, "unavailable");
+    cluster.set_log(cluster.shard_of("a"), Log::Works);
+    socket.ok("leave", json!({ "room": "a" })).await;
+    assert_eq!(socket.code("publish", publish()).await, "unavailable");
+    socket.ok("leave", json!({ "room": "a" })).await;
+    socket.ok("publish", publish()).await;
 }
 
 #[tokio::test]

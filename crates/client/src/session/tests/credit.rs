@@ -169,13 +169,17 @@ fn credit_refused_as_a_bad_request_is_made_up_for_by_the_next_join() {
 
 #[test]
 fn consumer_goes_on_after_a_reconnect_unless_it_has_missed_what_was_trimmed() {
-    for (first, has_missed) in [(6, false), (7, true)] {
+    for (first, commits_meanwhile, has_missed) in [(6, false, false), (6, true, false), (7, false, true)] {
         let mut story = Story::joined_with(commits(5), 1);
         story.push(1..=5);
         story.lose();
         story.session.connected(None);
         assert_eq!(story.said(), ["hello", "join o1 credit 5"]);
         story.greeted(1);
+        if commits_meanwhile {
+            story.commit("mailer", 5);
+            assert_eq!(story.said(), ["commit o5"]);
+        }
         story.reply(
             2,
             Err(roomkeeper_protocol::Error { first: Some(first), ..server_error(ErrorCode::Trimmed) }),
