@@ -27,6 +27,18 @@ const PROOFS: u8 = 2;
 /// Bytes of the smallest message.
 const MESSAGE_MIN: usize = 26;
 
+/// The last name if it is the same, otherwise a new one, which becomes the last.
+fn reuse<T: Clone>(
+    last: &mut Option<T>,
+    is_same: impl Fn(&T) -> bool,
+    parse: impl FnOnce() -> Result<T, Reason>,
+) -> Result<T, Reason> {
+    match last {
+        Some(name) if is_same(name) => Ok(name.clone()),
+        _ => Ok(last.insert(parse()?).clone()),
+    }
+}
+
 /// Takes one piece after the other off the front.
 pub(crate) struct Reader<'a> {
     rest: &'a [u8],
@@ -91,22 +103,20 @@ impl<'a> Reader<'a> {
 
     pub(crate) fn room(&mut self) -> Result<RoomName, Reason> {
         let text = self.short_text()?;
-        if let Some(last) = self.names.0.as_ref().filter(|last| last.as_str() == text) {
-            return Ok(last.clone());
-        }
-        let room = RoomName::from_stored(text).map_err(|_| "a room name is outside the grammar")?;
-        self.names.0 = Some(room.clone());
-        Ok(room)
+        reuse(
+            &mut self.names.0,
+            |last| last.as_str() == text,
+            || RoomName::from_stored(text).map_err(|_| "a room name is outside the grammar"),
+        )
     }
 
     pub(crate) fn user(&mut self) -> Result<UserId, Reason> {
         let text = self.short_text()?;
-        if let Some(last) = self.names.1.as_ref().filter(|last| last.as_str() == text) {
-            return Ok(last.clone());
-        }
-        let user: UserId = text.parse().map_err(|_| "a user name is outside the grammar")?;
-        self.names.1 = Some(user.clone());
-        Ok(user)
+        reuse(
+            &mut self.names.1,
+            |last| last.as_str() == text,
+            || text.parse().map_err(|_| "a user name is outside the grammar"),
+        )
     }
 
     pub(crate) fn consumer(&mut self) -> Result<ConsumerId, Reason> {
@@ -115,12 +125,11 @@ impl<'a> Reader<'a> {
 
     pub(crate) fn app(&mut self) -> Result<AppName, Reason> {
         let text = self.short_text()?;
-        if let Some(last) = self.names.2.as_ref().filter(|last| last.as_str() == text) {
-            return Ok(last.clone());
-        }
-        let app: AppName = text.parse().map_err(|_| "an app's name is outside the grammar")?;
-        self.names.2 = Some(app.clone());
-        Ok(app)
+        reuse(
+            &mut self.names.2,
+            |last| last.as_str() == text,
+            || text.parse().map_err(|_| "an app's name is outside the grammar"),
+        )
     }
 
     /// Long bytes as a slice of `whole`, the bytes that this reads.
