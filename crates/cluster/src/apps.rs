@@ -59,7 +59,7 @@ impl Node {
     }
 
     /// Deploys an app, in place of its present version. Returns its version, the present one if the code is the same, when
-    /// all nodes that run have confirmed it, or have had two seconds for that.
+    /// all reachable nodes have confirmed it, or have had two seconds for that. Older versions of Roomkeeper are not waited for.
     ///
     /// # Errors
     /// [`OperateError`].

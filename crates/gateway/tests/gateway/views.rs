@@ -72,9 +72,12 @@ async fn watch_that_fails_late_at_a_silent_owner_leaves_the_next_one_alone() {
     gate.back.hold();
     let before = gate.there.passed();
     let unanswered = client.send("watch", one("board:a", "k")).await;
-    while gate.there.passed() == before {
-        tokio::task::yield_now().await;
-    }
+    let forwarded = async {
+        while gate.there.passed() == before {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(20), forwarded).await.expect("the watch reaches the owner");
     cluster.set_owner(shard, Some(next.id()));
     assert_eq!(client.push().await.unwrap()["moved"]["room"], "board:a");
     client.send("watch", one("board:a", "k")).await;
