@@ -1,10 +1,11 @@
 //! The worker's ends of the pipes to its node, and the frames in them.
 
 use std::io::{self, BufReader, PipeReader, PipeWriter, Read, Write};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::time::Instant;
 
 use crate::protocol::{FRAME_MAX, FromWorker, Page, Range, ToWorker};
 

@@ -7,7 +7,7 @@ use std::os::unix::process::parent_id;
 use std::path::PathBuf;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{FutureExt, SinkExt, StreamExt};
@@ -19,7 +19,7 @@ use tokio::io::{Join, join};
 use tokio::net::unix::pipe;
 use tokio::process::{Child, Command};
 use tokio::task::unconstrained;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tokio_util::codec::{Framed, LengthDelimitedCodec};
 
 use crate::link::{Link, decode, encode};

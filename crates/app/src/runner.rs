@@ -9,12 +9,13 @@ use std::iter;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use lru::LruCache;
 use roomkeeper_types::{AppCode, AppLimits, AppName, AppVersion, RoomName};
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
 
 use crate::process::{Process, Program};
 use crate::protocol::{About, FromWorker, Line, Load, Outcome, Page, Range, Run, Seen, ToWorker, View};

@@ -1,9 +1,10 @@
 //! How long the code of apps may run. All of it is CPU time, so that a busy machine makes no event fail.
 
 use std::cell::Cell;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use nix::time::{ClockId, clock_gettime};
+use tokio::time::Instant;
 
 /// An event or view is stopped after this time.
 pub(crate) const EVENT_MAX: Duration = Duration::from_millis(50);

@@ -6,10 +6,11 @@
 //! time has passed.
 
 use std::num::NonZeroUsize;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use lru::LruCache;
 use roomkeeper_types::{AppName, AppVersion, RoomName};
+use tokio::time::Instant;
 
 /// How much time may be wasted.
 #[derive(Clone, Copy)]

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
@@ -13,6 +13,7 @@ use roomkeeper_consensus::{Consensus, Credentials, PeerError, ask_address};
 use roomkeeper_room::{NEWEST_COMMAND, NEWEST_FOR_APPS};
 use roomkeeper_types::{AppCode, AppName, AppVersion, Apps, NodeId, RemovedApps, Timestamp};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::meta::client::{Meta, MetaError};
 use crate::meta::machine::DeployedHere;

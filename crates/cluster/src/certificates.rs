@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use roomkeeper_tls::KeyId;
 use roomkeeper_types::Timestamp;
+use tokio::time::Instant;
 
 use crate::backoff::Backoff;
 use crate::events::{Event, EventKind};

@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Instant;
 
 use roomkeeper_types::Timestamp;
+use tokio::time::Instant;
 
 use crate::ring::now_ms;
 

@@ -14,10 +14,11 @@
 use std::fs::{self, File, TryLockError};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
 use roomkeeper_storage::{DataOptions, DataStore, Error as StorageError, LogEngine, LogOptions};
+use tokio::time::Instant;
 
 use crate::connections::FileBudget;
 use crate::error::StartError;

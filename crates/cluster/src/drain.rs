@@ -1,12 +1,12 @@
 //! Before it stops, a node gives its shards to other nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::StreamExt;
 use roomkeeper_consensus::{Role, Status};
 use roomkeeper_types::{NodeId, ShardId};
-use tokio::time::{sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::Node;
 use crate::handover::{HandOverError, lag};
@@ -63,7 +63,7 @@ impl Leadership {
             if done || self.nobody_stays() || Instant::now() + RETRY >= deadline {
                 if !self.nobody_stays() {
                     // A node that stops without notice is suspected to have died.
-                    sleep_until(heard.min(deadline).into()).await;
+                    sleep_until(heard.min(deadline)).await;
                 }
                 return Drained { handed_over: handed_over.len(), left };
             }

@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use roomkeeper_room::row::NameRow;
@@ -14,6 +14,7 @@ use roomkeeper_room::{Command, Forward, Outcome, Refusal, RowsError, read};
 use roomkeeper_types::{Epoch, RoomName, ShardId};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use crate::node::{Node, Shared};
 use crate::peer::{Answer, Request};

@@ -7,11 +7,11 @@
 //! Should the target not be elected, this node still leads and goes on with the queue. openraft's own transfer has
 //! no way back: a leader that has begun it accepts nothing more until somebody is elected.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use roomkeeper_consensus::{Group, GroupId, Member, Role, Status};
 use roomkeeper_types::{Epoch, NodeId, ShardId};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::events::{Event, EventKind};
 use crate::leadership::Leadership;

@@ -2,12 +2,13 @@
 //! become of it.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
 use roomkeeper_consensus::{Credentials, PeerError, ask_address};
 use roomkeeper_types::{ClusterId, NodeId, ReplicaId};
+use tokio::time::Instant;
 
 use crate::backoff::Backoff;
 use crate::error::StartError;

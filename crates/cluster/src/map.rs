@@ -166,9 +166,9 @@ pub(crate) fn lag(status: &Status, replica: ReplicaId) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Instant;
 
     use roomkeeper_types::LogIndex;
+    use tokio::time::Instant;
 
     use super::*;
     use crate::shard::testing::leader_status;

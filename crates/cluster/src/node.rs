@@ -1,13 +1,14 @@
 //! A running node: what it is made of, and the handle that the gateway holds.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use roomkeeper_consensus::Consensus;
 use roomkeeper_types::{Epoch, NodeId, RoomName, ShardCount, ShardId};
 use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 use crate::app_log::AppLog;
 use crate::apps::DeployedApps;
@@ -154,7 +155,7 @@ impl Node {
         };
         let mut states = self.shared.meta.states();
         let mut health = self.shared.pings.changes();
-        let deadline = tokio::time::sleep_until(deadline.into());
+        let deadline = tokio::time::sleep_until(deadline);
         tokio::pin!(deadline);
         loop {
             states.mark_unchanged();

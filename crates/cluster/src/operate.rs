@@ -2,12 +2,13 @@
 //!
 //! Any node takes a request and brings it to meta's leader, which refuses what would take a majority away.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use roomkeeper_auth::{Revocation, Subject};
 use roomkeeper_consensus::Member;
 use roomkeeper_types::{NodeId, ReplicaId, ShardId};
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use crate::Node;
 use crate::events::{Event, EventKind};

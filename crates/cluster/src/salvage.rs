@@ -5,12 +5,13 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::join_all;
 use roomkeeper_consensus::{Member, Standing};
 use roomkeeper_types::{LogPosition, NodeId, ReplicaId, ShardId};
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use crate::Node;
 use crate::events::{Event, EventKind};

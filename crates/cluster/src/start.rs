@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
@@ -14,6 +14,7 @@ use roomkeeper_consensus::{Consensus, PeerIdentity, Settings};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use tokio::net::TcpListener;
 use tokio::sync::{oneshot, watch};
+use tokio::time::Instant;
 
 use crate::Observer;
 use crate::addresses::{Addresses, Trouble, keep_in_touch};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::async_runtime::Instant as _;
@@ -15,6 +15,7 @@ use openraft::{Raft, ServerState};
 use roomkeeper_storage::ReplicaStore;
 use roomkeeper_types::{Epoch, LogIndex, LogPosition, NodeId, ReplicaId, ShardId};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::machine::{MachineAdapter, Reply};
 use crate::raft_types::{Payload, StoredMembership, Types, committed_leader, position};

@@ -6,7 +6,7 @@
 
 use std::collections::{HashSet, VecDeque};
 use std::net::IpAddr;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use axum::extract::Extension;
 use axum::response::Response;
@@ -19,6 +19,7 @@ use roomkeeper_room::RoomOptions;
 use roomkeeper_types::{MessageId, NodeId, Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use crate::config::GatewayConfig;
 use crate::limits::Peer;

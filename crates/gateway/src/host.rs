@@ -5,7 +5,6 @@
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::time::Instant;
 
 use bytes::Bytes;
 use cluster::{Clock, Connections, ProofKey, Relayed, SessionSecret};
@@ -18,6 +17,7 @@ use roomkeeper_types::{
     Apps, Epoch, LogPosition, NodeId, RemovedApps, ReplicaId, RoomName, ShardCount, ShardId, Timestamp,
 };
 use tokio::sync::{mpsc, watch};
+use tokio::time::Instant;
 
 /// One node of a cluster. What each method promises is said at [`cluster::Node`].
 pub trait Host: Send + Sync + 'static {

@@ -8,7 +8,7 @@
 
 use std::num::NonZeroUsize;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use lru::LruCache;
 use parking_lot::Mutex;
@@ -17,6 +17,7 @@ use roomkeeper_protocol::{Error, ErrorCode, OwnerHint};
 use roomkeeper_room::read;
 use roomkeeper_room::row::NameRow;
 use roomkeeper_types::{Epoch, NodeId, RoomName, ShardId};
+use tokio::time::Instant;
 
 use crate::host::{Host, Route, Tenure};
 

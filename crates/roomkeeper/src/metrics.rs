@@ -269,8 +269,8 @@ mod process_tests {
     #[test]
     fn process_that_works_has_taken_time() {
         let begun = cpu_time().unwrap();
-        let until = std::time::Instant::now() + Duration::from_secs(30);
-        while cpu_time().unwrap() == begun && std::time::Instant::now() < until {}
+        let until = tokio::time::Instant::now() + Duration::from_secs(30);
+        while cpu_time().unwrap() == begun && tokio::time::Instant::now() < until {}
         assert!(cpu_time().unwrap() > begun);
     }
 

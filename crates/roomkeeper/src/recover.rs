@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::io::{BufRead, IsTerminal, Write};
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Result, bail};
 use clap::{Args, Subcommand};
@@ -11,6 +11,7 @@ use reqwest::Method;
 use roomkeeper_client::types::{LogPosition, NodeId, ReplicaId, ShardId};
 use roomkeeper_client::{ClusterMap, ShardEntry};
 use roomkeeper_cluster::{Credentials, LostShard, ShardCopy, Whereabouts, read_meta, recover_meta};
+use tokio::time::Instant;
 
 use crate::cli::trouble::{FINE, NO};
 use crate::cli::{ConnectArgs, print};

@@ -3,10 +3,11 @@
 use std::cell::Cell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use rocksdb::{ReadOptions, ReadTier};
+use tokio::time::Instant;
 
 thread_local! {
     static MEMORY_ONLY: Cell<bool> = const { Cell::new(false) };

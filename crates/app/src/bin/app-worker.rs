@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
@@ -11,6 +11,7 @@ use roomkeeper_app::{
     Event, Options, Outcome, Page, Program, Publish, Range, Rows, Run, Runner, Seen, View, run_worker,
 };
 use roomkeeper_types::{AppCode, AppLimits, AppName, AppVersion, MessageId, Offset, Timestamp, Via};
+use tokio::time::Instant;
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 

@@ -1,14 +1,14 @@
 //! Rooms over real sockets, against nodes that redirect, move the room, vanish and lose answers: whatever
 //! happens, every message is stored once, in order, and every subscriber sees exactly the log.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::support::{FakeCluster, PATIENCE, id, messages, open, room};
 use futures::StreamExt;
 use roomkeeper_client::protocol::{Codec, From};
 use roomkeeper_client::types::{MessageId, Offset};
 use roomkeeper_client::{Client, ClientConfig, Error, Event, Route, Subscription};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 /// The ids of the next `count` messages, which must be dense from offset 1.
 async fn read(subscription: &mut Subscription, count: u32) -> Vec<MessageId> {

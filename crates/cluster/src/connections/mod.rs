@@ -21,7 +21,7 @@ use std::net::IpAddr;
 use std::os::fd::{AsRawFd, RawFd};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use ipnet::{IpNet, Ipv6Net};
 use nix::sys::socket::{Shutdown, shutdown};
@@ -30,6 +30,7 @@ use roomkeeper_consensus::{Credentials, connect_to_any};
 use roomkeeper_progress::Tracked;
 use roomkeeper_tls::{KeyId, Protocol};
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 pub use door::Door;
 pub use encryption::Encryption;

@@ -1,9 +1,10 @@
 //! How long a node waits before it suspects a node again that others hear.
 
 use std::collections::HashMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use roomkeeper_types::NodeId;
+use tokio::time::Instant;
 
 const FIRST: Duration = Duration::from_millis(500);
 const MAX: Duration = Duration::from_secs(30);

@@ -22,11 +22,12 @@ pub(crate) use pursue::pursue_suspects;
 pub(crate) use verdict::Testimony;
 
 use std::collections::HashMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use roomkeeper_types::{NodeId, ShardId};
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 /// A reason that is older than this is not the reason of what happens now.
 const REASON_VALID: Duration = Duration::from_secs(5);

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::StreamExt;
 use futures::future::join_all;
@@ -10,6 +10,7 @@ use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use roomkeeper_consensus::GroupId;
 use roomkeeper_types::NodeId;
+use tokio::time::Instant;
 
 use super::accuse::Led;
 use super::backoff::Patience;

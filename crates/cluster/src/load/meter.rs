@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use roomkeeper_room::Effect;
 use roomkeeper_types::{ReplicaId, ShardId};
+use tokio::time::Instant;
 
 use super::{Load, Report};
 use crate::Audience;

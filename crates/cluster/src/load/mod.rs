@@ -11,11 +11,12 @@ mod report;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use roomkeeper_types::{NodeId, ShardId};
 use serde::Serialize;
+use tokio::time::Instant;
 
 use self::choose::{Candidate, choose};
 pub use self::figures::Load;

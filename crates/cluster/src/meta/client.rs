@@ -1,13 +1,13 @@
 //! Brings commands to meta's leader.
 
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use roomkeeper_consensus::{Consensus, Group, ProposeError, Reply, Role};
 use roomkeeper_types::NodeId;
 use tokio::sync::{OwnedRwLockWriteGuard, RwLock, watch};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::{MetaCommand, MetaReply, MetaState};
 use crate::backoff::Backoff;

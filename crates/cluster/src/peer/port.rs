@@ -7,13 +7,14 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::Stream;
 use parking_lot::Mutex;
 use roomkeeper_consensus::{OnAuthenticated, PeerConnection};
 use roomkeeper_tls::{KeyId, Protocol, explain};
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 
 use super::enrol::issue;
 use crate::connections::{Connection, Connections, Door, Party};

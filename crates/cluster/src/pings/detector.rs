@@ -7,10 +7,11 @@
 //! - A detector that was itself asleep knows nothing: all that silence was its own.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use roomkeeper_consensus::Incarnation;
 use roomkeeper_types::{NodeId, Timestamp};
+use tokio::time::Instant;
 
 use crate::clock::Reading;
 

@@ -15,12 +15,13 @@ mod thread;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use roomkeeper_consensus::{Credentials, Incarnations, Member};
 use roomkeeper_types::{ClusterId, NodeId};
 use tokio::sync::{mpsc, watch};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use detector::{Cause, Opinion, Rhythm, Suspicion};

@@ -12,11 +12,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use roomkeeper_consensus::{Member, Role, Status};
 use roomkeeper_types::{NodeId, ReplicaId, ShardId};
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use crate::backoff::Backoff;
 use crate::leadership::Leadership;

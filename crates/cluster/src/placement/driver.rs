@@ -1,9 +1,10 @@
 //! At meta's leader: joins, drains and losses of nodes become plans, a bounded number at a time.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use roomkeeper_types::NodeId;
+use tokio::time::Instant;
 
 use super::silence::Watch;
 use super::table::{Bounds, NewPlan, new_beginnings, next_plans};

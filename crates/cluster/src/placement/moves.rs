@@ -5,12 +5,13 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use roomkeeper_consensus::Member;
 use roomkeeper_types::{NodeId, ShardId};
+use tokio::time::Instant;
 
 use super::steps::{Step, Wanted, next_step};
 use crate::backoff::Backoff;

@@ -2,9 +2,10 @@
 //! group may go.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use roomkeeper_types::ShardId;
+use tokio::time::Instant;
 
 use crate::events::{Event, EventKind};
 use crate::leadership::Leadership;

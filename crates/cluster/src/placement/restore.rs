@@ -3,9 +3,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use roomkeeper_types::{NodeId, ShardId};
+use tokio::time::Instant;
 
 use super::steps::has_caught_up;
 use crate::config::Tuning;

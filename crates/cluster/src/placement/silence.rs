@@ -1,9 +1,10 @@
 //! How long other nodes have been silent, as one node sees it.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use roomkeeper_types::NodeId;
+use tokio::time::Instant;
 
 use super::table::Silence;
 

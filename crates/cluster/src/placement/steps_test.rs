@@ -1,8 +1,7 @@
 //! Each situation of a group on its way, and what its leader does next.
 
-use std::time::Instant;
-
 use roomkeeper_types::{Epoch, LogIndex, LogPosition};
+use tokio::time::Instant;
 
 use super::*;
 use crate::shard::testing::{leader_status, member};

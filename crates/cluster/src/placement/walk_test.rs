@@ -3,11 +3,11 @@
 //! last.
 
 use std::collections::BTreeSet;
-use std::time::Instant;
 
 use proptest::prelude::*;
 use roomkeeper_consensus::{Change, Member, Status};
 use roomkeeper_types::{Epoch, LogIndex, LogPosition, NodeId, ReplicaId, ShardCount, ShardId};
+use tokio::time::Instant;
 
 use super::moves::wanted;
 use super::steps::{Step, next_step};

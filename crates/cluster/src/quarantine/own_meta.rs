@@ -3,11 +3,12 @@
 
 use std::slice;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use roomkeeper_consensus::{Group, GroupId, Member, OpenError};
 use roomkeeper_types::ReplicaId;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use super::Candidate;
 use super::admission::Verdict;

@@ -1,10 +1,10 @@
 //! A replica in quarantine: operators are told, and meta is asked for another one in its place.
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use roomkeeper_consensus::GroupId;
 use roomkeeper_types::ReplicaId;
+use tokio::time::Instant;
 
 use super::Quarantine;
 use crate::backoff::Backoff;

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::StreamExt;
 use parking_lot::RwLock;
 use roomkeeper_consensus::{Group, GroupId, Member, OpenError};
 use roomkeeper_storage::{Error as StorageError, ReplicaStore};
 use roomkeeper_types::{LogPosition, ReplicaId, ShardCount, ShardId};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::machine::ShardMachine;

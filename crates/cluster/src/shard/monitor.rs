@@ -1,10 +1,11 @@
 //! Watches one of this node's replicas: begins and ends ownership, and tells the router.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use roomkeeper_consensus::{Member, Role, Status};
 use roomkeeper_types::{Epoch, NodeId};
+use tokio::time::Instant;
 
 use super::batcher::ShardGroup;
 use super::ownership::{claim, ignores_quorum};

@@ -5,11 +5,12 @@
 //! apply decides what of it is due, so that a look at old rows or two owners that look at once do no harm.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use roomkeeper_room::{Command, Due, Rows, RowsError, read};
 use roomkeeper_types::Timestamp;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use super::machine::read_stamp;
 use super::stamps::Stamps;

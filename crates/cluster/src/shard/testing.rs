@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -10,6 +10,7 @@ use roomkeeper_consensus::{GroupError, Member, ProposeError, Reply, Role, Status
 use roomkeeper_storage::DataStore;
 use roomkeeper_types::{Epoch, NodeId, ReplicaId, ShardId};
 use tempfile::TempDir;
+use tokio::time::Instant;
 
 use super::Ownership;
 use super::batcher::ShardGroup;

@@ -7,7 +7,7 @@ use std::fs;
 use std::net::{SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -23,6 +23,7 @@ use roomkeeper_types::{MessageId, Offset, RoomName, ShardCount, ShardId, Via};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 /// Long enough for any election here, short enough to be waited for when something hangs.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);

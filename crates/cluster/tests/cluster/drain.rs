@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::common::*;
 use roomkeeper_cluster::{Drained, EventKind, Node, SubmitError};
 use roomkeeper_room::Outcome;
 use roomkeeper_types::RoomName;
+use tokio::time::Instant;
 
 /// Publishes to one room, one message after the other, through its current owner, until told to stop. Returns how
 /// many were stored. Panics at an outcome that is unknown.

@@ -1,12 +1,13 @@
 //! One and two nodes, and everything that a start refuses.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::common::*;
 use roomkeeper_cluster::{Node, Route, Start, StartError, SubmitError};
 use roomkeeper_room::read;
 use roomkeeper_types::{Epoch, NodeId, Offset, RoomName, ShardId};
 use tokio::net::TcpListener;
+use tokio::time::Instant;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cluster_of_one_restarts_with_the_same_command_and_everything_acked() {

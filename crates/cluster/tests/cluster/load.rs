@@ -1,12 +1,13 @@
 //! Every node knows what every other has to do, and a new room goes where that is the least.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::common::*;
 use roomkeeper_cluster::Node;
 use roomkeeper_room::read;
 use roomkeeper_types::{NodeId, ShardId};
+use tokio::time::Instant;
 
 /// The shards that a node owns, as it says.
 fn owned(node: &Node) -> BTreeSet<ShardId> {

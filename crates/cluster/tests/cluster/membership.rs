@@ -42,7 +42,7 @@ impl Load {
     /// The same message until somebody took it; nodes may come and go meanwhile.
     async fn publish_one(nodes: &Mutex<Vec<Node>>, room: &RoomName) -> Offset {
         let message = message("x");
-        let begun = std::time::Instant::now();
+        let begun = tokio::time::Instant::now();
         loop {
             let now = nodes.lock().clone();
             let now: Vec<&Node> = now.iter().collect();
@@ -160,7 +160,7 @@ async fn one_node_grows_to_five_under_load_and_shrinks_back_to_another_one() {
 
 /// Asks until it is not refused any more: a drained node votes in meta for a moment longer.
 async fn until_operated(node: &Node, operation: Operation) {
-    let begun = std::time::Instant::now();
+    let begun = tokio::time::Instant::now();
     while let Err(error) = node.operate(operation.clone()).await {
         assert!(begun.elapsed() < PATIENCE, "{operation:?}: {error}");
         tokio::time::sleep(Duration::from_millis(50)).await;

@@ -44,7 +44,7 @@ async fn assert_untouched(sites: &[Site; 3]) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn copy_that_reaches_the_original_is_refused_at_once() {
     let (sites, mut copy) = three_and_a_copy(false).await;
-    let begun = std::time::Instant::now();
+    let begun = tokio::time::Instant::now();
     // Also with the original's settings, as in a copied service file.
     for advertised in [None, Some(sites[1].address.to_string())] {
         copy.advertised = advertised;

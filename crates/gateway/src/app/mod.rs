@@ -21,7 +21,7 @@ mod views;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use roomkeeper_app::{Line, Options, Refusal, Runner, Session};
@@ -31,7 +31,7 @@ use roomkeeper_room::row::TellRow;
 use roomkeeper_room::{Publish, read};
 use roomkeeper_types::{AppName, AppVersion, Apps, Offset, RemovedApps, RoomName, ShardId};
 use tokio::sync::{Notify, watch};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::host::{Completion, Host, Owned, SubmitError, Tenure};
 use crate::hub::Hub;

@@ -1,9 +1,10 @@
 //! When events that could not be delivered are tried again, and which others wait behind them.
 
 use std::collections::HashMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use roomkeeper_types::RoomName;
+use tokio::time::Instant;
 
 use super::{RETRY, RETRY_MAX};
 

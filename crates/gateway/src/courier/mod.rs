@@ -14,7 +14,7 @@ mod dispatch;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt, iter};
@@ -27,6 +27,7 @@ use roomkeeper_room::{Command as Entry, Due};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{MessageId, RoomName, Timestamp, Via};
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use crate::app::has_app_failed;
 use crate::edge::Edge;

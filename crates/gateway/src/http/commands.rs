@@ -2,7 +2,6 @@
 //! as that.
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use axum::extract::State;
 use axum::response::Response;
@@ -16,6 +15,7 @@ use roomkeeper_protocol::{
 };
 use roomkeeper_types::{LifeId, Offset, RoomName};
 use serde::Deserialize;
+use tokio::time::Instant;
 
 use super::answer::{Failure, long_reply, reply};
 use super::deliver::Delivery;

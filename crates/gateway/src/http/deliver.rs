@@ -3,7 +3,7 @@
 
 use std::future::Future;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use axum::response::Response;
 use bytes::Bytes;
@@ -11,6 +11,7 @@ use http::{StatusCode, request};
 use roomkeeper_auth::Behalf;
 use roomkeeper_protocol::Error;
 use roomkeeper_types::RoomName;
+use tokio::time::Instant;
 
 use super::answer::{Failure, misdirected, redirect};
 use super::redirect::{Ask, Place, Way, place, relay_path};

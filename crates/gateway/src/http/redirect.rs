@@ -1,11 +1,11 @@
 //! What a node does with a client's request for a room that another node owns: it redirects or relays.
 
 use std::fmt::Write;
-use std::time::Instant;
 
 use http::Uri;
 use roomkeeper_protocol::Error;
 use roomkeeper_types::RoomName;
+use tokio::time::Instant;
 
 use crate::edge::Edge;
 use crate::host::{Owned, Owner, Route, Tenure};

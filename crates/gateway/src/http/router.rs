@@ -1,7 +1,7 @@
 //! The paths, and what happens to every request before it is served: checks of where it comes from, limits, counts.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use axum::Router;
 use axum::body::to_bytes;
@@ -14,6 +14,7 @@ use http::{HeaderMap, HeaderName, Method, StatusCode, request};
 use roomkeeper_auth::Role;
 use roomkeeper_protocol::{CommandKind, Error, ErrorCode};
 use roomkeeper_types::UserId;
+use tokio::time::Instant;
 use tower_http::cors::{AllowOrigin, CorsLayer};
 
 use super::answer::{error_with, refused};

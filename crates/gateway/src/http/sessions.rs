@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::{Request, State};
@@ -22,6 +22,7 @@ use roomkeeper_protocol::{Command, Error, ErrorCode, PublishOk, decode_signal_js
 use roomkeeper_types::{AppName, MessageId, NodeId, RoomName, ShardId, Timestamp};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
+use tokio::time::Instant;
 
 use super::answer::{Failure, json};
 use super::commands::admit;

@@ -1,7 +1,6 @@
 //! What is shown of nodes and rooms: health, `/v1/cluster`, `GET /v1/rooms`, `/v1/rooms/{room}` and its cursors.
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use axum::body::Body;
 use axum::extract::{Request, State};
@@ -13,6 +12,7 @@ use roomkeeper_protocol::{Command, Commit, Error, ErrorCode, Reply, RoomRef, Roo
 use roomkeeper_room::{CursorId, RoomOptions, read};
 use roomkeeper_types::{ClusterId, Epoch, NodeId, Offset, ReplicaId, RoomName, ShardId};
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use super::answer::{Failure, json, long_reply, misdirected};
 use super::deliver::Delivery;

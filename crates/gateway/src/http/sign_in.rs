@@ -1,7 +1,6 @@
 //! Getting tokens of identity providers: `GET /v1/sign-in` lists them, and paths below it ask one.
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use axum::extract::{Request, State};
 use axum::response::Response;
@@ -10,6 +9,7 @@ use http::{HeaderValue, StatusCode};
 use roomkeeper_auth::Provider;
 use roomkeeper_protocol::Error;
 use serde::Serialize;
+use tokio::time::Instant;
 
 use super::answer::{Failure, json};
 use super::request::{body, param};

@@ -4,10 +4,11 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use roomkeeper_protocol::PresenceOk;
 use roomkeeper_types::{Epoch, LifeId, Timestamp};
+use tokio::time::Instant;
 
 use super::event::Event;
 use super::feed::Feed;

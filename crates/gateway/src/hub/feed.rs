@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use roomkeeper_cluster::Audience;
 use roomkeeper_protocol::Push;
 use roomkeeper_types::{LifeId, Offset, RoomName, ShardId, Timestamp};
+use tokio::time::Instant;
 
 use super::Waiter;
 use super::event::{Event, EventNumber, FeedFrame, Found, Ring};

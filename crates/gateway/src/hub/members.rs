@@ -7,10 +7,10 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
 use std::sync::Arc;
-use std::time::Instant;
 
 use roomkeeper_protocol::{Error, Member, PresenceOk, PresencePush, Push};
 use roomkeeper_types::{Epoch, RoomName, Timestamp, UserId};
+use tokio::time::Instant;
 
 use super::event::Event;
 use crate::limits::{REPLY_BYTES, member_size};

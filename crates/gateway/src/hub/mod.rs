@@ -23,7 +23,7 @@ mod tests;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use roomkeeper_cluster::{Audience, Clock, Observer};
@@ -31,6 +31,7 @@ use roomkeeper_protocol::Push;
 use roomkeeper_room::{Effect, Item};
 use roomkeeper_types::{LifeId, Offset, RoomName, ShardId, Timestamp};
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use crate::metrics::FanOut;
 use feed::{Audiences, Feed};

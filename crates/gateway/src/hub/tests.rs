@@ -1,13 +1,14 @@
 //! The hub without sockets: frames in, steps out.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use roomkeeper_cluster::{Audience, Observer};
 use roomkeeper_protocol::Codec;
 use roomkeeper_room::{Effect, Item, Payload, PayloadKind};
 use roomkeeper_types::{Epoch, LifeId, MessageId, Offset, RoomName, ShardId, Timestamp, Via};
+use tokio::time::Instant;
 
 use super::feed::Step;
 use super::{Hub, Ready, Subscriber, Waiter};

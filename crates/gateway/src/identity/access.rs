@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use http::{HeaderValue, Method};
 use parking_lot::Mutex;
@@ -15,6 +15,7 @@ use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{NodeId, Timestamp, Token};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use super::tokens::{Fetch, Tokens};
 use super::{invalid, session_over};

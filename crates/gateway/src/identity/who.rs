@@ -1,10 +1,11 @@
 //! Who a socket's client is, from its handshake to its end.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use roomkeeper_auth::{Identity, is_session_token};
 use roomkeeper_protocol::{Error, Hello};
 use roomkeeper_types::{NodeId, RoomName, Timestamp, UserId};
+use tokio::time::Instant;
 
 use super::access::Access;
 use super::{invalid, missing};

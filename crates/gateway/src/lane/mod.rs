@@ -22,13 +22,13 @@ mod window;
 use std::future::pending;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use roomkeeper_protocol::{
     CloseCode, Command, Credit, Error, Join, OwnerHint, Publish, Push, Reply, RoomRef, Seen,
 };
 use roomkeeper_types::{LifeId, RoomName};
-use tokio::time::Sleep;
+use tokio::time::{Instant, Sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::failure;
@@ -221,7 +221,7 @@ impl Lane {
         let left = async {
             match self.leaving {
                 Some(at) => {
-                    tokio::time::sleep_until(at.into()).await;
+                    tokio::time::sleep_until(at).await;
                     self.window.idle().await;
                 }
                 None => pending().await,
@@ -382,7 +382,7 @@ impl Lane {
             *armed = window.expire(Instant::now());
             // `None`: everything is answered, including this publish.
             let Some(at) = *armed else { return };
-            timer.as_mut().reset(at.into());
+            timer.as_mut().reset(at);
         }
     }
 
@@ -542,7 +542,7 @@ impl Lane {
     fn arm(&mut self, at: Option<Instant>) {
         self.armed = at;
         if let Some(at) = at {
-            self.timer.as_mut().reset(at.into());
+            self.timer.as_mut().reset(at);
         }
     }
 }

@@ -4,11 +4,11 @@
 //! costs no publish its outcome. A room socket stays open for that, and a little longer for what its client sent before it
 //! heard of the move.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use roomkeeper_protocol::{Command, Error, OwnerHint, Placement, Push};
 use roomkeeper_types::RoomName;
-use tokio::time::{sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::conn::{Conn, Outgoing};
@@ -170,7 +170,7 @@ impl Lane {
             drop(timeout(OWNERSHIP_ENDS, seat.lost()).await);
         } else if !self.window.is_fenced() {
             // What was proposed in time may still be committed.
-            drop(timeout_at(deadline.into(), self.window.settled()).await);
+            drop(timeout_at(deadline, self.window.settled()).await);
         }
         let moved = !seat.is_current();
         let resend = moved && !self.conn.relayed;

@@ -2,12 +2,12 @@
 //! watches. When the room moves the client is told so, and watches again.
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use bytes::Bytes;
 use roomkeeper_protocol::{Error, ErrorCode, Reply, RoomRef, Watch, WatchOk};
 use roomkeeper_types::LifeId;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use super::conn::Conn;
 use super::seat::{LocalSeat, Seat};

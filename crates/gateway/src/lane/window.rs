@@ -9,12 +9,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Instant;
 
 use parking_lot::Mutex;
 use roomkeeper_protocol::{CommandId, CommandKind, Commit, Error, ErrorCode, Publish, Reply};
 use roomkeeper_types::RoomName;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use super::conn::{Claim, Conn, Outgoing};
 use crate::failure;

@@ -11,11 +11,12 @@ mod starts;
 
 use std::num::NonZeroU32;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_types::{RoomName, UserId};
+use tokio::time::Instant;
 
 use crate::config::GatewayConfig;
 use crate::metrics::{Limit, Limited};

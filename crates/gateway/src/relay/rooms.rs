@@ -3,10 +3,11 @@
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use roomkeeper_protocol::{Error, ErrorCode, JoinOk};
 use roomkeeper_types::{Epoch, LifeId, Offset, RoomName, ShardId};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::hub::{FeedFrame, Hub};

@@ -1,10 +1,11 @@
 //! What happens to followed rooms, without a socket: events in, asks out.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use roomkeeper_protocol::{Data, Error, ErrorCode, Item, JoinOk};
 use roomkeeper_types::{Epoch, LifeId, MessageId, NodeId, Offset, RoomName, ShardId, Timestamp, Via};
+use tokio::time::Instant;
 
 use super::rooms::{Ask, Following, Rooms};
 use crate::hub::{FeedFrame, Hub, Ready, Step, Subscriber, Waiter};

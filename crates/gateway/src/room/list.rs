@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::sync::Arc;
-use std::time::Instant;
 
 use futures::future::{join, join_all, try_join_all};
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
@@ -15,6 +14,7 @@ use roomkeeper_protocol::{
 use roomkeeper_room::read::{NameRange, Names, RoomInfo};
 use roomkeeper_room::{Rows, RowsError, read};
 use roomkeeper_types::{NodeId, Offset, RoomName, ShardId};
+use tokio::time::Instant;
 
 use super::current_view;
 use super::read::counting;

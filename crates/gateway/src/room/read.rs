@@ -1,6 +1,6 @@
 //! Reading a room: its messages, open holds and members.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use roomkeeper_protocol::{
     Error, ErrorCode, From, History, HistoryOk, Isolation, Presence, PresenceOk, Push, Watch, WatchOk,
@@ -9,6 +9,7 @@ use roomkeeper_room::read;
 use roomkeeper_room::read::RoomInfo;
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{LifeId, Offset, UserId};
+use tokio::time::Instant;
 
 use super::LocalRoom;
 use super::write::open_holds;

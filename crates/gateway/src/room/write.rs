@@ -1,6 +1,6 @@
 //! Commands that change a room: they go through the shard's log. Signals, which are not stored, are here too.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use roomkeeper_auth::{Action, Identity};
@@ -17,6 +17,7 @@ use roomkeeper_room::{
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{AppName, LifeId, Offset, RoomName, UserId, Via};
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use super::LocalRoom;
 use super::proofs::check_proofs_enabled;
@@ -146,7 +147,7 @@ impl LocalRoom {
             self.propose(command, deadline, Box::new(move |outcome| drop(done.send(outcome)))).await;
             outcome.await
         };
-        match tokio::time::timeout_at(deadline.into(), ended).await {
+        match tokio::time::timeout_at(deadline, ended).await {
             Ok(Ok(outcome)) => outcome.map_err(|error| failure::unsubmitted(&error)),
             Ok(Err(_)) => Err(failure::unsubmitted(&SubmitError::Unknown("it was dropped".to_owned()))),
             Err(_) => Err(failure::timed_out()),

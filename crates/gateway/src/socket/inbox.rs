@@ -1,12 +1,12 @@
 //! The reading half of a socket: frames in, commands out.
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use roomkeeper_protocol::{CloseCode, Command, DecodeError, Error, Frame, Request, SizeLimit};
 use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::Instant;
 use tokio_tungstenite::tungstenite;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::error::ProtocolError;

@@ -7,12 +7,12 @@ mod beat;
 mod events;
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use roomkeeper_protocol::{Codec, Error, ErrorCode, Push, Seen};
 use roomkeeper_room::{HoldId, read};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{ConsumerId, LifeId, Offset, RoomName};
+use tokio::time::Instant;
 use tokio_tungstenite::tungstenite::Message;
 
 use crate::edge::Edge;

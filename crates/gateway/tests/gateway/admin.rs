@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use axum::extract::{Path, Query};
 use axum::routing::{get, post};
@@ -12,6 +12,7 @@ use roomkeeper_auth::Role;
 use roomkeeper_gateway::{Access, Gateway, Hub, Note};
 use serde_json::json;
 use tokio::net::TcpListener;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::auth::{asking, bearer, token_with_role};

@@ -1,9 +1,10 @@
 //! Rooms with an app, which handles what is published before it is stored. The worker is the real one.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use roomkeeper_room::RoomOptions;
 

@@ -1,11 +1,12 @@
 //! Who gets a connection, and how long one lasts whose client does nothing with it.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use roomkeeper_gateway::{Gateway, Hub};
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::common::{Cluster, PATIENCE, Served, apps, config, one_node_with, open_access, uuid};

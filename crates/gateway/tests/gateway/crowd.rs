@@ -1,9 +1,8 @@
 //! Many who come and go at once.
 
-use std::time::Instant;
-
 use futures::future::join_all;
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use crate::common::{Client, Way, two_nodes};
 

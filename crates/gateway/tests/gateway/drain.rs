@@ -1,8 +1,9 @@
 //! A node that is about to stop: clients are sent elsewhere, and served until they are gone.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::json;
+use tokio::time::Instant;
 
 use crate::common::{Client, two_nodes, uuid};
 

@@ -1,6 +1,6 @@
 //! What a client may have under way, and how long it may be silent.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::SinkExt;
 use roomkeeper_gateway::GatewayConfig;
@@ -8,6 +8,7 @@ use roomkeeper_protocol::Limits;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::time::Instant;
 use tokio_tungstenite::tungstenite::Message;
 
 use crate::common::{Cluster, Served, config, one_node, one_node_with, uuid};

@@ -1,9 +1,10 @@
 //! Replies that would be long come in parts: however much there is, a client gets all of it, and no reply is much longer
 //! than another.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use crate::common::{Client, Way, two_nodes, uuid};
 

@@ -1,9 +1,10 @@
 //! Commands that are sent without waiting for the answers before them: in whose name they are carried out, in which order,
 //! and for how long they may wait.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use crate::common::{Way, one_node, one_node_with, two_nodes, uuid};
 

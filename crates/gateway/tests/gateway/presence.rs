@@ -1,11 +1,12 @@
 //! Presence: who is in a room, by user and device, and what its members are told of each other.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use roomkeeper_gateway::GatewayConfig;
 use roomkeeper_room::RoomOptions;
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use crate::common::{Client, Cluster, Served, Way, config, two_nodes};
 

@@ -1,11 +1,12 @@
 //! How often a client may ask for something: who exceeds a limit is told which one and when to come back, and nobody
 //! else feels it.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use http::StatusCode;
 use roomkeeper_gateway::{GatewayConfig, RateLimits};
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use crate::common::{Client, Cluster, Log, Served, config, one_node_with, open_access, uuid};
 

@@ -1,12 +1,13 @@
 //! Sessions of apps: a room for each, found again at any node by a token. The worker is the real one.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use http::{Method, StatusCode};
 use roomkeeper_auth::{SessionGrant, SessionKey};
 use roomkeeper_room::RoomOptions;
 use roomkeeper_types::Timestamp;
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use crate::common::{Cluster, Log, Rest, Served, one_node, one_node_with, two_nodes, uuid};
 use crate::metrics::until;

@@ -1,10 +1,11 @@
 //! Clients on slow links, and owners that are cut off: what moves is alive, what does not is given up.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::StreamExt;
 use roomkeeper_client::{ClientConfig, Event};
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use crate::common::{Client, Cluster, Gate, Served, Way, config, one_node, uuid};
 

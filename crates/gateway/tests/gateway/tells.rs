@@ -1,9 +1,9 @@
 //! What the apps of rooms tell each other.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::{Value, json};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use roomkeeper_room::RoomOptions;
 

@@ -1,12 +1,13 @@
 //! Long replies that clients ask for and do not read: what they take of a node's memory is bounded, for each user and for
 //! all of them, and clients that read are served.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use nix::sys::socket::{setsockopt, sockopt::TcpMaxSeg};
 use serde_json::json;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpSocket, TcpStream};
+use tokio::time::Instant;
 
 use crate::common::{Served, one_node_with, uuid};
 

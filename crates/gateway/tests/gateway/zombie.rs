@@ -1,12 +1,13 @@
 //! An owner whose time is up and that has not noticed, as after its process was stopped: it serves nothing.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use roomkeeper_gateway::{GatewayConfig, Hub};
 use roomkeeper_types::{NodeId, ShardId};
 use serde_json::json;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 use crate::common::{Cluster, Gate, Served, one_node, three_nodes, two_nodes, uuid};
 

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use roomkeeper_sabotage::{self as sabotage, Bug};
+use tokio::time::Instant;
 
 use super::disk::Disk;
 use super::group::CacheShare;

@@ -2,12 +2,13 @@
 
 use std::ops::ControlFlow;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use roomkeeper_room::{Rows, RowsError, Write};
 use roomkeeper_storage::{DataOptions, DataStore, Error, ReplicaStore, SnapshotFiles, from_memory};
 use roomkeeper_types::ReplicaId;
+use tokio::time::Instant;
 
 use crate::support::{self, all_rows, files, put, rows_between, write};
 

@@ -5,11 +5,12 @@ use std::fs::{self, File};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use roomkeeper_storage::{DataOptions, DataStore, LogEngine, LogOptions};
 use roomkeeper_types::{LogIndex, ReplicaId};
 use tempfile::TempDir;
+use tokio::time::Instant;
 
 use crate::support::{all_rows, append, put};
 

@@ -8,13 +8,13 @@ mod round;
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use roomkeeper_room::{Outcome, Publish, Refusal};
 use roomkeeper_types::{AppName, LifeId, MessageId, RoomName, UserId};
 use tokio::sync::mpsc;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::RoomApps;
 use super::budget::{Budget, Reserved};

@@ -12,7 +12,7 @@
 
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use roomkeeper_app::{
     Accepted, Error as RunError, Event, Outcome as Handling, Publish as Events, Refusal as AppRefusal, Run,
@@ -23,7 +23,7 @@ use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{AppName, AppVersion, Handled, LifeId, MessageId, Offset, ShardId, Timestamp, Via};
 use tokio::sync::oneshot;
 use tokio::task::unconstrained;
-use tokio::time::{timeout, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{Job, Queue, WAITING_MAX, bytes_of};
 use crate::app::removal::REMOVED;
@@ -217,7 +217,7 @@ impl Queue {
             let last = self.waiting.iter().take(count).map(|job| job.deadline).max();
             let deadline = last.unwrap_or_else(Instant::now);
             let begun = Instant::now();
-            let ran = timeout_at(deadline.into(), self.apps.runner.run(run, Arc::new(rows))).await;
+            let ran = timeout_at(deadline, self.apps.runner.run(run, Arc::new(rows))).await;
             self.apps.metrics.run_duration.observe(begun.elapsed());
             handled = match ran {
                 Ok(Ok(handled)) => handled.into_iter(),

@@ -1,8 +1,9 @@
 //! Limits of clients that are asked for tokens.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::json;
+use tokio::time::Instant;
 
 use super::{bearer, master, nodes_asking_within, nodes_with, now, open, scope, token_until};
 use crate::common::{Client, config};

@@ -5,7 +5,7 @@ mod node;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
 use roomkeeper_auth::{Revocation, Revocations, Subject};
@@ -22,6 +22,7 @@ use roomkeeper_types::{
     MessageId, NodeId, RemovedApps, RoomName, RowWrite, ShardCount, ShardId, Timestamp, Via,
 };
 use tokio::sync::{mpsc, watch};
+use tokio::time::Instant;
 
 pub(crate) use node::FakeNode;
 

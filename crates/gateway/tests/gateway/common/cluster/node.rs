@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Instant;
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
@@ -20,6 +19,7 @@ use roomkeeper_types::{
     Timestamp,
 };
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use super::{Cluster, now};
 
@@ -107,7 +107,7 @@ impl Host for FakeNode {
                     Route::Elsewhere(owner) => stale.is_none_or(|stale| owner.epoch > stale),
                     Route::Electing(_) => false,
                 };
-                if fresh || tokio::time::timeout_at(deadline.into(), changed.changed()).await.is_err() {
+                if fresh || tokio::time::timeout_at(deadline, changed.changed()).await.is_err() {
                     return route;
                 }
             }
