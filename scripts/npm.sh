@@ -4,7 +4,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 case " $* " in
-*" test "*) scripts/setup.sh sdk ;;
+*" test:all "*) scripts/setup.sh sdk ;;
+*" test "*) scripts/setup.sh browser ;;
 *) scripts/setup.sh web ;;
 esac
 cache=${ROOMKEEPER_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/roomkeeper}

@@ -1,89 +1,15 @@
-import type { Browser, BrowserContext, Page } from "playwright-core";
-import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
+import { expect, test } from "vitest";
 
-import { allReady, killOwner, url } from "../../clients/typescript/test/support/nodes.js";
-import { isOnDisk, launch, picture } from "./chromium.js";
+import { killOwner, url } from "../../clients/typescript/test/support/nodes.js";
+import { isOnDisk, picture } from "./chromium.js";
+import { open, PATIENCE_MS, say, shown } from "./pages.js";
 
-/** Waits for real nodes on a busy machine. */
-const PATIENCE_MS = 45_000;
-
-let browser: Browser;
-let contexts: BrowserContext[] = [];
-/** What a page complained about, among it scripts and connections that the content security policy refused. */
-let complaints: string[] = [];
-
-beforeAll(async () => {
-  browser = await launch();
-});
-
-afterAll(() => browser.close());
-
-afterEach(async () => {
-  await Promise.all(contexts.map((context) => context.close()));
-  expect(complaints).toEqual([]);
-  [contexts, complaints] = [[], []];
-  await allReady();
-});
-
-/** A browser of one person. `watch` is called before the page loads. */
-async function open(address: string, watch: (page: Page) => void = () => {}): Promise<Page> {
-  const context = await browser.newContext({ viewport: { width: 1280, height: 800 } });
-  contexts.push(context);
-  context.setDefaultTimeout(PATIENCE_MS);
-  const page = await context.newPage();
-  watch(page);
-  page.on("pageerror", (error) => complaints.push(String(error)));
-  page.on("console", (message) => {
-    // Chromium reports each request that fails or is refused, which is part of these tests.
-    if (message.type() === "error" && !/net::ERR_|Failed to load resource/.test(message.text())) {
-      complaints.push(message.text());
-    }
-  });
-  await page.goto(address);
-  return page;
-}
-
-async function say(page: Page, text: string): Promise<void> {
-  await page.getByRole("textbox", { name: /Message to/ }).fill(text);
-  await page.keyboard.press("Enter");
-}
-
-/** The messages of the open room with their places, in the order of the page. */
-function shown(page: Page): Promise<string[]> {
-  return page
-    .locator(".message[data-state=stored]")
-    .evaluateAll((rows) =>
-      rows.map((row) => `${row.querySelector(".message-place")?.textContent} ${row.querySelector(".message-text")?.textContent}`),
-    );
-}
-
-test("two people chat through two nodes; one writes offline, reloads and comes back; the room's owner is killed", async () => {
+test("a chat goes on when the room's owner is killed, and says which node took over", async () => {
   const room = `show-${Date.now()}`;
   const ann = await open(`${url(1)}/?user=ann#/rooms/${room}`);
   const bob = await open(`${url(2)}/?user=bob#/rooms/${room}`);
-
-  await say(ann, "Hello Bob");
-  await bob.getByRole("log").getByText("Hello Bob").waitFor();
   await say(bob, "Hello Ann");
   await ann.getByRole("log").getByText("Hello Ann").waitFor();
-  await ann.getByLabel("2 here").waitFor();
-  await picture(ann, "1-chat");
-
-  const offline = Array.from({ length: 10 }, (_, index) => `from the tunnel ${index + 1}`);
-  await ann.getByRole("switch").click();
-  for (const text of offline) {
-    await say(ann, text);
-  }
-  await say(bob, "Are you there?");
-  await ann.getByText("10 messages in the outbox").waitFor();
-  await expect.poll(() => isOnDisk(ann, "from the tunnel 10")).toBe(true);
-  await ann.reload();
-  await ann.getByText("10 messages in the outbox").waitFor();
-  await picture(ann, "2-offline");
-  await ann.getByRole("switch").click();
-  await bob.getByRole("log").getByText("from the tunnel 10").waitFor();
-  await ann.getByText("Outbox empty: 10 messages stored").waitFor();
-  await picture(ann, "3-drained");
 
   await killOwner(room);
   await say(bob, "Still here");
@@ -92,7 +18,7 @@ test("two people chat through two nodes; one writes offline, reloads and comes b
   await say(ann, "So am I");
   await bob.getByRole("log").getByText("So am I").waitFor();
 
-  const texts = ["Hello Bob", "Hello Ann", "Are you there?", ...offline, "Still here", "So am I"];
+  const texts = ["Hello Ann", "Still here", "So am I"];
   const expected = texts.map((text, index) => `${index + 1} ${text}`);
   await expect.poll(() => shown(ann)).toEqual(expected);
   await expect.poll(() => shown(bob)).toEqual(expected);

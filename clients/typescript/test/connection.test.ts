@@ -157,6 +157,38 @@ it("a slow link has the time that a large publish takes", async () => {
   expect(published).toEqual([10]);
 });
 
+it("a token is renewed before it expires, on the same connection", async () => {
+  vi.useFakeTimers();
+  ends.push(() => vi.useRealTimers());
+  let sockets = 0;
+  /** When each token that the server has received expires. */
+  const expiries: number[] = [];
+  class FakeSocket {
+    onopen = () => {};
+    onmessage = (_: { data: string }) => {};
+    constructor() {
+      sockets++;
+      setTimeout(() => this.onopen());
+    }
+    send(text: string) {
+      const { id, hello } = JSON.parse(text) as { id: number; hello?: { token: string } };
+      if (hello) expiries.push(Number(hello.token));
+      const ok = hello ? { ...helloOk, time: Date.now(), expires: Number(hello.token) } : {};
+      setTimeout(() => this.onmessage({ data: JSON.stringify({ id, ok }) }));
+    }
+    close() {}
+  }
+  vi.spyOn(globalThis, "fetch").mockRejectedValue(new Error("no list of nodes"));
+  const client = createClient({ url: "http://127.0.0.1:9", token: () => String(Date.now() + 60_000), WebSocket: FakeSocket as never });
+  ends.push(() => client.close());
+  for (let second = 0; second < 150; second++) {
+    await vi.advanceTimersByTimeAsync(1_000);
+    expect(expiries.at(-1)).toBeGreaterThan(Date.now() + 5_000);
+  }
+  // A token is renewed when a fifth of its time is left: every 48 s.
+  expect([expiries.length, sockets]).toEqual([4, 1]);
+});
+
 it("the answer to an event that ends its own room is known though the room is gone", async () => {
   const client = await clientOf((socket) => {
     const say = (frame: object) => socket.send(JSON.stringify(frame));
@@ -226,6 +258,6 @@ it("a room that moves right after it was joined is joined again", async () => {
   });
   const room = client.room("a");
   room.subscribe(() => {});
-  await expect.poll(() => stored(room), { timeout: 3_000 }).toEqual(["a"]);
+  await expect.poll(() => stored(room)).toEqual(["a"]);
   expect(joins).toBe(2);
 });

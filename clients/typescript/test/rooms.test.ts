@@ -128,8 +128,8 @@ it("unread messages are counted for all devices of a user", async () => {
   expect(phone.getSnapshot().unread).toBe(1);
   laptop.subscribe(() => {});
   await expect.poll(() => laptop.getSnapshot()).toMatchObject({ status: "live", unread: 1 });
-  const list = await clients.at(-1)!.rooms({ prefix: name });
-  expect(list.rooms).toMatchObject([{ name, messages: 6, unread: 2 }]);
+  const list = async () => (await clients.at(-1)!.rooms({ prefix: name })).rooms;
+  await expect.poll(list).toMatchObject([{ name, messages: 6, unread: 2 }]);
 });
 
 it("who enters is seen by those who look, and looking is not entering", async () => {
@@ -202,10 +202,12 @@ it("messages that the application cannot read are gaps", async () => {
 it("a client that was given one node goes on with another when that dies", async () => {
   const name = newRoom();
   const bodies = vi.spyOn(Response.prototype, "json");
-  onTestFinished(() => bodies.mockRestore());
+  const requests = vi.spyOn(globalThis, "fetch");
+  onTestFinished(() => void vi.restoreAllMocks());
   const ann = connect("ann", { url: url(1) });
-  // It reads the list of nodes in the background.
-  await expect.poll(() => bodies.mock.settledResults).toMatchObject([{ type: "fulfilled" }]);
+  // It reads the list of nodes in the background. Clients of earlier tests may still be reading theirs.
+  const body = () => bodies.mock.settledResults[bodies.mock.contexts.indexOf(requests.mock.settledResults[0]?.value)];
+  await expect.poll(body).toMatchObject({ type: "fulfilled" });
   ann.room(name).send("a");
   await ann.outbox.drained();
   killNode(url(1));
@@ -243,6 +245,6 @@ it("a question is stored once, and null is the answer where no app gives one", a
   room.subscribe(() => {});
   await expect(room.ask("anybody here?")).resolves.toBeNull();
   await expect(room.ask("no?")).resolves.toBeNull();
-  expect(stored(room)).toEqual(["anybody here?", "no?"]);
+  await expect.poll(() => stored(room)).toEqual(["anybody here?", "no?"]);
   expect(await logOf(name)).toEqual(["anybody here?", "no?"]);
 });

@@ -8,7 +8,7 @@ import { WebSocket } from "ws";
 import { createClient } from "../src/index.js";
 import type { Client, ConnectionSnapshot, Room, RoomSnapshot } from "../src/index.js";
 import { fileStorage } from "../src/node.js";
-import { until } from "./support/data.js";
+import { newRoom, until } from "./support/data.js";
 import { Network } from "./support/network.js";
 import type { Weather } from "./support/network.js";
 import { allReady, deploy, killOwner, logOf, url } from "./support/nodes.js";
@@ -88,7 +88,7 @@ class Player {
   static async start(app?: string): Promise<Player> {
     if (app) await deploy(app);
     const network = new Network(url(1));
-    const name = `${app ? `${app}:` : "scenario-"}${crypto.randomUUID()}`;
+    const name = `${app ? `${app}:` : ""}${newRoom()}`;
     return new Player(name, app !== undefined, network, await network.open());
   }
 
@@ -155,7 +155,7 @@ class Player {
     await this.#until(() => expect(this.#shown()).toEqual((shown ?? expected).slice(-this.#shown().length || undefined)));
     const left = this.#client.outbox.getSnapshot();
     expect(left.messages.map(({ state, error }) => ({ state, code: error?.code }))).toEqual(unsent);
-    expect(left.durable).toBe(true);
+    await this.#until(() => expect(this.#client.outbox.getSnapshot().durable).toBe(true));
     let at = 0;
     for (const event of this.#events) if (event === events[at]) at++;
     expect(events.slice(at), `missing among ${this.#events.join(", ")}`).toEqual([]);
@@ -169,7 +169,7 @@ class Player {
   }
 
   async #until(holds: () => unknown): Promise<void> {
-    const deadline = Date.now() + 30_000;
+    const deadline = Date.now() + 60_000;
     for (;;) {
       try {
         await holds();

@@ -35,16 +35,26 @@ function token(sub: string, seconds: number, secret = SECRET): string {
   return `${signed}.${createHmac("sha256", secret).update(signed).digest("base64url")}`;
 }
 
-it("a token is renewed before it expires, on the same connection", async () => {
+it("a node accepts a renewed token on the same connection", async () => {
+  /** When the node says that each token expires. */
+  const expiries: number[] = [];
+  /** Tells the client that its first token has expired, so that it renews it at once. */
+  class Expiring extends WebSocket {
+    override emit(event: string, ...args: unknown[]): boolean {
+      if (event !== "message") return super.emit(event, ...args);
+      const frame = JSON.parse(String(args[0])) as { ok?: { expires?: number } };
+      if (frame.ok?.expires !== undefined && expiries.push(frame.ok.expires) === 1) frame.ok.expires = 0;
+      return super.emit(event, Buffer.from(JSON.stringify(frame)), false);
+    }
+  }
   let asked = 0;
-  // A token is renewed when a fifth of its time is left: here 2 s, which is enough for a busy machine.
-  const client = createClient({ url, WebSocket, token: () => token("ann", 11 + asked++) });
+  const client = createClient({ url, WebSocket: Expiring, token: () => token("ann", 600 * ++asked) });
   const states: string[] = [];
   client.connection.subscribe(() => states.push(client.connection.getSnapshot().status));
   const room = client.room(newRoom());
   room.subscribe(() => {});
-  // The first one has expired by then.
-  await expect.poll(() => asked).toBeGreaterThanOrEqual(3);
+  await expect.poll(() => expiries.length).toBe(2);
+  expect(expiries[1]! - expiries[0]!).toBeGreaterThanOrEqual(600_000);
   room.send("a");
   await expect.poll(() => stored(room)).toEqual(["a"]);
   expect(client.connection.getSnapshot().user).toBe("ann");

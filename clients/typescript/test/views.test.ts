@@ -37,9 +37,9 @@ it("a view shows each change, also after the client was away, and is watched whi
   expect(result.getSnapshot()).toEqual({ status: "stale", value: { soup: 1 } });
   await vote("joe");
   ann.connect();
-  await expect.poll(() => result.getSnapshot(), { timeout: 10_000 }).toEqual({ status: "live", value: { soup: 2 } });
+  await expect.poll(() => result.getSnapshot()).toEqual({ status: "live", value: { soup: 2 } });
   stop();
-  await expect.poll(() => result.getSnapshot().status, { timeout: 5_000 }).toBe("idle");
+  await expect.poll(() => result.getSnapshot().status).toBe("idle");
 });
 
 it("what the app does not show says why", async () => {

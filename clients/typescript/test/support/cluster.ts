@@ -1,7 +1,7 @@
 /** Three real nodes for all tests: the binary that ROOMKEEPER_BIN names. Each test uses rooms of its own. */
 import { spawn } from "node:child_process";
 import { createSocket } from "node:dgram";
-import { createWriteStream, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -15,6 +15,26 @@ declare module "vitest" {
     log: string;
   }
 }
+
+/**
+ * Keeps a busy or stalled machine from moving shards. A killed node is still replaced at once, because its port refuses connections.
+ * Raft's timers are the fallback when that fails, so they stay within a test's time limit: a follower campaigns after 5 to 6 s.
+ * chaos-tests/src/cluster/timers.rs has the list for the Rust tests.
+ */
+const RELAXED_TIMERS = {
+  ROOMKEEPER_FAILOVER_SUSPECT_AFTER: "60s",
+  ROOMKEEPER_FAILOVER_QUORUM_AGE_MAX: "60s",
+  ROOMKEEPER_DISK_STALL_MAX: "60s",
+  ROOMKEEPER_RAFT_SHARD_ELECTION_MIN: "2s",
+  ROOMKEEPER_RAFT_SHARD_ELECTION_MAX: "3s",
+  ROOMKEEPER_RAFT_META_ELECTION_MIN: "2s",
+  ROOMKEEPER_RAFT_META_ELECTION_MAX: "3s",
+  // A request outlasts such an election.
+  ROOMKEEPER_GATEWAY_HOLD: "20s",
+  ROOMKEEPER_GATEWAY_COMMAND_TIMEOUT: "25s",
+  // Otherwise shards return to a restarted node during a later test.
+  ROOMKEEPER_PLACEMENT_RESTORE_AFTER: "10m",
+};
 
 export default async function setup(project: TestProject, ...flags: string[]): Promise<() => Promise<void>> {
   const { port, log, stop } = await startNodes(3, {}, ...flags);
@@ -34,11 +54,11 @@ export async function startNodes(count: number, settings: Record<string, string>
   // Nodes take settings from such variables, and refuse those that they do not know.
   const others = Object.entries(process.env).filter(([name]) => !name.startsWith("ROOMKEEPER_"));
   // An idle node works the more, the more shards it has.
-  const env = { ...Object.fromEntries(others), ROOMKEEPER_CLUSTER_SHARDS: "8", ...settings };
-  const nodes = spawn(binary, args, { env, stdio: ["ignore", "pipe", "pipe"] });
-  const file = createWriteStream(log);
-  nodes.stdout.pipe(file, { end: false });
-  nodes.stderr.pipe(file, { end: false });
+  const env = { ...Object.fromEntries(others), ROOMKEEPER_CLUSTER_SHARDS: "8", ...RELAXED_TIMERS, ...settings };
+  // No pipe in between: `killNode` reads process ids from the log, which must not lag behind the nodes.
+  const file = openSync(log, "a");
+  const nodes = spawn(binary, args, { env, stdio: ["ignore", file, file] });
+  closeSync(file);
   const exited = new Promise<void>((resolve) => nodes.once("exit", () => resolve()));
   const isOver = { now: false };
   void exited.then(() => (isOver.now = true));

@@ -1,7 +1,14 @@
+import { createHash } from "node:crypto";
+import { basename } from "node:path";
+import { expect } from "vitest";
 import type { Client, Room } from "../../src/index.js";
 
+let rooms = 0;
+
+/** An unused name. It decides the room's shard, so it is derived from the seed. */
 export function newRoom(): string {
-  return `test-${crypto.randomUUID()}`;
+  const source = `${process.env["TEST_SEED"]} ${basename(expect.getState().testPath!)} ${rooms++}`;
+  return `test-${createHash("sha256").update(source).digest("hex").slice(0, 32)}`;
 }
 
 /** The content of what a room shows as stored. */

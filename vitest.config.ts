@@ -1,0 +1,61 @@
+/** The tests of all npm packages. `npm test` runs the quick tier; `npm run test:all` passes `--mode all` and runs every test. */
+import { randomInt } from "node:crypto";
+import { join } from "node:path";
+import { defaultExclude, defineConfig, type TestProjectInlineConfiguration } from "vitest/config";
+
+/** Files that only `test:all` runs. Every other file is in both tiers, so its tests must not depend on the machine's speed. */
+const SLOW = [
+  "clients/typescript/test/browser.test.ts",
+  "clients/typescript/test/soak.test.ts",
+  "console/test/browser.test.ts",
+  "console/test/readme.test.ts",
+  "console/test/sign-in/sign-in.test.ts",
+  "examples/test/apps.test.ts",
+  "examples/test/qt.test.ts",
+  "examples/test/tutorial.test.ts",
+];
+
+/** Files that start their own nodes, in packages whose other files share a cluster. */
+const STANDALONE = ["console/test/sign-in/*.test.ts", "examples/test/dev.test.ts", "examples/test/tutorial.test.ts"];
+
+const CLUSTER = "clients/typescript/test/support/cluster.ts";
+const testsIn = (folder: string) => [`${folder}/**/*.test.{ts,tsx,js,mjs}`];
+
+export default defineConfig(({ mode }) => {
+  const isAll = mode === "all";
+  const seed = process.env["TEST_SEED"] ?? String(isAll ? randomInt(2 ** 32) : 1);
+  console.log(`TEST_SEED=${seed}`);
+
+  const project = (name: string, test: NonNullable<TestProjectInlineConfiguration["test"]>): TestProjectInlineConfiguration => ({
+    // An app's own tests need this alias too.
+    resolve: { alias: { "roomkeeper:app": "@roomkeeper/app" } },
+    test: {
+      name,
+      // Tests kill the nodes of a shared cluster.
+      fileParallelism: false,
+      // These limits only end a test that hangs. One hook compiles two Qt programs.
+      testTimeout: 120_000,
+      hookTimeout: 300_000,
+      expect: { poll: { timeout: 60_000, interval: 20 } },
+      env: { TEST_SEED: seed },
+      setupFiles: join(import.meta.dirname, "clients/typescript/test/support/seed.ts"),
+      ...test,
+      exclude: [...defaultExclude, ...(test.exclude ?? []), ...(isAll ? [] : SLOW)],
+    },
+  });
+
+  return {
+    test: {
+      // A second run with the same seed would find its rooms in use.
+      watch: false,
+      projects: [
+        project("app", { include: testsIn("clients/app") }),
+        project("react", { include: testsIn("clients/react"), environment: "happy-dom" }),
+        project("client", { include: testsIn("clients/typescript"), globalSetup: CLUSTER }),
+        project("console", { include: testsIn("console"), exclude: STANDALONE, globalSetup: CLUSTER }),
+        project("examples", { include: testsIn("examples"), exclude: STANDALONE, globalSetup: "examples/test/support/cluster.ts" }),
+        project("standalone", { include: STANDALONE }),
+      ],
+    },
+  };
+});
