@@ -9,14 +9,14 @@ use roomkeeper_consensus::{
 };
 use roomkeeper_types::{Epoch, NodeId, ReplicaId};
 
-use crate::support::{self, Cluster, TIMING, counted, eventually, leader};
+use crate::support::{self, Cluster, PATIENCE, QUICK_ELECTIONS, commit, counted, elect, eventually, leader};
 
 const A: Bytes = Bytes::from_static(b"a");
 
 #[tokio::test(flavor = "multi_thread")]
 async fn proposal_is_applied_on_every_replica() {
     let (_cluster, nodes) = Cluster::three().await;
-    let lead = leader(&nodes).await;
+    let lead = elect(&nodes).await;
     let epoch = nodes[lead].group.status().epoch;
     for _ in 0..100 {
         nodes[lead].group.propose(Some(epoch), A).await.unwrap();
@@ -31,8 +31,8 @@ async fn proposal_is_applied_on_every_replica() {
 #[tokio::test(flavor = "multi_thread")]
 async fn last_entry_of_a_shard_is_applied_on_every_replica() {
     let (_cluster, mut nodes) = Cluster::three().await;
-    support::switch_to_a_shard(&mut nodes, TIMING).await;
-    let lead = leader(&nodes).await;
+    support::switch_to_a_shard(&mut nodes).await;
+    let lead = elect(&nodes).await;
     for _ in 0..3 {
         nodes[lead].group.propose(None, A).await.unwrap();
     }
@@ -44,7 +44,7 @@ async fn last_entry_of_a_shard_is_applied_on_every_replica() {
 #[tokio::test(flavor = "multi_thread")]
 async fn proposal_to_a_follower_or_a_former_epoch_is_refused_for_sure() {
     let (_cluster, nodes) = Cluster::three().await;
-    let lead = leader(&nodes).await;
+    let lead = elect(&nodes).await;
     let epoch = nodes[lead].group.status().epoch;
     let follower = &nodes[(lead + 1) % 3].group;
     assert_eq!(follower.propose(None, A).await.unwrap_err(), ProposeError::NotLeader);
@@ -55,17 +55,19 @@ async fn proposal_to_a_follower_or_a_former_epoch_is_refused_for_sure() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leader_stopped_another_leads_in_a_higher_epoch_and_the_first_catches_up() {
-    let (cluster, mut nodes) = Cluster::three().await;
-    let lead = leader(&nodes).await;
-    let before = nodes[lead].group.status().epoch;
-    nodes[lead].group.propose(None, A).await.unwrap();
+    let cluster = Cluster { timing: QUICK_ELECTIONS, ..Cluster::new() };
+    let mut nodes = cluster.begin(&[1, 2, 3]).await;
+    commit(&nodes, A).await;
+    let (lead, before) = eventually("a leader", || {
+        let mut statuses = nodes.iter().map(|node| node.group.status()).enumerate();
+        statuses.find_map(|(place, status)| (status.role == Role::Leader).then_some((place, status.epoch)))
+    })
+    .await;
     let stopped = nodes.remove(lead);
     let member = stopped.member;
     stopped.stop().await;
 
-    let lead = leader(&nodes).await;
-    assert!(nodes[lead].group.status().epoch > before);
-    nodes[lead].group.propose(None, A).await.unwrap();
+    assert!(commit(&nodes, A).await > before);
 
     let back = cluster.start(member.node.0, member.replica.0).await;
     counted(&back, b"a", 2).await;
@@ -74,7 +76,7 @@ async fn leader_stopped_another_leads_in_a_higher_epoch_and_the_first_catches_up
 #[tokio::test(flavor = "multi_thread")]
 async fn all_restarted_everything_acked_is_there() {
     let (cluster, nodes) = Cluster::three().await;
-    let lead = leader(&nodes).await;
+    let lead = elect(&nodes).await;
     for _ in 0..50 {
         nodes[lead].group.propose(None, A).await.unwrap();
     }
@@ -85,7 +87,7 @@ async fn all_restarted_everything_acked_is_there() {
     for node in 1..=3 {
         nodes.push(cluster.start(node, u64::from(node) * 10).await);
     }
-    let lead = leader(&nodes).await;
+    let lead = elect(&nodes).await;
     nodes[lead].group.read_index().await.unwrap();
     assert_eq!(support::count(nodes[lead].group.store(), b"a").unwrap(), 50);
 }
@@ -93,12 +95,12 @@ async fn all_restarted_everything_acked_is_there() {
 #[tokio::test(flavor = "multi_thread")]
 async fn leader_without_quorum_acks_nothing() {
     let (_cluster, mut nodes) = Cluster::three().await;
-    let lead = leader(&nodes).await;
+    let lead = elect(&nodes).await;
     let alone = nodes.remove(lead);
     for node in nodes {
         node.stop().await;
     }
-    let asked = tokio::time::timeout(Duration::from_secs(2), alone.group.propose(None, A)).await;
+    let asked = tokio::time::timeout(Duration::from_millis(500), alone.group.propose(None, A)).await;
     assert!(!matches!(asked, Ok(Ok(_))), "acked without a quorum");
     assert_eq!(support::count(alone.group.store(), b"a").unwrap(), 0);
 }
@@ -106,9 +108,9 @@ async fn leader_without_quorum_acks_nothing() {
 #[tokio::test(flavor = "multi_thread")]
 async fn new_replica_is_filled_by_a_snapshot_when_the_log_is_purged() {
     let (cluster, nodes) = Cluster::three().await;
-    let lead = leader(&nodes).await;
-    // Past the snapshot policy and what is kept behind it, so that index 1 is gone.
-    let rounds = 32_000;
+    let lead = elect(&nodes).await;
+    // A snapshot is due after 20,000 entries, and the log keeps 10,000 of them.
+    let rounds = 20_100;
     let many = futures::stream::iter(0..rounds).map(|_| nodes[lead].group.propose(None, A));
     use futures::StreamExt;
     let acked = many.buffer_unordered(2048).filter(|ack| std::future::ready(ack.is_ok())).count().await;
@@ -150,7 +152,7 @@ async fn log_keeps_to_its_room_however_large_its_entries_are() {
     for node in &nodes {
         node.consensus.set_log_room(LogRoom { bytes: 4 << 20, is_short: false });
     }
-    let lead = leader(&nodes).await;
+    let lead = elect(&nodes).await;
     for name in 0..16 {
         nodes[lead].group.propose(None, vec![name; 1 << 20].into()).await.unwrap();
     }
@@ -162,7 +164,7 @@ async fn log_keeps_to_its_room_however_large_its_entries_are() {
 #[tokio::test(flavor = "multi_thread")]
 async fn replica_that_takes_over_leads_though_the_leader_lives() {
     let (_cluster, nodes) = Cluster::three().await;
-    let lead = leader(&nodes).await;
+    let lead = elect(&nodes).await;
     let next = (lead + 1) % 3;
     nodes[lead].group.propose(None, A).await.unwrap();
     let epoch = nodes[lead].group.status().epoch;
@@ -177,9 +179,9 @@ async fn replica_that_takes_over_leads_though_the_leader_lives() {
 async fn any_two_of_three_voters_begin_a_group_and_the_third_is_filled() {
     for missing in 1..=3 {
         let started: Vec<u32> = (1..=3).filter(|node| *node != missing).collect();
-        let (cluster, nodes) = Cluster::some_of_three(&started).await;
-        let lead = leader(&nodes).await;
-        nodes[lead].group.propose(None, A).await.unwrap();
+        let cluster = Cluster { timing: QUICK_ELECTIONS, ..Cluster::new() };
+        let nodes = cluster.begin(&started).await;
+        commit(&nodes, A).await;
         let late = cluster.start(missing, u64::from(missing) * 10).await;
         counted(&late, b"a", 1).await;
     }
@@ -187,8 +189,9 @@ async fn any_two_of_three_voters_begin_a_group_and_the_third_is_filled() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn empty_replica_of_a_group_that_had_a_leader_never_votes() {
-    let (cluster, mut nodes) = Cluster::three().await;
-    leader(&nodes).await;
+    let (mut cluster, mut nodes) = Cluster::three().await;
+    elect(&nodes).await;
+    cluster.timing = QUICK_ELECTIONS;
     cluster.directory.first_voters.write().clear();
     // Two of three lose their disks: the third has the log, but nobody whose log is empty may elect it.
     let members: Vec<Member> = nodes.iter().map(|node| node.member).collect();
@@ -201,15 +204,15 @@ async fn empty_replica_of_a_group_that_had_a_leader_never_votes() {
     for member in &members {
         nodes.push(cluster.start(member.node.0, member.replica.0).await);
     }
-    // Long enough for several elections of 300 to 600 ms.
-    let elected = tokio::time::timeout(Duration::from_secs(3), leader(&nodes)).await;
+    // Long enough for several elections of 150 to 300 ms.
+    let elected = tokio::time::timeout(Duration::from_millis(1_500), leader(&nodes)).await;
     assert!(elected.is_err(), "elected by replicas without a log");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn replica_with_rows_but_without_its_log_is_refused() {
     let (cluster, mut nodes) = Cluster::three().await;
-    let lead = leader(&nodes).await;
+    let lead = elect(&nodes).await;
     nodes[lead].group.propose(None, A).await.unwrap();
     counted(&nodes[0], b"a", 1).await;
     let node = nodes.remove(0);
@@ -224,20 +227,20 @@ async fn replica_with_rows_but_without_its_log_is_refused() {
 #[tokio::test(flavor = "multi_thread")]
 async fn peers_answer_members_and_strangers_with_the_secret_only() {
     let (cluster, nodes) = Cluster::three().await;
-    let wait = Duration::from_secs(2);
     let hello = Bytes::from_static(b"hello");
-    let answer = nodes[0].consensus.ask(NodeId(2), hello.clone(), wait).await.unwrap();
+    let answer = nodes[0].consensus.ask(NodeId(2), hello.clone(), PATIENCE).await.unwrap();
     assert_eq!(answer, "Some(NodeId(1)) said hello");
-    let refused = nodes[0].consensus.ask(NodeId(2), Bytes::from_static(b"refuse"), wait).await;
+    let refused = nodes[0].consensus.ask(NodeId(2), Bytes::from_static(b"refuse"), PATIENCE).await;
     assert!(refused.unwrap_err().to_string().contains("as asked"));
 
     let address = cluster.directory.addresses.read()[&NodeId(2)].clone();
-    let ask = async |credentials: Credentials| ask_address(&address, &credentials, hello.clone(), wait).await;
+    let ask =
+        async |credentials: Credentials| ask_address(&address, &credentials, hello.clone(), PATIENCE).await;
     assert_eq!(ask(Credentials::of_secret("secret")).await.unwrap(), "None said hello");
     for wrong in [Credentials::default(), Credentials::of_secret("wrong")] {
         assert!(ask(wrong).await.unwrap_err().to_string().contains("secret"));
     }
-    let nobody = ask_address("127.0.0.1:1", &Credentials::default(), hello.clone(), wait).await;
+    let nobody = ask_address("127.0.0.1:1", &Credentials::default(), hello.clone(), PATIENCE).await;
     assert!(nobody.unwrap_err().to_string().contains("127.0.0.1:1"));
 }
 
@@ -246,18 +249,17 @@ async fn requests_of_one_peer_beyond_the_bound_wait_and_are_all_answered() {
     const AT_ONCE: usize = 256;
     let (cluster, nodes) = Cluster::three().await;
     let held = &cluster.directory.held;
-    let wait = Duration::from_secs(20);
     let asking: Vec<_> = (0..AT_ONCE + 50)
         .map(|_| {
             let consensus = nodes[0].consensus.clone();
-            tokio::spawn(async move { consensus.ask(NodeId(2), Bytes::from_static(b"hold"), wait).await })
+            tokio::spawn(async move { consensus.ask(NodeId(2), Bytes::from_static(b"hold"), PATIENCE).await })
         })
         .collect();
     let count = || held.count.load(Ordering::SeqCst);
     eventually("as many as are worked on at once", || (count() >= AT_ONCE).then_some(())).await;
     // Another peer's request is answered meanwhile, and with it what the first one sent has arrived.
     let hello = Bytes::from_static(b"hello");
-    nodes[2].consensus.ask(NodeId(2), hello, wait).await.unwrap();
+    nodes[2].consensus.ask(NodeId(2), hello, PATIENCE).await.unwrap();
     assert_eq!(count(), AT_ONCE);
     held.let_go.send_replace(true);
     for asked in asking {
@@ -272,7 +274,7 @@ async fn peers_of_another_cluster_are_refused() {
     let mut stranger = Cluster::new();
     stranger.directory = cluster.directory.clone();
     let node = stranger.start_in(&stranger.data_dir(9), 9, 90).await;
-    let asked = node.consensus.ask(NodeId(1), A, Duration::from_secs(2)).await;
+    let asked = node.consensus.ask(NodeId(1), A, PATIENCE).await;
     let why = asked.unwrap_err().to_string();
     assert!(why.contains(&cluster.cluster.to_string()), "{why}");
     assert_eq!(nodes[0].member.replica, ReplicaId(10));

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use roomkeeper_consensus::{Change, Group, GroupId, Member, Role};
 use roomkeeper_types::{Epoch, ReplicaId};
 
-use crate::support::{Cluster, Counters, TIMING, count, counted, eventually, leader};
+use crate::support::{Cluster, Counters, TIMING, count, counted, elect, eventually};
 
 async fn until_leads(group: &Group) {
     eventually("the heir to lead", || {
@@ -17,7 +17,7 @@ async fn until_leads(group: &Group) {
 #[tokio::test(flavor = "multi_thread")]
 async fn heir_has_everything_and_the_former_group_does_not_reach_it() {
     let (cluster, mut nodes) = Cluster::three().await;
-    let lead = leader(&nodes).await;
+    let lead = elect(&nodes).await;
     for _ in 0..20 {
         nodes[lead].group.propose(None, Bytes::from_static(b"a")).await.unwrap();
     }
@@ -35,6 +35,7 @@ async fn heir_has_everything_and_the_former_group_does_not_reach_it() {
     // Again, as after a crash that nobody knows the moment of.
     kept.consensus.inherit(former, heir).await.unwrap();
     let group = kept.consensus.open(GroupId::Meta, heir.replica, TIMING, Counters, &[]).await.unwrap();
+    group.campaign().await.unwrap();
     until_leads(&group).await;
     let epoch = group.status().epoch;
     assert!(epoch > Epoch(1_000_000), "{epoch}");
@@ -45,7 +46,7 @@ async fn heir_has_everything_and_the_former_group_does_not_reach_it() {
     for member in lost {
         back.push(cluster.start(member.node.0, member.replica.0).await);
     }
-    let lead = leader(&back).await;
+    let lead = elect(&back).await;
     back[lead].group.propose(None, Bytes::from_static(b"b")).await.unwrap();
     group.propose(Some(epoch), Bytes::from_static(b"a")).await.unwrap();
     assert_eq!(count(group.store(), b"a").unwrap(), 21);

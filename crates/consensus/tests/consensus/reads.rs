@@ -5,17 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::poll;
-use roomkeeper_consensus::Timing;
 use roomkeeper_types::NodeId;
 
-use crate::support::{Cluster, Flow, eventually, leader, switch_to_a_shard};
-
-/// The leader's lease outlasts the steps of a test.
-const PATIENT: Timing = Timing {
-    heartbeat: Duration::from_millis(100),
-    election_min: Duration::from_secs(1),
-    election_max: Duration::from_secs(2),
-};
+use crate::support::{Cluster, Flow, PATIENCE, elect, eventually, switch_to_a_shard};
 
 /// A leader that was suspended finds such acks in its sockets. The followers may have elected another leader since they sent them.
 #[tokio::test(flavor = "multi_thread")]
@@ -26,8 +18,8 @@ async fn acks_of_earlier_requests_do_not_confirm_a_read() {
         valves.push(cluster.valve(NodeId(node)).await);
     }
     let mut followers = cluster.begin(&[1, 2, 3]).await;
-    switch_to_a_shard(&mut followers, PATIENT).await;
-    let lead = leader(&followers).await;
+    switch_to_a_shard(&mut followers).await;
+    let lead = elect(&followers).await;
     let (node, _open) = (followers.remove(lead), valves.remove(lead));
     let group = &node.group;
     let caught_up = || {
@@ -56,10 +48,11 @@ async fn acks_of_earlier_requests_do_not_confirm_a_read() {
 
     // The first ack commits the entry. The leader tells the other follower so, in a request that its old ack seems to answer.
     valves[0].set(Flow::AnswersOnly);
-    tokio::time::timeout(Duration::from_secs(20), proposal).await.unwrap().unwrap();
+    tokio::time::timeout(PATIENCE, proposal).await.unwrap().unwrap();
     valves[1].set(Flow::AnswersOnly);
+    let answer = tokio::time::timeout(Duration::from_secs(1), read).await;
     assert!(
-        read.await.is_err(),
+        !matches!(answer, Ok(Ok(()))),
         "confirmed, though no follower has heard from the leader since the read began"
     );
 }

@@ -14,7 +14,7 @@ use roomkeeper_room::Write;
 use roomkeeper_storage::{DataStore, Error, LogEngine};
 use roomkeeper_types::{LogIndex, ReplicaId, ShardId};
 
-use crate::support::{self, Cluster, Counters, TIMING, leader};
+use crate::support::{self, Cluster, Counters, TIMING, elect};
 
 const ORDERS: &str = "ROOMKEEPER_CONSENSUS_REMOVAL_CHILD";
 const CHILD: &str = "removal::child_process_without_orders_does_nothing";
@@ -24,7 +24,7 @@ const REPLICAS: std::ops::Range<u64> = 100..150;
 #[tokio::test(flavor = "multi_thread")]
 async fn running_replica_removed_is_gone_and_never_opened_again() {
     let (cluster, mut nodes) = Cluster::three().await;
-    let lead = leader(&nodes).await;
+    let lead = elect(&nodes).await;
     nodes[lead].group.propose(None, Bytes::from_static(b"a")).await.unwrap();
     let gone = nodes.remove((lead + 1) % 3);
     let (member, consensus) = (gone.member, gone.consensus.clone());
@@ -43,9 +43,8 @@ async fn running_replica_removed_is_gone_and_never_opened_again() {
 #[tokio::test(flavor = "multi_thread")]
 async fn removal_of_a_former_replica_leaves_the_present_one_running() {
     let (_cluster, nodes) = Cluster::three().await;
-    leader(&nodes).await;
+    let lead = elect(&nodes).await;
     nodes[0].consensus.remove(GroupId::Meta, ReplicaId(999)).await.unwrap();
-    let lead = leader(&nodes).await;
     nodes[lead].group.propose(None, Bytes::from_static(b"a")).await.unwrap();
     support::counted(&nodes[0], b"a", 1).await;
 }

@@ -15,12 +15,12 @@ use futures::future::BoxFuture;
 use parking_lot::RwLock;
 use roomkeeper_consensus::{
     Committed, Consensus, Credentials, Group, GroupId, Machine, Member, OpenError, PeerHandler, PeerIdentity,
-    Reply, Role, Run, Settings, Timing,
+    ProposeError, Reply, Role, Run, Settings, Timing,
 };
 use roomkeeper_room::{RowsError, Write};
 use roomkeeper_storage::{DataStore, LogEngine, ReplicaStore};
 use roomkeeper_tls::Stream;
-use roomkeeper_types::{ClusterId, NodeId, ReplicaId, ShardId};
+use roomkeeper_types::{ClusterId, Epoch, NodeId, ReplicaId, ShardId};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -28,7 +28,18 @@ use tonic::transport::server::TcpIncoming;
 
 pub(crate) use valve::Flow;
 
+/// The limit of every wait for something that must happen.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+
+/// No election timer fires during a test, so a leader keeps its term however slow the machine is. See [`elect`].
 pub(crate) const TIMING: Timing = Timing {
+    heartbeat: Duration::from_millis(50),
+    election_min: Duration::from_secs(600),
+    election_max: Duration::from_secs(1_200),
+};
+
+/// For tests of the election timers. The leader may change at any time.
+pub(crate) const QUICK_ELECTIONS: Timing = Timing {
     heartbeat: Duration::from_millis(50),
     election_min: Duration::from_millis(150),
     election_max: Duration::from_millis(300),
@@ -128,6 +139,8 @@ pub(crate) struct Cluster {
     pub(crate) dir: TempDir,
     pub(crate) cluster: ClusterId,
     pub(crate) directory: Arc<Directory>,
+    /// The timers of nodes that start from now on.
+    pub(crate) timing: Timing,
 }
 
 pub(crate) struct TestNode {
@@ -140,7 +153,12 @@ pub(crate) struct TestNode {
 impl Cluster {
     pub(crate) fn new() -> Self {
         panics::end_tests_on_panics_of_tasks();
-        Self { dir: TempDir::new().unwrap(), cluster: ClusterId::generate(), directory: Arc::default() }
+        Self {
+            dir: TempDir::new().unwrap(),
+            cluster: ClusterId::generate(),
+            directory: Arc::default(),
+            timing: TIMING,
+        }
     }
 
     pub(crate) fn data_dir(&self, node: u32) -> PathBuf {
@@ -179,19 +197,14 @@ impl Cluster {
         });
         let voters = self.directory.first_voters.read().clone();
         let voters = if voters.contains(&member) { voters } else { Vec::new() };
-        let group = consensus.open(GroupId::Meta, member.replica, TIMING, Counters, &voters).await?;
+        let group = consensus.open(GroupId::Meta, member.replica, self.timing, Counters, &voters).await?;
         Ok(TestNode { consensus, group, member, serving })
     }
 
     /// Three nodes that begin a group.
     pub(crate) async fn three() -> (Self, Vec<TestNode>) {
-        Self::some_of_three(&[1, 2, 3]).await
-    }
-
-    /// These nodes of three that are to begin a group.
-    pub(crate) async fn some_of_three(started: &[u32]) -> (Self, Vec<TestNode>) {
         let cluster = Self::new();
-        let nodes = cluster.begin(started).await;
+        let nodes = cluster.begin(&[1, 2, 3]).await;
         (cluster, nodes)
     }
 
@@ -215,13 +228,50 @@ impl TestNode {
 }
 
 /// Begins a shard's group on three nodes, and makes it their `group` instead of meta.
-pub(crate) async fn switch_to_a_shard(nodes: &mut [TestNode], timing: Timing) {
+pub(crate) async fn switch_to_a_shard(nodes: &mut [TestNode]) {
     let voters =
         [1, 2, 3].map(|node| Member { replica: ReplicaId(100 + u64::from(node)), node: NodeId(node) });
     for (node, voter) in nodes.iter_mut().zip(&voters) {
         let shard = GroupId::Shard(ShardId(0));
-        node.group = node.consensus.open(shard, voter.replica, timing, Counters, &voters).await.unwrap();
+        node.group = node.consensus.open(shard, voter.replica, TIMING, Counters, &voters).await.unwrap();
     }
+}
+
+/// Lets the replica with the longest log campaign until it leads; returns its place among the nodes.
+pub(crate) async fn elect(nodes: &[TestNode]) -> usize {
+    let mut logs = Vec::new();
+    for node in nodes {
+        logs.push(node.group.last_position().await.unwrap());
+    }
+    let candidate = (0..nodes.len()).max_by_key(|place| logs[*place]).unwrap();
+    // A request for a vote may be lost while the nodes connect. A leader ignores further campaigns.
+    let campaigns = async {
+        let mut pause = Duration::from_millis(200);
+        loop {
+            nodes[candidate].group.campaign().await.unwrap();
+            tokio::time::sleep(pause).await;
+            pause *= 2;
+        }
+    };
+    tokio::select! {
+        lead = leader(nodes) => lead,
+        never = campaigns => never,
+    }
+}
+
+/// Commits an entry through the current leader, which may change meanwhile; returns the epoch of that leader.
+pub(crate) async fn commit(nodes: &[TestNode], payload: Bytes) -> Epoch {
+    let attempts = async {
+        loop {
+            let group = &nodes[leader(nodes).await].group;
+            let epoch = group.status().epoch;
+            match group.propose(Some(epoch), payload.clone()).await {
+                Ok(_) => return epoch,
+                Err(error) => assert_eq!(error, ProposeError::NotLeader),
+            }
+        }
+    };
+    tokio::time::timeout(PATIENCE, attempts).await.expect("no leader accepted the entry")
 }
 
 /// Waits for a leader that has applied an entry of its term; returns its place among the nodes.
@@ -235,7 +285,7 @@ pub(crate) async fn leader(nodes: &[TestNode]) -> usize {
     .await
 }
 
-/// Waits until the condition yields something, at most 20 s.
+/// Waits until the condition yields something, at most for [`PATIENCE`].
 pub(crate) async fn eventually<T>(what: &str, condition: impl Fn() -> Option<T>) -> T {
     let polling = async {
         loop {
@@ -245,9 +295,9 @@ pub(crate) async fn eventually<T>(what: &str, condition: impl Fn() -> Option<T>)
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    match tokio::time::timeout(Duration::from_secs(20), polling).await {
+    match tokio::time::timeout(PATIENCE, polling).await {
         Ok(found) => found,
-        Err(_) => panic!("waited 20 s for {what}"),
+        Err(_) => panic!("waited {PATIENCE:?} for {what}"),
     }
 }
 
