@@ -69,7 +69,7 @@ impl Office {
 
 async fn ask(site: &Site, credentials: Credentials) -> Result<Vec<u8>, PeerError> {
     let address = site.address.to_string();
-    let answer = ask_address(&address, &credentials, WHO_ARE_YOU.into(), Duration::from_secs(3)).await?;
+    let answer = ask_address(&address, &credentials, WHO_ARE_YOU.into(), PATIENCE).await?;
     Ok(answer.to_vec())
 }
 

@@ -15,6 +15,7 @@ use roomkeeper_cluster::{
     Advertise, Encryption, Identity, Node, NodeConfig, Observer, Ownership, Route, Start, StartError,
     SubmitError, Tuning,
 };
+use roomkeeper_consensus::Timing;
 use roomkeeper_room::{
     Command, Effect, NewMessage, Outcome, Payload, PayloadKind, Publish, RoomOptions, read,
 };
@@ -26,7 +27,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 /// Long enough for any election here, short enough to be waited for when something hangs.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Counts what was applied.
 #[derive(Default)]
@@ -60,10 +61,8 @@ pub(crate) struct Site {
     pub(crate) dir: TempDir,
     pub(crate) address: SocketAddr,
     pub(crate) seen: Arc<Seen>,
-    /// Dead nodes are replaced, and owners restored, after seconds.
-    pub(crate) quick: bool,
-    /// As [`Tuning::forwards_max`], if that is not the default.
-    pub(crate) forwards_max: Option<u64>,
+    /// Changes the tuning for one test.
+    pub(crate) tune: fn(&mut Tuning),
     /// The peer address that it tells others, if that is not its own.
     pub(crate) advertised: Option<String>,
     /// What it shows other nodes, instead of the secret.
@@ -71,8 +70,8 @@ pub(crate) struct Site {
     /// Whether it also has the secret then.
     pub(crate) has_both: bool,
     node: Option<Node>,
-    /// Keeps the port of `address`.
-    _port: UdpSocket,
+    /// Reserves the port of `address` and all former ones, so that they refuse connections while the node is not there.
+    ports: Vec<UdpSocket>,
 }
 
 impl Site {
@@ -85,13 +84,12 @@ impl Site {
             dir,
             address: port.local_addr().unwrap(),
             seen: Arc::default(),
-            quick: false,
-            forwards_max: None,
+            tune: |_| {},
             advertised: None,
             certificate: None,
             has_both: false,
             node: None,
-            _port: port,
+            ports: vec![port],
         }
     }
 
@@ -104,7 +102,7 @@ impl Site {
     pub(crate) fn move_to_another_port(&mut self) {
         let port = reserve_port();
         self.address = port.local_addr().unwrap();
-        self._port = port;
+        self.ports.push(port);
     }
 
     pub(crate) fn data_dir(&self) -> PathBuf {
@@ -130,19 +128,27 @@ impl Site {
         }
     }
 
+    /// A slow machine trips no failure detector. A node that stops is still noticed at once, because its port refuses
+    /// connections.
     fn tuning(&self) -> Tuning {
-        let usual = Tuning::default();
-        let forwards_max = self.forwards_max.unwrap_or(usual.forwards_max);
-        let tuning = Tuning { join_timeout: PATIENCE, disk_ballast: 0, forwards_max, ..usual };
-        if !self.quick {
-            return tuning;
+        let mut tuning = Tuning {
+            ping_silence_max: PATIENCE / 2,
+            disk_stall_max: PATIENCE,
+            quorum_age_max: PATIENCE,
+            answer_timeout: PATIENCE / 2,
+            load_age_max: PATIENCE,
+            join_timeout: PATIENCE,
+            disk_ballast: 0,
+            ..Tuning::default()
+        };
+        // A cluster that restarts needs Raft's election timers to find its leaders. A new cluster does not.
+        if !self.data_dir().join("identity").exists() {
+            let (election_min, election_max) = (Duration::from_secs(4), Duration::from_secs(5));
+            tuning.meta = Timing { election_min, election_max, ..tuning.meta };
+            tuning.shard = Timing { election_min, election_max, ..tuning.shard };
         }
-        Tuning {
-            replace_after: Duration::from_secs(5),
-            restore_after: Duration::from_millis(500),
-            restore_interval: Duration::from_millis(50),
-            ..tuning
-        }
+        (self.tune)(&mut tuning);
+        tuning
     }
 
     pub(crate) async fn try_start(&mut self, start: Start) -> Result<(), StartError> {
@@ -223,8 +229,13 @@ pub(crate) async fn one() -> Site {
 
 /// A cluster of three, placed and owned.
 pub(crate) async fn three(shards: u32) -> [Site; 3] {
+    three_tuned(shards, |_| {}).await
+}
+
+pub(crate) async fn three_tuned(shards: u32, tune: fn(&mut Tuning)) -> [Site; 3] {
     trace();
     let [mut a, mut b, mut c] = [Site::new().await, Site::new().await, Site::new().await];
+    (a.tune, b.tune, c.tune) = (tune, tune, tune);
     a.start(bootstrap(shards, 3)).await;
     let seed = a.join();
     let (b_up, c_up) = tokio::join!(b.try_start(seed.clone()), c.try_start(seed));
@@ -238,6 +249,13 @@ pub(crate) async fn three(shards: u32) -> [Site; 3] {
         None => Ok(()),
     })
     .await;
+    for site in [&a, &b, &c] {
+        until(|| match site.node().map().shards.iter().find(|entry| entry.owner != Some(entry.preferred)) {
+            Some(entry) => Err(format!("{entry:?} is not owned by its preferred node")),
+            None => Ok(()),
+        })
+        .await;
+    }
     [a, b, c]
 }
 

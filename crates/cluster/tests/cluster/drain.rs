@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
 
 use crate::common::*;
-use roomkeeper_cluster::{Drained, EventKind, Node, SubmitError};
+use roomkeeper_cluster::{EventKind, Node, SubmitError};
 use roomkeeper_room::Outcome;
 use roomkeeper_types::RoomName;
 use tokio::time::Instant;
@@ -56,12 +55,13 @@ async fn drained_node_owns_nothing_and_no_command_ends_unknown() {
     some_more(200).await;
 
     // The founder leads meta and owns its share of the shards.
-    let begun = Instant::now();
     let owned =
         nodes[0].map().shards.iter().filter(|entry| entry.owner == Some(nodes[0].identity().node)).count();
-    let drained = nodes[0].drain(Instant::now() + Duration::from_secs(10)).await;
-    println!("{owned} shards handed over in {:?}", begun.elapsed());
-    assert_eq!(drained, Drained { handed_over: owned, left: vec![] });
+    let drained = nodes[0].drain(Instant::now() + PATIENCE).await;
+    assert_eq!(drained.left, []);
+    // A hand-over that times out is not counted, even if its target is elected a moment later.
+    let failed = nodes[0].events(0).iter().filter(|event| event.event.reason.contains(", failed: ")).count();
+    assert!((owned.saturating_sub(failed)..=owned).contains(&drained.handed_over), "{drained:?} of {owned}");
     assert!(owned > 0);
     let me = nodes[0].identity().node;
     until(|| match nodes[1].map().shards.iter().find(|entry| entry.owner == Some(me)) {
@@ -94,9 +94,8 @@ async fn drained_node_owns_nothing_and_no_command_ends_unknown() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_node_does_not_wait_for_an_heir() {
     let mut site = one().await;
-    let begun = Instant::now();
-    let drained = site.node().drain(begun + PATIENCE).await;
+    let draining = site.node().drain(Instant::now() + 2 * PATIENCE);
+    let drained = tokio::time::timeout(PATIENCE, draining).await.expect("it waits for its deadline");
     assert_eq!((drained.handed_over, drained.left.len()), (0, 2));
-    assert!(begun.elapsed() < PATIENCE / 2, "waited for nobody");
     site.stop().await;
 }

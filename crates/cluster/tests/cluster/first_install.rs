@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use crate::common::*;
-use roomkeeper_cluster::{Node, Operation, StartError};
+use roomkeeper_cluster::{Node, Operation, Start, StartError, Tuning};
 use roomkeeper_types::{NodeId, RoomName};
 use tokio::net::TcpListener;
+use tokio::time::Instant;
 
 const SHARDS: u32 = 4;
 
@@ -34,9 +35,30 @@ async fn until_whole(node: &Node, on: &[u32]) {
     .await;
 }
 
+/// Tries to join, with a short timeout, until the error contains all these words. On a slow machine an attempt may time out
+/// before the cluster has found the cause.
+async fn until_join_fails_with(site: &Site, start: Start, words: [&str; 2]) {
+    let begun = Instant::now();
+    loop {
+        let listener = TcpListener::bind(site.address).await.unwrap();
+        let mut config = site.config(start.clone());
+        config.tuning.join_timeout = Duration::from_millis(500);
+        let refused = Node::start(config, listener, site.seen.clone()).await.err().expect("a refusal");
+        assert!(matches!(refused, StartError::JoinTimeout { .. }), "{refused:?}");
+        let why = refused.to_string();
+        if words.iter().all(|word| why.contains(word)) {
+            return;
+        }
+        assert!(begun.elapsed() < PATIENCE, "{why}");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_that_dies_before_the_last_one_joins_is_not_needed_and_can_be_replaced() {
     let (mut a, mut b, mut c) = (Site::new().await, Site::new().await, Site::new().await);
+    // The shards that prefer the dead node get their first leaders by Raft's election timers.
+    let usual_elections = |tuning: &mut Tuning| tuning.shard = Tuning::default().shard;
+    (a.tune, c.tune) = (usual_elections, usual_elections);
     a.start(bootstrap(SHARDS, 3)).await;
     b.start(a.join()).await;
     b.stop().await;
@@ -58,14 +80,8 @@ async fn joiner_that_is_not_reached_at_its_address_is_told_so_and_joins_when_tha
     // Connections are accepted for it, and nobody answers.
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     for wrong in [silent.local_addr().unwrap().to_string(), a.address.to_string()] {
-        let listener = TcpListener::bind(b.address).await.unwrap();
         b.advertised = Some(wrong.clone());
-        let mut config = b.config(a.join());
-        config.tuning.join_timeout = Duration::from_millis(500);
-        let refused = Node::start(config, listener, b.seen.clone()).await.err().unwrap();
-        assert!(matches!(refused, StartError::JoinTimeout { .. }), "{refused:?}");
-        let why = refused.to_string();
-        assert!(why.contains(&wrong) && why.contains("advertise.peer"), "{why}");
+        until_join_fails_with(&b, a.join(), [&wrong, "advertise.peer"]).await;
     }
     assert_eq!(a.node().map().nodes.len(), 1, "nobody was let in");
 
@@ -83,14 +99,7 @@ async fn founder_with_a_wrong_address_lets_nobody_in_until_it_is_corrected() {
     let (_unused, wrong) = nowhere();
     a.advertised = Some(wrong.clone());
     a.start(bootstrap(SHARDS, 3)).await;
-    let listener = TcpListener::bind(b.address).await.unwrap();
-    let mut config = b.config(a.join());
-    config.tuning.join_timeout = Duration::from_secs(3);
-    let refused = Node::start(config, listener, b.seen.clone()).await.err().unwrap().to_string();
-    assert!(
-        refused.contains(&wrong) && refused.contains("restart n1 with the right advertise.peer"),
-        "{refused}"
-    );
+    until_join_fails_with(&b, a.join(), [&wrong, "restart n1 with the right advertise.peer"]).await;
     let unready = a.node().ready().unwrap_err();
     assert!(unready.contains(&wrong) && unready.contains("right advertise.peer"), "{unready}");
     assert_eq!(a.node().map().nodes.len(), 1, "somebody was let in");

@@ -1,7 +1,6 @@
 //! Every node knows what every other has to do, and a new room goes where that is the least.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use crate::common::*;
 use roomkeeper_cluster::Node;
@@ -39,25 +38,34 @@ async fn busy_node_gets_no_new_rooms_and_a_silent_one_neither() {
     let busy = owned(&nodes[0]);
     assert!(!busy.is_empty());
     let room = rooms(200).into_iter().find(|room| busy.contains(&nodes[0].shard_of(room))).unwrap();
-    let stop = Instant::now() + Duration::from_secs(4);
-    while Instant::now() < stop {
+    let publishing = async {
         let text = "x".repeat(500);
-        futures::future::join_all((0..32).map(|_| publish_for_sure(&all, &room, &text))).await;
-    }
-    for node in &all {
-        until(|| {
-            let load = |id: u32| node.loads()[&NodeId(id)].load;
-            match (load(1), load(2), load(3)) {
-                (first, second, third) if first.messages_per_s < 50 || second.messages_per_s > 0 => {
-                    Err(format!("{first:?} {second:?} {third:?}"))
+        loop {
+            futures::future::join_all((0..32).map(|_| publish_for_sure(&all, &room, &text))).await;
+        }
+    };
+    let noticed = async {
+        for node in &all {
+            until(|| {
+                let load = |id: u32| node.loads()[&NodeId(id)].load;
+                match (load(1), load(2), load(3)) {
+                    (first, second, third) if first.messages_per_s < 50 || second.messages_per_s > 0 => {
+                        Err(format!("{first:?} {second:?} {third:?}"))
+                    }
+                    (first, ..) if first.bytes_per_s < 100 * first.messages_per_s => {
+                        Err(format!("{first:?}"))
+                    }
+                    _ => Ok(()),
                 }
-                (first, ..) if first.bytes_per_s < 100 * first.messages_per_s => Err(format!("{first:?}")),
-                _ => Ok(()),
-            }
-        })
-        .await;
-        let chosen = picked(node, 12);
-        assert!(chosen.is_disjoint(&busy) && chosen.len() >= 2, "{chosen:?} and {busy:?} are busy");
+            })
+            .await;
+            let chosen = picked(node, 12);
+            assert!(chosen.is_disjoint(&busy) && chosen.len() >= 2, "{chosen:?} and {busy:?} are busy");
+        }
+    };
+    tokio::select! {
+        () = noticed => {}
+        never = publishing => never,
     }
     assert_eq!(nodes[1].map().nodes[0].load.map(|load| load.load.messages_per_s > 0), Some(true));
 
@@ -127,7 +135,7 @@ async fn name_that_is_placed_stays_where_it_was_put() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shard_that_forwards_as_many_names_as_it_may_keeps_further_rooms() {
     let mut site = Site::new().await;
-    site.forwards_max = Some(3);
+    site.tune = |tuning| tuning.forwards_max = 3;
     site.start(bootstrap(2, 1)).await;
     let node = site.node();
     until_owned(&[node]).await;

@@ -7,11 +7,19 @@ use std::time::Duration;
 
 use crate::common::*;
 use parking_lot::Mutex;
-use roomkeeper_cluster::{Node, NodeState, OperateError, Operation, StartError};
+use roomkeeper_cluster::{Node, NodeState, OperateError, Operation, StartError, Tuning};
 use roomkeeper_room::{Outcome, read};
 use roomkeeper_types::{NodeId, Offset, RoomName};
 
-const SHARDS: u32 = 8;
+const SHARDS: u32 = 6;
+/// The load publishes at least this many messages to each room.
+const MESSAGES_MIN: u64 = 10;
+
+fn replace_and_restore_soon(tuning: &mut Tuning) {
+    tuning.replace_after = Duration::from_secs(5);
+    tuning.restore_after = Duration::from_millis(500);
+    tuning.restore_interval = Duration::from_millis(50);
+}
 
 /// Publishes to rooms in turn through whichever nodes there are, until told to stop.
 struct Load {
@@ -30,7 +38,7 @@ impl Load {
     /// Offsets have no gap: what is sent again keeps its id.
     async fn publish(nodes: Arc<Mutex<Vec<Node>>>, stop: Arc<AtomicBool>) -> BTreeMap<RoomName, u64> {
         let mut acked: BTreeMap<RoomName, u64> = rooms(16).into_iter().map(|room| (room, 0)).collect();
-        while !stop.load(Ordering::Relaxed) {
+        while !stop.load(Ordering::Relaxed) || acked.values().any(|count| *count < MESSAGES_MIN) {
             for (room, count) in &mut acked {
                 *count += 1;
                 assert_eq!(Self::publish_one(&nodes, room).await, Offset(*count), "room {room}");
@@ -74,7 +82,6 @@ impl Load {
         let nodes = self.nodes.lock().clone();
         let nodes: Vec<&Node> = nodes.iter().collect();
         for (room, count) in acked {
-            assert!(count > 10, "room {room} had {count} messages");
             let shard = nodes[0].shard_of(&room);
             until(|| owner(&nodes, shard).map(drop)).await;
             let rows = owner(&nodes, shard).unwrap().read().await.unwrap();
@@ -109,7 +116,7 @@ async fn until_at_rest(node: &Node, on: &[u32], copies: usize) {
 
 async fn joined(first: &Site) -> Site {
     let mut site = Site::new().await;
-    site.quick = true;
+    site.tune = replace_and_restore_soon;
     site.start(first.join()).await;
     site
 }
@@ -117,7 +124,7 @@ async fn joined(first: &Site) -> Site {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_node_grows_to_five_under_load_and_shrinks_back_to_another_one() {
     let mut sites = vec![Site::new().await];
-    sites[0].quick = true;
+    sites[0].tune = replace_and_restore_soon;
     sites[0].start(bootstrap(SHARDS, 1)).await;
     until_ready(&[sites[0].node()]).await;
     let load = Load::start(sites[0].node());
@@ -170,7 +177,7 @@ async fn until_operated(node: &Node, operation: Operation) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dead_node_is_replaced_and_gets_its_share_again_when_it_returns() {
     let mut sites = vec![Site::new().await];
-    sites[0].quick = true;
+    sites[0].tune = replace_and_restore_soon;
     sites[0].start(bootstrap(SHARDS, 3)).await;
     for _ in 2..=3 {
         sites.push(joined(&sites[0]).await);

@@ -1,11 +1,13 @@
 //! Shards that nobody serves are told as such, and so are those that the next failure would take.
 
+use std::time::Duration;
+
 use roomkeeper_cluster::{Node, OperateError, Operation, Start, StartError, recover_meta};
 use roomkeeper_types::{Epoch, NodeId, Offset, ReplicaId, RoomName};
 
 use crate::common::*;
 
-const SHARDS: u32 = 8;
+const SHARDS: u32 = 4;
 
 async fn until_without_owner(node: &Node, shards: usize) {
     until(|| match node.counts().shards_without_owner {
@@ -17,7 +19,7 @@ async fn until_without_owner(node: &Node, shards: usize) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shards_without_a_majority_have_no_owner() {
-    let mut sites = three(SHARDS).await;
+    let mut sites = three_tuned(SHARDS, |tuning| tuning.quorum_age_max = Duration::from_millis(1_500)).await;
     sites[1].stop().await;
     sites[2].stop().await;
     until_without_owner(sites[0].node(), SHARDS as usize).await;

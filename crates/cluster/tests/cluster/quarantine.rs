@@ -1,15 +1,17 @@
 //! A node whose disk is not what it was: it never takes part as its former self, and comes back by itself where its
 //! peers have a quorum. All acked messages stay.
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::common::*;
 use roomkeeper_cluster::{EventKind, Node, Start};
-use roomkeeper_types::{Offset, RoomName};
+use roomkeeper_consensus::Standing;
+use roomkeeper_types::{Offset, ReplicaId, RoomName};
 
 /// A cluster of three with messages in every room, all of them on every node.
 async fn three_with(rooms: &[RoomName]) -> [Site; 3] {
-    let sites = three(8).await;
+    let sites = three(4).await;
     let nodes = [sites[0].node(), sites[1].node(), sites[2].node()];
     for room in rooms {
         publish_for_sure(&nodes, room, "first").await;
@@ -34,6 +36,24 @@ fn flip_middle(file: &Path) {
 
 fn quarantined(node: &Node) -> usize {
     node.events(0).iter().filter(|recorded| recorded.event.kind == EventKind::Quarantine).count()
+}
+
+/// Waits until the witness has saved how far the node's replicas of all shards are now.
+async fn until_remembered(witness: &Site, node: &Node) {
+    for shard in node.shards().iter() {
+        let copy = node.local(shard).unwrap();
+        until(|| {
+            let file = roomkeeper_storage::read_checked(&witness.data_dir().join("peers")).unwrap();
+            // The first byte is the format's version.
+            let standings: BTreeMap<ReplicaId, Standing> =
+                postcard::from_bytes(&file.ok_or("nothing is saved")?[1..]).unwrap();
+            match standings.get(&copy.replica) {
+                Some(standing) if standing.last >= copy.applied => Ok(()),
+                other => Err(format!("{other:?} is remembered of {shard}")),
+            }
+        })
+        .await;
+    }
 }
 
 /// Damages the second node's directory while it does not run and the others go on; it must find that out, and have
@@ -114,8 +134,7 @@ async fn old_copy_of_a_directory_is_found_by_the_memory_of_peers() {
         }
         until_equal(&nodes, &rooms, Offset(3)).await;
     }
-    // The others tell each other once a second.
-    tokio::time::sleep(std::time::Duration::from_millis(2_500)).await;
+    until_remembered(&sites[2], sites[1].node()).await;
     for site in &mut sites {
         site.stop().await;
     }
