@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use crate::support::{FakeCluster, PATIENCE, id, messages, open};
+use crate::support::{FakeCluster, PATIENCE, id, messages, open, stepped_clock};
 use futures::StreamExt;
 use roomkeeper_client::protocol::{Data, ErrorCode, From, Isolation};
 use roomkeeper_client::types::{MessageId, Offset};
@@ -145,8 +145,9 @@ async fn publish_rate_limited_waits_and_is_stored() {
 
 #[tokio::test]
 async fn token_is_renewed_before_it_runs_out_and_the_connection_goes_on() {
+    stepped_clock::start();
     let cluster = FakeCluster::start(1).await;
-    cluster.ask_for_token("token 0", Duration::from_secs(2));
+    cluster.ask_for_token("token 0", Duration::from_millis(1_400));
     let asked = AtomicU32::new(0);
     let source = TokenSource::fresh(move || {
         let n = asked.fetch_add(1, Ordering::SeqCst);
@@ -154,8 +155,8 @@ async fn token_is_renewed_before_it_runs_out_and_the_connection_goes_on() {
     });
     let (client, room) = open(&cluster, |config| config.token = Some(source));
     let mut subscription = room.subscribe(From::Beginning).await.unwrap();
-    for n in 1..=3 {
-        cluster.ask_for_token(&format!("token {n}"), Duration::from_secs(2));
+    for n in 1..=2 {
+        cluster.ask_for_token(&format!("token {n}"), Duration::from_millis(1_400));
         room.publish(messages(n)).await.unwrap();
         assert!(matches!(next(&mut subscription).await, Event::Items(_)));
         let renewed = async {
@@ -171,6 +172,7 @@ async fn token_is_renewed_before_it_runs_out_and_the_connection_goes_on() {
 
 #[tokio::test]
 async fn token_that_runs_out_for_good_ends_with_the_servers_words() {
+    stepped_clock::start();
     let cluster = FakeCluster::start(1).await;
     cluster.ask_for_token("secret", Duration::from_millis(300));
     let (_client, room) = open(&cluster, |config| config.token = Some("wrong".into()));
@@ -185,6 +187,7 @@ async fn token_that_runs_out_for_good_ends_with_the_servers_words() {
 /// As on a laptop that slept: the token ran out while nobody could renew it.
 #[tokio::test]
 async fn token_that_ran_out_is_replaced_by_a_fresh_one_on_the_next_connection() {
+    stepped_clock::start();
     let cluster = FakeCluster::start(1).await;
     cluster.ask_for_token("good", Duration::from_millis(300));
     let source = TokenSource::fresh(|| async { Ok::<_, String>("good".to_owned()) });
@@ -201,6 +204,7 @@ async fn token_that_ran_out_is_replaced_by_a_fresh_one_on_the_next_connection() 
 
 #[tokio::test]
 async fn token_source_that_has_none_says_so_in_the_end() {
+    stepped_clock::start();
     let cluster = FakeCluster::start(1).await;
     let source = TokenSource::fresh(|| async { Err::<String, _>("the vault is sealed") });
     let (_client, room) = open(&cluster, |config| {

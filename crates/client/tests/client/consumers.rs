@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::support::{FakeCluster, PATIENCE, messages, open};
+use crate::support::{FakeCluster, PATIENCE, messages, open, stepped_clock};
 use futures::StreamExt;
 use roomkeeper_client::protocol::From;
 use roomkeeper_client::types::{ConsumerId, Offset};
@@ -194,6 +194,7 @@ async fn credit_without_a_consumer_flows_with_reading() {
 
 #[tokio::test]
 async fn message_that_the_server_skipped_is_synced_into_its_place() {
+    stepped_clock::start();
     let cluster = FakeCluster::start(1).await;
     cluster.ask_for_heartbeats(50);
     let (client, room) = open(&cluster, |_| {});
@@ -217,6 +218,7 @@ async fn message_that_the_server_skipped_is_synced_into_its_place() {
 
 #[tokio::test]
 async fn message_skipped_at_the_end_is_synced_though_nothing_follows_it() {
+    stepped_clock::start();
     let cluster = FakeCluster::start(1).await;
     cluster.ask_for_heartbeats(50);
     let (client, room) = open(&cluster, |_| {});

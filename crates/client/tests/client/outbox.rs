@@ -15,7 +15,7 @@ use roomkeeper_client::{
 };
 use tokio::time::timeout;
 
-use crate::support::{FakeCluster, PATIENCE, REFUSED, room};
+use crate::support::{FakeCluster, PATIENCE, REFUSED, config_without_timeouts, room};
 
 /// Names the folder to the process that is killed.
 const FOLDER: &str = "OUTBOX_TO_WRITE_UNTIL_KILLED";
@@ -27,7 +27,7 @@ async fn offline(folder: &Path) -> Outbox {
 }
 
 async fn online(cluster: &FakeCluster, folder: &Path) -> Outbox {
-    let client = Client::new(ClientConfig::new(cluster.urls())).unwrap();
+    let client = Client::new(config_without_timeouts(cluster.urls())).unwrap();
     Outbox::open(client, folder).await.unwrap()
 }
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::support::{FakeCluster, PATIENCE, id, messages, open, room};
+use crate::support::{FakeCluster, PATIENCE, id, messages, open, room, stepped_clock};
 use futures::StreamExt;
 use roomkeeper_client::protocol::{Codec, From};
 use roomkeeper_client::types::{MessageId, Offset};
@@ -112,18 +112,16 @@ async fn owner_missing_waits_for_the_next_one() {
 }
 
 /// A stopped owner keeps its connections open and says nothing, also to clients that are redirected to it
-/// meanwhile. Neither may cost more than a moment.
+/// meanwhile. The client waits neither for its idle timeout nor for its handshake timeout, which are an hour here.
 #[tokio::test]
 async fn owner_that_is_stopped_is_left_for_the_next_one() {
+    stepped_clock::start();
     let cluster = FakeCluster::start(3).await;
-    let (_client, room) = open(&cluster, |_| {});
+    let (_client, room) = open(&cluster, |config| config.answer_timeout = Duration::from_millis(800));
     let mut subscription = room.subscribe(From::Beginning).await.unwrap();
     room.publish(messages(1)).await.unwrap();
     cluster.freeze_and_move_to(1);
-    let begun = Instant::now();
-    room.publish(messages(2)).await.unwrap();
-    let took = begun.elapsed();
-    assert!(took < Duration::from_secs(5), "left after {took:?}");
+    timeout(PATIENCE, room.publish(messages(2))).await.expect("an answer").unwrap();
     assert_eq!(cluster.stored(), [id(1), id(2)]);
     assert_eq!(read(&mut subscription, 2).await, [id(1), id(2)]);
 }
@@ -165,6 +163,7 @@ async fn close_for_draining_comes_back_and_resumes() {
 
 #[tokio::test]
 async fn redirects_in_a_circle_end_with_the_deadline() {
+    stepped_clock::start();
     let cluster = FakeCluster::start_circular(3).await;
     let (_client, room) = open(&cluster, |config| config.deadline = Duration::from_millis(400));
     let error = timeout(PATIENCE, room.publish(messages(1))).await.expect("an answer").unwrap_err();
@@ -178,6 +177,7 @@ async fn redirects_in_a_circle_end_with_the_deadline() {
 
 #[tokio::test]
 async fn nobody_there_ends_with_the_deadline_and_says_who_was_asked() {
+    stepped_clock::start();
     let mut config = ClientConfig::new(["http://127.0.0.1:9"]);
     config.deadline = Duration::from_millis(300);
     let room = Client::new(config).unwrap().room(room());

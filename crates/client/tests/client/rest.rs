@@ -11,6 +11,8 @@ use roomkeeper_client::{Client, ClientConfig, Error};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
+use crate::support::config_without_timeouts;
+
 const UUID: &str = "0192f0c1-2345-7abc-8def-0123456789ab";
 
 /// A request as it came.
@@ -45,7 +47,7 @@ impl Node {
     }
 
     fn client(&self, change: impl FnOnce(&mut ClientConfig)) -> Client {
-        let mut config = ClientConfig::new([self.url.clone()]);
+        let mut config = config_without_timeouts(vec![self.url.clone()]);
         change(&mut config);
         Client::new(config).unwrap()
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use futures::{FutureExt, SinkExt, StreamExt};
 use roomkeeper_client::protocol::{
@@ -12,6 +12,7 @@ use roomkeeper_client::protocol::{
 use roomkeeper_client::types::{ClusterId, ConsumerId, Epoch, LifeId, NodeId, Offset, ShardId, Timestamp};
 use tokio::net::TcpStream;
 use tokio::sync::broadcast;
+use tokio::time::Instant;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Error as WsError;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
@@ -30,7 +31,7 @@ pub(super) struct Connection {
     /// A publish of this connection ended unknown: those behind it do too.
     pub(super) refusing: bool,
     /// Its token is good until then.
-    pub(super) expires: Option<SystemTime>,
+    pub(super) expires: Option<Instant>,
 }
 
 /// What a joined client is sent.
@@ -51,7 +52,7 @@ impl Connection {
         let mut length = self.state.length.subscribe();
         let mut pushes = self.state.pushes.subscribe();
         loop {
-            let expired = Duration::from_millis(self.expires.map_or(u64::MAX >> 20, millis_until));
+            let expires = self.expires.unwrap_or_else(Instant::now);
             tokio::select! {
                 biased;
                 order = orders.recv() => match order.unwrap() {
@@ -76,7 +77,7 @@ impl Connection {
                         break;
                     }
                 }
-                () = tokio::time::sleep(expired) => return self.close(4500).await,
+                () = tokio::time::sleep_until(expires), if self.expires.is_some() => return self.close(4500).await,
                 _ = length.changed(), if self.subscriber.is_some() => {}
             }
             self.catch_up().await;
@@ -230,8 +231,9 @@ impl Connection {
 
     fn hello(&mut self, hello: &Hello) -> Result<Reply, Error> {
         self.hello = hello.clone();
-        let expires = self.state.check_token(hello.token.as_ref().map(|token| token.secret()))?;
-        self.expires = expires;
+        let ttl = self.state.check_token(hello.token.as_ref().map(|token| token.secret()))?;
+        self.expires = ttl.map(|ttl| Instant::now() + ttl);
+        let expires = ttl.map(|ttl| SystemTime::now() + ttl);
         let since_epoch = |at: SystemTime| at.duration_since(UNIX_EPOCH).unwrap().as_millis();
         Ok(Reply::Hello(HelloOk {
             node: NodeId(1),
@@ -342,9 +344,4 @@ impl Connection {
         // Reads until the client has answered, so that the close is not overtaken by a reset.
         while let Some(Ok(_)) = self.socket.next().await {}
     }
-}
-
-fn millis_until(at: SystemTime) -> u64 {
-    let left = at.duration_since(SystemTime::now()).unwrap_or_default();
-    u64::try_from(left.as_millis()).unwrap()
 }

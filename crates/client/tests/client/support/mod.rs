@@ -5,11 +5,13 @@
 
 mod connection;
 mod room;
+#[path = "../../../../progress/tests/support/stepped_clock.rs"]
+pub(crate) mod stepped_clock;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use roomkeeper_client::protocol::{Codec, Data, Error, ErrorCode, Hello, NewMessage, OwnerHint, Push};
@@ -282,22 +284,33 @@ impl State {
         let _ = self.pushes.send(push);
     }
 
-    /// Until when a hello with that token is good.
-    fn check_token(&self, token: Option<&str>) -> Result<Option<SystemTime>, Error> {
+    /// For how long a hello with that token is good.
+    fn check_token(&self, token: Option<&str>) -> Result<Option<Duration>, Error> {
         match &*self.token.lock() {
             None => Ok(None),
             Some((good, ttl)) if token == Some(good) => {
                 self.tokens_taken.fetch_add(1, Ordering::SeqCst);
-                Ok(Some(SystemTime::now() + *ttl))
+                Ok(Some(*ttl))
             }
             Some(_) => Err(Error::new(ErrorCode::Unauthorized, "not the token of the day")),
         }
     }
 }
 
+/// A configuration that never gives a server up for its silence, so that a stalled test causes no reconnect.
+pub(crate) fn config_without_timeouts(urls: Vec<String>) -> ClientConfig {
+    let hour = Duration::from_secs(3_600);
+    let mut config = ClientConfig::new(urls);
+    config.connect_timeout = hour;
+    config.handshake_timeout = hour;
+    config.idle_timeout = hour;
+    config.answer_timeout = hour;
+    config
+}
+
 /// A client of the cluster's, and its handle of the room.
 pub(crate) fn open(cluster: &FakeCluster, change: impl FnOnce(&mut ClientConfig)) -> (Client, Room) {
-    let mut config = ClientConfig::new(cluster.urls());
+    let mut config = config_without_timeouts(cluster.urls());
     change(&mut config);
     let client = Client::new(config).unwrap();
     let room = client.room(room());
