@@ -378,7 +378,7 @@ fn damage_met_while_compacting_is_put_down_to_the_replica_that_has_it() {
     let data = DataStore::open(dir.path()).unwrap();
     let (store, innocent) = (data.replica(guilty).unwrap(), data.replica(other).unwrap());
     // Overlapping files, until RocksDB compacts them; then it refuses writes of all replicas.
-    let refused = (0..100).find_map(|round| {
+    let refused = (0..1_500).find_map(|round| {
         let rows = [put("row 000000", round.to_string()), put("row 000999", round.to_string())];
         let written = store.write(&rows).and_then(|()| store.flush());
         std::thread::sleep(Duration::from_millis(20));

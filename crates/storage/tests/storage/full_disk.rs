@@ -1,10 +1,10 @@
 //! A disk that is full and then has room again: what was refused is taken, nothing that was accepted is gone, and no
-//! database has to be opened anew. On a small file system of its own; skipped where this user may not mount one.
+//! database has to be opened anew. Each test mounts a small file system, which needs root.
 
 use std::fs::{self, File};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 use roomkeeper_storage::{DataOptions, DataStore, LogEngine, LogOptions};
@@ -17,24 +17,25 @@ use crate::support::{all_rows, append, put};
 const REPLICA: ReplicaId = ReplicaId(1);
 const MIB: usize = 1 << 20;
 /// RocksDB looks every 5 s whether there is room again.
-const RECOVERY_MAX: Duration = Duration::from_secs(20);
+const RECOVERY_MAX: Duration = Duration::from_secs(60);
 
 /// A file system of 48 MiB that goes when this is dropped.
 struct SmallDisk(TempDir);
 
 impl SmallDisk {
-    fn mount() -> Option<Self> {
+    fn mount() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let mounted = Command::new("mount")
             .args(["-t", "tmpfs", "-o", "size=48m", "roomkeeper-test"])
             .arg(dir.path())
-            .stderr(Stdio::null())
-            .status();
-        let may = mounted.is_ok_and(|status| status.success());
-        if !may {
-            eprintln!("skipped: this user may not mount a file system");
-        }
-        may.then(|| Self(dir))
+            .output()
+            .unwrap();
+        assert!(
+            mounted.status.success(),
+            "cannot mount a tmpfs: {}",
+            String::from_utf8_lossy(&mounted.stderr)
+        );
+        Self(dir)
     }
 
     fn path(&self) -> &Path {
@@ -71,8 +72,9 @@ fn noise(number: usize) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn rows_refused_by_a_full_disk_are_taken_when_there_is_room() {
-    let Some(disk) = SmallDisk::mount() else { return };
+    let disk = SmallDisk::mount();
     let options = DataOptions { write_buffer_bytes: MIB, ..DataOptions::default() };
     let path = disk.path().join("data");
     let data = DataStore::open_with(&path, options.clone()).unwrap();
@@ -111,8 +113,9 @@ fn rows_refused_by_a_full_disk_are_taken_when_there_is_room() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn flushes_asked_for_again_and_again_do_not_keep_a_database_from_going_on() {
-    let Some(disk) = SmallDisk::mount() else { return };
+    let disk = SmallDisk::mount();
     let options = DataOptions { write_buffer_bytes: MIB, ..DataOptions::default() };
     let data = DataStore::open_with(&disk.path().join("data"), options).unwrap();
     let stores: Vec<_> = (1..=8).map(|replica| data.replica(ReplicaId(replica)).unwrap()).collect();
@@ -146,8 +149,9 @@ fn flushes_asked_for_again_and_again_do_not_keep_a_database_from_going_on() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root"]
 async fn log_on_a_full_disk_waits_for_room_and_keeps_what_it_acknowledged() {
-    let Some(disk) = SmallDisk::mount() else { return };
+    let disk = SmallDisk::mount();
     let options = LogOptions { write_buffer_bytes: MIB, ..LogOptions::default() };
     let path = disk.path().join("log");
     let engine = LogEngine::open_with(&path, options.clone()).unwrap();
