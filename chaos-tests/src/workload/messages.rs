@@ -88,7 +88,7 @@ impl Writer {
                 if acked {
                     tally.acked(&room);
                 }
-                retries.maybe(Retry { writer, messages }, number, is_known).await;
+                retries.maybe(Retry { writer, messages, is_known }, number).await;
             });
             while under_way.try_join_next().is_some() {}
             sleep(self.pause).await;
@@ -143,6 +143,8 @@ const LATE_EVERY: u32 = 3;
 pub(super) struct Retry {
     pub(super) writer: u32,
     pub(super) messages: Vec<NewMessage>,
+    /// Whether it was acked or refused.
+    pub(super) is_known: bool,
 }
 
 /// A room's queue of retries. It is bounded: what was acked or refused is left alone when it is full, what ended unknown
@@ -159,8 +161,8 @@ impl Retries {
     }
 
     /// Queues a publish that has ended, if it is its turn.
-    pub(super) async fn maybe(&self, retry: Retry, number: u64, is_known: bool) {
-        if !is_known {
+    pub(super) async fn maybe(&self, retry: Retry, number: u64) {
+        if !retry.is_known {
             // An error: the load is being given up.
             let _ = self.queue.send(retry).await;
         } else if self.every > 0 && number.is_multiple_of(self.every) {
@@ -182,10 +184,19 @@ impl Retrier {
         Self { recorder, nodes }
     }
 
-    /// Runs until the last writer is gone and the queue is empty.
-    pub(super) async fn run(self, mut queue: mpsc::Receiver<Retry>, mut rng: StdRng) {
+    /// Runs until the last writer is gone and the queue is empty. After `stop` it retries only publishes with an unknown
+    /// outcome: a slow machine would need a minute for a full queue.
+    pub(super) async fn run(
+        self,
+        mut queue: mpsc::Receiver<Retry>,
+        mut rng: StdRng,
+        stop: watch::Receiver<bool>,
+    ) {
         let mut late: Vec<Retry> = Vec::new();
         while let Some(retry) = queue.recv().await {
+            if retry.is_known && *stop.borrow() {
+                continue;
+            }
             self.settle(&retry, &mut rng).await;
             if late.len() < LATE {
                 late.push(retry);
@@ -203,7 +214,7 @@ impl Retrier {
     }
 
     /// Tries until it is known whether it is stored, or often enough.
-    async fn settle(&self, Retry { writer, messages }: &Retry, rng: &mut StdRng) {
+    async fn settle(&self, Retry { writer, messages, .. }: &Retry, rng: &mut StdRng) {
         for attempt in 2..=TRIES {
             let node = rng.random_range(0..self.nodes.len());
             let room = &self.nodes[node];

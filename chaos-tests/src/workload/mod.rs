@@ -141,7 +141,7 @@ impl Workload {
             let (retries, to_retry) = mpsc::channel(RETRIES);
             let retrier = Retrier::new(recorder.clone(), room, &through);
             let rng = plan.rng("retrier", load.others.len());
-            load.others.spawn(retrier.run(to_retry, rng));
+            load.others.spawn(retrier.run(to_retry, rng, stopped.clone()));
             for _ in 0..plan.writers {
                 let number = u32::try_from(load.writers.len())?;
                 // The others go on at the next owner, so that what a former one says can be wrong.
