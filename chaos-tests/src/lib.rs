@@ -3,7 +3,7 @@
 //!
 //! From the outside in: [`guard`] sees to it that nothing outlives a run. [`binary`] finds the program, [`ports`],
 //! [`scratch`], [`net`] and [`disk`] give it places, [`process`] runs one node and [`cluster`] several;
-//! [`shared`] keeps one cluster for many tests, [`machine`] says what this machine can do. [`probe`]
+//! [`machine`] says what this machine can do. [`probe`]
 //! speaks HTTP and WebSocket frame by frame, for tests of the contract itself; [`client_link`] is a client's network that fails. [`workload`] writes and reads
 //! through the real client and notes everything in a [`history`], and [`check`] judges that; [`run`] is one run of all of
 //! it, with what the cluster holds in the end.
@@ -30,7 +30,6 @@ pub mod run;
 pub mod sabotage;
 pub mod scenario;
 pub mod scratch;
-pub mod shared;
 pub mod timing;
 pub mod tls;
 pub mod workload;

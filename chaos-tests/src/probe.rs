@@ -21,7 +21,7 @@ use tokio_tungstenite::tungstenite::{Error, Message};
 use tokio_tungstenite::{WebSocketStream, client_async};
 
 /// How long an answer may take before a test fails.
-pub const LIMIT: Duration = Duration::from_secs(15);
+pub const LIMIT: Duration = Duration::from_secs(30);
 
 /// An HTTP client that trusts whom the system trusts. Those of `reqwest::Client::new` and `reqwest::get` have no TLS, and panic.
 pub fn http() -> ClientBuilder {

@@ -45,7 +45,7 @@ impl Run {
     pub async fn judge(self, client: &Client, rooms: &[RoomName], logs: &[PathBuf]) -> Result<Verdict> {
         let read = self.observe(client, rooms, logs).await;
         // Whatever went wrong, what is known is kept.
-        self.recorder.finish()?;
+        self.recorder.flush()?;
         read?;
         replay(&self.folder)
     }

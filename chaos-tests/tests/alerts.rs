@@ -96,7 +96,8 @@ async fn is_ready(cluster: &Cluster, k: usize) -> bool {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn outage_is_alerted_by_what_the_node_that_is_left_shows() {
-    let mut cluster = Cluster::start(3).await.unwrap();
+    // Alerts are written for the default timers.
+    let mut cluster = Cluster::start_with(Setup::plain(3).with_production_timers()).await.unwrap();
     for alert in ["RoomkeeperShardWithoutOwner", "RoomkeeperNodeNotReady", "RoomkeeperShardsUnderReplicated"]
     {
         until(&cluster, alert, false).await;
@@ -110,7 +111,7 @@ async fn outage_is_alerted_by_what_the_node_that_is_left_shows() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_given_up_one_by_one_are_alerted_and_the_copy_that_is_left_goes_on() {
-    let mut cluster = Cluster::start(3).await.unwrap();
+    let mut cluster = Cluster::start_with(Setup::plain(3).with_production_timers()).await.unwrap();
     let http = Http::new(cluster.url(0)).unwrap();
     let rooms: Vec<String> = (0..20).map(|n| format!("/v1/rooms/room-{n}/messages?route=proxy")).collect();
     for path in &rooms {

@@ -17,15 +17,16 @@ const REFUSALS: [&str; 2] = ["forbidden", "unauthorized"];
 
 pub(super) fn check(history: &History) -> Findings {
     let mut findings = Findings::default();
+    let within = history.info.allowing_stall(WITHIN);
     for guest in &history.guests {
-        look_at_answers(&mut findings, guest);
-        look_at_told(&mut findings, guest);
-        look_at_end(&mut findings, history, guest);
+        look_at_answers(&mut findings, guest, within);
+        look_at_told(&mut findings, guest, within);
+        look_at_end(&mut findings, history, guest, within);
     }
     findings
 }
 
-fn look_at_answers(findings: &mut Findings, guest: &Guest) {
+fn look_at_answers(findings: &mut Findings, guest: &Guest, within: Duration) {
     let id = guest.guest.guest;
     for (at, GuestAsked { room, command, since, code, .. }) in &guest.asked {
         findings.look(1);
@@ -40,7 +41,7 @@ fn look_at_answers(findings: &mut Findings, guest: &Guest) {
         if guest.may(room, command) && code.as_deref() == Some("forbidden") {
             findings.wrong(room, Some(*at), || format!("guest {id} may {command} and was refused it"));
         }
-        if *since > guest.guest.expires.after(WITHIN) && !is_refusal {
+        if *since > guest.guest.expires.after(within) && !is_refusal {
             findings.wrong(room, Some(*at), || {
                 format!("guest {id} could {command} {:?} after its token ran out", overdue(guest, *since))
             });
@@ -48,7 +49,7 @@ fn look_at_answers(findings: &mut Findings, guest: &Guest) {
     }
 }
 
-fn look_at_told(findings: &mut Findings, guest: &Guest) {
+fn look_at_told(findings: &mut Findings, guest: &Guest, within: Duration) {
     let id = guest.guest.guest;
     for (at, told) in &guest.told {
         findings.look(1);
@@ -57,7 +58,7 @@ fn look_at_told(findings: &mut Findings, guest: &Guest) {
                 format!("guest {id} was sent a {} push, and may not read the room", told.push)
             });
         }
-        if *at > guest.guest.expires.after(WITHIN) {
+        if *at > guest.guest.expires.after(within) {
             findings.wrong(&told.room, Some(*at), || {
                 let late = overdue(guest, *at);
                 format!("guest {id} was sent a {} push {late:?} after its token ran out", told.push)
@@ -66,12 +67,12 @@ fn look_at_told(findings: &mut Findings, guest: &Guest) {
     }
 }
 
-fn look_at_end(findings: &mut Findings, history: &History, guest: &Guest) {
+fn look_at_end(findings: &mut Findings, history: &History, guest: &Guest, within: Duration) {
     let id = guest.guest.guest;
     let end = guest.end.as_ref().map(|(at, _)| *at);
-    let due = guest.guest.expires.after(WITHIN);
+    let due = guest.guest.expires.after(within);
     // Its node first answers what was under way.
-    let answered = guest.asked.iter().filter(|(_, asked)| asked.since <= due).map(|(at, _)| at.after(WITHIN));
+    let answered = guest.asked.iter().filter(|(_, asked)| asked.since <= due).map(|(at, _)| at.after(within));
     let (due, until) = (answered.max().unwrap_or_default().max(due), end.unwrap_or(history.end));
     if until <= due {
         return;
@@ -79,7 +80,7 @@ fn look_at_end(findings: &mut Findings, history: &History, guest: &Guest) {
     findings.look(1);
     // A node that sleeps or is cut off closes nothing.
     let hurt = history.faults.iter().any(|fault| {
-        fault.begun <= until && fault.ended.is_none_or(|ended| ended.after(WITHIN) >= guest.guest.expires)
+        fault.begun <= until && fault.ended.is_none_or(|ended| ended.after(within) >= guest.guest.expires)
     });
     if !hurt {
         findings.wrong_of_run(Some(until), || {

@@ -17,7 +17,7 @@ pub(super) fn check(history: &History) -> Findings {
     for (name, room) in &history.rooms {
         look_at_ends(&mut findings, name, room, limit);
         if let Some(healed) = history.phase(Phase::Healed) {
-            look_at_recovery(&mut findings, name, room, healed);
+            look_at_recovery(&mut findings, name, room, healed, history.info.allowing_stall(WRITABLE_WITHIN));
         }
     }
     findings
@@ -47,7 +47,7 @@ fn look_at_ends(findings: &mut Findings, name: &RoomName, room: &Room, limit: Op
     }
 }
 
-fn look_at_recovery(findings: &mut Findings, name: &RoomName, room: &Room, healed: At) {
+fn look_at_recovery(findings: &mut Findings, name: &RoomName, room: &Room, healed: At, within: Duration) {
     // A room without load can show nothing.
     if room.sends.iter().all(|send| send.invoked < healed) {
         return;
@@ -56,7 +56,7 @@ fn look_at_recovery(findings: &mut Findings, name: &RoomName, room: &Room, heale
     let acks = room.sends.iter().filter_map(|send| Some(send.acked()?.0));
     match acks.filter(|at| *at >= healed).min() {
         None => findings.wrong(name, Some(healed), || "nothing was acked after all was undone".to_owned()),
-        Some(first) if first.since(healed) > WRITABLE_WITHIN => findings.wrong(name, Some(first), || {
+        Some(first) if first.since(healed) > within => findings.wrong(name, Some(first), || {
             format!("the first ack came {:?} after all was undone", first.since(healed))
         }),
         Some(_) => {}
@@ -101,5 +101,7 @@ mod tests {
         late.wait(Duration::from_secs(6));
         late.ok(op, 1, &[5]);
         assert_found(&check(&late.load()), "after all was undone");
+        late.info.stall_us = 2_000_000;
+        assert_fine(&check(&late.load()), 6);
     }
 }

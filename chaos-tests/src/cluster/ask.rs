@@ -85,6 +85,23 @@ impl Cluster {
         (0..self.size()).find(|k| *k != owner && self.runs(*k)).context("no other node runs")
     }
 
+    /// Waits until every running node reports every shard as owned by its preferred node. From then on owners change only
+    /// after a fault.
+    ///
+    /// # Errors
+    /// A node does not answer, or the owners do not settle in time.
+    pub async fn wait_owners_settled(&self) -> Result<()> {
+        let end = Instant::now() + READY_LIMIT;
+        let is_settled = |shard: &ShardEntry| shard.owner.is_some() && shard.owner == shard.preferred;
+        for k in (0..self.size()).filter(|k| self.runs(*k)) {
+            while let Some(shard) = self.map(k).await?.shards.iter().find(|shard| !is_settled(shard)) {
+                ensure!(Instant::now() < end, "after {READY_LIMIT:?} node {k} still reports {shard:?}");
+                sleep(POLL).await;
+            }
+        }
+        Ok(())
+    }
+
     /// The freshest epoch of every shard, over all nodes that answer.
     ///
     /// # Errors

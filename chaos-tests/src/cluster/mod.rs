@@ -6,6 +6,7 @@
 mod ask;
 mod hurt;
 mod operator;
+mod timers;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -14,6 +15,7 @@ use anyhow::{Context, Result, bail, ensure};
 use roomkeeper_client::Client;
 use tokio::time::{Instant, sleep};
 
+pub use self::timers::Timers;
 use crate::disk::{Disk, DiskKind};
 use crate::net::{Bridged, Net};
 use crate::ports::{Addresses, Reserved};
@@ -23,8 +25,8 @@ use crate::tls::Office;
 
 /// How long nodes may take to be ready. A debug build on a busy machine needs a few seconds.
 pub const READY_LIMIT: Duration = Duration::from_secs(60);
-/// How long a node may take to stop after SIGTERM: it waits for its connections for ten.
-const STOP_LIMIT: Duration = Duration::from_secs(20);
+/// How long a node may take to stop after SIGTERM: it waits for its connections for ten seconds.
+const STOP_LIMIT: Duration = Duration::from_secs(60);
 /// Between two looks at something that is waited for.
 const POLL: Duration = Duration::from_millis(50);
 /// `roomkeeper serve` says with this exit code that a port is busy.
@@ -112,8 +114,8 @@ impl Cluster {
     ///
     /// # Errors
     /// There is no place for it.
-    pub fn not_started(size: usize) -> Result<Self> {
-        Self::prepare(Setup::plain(size), None)
+    pub fn not_started(setup: Setup) -> Result<Self> {
+        Self::prepare(setup, None)
     }
 
     async fn start_prepared(mut cluster: Self, settings: &[(&str, &str)]) -> Result<Self> {
@@ -127,7 +129,6 @@ impl Cluster {
     }
 
     fn prepare(setup: Setup, logs: Option<&Path>) -> Result<Self> {
-        crate::shared::end_idle();
         let scratch = Scratch::new()?;
         let logs = logs.unwrap_or(scratch.path()).to_owned();
         let net = if setup.bridged { Net::Bridged(Bridged::new()?) } else { Net::Loopback };
@@ -299,24 +300,6 @@ impl Cluster {
         self.wait_ready().await
     }
 
-    /// Gives nodes that do not run other ports, as if their machines had come back with other addresses.
-    ///
-    /// # Errors
-    /// One of them runs, or is not on loopback.
-    pub fn move_to_other_ports(&mut self, nodes: &[usize]) -> Result<()> {
-        for k in nodes {
-            let node = &mut self.nodes[*k];
-            ensure!(
-                node.process.is_none() && node.namespace.is_none(),
-                "node {k} runs, or is not on loopback"
-            );
-            let reserved = Reserved::new()?;
-            (node.addresses, node.reserved) = (reserved.addresses, Some(reserved));
-        }
-        self.client = Client::new(crate::admission::config(self.urls()))?;
-        Ok(())
-    }
-
     fn spawn(&mut self, k: usize) -> Result<()> {
         ensure!(self.nodes[k].process.is_none(), "node {k} runs already");
         let args = self.arguments(k);
@@ -324,6 +307,7 @@ impl Cluster {
         // Just before the node takes the ports itself.
         node.reserved = None;
         let mut env = vec![("ROOMKEEPER_CLUSTER_SHARDS".to_owned(), SHARDS.to_string())];
+        env.extend(self.setup.timers.settings());
         env.extend(self.settings.clone());
         if self.has_secret {
             env.push(("ROOMKEEPER_CLUSTER_SECRET".to_owned(), self.secret.clone()));
@@ -474,12 +458,20 @@ pub struct Setup {
     pub disk: DiskKind,
     /// How many files each node may have open, if not as many as the test.
     pub files: Option<u32>,
+    /// How soon nodes give up on each other.
+    pub timers: Timers,
 }
 
 impl Setup {
-    /// On loopback and in plain folders: no root needed.
+    /// On loopback and in plain folders, so no root is needed, and with [`Timers::Relaxed`].
     #[must_use]
     pub const fn plain(size: usize) -> Self {
-        Self { size, bridged: false, disk: DiskKind::Folder, files: None }
+        Self { size, bridged: false, disk: DiskKind::Folder, files: None, timers: Timers::Relaxed }
+    }
+
+    /// The same with [`Timers::Production`].
+    #[must_use]
+    pub const fn with_production_timers(self) -> Self {
+        Self { timers: Timers::Production, ..self }
     }
 }

@@ -40,7 +40,7 @@ pub(crate) struct RunArgs {
 /// All scenarios.
 #[derive(Debug, Args)]
 pub(crate) struct SuiteArgs {
-    /// Only some that need no root
+    /// Only the scenario `smoke`, which needs no root and tolerates a slow machine
     #[arg(long)]
     short: bool,
     /// Decides everything random
@@ -117,8 +117,7 @@ pub(crate) async fn one(args: RunArgs) -> Result<ExitCode> {
 pub(crate) async fn all(args: SuiteArgs) -> Result<ExitCode> {
     let seed = seed_or(args.seed);
     let out = out_or(args.out, if args.short { "short" } else { "suite" }, seed);
-    let scenarios = catalogue::SUITE.iter();
-    let chosen = scenarios.filter(|scenario| !args.short || catalogue::SHORT.contains(&scenario.name));
+    let chosen = if args.short { catalogue::SHORT } else { catalogue::SUITE };
     Ok(code(suite(chosen, seed, &out, &Machine::look()).await?))
 }
 

@@ -465,6 +465,9 @@ pub struct RunInfo {
     pub gates: Vec<Gate>,
     /// How long an operation may take to end, microseconds; `None`: not judged.
     pub op_limit_us: Option<u64>,
+    /// How long the machine may stall, microseconds. I18 and I21 add it to their deadlines.
+    #[serde(default)]
+    pub stall_us: u64,
     /// The seeded bug that the program was built and told to have, if any.
     pub sabotage: Option<String>,
 }
@@ -481,6 +484,12 @@ impl RunInfo {
     pub fn with_op_limit(self, limit: Duration) -> Self {
         let limit = u64::try_from(limit.as_micros()).unwrap_or(u64::MAX);
         Self { op_limit_us: Some(limit), ..self }
+    }
+
+    /// A checker's deadline, extended by the time that the machine may stall.
+    #[must_use]
+    pub fn allowing_stall(&self, deadline: Duration) -> Duration {
+        deadline + Duration::from_micros(self.stall_us)
     }
 
     /// The same, with one more gate.

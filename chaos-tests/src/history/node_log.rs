@@ -121,7 +121,7 @@ mod tests {
         std::fs::write(&log, format!("{LINE}\n\n{panic}\n{LINE}\n")).unwrap();
         let recorder = Recorder::create(history, RunInfo::new("panic", 1, 1)).unwrap();
         take_over(&recorder, 0, &log).unwrap();
-        recorder.finish().unwrap();
+        recorder.flush().unwrap();
         let said = History::load(&history.join(FILE)).unwrap().said;
         let reasons: Vec<_> = said.iter().map(|said| (said.kind.as_str(), said.reason.as_str())).collect();
         let reason = "thread 'tokio-rt-worker' (12) panicked at src/lib.rs:5:9: it was 3";

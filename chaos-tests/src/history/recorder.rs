@@ -19,7 +19,7 @@ pub const FILE: &str = "history.jsonl";
 /// the same file and share its clock and numbers.
 ///
 /// Nothing is kept in memory but the file's buffer. An event that cannot be written is not lost in silence:
-/// [`Recorder::finish`] fails then.
+/// [`Recorder::flush`] fails then.
 #[derive(Debug, Clone)]
 pub struct Recorder {
     inner: Arc<Inner>,
@@ -134,7 +134,7 @@ impl Recorder {
     ///
     /// # Errors
     /// Something could not be written.
-    pub fn finish(&self) -> Result<()> {
+    pub fn flush(&self) -> Result<()> {
         let mut out = self.inner.out.lock();
         let done = match out.failed.take() {
             Some(error) => Err(error),
@@ -162,7 +162,7 @@ mod tests {
         let recorder = Recorder::create(scratch.path(), info).unwrap();
         let fault = recorder.fault_begin("kill", &[1], "SIGKILL");
         recorder.fault_end(fault, "started again");
-        recorder.finish().unwrap();
+        recorder.flush().unwrap();
         let text = std::fs::read_to_string(scratch.path().join(FILE)).unwrap();
         let lines: Vec<Line> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
         assert!(matches!(&lines[0].event, Event::Run(info) if info.seed == 7 && info.wall_us > 0));

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::cluster::Timers;
 use crate::disk::DiskKind;
 use crate::machine::Need;
 use crate::nemesis::{Kill, LostLog, LostQuorum, PowerOff, Target};
@@ -24,6 +25,7 @@ pub const DRILLS: &[Scenario] = &[
         needs: &[],
         nodes: 3,
         disk: DiskKind::Folder,
+        timers: Timers::Production,
         plan: appends,
         steps: |_, _| vec![Step::new(LostQuorum, ms(500)), Step::new(LostQuorum, ms(500))],
         at_least: &[("faults.lost_quorum", 2), ("elections", 1)],
@@ -35,6 +37,7 @@ pub const DRILLS: &[Scenario] = &[
         needs: &[],
         nodes: 3,
         disk: DiskKind::Folder,
+        timers: Timers::Production,
         plan: appends,
         steps: |_, _| (0..4).map(|_| Step::new(Kill(Target::All), ms(300))).collect(),
         at_least: &[("faults.kill", 4), ("deduped", 1)],
@@ -46,6 +49,7 @@ pub const DRILLS: &[Scenario] = &[
         needs: &[Need::PowerCuts],
         nodes: 3,
         disk: DiskKind::Image { mib: 512 },
+        timers: Timers::Production,
         plan: appends,
         steps: |_, _| (0..2).map(|_| Step::new(PowerOff(Target::All), ms(200))).collect(),
         at_least: &[("faults.power_cut", 2), ("bytes_dropped", 1)],
@@ -57,6 +61,7 @@ pub const DRILLS: &[Scenario] = &[
         needs: &[],
         nodes: 3,
         disk: DiskKind::Folder,
+        timers: Timers::Production,
         plan: appends,
         steps: |_, _| vec![Step::new(LostLog, ms(500))],
         at_least: &[("faults.lost_log", 1)],
@@ -68,6 +73,7 @@ pub const DRILLS: &[Scenario] = &[
         needs: &[],
         nodes: 3,
         disk: DiskKind::Folder,
+        timers: Timers::Production,
         plan: appends,
         steps: |_, _| {
             vec![Step::new(Kill(Target::Follower), ms(12_000)), Step::new(Kill(Target::Owner), ms(3_000))]

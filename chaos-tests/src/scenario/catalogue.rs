@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::{Scenario, Step, mix};
 use crate::check::counts::{OWNER_CHANGES, UNOWNED_MS_MAX};
+use crate::cluster::Timers;
 use crate::disk::DiskKind;
 use crate::disk::wreck::{Damage, Part};
 use crate::machine::Need;
@@ -47,6 +48,12 @@ fn mixed(seed: u64) -> Plan {
     churning(seed).with_apps()
 }
 
+/// A third of that load, so that a busy machine keeps up. No members: the checks of presence have deadlines of a second.
+fn light(seed: u64) -> Plan {
+    let plan = mixed(seed);
+    Plan { members: false, pause: plan.pause * 3, ..plan }
+}
+
 /// More batches, and every publish sent again through another node.
 fn batches(seed: u64) -> Plan {
     Plan { bulk_every: 2, retry_every: 1, ..memberless(seed) }
@@ -75,6 +82,7 @@ pub const SUITE: &[Scenario] = &[
         needs: &[],
         nodes: 3,
         disk: DiskKind::Folder,
+        timers: Timers::Production,
         plan: mixed,
         steps: |_, _| {
             vec![
@@ -94,6 +102,7 @@ pub const SUITE: &[Scenario] = &[
         needs: &[],
         nodes: 3,
         disk: DiskKind::Folder,
+        timers: Timers::Production,
         plan: waiting,
         steps: |_, _| {
             vec![
@@ -112,6 +121,7 @@ pub const SUITE: &[Scenario] = &[
         needs: &[],
         nodes: 3,
         disk: DiskKind::Folder,
+        timers: Timers::Production,
         plan: memberless,
         steps: |_, _| vec![Step::new(Throttle::new(Target::Owner), ms(30_000))],
         at_least: &[(OWNER_CHANGES, 1), ("reads", 10)],
@@ -123,6 +133,7 @@ pub const SUITE: &[Scenario] = &[
         needs: &[],
         nodes: 3,
         disk: DiskKind::Folder,
+        timers: Timers::Production,
         plan: churning,
         steps: |_, _| (0..3).map(|k| Step::new(Drain(Target::Node(k)), ms(300))).collect(),
         at_least: &[("faults.drain", 3)],
@@ -134,6 +145,7 @@ pub const SUITE: &[Scenario] = &[
         needs: &[],
         nodes: 3,
         disk: DiskKind::Folder,
+        timers: Timers::Production,
         plan: appends,
         steps: |_, _| {
             vec![
@@ -152,6 +164,7 @@ pub const SUITE: &[Scenario] = &[
         needs: &[],
         nodes: 3,
         disk: DiskKind::Folder,
+        timers: Timers::Production,
         plan: with_apps,
         steps: |_, _| {
             vec![
@@ -171,6 +184,7 @@ pub const SUITE: &[Scenario] = &[
         needs: &[Need::PowerCuts],
         nodes: 3,
         disk: IMAGE,
+        timers: Timers::Production,
         plan: batches,
         steps: |_, _| {
             let cut = |target| Step::new(PowerOff(target), ms(200));
@@ -193,6 +207,7 @@ pub const SUITE: &[Scenario] = &[
         needs: &[Need::Partitions, Need::PowerCuts],
         nodes: 3,
         disk: IMAGE,
+        timers: Timers::Production,
         plan: appends,
         steps: |_, _| {
             vec![
@@ -209,6 +224,7 @@ pub const SUITE: &[Scenario] = &[
         needs: &[Need::Partitions],
         nodes: 3,
         disk: DiskKind::Folder,
+        timers: Timers::Production,
         plan: appends,
         steps: |_, _| {
             let cut = |shape| Step::new(Partition::new(Target::Owner, shape), ms(4_000));
@@ -224,6 +240,7 @@ pub const SUITE: &[Scenario] = &[
         nodes: 3,
         // Room for a whole ballast beside the data.
         disk: DiskKind::Image { mib: 1_280 },
+        timers: Timers::Production,
         plan: large,
         steps: |_, _| {
             vec![
@@ -241,6 +258,7 @@ pub const SUITE: &[Scenario] = &[
         needs: &[Need::PowerCuts, Need::SlowDisk, Need::Freeze],
         nodes: 3,
         disk: IMAGE,
+        timers: Timers::Production,
         plan: memberless,
         steps: |_, _| {
             vec![
@@ -260,6 +278,7 @@ pub const SUITE: &[Scenario] = &[
         needs: &[],
         nodes: 3,
         disk: DiskKind::Folder,
+        timers: Timers::Production,
         plan: memberless,
         steps: |_, _| {
             let corrupt =
@@ -287,6 +306,7 @@ pub const SUITE: &[Scenario] = &[
         needs: &[],
         nodes: 3,
         disk: DiskKind::Folder,
+        timers: Timers::Production,
         plan: few_retries,
         steps: |_, _| {
             vec![
@@ -304,6 +324,7 @@ pub const SUITE: &[Scenario] = &[
         needs: &[],
         nodes: 3,
         disk: DiskKind::Folder,
+        timers: Timers::Production,
         plan: memberless,
         steps: |_, _| {
             vec![
@@ -317,8 +338,26 @@ pub const SUITE: &[Scenario] = &[
     },
 ];
 
-/// The part of the suite that `make test` runs: no root, and the claims that matter most.
-pub const SHORT: &[&str] = &["kills", "rolling-restart"];
+/// What `suite --short` and `make test` run. It needs no root, and its verdict does not depend on the machine's speed.
+pub const SHORT: &[Scenario] = &[Scenario {
+    name: "smoke",
+    about: "kill -9 of an owner, of all nodes and of an owner again, with apps and relaxed timers",
+    needs: &[],
+    nodes: 3,
+    disk: DiskKind::Folder,
+    timers: Timers::Relaxed,
+    plan: light,
+    steps: |_, _| {
+        vec![
+            Step::new(Kill(Target::Owner), ms(1_500)),
+            Step::new(Kill(Target::All), ms(200)),
+            Step::new(Kill(Target::Owner), ms(100)),
+        ]
+    },
+    // No room acks after the kill of all nodes without an election.
+    at_least: &[("kills", 5), ("elections", 1), ("deduped", 1), ("faults_under_load", 3)],
+    at_most: &[],
+}];
 
 /// Scenarios beside the suite's.
 pub const OTHERS: &[Scenario] = &[
@@ -328,6 +367,7 @@ pub const OTHERS: &[Scenario] = &[
         needs: &[Need::Partitions],
         nodes: 5,
         disk: DiskKind::Folder,
+        timers: Timers::Production,
         plan: appends,
         steps: |_, _| {
             vec![
@@ -344,6 +384,7 @@ pub const OTHERS: &[Scenario] = &[
         needs: &[Need::Partitions, Need::PowerCuts],
         nodes: 3,
         disk: IMAGE,
+        timers: Timers::Production,
         plan: mixed,
         steps: mix::steps,
         at_least: &[("faults_under_load", 3)],
@@ -359,7 +400,7 @@ pub fn by_name(name: &str) -> Option<&'static Scenario> {
 
 /// All, the suite's first.
 pub fn all() -> impl Iterator<Item = &'static Scenario> {
-    SUITE.iter().chain(OTHERS).chain(crate::sabotage::DRILLS)
+    SUITE.iter().chain(SHORT).chain(OTHERS).chain(crate::sabotage::DRILLS)
 }
 
 #[cfg(test)]
@@ -372,8 +413,8 @@ mod tests {
             assert_eq!(all().filter(|other| other.name == scenario.name).count(), 1, "{}", scenario.name);
             assert!(by_name(scenario.name).is_some());
         }
-        for name in SHORT {
-            assert!(by_name(name).is_some_and(Scenario::is_plain), "{name}");
+        for scenario in SHORT {
+            assert!(scenario.is_plain() && scenario.timers == Timers::Relaxed, "{}", scenario.name);
         }
         assert!(by_name("none").is_none());
     }

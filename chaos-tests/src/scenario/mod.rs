@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 
-use crate::cluster::Setup;
+use crate::cluster::{Setup, Timers};
 use crate::disk::DiskKind;
 use crate::machine::{Machine, Need};
 use crate::nemesis::Nemesis;
@@ -45,6 +45,9 @@ pub struct Scenario {
     pub nodes: usize,
     /// What the nodes keep their data on.
     pub disk: DiskKind,
+    /// The nodes' timers. With [`Timers::Relaxed`] the verdict does not depend on the machine's speed: the checkers
+    /// tolerate stalls, and the load continues until it has met its gates.
+    pub timers: Timers,
     /// The load, by seed.
     pub plan: fn(u64) -> Plan,
     /// The faults, by seed. Done at least once, in order, and again until the time is over.
@@ -59,7 +62,13 @@ impl Scenario {
     /// What its cluster is made of.
     #[must_use]
     pub fn setup(&self, nodes: usize) -> Setup {
-        Setup { size: nodes, bridged: self.needs.contains(&Need::Partitions), disk: self.disk, files: None }
+        Setup {
+            size: nodes,
+            bridged: self.needs.contains(&Need::Partitions),
+            disk: self.disk,
+            files: None,
+            timers: self.timers,
+        }
     }
 
     /// Whether it needs nothing that only root has.

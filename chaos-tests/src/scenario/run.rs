@@ -12,9 +12,10 @@ use tokio::time::{sleep, timeout};
 
 use super::Scenario;
 use super::catalogue::by_name;
+use crate::check::counts::{self, DEDUPED, TOLD};
 use crate::check::{Class, Verdict};
-use crate::cluster::Cluster;
-use crate::history::{Gate, Phase, RunInfo};
+use crate::cluster::{Cluster, Timers};
+use crate::history::{Gate, History, Phase, Recorder, RunInfo};
 use crate::machine::Machine;
 use crate::nemesis::{Attack, ENDED, Field};
 use crate::outboxes::Outboxes;
@@ -26,6 +27,10 @@ const SOME: u64 = 10;
 /// How long a room may take to serve again after a fault. What is promised after the healing is less, and judged
 /// by I21.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(20);
+/// The same with [`Timers::Relaxed`], and how long the load may then continue to meet its gates.
+const RELAXED_LIMIT: Duration = Duration::from_secs(60);
+/// How long the machine may stall in a run with [`Timers::Relaxed`].
+const STALL_US: u64 = 10_000_000;
 /// Between two faults.
 const REST: Duration = Duration::from_millis(500);
 /// Load after everything is undone.
@@ -154,6 +159,7 @@ fn info(scenario: &Scenario, plan: &Plan, nodes: usize) -> RunInfo {
         binary: env!("CARGO_PKG_VERSION").to_owned(),
         gates: gates.chain(plan.gates()).collect(),
         op_limit_us: u64::try_from(OP_LIMIT.as_micros()).ok(),
+        stall_us: if scenario.timers == Timers::Relaxed { STALL_US } else { 0 },
         sabotage: std::env::var(roomkeeper_sabotage::VARIABLE).ok(),
         ..RunInfo::default()
     }
@@ -167,8 +173,10 @@ async fn faults(
     load: &Workload,
     machine: &Machine,
 ) -> Result<()> {
+    let is_relaxed = scenario.timers == Timers::Relaxed;
+    let limit = if is_relaxed { RELAXED_LIMIT } else { RECOVERY_LIMIT };
     field.recorder.phase(Phase::Quiet);
-    load.more_acks(SOME, RECOVERY_LIMIT).await.context("before any fault")?;
+    load.more_acks(SOME, limit).await.context("before any fault")?;
     field.recorder.phase(Phase::Faults);
     let begun = Instant::now();
     loop {
@@ -177,7 +185,7 @@ async fn faults(
             let attack = Attack::begin(step.nemesis, field).await?;
             sleep(step.hold).await;
             attack.end(field).await?;
-            load.more_acks(SOME, RECOVERY_LIMIT).await.with_context(|| format!("after {name}"))?;
+            load.more_acks(SOME, limit).await.with_context(|| format!("after {name}"))?;
             field.revive().await.with_context(|| format!("after {name}"))?;
             sleep(REST).await;
             if duration.is_some_and(|duration| begun.elapsed() >= duration) {
@@ -189,9 +197,37 @@ async fn faults(
         }
     }
     field.recorder.phase(Phase::Healed);
-    load.more_acks(SOME, RECOVERY_LIMIT).await.context("after everything was undone")?;
+    load.more_acks(SOME, limit).await.context("after everything was undone")?;
     sleep(AFTER).await;
+    if is_relaxed {
+        wait_for_gates(&field.recorder, load.plan()).await?;
+    }
     Ok(())
+}
+
+/// Lets the load continue until it has met its gates, at most for [`RELAXED_LIMIT`]. The verdict reports those still unmet.
+async fn wait_for_gates(recorder: &Recorder, plan: &Plan) -> Result<()> {
+    let gates = [plan.gates(), vec![Gate::new(DEDUPED, 1)]].concat();
+    let begun = Instant::now();
+    while begun.elapsed() < RELAXED_LIMIT {
+        recorder.flush()?;
+        let path = recorder.path().to_owned();
+        let history = tokio::task::spawn_blocking(move || History::load(&path)).await??;
+        let mut counts = counts::counts(&history);
+        // Told events are counted when the rooms are read back. Each payment causes at least one.
+        counts.insert(TOLD.to_owned(), acked_payments(&history));
+        if gates.iter().all(|gate| counts.get(&gate.count).is_some_and(|count| *count >= gate.at_least)) {
+            break;
+        }
+        sleep(AFTER).await;
+    }
+    Ok(())
+}
+
+fn acked_payments(history: &History) -> u64 {
+    let sends = history.rooms.values().flat_map(|room| &room.sends);
+    let acked = sends.filter(|send| send.invoke.attempt == 1 && send.acked().is_some());
+    acked.flat_map(|send| &send.invoke.events).filter(|event| event["type"] == "pay").count() as u64
 }
 
 /// After a run that broke off: paused nodes go on, dead ones start.

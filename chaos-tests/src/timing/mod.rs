@@ -68,7 +68,7 @@ impl Part {
 
     fn setup(self) -> Setup {
         let disk = if self == Self::Power { DiskKind::Image { mib: 1024 } } else { DiskKind::Folder };
-        Setup { size: NODES, bridged: self == Self::Partition, disk, files: None }
+        Setup { bridged: self == Self::Partition, disk, ..Setup::plain(NODES).with_production_timers() }
     }
 }
 

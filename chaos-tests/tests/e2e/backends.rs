@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use chaos_tests::cluster::{Cluster, Setup};
 use chaos_tests::disk::DiskKind;
-use chaos_tests::machine::{Machine, Need};
 use chaos_tests::net::{Link, Links};
 use roomkeeper_client::message;
 use roomkeeper_protocol::{Data, From};
@@ -16,19 +15,20 @@ use tokio::time::sleep;
 /// Long enough for pings and heartbeats to run into a cut.
 const A_MOMENT: Duration = Duration::from_secs(1);
 
-/// A cluster on disks and in namespaces of its own, where the machine can have one.
-async fn cluster(size: usize) -> Option<Cluster> {
-    if let Some(why) = Machine::look().refuses(&[Need::Partitions, Need::PowerCuts]) {
-        println!("skipped: {why}");
-        return None;
-    }
-    let setup = Setup { size, bridged: true, disk: DiskKind::Image { mib: 256 }, files: None };
-    Some(Cluster::start_with(setup).await.unwrap())
+/// A cluster on disks and in namespaces of its own.
+async fn cluster(size: usize) -> Cluster {
+    let setup = Setup {
+        bridged: true,
+        disk: DiskKind::Image { mib: 256 },
+        ..Setup::plain(size).with_production_timers()
+    };
+    Cluster::start_with(setup).await.unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs root"]
 async fn cut_link_drops_packets_and_clients_still_reach_both_sides() {
-    let Some(cluster) = cluster(3).await else { return };
+    let cluster = cluster(3).await;
     let isolated = Links::from([
         Link { from: 0, to: 1 },
         Link { from: 1, to: 0 },
@@ -44,8 +44,9 @@ async fn cut_link_drops_packets_and_clients_still_reach_both_sides() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs root"]
 async fn power_cut_of_all_nodes_drops_unsynced_bytes_and_keeps_what_was_acked() {
-    let Some(mut cluster) = cluster(3).await else { return };
+    let mut cluster = cluster(3).await;
     let name = "power".parse().unwrap();
     let room = cluster.client().room(name);
     let sent: Vec<_> = (0..50).map(|n| message(Data::Json(format!("{n}").into()))).collect();
@@ -62,8 +63,9 @@ async fn power_cut_of_all_nodes_drops_unsynced_bytes_and_keeps_what_was_acked() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs root"]
 async fn filler_takes_the_whole_disk_and_gives_it_back() {
-    let Some(cluster) = cluster(1).await else { return };
+    let cluster = cluster(1).await;
     let image = cluster.disk(0).image().unwrap();
     let before = image.free().unwrap();
     let filler = image.fill().unwrap();

@@ -10,6 +10,8 @@ use std::time::Duration;
 use chaos_tests::cluster::{Cluster, Setup};
 use chaos_tests::probe::{Http, Socket, socket_url};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
 use roomkeeper_types::MessageId;
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt;
@@ -17,6 +19,7 @@ use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
+const SEED: u64 = 1;
 /// The least that a node starts with.
 const FILES: u32 = 512;
 /// The log's database goes to its next files after 32 MiB.
@@ -48,9 +51,14 @@ impl Crowd {
 }
 
 /// A client that keeps a socket open at some node, and comes back to another one when it is closed or refused.
-async fn loyal_client(urls: Vec<String>, connected: Arc<AtomicUsize>, stop: Arc<AtomicBool>) {
+async fn loyal_client(
+    urls: Vec<String>,
+    mut rng: StdRng,
+    connected: Arc<AtomicUsize>,
+    stop: Arc<AtomicBool>,
+) {
     while !stop.load(Ordering::Relaxed) {
-        let url = socket_url(&urls[rand::random_range(0..urls.len())], "/v1/ws");
+        let url = socket_url(&urls[rng.random_range(0..urls.len())], "/v1/ws");
         if let Ok(Ok(mut socket)) = timeout(Duration::from_secs(5), Socket::open(&url, &[])).await {
             connected.fetch_add(1, Ordering::Relaxed);
             while !stop.load(Ordering::Relaxed) && socket.call("hello", json!({})).await.is_ok() {
@@ -58,7 +66,7 @@ async fn loyal_client(urls: Vec<String>, connected: Arc<AtomicUsize>, stop: Arc<
             }
             connected.fetch_sub(1, Ordering::Relaxed);
         }
-        sleep(Duration::from_millis(rand::random_range(3_000..12_000))).await;
+        sleep(Duration::from_millis(rng.random_range(3_000..12_000))).await;
     }
 }
 
@@ -98,13 +106,16 @@ async fn clients_that_reconnect_leave_the_databases_their_files() {
     }
     let connected = Arc::new(AtomicUsize::new(0));
     let mut crowd = Crowd::new();
+    println!("seed {SEED}");
+    let mut rng = StdRng::seed_from_u64(SEED);
     for _ in 0..1_800 {
-        crowd.add(|stop| loyal_client(cluster.urls(), connected.clone(), stop));
+        let rng = StdRng::seed_from_u64(rng.random());
+        crowd.add(|stop| loyal_client(cluster.urls(), rng, connected.clone(), stop));
     }
     let mut logged = 0;
     while logged < LOGGED {
         for writer in &writers {
-            publish(writer, &format!("files{}", rand::random_range(0..24)), &data).await;
+            publish(writer, &format!("files{}", rng.random_range(0..24)), &data).await;
             logged += 10 * (60 << 10);
         }
         cluster.see_that_all_run().await.unwrap();

@@ -6,14 +6,9 @@ use std::process::Stdio;
 
 use chaos_tests::cluster::Cluster;
 use chaos_tests::probe::{Socket, socket_url};
-use chaos_tests::shared::SharedCluster;
 use roomkeeper_types::MessageId;
 use serde_json::json;
 use tokio::process::Command;
-
-static CLUSTER: SharedCluster = SharedCluster::of(3);
-/// Where nothing is redirected, as schemathesis follows none.
-static ALONE: SharedCluster = SharedCluster::of(1);
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_owned()
@@ -38,82 +33,82 @@ fn sockets_of(cluster: &Cluster, node: usize) -> String {
     socket_url(&cluster.url(node), "")
 }
 
-#[test]
-fn python_script_with_a_plain_websocket_speaks_to_a_room_from_every_node() {
-    CLUSTER.run(async |cluster| {
-        for node in 0..3 {
-            let base = sockets_of(cluster, node);
-            let mut python = python("python").await;
-            let script = python.args(["docs/examples/room.py", base.as_str(), "python", "ann", "hello"]);
-            let said = run(script).await;
-            let offset = node + 1;
-            assert!(said.contains(&format!("stored at offset {offset}")), "{said}");
-            assert_eq!(said.matches("ann: {'text': 'hello'}").count(), offset, "{said}");
-        }
-    });
-}
-
-#[test]
-fn curl_alone_creates_publishes_reads_sees_presence_and_deletes() {
-    CLUSTER.run(async |cluster| {
-        for node in 0..3 {
-            let room = format!("curl-{node}");
-            let path = format!("/v1/rooms/{room}/ws?route=proxy");
-            // Somebody to be seen: waits until the room is there, which the script creates, so that it has to exist.
-            let base = cluster.url(node);
-            let said = run(Command::new("docs/examples/room.sh").args([base.as_str(), room.as_str()])).await;
-            let lines: Vec<&str> = said.lines().collect();
-            let answer = |name: &str| {
-                let at = lines.iter().position(|line| *line == name).unwrap();
-                serde_json::from_str::<serde_json::Value>(lines[at + 1]).unwrap()
-            };
-            assert_eq!(
-                (&answer("publish")["offsets"], &answer("publish")["duplicates"]),
-                (&json!([1]), &json!([false]))
-            );
-            assert_eq!(
-                (&answer("again")["offsets"], &answer("again")["duplicates"]),
-                (&json!([1]), &json!([true]))
-            );
-            assert_eq!(answer("history")["items"][0]["data"], json!({ "text": "hello" }));
-            assert_eq!(answer("presence"), json!({ "members": [] }));
-            assert_eq!(answer("commit"), json!({ "committed": 1 }));
-            assert_eq!(answer("cursor"), json!({ "committed": 1, "unread": 0 }));
-            assert_eq!(answer("delete"), json!({}));
-
-            // With somebody there, `curl` sees who.
-            let mut socket = Socket::open(&socket_url(&cluster.url(node), &path), &[]).await.unwrap();
-            socket.ok("hello", json!({ "user": "bob", "device": "phone" })).await.unwrap();
-            socket.ok("join", json!({ "room": room, "presence": true })).await.unwrap();
-            let url = format!("{base}/v1/rooms/{room}/presence?after=ann");
-            let seen = run(Command::new("curl").args(["-fsSL", url.as_str()])).await;
-            assert!(seen.contains(r#""user":"bob""#) && seen.contains(r#""device":"phone""#), "{seen}");
-        }
-    });
-}
-
-#[test]
-fn examples_of_the_protocol_document_are_what_happens() {
-    CLUSTER.run(async |cluster| {
-        let (code, said) = cluster.roomkeeper(&["audit", "enable-proofs"]).await.unwrap();
-        assert_eq!(code, 0, "{said}");
-        let base = sockets_of(cluster, 0);
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn python_script_with_a_plain_websocket_speaks_to_a_room_from_every_node() {
+    let cluster = &Cluster::start(3).await.unwrap();
+    cluster.wait_owners_settled().await.unwrap();
+    for node in 0..3 {
+        let base = sockets_of(cluster, node);
         let mut python = python("python").await;
-        let script = "chaos-tests/tests/e2e/documents/examples.py";
-        println!("{}", run(python.args([script, "docs/protocol.md", base.as_str()])).await);
-    });
+        let script = python.args(["docs/examples/room.py", base.as_str(), "python", "ann", "hello"]);
+        let said = run(script).await;
+        let offset = node + 1;
+        assert!(said.contains(&format!("stored at offset {offset}")), "{said}");
+        assert_eq!(said.matches("ann: {'text': 'hello'}").count(), offset, "{said}");
+    }
 }
 
-#[test]
-fn asyncapi_document_fits_commands_replies_and_pushes() {
-    CLUSTER.run(async |cluster| {
-        let (code, said) = cluster.roomkeeper(&["app", "deploy", "../examples/apps/poll.ts"]).await.unwrap();
-        assert_eq!(code, 0, "{said}");
-        let base = sockets_of(cluster, 1);
-        let mut python = python("python").await;
-        let script = "chaos-tests/tests/e2e/documents/asyncapi.py";
-        println!("{}", run(python.args([script, "docs/asyncapi.yaml", base.as_str()])).await);
-    });
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn curl_alone_creates_publishes_reads_sees_presence_and_deletes() {
+    let cluster = &Cluster::start(3).await.unwrap();
+    cluster.wait_owners_settled().await.unwrap();
+    for node in 0..3 {
+        let room = format!("curl-{node}");
+        let path = format!("/v1/rooms/{room}/ws?route=proxy");
+        // Somebody to be seen: waits until the room is there, which the script creates, so that it has to exist.
+        let base = cluster.url(node);
+        let said = run(Command::new("docs/examples/room.sh").args([base.as_str(), room.as_str()])).await;
+        let lines: Vec<&str> = said.lines().collect();
+        let answer = |name: &str| {
+            let at = lines.iter().position(|line| *line == name).unwrap();
+            serde_json::from_str::<serde_json::Value>(lines[at + 1]).unwrap()
+        };
+        assert_eq!(
+            (&answer("publish")["offsets"], &answer("publish")["duplicates"]),
+            (&json!([1]), &json!([false]))
+        );
+        assert_eq!(
+            (&answer("again")["offsets"], &answer("again")["duplicates"]),
+            (&json!([1]), &json!([true]))
+        );
+        assert_eq!(answer("history")["items"][0]["data"], json!({ "text": "hello" }));
+        assert_eq!(answer("presence"), json!({ "members": [] }));
+        assert_eq!(answer("commit"), json!({ "committed": 1 }));
+        assert_eq!(answer("cursor"), json!({ "committed": 1, "unread": 0 }));
+        assert_eq!(answer("delete"), json!({}));
+
+        // With somebody there, `curl` sees who.
+        let mut socket = Socket::open(&socket_url(&cluster.url(node), &path), &[]).await.unwrap();
+        socket.ok("hello", json!({ "user": "bob", "device": "phone" })).await.unwrap();
+        socket.ok("join", json!({ "room": room, "presence": true })).await.unwrap();
+        let url = format!("{base}/v1/rooms/{room}/presence?after=ann");
+        let seen = run(Command::new("curl").args(["-fsSL", url.as_str()])).await;
+        assert!(seen.contains(r#""user":"bob""#) && seen.contains(r#""device":"phone""#), "{seen}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn examples_of_the_protocol_document_are_what_happens() {
+    let cluster = &Cluster::start(3).await.unwrap();
+    cluster.wait_owners_settled().await.unwrap();
+    let (code, said) = cluster.roomkeeper(&["audit", "enable-proofs"]).await.unwrap();
+    assert_eq!(code, 0, "{said}");
+    let base = sockets_of(cluster, 0);
+    let mut python = python("python").await;
+    let script = "chaos-tests/tests/e2e/documents/examples.py";
+    println!("{}", run(python.args([script, "docs/protocol.md", base.as_str()])).await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn asyncapi_document_fits_commands_replies_and_pushes() {
+    let cluster = &Cluster::start(3).await.unwrap();
+    cluster.wait_owners_settled().await.unwrap();
+    let (code, said) = cluster.roomkeeper(&["app", "deploy", "../examples/apps/poll.ts"]).await.unwrap();
+    assert_eq!(code, 0, "{said}");
+    let base = sockets_of(cluster, 1);
+    let mut python = python("python").await;
+    let script = "chaos-tests/tests/e2e/documents/asyncapi.py";
+    println!("{}", run(python.args([script, "docs/asyncapi.yaml", base.as_str()])).await);
 }
 
 #[test]
@@ -125,42 +120,41 @@ fn bill_of_materials_has_every_crate_that_the_binary_names() {
     });
 }
 
-#[test]
-fn query_parameters_of_the_openapi_document_are_known_to_a_node() {
-    ALONE.run(async |cluster| {
-        let url = cluster.url(0);
-        let mut python = python("python").await;
-        let script = "chaos-tests/tests/e2e/documents/parameters.py";
-        println!("{}", run(python.args([script, "docs/openapi.yaml", url.as_str()])).await);
-    });
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn query_parameters_of_the_openapi_document_are_known_to_a_node() {
+    let cluster = &Cluster::start(1).await.unwrap();
+    let url = cluster.url(0);
+    let mut python = python("python").await;
+    let script = "chaos-tests/tests/e2e/documents/parameters.py";
+    println!("{}", run(python.args([script, "docs/openapi.yaml", url.as_str()])).await);
 }
 
-#[test]
-fn openapi_document_fits_what_schemathesis_is_answered() {
-    ALONE.run(async |cluster| {
-        let url = cluster.url(0);
-        // Not left in the checkout.
-        let scratch = std::env::temp_dir().join(format!("schemathesis-{}", MessageId::generate()));
-        std::fs::create_dir_all(&scratch).unwrap();
-        let document = root().join("docs/openapi.yaml");
-        let mut st = python("st").await;
-        let st = st.arg("run").arg(&document).args(["--url", url.as_str()]).args([
-            "--checks",
-            "not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance",
-            "--phases",
-            "examples,coverage,fuzzing",
-            "--max-examples",
-            "15",
-            "--seed",
-            "1",
-            "--no-color",
-            "--request-timeout",
-            "30",
-        ]);
-        let output = st.current_dir(&scratch).stdin(Stdio::null()).output().await.unwrap();
-        std::fs::remove_dir_all(&scratch).unwrap();
-        let said = String::from_utf8_lossy(&output.stdout);
-        assert!(output.status.success(), "{said}\n{}", String::from_utf8_lossy(&output.stderr));
-        assert!(said.contains("Tested: 27"), "{said}");
-    });
+/// One node, because schemathesis follows no redirects.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn openapi_document_fits_what_schemathesis_is_answered() {
+    let cluster = &Cluster::start(1).await.unwrap();
+    let url = cluster.url(0);
+    // Not left in the checkout.
+    let scratch = std::env::temp_dir().join(format!("schemathesis-{}", MessageId::generate()));
+    std::fs::create_dir_all(&scratch).unwrap();
+    let document = root().join("docs/openapi.yaml");
+    let mut st = python("st").await;
+    let st = st.arg("run").arg(&document).args(["--url", url.as_str()]).args([
+        "--checks",
+        "not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance",
+        "--phases",
+        "examples,coverage,fuzzing",
+        "--max-examples",
+        "15",
+        "--seed",
+        "1",
+        "--no-color",
+        "--request-timeout",
+        "30",
+    ]);
+    let output = st.current_dir(&scratch).stdin(Stdio::null()).output().await.unwrap();
+    std::fs::remove_dir_all(&scratch).unwrap();
+    let said = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{said}\n{}", String::from_utf8_lossy(&output.stderr));
+    assert!(said.contains("Tested: 27"), "{said}");
 }

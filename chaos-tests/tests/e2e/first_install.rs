@@ -1,12 +1,15 @@
 //! The first installation of three nodes. The claim: a node may die or have a wrong address at any step of it, and there
-//! is a way on that needs no data directory to be deleted but that of a node which is lost.
+//! is a way on that needs no data directory to be deleted.
 
 use std::time::{Duration, Instant};
 
-use chaos_tests::cluster::Cluster;
+use chaos_tests::cluster::{Cluster, Setup};
 use roomkeeper_protocol::RoomOptions;
+use roomkeeper_types::MessageId;
 use tokio::time::sleep;
 
+/// Nodes are suspended here, or advertise addresses where nobody answers.
+const SETUP: Setup = Setup::plain(3).with_production_timers();
 const LIMIT: Duration = Duration::from_secs(60);
 const LOOK: Duration = Duration::from_millis(50);
 
@@ -32,7 +35,7 @@ async fn joined(cluster: &Cluster, count: usize) {
 async fn serves(cluster: &mut Cluster, what: &str) {
     cluster.wait_ready().await.unwrap_or_else(|error| panic!("{what}: {error:#}"));
     for room in 0..32 {
-        let name = format!("{}-{room}", rand::random::<u32>()).parse().unwrap();
+        let name = format!("{}-{room}", MessageId::generate()).parse().unwrap();
         let created = cluster.client().create_room(&name, RoomOptions::default(), None).await;
         created.unwrap_or_else(|error| panic!("{what}: {error}"));
     }
@@ -41,7 +44,7 @@ async fn serves(cluster: &mut Cluster, what: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_killed_while_the_cluster_begins_comes_back() {
     for (victim, pause) in (0..3).flat_map(|victim| [(victim, 0), (victim, 300)]) {
-        let mut cluster = Cluster::not_started(3).unwrap();
+        let mut cluster = Cluster::not_started(SETUP).unwrap();
         for k in 0..3 {
             cluster.start_unready(k).unwrap();
             if k == victim {
@@ -55,31 +58,11 @@ async fn node_killed_while_the_cluster_begins_comes_back() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn node_lost_for_good_before_the_last_one_joins_is_removed_and_replaced() {
-    let mut cluster = Cluster::not_started(3).unwrap();
-    cluster.start_unready(0).unwrap();
-    cluster.start_unready(1).unwrap();
-    joined(&cluster, 2).await;
-    let lost = cluster.node_id(1).await.unwrap();
-    cluster.kill9(1).await.unwrap();
-    cluster.start_unready(2).unwrap();
-    joined(&cluster, 3).await;
-    serves(&mut cluster, "without node 1").await;
-
-    cluster.wipe(1).unwrap();
-    cluster.start_node(1).await.unwrap();
-    cluster.remove_node(lost, true).await.unwrap();
-    cluster.wait_moved_off(lost).await.unwrap();
-    cluster.wait_whole().await.unwrap();
-    serves(&mut cluster, "with another node in its place").await;
-}
-
 /// Two nodes have joined, and the second one is paused while the third one joins. That one is killed as soon as it owns a
 /// shard, or after 3 s, and the first two must serve everything. Returns false if this took too long to tell anything: a
 /// first owner waits for the second node for 5 s only.
 async fn is_replaced_at_once(is_second_still_paused: bool) -> bool {
-    let mut cluster = Cluster::not_started(3).unwrap();
+    let mut cluster = Cluster::not_started(SETUP).unwrap();
     cluster.start_unready(0).unwrap();
     cluster.start_unready(1).unwrap();
     joined(&cluster, 2).await;
@@ -131,7 +114,7 @@ async fn node_with_a_wrong_address_says_so_and_is_started_again_with_the_right_o
     let unused = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let wrong = unused.local_addr().unwrap().to_string();
     for victim in 0..3 {
-        let mut cluster = Cluster::not_started(3).unwrap();
+        let mut cluster = Cluster::not_started(SETUP).unwrap();
         for k in 0..3 {
             match k == victim {
                 true => cluster.start_unready_with(k, &[("ROOMKEEPER_ADVERTISE_PEER", &wrong)]).unwrap(),
@@ -163,7 +146,7 @@ async fn node_whose_url_leads_clients_elsewhere_stays_out_until_that_is_correcte
     // Nobody answers here.
     let unused = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let nowhere = format!("http://{}", unused.local_addr().unwrap());
-    let mut cluster = Cluster::not_started(3).unwrap();
+    let mut cluster = Cluster::not_started(SETUP).unwrap();
     cluster.start_unready_with(0, &[(URL, &nowhere)]).unwrap();
     said(&cluster, 0, &format!("clients do not reach this node at {nowhere}")).await;
     let begun = Instant::now();

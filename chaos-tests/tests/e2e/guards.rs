@@ -12,16 +12,13 @@ use std::time::Duration;
 use chaos_tests::cluster::{Cluster, Setup};
 use chaos_tests::disk::{DiskKind, Frozen};
 use chaos_tests::guard::{self, processes};
-use chaos_tests::machine::{Machine, Need};
 use chaos_tests::net::{Link, Links};
 
 /// Names the kind of cluster that the child starts.
 const CHILD: &str = "CHAOS_TESTS_GUARDS_CHILD";
 
-/// Not a test of its own: the life of the child.
-#[test]
-fn child_of_the_other_tests_makes_one_of_everything() {
-    let Ok(kind) = std::env::var(CHILD) else { return };
+/// The child: makes one of everything, and waits to be killed.
+fn run_child(kind: &str) {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(async {
         let mut setup = Setup::plain(2);
@@ -47,7 +44,7 @@ fn child_of_the_other_tests_makes_one_of_everything() {
 /// Starts the child and waits until it has made everything; answers its marker.
 fn started(kind: &str) -> (Child, String) {
     let mut child = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "guards::child_of_the_other_tests_makes_one_of_everything", "--nocapture"])
+        .args(["--exact", "guards::run_on_loopback_killed_with_a_paused_node_leaves_nothing", "--nocapture"])
         .env(CHILD, kind)
         .stdout(Stdio::piped())
         .spawn()
@@ -99,15 +96,15 @@ fn killed_run_leaves_nothing(kind: &str) {
 
 #[test]
 fn run_on_loopback_killed_with_a_paused_node_leaves_nothing() {
-    killed_run_leaves_nothing("plain");
+    // This test is also the entry point of the child, of either kind.
+    match std::env::var(CHILD) {
+        Ok(kind) => run_child(&kind),
+        Err(_) => killed_run_leaves_nothing("plain"),
+    }
 }
 
 #[test]
+#[ignore = "needs root"]
 fn run_in_namespaces_killed_with_a_cut_a_filler_and_a_frozen_disk_leaves_nothing() {
-    let needs = [Need::Partitions, Need::PowerCuts, Need::Freeze];
-    if let Some(why) = Machine::look().refuses(&needs) {
-        println!("skipped: {why}");
-        return;
-    }
     killed_run_leaves_nothing("bridged");
 }

@@ -4,13 +4,12 @@
 use std::time::{Duration, Instant};
 
 use chaos_tests::cluster::{Cluster, SHARDS, Setup};
-use chaos_tests::machine::{Machine, Need};
 use chaos_tests::net::{Link, Links};
 use roomkeeper_protocol::RoomOptions;
 use roomkeeper_types::Epoch;
 use tokio::time::sleep;
 
-const LIMIT: Duration = Duration::from_secs(30);
+const LIMIT: Duration = Duration::from_secs(60);
 const LOOK: Duration = Duration::from_millis(200);
 
 /// Repeats a command until it says all of this, with that exit code.
@@ -39,7 +38,7 @@ async fn until_meta_has_a_leader(cluster: &Cluster, asked: usize) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn status_of_a_cluster_without_a_majority_is_down_and_names_whom_to_start() {
-    let mut cluster = Cluster::start(3).await.unwrap();
+    let mut cluster = Cluster::start_with(Setup::plain(3).with_production_timers()).await.unwrap();
     until_said(&cluster, &["status"], 0, &["healthy: 3 of 3 nodes ready"]).await;
     let [n1, n2] = [cluster.node_id(1).await.unwrap(), cluster.node_id(2).await.unwrap()];
     cluster.kill9_at_once(&[1, 2]).await.unwrap();
@@ -75,7 +74,7 @@ async fn status_of_a_cluster_without_a_majority_is_down_and_names_whom_to_start(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn meta_is_not_recovered_while_a_lost_node_runs_or_the_others_have_a_majority() {
-    let mut cluster = Cluster::start(3).await.unwrap();
+    let mut cluster = Cluster::start_with(Setup::plain(3).with_production_timers()).await.unwrap();
     let [n0, n1, n2] =
         [cluster.node_id(0).await, cluster.node_id(1).await, cluster.node_id(2).await].map(Result::unwrap);
     let data = format!("--data-dir={}", cluster.data_dir(0).display());
@@ -123,11 +122,11 @@ async fn meta_is_not_recovered_while_a_lost_node_runs_or_the_others_have_a_major
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs root"]
 async fn shards_are_not_recovered_while_their_voters_are_cut_off_from_meta_s_leader_only() {
-    if let Some(why) = Machine::look().refuses(&[Need::Partitions]) {
-        return println!("skipped: {why}");
-    }
-    let cluster = Cluster::start_with(Setup { bridged: true, ..Setup::plain(5) }).await.unwrap();
+    let cluster = Cluster::start_with(Setup { bridged: true, ..Setup::plain(5).with_production_timers() })
+        .await
+        .unwrap();
     let map = cluster.map(0).await.unwrap();
     let leader = map.meta_leader.expect("meta has a majority");
     let leader = map.nodes.iter().find(|node| node.node == leader).unwrap();

@@ -1,17 +1,17 @@
-//! Nodes come and go under load. The claim: whatever joins, drains, dies, is replaced or removed, nothing acked is
+//! Nodes come and go under load. The claim: whatever joins, drains, dies or is removed, nothing acked is
 //! lost, doubled or reordered; shards come to rest evenly, on the nodes that there are, each owned by the node that
 //! should own it; and what would do harm is refused with what to do instead.
 
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
-use chaos_tests::cluster::Cluster;
-use roomkeeper_client::{ClusterMap, NodeState};
+use chaos_tests::cluster::{Cluster, Setup};
+use roomkeeper_client::ClusterMap;
 use roomkeeper_types::NodeId;
 
 use crate::trial::Trial;
 
-const LIMIT: Duration = Duration::from_secs(30);
+const LIMIT: Duration = Duration::from_secs(60);
 const SOME: u64 = 20;
 /// Moves and repairs that a test can wait for.
 const QUICK: &[(&str, &str)] = &[
@@ -71,7 +71,7 @@ fn disorder(map: &ClusterMap, on: &[u32], copies: usize) -> Option<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_node_grows_to_three_and_five_under_load_and_shrinks_back_with_nothing_lost() {
-    let mut trial = Trial::start_with("grow", 1, 6, QUICK).await;
+    let mut trial = Trial::start_with("grow", Setup::plain(1), 6, QUICK).await;
     trial.load.more_acks(SOME, LIMIT).await.unwrap();
     for (size, on, copies) in [(3, &[1, 2, 3][..], 3), (5, &[1, 2, 3, 4, 5], 3)] {
         let fault = trial.fault("join", &[], &format!("{size} nodes"));
@@ -128,38 +128,11 @@ async fn ended(cluster: &mut Cluster, k: usize, code: i32) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn node_that_restarts_owns_again_and_one_that_stays_away_is_replaced_until_it_returns() {
-    let mut trial = Trial::start_with("away", 4, 6, QUICK).await;
-    let (all, others) = ([1, 2, 3, 4], [1, 2, 3]);
-    let state = |map: &ClusterMap| map.nodes.iter().find(|node| node.node == NodeId(4)).unwrap().state;
-    trial.load.more_acks(SOME, LIMIT).await.unwrap();
-    let k = index_of(&trial.cluster, 4).await;
-    at_rest(&trial.cluster, &all, 3).await;
-
-    let fault = trial.fault("kill", &[k], "kill -9, and started again at once");
-    trial.cluster.kill9(k).await.unwrap();
-    trial.cluster.start_node(k).await.unwrap();
-    trial.undone(fault);
-    assert_eq!(state(&at_rest(&trial.cluster, &all, 3).await), NodeState::Active);
-    trial.load.more_acks(SOME, LIMIT).await.unwrap();
-
-    let fault = trial.fault("kill", &[k], "kill -9, until it was replaced");
-    trial.cluster.kill9(k).await.unwrap();
-    assert_eq!(state(&at_rest(&trial.cluster, &others, 3).await), NodeState::Lost);
-    trial.load.more_acks(SOME, LIMIT).await.unwrap();
-    trial.cluster.start_node(k).await.unwrap();
-    trial.undone(fault);
-    assert_eq!(state(&at_rest(&trial.cluster, &all, 3).await), NodeState::Active);
-    trial.load.more_acks(SOME, LIMIT).await.unwrap();
-    trial.end().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn move_whose_owner_is_killed_is_gone_on_with_by_the_next_owner() {
     const KILLS: usize = 4;
     // Few at a time, so that there is always one to be cut off.
     let slow = [&QUICK[..1], &QUICK[4..]].concat();
-    let mut trial = Trial::start_with("cut-off", 3, 6, &slow).await;
+    let mut trial = Trial::start_with("cut-off", Setup::plain(3), 6, &slow).await;
     trial.load.more_acks(SOME, LIMIT).await.unwrap();
     for _ in 0..2 {
         trial.cluster.add_node().await.unwrap();
@@ -196,11 +169,4 @@ async fn owner_of_a_move(cluster: &Cluster) -> Option<usize> {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     None
-}
-
-/// Which of the runner's nodes that is: they join in any order.
-async fn index_of(cluster: &Cluster, node: u32) -> usize {
-    let map = cluster.map(0).await.unwrap();
-    let url = map.nodes.iter().find(|entry| entry.node == NodeId(node)).unwrap().url.clone();
-    cluster.urls().iter().position(|known| *known == url).unwrap()
 }

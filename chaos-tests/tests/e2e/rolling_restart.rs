@@ -5,16 +5,14 @@
 //! Clients of the SDK see every message once and in order besides.
 
 use std::collections::{BTreeMap, HashMap};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use roomkeeper_client::Client;
 use roomkeeper_load::read_back::read_log;
 
 use crate::plain::{Publishers, Ready, Report, Way};
-use crate::trial::Trial;
+use crate::trial::{LOAD_LIMIT, Trial};
 
-/// How long ordinary load may take to make some progress.
-const LOAD_LIMIT: Duration = Duration::from_secs(20);
 /// Acks of every room of the SDK's load before, between and after the restarts.
 const SOME: u64 = 20;
 /// Acks that each kind of plain client must have, or the test says little.

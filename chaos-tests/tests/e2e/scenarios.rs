@@ -10,7 +10,6 @@ use anyhow::{Context, Result, bail, ensure};
 use chaos_tests::client_link::{ClientLink, Weather};
 use chaos_tests::cluster::Cluster;
 use chaos_tests::scratch::Scratch;
-use chaos_tests::shared::SharedCluster;
 use parking_lot::Mutex;
 use roomkeeper_client::protocol::{Data, ErrorCode, RoomOptions};
 use roomkeeper_client::types::{MessageId, RoomName};
@@ -29,8 +28,6 @@ const LIMIT: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(20);
 /// A node that was killed is started again after this time.
 const DOWN: Duration = Duration::from_secs(1);
-
-static CLUSTER: SharedCluster = SharedCluster::of(3);
 
 #[derive(Deserialize)]
 struct Scenarios {
@@ -451,39 +448,39 @@ async fn client_of(cluster: &Cluster, user: &str) -> (Outbox, Scratch) {
     (Outbox::open(Client::new(config).unwrap(), folder.path()).await.unwrap(), folder)
 }
 
-#[test]
-fn timeline_shows_the_newest_page_what_is_missing_and_what_is_unread() {
-    CLUSTER.run(async |cluster| {
-        let room: RoomName = format!("timeline-{}", MessageId::generate()).parse().unwrap();
-        let options = RoomOptions { retain_messages: Some(100), ..RoomOptions::default() };
-        cluster.client().create_room(&room, options, None).await.unwrap();
-        let (bob, _bobs) = client_of(cluster, "bob").await;
-        for n in 0..120 {
-            bob.send(&room, data(&json!(n)).unwrap()).unwrap();
-        }
-        bob.drained().await;
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn timeline_shows_the_newest_page_what_is_missing_and_what_is_unread() {
+    let cluster = &Cluster::start(3).await.unwrap();
+    cluster.wait_owners_settled().await.unwrap();
+    let room: RoomName = format!("timeline-{}", MessageId::generate()).parse().unwrap();
+    let options = RoomOptions { retain_messages: Some(100), ..RoomOptions::default() };
+    cluster.client().create_room(&room, options, None).await.unwrap();
+    let (bob, _bobs) = client_of(cluster, "bob").await;
+    for n in 0..120 {
+        bob.send(&room, data(&json!(n)).unwrap()).unwrap();
+    }
+    bob.drained().await;
 
-        let (ann, _anns) = client_of(cluster, "ann").await;
-        let timeline = ann.timeline(&room);
-        until(async || same(status_name(&timeline.view().status), "live")).await.unwrap();
-        let view = timeline.view();
-        assert_eq!((view.entries.len(), view.unread, view.has_older), (50, 100, true));
-        timeline.load_older().await.unwrap();
-        let view = timeline.view();
-        let Some(Entry::Gap(gap)) = view.entries.first() else { panic!("{:?}", view.entries.first()) };
-        assert_eq!((gap.first.get(), gap.last.get(), gap.reason), (1, 20, GapReason::Trimmed));
-        assert_eq!((view.entries.len(), view.unread, view.has_older), (101, 100, false));
+    let (ann, _anns) = client_of(cluster, "ann").await;
+    let timeline = ann.timeline(&room);
+    until(async || same(status_name(&timeline.view().status), "live")).await.unwrap();
+    let view = timeline.view();
+    assert_eq!((view.entries.len(), view.unread, view.has_older), (50, 100, true));
+    timeline.load_older().await.unwrap();
+    let view = timeline.view();
+    let Some(Entry::Gap(gap)) = view.entries.first() else { panic!("{:?}", view.entries.first()) };
+    assert_eq!((gap.first.get(), gap.last.get(), gap.reason), (1, 20, GapReason::Trimmed));
+    assert_eq!((view.entries.len(), view.unread, view.has_older), (101, 100, false));
 
-        timeline.mark_read();
-        assert_eq!(timeline.view().unread, 0);
-        // Another device knows when it joins after the position has reached the server.
-        until(async || {
-            let (elsewhere, _folder) = client_of(cluster, "ann").await;
-            let timeline = elsewhere.timeline(&room);
-            until(async || same(status_name(&timeline.view().status), "live")).await?;
-            same(&timeline.view().unread, &0)
-        })
-        .await
-        .unwrap();
-    });
+    timeline.mark_read();
+    assert_eq!(timeline.view().unread, 0);
+    // Another device knows when it joins after the position has reached the server.
+    until(async || {
+        let (elsewhere, _folder) = client_of(cluster, "ann").await;
+        let timeline = elsewhere.timeline(&room);
+        until(async || same(status_name(&timeline.view().status), "live")).await?;
+        same(&timeline.view().unread, &0)
+    })
+    .await
+    .unwrap();
 }

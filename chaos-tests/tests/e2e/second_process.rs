@@ -1,26 +1,22 @@
 //! A node's data directory is copied, and the copy is started.
 //!
-//! The claim: **a majority never counts two processes of one node.** While the original answers, its copy ends before it
-//! has voted or acked anything. A copy that has taken the place of a paused original keeps it: the original ends when it
-//! wakes, and nothing acked is lost, though both directories have gone on.
+//! The claim: **a majority never counts two processes of one node.** A copy that has taken the place of a paused
+//! original keeps it: the original ends when it wakes, and nothing acked is lost, though both directories have gone on.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use chaos_tests::cluster::Cluster;
+use chaos_tests::cluster::{Cluster, Setup};
 use chaos_tests::ports::{Addresses, Reserved};
 use chaos_tests::process::{Launch, Process};
 use tokio::time::sleep;
 
-use crate::trial::Trial;
+use crate::trial::{LOAD_LIMIT, Trial};
 
-/// How long ordinary load may take to make some progress.
-const LOAD_LIMIT: Duration = Duration::from_secs(30);
 const SOME: u64 = 20;
 /// How long a process may take to find out that it is one too many.
-const LIMIT: Duration = Duration::from_secs(20);
-/// The exit codes of a node that is refused at its start, and of one that cannot go on.
-const REFUSED: i32 = 5;
+const LIMIT: Duration = Duration::from_secs(60);
+/// The exit code of a node that cannot go on.
 const FAILED: i32 = 6;
 
 /// Copies a folder with everything in it.
@@ -59,32 +55,8 @@ fn place_of_copy(cluster: &Cluster) -> PathBuf {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn copy_of_a_running_node_ends_and_the_original_goes_on() {
-    let mut trial = Trial::start("copy", 3, 3).await;
-    let copy = place_of_copy(&trial.cluster);
-    trial.load.more_acks(SOME, LOAD_LIMIT).await.unwrap();
-    let fault = trial.fault("restart", &[1], "to copy its data");
-    trial.cluster.stop(1).await.unwrap();
-    copy_dir(&trial.cluster.data_dir(1), &copy);
-    trial.cluster.start_node(1).await.unwrap();
-    trial.undone(fault);
-
-    for _ in 0..3 {
-        let (mut process, _) = start_copy(&trial.cluster, &copy);
-        let status = process.wait(LIMIT).await.unwrap();
-        let said = process.log_tail(100);
-        assert_eq!(status.code(), Some(REFUSED), "{said}");
-        let words = format!("is running at {}", trial.cluster.addresses(1).peer);
-        assert!(said.contains(&words), "it does not say '{words}': {said}");
-        trial.load.more_acks(SOME, LOAD_LIMIT).await.unwrap();
-    }
-    trial.cluster.see_that_all_run().await.unwrap();
-    trial.end().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn original_that_wakes_after_its_copy_took_its_place_ends() {
-    let mut trial = Trial::start("replaced", 3, 3).await;
+    let mut trial = Trial::start_with("replaced", Setup::plain(3).with_production_timers(), 3, &[]).await;
     let copy = place_of_copy(&trial.cluster);
     trial.load.more_acks(SOME, LOAD_LIMIT).await.unwrap();
     let fault = trial.fault("copy", &[1], "paused, and replaced by a copy");

@@ -1,23 +1,21 @@
-//! Three real nodes with certificates. The claims: **clients, redirects, relays and operators use TLS**, and each end says what is
-//! wrong when the other one is not trusted or speaks plain HTTP; and **certificates and their authority are renewed while nodes run**:
+//! Three real nodes with certificates. The claims: **certificates and their authority are renewed while nodes run**:
 //! open sockets go on, and no publish fails; and **a running cluster moves from its secret to certificates by rolling restarts**, after
 //! which the secret opens nothing, and an invitation brings a new machine in.
 
 use std::io::Write;
 use std::path::PathBuf;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
-use chaos_tests::cluster::Cluster;
+use chaos_tests::cluster::{Cluster, Setup};
 use chaos_tests::probe::Http;
 use futures::StreamExt;
 use roomkeeper_client::protocol::{Data, From};
-use roomkeeper_client::types::{Offset, RoomName};
 use roomkeeper_client::{Client, ClientConfig, Error, Event, Room, Roots, Route, message};
 use roomkeeper_tls::{Authority, Stream};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::time::sleep;
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -27,10 +25,10 @@ fn in_30_days() -> SystemTime {
 }
 
 /// Files of certificates, which nodes and clients read.
-struct Files(tempfile::TempDir);
+pub(crate) struct Files(tempfile::TempDir);
 
 impl Files {
-    fn path(&self, name: &str) -> PathBuf {
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.0.path().join(name)
     }
 
@@ -49,17 +47,17 @@ impl Files {
         std::fs::write(self.path("node.crt"), issued.certificate).unwrap();
     }
 
-    fn roots(&self) -> Roots {
+    pub(crate) fn roots(&self) -> Roots {
         Roots::read(&self.path("ca.crt")).unwrap()
     }
 }
 
 /// Their client URLs.
-fn urls(cluster: &Cluster) -> Vec<String> {
+pub(crate) fn urls(cluster: &Cluster) -> Vec<String> {
     cluster.urls().iter().map(|url| url.replace("http://", "https://")).collect()
 }
 
-async fn start() -> (Cluster, Files) {
+pub(crate) async fn start() -> (Cluster, Files) {
     let files = Files(tempfile::tempdir().unwrap());
     let (authority, _) = files.trust("first");
     files.issue(&authority);
@@ -71,18 +69,18 @@ async fn start() -> (Cluster, Files) {
         ("ROOMKEEPER_TLS_KEY", key.as_str()),
         ("ROOMKEEPER_CLUSTER_CA", ca.as_str()),
     ];
-    let mut cluster = Cluster::not_started(3).unwrap();
+    let mut cluster = Cluster::not_started(Setup::plain(3)).unwrap();
     cluster.change_settings(&settings, false);
     cluster.start_all().await.unwrap();
     (cluster, files)
 }
 
-async fn publish(room: &Room, text: &str) -> Result<(), Error> {
+pub(crate) async fn publish(room: &Room, text: &str) -> Result<(), Error> {
     room.publish(vec![message(Data::json_string(text))]).await.map(drop)
 }
 
 /// Reads from the beginning until that many messages have come.
-async fn see(room: &Room, count: usize) {
+pub(crate) async fn see(room: &Room, count: usize) {
     let mut subscription = room.subscribe(From::Beginning).await.unwrap();
     let mut seen = 0;
     while seen < count {
@@ -93,73 +91,13 @@ async fn see(room: &Room, count: usize) {
     assert_eq!(seen, count);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn everything_goes_over_tls_and_mistakes_are_explained() {
-    let (cluster, files) = start().await;
-    let (urls, roots) = (urls(&cluster), files.roots());
-    let map = cluster.client().cluster_map().await.unwrap();
-    assert!(map.nodes.iter().all(|node| urls.contains(&node.url)), "{:?}", map.nodes);
-    assert!(map.warnings.is_empty(), "{:?}", map.warnings);
-
-    // Redirected to the owner, or relayed to it.
-    for (n, route) in [Route::Redirect, Route::Frame, Route::Proxy].into_iter().enumerate() {
-        let config = ClientConfig { roots: roots.clone(), route, ..ClientConfig::new([urls[0].clone()]) };
-        let client = Client::new(config).unwrap();
-        for k in 0..12 {
-            let name: RoomName = format!("room-{n}-{k}").parse().unwrap();
-            let room = client.room(name.clone());
-            publish(&room, "hello").await.unwrap();
-            see(&room, 1).await;
-            assert_eq!(client.room_info(&name).await.unwrap().next, Offset(2));
-        }
-    }
-    let first = Http::trusting(&urls[0], &roots).unwrap();
-    for k in 0..12 {
-        let relayed = first.get(&format!("/v1/rooms/room-0-{k}/messages?route=proxy")).await.unwrap();
-        assert!(relayed.status == 200 && relayed.body.to_string().contains("hello"), "{relayed:?}");
-    }
-
-    let stranger = ClientConfig { deadline: Duration::from_secs(1), ..ClientConfig::new([urls[0].clone()]) };
-    let error = Client::new(stranger).unwrap().cluster_map().await.unwrap_err().to_string();
-    assert!(error.contains("an authority that is not among"), "{error}");
-    let plain = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("https://{}", plain.local_addr().unwrap());
-    let answering = async {
-        let (mut connection, _) = plain.accept().await.unwrap();
-        connection.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").await.unwrap();
-        connection
-    };
-    let client = Client::new(ClientConfig::new([url.clone()])).unwrap();
-    let (error, _) = tokio::join!(client.ready(&url), answering);
-    let error = error.unwrap_err();
-    assert!(
-        matches!(error, Error::Insecure { .. }) && error.to_string().contains("no TLS is spoken"),
-        "{error}"
-    );
-
-    let run = async |ca: bool| {
-        let mut command = Command::new(chaos_tests::binary::roomkeeper().unwrap());
-        command.args(["status", "--url", &urls[0]]);
-        if ca {
-            command.env("ROOMKEEPER_CA", files.path("ca.crt"));
-        }
-        let Output { stdout, stderr, .. } =
-            tokio::task::spawn_blocking(move || command.output()).await.unwrap().unwrap();
-        [stdout, stderr].map(|text| String::from_utf8(text).unwrap()).concat()
-    };
-    let said = run(true).await;
-    assert!(said.contains("healthy"), "{said}");
-    let said = run(false).await;
-    assert!(said.contains("--ca FILE"), "{said}");
-}
-
 /// How often each node's log says that it has read certificates again.
 fn renewals(cluster: &Cluster) -> Vec<usize> {
     let log = |k| std::fs::read_to_string(cluster.log(k)).unwrap();
     (0..cluster.size()).map(|k| log(k).matches("certificates have changed, and are used").count()).collect()
 }
 
-async fn until(mut is_so: impl AsyncFnMut() -> bool) {
+pub(crate) async fn until(mut is_so: impl AsyncFnMut() -> bool) {
     let begun = Instant::now();
     while !is_so().await {
         assert!(begun.elapsed() < LIMIT);

@@ -12,6 +12,9 @@ use chaos_tests::workload::{Plan, Workload};
 /// Beyond the load's own deadline: an operation that takes longer never ends.
 const GRACE: Duration = Duration::from_secs(5);
 
+/// How long the load may take to make progress, also across an outage. `make timing` measures what is promised.
+pub(crate) const LOAD_LIMIT: Duration = Duration::from_secs(60);
+
 /// A cluster under load.
 pub(crate) struct Trial {
     pub(crate) cluster: Cluster,
@@ -24,15 +27,16 @@ pub(crate) struct Trial {
 impl Trial {
     /// Starts `size` nodes, and a load on `rooms` rooms.
     pub(crate) async fn start(name: &str, size: usize, rooms: u32) -> Self {
-        Self::start_with(name, size, rooms, &[]).await
+        Self::start_with(name, Setup::plain(size), rooms, &[]).await
     }
 
-    /// The same with settings of the nodes: names of environment variables, and values.
-    pub(crate) async fn start_with(name: &str, size: usize, rooms: u32, settings: &[(&str, &str)]) -> Self {
+    /// The same with any cluster, and settings of the nodes: names of environment variables, and values.
+    pub(crate) async fn start_with(name: &str, setup: Setup, rooms: u32, settings: &[(&str, &str)]) -> Self {
         let (scratch, plan) = (Scratch::new().unwrap(), Plan::new(name, rooms));
-        let info = RunInfo::new(name, plan.seed, size).with_op_limit(plan.deadline + GRACE);
+        println!("{name}: seed {}", plan.seed);
+        let info = RunInfo::new(name, plan.seed, setup.size).with_op_limit(plan.deadline + GRACE);
         let run = Run::begin(scratch.path(), info).unwrap();
-        let cluster = Cluster::start_with_settings(Setup::plain(size), settings).await.unwrap();
+        let cluster = Cluster::start_with_settings(setup, settings).await.unwrap();
         let load = Workload::start(run.recorder(), cluster.urls(), plan.clone()).await.unwrap();
         Self { cluster, load, plan, run, scratch }
     }

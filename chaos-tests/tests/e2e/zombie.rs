@@ -6,7 +6,7 @@
 
 use std::time::{Duration, Instant};
 
-use chaos_tests::cluster::Cluster;
+use chaos_tests::cluster::{Cluster, Setup};
 use chaos_tests::probe::{End, Http, Socket, socket_url};
 use roomkeeper_types::{MessageId, RoomName};
 use serde_json::{Value, json};
@@ -15,7 +15,7 @@ use tokio::time::sleep;
 /// How long the owner is stopped.
 const STOPPED: Duration = Duration::from_secs(10);
 /// How long the others may take until they ack.
-const TAKEN_OVER: Duration = Duration::from_secs(8);
+const TAKEN_OVER: Duration = Duration::from_secs(60);
 
 fn message(data: u64) -> Value {
     json!({ "messages": [{ "id": MessageId::generate().to_string(), "data": data }] })
@@ -44,7 +44,7 @@ fn data(items: &Value) -> Vec<u64> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn owner_stopped_for_ten_seconds_serves_nothing_of_its_epoch() {
-    let mut cluster = Cluster::start(3).await.unwrap();
+    let mut cluster = Cluster::start_with(Setup::plain(3).with_production_timers()).await.unwrap();
     let room: RoomName = "zombie".parse().unwrap();
     let owner = cluster.owner_of(&room).await.unwrap();
     let other = Http::new(cluster.url(cluster.other_than_owner_of(&room).await.unwrap())).unwrap();

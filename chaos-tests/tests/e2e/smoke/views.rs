@@ -1,7 +1,7 @@
 //! Views of apps, watched through nodes that do not own the room. The claims: each change is pushed; who watches is told when the owner is
 //! lost, and sees the present value at the next one; a new version shows its views without an event.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use chaos_tests::cluster::Cluster;
 use chaos_tests::probe::{Http, Socket, socket_url};
@@ -12,13 +12,19 @@ use tokio::sync::watch::{Receiver, channel};
 use tokio::time::timeout;
 
 const ROOM: &str = "poll:lunch";
+const LIMIT: Duration = Duration::from_secs(60);
 
 async fn vote(socket: &mut Socket, user: &str, choice: &str) {
     let event = json!({ "type": "vote", "choice": choice });
     let publish =
         json!({ "room": ROOM, "messages": [{ "id": MessageId::generate().to_string(), "data": event }] });
     socket.ok("hello", json!({ "user": user })).await.unwrap();
-    socket.ok("publish", publish).await.unwrap();
+    let begun = Instant::now();
+    // The same id each time, so the vote counts once. After an unknown outcome a socket publishes again once it has left.
+    while let Err(error) = socket.call("publish", publish.clone()).await.unwrap() {
+        assert!(error["retry"] == true && begun.elapsed() < LIMIT, "{error}");
+        socket.ok("leave", json!({ "room": ROOM })).await.unwrap();
+    }
 }
 
 /// Votes over a socket of the user's own, as one user has one vote.
@@ -66,7 +72,7 @@ async fn follow(url: String) -> Receiver<Value> {
 
 async fn shows(values: &mut Receiver<Value>, expected: &Value) {
     let shown = values.wait_for(|value| value == expected);
-    let shown = timeout(Duration::from_secs(60), shown).await;
+    let shown = timeout(LIMIT, shown).await;
     assert!(matches!(shown, Ok(Ok(_))), "expected {expected}");
 }
 
@@ -110,7 +116,12 @@ async fn view_is_pushed_through_any_node_and_survives_its_owner_and_a_new_versio
     }
     for node in 0..3 {
         let http = Http::new(cluster.url(node)).unwrap();
-        let answer = http.get(&format!("/v1/rooms/{ROOM}/views/result?route=proxy")).await.unwrap();
+        let (path, begun) = (format!("/v1/rooms/{ROOM}/views/result?route=proxy"), Instant::now());
+        // The room may be moving back to the restarted node.
+        let mut answer = http.get(&path).await.unwrap();
+        while answer.status == 503 && begun.elapsed() < LIMIT {
+            answer = http.get(&path).await.unwrap();
+        }
         assert_eq!(answer.body, json!({ "value": expected }), "node {node}");
     }
 }

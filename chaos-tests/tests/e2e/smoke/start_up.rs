@@ -12,7 +12,7 @@ use chaos_tests::process::{Launch, Process, log_tail};
 use chaos_tests::scratch::Scratch;
 
 /// How long a refusal may take. Joining a cluster that does not answer takes longer, and is not tested here.
-const LIMIT: Duration = Duration::from_secs(20);
+const LIMIT: Duration = Duration::from_secs(60);
 
 const CONFIG: i32 = 3;
 const PORT: i32 = 4;

@@ -1,0 +1,11 @@
+//! The process tests of `make test`: few, and independent of the machine's speed.
+//!
+//! Their clusters have relaxed timers. They wait for conditions, never for a fixed time, and assert no latency.
+
+mod access;
+mod apps;
+mod failover;
+mod redirects;
+mod start_up;
+mod tls;
+mod views;
