@@ -27,6 +27,8 @@ struct Inner {
     begun_ms: AtomicU64,
     /// Whether a majority of the nodes' clocks was heard.
     is_known: AtomicBool,
+    /// Whether the system's wall clock is ignored.
+    is_steady: bool,
 }
 
 /// What a wall clock showed at a moment of this node's monotonic clock.
@@ -46,26 +48,40 @@ impl Reading {
 impl Default for Clock {
     /// This node's own clock, until others are heard.
     fn default() -> Self {
-        Self::starting(Reading::own())
+        Self::starting(Reading::own(), false)
     }
 }
 
 impl Clock {
-    fn starting(own: Reading) -> Self {
-        let begun_ms = AtomicU64::new(own.time.millis());
-        Self { inner: Arc::new(Inner { begun: own.at, begun_ms, is_known: AtomicBool::new(false) }) }
+    /// A clock that shows `start` now and follows the monotonic clock alone, so that tests can pause it.
+    #[must_use]
+    pub fn steady(start: Timestamp) -> Self {
+        Self::starting(Reading { time: start, at: Instant::now() }, true)
+    }
+
+    fn starting(own: Reading, is_steady: bool) -> Self {
+        let (begun_ms, is_known) = (AtomicU64::new(own.time.millis()), AtomicBool::new(false));
+        Self { inner: Arc::new(Inner { begun: own.at, begun_ms, is_known, is_steady }) }
+    }
+
+    fn own(&self) -> Reading {
+        if !self.inner.is_steady {
+            return Reading::own();
+        }
+        let at = Instant::now();
+        Reading { time: Timestamp(self.of_majority(at)), at }
     }
 
     /// The cluster's time. It may go back when clocks are corrected.
     #[must_use]
     pub fn now(&self) -> Timestamp {
-        self.time(Reading::own())
+        self.time(self.own())
     }
 
     /// By how many milliseconds this node's own clock is ahead of the majority's; negative if it is behind.
     #[must_use]
     pub fn ahead_ms(&self) -> i64 {
-        let own = Reading::own();
+        let own = self.own();
         own.time.millis().checked_signed_diff(self.of_majority(own.at)).unwrap_or(i64::MAX)
     }
 
@@ -143,7 +159,7 @@ mod tests {
         /// Starts when its own clock shows this.
         fn start(own: u64) -> Self {
             let begun = Instant::now();
-            Self { clock: Clock::starting(Reading { time: Timestamp(own), at: begun }), begun }
+            Self { clock: Clock::starting(Reading { time: Timestamp(own), at: begun }, false), begun }
         }
 
         /// A clock that shows `time` when the node has run for `ms`.

@@ -18,7 +18,6 @@
 
 mod app;
 mod audit;
-mod clock;
 mod config;
 mod courier;
 mod edge;

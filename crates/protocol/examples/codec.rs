@@ -1,6 +1,6 @@
 //! Times the JSON codec on the frames that most traffic consists of, in ns each.
 //! `codec [CASE [COUNT]]` runs one case COUNT times, for a profiler.
-#![allow(clippy::unwrap_used, reason = "an example")]
+#![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "an example that measures real time")]
 
 use std::hint::black_box;
 use std::time::{Duration, Instant};

@@ -148,7 +148,6 @@ const GATEWAY: &[&str] = &[
     "host",
     "metrics",
     "origins",
-    "clock",
 ];
 
 #[test]

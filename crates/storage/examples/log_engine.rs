@@ -5,13 +5,14 @@
 //! the call to the acknowledged sync.
 
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::Context;
 use bytes::Bytes;
 use roomkeeper_storage::LogEngine;
 use roomkeeper_types::{LogIndex, ReplicaId};
 use tokio::sync::{Mutex, oneshot};
+use tokio::time::Instant;
 
 const GROUPS: u64 = 32;
 const CALLERS_PER_GROUP: u64 = 2;

@@ -233,8 +233,8 @@ mod tests {
         assert_eq!(who.device(), Some("laptop"));
     }
 
-    #[test]
-    fn client_without_a_token_is_nobody_until_it_brings_one() {
+    #[tokio::test(start_paused = true)]
+    async fn client_without_a_token_is_nobody_until_it_brings_one() {
         let (access, mut who) = (asking(), Who::unknown());
         assert_eq!(who.current(access.now()).unwrap_err().code, ErrorCode::Unauthorized);
         let refused = who.hello(&hello(Some("ann"), None), &access, HERE).unwrap_err();

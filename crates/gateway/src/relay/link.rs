@@ -383,8 +383,8 @@ mod tests {
         assert!(!Pulse::default().is_ahead());
     }
 
-    #[test]
-    fn answer_counts_from_its_question() {
+    #[tokio::test(start_paused = true)]
+    async fn answer_counts_from_its_question() {
         for (sent, ahead) in [(0, true), (1_000, true), (1_500, false), (60_000, false)] {
             let pulse = Pulse { base: ago(100_000), until: AtomicU64::new(0) };
             pulse.answered(ago(sent));
@@ -392,8 +392,8 @@ mod tests {
         }
     }
 
-    #[test]
-    fn answer_to_an_older_question_takes_nothing_back() {
+    #[tokio::test(start_paused = true)]
+    async fn answer_to_an_older_question_takes_nothing_back() {
         let pulse = Pulse { base: ago(100_000), until: AtomicU64::new(0) };
         pulse.answered(ago(0));
         pulse.answered(ago(50_000));

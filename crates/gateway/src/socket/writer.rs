@@ -3,7 +3,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::future::poll_fn;
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -18,7 +18,6 @@ use tokio_tungstenite::tungstenite;
 use tokio_tungstenite::tungstenite::protocol::CloseFrame;
 use tokio_tungstenite::tungstenite::{Message, Utf8Bytes};
 
-use crate::clock;
 use crate::hub::{SubscriptionId, to_message};
 use crate::lane::{Conn, Outgoing, Patience, Unwritten};
 use crate::subscription::{Subscription, Turn};
@@ -409,8 +408,9 @@ where
 
 /// Rounds a pause up, so that one wake-up of a sleeping core serves many sockets.
 fn together(pause: Duration, ping_interval: Duration) -> Duration {
+    static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
     let step = (ping_interval / LOOKS_TOGETHER).as_millis().max(1);
-    let end = u128::from(clock::now().millis()) + pause.as_millis();
+    let end = (ORIGIN.elapsed() + pause).as_millis();
     let more = u64::try_from(step - end % step).unwrap_or_default();
     pause + Duration::from_millis(more)
 }

@@ -43,7 +43,7 @@ async fn admin_port(listen: &str, access: Access) -> Rest {
     Rest::new(&format!("http://{}", SocketAddr::from(([127, 0, 0, 1], port))))
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn web_page_cannot_change_anything_on_the_admin_port() {
     let evil = [("origin", "https://evil.example"), ("content-type", "text/plain;charset=UTF-8")];
     // What a page may send without asking, and the question of its browser before it sends more.
@@ -64,7 +64,7 @@ async fn web_page_cannot_change_anything_on_the_admin_port() {
     assert_eq!(rebound.post("/v1/change", json!({})).await.status, StatusCode::FORBIDDEN);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn program_of_the_machine_may_do_everything_on_loopback() {
     for host in ["127.0.0.1:7702", "localhost:7702", "node1.example:7702"] {
         let near = admin_port("127.0.0.1:0", open_access()).await.with("host", host);
@@ -76,7 +76,7 @@ async fn program_of_the_machine_may_do_everything_on_loopback() {
 }
 
 /// A misspelt one would have no effect: `?forced=true` asks for less than it seems to.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn query_parameter_that_a_path_does_not_know_is_refused_in_the_words_of_the_client_port() {
     let port = admin_port("127.0.0.1:0", open_access()).await.with(CHANGE.0, CHANGE.1);
     assert_eq!(port.get("/v1/events?after=3").await.status, StatusCode::OK);
@@ -94,7 +94,7 @@ async fn query_parameter_that_a_path_does_not_know_is_refused_in_the_words_of_th
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn every_refusal_is_an_error_in_json() {
     let port = admin_port("127.0.0.1:0", open_access()).await.with(CHANGE.0, CHANGE.1);
     let table = [
@@ -114,7 +114,7 @@ async fn every_refusal_is_an_error_in_json() {
 }
 
 /// Also if the room's owner is away for a moment, or its answer is lost.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn act_is_recorded_once_with_who_asked_and_what_came_of_it() {
     let cluster = Cluster::new(1);
     let hub = Hub::new();
@@ -169,7 +169,7 @@ async fn act_is_recorded_once_with_who_asked_and_what_came_of_it() {
     assert_eq!(reader.delete("/v1/rooms/~cluster:audit").await.code(), "forbidden");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn admin_port_that_others_reach_asks_for_a_role() {
     // Nobody can have a token here: `config check` refuses that, and the port does too.
     let open = admin_port("0.0.0.0:0", open_access()).await.with(CHANGE.0, CHANGE.1);

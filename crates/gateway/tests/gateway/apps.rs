@@ -66,7 +66,7 @@ pub(crate) async fn with_sum() -> (Cluster, Served, Client) {
     (cluster, node, client)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn clock_runs_one_entry_at_a_time_whichever_way_clients_come() {
     for way in Way::ALL {
         let (cluster, owner, other) = two_nodes().await;
@@ -92,7 +92,7 @@ async fn clock_runs_one_entry_at_a_time_whichever_way_clients_come() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn publish_over_http_is_answered_by_the_app() {
     let (cluster, owner, other) = two_nodes().await;
     cluster.deploy("sum", SUM);
@@ -119,7 +119,7 @@ async fn publish_over_http_is_answered_by_the_app() {
     assert_eq!((plain.status, plain.body.get("answers")), (StatusCode::OK, None));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn events_that_queue_are_handled_one_upon_the_other_in_their_order() {
     let (cluster, _node, mut client) = with_sum().await;
     answer(&mut client, "sum:a", add(1)).await;
@@ -143,7 +143,7 @@ async fn events_that_queue_are_handled_one_upon_the_other_in_their_order() {
     assert_eq!(announced.count(), 10);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn owner_lost_with_an_unknown_outcome_costs_no_event_and_doubles_none() {
     for way in Way::ALL {
         let (cluster, owner, other) = two_nodes().await;
@@ -172,7 +172,7 @@ async fn owner_lost_with_an_unknown_outcome_costs_no_event_and_doubles_none() {
 }
 
 /// The owner stays, but does not learn that its entry was applied. What it believes of the room is outdated then.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn event_with_an_unknown_outcome_is_answered_when_it_is_sent_again() {
     let (cluster, _node, mut client) = with_sum().await;
     let shard = cluster.shard_of("sum:a");
@@ -189,7 +189,7 @@ async fn event_with_an_unknown_outcome_is_answered_when_it_is_sent_again() {
 }
 
 /// The owner goes by what its last event left, and is wrong.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn room_that_is_not_what_its_last_event_left_gets_the_next_one_right() {
     let (_cluster, _node, mut client) = with_sum().await;
     let event = publish("sum:a", &[add(10)]);
@@ -205,7 +205,7 @@ async fn room_that_is_not_what_its_last_event_left_gets_the_next_one_right() {
 
 /// What an earlier attempt has stored, or may still store, must not be refused: here the second start of an entry, if it were
 /// taken for a new event.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn event_that_waits_in_the_log_is_not_refused_when_it_is_sent_again() {
     let (cluster, node) = one_node().await;
     cluster.deploy("clock", CLOCK);
@@ -226,7 +226,7 @@ async fn event_that_waits_in_the_log_is_not_refused_when_it_is_sent_again() {
 }
 
 /// A copy that was slow on its way is not accepted after its sender was told no.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn copy_of_a_refused_event_is_refused_whatever_the_room_is_by_then() {
     let (cluster, node) = one_node().await;
     cluster.deploy("clock", CLOCK);
@@ -239,7 +239,7 @@ async fn copy_of_a_refused_event_is_refused_whatever_the_room_is_by_then() {
     client.ok("publish", publish("clock:a", &[start("b", 4)])).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn app_that_fails_or_loops_costs_its_event_only() {
     let (_cluster, _node, mut client) = with_sum().await;
     for (n, kind) in (1..).zip(["loop", "fail", "refuse", "unknown"]) {
@@ -257,7 +257,7 @@ async fn app_that_fails_or_loops_costs_its_event_only() {
     assert_eq!(client.code("publish", hold).await, "bad_request");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn new_version_takes_over_between_two_events_and_a_broken_one_does_not() {
     let (cluster, _node, mut client) = with_sum().await;
     client.ok("join", json!({ "room": "sum:a" })).await;
@@ -284,7 +284,7 @@ async fn new_version_takes_over_between_two_events_and_a_broken_one_does_not() {
     client.messages_at_least(usize::try_from(sum).unwrap()).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn deleted_room_begins_anew() {
     let (_cluster, _node, mut client) = with_sum().await;
     for _ in 0..3 {
@@ -294,7 +294,7 @@ async fn deleted_room_begins_anew() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn room_created_with_an_app_has_it_whatever_its_name() {
     let (_cluster, _node, mut client) = with_sum().await;
     let create = |app: &str| json!({ "room": "total", "app": app });
@@ -304,7 +304,7 @@ async fn room_created_with_an_app_has_it_whatever_its_name() {
     assert_eq!(answer(&mut client, "total", add(5)).await, 10);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn room_cannot_be_created_with_another_app_than_its_name_says() {
     let (cluster, _node, mut client) = with_sum().await;
     cluster.deploy("clock", CLOCK);
@@ -313,7 +313,7 @@ async fn room_cannot_be_created_with_another_app_than_its_name_says() {
 }
 
 /// Stored as a plain message, the event would be unchecked, and readable even if the app keeps its inputs private.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn new_room_takes_no_event_while_its_app_is_removed_or_missing_on_the_node() {
     let (cluster, node, mut client) = with_sum().await;
     cluster.deploy("missing", "this is no TypeScript");
@@ -331,7 +331,7 @@ async fn new_room_takes_no_event_while_its_app_is_removed_or_missing_on_the_node
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn room_of_an_app_that_was_removed_is_read_and_takes_events_when_it_is_back() {
     let (cluster, node, mut client) = with_sum().await;
     cluster.deploy("clock", CLOCK);
@@ -350,7 +350,7 @@ async fn room_of_an_app_that_was_removed_is_read_and_takes_events_when_it_is_bac
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn private_events_are_seen_without_their_data_whichever_way_clients_come() {
     let private = SUM.replace("export default app({", "export default app({ inputs: 'private',");
     for way in Way::ALL {
@@ -374,7 +374,7 @@ async fn private_events_are_seen_without_their_data_whichever_way_clients_come()
 }
 
 /// Most events of the burst get a quick refusal, and other rooms, also those of the same app, hardly wait.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn burst_of_events_that_loop_costs_their_room_alone() {
     let (cluster, node, mut client) = with_sum().await;
     cluster.deploy("clock", CLOCK);
@@ -404,7 +404,7 @@ async fn burst_of_events_that_loop_costs_their_room_alone() {
     assert!(ran < 50, "{ran} events ran until they were stopped");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn event_whose_sender_has_given_up_does_not_run() {
     let (cluster, node, mut client) = with_sum().await;
     assert_eq!(answer(&mut client, "sum:a", add(1)).await, 1);
@@ -428,7 +428,7 @@ async fn event_whose_sender_has_given_up_does_not_run() {
 }
 
 /// A client that has reconnected has copies under way, and goes on behind them.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn nothing_overtakes_what_ended_with_an_overdue_copy() {
     let (cluster, node, mut client) = with_sum().await;
     cluster.deploy("clock", CLOCK);
@@ -465,7 +465,7 @@ async fn nothing_overtakes_what_ended_with_an_overdue_copy() {
     eve.ok("publish", stopped).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn room_without_an_app_is_looked_up_once_for_each_socket() {
     let (cluster, _node, mut client) = with_sum().await;
     let plain = "plain";
@@ -497,7 +497,7 @@ async fn room_without_an_app_is_looked_up_once_for_each_socket() {
 }
 
 /// A version that is close to the time limit loads only sometimes. At least one of these nearly always fails at first.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn version_that_does_not_load_at_first_is_tried_again() {
     let (cluster, node) = one_node().await;
     let apps: Vec<_> = (0..16).map(|n| format!("sum{n}")).collect();
@@ -513,7 +513,7 @@ async fn version_that_does_not_load_at_first_is_tried_again() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn stored_event_is_answered_while_its_room_rests() {
     let (cluster, node, mut client) = with_sum().await;
     let stored = publish("sum:a", &[add(1)]);

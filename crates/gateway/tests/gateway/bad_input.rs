@@ -104,7 +104,7 @@ async fn assert_log_is_empty(node: &Served) {
     assert_eq!(node.rest().get("/v1/rooms").await.body["rooms"], json!([]), "nothing reached the log");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn bad_frame_on_a_room_socket_is_refused_and_the_socket_lives_on() {
     let (_cluster, node) = one_node().await;
     let mut socket = node.room("a").await;
@@ -115,7 +115,7 @@ async fn bad_frame_on_a_room_socket_is_refused_and_the_socket_lives_on() {
     assert_eq!(socket.publish(None, json!(1)).await, 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn bad_frame_on_a_session_socket_is_refused_and_the_socket_lives_on() {
     let (_cluster, node) = one_node().await;
     let mut socket = node.client("/v1/ws").await;
@@ -127,7 +127,7 @@ async fn bad_frame_on_a_session_socket_is_refused_and_the_socket_lives_on() {
     assert_eq!(socket.publish(Some("a"), json!(1)).await, 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn hello_after_a_command_cannot_change_the_user() {
     let (_cluster, node) = one_node().await;
     let mut socket = node.room("a").await;
@@ -137,7 +137,7 @@ async fn hello_after_a_command_cannot_change_the_user() {
     assert_eq!(socket.ok("hello", json!({ "user": "ann" })).await["user"], "ann");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn frame_over_the_limit_is_too_large_and_closes() {
     let (_cluster, node) = one_node().await;
     for path in ["/v1/rooms/a/ws", "/v1/ws"] {
@@ -156,7 +156,7 @@ async fn frame_over_the_limit_is_too_large_and_closes() {
     assert_log_is_empty(&node).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn frame_that_is_not_utf8_closes_as_a_protocol_error() {
     use tokio_tungstenite::tungstenite::protocol::frame::Frame as RawFrame;
     use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
@@ -170,7 +170,7 @@ async fn frame_that_is_not_utf8_closes_as_a_protocol_error() {
     assert_eq!(ended.0, Some(4502));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn binary_frame_on_a_json_socket_is_refused_and_the_socket_lives_on() {
     let (_cluster, node) = one_node().await;
     let mut socket = node.room("a").await;
@@ -180,7 +180,7 @@ async fn binary_frame_on_a_json_socket_is_refused_and_the_socket_lives_on() {
     assert_eq!(socket.publish(None, json!(1)).await, 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn bytes_that_are_no_protobuf_are_refused_and_the_socket_lives_on() {
     let (_cluster, node) = one_node().await;
     let offer = [("sec-websocket-protocol", Codec::Proto.subprotocol())];
@@ -196,7 +196,7 @@ async fn bytes_that_are_no_protobuf_are_refused_and_the_socket_lives_on() {
     assert_log_is_empty(&node).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn handshake_with_an_unknown_subprotocol_is_refused() {
     let (_cluster, node) = one_node().await;
     let offer = [("sec-websocket-protocol", "graphql-ws")];
@@ -206,7 +206,7 @@ async fn handshake_with_an_unknown_subprotocol_is_refused() {
     assert_eq!(refused.status(), 400);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn query_parameter_without_effect_is_refused_and_the_known_ones_are_named() {
     let (_cluster, node) = one_node().await;
     node.rest().put("/v1/rooms/a").await;
@@ -222,7 +222,7 @@ async fn query_parameter_without_effect_is_refused_and_the_known_ones_are_named(
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn hello_tells_a_developer_what_had_no_effect() {
     let (_cluster, node) = one_node().await;
     for (hello, hint) in [

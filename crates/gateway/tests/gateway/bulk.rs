@@ -164,7 +164,7 @@ impl Refused {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn publish_that_is_refused_names_each_message_that_is_why_and_stores_none() {
     let mut site = Site::new().await;
     let before = site.room().await;
@@ -198,7 +198,7 @@ async fn publish_that_is_refused_names_each_message_that_is_why_and_stores_none(
 }
 
 /// A known id is another message's, whichever of its sender and its data differs, in a batch as large as may be.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn publish_with_one_message_of_somebody_else_names_it_among_a_thousand() {
     let site = Site::new().await;
     for way in Way::ALL {
@@ -211,7 +211,7 @@ async fn publish_with_one_message_of_somebody_else_names_it_among_a_thousand() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn publish_on_condition_is_stored_whole_or_not_at_all_and_again_as_it_was() {
     for way in Way::ALL {
         let (_cluster, owner, other) = two_nodes().await;

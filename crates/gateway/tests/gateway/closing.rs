@@ -24,7 +24,7 @@ async fn close(mut client: Client, code: u16) -> Option<u16> {
     answered
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn close_frame_is_answered_with_its_own_code_on_every_socket() {
     for way in Way::ALL {
         let (_cluster, owner, other) = two_nodes().await;
@@ -37,7 +37,7 @@ async fn close_frame_is_answered_with_its_own_code_on_every_socket() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn close_frame_of_a_client_with_much_to_read_is_answered_behind_that() {
     for way in Way::ALL {
         let (_cluster, owner, other) = two_nodes().await;

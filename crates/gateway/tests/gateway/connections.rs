@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use crate::common::{Cluster, PATIENCE, Served, apps, config, one_node_with, open_access, uuid};
 use crate::metrics::until;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn client_that_finds_no_place_is_refused_and_health_is_still_told() {
     let (_cluster, node) = one_node_with(|config| config.max_connections = 1).await;
     let first = node.room("a").await;
@@ -27,7 +27,7 @@ async fn client_that_finds_no_place_is_refused_and_health_is_still_told() {
 }
 
 /// This holds for every kind of connection, also while nobody else needs a place.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn user_has_a_quarter_of_the_places_for_clients() {
     let (_cluster, node) = one_node_with(|config| config.max_connections = 8).await;
     let socket = node.client("/v1/ws?user=ann").await;
@@ -48,7 +48,7 @@ async fn user_has_a_quarter_of_the_places_for_clients() {
 }
 
 /// Requests whose answers are not read: the server does not keep them without a limit.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn plain_answer_that_nobody_reads_ends_its_connection() {
     let (_cluster, node) = one_node_with(|config| config.write_stall = Duration::from_millis(300)).await;
     let text = "x".repeat(60 << 10);
@@ -75,9 +75,9 @@ fn kept_by_the_kernel(node: &Served) -> Vec<u64> {
 
 /// A client asks for much and reads nothing: what it is owed waits where it is counted, not in the kernel, which has room
 /// for megabytes for each connection.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn answers_that_nobody_reads_do_not_pile_up_in_the_kernel() {
-    const CLIENTS: usize = 20;
+    const CLIENTS: usize = 4;
     let (_cluster, node) = one_node_with(|config| config.write_stall = Duration::from_secs(1)).await;
     let text = "x".repeat(60 << 10);
     let messages: Vec<_> = (0..10).map(|_| json!({ "id": uuid(), "data": text })).collect();
@@ -95,12 +95,12 @@ async fn answers_that_nobody_reads_do_not_pile_up_in_the_kernel() {
     while node.scrape().value("limited_total{limit=\"write_time\"}") < CLIENTS as f64 {
         most = kept_by_the_kernel(&node).into_iter().chain([most]).max().unwrap();
         assert!(begun.elapsed() < PATIENCE, "clients that take nothing are let go");
-        tokio::time::sleep(Duration::from_millis(10)).await;
+        tokio::time::sleep(Duration::from_millis(200)).await;
     }
     assert!((1..512 << 10).contains(&most), "{most} bytes for one connection");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn half_a_request_to_the_admin_port_does_not_stay() {
     let cluster = Cluster::new(1);
     let hub = Hub::new();

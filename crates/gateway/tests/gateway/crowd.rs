@@ -36,7 +36,7 @@ fn check(pushes: &[Value], took_ms: u128) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn thousand_that_come_at_once_are_told_in_batches_and_by_their_number() {
     let (_cluster, owner, other) = two_nodes().await;
     let told = json!({ "presence": true });

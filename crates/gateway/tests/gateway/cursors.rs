@@ -19,7 +19,7 @@ fn commit(offset: u64) -> Value {
     json!({ "room": "a", "consumer": "c", "offset": offset })
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn commit_never_goes_back_and_0_reads() {
     for way in Way::ALL {
         let (_cluster, owner, other) = two_nodes().await;
@@ -38,7 +38,7 @@ async fn commit_never_goes_back_and_0_reads() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn commit_in_a_former_life_is_recreated_and_the_new_one_begins_at_0() {
     for way in Way::ALL {
         let (_cluster, owner, other) = two_nodes().await;
@@ -56,7 +56,7 @@ async fn commit_in_a_former_life_is_recreated_and_the_new_one_begins_at_0() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn join_from_committed_goes_on_behind_it_and_says_what_is_unread() {
     for way in Way::ALL {
         let (_cluster, owner, other) = two_nodes().await;
@@ -84,7 +84,7 @@ async fn join_from_committed_goes_on_behind_it_and_says_what_is_unread() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn join_from_committed_below_what_is_kept_is_trimmed_and_names_the_first() {
     for way in Way::ALL {
         let (cluster, owner, other) = two_nodes().await;
@@ -105,7 +105,7 @@ async fn join_from_committed_below_what_is_kept_is_trimmed_and_names_the_first()
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn cursor_by_rest_is_the_same_at_every_node() {
     let (_cluster, owner, other) = two_nodes().await;
     let mut writer = owner.client("/v1/ws").await;
@@ -128,7 +128,7 @@ async fn cursor_by_rest_is_the_same_at_every_node() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn credit_is_never_exceeded_and_raised_by_commit_and_credit() {
     for way in Way::ALL {
         let (_cluster, owner, other) = two_nodes().await;
@@ -158,7 +158,7 @@ async fn credit_is_never_exceeded_and_raised_by_commit_and_credit() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn credit_of_0_gets_nothing_until_it_is_granted() {
     for way in Way::ALL {
         let (_cluster, owner, other) = two_nodes().await;
@@ -176,7 +176,7 @@ async fn credit_of_0_gets_nothing_until_it_is_granted() {
 }
 
 /// The client sent it before it heard of the move. An error would end its subscription for good.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn credit_that_crosses_a_move_is_no_error() {
     // A room socket takes the same path, but may be closed before it has read the command.
     for way in [Way::Session, Way::FarSession] {
@@ -193,7 +193,7 @@ async fn credit_that_crosses_a_move_is_no_error() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn credit_without_a_join_that_has_some_is_bad_request() {
     for way in Way::ALL {
         let (_cluster, owner, other) = two_nodes().await;
@@ -209,7 +209,7 @@ async fn credit_without_a_join_that_has_some_is_bad_request() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn users_who_name_their_consumers_alike_have_a_cursor_each() {
     for way in Way::ALL {
         let (_cluster, owner, other) = two_nodes().await;
@@ -235,7 +235,7 @@ async fn users_who_name_their_consumers_alike_have_a_cursor_each() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn cursor_of_another_user_is_read_and_set_back_by_its_name() {
     for way in Way::ALL {
         let (_cluster, owner, other) = two_nodes().await;
@@ -254,7 +254,7 @@ async fn cursor_of_another_user_is_read_and_set_back_by_its_name() {
 }
 
 /// The client has processed nothing by that.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn commit_to_another_users_cursor_gives_no_credit() {
     for way in Way::ALL {
         let (_cluster, owner, other) = two_nodes().await;

@@ -12,7 +12,7 @@ fn heartbeat() -> Value {
     json!({ "rooms": { "a": { "here": true, "seen": [] } } })
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn listener_in_a_room_that_is_deleted_is_told_behind_its_last_message() {
     let joins = [json!({}), json!({ "credit": 2 }), json!({ "isolation": "uncommitted" })];
     Way::each(async |way| {
@@ -57,7 +57,7 @@ async fn listener_in_a_room_that_is_deleted_is_told_behind_its_last_message() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn heartbeat_without_a_number_is_answered_when_its_room_was_deleted() {
     let (_cluster, owner, _other) = two_nodes().await;
     let mut socket = owner.room("a").await;

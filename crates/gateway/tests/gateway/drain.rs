@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use crate::common::{Client, two_nodes, uuid};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn draining_node_is_not_ready_and_serves_on() {
     let (_cluster, first, _second) = two_nodes().await;
     assert_eq!(first.rest().get("/readyz").await.status, 200);
@@ -21,7 +21,7 @@ async fn draining_node_is_not_ready_and_serves_on() {
     assert_eq!(first.room("a").await.publish(None, json!(2)).await, 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn rooms_of_a_draining_node_are_sent_to_their_new_owner() {
     let (cluster, first, second) = two_nodes().await;
     let mut socket = first.room("a").await;
@@ -34,7 +34,7 @@ async fn rooms_of_a_draining_node_are_sent_to_their_new_owner() {
     assert_eq!(redirected.status, 307);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn sockets_that_are_left_are_closed() {
     let (cluster, first, second) = two_nodes().await;
     let mut sockets = Vec::new();
@@ -56,7 +56,7 @@ async fn sockets_that_are_left_are_closed() {
     first.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn dismissal_takes_no_longer_than_asked() {
     let (_cluster, first, _second) = two_nodes().await;
     let socket = first.client("/v1/ws").await;
@@ -66,7 +66,7 @@ async fn dismissal_takes_no_longer_than_asked() {
 }
 
 /// What a socket's client sent before the socket is closed is carried out, also what waits behind something else.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn commands_that_wait_when_their_socket_is_closed_are_served() {
     let (cluster, first, second) = two_nodes().await;
     cluster.set_owner(cluster.shard_of("a"), None);

@@ -38,7 +38,7 @@ async fn until(client: &mut Client, wanted: impl Fn(&Value) -> bool) -> Value {
 }
 
 /// The owner makes the client a member, and loses the room before it has answered.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn member_whose_join_was_not_answered_by_an_owner_that_lost_the_room_is_none() {
     Way::each(async |way| {
         for next in ["itself", "another"] {
@@ -67,7 +67,7 @@ async fn member_whose_join_was_not_answered_by_an_owner_that_lost_the_room_is_no
 }
 
 /// The owner's answer is on its way to the client's node when the client goes.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn member_whose_client_went_before_its_node_heard_of_the_join_leaves() {
     let (cluster, owner, other) = nodes().await;
     let (mut bob, _) = Way::Session.join((&owner, &other), "a", "bob", told()).await;

@@ -1,5 +1,7 @@
 //! Rooms that move while something is under way: it goes to the new owner, and nobody hears of it.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 
 use crate::common::{Client, Cluster, Log, Served, three_nodes, two_nodes, uuid};
@@ -43,7 +45,7 @@ async fn stored(node: &Served) -> Vec<Value> {
     items.as_array().unwrap().iter().map(|item| item["data"].clone()).collect()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn publishes_under_way_on_a_room_socket_are_stored_by_the_new_owner_in_order() {
     let (cluster, first, second) = two_nodes().await;
     let mut socket = first.room("a").await;
@@ -55,7 +57,7 @@ async fn publishes_under_way_on_a_room_socket_are_stored_by_the_new_owner_in_ord
     assert_eq!(stored(&second).await, [1, 2, 3, 4, 5]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn publish_sent_after_the_room_has_moved_is_still_answered() {
     let (cluster, first, second) = two_nodes().await;
     let mut socket = first.room("a").await;
@@ -72,7 +74,7 @@ async fn publish_sent_after_the_room_has_moved_is_still_answered() {
 }
 
 /// A client that does not read is eventually dropped by the former owner.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn socket_of_a_room_that_has_moved_is_closed_under_load_too() {
     let (cluster, first, second) = two_nodes().await;
     let mut socket = first.room("a").await;
@@ -83,6 +85,8 @@ async fn socket_of_a_room_that_has_moved_is_closed_under_load_too() {
             Ok(offset) => {
                 acked += 1;
                 assert_eq!(offset, acked);
+                // The clock stands still while the socket is busy.
+                tokio::time::advance(Duration::from_millis(10)).await;
             }
             Err(ended) => break ended,
         }
@@ -91,7 +95,7 @@ async fn socket_of_a_room_that_has_moved_is_closed_under_load_too() {
     assert!(acked > 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn publishes_under_way_without_a_new_owner_are_each_answered_unknown() {
     let (cluster, first, second) = two_nodes().await;
     let shard = cluster.shard_of("a");
@@ -112,7 +116,7 @@ async fn publishes_under_way_without_a_new_owner_are_each_answered_unknown() {
     assert_eq!(second.rest().get("/v1/rooms/a").await.code(), "not_found", "nothing of it was stored");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn publishes_under_way_on_a_session_socket_are_stored_by_the_new_owner_in_order() {
     let (cluster, [first, second, third]) = three_nodes().await;
     // From its own node to another one, from there to a third, and back to its own.
@@ -131,7 +135,7 @@ async fn publishes_under_way_on_a_session_socket_are_stored_by_the_new_owner_in_
     assert!(socket.rest_is_quiet().await, "who has not joined has nothing to join again");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn publishes_under_way_through_a_proxy_are_stored_by_the_new_owner_in_order() {
     let (cluster, [first, second, third]) = three_nodes().await;
     let mut socket = second.client("/v1/rooms/a/ws?route=proxy").await;
@@ -143,7 +147,7 @@ async fn publishes_under_way_through_a_proxy_are_stored_by_the_new_owner_in_orde
     drop(first);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn outcome_lost_with_its_owner_is_told_by_the_next_one() {
     let (cluster, first, second) = two_nodes().await;
     let shard = cluster.shard_of("a");
@@ -158,7 +162,7 @@ async fn outcome_lost_with_its_owner_is_told_by_the_next_one() {
     assert_eq!(reply["ok"]["duplicates"], json!([true]));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn publish_over_http_under_way_is_sent_to_the_new_owner() {
     let (cluster, first, second) = two_nodes().await;
     let shard = cluster.shard_of("a");
@@ -185,7 +189,7 @@ async fn publish_over_http_under_way_is_sent_to_the_new_owner() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn history_under_way_is_read_from_the_new_owner() {
     let (cluster, first, second) = two_nodes().await;
     let shard = cluster.shard_of("a");

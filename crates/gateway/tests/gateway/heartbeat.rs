@@ -34,7 +34,7 @@ async fn synced(client: &mut Client, count: usize) -> Vec<u64> {
     offsets
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn heartbeat_that_leaves_out_three_gets_exactly_those_and_one_that_lists_all_nothing() {
     Way::each(async |way| {
         let (_cluster, owner, other) = two_nodes().await;
@@ -67,7 +67,7 @@ async fn heartbeat_that_leaves_out_three_gets_exactly_those_and_one_that_lists_a
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn heartbeat_of_a_client_that_joined_late_asks_for_nothing_older() {
     for way in Way::ALL {
         let (_cluster, owner, other) = two_nodes().await;
@@ -83,7 +83,7 @@ async fn heartbeat_of_a_client_that_joined_late_asks_for_nothing_older() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn heartbeat_after_a_change_of_owner_gets_what_the_former_one_had_sent() {
     for way in Way::ALL {
         let (cluster, first, second) = two_nodes().await;
@@ -106,7 +106,7 @@ async fn heartbeat_after_a_change_of_owner_gets_what_the_former_one_had_sent() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn heartbeat_of_a_socket_that_outlived_the_owner_gets_what_the_former_one_had_sent() {
     for way in [Way::Session, Way::FarSession, Way::FarProto] {
         let (cluster, first, second) = two_nodes().await;
@@ -125,7 +125,7 @@ async fn heartbeat_of_a_socket_that_outlived_the_owner_gets_what_the_former_one_
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn heartbeat_in_its_short_form_is_answered_only_if_it_has_an_id() {
     for way in [Way::Room, Way::ProxiedRoom] {
         let (_cluster, owner, other) = two_nodes().await;
@@ -152,7 +152,7 @@ async fn heartbeat_in_its_short_form_is_answered_only_if_it_has_an_id() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn heartbeat_about_rooms_that_are_not_joined_or_not_the_sockets_own() {
     for way in Way::ALL {
         let (_cluster, owner, other) = two_nodes().await;
@@ -173,7 +173,7 @@ async fn heartbeat_about_rooms_that_are_not_joined_or_not_the_sockets_own() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn heartbeat_keeps_to_the_credit() {
     for way in Way::ALL {
         let (_cluster, owner, other) = two_nodes().await;
@@ -190,7 +190,7 @@ async fn heartbeat_keeps_to_the_credit() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn short_heartbeat_out_of_bounds_is_refused_once_and_the_socket_goes_on() {
     let uuids = |count: usize| -> Vec<String> { (0..count).map(|_| uuid()).collect() };
     for way in [Way::Room, Way::ProxiedRoom] {
@@ -251,7 +251,7 @@ async fn short_heartbeat_out_of_bounds_is_refused_once_and_the_socket_goes_on() 
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn first_heartbeat_is_held_to_the_session_that_is_taken_up_by_every_way_and_isolation() {
     Way::each(async |way| {
         for isolation in ["committed", "uncommitted"] {

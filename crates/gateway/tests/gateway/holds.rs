@@ -22,7 +22,7 @@ fn ids_of(push: &Value, kind: &str) -> Vec<String> {
     items.iter().map(|item| item["id"].as_str().unwrap().to_owned()).collect()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn publish_that_is_held_has_no_offsets_until_it_is_confirmed() {
     for way in Way::ALL {
         let (_cluster, owner, other) = two_nodes().await;
@@ -49,7 +49,7 @@ async fn publish_that_is_held_has_no_offsets_until_it_is_confirmed() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn hold_of_another_user_is_forbidden() {
     for way in Way::ALL {
         let (_cluster, owner, other) = two_nodes().await;
@@ -67,7 +67,7 @@ async fn hold_of_another_user_is_forbidden() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn reader_of_what_is_uncommitted_sees_each_hold_and_what_becomes_of_it() {
     for way in Way::ALL {
         let (cluster, owner, other) = two_nodes().await;
@@ -109,7 +109,7 @@ async fn reader_of_what_is_uncommitted_sees_each_hold_and_what_becomes_of_it() {
 }
 
 /// Held and confirmed at once, time after time: the one is heard of before the other, whatever sockets lie between.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn hold_is_heard_of_before_it_is_confirmed() {
     for way in Way::ALL {
         let (_cluster, owner, other) = two_nodes().await;
@@ -137,7 +137,7 @@ async fn hold_is_heard_of_before_it_is_confirmed() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn reader_of_what_is_committed_sees_a_hold_only_when_it_is_confirmed() {
     for way in Way::ALL {
         let (_cluster, owner, other) = two_nodes().await;
@@ -155,7 +155,7 @@ async fn reader_of_what_is_committed_sees_a_hold_only_when_it_is_confirmed() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn history_of_what_is_uncommitted_ends_with_the_open_holds() {
     for way in Way::ALL {
         let (_cluster, owner, other) = two_nodes().await;
@@ -173,7 +173,7 @@ async fn history_of_what_is_uncommitted_ends_with_the_open_holds() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn hold_by_rest_is_confirmed_and_rolled_back_at_every_node() {
     let (_cluster, owner, other) = two_nodes().await;
     for (n, node) in [&owner, &other].into_iter().enumerate() {
@@ -196,7 +196,7 @@ async fn hold_by_rest_is_confirmed_and_rolled_back_at_every_node() {
 
 /// One that does not read while more happens than is kept for it: it is sent away, and gets what is open by joining
 /// again.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn reader_of_what_is_uncommitted_that_is_too_slow_is_sent_away_and_misses_nothing() {
     let (_cluster, owner, _other) = two_nodes().await;
     let mut slow: Client = owner.client("/v1/ws").await;

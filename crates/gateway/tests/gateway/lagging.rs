@@ -1,9 +1,5 @@
 //! Subscribers that are far behind: they get all messages, and everything else as soon as others.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
-
 use futures::StreamExt;
 use serde_json::{Value, json};
 use tokio_tungstenite::tungstenite::Message;
@@ -22,35 +18,11 @@ fn fill(cluster: &Cluster, room: &str, count: usize) {
     }
 }
 
-/// Messages keep coming to these rooms until it is dropped.
-struct Chatter(Arc<AtomicBool>);
-
-impl Chatter {
-    fn in_rooms(cluster: &Cluster, rooms: &'static [&'static str]) -> Self {
-        let (over, cluster) = (Arc::<AtomicBool>::default(), cluster.clone());
-        let talks = over.clone();
-        tokio::spawn(async move {
-            while !talks.load(Ordering::Relaxed) {
-                for room in rooms {
-                    cluster.append(cluster.shard_of(room), room, json!("hello"));
-                }
-                tokio::time::sleep(Duration::from_micros(200)).await;
-            }
-        });
-        Self(over)
-    }
-}
-
-impl Drop for Chatter {
-    fn drop(&mut self) {
-        self.0.store(true, Ordering::Relaxed);
-    }
-}
-
-/// Reads on until `wanted` comes. Returns how many bytes came before it.
-async fn read_until(client: &mut Client, wanted: impl Fn(&Value) -> bool) -> usize {
+/// Reads on until `wanted` comes, while room "a" gets a new message for each frame. Returns how many bytes came before it.
+async fn read_until(cluster: &Cluster, client: &mut Client, wanted: impl Fn(&Value) -> bool) -> usize {
     let mut bytes = 0;
     loop {
+        cluster.append(cluster.shard_of("a"), "a", json!("hello"));
         let Some(Ok(Message::Text(text))) = client.socket.next().await else { panic!("the socket ended") };
         if wanted(&serde_json::from_str(&text).unwrap()) {
             return bytes;
@@ -59,38 +31,38 @@ async fn read_until(client: &mut Client, wanted: impl Fn(&Value) -> bool) -> usi
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn replies_to_a_subscriber_that_lags_do_not_wait_for_its_messages() {
     for path in ["/v1/ws", "/v1/rooms/a/ws"] {
         let (cluster, node) = one_node().await;
         fill(&cluster, "a", OLD);
         let mut socket = node.client(path).await;
         socket.ok("join", json!({ "room": "a", "from": "beginning" })).await;
-        let _chatter = Chatter::in_rooms(&cluster, &["a"]);
         let mut read = 0;
         while read < OLD * BYTES / 2 {
             let id = socket.send("hello", json!({})).await;
-            let before = read_until(&mut socket, |frame| frame["id"] == id).await;
+            let before = read_until(&cluster, &mut socket, |frame| frame["id"] == id).await;
             assert!(before < BUFFERED, "{path}: {before} bytes came before a reply, after {read}");
             read += before;
         }
         let left = socket.send("leave", json!({ "room": "a" })).await;
-        let before = read_until(&mut socket, |frame| frame["id"] == left).await;
+        let before = read_until(&cluster, &mut socket, |frame| frame["id"] == left).await;
         assert!(before < BUFFERED, "{path}: {before} bytes came before the room was left");
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn room_far_behind_does_not_hold_up_the_other_rooms_of_its_socket() {
     let (cluster, node) = one_node().await;
     fill(&cluster, "a", OLD);
     let mut socket = node.client("/v1/ws").await;
     socket.ok("join", json!({ "room": "b" })).await;
     socket.ok("join", json!({ "room": "a", "from": "beginning" })).await;
-    let _chatter = Chatter::in_rooms(&cluster, &["a"]);
-    read_until(&mut socket, |frame| frame["messages"]["items"][0]["offset"].as_u64() > Some(OLD as u64 / 3))
-        .await;
+    read_until(&cluster, &mut socket, |frame| {
+        frame["messages"]["items"][0]["offset"].as_u64() > Some(OLD as u64 / 3)
+    })
+    .await;
     cluster.append(cluster.shard_of("b"), "b", json!("now"));
-    let before = read_until(&mut socket, |frame| frame["messages"]["room"] == "b").await;
+    let before = read_until(&cluster, &mut socket, |frame| frame["messages"]["room"] == "b").await;
     assert!(before < BUFFERED, "{before} bytes of one room came before a message of the other");
 }

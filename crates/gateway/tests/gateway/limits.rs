@@ -15,7 +15,7 @@ use crate::common::{Cluster, Served, config, one_node, one_node_with, uuid};
 
 /// A client that sends and never reads is held up by its own socket: neither its commands nor their replies pile
 /// up in the server. Then it reads, and every command has its reply.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn client_that_takes_no_replies_is_not_read_any_more() {
     let (_cluster, node) = one_node().await;
     let filler = "x".repeat(4000);
@@ -43,7 +43,7 @@ async fn client_that_takes_no_replies_is_not_read_any_more() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn silent_client_is_closed_and_one_that_answers_pings_is_not() {
     let cluster = Cluster::new(1);
     let interval = Duration::from_millis(200);
@@ -66,7 +66,7 @@ async fn silent_client_is_closed_and_one_that_answers_pings_is_not() {
     assert_eq!(pushed, [1]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn session_socket_has_so_many_rooms_and_no_more() {
     let cluster = Cluster::new(4);
     let node = Served::start(&cluster, GatewayConfig { max_rooms_per_socket: 2, ..config() }).await;
@@ -86,7 +86,7 @@ async fn session_socket_has_so_many_rooms_and_no_more() {
     assert_eq!(socket.publish(Some("c"), json!(1)).await, 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn publish_of_the_largest_size_is_taken_and_delivered() {
     let (_cluster, node) = one_node().await;
     let mut socket = node.room("a").await;
@@ -103,7 +103,7 @@ async fn publish_of_the_largest_size_is_taken_and_delivered() {
     assert_eq!(page["next"], count + 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn size_above_its_limit_is_refused_and_counted_by_which_it_was() {
     let (_cluster, node) = one_node_with(|config| {
         config.limits = Limits { max_frame: 4096, max_message: 64, max_batch: 2 };
@@ -133,7 +133,7 @@ async fn size_above_its_limit_is_refused_and_counted_by_which_it_was() {
 }
 
 /// Clients that send a head byte by byte, or nothing at all.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn head_that_is_not_there_in_time_ends_its_connection() {
     let timeout = Duration::from_millis(300);
     let (_cluster, node) = one_node_with(|config| config.head_timeout = timeout).await;

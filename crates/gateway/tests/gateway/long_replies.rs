@@ -26,7 +26,7 @@ async fn ids_until(reader: &mut Client, count: usize) -> Vec<String> {
 }
 
 /// Each message is a byte long, and what stands around it is not.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn list_with_first_pages_comes_in_parts_from_every_node() {
     let (_cluster, owner, other) = two_nodes().await;
     let mut writer = owner.client("/v1/ws").await;
@@ -58,7 +58,7 @@ async fn list_with_first_pages_comes_in_parts_from_every_node() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn history_counts_what_stands_around_its_messages() {
     let (_cluster, owner, _other) = two_nodes().await;
     let mut writer = owner.client("/v1/ws").await;
@@ -78,7 +78,7 @@ async fn history_counts_what_stands_around_its_messages() {
 }
 
 /// Many small holds of a day each used to keep everybody from joining.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn reader_of_what_is_uncommitted_gets_all_open_holds_however_many_there_are() {
     let (_cluster, owner, other) = two_nodes().await;
     let mut eve = owner.client("/v1/ws").await;
@@ -113,7 +113,7 @@ fn synced(pushes: &[Value]) -> Vec<u64> {
 }
 
 /// A heartbeat of 50 bytes fetched everything of the last minute, as often as it was sent.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn heartbeats_fetch_a_bounded_part_at_a_time_and_all_in_the_end() {
     Way::each(async |way| {
         let (_cluster, owner, other) = two_nodes().await;

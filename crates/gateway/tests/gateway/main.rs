@@ -1,4 +1,6 @@
 //! Gateways over a cluster in memory, seen from outside: by the sockets and the HTTP of clients.
+//!
+//! Every test runs on paused time (`common/clock.rs`): a sleep is an exact step of that clock, and computing takes no time.
 
 #![allow(clippy::unwrap_used, reason = "allowed in tests; clippy knows only functions with #[test] as such")]
 

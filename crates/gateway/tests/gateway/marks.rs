@@ -24,7 +24,7 @@ fn batch(room: &str) -> Value {
     json!({ "room": room, "messages": messages })
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn commands_of_a_marked_connection_are_limited() {
     let (_cluster, node) = node(|config| config.rates.commands_per_connection = 5).await;
     for mark in MARKS {
@@ -39,7 +39,7 @@ async fn commands_of_a_marked_connection_are_limited() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn messages_of_a_user_over_a_marked_connection_are_limited() {
     let (_cluster, node) = node(|config| config.rates.messages_per_user = 5).await;
     for mark in MARKS {
@@ -54,7 +54,7 @@ async fn messages_of_a_user_over_a_marked_connection_are_limited() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn marked_sockets_of_a_user_and_their_rooms_are_counted() {
     let limits = |config: &mut GatewayConfig| {
         config.max_connections_per_user = Some(1);
@@ -74,7 +74,7 @@ async fn marked_sockets_of_a_user_and_their_rooms_are_counted() {
 }
 
 /// A user's own rooms stay out of reach.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn marked_client_is_no_node() {
     let (cluster, node) = node(|_| {}).await;
     cluster.append(cluster.shard_of("~ann:notes"), "~ann:notes", json!(1));

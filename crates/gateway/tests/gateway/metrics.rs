@@ -7,7 +7,7 @@ use http::StatusCode;
 use roomkeeper_gateway::GatewayConfig;
 use serde_json::json;
 
-use crate::common::{Client, Cluster, Served, config, one_node, two_nodes, uuid};
+use crate::common::{Client, Cluster, Log, Served, config, one_node, two_nodes, uuid};
 
 /// Every metric of docs/operations.md, with its type.
 const DOCUMENTED: [(&str, &str); 20] = [
@@ -46,7 +46,7 @@ pub(crate) async fn until(node: &Served, sample: &str, value: f64) {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn every_documented_metric_is_there_before_anything_happens() {
     let (_cluster, node) = one_node().await;
     let scrape = node.scrape();
@@ -58,7 +58,7 @@ async fn every_documented_metric_is_there_before_anything_happens() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn connections_and_subscriptions_are_counted_while_they_last() {
     let (_cluster, node) = one_node().await;
     let mut room = node.room("a").await;
@@ -84,13 +84,20 @@ async fn connections_and_subscriptions_are_counted_while_they_last() {
     until(&node, "sockets_closed_total{code=\"gone\"}", 3.0).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn commands_are_counted_by_their_outcome_over_sockets_and_http() {
-    let (_cluster, node) = one_node().await;
+    let (cluster, node) = one_node().await;
     let mut socket = node.room("a").await;
     let id = uuid();
     let batch = json!({ "messages": [{ "id": id, "data": 1 }, { "id": uuid(), "data": 2 }] });
-    socket.ok("publish", batch.clone()).await;
+    let shard = cluster.shard_of("a");
+    cluster.set_log(shard, Log::Stalls);
+    let slow_log = async {
+        cluster.submitted(shard, 1).await;
+        tokio::time::advance(Duration::from_millis(250)).await;
+        cluster.set_log(shard, Log::Works);
+    };
+    tokio::join!(socket.ok("publish", batch.clone()), slow_log);
     socket.ok("publish", batch.clone()).await;
     let reused = json!({ "messages": [{ "id": id, "data": 3 }] });
     assert_eq!(socket.code("publish", reused).await, "conflict");
@@ -121,12 +128,12 @@ async fn commands_are_counted_by_their_outcome_over_sockets_and_http() {
     assert_eq!(scrape.value("messages_published_total"), 2.0, "those known are not stored again");
     assert_eq!(scrape.value("publish_duration_seconds_count{owner=\"n1\"}"), 4.0);
     assert_eq!(scrape.value("publish_duration_seconds_bucket{owner=\"n1\",le=\"+Inf\"}"), 4.0);
-    assert!(scrape.value("publish_duration_seconds_sum{owner=\"n1\"}") > 0.0);
+    assert!(scrape.value("publish_duration_seconds_sum{owner=\"n1\"}") >= 0.25);
     assert!(scrape.value("sockets_received_bytes_total") > 300.0);
     assert!(scrape.value("sockets_sent_bytes_total") > 200.0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn messages_delivered_are_counted_whether_from_memory_or_from_the_log() {
     let (_cluster, node) = one_node().await;
     let mut writer = node.room("a").await;
@@ -144,7 +151,7 @@ async fn messages_delivered_are_counted_whether_from_memory_or_from_the_log() {
     assert_eq!((scrape.value("messages_delivered_total"), scrape.value("log_pages_total")), (4.0, 1.0));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn redirects_and_relays_are_counted_by_their_way() {
     let (_cluster, owner, other) = two_nodes().await;
     assert_eq!(other.rest().get("/v1/rooms/a").await.status, StatusCode::TEMPORARY_REDIRECT);
@@ -184,7 +191,7 @@ async fn redirects_and_relays_are_counted_by_their_way() {
     assert_eq!(at_owner.value("messages_published_total"), 2.0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn socket_that_ends_is_counted_by_its_close_code_or_why_it_had_none() {
     let cluster = Cluster::new(1);
     let interval = Duration::from_millis(100);

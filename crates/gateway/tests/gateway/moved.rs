@@ -15,7 +15,7 @@ fn code(reply: &Value) -> &str {
     reply["error"]["code"].as_str().unwrap_or("ok")
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn room_socket_is_told_the_new_owner_and_closed() {
     let (cluster, first, second) = two_nodes().await;
     let mut socket = first.room("a").await;
@@ -28,7 +28,7 @@ async fn room_socket_is_told_the_new_owner_and_closed() {
     assert_eq!((pushes.len(), ended.0), (1, Some(4300)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn room_socket_without_a_new_owner_is_told_so_and_closed() {
     let (cluster, node) = one_node().await;
     let mut socket = node.room("a").await;
@@ -42,7 +42,7 @@ async fn room_socket_without_a_new_owner_is_told_so_and_closed() {
 
 /// One unknown outcome: all behind it end unknown, nothing more of the socket is proposed, and sending everything
 /// again in order keeps the order.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn publish_with_unknown_outcome_takes_those_behind_it_along() {
     let (cluster, node) = one_node().await;
     let shard = cluster.shard_of("a");
@@ -66,7 +66,7 @@ async fn publish_with_unknown_outcome_takes_those_behind_it_along() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn publish_without_an_outcome_in_time_is_a_timeout_and_takes_the_others_along() {
     let (cluster, node) = one_node().await;
     let shard = cluster.shard_of("a");
@@ -90,7 +90,7 @@ async fn until_moved(socket: &mut Client, room: &str) {
     assert_eq!(push["moved"]["room"], room, "{push}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn session_socket_stays_when_a_room_moves_and_goes_on_after_a_join() {
     let (cluster, first, second) = two_nodes().await;
     let mut socket = first.client("/v1/ws").await;
@@ -105,7 +105,7 @@ async fn session_socket_stays_when_a_room_moves_and_goes_on_after_a_join() {
     assert_eq!(socket.offsets(1).await, [2]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn session_socket_takes_no_publish_behind_an_unknown_one_until_it_joins() {
     let (cluster, node) = one_node().await;
     let shard = cluster.shard_of("a");
@@ -134,7 +134,7 @@ async fn session_socket_takes_no_publish_behind_an_unknown_one_until_it_joins() 
 }
 
 /// For clients that only publish, and may have no right to join.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn session_socket_takes_publishes_again_after_a_leave() {
     for way in [Way::Session, Way::FarSession] {
         let (cluster, owner, other) = two_nodes().await;
@@ -165,7 +165,7 @@ async fn session_socket_takes_publishes_again_after_a_leave() {
 }
 
 /// Its client may have sent the leave and the next publish before it knew.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn leave_that_ends_a_subscription_lets_no_publish_overtake() {
     let (cluster, node) = one_node().await;
     let mut socket = node.client("/v1/ws").await;
@@ -180,7 +180,7 @@ async fn leave_that_ends_a_subscription_lets_no_publish_overtake() {
     socket.ok("publish", publish()).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn session_socket_waits_for_a_room_without_an_owner_and_others_go_on() {
     let (cluster, node) = one_node().await;
     let shard = cluster.shard_of("a");

@@ -21,7 +21,7 @@ async fn node_with(room_defaults: RoomDefaults) -> (Cluster, Served) {
     (cluster, served)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn options_of_a_create_are_shown_by_either_way() {
     let (_cluster, node) = one_node().await;
     let asked = json!({
@@ -37,7 +37,7 @@ async fn options_of_a_create_are_shown_by_either_way() {
     assert_eq!(options(&node, "plain").await, json!({ "presence": true }));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn room_that_names_no_options_has_the_clusters_however_it_is_created() {
     let defaults = RoomDefaults {
         retain: Some(Duration::from_secs(60)),
@@ -71,7 +71,7 @@ async fn room_that_names_no_options_has_the_clusters_however_it_is_created() {
 }
 
 /// Whose configuration counts is the owner's: the node that the client is on only passes on what it is told.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn room_that_a_publish_creates_from_afar_has_its_owners_options() {
     let cluster = Cluster::new(4);
     let few = RoomDefaults { retain_messages: Some(2), ..RoomDefaults::default() };

@@ -19,7 +19,7 @@ fn page(node: &Served, origin: &str) -> Rest {
 }
 
 /// Each request that a stranger could make of a node that asks for no token, and what it is refused with.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn node_without_tokens_serves_programs_of_its_machine_only() {
     let (cluster, node) = one_node().await;
     cluster.append(cluster.shard_of("chat"), "chat", json!(1));
@@ -54,7 +54,7 @@ async fn node_without_tokens_serves_programs_of_its_machine_only() {
     assert_eq!(stored.body["items"].as_array().unwrap().len(), 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn page_that_may_use_a_node_is_shown_answers_errors_and_redirects_of_every_node() {
     let (_cluster, owner, other) = two_nodes().await;
     for node in [&owner, &other] {
@@ -80,7 +80,7 @@ async fn page_that_may_use_a_node_is_shown_answers_errors_and_redirects_of_every
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn preflight_names_what_a_page_may_send() {
     let (_cluster, node) = one_node_with(allow_app).await;
     for path in ["/v1/rooms/a", "/v1/rooms/a/messages", "/v1/cluster"] {
@@ -102,7 +102,7 @@ async fn preflight_names_what_a_page_may_send() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn sockets_of_pages_obey_the_same_setting() {
     let (_cluster, node) = one_node_with(allow_app).await;
     for origin in [APP, PAGE] {
@@ -118,7 +118,7 @@ async fn sockets_of_pages_obey_the_same_setting() {
 }
 
 /// Browsers tell a page nothing of a refusal by HTTP but "error" and 1006.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn page_hears_over_the_socket_why_its_handshake_is_refused() {
     let (cluster, node, other) = two_nodes().await;
     let refused = [

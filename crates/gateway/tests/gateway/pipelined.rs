@@ -16,7 +16,7 @@ fn code(reply: &Value) -> &str {
     reply["error"]["code"].as_str().unwrap_or("ok")
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn message_is_from_whom_the_socket_was_when_it_was_sent() {
     for way in Way::ALL {
         let (_cluster, owner, other) = two_nodes().await;
@@ -41,7 +41,7 @@ async fn message_is_from_whom_the_socket_was_when_it_was_sent() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn member_is_who_the_socket_was_when_it_joined() {
     let (_cluster, owner, other) = two_nodes().await;
     for (node, room) in [(&owner, "a"), (&other, "b")] {
@@ -61,7 +61,7 @@ async fn member_is_who_the_socket_was_when_it_joined() {
 
 /// While a room has no owner: the first publish ends unknown, and those behind it must not be stored before it is sent
 /// again.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn publishes_behind_one_that_found_no_owner_do_not_overtake_it() {
     for way in [Way::Session, Way::FarSession, Way::FarProto] {
         let (cluster, owner, other) = two_nodes().await;
@@ -94,7 +94,7 @@ async fn publishes_behind_one_that_found_no_owner_do_not_overtake_it() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn commands_wait_for_an_owner_together_and_not_one_after_the_other() {
     let hold = Duration::from_millis(700);
     let (cluster, node) = one_node().await;
@@ -112,7 +112,7 @@ async fn commands_wait_for_an_owner_together_and_not_one_after_the_other() {
     assert!((hold..hold * 5).contains(&took), "{took:?} for all of them");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn time_that_a_publish_may_take_counts_from_its_arrival() {
     let (cluster, node) = one_node_with(|config| config.hold = Duration::from_secs(15)).await;
     cluster.set_owner(cluster.shard_of("a"), None);

@@ -64,7 +64,7 @@ fn in_room(data: impl Into<Value>) -> Value {
     publish
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn create_with_placement_at_any_node_makes_the_room_where_there_is_the_least_to_do() {
     for entry in 0..3 {
         for route in ["", "?route=proxy"] {
@@ -82,7 +82,7 @@ async fn create_with_placement_at_any_node_makes_the_room_where_there_is_the_lea
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn create_with_placement_of_a_room_that_is_there_is_refused() {
     let site = Site::new().await;
     site.nodes[0].rest().put("/v1/rooms/a").await;
@@ -97,7 +97,7 @@ async fn create_with_placement_of_a_room_that_is_there_is_refused() {
     assert_eq!((&shown["shard"], &shown["placed"]), (&json!(site.hash), &json!(false)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn create_without_an_owner_of_the_hash_shard_is_unavailable() {
     let site = Site::new().await;
     site.cluster.set_owner(site.hash, None);
@@ -105,7 +105,7 @@ async fn create_without_an_owner_of_the_hash_shard_is_unavailable() {
     assert_eq!((created.status, created.code()), (StatusCode::SERVICE_UNAVAILABLE, "unavailable"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn request_at_any_node_finds_the_room() {
     for entry in 0..3 {
         let site = Site::placed().await;
@@ -130,7 +130,7 @@ async fn request_at_any_node_finds_the_room() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn redirect_names_the_shard_of_a_room_that_was_placed() {
     let site = Site::placed().await;
     let (near, far) = (&site.nodes[1], &site.nodes[0]);
@@ -144,7 +144,7 @@ async fn redirect_names_the_shard_of_a_room_that_was_placed() {
     assert_eq!((&owner["node"], &owner["shard"]), (&json!(2), &json!(site.idle)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn browser_is_sent_to_the_room_and_not_back() {
     let site = Site::placed().await;
     for entry in [0, 2] {
@@ -161,7 +161,7 @@ async fn browser_is_sent_to_the_room_and_not_back() {
     assert_eq!(browser.ok("join", json!({})).await["owner"], 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn room_socket_through_any_node_is_served() {
     for entry in 0..3 {
         let site = Site::placed().await;
@@ -175,7 +175,7 @@ async fn room_socket_through_any_node_is_served() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn session_socket_at_any_node_serves_the_room_from_its_creation_to_its_end() {
     for entry in 0..3 {
         let site = Site::new().await;
@@ -199,7 +199,7 @@ async fn session_socket_at_any_node_serves_the_room_from_its_creation_to_its_end
 }
 
 /// The room socket was opened before anybody knew.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn create_with_placement_on_a_room_socket_is_answered_and_the_socket_moves() {
     let site = Site::new().await;
     let mut socket = site.nodes[0].room("a").await;
@@ -212,7 +212,7 @@ async fn create_with_placement_on_a_room_socket_is_answered_and_the_socket_moves
     assert_eq!((pushes.len(), replies.len(), ended.0), (1, 0, Some(4300)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn forward_without_a_room_leads_to_where_the_room_is_made() {
     for entry in 0..3 {
         let site = Site::forwarded().await;
@@ -240,7 +240,7 @@ async fn forward_without_a_room_leads_to_where_the_room_is_made() {
 }
 
 /// A room that is not there is opened at its hash shard, then somebody else has it placed.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn publishes_to_a_room_that_is_placed_meanwhile_go_there_in_order() {
     for path in ["/v1/rooms/a/ws", "/v1/ws"] {
         for entry in [0, 2] {
@@ -271,7 +271,7 @@ async fn publishes_to_a_room_that_is_placed_meanwhile_go_there_in_order() {
 }
 
 /// The same for what is no publish.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn commands_on_a_room_that_was_placed_meanwhile_go_there() {
     let place = async |site: &Site| {
         let created = site.nodes[1].rest().send(Method::PUT, "/v1/rooms/a", LEAST_LOADED).await;
@@ -296,7 +296,7 @@ async fn commands_on_a_room_that_was_placed_meanwhile_go_there() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn list_has_rooms_that_were_placed_once_with_their_first_page() {
     let site = Site::placed().await;
     let near = site.nodes[1].rest();
@@ -315,7 +315,7 @@ async fn list_has_rooms_that_were_placed_once_with_their_first_page() {
 }
 
 /// A copy of the hash shard is enough, as forwards stay.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn room_is_found_without_an_owner_of_its_hash_shard() {
     let (cluster, nodes) = three_nodes().await;
     let hash = cluster.shard_of("a");
@@ -331,7 +331,7 @@ async fn room_is_found_without_an_owner_of_its_hash_shard() {
 }
 
 /// What a node said of a former owner of the room's shard is no word on its hash shard.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn relay_with_a_stale_owner_of_a_placed_room_learns_the_present_one() {
     let site = Site::placed().await;
     let relay = &site.nodes[2];
@@ -349,7 +349,7 @@ async fn relay_with_a_stale_owner_of_a_placed_room_learns_the_present_one() {
 }
 
 /// Two nodes that each do not know better would send a client to and fro: the one that the room is at asks.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn node_that_cannot_ask_sends_the_client_to_the_hash_shards_owner() {
     let site = Site::placed().await;
     site.cluster.set_owner(site.hash, None);

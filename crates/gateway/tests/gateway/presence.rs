@@ -58,7 +58,7 @@ async fn nodes(config: GatewayConfig) -> (Cluster, Served, Served) {
     (cluster, first, second)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn members_that_come_and_go_are_told_to_who_wants_to_know() {
     Way::each(async |way| {
         let (_cluster, owner, other) = two_nodes().await;
@@ -85,7 +85,7 @@ async fn members_that_come_and_go_are_told_to_who_wants_to_know() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn socket_that_is_gone_leaves() {
     Way::each(async |way| {
         let (_cluster, owner, other) = two_nodes().await;
@@ -101,7 +101,7 @@ async fn socket_that_is_gone_leaves() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn silent_client_leaves_within_two_and_a_half_ping_intervals() {
     const INTERVAL: Duration = Duration::from_millis(400);
     for way in [Way::Room, Way::ProxiedRoom, Way::Session, Way::FarSession] {
@@ -119,7 +119,7 @@ async fn silent_client_leaves_within_two_and_a_half_ping_intervals() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn user_with_two_sockets_is_one_member_until_the_last_is_gone() {
     Way::each(async |way| {
         let (_cluster, owner, other) = two_nodes().await;
@@ -137,7 +137,7 @@ async fn user_with_two_sockets_is_one_member_until_the_last_is_gone() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn devices_of_a_user_are_members_with_names() {
     for way in Way::ALL {
         let (_cluster, owner, other) = two_nodes().await;
@@ -155,7 +155,7 @@ async fn devices_of_a_user_are_members_with_names() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn client_that_wants_no_presence_is_not_counted() {
     Way::each(async |way| {
         let (_cluster, owner, other) = two_nodes().await;
@@ -170,7 +170,7 @@ async fn client_that_wants_no_presence_is_not_counted() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn room_without_presence_has_no_members() {
     Way::each(async |way| {
         let (cluster, owner, other) = two_nodes().await;
@@ -185,7 +185,7 @@ async fn room_without_presence_has_no_members() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn room_that_is_full_takes_no_further_member() {
     for way in Way::ALL {
         let (cluster, owner, other) = two_nodes().await;
@@ -206,7 +206,7 @@ async fn room_that_is_full_takes_no_further_member() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn room_of_more_than_a_hundred_members_tells_their_number_only() {
     let (_cluster, owner, other) = two_nodes().await;
     let mut sockets = Vec::new();
@@ -224,7 +224,7 @@ async fn room_of_more_than_a_hundred_members_tells_their_number_only() {
     assert_eq!(members(&mut ann).await.as_array().unwrap().len(), 101, "all of them for who asks");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn client_that_says_it_is_away_leaves_until_it_is_back() {
     Way::each(async |way| {
         let (_cluster, owner, other) = two_nodes().await;
@@ -248,7 +248,7 @@ async fn client_that_says_it_is_away_leaves_until_it_is_back() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn members_are_shown_wherever_a_room_is() {
     let (_cluster, owner, other) = two_nodes().await;
     let mut sockets = Vec::new();
@@ -274,7 +274,7 @@ async fn members_are_shown_wherever_a_room_is() {
 }
 
 /// A new owner knows nobody: nobody is said to have left before those who were there had time to come back.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn members_after_a_change_of_owner_are_told_once_they_had_time_to_come_back() {
     let settling = Duration::from_millis(1_500);
     Way::each(async |way| {
@@ -308,7 +308,7 @@ async fn members_after_a_change_of_owner_are_told_once_they_had_time_to_come_bac
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn members_of_an_owner_that_comes_again_are_those_who_came_again() {
     let config = GatewayConfig { presence_settling: Duration::from_millis(300), ..config() };
     let (cluster, first, second) = nodes(config).await;

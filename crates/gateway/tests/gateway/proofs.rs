@@ -29,7 +29,7 @@ async fn checkpoint(rest: &Rest) -> RootHash<Sha256> {
     RootHash::new(checkpoint.root.into(), checkpoint.size)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn message_is_proven_as_readers_see_it_also_when_it_is_trimmed() {
     let (cluster, node) = one_node().await;
     cluster.enable_proofs();
@@ -75,7 +75,7 @@ async fn message_is_proven_as_readers_see_it_also_when_it_is_trimmed() {
     assert!(root.verify_consistency(&before, &proof).is_ok());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn room_has_proofs_only_where_an_operator_has_enabled_them() {
     let (cluster, node) = one_node().await;
     let rest = node.rest();
@@ -89,7 +89,7 @@ async fn room_has_proofs_only_where_an_operator_has_enabled_them() {
     assert_eq!(rest.send(Method::PUT, "/v1/rooms/a", &options).await.status, StatusCode::CREATED);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn proof_that_there_cannot_be_is_a_bad_request() {
     let (cluster, node) = one_node().await;
     cluster.enable_proofs();

@@ -15,7 +15,7 @@ fn hold() -> Value {
     json!({ "room": "a", "hold_ms": 60_000, "messages": [{ "id": uuid(), "data": 1 }] })
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn user_with_as_much_as_one_may_have_is_rate_limited_and_counted() {
     for way in Way::ALL {
         let (cluster, owner, other) = two_nodes().await;
@@ -41,7 +41,7 @@ async fn user_with_as_much_as_one_may_have_is_rate_limited_and_counted() {
 }
 
 /// However a room comes to be.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn user_with_as_many_rooms_as_one_may_have_makes_no_further_one() {
     let (cluster, owner, _other) = two_nodes().await;
     cluster.set_quotas(Quotas { rooms_per_user: 1, ..Quotas::NONE });

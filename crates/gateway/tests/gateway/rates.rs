@@ -41,7 +41,7 @@ fn limited(node: &Served, limit: &str) -> f64 {
     node.scrape().value(&format!("limited_total{{limit=\"{limit}\"}}"))
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn publish_above_a_rooms_rate_is_refused_and_taken_after_the_wait_it_was_told() {
     let (_cluster, node) = one_node_with(|config| config.rates.messages_per_room = 20).await;
     for (path, room) in [("/v1/rooms/a/ws", None), ("/v1/ws", Some("b"))] {
@@ -61,7 +61,7 @@ async fn publish_above_a_rooms_rate_is_refused_and_taken_after_the_wait_it_was_t
     assert_eq!(node.scrape().value("commands_total{command=\"publish\",code=\"rate_limited\"}"), 2.0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn rate_of_a_room_is_shared_by_all_who_publish_to_it_and_no_other_room_feels_it() {
     let (_cluster, node) = one_node_with(|config| config.rates.messages_per_room = 10).await;
     let (mut one, mut two) = (node.room("a").await, node.client("/v1/ws").await);
@@ -73,7 +73,7 @@ async fn rate_of_a_room_is_shared_by_all_who_publish_to_it_and_no_other_room_fee
     assert_eq!(answer.header("retry-after"), "1");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn rate_of_a_user_is_shared_by_its_sockets_and_requests_and_no_other_user_feels_it() {
     let (_cluster, node) = one_node_with(|config| config.rates.messages_per_user = 10).await;
     let mut one = node.client("/v1/rooms/a/ws?user=ann").await;
@@ -89,7 +89,7 @@ async fn rate_of_a_user_is_shared_by_its_sockets_and_requests_and_no_other_user_
     assert_eq!(limited(&node, "user_messages"), 2.0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn connection_above_its_rates_is_refused_and_stays_open() {
     let (_cluster, node) = one_node_with(|config| {
         config.rates.commands_per_connection = 2;
@@ -122,7 +122,7 @@ async fn connection_above_its_rates_is_refused_and_stays_open() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn plain_requests_above_a_connections_rate_are_refused_and_those_of_relays_are_not() {
     let cluster = Cluster::new(4);
     let mut settings = config();
@@ -148,7 +148,7 @@ async fn plain_requests_above_a_connections_rate_are_refused_and_those_of_relays
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn user_with_as_many_sockets_as_it_may_have_is_refused_the_handshake() {
     let (_cluster, node) = one_node_with(|config| config.max_connections_per_user = Some(2)).await;
     let one = node.client("/v1/rooms/a/ws?user=ann").await;
@@ -172,7 +172,7 @@ async fn user_with_as_many_sockets_as_it_may_have_is_refused_the_handshake() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn user_known_by_hello_with_too_many_sockets_is_told_and_closed_for_good() {
     let (_cluster, node) = one_node_with(|config| config.max_connections_per_user = Some(1)).await;
     let mut first = node.client("/v1/ws").await;
@@ -194,7 +194,7 @@ async fn user_known_by_hello_with_too_many_sockets_is_told_and_closed_for_good()
     assert_eq!(node.scrape().value("sockets_closed_total{code=\"4504\"}"), 2.0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn client_of_a_relay_is_measured_once_and_its_room_at_the_owner() {
     let cluster = Cluster::new(4);
     let mut settings = config();
@@ -223,7 +223,7 @@ async fn client_of_a_relay_is_measured_once_and_its_room_at_the_owner() {
     assert_eq!((limited(&other, "room_messages"), limited(&owner, "room_messages")), (0.0, 1.0));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn signals_count_as_messages_of_their_connection_user_and_room() {
     type Change = fn(&mut GatewayConfig);
     let limits: [(&str, Change); 3] = [
@@ -257,7 +257,7 @@ async fn signals_count_as_messages_of_their_connection_user_and_room() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn smaller_publish_behind_a_refused_one_does_not_overtake_it() {
     let (_cluster, node) = one_node_with(|config| config.rates.messages_per_room = 10).await;
     for path in ["/v1/rooms/a/ws", "/v1/ws"] {
@@ -297,7 +297,7 @@ async fn lose_owner_of_four(cluster: &Cluster, socket: &mut Client, next: &Serve
 
 /// The next owner may have had the room for less than a second, and its limit be used up by others. What the former
 /// owner was handed may be stored all the same: that is not to be denied.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn publish_handed_to_a_next_owner_that_limits_it_ends_unknown_and_not_refused() {
     let cluster = Cluster::new(4);
     let former = Served::start(&cluster, config()).await;
@@ -312,7 +312,7 @@ async fn publish_handed_to_a_next_owner_that_limits_it_ends_unknown_and_not_refu
     assert!(limited(&next, "room_messages") >= 1.0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn publishes_handed_to_the_clients_own_node_are_not_limited_again() {
     let cluster = Cluster::new(4);
     let former = Served::start(&cluster, config()).await;
@@ -326,7 +326,7 @@ async fn publishes_handed_to_the_clients_own_node_are_not_limited_again() {
 }
 
 /// Over HTTP as well: the first owner stored it, its answer was lost with it, and the next one limits.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn post_whose_first_answer_was_lost_is_never_told_that_it_was_refused() {
     let cluster = Cluster::new(4);
     let former = Served::start(&cluster, config()).await;
@@ -354,7 +354,7 @@ async fn post_whose_first_answer_was_lost_is_never_told_that_it_was_refused() {
     assert_eq!((answer.status, &answer.body["duplicates"]), (StatusCode::OK, &json!([true])), "{answer:?}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn rate_holds_within_a_tenth_over_seconds() {
     let (_cluster, node) = one_node_with(|config| config.rates.messages_per_room = 200).await;
     let mut socket = node.room("a").await;
@@ -370,7 +370,7 @@ async fn rate_holds_within_a_tenth_over_seconds() {
     assert!(stored <= allowed * 1.01 && stored >= allowed * 0.9, "{stored} of {allowed}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn settings_of_zero_limit_nothing() {
     let (_cluster, node) = one_node_with(|config| {
         (config.rates, config.max_connections_per_user) = (RateLimits::NONE, Some(0));

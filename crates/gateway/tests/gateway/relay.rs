@@ -30,7 +30,7 @@ async fn publish(writer: &mut Client, room: &str, count: usize, bytes: usize) {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn message_crosses_to_a_node_once_however_many_of_its_clients_want_it() {
     const CLIENTS: usize = 50;
     const COUNT: usize = 200;
@@ -53,7 +53,7 @@ async fn message_crosses_to_a_node_once_however_many_of_its_clients_want_it() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn message_of_a_room_that_nobody_wants_any_more_does_not_cross() {
     let (_cluster, owner, gate, relay) = relayed().await;
     let mut writer = owner.client("/v1/ws").await;
@@ -81,7 +81,7 @@ async fn message_of_a_room_that_nobody_wants_any_more_does_not_cross() {
     assert!(left.rest_is_quiet().await);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn join_from_an_old_offset_reads_the_owners_log_and_goes_on_with_what_comes() {
     const OLD: usize = 2_000;
     const NEW: usize = 500;
@@ -107,7 +107,7 @@ async fn join_from_an_old_offset_reads_the_owners_log_and_goes_on_with_what_come
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn join_of_a_range_or_with_credit_ends_where_it_should() {
     let (_cluster, owner, _gate, relay) = relayed().await;
     let mut writer = owner.client("/v1/ws").await;
@@ -147,7 +147,7 @@ async fn follow_through(mut socket: Client, room: &str, last: u64) -> usize {
     moves
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn clients_of_a_room_whose_owner_changes_under_load_get_exactly_what_they_missed() {
     const COUNT: usize = 600;
     let (cluster, [first, second, third]) = three_nodes().await;
@@ -157,30 +157,29 @@ async fn clients_of_a_room_whose_owner_changes_under_load_get_exactly_what_they_
         let client = joined(&first, "a", json!("beginning")).await;
         clients.push(tokio::spawn(follow_through(client, "a", COUNT as u64)));
     }
-    let writing = tokio::spawn(async move {
-        // Its publishes go to each next owner by themselves.
-        let mut writer = third.client("/v1/ws").await;
-        for _ in 0..COUNT {
-            writer.publish(Some("a"), json!("x".repeat(300))).await;
-        }
-        third
-    });
+    // Its publishes go to each next owner by themselves.
+    let mut writer = third.client("/v1/ws").await;
     // To and fro between others, and once to the clients' own node.
-    let moving = async {
-        for owner in [2, 3, 2, 1, 2, 3].map(roomkeeper_types::NodeId) {
-            tokio::time::sleep(Duration::from_millis(60)).await;
+    let owners = [2, 3, 2, 1, 2, 3].map(roomkeeper_types::NodeId);
+    for owner in owners {
+        let moving = async {
+            cluster.submitted(shard, cluster.submissions(shard) + COUNT / owners.len() / 2).await;
             cluster.set_owner(shard, Some(owner));
-        }
-    };
-    moving.await;
-    writing.await.unwrap();
+        };
+        let writing = async {
+            for _ in 0..COUNT / owners.len() {
+                writer.publish(Some("a"), json!("x".repeat(300))).await;
+            }
+        };
+        tokio::join!(moving, writing);
+    }
     for client in clients {
         assert!(client.await.unwrap() >= 1, "its room moved");
     }
     drop((first, second));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn slow_client_holds_up_no_other_and_gets_all() {
     const COUNT: usize = 3_000;
     let (_cluster, owner, _gate, relay) = relayed().await;
@@ -197,7 +196,7 @@ async fn slow_client_holds_up_no_other_and_gets_all() {
     assert!(slow.offsets(COUNT).await.into_iter().eq(1..=COUNT as u64));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn room_that_is_deleted_and_created_anew_is_another_one() {
     let (_cluster, owner, _gate, relay) = relayed().await;
     let mut writer = owner.client("/v1/ws").await;
@@ -217,7 +216,7 @@ async fn room_that_is_deleted_and_created_anew_is_another_one() {
 
 /// What comes unasked proves nothing: a node that was stopped for a while finds its sockets full of it, and somebody
 /// else may own the room by then.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn messages_are_not_handed_out_while_their_owner_gives_no_answer() {
     let (cluster, owner, gate, relay) = relayed().await;
     let shard = cluster.shard_of("a");
@@ -242,7 +241,7 @@ async fn messages_are_not_handed_out_while_their_owner_gives_no_answer() {
     drop(owner);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn link_to_an_owner_that_is_silent_is_lost_and_its_clients_go_on_elsewhere() {
     let (cluster, owner, gate, relay) = relayed().await;
     let third = Served::start(&cluster, config()).await;
@@ -263,7 +262,7 @@ async fn link_to_an_owner_that_is_silent_is_lost_and_its_clients_go_on_elsewhere
     drop(owner);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn owner_that_stops_is_told_to_all_clients_of_its_rooms() {
     let (cluster, owner, _gate, relay) = relayed().await;
     let shard = cluster.shard_of("a");

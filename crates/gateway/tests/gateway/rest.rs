@@ -5,7 +5,7 @@ use serde_json::json;
 
 use crate::common::{one_node, two_nodes, uuid};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn room_is_created_shown_and_deleted() {
     let (_cluster, node) = one_node().await;
     let rest = node.rest();
@@ -22,7 +22,7 @@ async fn room_is_created_shown_and_deleted() {
     assert_eq!(rest.delete("/v1/rooms/a").await.code(), "not_found");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn messages_are_published_and_read() {
     let (_cluster, node) = one_node().await;
     let rest = node.rest().with("roomkeeper-user", "ann");
@@ -41,7 +41,7 @@ async fn messages_are_published_and_read() {
     assert_eq!(rest.get("/v1/rooms/a/messages?from=4").await.code(), "bad_request");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn former_life_in_a_query_is_recreated() {
     let (_cluster, node) = one_node().await;
     let rest = node.rest();
@@ -59,7 +59,7 @@ async fn former_life_in_a_query_is_recreated() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn local_copy_has_the_same_hash_on_every_node() {
     let (_cluster, first, second) = two_nodes().await;
     let body = json!({ "messages": [{ "id": uuid(), "data": 1 }] });
@@ -76,7 +76,7 @@ async fn local_copy_has_the_same_hash_on_every_node() {
     assert_eq!(second.rest().get("/v1/rooms/b?replica=other").await.code(), "bad_request");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn list_from_any_node_has_the_rooms_of_all_owners_in_order() {
     let (cluster, first, second) = two_nodes().await;
     let names: Vec<String> = (0..25).map(|n| format!("room-{n:02}")).collect();
@@ -104,7 +104,7 @@ async fn list_from_any_node_has_the_rooms_of_all_owners_in_order() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn list_with_a_page_shows_first_messages_and_the_owner() {
     let (_cluster, node) = one_node().await;
     let messages: Vec<_> = (1..=3).map(|n| json!({ "id": uuid(), "data": n })).collect();
@@ -114,7 +114,7 @@ async fn list_with_a_page_shows_first_messages_and_the_owner() {
     assert_eq!(room["items"].as_array().unwrap().len(), 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn list_without_an_owner_of_a_shard_is_unavailable() {
     let (cluster, node) = one_node().await;
     cluster.set_owner(cluster.shard_of("a"), None);
@@ -122,7 +122,7 @@ async fn list_without_an_owner_of_a_shard_is_unavailable() {
     assert_eq!((answer.status, answer.code()), (StatusCode::SERVICE_UNAVAILABLE, "unavailable"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn health_and_map_tell_the_state_of_the_cluster() {
     let (cluster, node) = one_node().await;
     let rest = node.rest();
@@ -136,7 +136,7 @@ async fn health_and_map_tell_the_state_of_the_cluster() {
     assert_eq!(rest.get("/healthz").await.status, StatusCode::OK);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn request_that_makes_no_sense_has_a_json_error() {
     let (_cluster, node) = one_node().await;
     let rest = node.rest();

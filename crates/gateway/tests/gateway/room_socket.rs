@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::common::{one_node, uuid};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn published_message_reaches_every_subscriber_in_order() {
     let (_cluster, node) = one_node().await;
     let (mut ann, mut bob) = (node.room("a").await, node.room("a").await);
@@ -27,7 +27,7 @@ async fn published_message_reaches_every_subscriber_in_order() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn join_from_every_start_gets_what_it_asked_for() {
     let (_cluster, node) = one_node().await;
     let mut writer = node.room("a").await;
@@ -57,7 +57,7 @@ async fn join_from_every_start_gets_what_it_asked_for() {
 }
 
 /// Whether messages come out of the log or of the feed.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn join_with_credit_gets_messages_as_far_as_it_reaches() {
     let (_cluster, node) = one_node().await;
     let mut writer = node.room("a").await;
@@ -78,7 +78,7 @@ async fn join_with_credit_gets_messages_as_far_as_it_reaches() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn join_of_a_range_ends_behind_it() {
     let (_cluster, node) = one_node().await;
     let mut socket = node.room("a").await;
@@ -93,7 +93,7 @@ async fn join_of_a_range_ends_behind_it() {
     assert_eq!(socket.offsets(1).await, [5]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn join_outside_the_log_is_refused_and_names_the_bound() {
     let (_cluster, node) = one_node().await;
     let mut socket = node.room("a").await;
@@ -109,7 +109,7 @@ async fn join_outside_the_log_is_refused_and_names_the_bound() {
     assert_eq!(socket.code("join", json!({ "from": "committed" })).await, "bad_request");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn leave_ends_the_subscription_and_join_takes_it_up_again() {
     let (_cluster, node) = one_node().await;
     let mut socket = node.room("a").await;
@@ -123,7 +123,7 @@ async fn leave_ends_the_subscription_and_join_takes_it_up_again() {
     assert_eq!(socket.offsets(1).await, [3]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn publish_again_with_the_same_ids_stores_nothing() {
     let (_cluster, node) = one_node().await;
     let mut socket = node.room("a").await;
@@ -145,7 +145,7 @@ async fn publish_again_with_the_same_ids_stores_nothing() {
     assert_eq!(socket.code("publish", reused).await, "conflict");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn joined_socket_is_bound_to_the_life_it_joined() {
     let (_cluster, node) = one_node().await;
     let (mut old, mut other) = (node.room("a").await, node.room("a").await);
@@ -164,7 +164,7 @@ async fn joined_socket_is_bound_to_the_life_it_joined() {
     assert_eq!(old.offsets(1).await, [1]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn pipelined_publishes_are_ordered_as_sent() {
     let (_cluster, node) = one_node().await;
     let (mut writer, mut reader) = (node.room("a").await, node.room("a").await);
@@ -176,7 +176,7 @@ async fn pipelined_publishes_are_ordered_as_sent() {
 
 /// A subscriber that reads nothing for long goes on from the log: it gets every message, and the writer is never
 /// held up by it.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn subscriber_that_falls_behind_gets_everything_from_the_log() {
     const COUNT: u64 = 4000;
     let (_cluster, node) = one_node().await;
@@ -194,7 +194,7 @@ async fn subscriber_that_falls_behind_gets_everything_from_the_log() {
     assert_eq!(slow.offsets(1).await, [COUNT + 1]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn stopping_node_closes_sockets_as_draining() {
     let (_cluster, node) = one_node().await;
     let mut socket = node.room("a").await;

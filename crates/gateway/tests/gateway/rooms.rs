@@ -47,7 +47,7 @@ fn rows(list: &Value) -> Vec<Value> {
     list["rooms"].as_array().unwrap_or_else(|| panic!("{list}")).iter().map(row).collect()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn list_has_counts_members_and_first_pages_of_all_owners_by_every_way() {
     let names = ["r.empty", "r.full", "r.quiet", "r.trimmed"];
     let (cluster, first, second) = shared(&names).await;
@@ -102,7 +102,7 @@ async fn list_has_counts_members_and_first_pages_of_all_owners_by_every_way() {
     drop(members);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn list_that_makes_no_sense_is_refused_by_every_way() {
     let (_cluster, first, second) = two_nodes().await;
     // The test's client of protobuf sends nothing that makes no sense.
@@ -120,7 +120,7 @@ async fn list_that_makes_no_sense_is_refused_by_every_way() {
 }
 
 /// However a room is deleted, it is gone on every node, with its members, cursors and holds.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn room_that_is_deleted_is_gone_for_everybody_at_every_node() {
     for way in Way::ALL {
         let (_cluster, owner, other) = two_nodes().await;
@@ -181,7 +181,7 @@ async fn room_that_is_deleted_is_gone_for_everybody_at_every_node() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn room_is_full_for_all_nodes_together_and_after_its_owner_changed() {
     let cluster = Cluster::new(4);
     let settling = Duration::from_millis(300);
@@ -231,7 +231,7 @@ async fn room_is_full_for_all_nodes_together_and_after_its_owner_changed() {
 }
 
 /// Where users are taken at their word they still have rooms of their own.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn room_of_a_user_is_out_of_reach_for_others_by_every_way() {
     let deeds = |room: &str| {
         let mut publish = one(json!(1));

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::common::{Client, Cluster, Served, config, two_nodes, uuid};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn plain_request_is_redirected_with_its_query_and_one_hop() {
     let (_cluster, owner, other) = two_nodes().await;
     let answer = other.rest().get("/v1/rooms/a/messages?from=1&hops=1").await;
@@ -18,7 +18,7 @@ async fn plain_request_is_redirected_with_its_query_and_one_hop() {
     assert!(answer.body["epoch"].is_u64());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn plain_request_of_a_browser_or_with_a_token_is_proxied() {
     let (_cluster, _owner, other) = two_nodes().await;
     let body = json!({ "messages": [{ "id": uuid(), "data": 1 }] });
@@ -33,7 +33,7 @@ async fn plain_request_of_a_browser_or_with_a_token_is_proxied() {
     assert_eq!((named.status, &named.body["owner"]), (StatusCode::OK, &json!(1)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn request_with_too_many_hops_is_proxied() {
     let (_cluster, owner, other) = two_nodes().await;
     owner.rest().put("/v1/rooms/a").await;
@@ -41,7 +41,7 @@ async fn request_with_too_many_hops_is_proxied() {
     assert_eq!(other.rest().get("/v1/rooms/a?hops=4").await.status, StatusCode::OK);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn relayed_request_is_never_relayed_again() {
     let (_cluster, owner, other) = two_nodes().await;
     for path in ["/v1/rooms/a", "/v1/rooms/a?route=proxy", "/v1/rooms/a?hops=9"] {
@@ -62,7 +62,7 @@ async fn relayed_request_is_never_relayed_again() {
     assert_eq!(refused.err().expect("a refusal").status(), StatusCode::MISDIRECTED_REQUEST);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn socket_is_redirected_to_the_owners_socket() {
     let (_cluster, owner, other) = two_nodes().await;
     let refused = Client::try_open(&other.url, "/v1/rooms/a/ws", &[]).await.err().expect("a refusal");
@@ -73,7 +73,7 @@ async fn socket_is_redirected_to_the_owners_socket() {
     assert_eq!(owner.client(path).await.publish(None, json!(1)).await, 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn socket_of_a_browser_gets_a_redirect_push_and_is_closed_as_moved() {
     let (_cluster, owner, other) = two_nodes().await;
     let browser = Client::open(&other.url, "/v1/rooms/a/ws", &[("origin", "http://localhost:5173")]).await;
@@ -88,7 +88,7 @@ async fn socket_of_a_browser_gets_a_redirect_push_and_is_closed_as_moved() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn proxied_socket_publishes_and_receives() {
     let (_cluster, owner, other) = two_nodes().await;
     let mut proxied = other.client("/v1/rooms/a/ws?route=proxy&user=ann").await;
@@ -102,14 +102,14 @@ async fn proxied_socket_publishes_and_receives() {
     assert!(proxied.offsets(300).await.into_iter().eq(1..=300));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn pipelined_publishes_through_a_proxy_are_all_answered_in_order() {
     let (_cluster, _owner, other) = two_nodes().await;
     let mut proxied = other.client("/v1/rooms/a/ws?route=proxy").await;
     proxied.pipeline(None, 3000).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn proxied_socket_whose_room_moves_is_told_and_closed() {
     let (cluster, _owner, other) = two_nodes().await;
     let third = crate::common::Served::start(&cluster, crate::common::config()).await;
@@ -121,7 +121,7 @@ async fn proxied_socket_whose_room_moves_is_told_and_closed() {
     assert_eq!(ended.0, Some(4300));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn proxied_socket_whose_owner_dies_is_told_and_closed() {
     let (_cluster, owner, other) = two_nodes().await;
     let mut proxied = other.client("/v1/rooms/a/ws?route=proxy").await;
@@ -132,7 +132,7 @@ async fn proxied_socket_whose_owner_dies_is_told_and_closed() {
     assert_eq!(ended.0, Some(4300));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn frame_too_large_for_a_proxied_socket_is_refused_like_any_other() {
     use futures::SinkExt;
     use tokio_tungstenite::tungstenite::Message;
@@ -146,7 +146,7 @@ async fn frame_too_large_for_a_proxied_socket_is_refused_like_any_other() {
     assert_eq!(ended.0, Some(4503));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn request_is_held_until_there_is_an_owner() {
     let (cluster, owner, _other) = two_nodes().await;
     let shard = cluster.shard_of("a");
@@ -161,7 +161,7 @@ async fn request_is_held_until_there_is_an_owner() {
     assert_eq!(socket.publish(None, json!(1)).await, 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn request_without_an_owner_in_time_is_unavailable() {
     let (cluster, owner, other) = two_nodes().await;
     cluster.set_owner(cluster.shard_of("a"), None);
@@ -175,7 +175,7 @@ async fn request_without_an_owner_in_time_is_unavailable() {
 }
 
 /// A relay that asks a former owner learns from its answer who the present one is.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn relay_with_a_stale_owner_learns_the_present_one() {
     let (cluster, owner, relay) = two_nodes().await;
     let former = crate::common::Served::start(&cluster, crate::common::config()).await;
@@ -189,7 +189,7 @@ async fn relay_with_a_stale_owner_learns_the_present_one() {
 }
 
 /// A relay that cannot reach the owner it knows waits for the next one.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn relay_to_a_dead_owner_waits_for_the_next_one() {
     let (cluster, owner, relay) = two_nodes().await;
     let id = owner.id();
@@ -206,7 +206,7 @@ async fn relay_to_a_dead_owner_waits_for_the_next_one() {
 }
 
 /// As while an operator raises `max_frame` on one node after the other.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn frame_that_only_the_relay_takes_is_judged_by_the_owners_other_limits() {
     let cluster = Cluster::new(4);
     let owner = Served::start(&cluster, config()).await;

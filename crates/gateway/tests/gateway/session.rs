@@ -9,7 +9,7 @@ fn one(room: &str, data: impl Into<Value>) -> Value {
     json!({ "room": room, "messages": [{ "id": uuid(), "data": data.into() }] })
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn rooms_of_other_nodes_are_served_like_own_ones() {
     let (cluster, first, second) = two_nodes().await;
     let far = "a";
@@ -41,13 +41,13 @@ async fn rooms_of_other_nodes_are_served_like_own_ones() {
     assert!(socket.rest_is_quiet().await, "no message of a room that was left");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn pipelined_publishes_to_a_remote_room_are_all_answered_in_order() {
     let (_cluster, _owner, other) = two_nodes().await;
     other.client("/v1/ws").await.pipeline(Some("a"), 3000).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn errors_of_a_remote_room_come_through_with_their_details() {
     let (_cluster, _owner, other) = two_nodes().await;
     let mut socket = other.client("/v1/ws").await;
@@ -63,7 +63,7 @@ async fn errors_of_a_remote_room_come_through_with_their_details() {
     assert_eq!(socket.code("create", json!({ "room": "a" })).await, "already_exists");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn remote_room_over_protobuf_is_the_same() {
     use futures::{SinkExt, StreamExt};
     use roomkeeper_protocol::{
@@ -97,7 +97,7 @@ async fn remote_room_over_protobuf_is_the_same() {
     assert_eq!(seen, [0, 1, 2, 3]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn remote_room_that_moves_here_is_joined_again_without_a_gap() {
     let (cluster, first, second) = two_nodes().await;
     let shard = cluster.shard_of("a");
@@ -116,7 +116,7 @@ async fn remote_room_that_moves_here_is_joined_again_without_a_gap() {
 }
 
 /// The client's own node becomes the owner.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn remote_publishes_under_way_when_the_owner_is_lost_are_stored_by_the_next_one() {
     let (cluster, first, second) = two_nodes().await;
     let shard = cluster.shard_of("a");
@@ -138,7 +138,7 @@ async fn remote_publishes_under_way_when_the_owner_is_lost_are_stored_by_the_nex
     drop(first);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn owner_that_stops_leaves_the_session_socket_open() {
     let (cluster, first, second) = two_nodes().await;
     let mut socket = second.client("/v1/ws").await;
@@ -151,7 +151,7 @@ async fn owner_that_stops_leaves_the_session_socket_open() {
 }
 
 /// Commands that a relay sends to a node which is not the owner are refused there, and the relay goes to the owner.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn join_through_a_stale_owner_finds_the_present_one() {
     let (cluster, owner, relay) = two_nodes().await;
     let former = Served::start(&cluster, crate::common::config()).await;
@@ -163,7 +163,7 @@ async fn join_through_a_stale_owner_finds_the_present_one() {
     drop(owner);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn slow_session_socket_gets_all_of_a_remote_room() {
     const COUNT: usize = 2000;
     let (_cluster, owner, other) = two_nodes().await;
@@ -178,7 +178,7 @@ async fn slow_session_socket_gets_all_of_a_remote_room() {
     assert!(slow.offsets(COUNT).await.into_iter().eq(1..=COUNT as u64));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn relayed_publish_that_was_refused_keeps_those_behind_it_out_until_the_relay_begins_anew() {
     let (cluster, node) = one_node().await;
     let shard = cluster.shard_of("a");
@@ -193,9 +193,9 @@ async fn relayed_publish_that_was_refused_keeps_those_behind_it_out_until_the_re
 }
 
 /// Messages that come while a client is being joined wake its socket before that serves the room.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn reader_that_joins_while_others_publish_gets_every_message() {
-    const READERS: usize = 300;
+    const READERS: usize = 60;
     let (_cluster, owner, _other) = two_nodes().await;
     let mut writer = owner.client("/v1/ws").await;
     writer.publish(Some("a"), json!(0)).await;

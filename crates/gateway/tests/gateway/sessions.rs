@@ -82,7 +82,7 @@ async fn gone(node: &Served, begun: &Value) {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn session_begun_at_one_node_is_used_at_every_other_by_its_token() {
     let (cluster, owner, other) = two_nodes().await;
     cluster.deploy("shop", SHOP);
@@ -104,7 +104,7 @@ async fn session_begun_at_one_node_is_used_at_every_other_by_its_token() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn event_sent_again_has_the_same_answer_and_a_refused_first_one_begins_nothing() {
     let (cluster, node) = one_node().await;
     cluster.deploy("shop", SHOP);
@@ -121,7 +121,7 @@ async fn event_sent_again_has_the_same_answer_and_a_refused_first_one_begins_not
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn owner_lost_with_an_unknown_outcome_costs_no_event_and_begins_one_session() {
     let (cluster, owner, other) = two_nodes().await;
     cluster.deploy("shop", SHOP);
@@ -138,7 +138,7 @@ async fn owner_lost_with_an_unknown_outcome_costs_no_event_and_begins_one_sessio
     assert_eq!(use_it(&owner, &begun, add("tea")).await.1, json!({ "tea": 2 }));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn session_ends_once_by_idleness_lifetime_its_app_or_its_client() {
     let (cluster, owner, other) = two_nodes().await;
     cluster.deploy("brief", BRIEF);
@@ -174,7 +174,7 @@ async fn session_ends_once_by_idleness_lifetime_its_app_or_its_client() {
     assert_eq!(ends(&owner, 4).await.len(), 4);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn app_that_keeps_failing_at_the_end_does_not_keep_the_room() {
     let (cluster, node) = one_node_with(|config| config.removed_app_grace = Duration::from_millis(300)).await;
     cluster.deploy("brief", BRIEF);
@@ -197,7 +197,7 @@ fn remind(types: &[&str]) -> Value {
     json!({ "type": "remind", "types": types })
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn end_that_is_due_together_with_other_timers_runs_ended_and_deletes_the_room() {
     let (_cluster, node) = with_lasting().await;
     for (count, types) in (1..).zip([["end", "note"], ["note", "end"], ["bug", "end"]]) {
@@ -206,7 +206,7 @@ async fn end_that_is_due_together_with_other_timers_runs_ended_and_deletes_the_r
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn refused_timer_beside_the_check_of_its_time_does_not_end_a_session() {
     let (_cluster, node) = with_lasting().await;
     let begun = begin(&node, "lasting", remind(&["unknown", "expire"])).await;
@@ -214,7 +214,7 @@ async fn refused_timer_beside_the_check_of_its_time_does_not_end_a_session() {
     assert_eq!(use_it(&node, &begun, json!({ "type": "count" })).await.0, StatusCode::OK);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn session_whose_time_is_checked_under_a_broken_version_ends_properly_under_the_next() {
     let (cluster, node) = with_lasting().await;
     cluster.deploy("brief", &BRIEF.replace("ended(why) {", "ended(why) { throw new Error('broken');"));
@@ -231,7 +231,7 @@ async fn session_whose_time_is_checked_under_a_broken_version_ends_properly_unde
     gone(&node, &begun).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn event_of_another_room_does_not_bring_a_session_back() {
     let (_cluster, node) = with_lasting().await;
     let ended = begin(&node, "lasting", remind(&["end"])).await;
@@ -241,7 +241,7 @@ async fn event_of_another_room_does_not_bring_a_session_back() {
     assert_eq!(use_it(&node, &ended, json!({ "type": "count" })).await.0, StatusCode::GONE);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn function_that_places_sessions_is_no_view_for_clients() {
     let (cluster, node) = one_node().await;
     cluster.deploy("placed", &lasting().replace("session: {", "session: { place: () => 99"));
@@ -251,7 +251,7 @@ async fn function_that_places_sessions_is_no_view_for_clients() {
     assert!(answer.status.is_client_error(), "{}", answer.body);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn sessions_of_a_removed_app_wait_for_it_and_then_end() {
     let (cluster, node) =
         one_node_with(|config| config.removed_app_grace = Duration::from_millis(2_500)).await;
@@ -277,7 +277,7 @@ async fn sessions_of_a_removed_app_wait_for_it_and_then_end() {
     assert_eq!(node.rest().post("/v1/sessions/brief", count).await.code(), "not_found");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn session_that_is_over_or_does_not_answer_is_followed_by_a_new_one() {
     let (cluster, node) = one_node().await;
     cluster.deploy("brief", BRIEF);
@@ -307,7 +307,7 @@ async fn session_that_is_over_or_does_not_answer_is_followed_by_a_new_one() {
     panic!("no new session within ten attempts");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn token_changed_expired_or_of_another_cluster_and_unknown_kind_are_told_apart() {
     let (cluster, node) = one_node().await;
     cluster.deploy("shop", SHOP);
@@ -363,7 +363,7 @@ async fn owners(cluster: &Cluster, asked: &Served, place: &str) -> Vec<bool> {
     owners
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn session_goes_on_when_its_key_is_replaced_and_ends_when_it_is_withdrawn() {
     let (cluster, owner, other) = two_nodes().await;
     cluster.deploy("shop", SHOP);
@@ -381,7 +381,7 @@ async fn session_goes_on_when_its_key_is_replaced_and_ends_when_it_is_withdrawn(
     assert_eq!(use_it(&other, &new, add("tea")).await.0, StatusCode::OK);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn session_is_owned_by_the_node_that_its_app_wants() {
     let (cluster, first, second) = two_nodes().await;
     let [a, b, c, _] = [0, 1, 2, 3].map(roomkeeper_types::ShardId);
@@ -401,7 +401,7 @@ async fn session_is_owned_by_the_node_that_its_app_wants() {
     assert_eq!(owners(&cluster, &first, "() => { throw new Error('a bug') }").await, [true; 10]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn sessions_at_a_node_have_a_bound() {
     let (cluster, node) = one_node_with(|config| config.max_sessions_per_node = 3).await;
     cluster.deploy("shop", SHOP);

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use crate::common::{Way, two_nodes};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn signal_goes_to_all_who_are_joined_its_sender_included_and_is_not_stored() {
     for way in Way::ALL {
         let (_cluster, owner, other) = two_nodes().await;
@@ -27,7 +27,7 @@ async fn signal_goes_to_all_who_are_joined_its_sender_included_and_is_not_stored
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn signal_to_a_room_that_is_not_there_is_not_found_and_to_a_former_life_recreated() {
     for way in Way::ALL {
         let (_cluster, owner, other) = two_nodes().await;
@@ -42,7 +42,7 @@ async fn signal_to_a_room_that_is_not_there_is_not_found_and_to_a_former_life_re
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn signal_by_rest_comes_from_every_node() {
     let (_cluster, owner, other) = two_nodes().await;
     let (mut reader, _) = Way::FarSession.join((&owner, &other), "a", "bob", json!({})).await;
@@ -58,7 +58,7 @@ async fn signal_by_rest_comes_from_every_node() {
 }
 
 /// Signals are sent at most once: who does not read loses some, and no more than that.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn signal_that_a_reader_is_too_slow_for_is_dropped() {
     const COUNT: u64 = 1_500;
     let (_cluster, owner, _other) = two_nodes().await;

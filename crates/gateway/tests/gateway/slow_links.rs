@@ -18,7 +18,7 @@ fn publish(room: &str, bytes: usize) -> Value {
     json!({ "room": room, "messages": [{ "id": uuid(), "data": "x".repeat(bytes) }] })
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn large_frame_passes_a_slow_link_both_ways() {
     let cluster = Cluster::new(4);
     let config = roomkeeper_gateway::GatewayConfig { ping_interval: PING_INTERVAL, ..config() };
@@ -43,7 +43,7 @@ async fn large_frame_passes_a_slow_link_both_ways() {
     futures::future::join_all(through).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn client_of_the_sdk_needs_one_connection_for_a_large_message_over_a_slow_link() {
     let (_cluster, node) = one_node().await;
     let gate = Gate::slow(&node.url, RATE).await;
@@ -59,7 +59,7 @@ async fn client_of_the_sdk_needs_one_connection_for_a_large_message_over_a_slow_
     assert_eq!(client.metrics().counts().connects, 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn body_that_comes_slowly_is_read_to_its_end() {
     let cluster = Cluster::new(4);
     let head_timeout = Duration::from_secs(1);
@@ -90,7 +90,7 @@ async fn fill(socket: &mut Client) -> usize {
     1_000
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn publishes_to_an_owner_that_is_cut_off_go_to_the_next_one_though_the_way_there_is_full() {
     let (cluster, gate, [_owner, relay, third]) = relayed().await;
     let mut socket = relay.client("/v1/ws").await;
@@ -108,7 +108,7 @@ async fn publishes_to_an_owner_that_is_cut_off_go_to_the_next_one_though_the_way
     assert!(begun.elapsed() < Duration::from_secs(9), "before any of them was overdue");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn owner_that_is_cut_off_is_given_up_though_the_way_there_is_full() {
     let (_cluster, gate, [_owner, relay, _]) = relayed().await;
     let mut socket = relay.client("/v1/ws").await;
@@ -122,7 +122,7 @@ async fn owner_that_is_cut_off_is_given_up_though_the_way_there_is_full() {
     assert_eq!(socket.push().await.unwrap()["moved"]["room"], "a");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn room_socket_that_is_relayed_to_an_owner_that_is_cut_off_is_told_and_closed() {
     let (_cluster, gate, [_owner, relay, _]) = relayed().await;
     let mut socket = relay.client("/v1/rooms/a/ws?route=proxy").await;

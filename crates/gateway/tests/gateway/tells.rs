@@ -12,7 +12,7 @@ use crate::auth::asking;
 use crate::common::{Cluster, Log, PATIENCE, Served, config, one_node, one_node_with, two_nodes};
 use crate::metrics::until;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn room_of_an_app_that_does_not_come_back_refuses_events_and_lets_its_timers_go() {
     let (cluster, node) = one_node_with(|config| config.removed_app_grace = Duration::from_millis(300)).await;
     cluster.deploy("relay", RELAY);
@@ -72,7 +72,7 @@ async fn counted(node: &Served, room: &str, count: usize) -> Vec<Value> {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_apps_tell_arrives_once_and_in_order_wherever_rooms_are_and_move() {
     let (cluster, owner, other) = two_nodes().await;
     cluster.deploy("relay", RELAY);
@@ -100,7 +100,7 @@ async fn what_apps_tell_arrives_once_and_in_order_wherever_rooms_are_and_move() 
     assert_eq!(counted(&other, to, 31).await.len(), 31);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn room_whose_owner_was_away_is_told_things_in_order() {
     let (cluster, owner, other) = two_nodes().await;
     cluster.deploy("relay", RELAY);
@@ -119,7 +119,7 @@ async fn room_whose_owner_was_away_is_told_things_in_order() {
 }
 
 /// A node that does not believe the other one, as they once did when their clocks were apart.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_an_app_tells_waits_while_the_rooms_owner_does_not_believe_the_node() {
     let cluster = Cluster::new(4);
     let teller = Served::start(&cluster, config()).await;
@@ -144,7 +144,7 @@ async fn what_an_app_tells_waits_while_the_rooms_owner_does_not_believe_the_node
     assert_eq!(counted(&believes, &to, 1).await, [json!([1, 7, from, "room"])]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn events_and_what_rooms_tell_are_counted() {
     let (cluster, node, mut client) = with_sum().await;
     cluster.deploy("relay", RELAY);
@@ -172,7 +172,7 @@ async fn events_and_what_rooms_tell_are_counted() {
 }
 
 /// What cannot be delivered shows, for as long as it waits.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn event_for_a_room_without_an_owner_is_overdue() {
     let (cluster, node, mut client) = with_sum().await;
     cluster.deploy("relay", RELAY);
@@ -190,7 +190,7 @@ async fn event_for_a_room_without_an_owner_is_overdue() {
     assert_eq!(counted(&node, &to, 1).await.len(), 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_one_room_has_told_another_meanwhile_arrives_with_few_publishes() {
     let (cluster, node, mut client) = with_sum().await;
     cluster.deploy("relay", RELAY);
@@ -219,7 +219,7 @@ fn buggy_relay() -> String {
     RELAY.replace("if (n < 0)", "if (n === 13) throw new Error('a bug'); if (n < 0)")
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn event_that_its_receiver_fails_at_waits_for_the_fix_and_holds_up_only_its_sender() {
     let (cluster, owner, other) = two_nodes().await;
     cluster.deploy("relay", &buggy_relay());
@@ -237,7 +237,7 @@ async fn event_that_its_receiver_fails_at_waits_for_the_fix_and_holds_up_only_it
     assert_eq!(told, [12, 1, 13, 14]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn event_that_its_receiver_keeps_failing_at_is_dropped_after_the_grace() {
     let (cluster, node) = one_node_with(|config| config.removed_app_grace = Duration::from_millis(300)).await;
     cluster.deploy("relay", &buggy_relay());
@@ -247,7 +247,7 @@ async fn event_that_its_receiver_keeps_failing_at_is_dropped_after_the_grace() {
     node.logged(r#"{"type":"got","n":13}"#).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn author_reads_what_was_refused_or_told_to_a_room_that_does_not_exist() {
     let (cluster, node) = one_node().await;
     cluster.deploy("relay", RELAY);
@@ -264,7 +264,7 @@ async fn author_reads_what_was_refused_or_told_to_a_room_that_does_not_exist() {
 }
 
 /// The node sends them 64 at a time, for which the worker has too little time.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn events_that_are_only_too_slow_together_arrive_and_are_no_fault() {
     let (cluster, node) = one_node().await;
     cluster.deploy("relay", &RELAY.replace("if (n < 0)", "[].reverse.call({ length: 2e5 }); if (n < 0)"));
@@ -274,7 +274,7 @@ async fn events_that_are_only_too_slow_together_arrive_and_are_no_fault() {
     assert_eq!(node.scrape().value("app_events_total{outcome=\"failed\"}"), 0.0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn receiver_that_takes_long_holds_up_no_timer_of_another_app() {
     let (cluster, node) = one_node_with(|config| config.command_timeout = 10 * PATIENCE).await;
     cluster.deploy("relay", RELAY);

@@ -119,7 +119,7 @@ async fn overtaken(retention: Retention, way: Way, isolation: &str) {
     assert_eq!(slow.offsets(1).await, [COUNT + 1], "{case}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn slow_subscriber_that_is_overtaken_is_told_and_then_what_is_trimmed() {
     Way::each(async |way| {
         for retention in Retention::ALL {
@@ -132,7 +132,7 @@ async fn slow_subscriber_that_is_overtaken_is_told_and_then_what_is_trimmed() {
 }
 
 /// Nobody grants anything here: the client does not read its socket.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn subscriber_that_does_not_read_gets_all_up_to_a_gap_that_it_is_told() {
     for way in [Way::Room, Way::Session, Way::FarSession] {
         let (cluster, owner, other) = two_nodes().await;
@@ -154,7 +154,7 @@ async fn subscriber_that_does_not_read_gets_all_up_to_a_gap_that_it_is_told() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn page_of_a_resume_is_whole_or_told_to_be_trimmed() {
     for way in Way::ALL {
         let (cluster, owner, other) = two_nodes().await;
@@ -181,7 +181,7 @@ async fn page_of_a_resume_is_whole_or_told_to_be_trimmed() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn join_and_history_from_what_is_trimmed_name_the_first_that_is_kept() {
     for retention in Retention::ALL {
         let (cluster, owner, other) = two_nodes().await;
@@ -234,7 +234,7 @@ async fn join_and_history_from_what_is_trimmed_name_the_first_that_is_kept() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn next_page_of_a_history_that_was_trimmed_meanwhile_is_refused() {
     let (cluster, owner, other) = two_nodes().await;
     cluster.create("a", RoomOptions { retain_messages: Some(20), ..RoomOptions::default() });
@@ -254,7 +254,7 @@ async fn next_page_of_a_history_that_was_trimmed_meanwhile_is_refused() {
     drop(owner);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn sync_has_what_is_still_kept_and_goes_on() {
     for way in Way::ALL {
         let (cluster, owner, other) = two_nodes().await;

@@ -39,7 +39,7 @@ async fn until(node: &Served, user: &str, expected: u16) {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn replies_that_one_user_does_not_read_are_refused_to_that_user_alone() {
     let (_cluster, node) = one_node_with(|config| config.max_unread_bytes = 16 << 20).await;
     let mut writer = node.room("a").await;

@@ -60,7 +60,7 @@ async fn with_board() -> (Cluster, Served, Client) {
     (cluster, node, client)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn watch_that_fails_late_at_a_silent_owner_leaves_the_next_one_alone() {
     let (cluster, [relay, silent, next]) = three_nodes().await;
     cluster.deploy("board", BOARD);
@@ -89,7 +89,7 @@ async fn watch_that_fails_late_at_a_silent_owner_leaves_the_next_one_alone() {
     assert_eq!(shown(&mut client).await, 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn watcher_is_shown_each_change_whichever_way_it_comes() {
     for way in Way::ALL {
         let (cluster, owner, other) = two_nodes().await;
@@ -118,7 +118,7 @@ async fn watcher_is_shown_each_change_whichever_way_it_comes() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn view_runs_again_only_if_a_row_that_it_read_has_changed_and_once_for_all() {
     let (_cluster, node, mut writer) = with_board().await;
     let runs = json!({ "room": "board:a", "view": "runs", "args": { "key": "a" } });
@@ -139,7 +139,7 @@ async fn view_runs_again_only_if_a_row_that_it_read_has_changed_and_once_for_all
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn view_that_looks_at_who_watches_shows_everyone_their_own() {
     let (_cluster, node, mut writer) = with_board().await;
     let mine = json!({ "room": "board:a", "view": "mine" });
@@ -168,7 +168,7 @@ async fn view_that_looks_at_who_watches_shows_everyone_their_own() {
     assert_eq!(shown(&mut clients[1]).await, 5);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn watcher_is_told_that_the_room_has_moved_and_is_shown_what_the_next_owner_has() {
     for way in [Way::Session, Way::FarSession, Way::FarProto] {
         let (cluster, owner, other) = two_nodes().await;
@@ -196,7 +196,7 @@ async fn watcher_is_told_that_the_room_has_moved_and_is_shown_what_the_next_owne
 }
 
 /// A node that was stopped and goes on takes itself for the owner for a moment.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn nothing_is_shown_while_the_ownership_is_in_doubt() {
     let (cluster, _node, mut client) = with_board().await;
     let shard = cluster.shard_of("board:a");
@@ -210,7 +210,7 @@ async fn nothing_is_shown_while_the_ownership_is_in_doubt() {
     assert_eq!(shown(&mut client).await, 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn new_version_of_the_app_shows_its_views_at_once() {
     let (cluster, _node, mut client) = with_board().await;
     set(&mut client, "board:a", "a", 1).await;
@@ -222,7 +222,7 @@ async fn new_version_of_the_app_shows_its_views_at_once() {
     assert_eq!(shown(&mut client).await, json!([2]));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn watcher_of_a_deleted_room_is_told_so_and_shown_the_next_one() {
     let (_cluster, _node, mut client) = with_board().await;
     set(&mut client, "board:a", "a", 1).await;
@@ -234,7 +234,7 @@ async fn watcher_of_a_deleted_room_is_told_so_and_shown_the_next_one() {
     assert_eq!(shown(&mut client).await, 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_cannot_be_watched_is_refused_with_the_reason() {
     let (_cluster, node, mut client) = with_board().await;
     let ask = |room: &str, view: &str| json!({ "room": room, "view": view });
@@ -256,7 +256,7 @@ async fn what_cannot_be_watched_is_refused_with_the_reason() {
     assert_eq!(node.rest().get("/v1/rooms/board:b/views/all").await.status, StatusCode::NOT_FOUND);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn view_is_read_over_http_from_any_node() {
     let (cluster, owner, other) = two_nodes().await;
     cluster.deploy("board", BOARD);
@@ -272,7 +272,7 @@ async fn view_is_read_over_http_from_any_node() {
     assert_eq!(owner.rest().get("/v1/rooms/board:a/views/one?args=x").await.code(), "bad_request");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn socket_and_room_have_so_many_watches_and_no_more() {
     let cluster = Cluster::new(4);
     let limits = GatewayConfig { max_watches_per_socket: 2, max_watches_per_room: 3, ..config() };
@@ -301,7 +301,7 @@ async fn socket_and_room_have_so_many_watches_and_no_more() {
 const CHANGES: usize = 400;
 
 /// It reads nothing while the view changes hundreds of times, and then sees the last value after a few older ones.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn slow_watcher_gets_the_newest_value_and_not_all_of_them() {
     for way in [Way::Session, Way::FarSession] {
         let (cluster, owner, other) = two_nodes().await;
@@ -322,7 +322,7 @@ async fn slow_watcher_gets_the_newest_value_and_not_all_of_them() {
 }
 
 /// Counts turns, not time: apps take turns at the worker, and the log shows in which order their code ran.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn views_of_many_users_wait_for_few_turns_of_a_busy_app() {
     let (cluster, node) = one_node().await;
     cluster.deploy("board", &BOARD.replace("rows.get(from) ??", "(console.log('view'), rows.get('all')) ??"));

@@ -14,7 +14,7 @@ use crate::common::{Cluster, Gate, Served, one_node, three_nodes, two_nodes, uui
 /// Long enough for anything that would be served to be served.
 const A_WHILE: Duration = Duration::from_millis(300);
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn owner_in_doubt_pushes_nothing() {
     let (cluster, first, second) = two_nodes().await;
     let shard = cluster.shard_of("a");
@@ -31,7 +31,7 @@ async fn owner_in_doubt_pushes_nothing() {
     assert_eq!((pushes.len(), &pushes[0]["moved"]["node"], ended.0), (1, &json!(2), Some(4300)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn owner_that_was_held_up_for_a_moment_goes_on_without_a_gap() {
     let (cluster, node) = one_node().await;
     let shard = cluster.shard_of("a");
@@ -45,7 +45,7 @@ async fn owner_that_was_held_up_for_a_moment_goes_on_without_a_gap() {
     assert_eq!(subscriber.offsets(3).await, [1, 2, 3]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn owner_in_doubt_answers_no_read_and_acks_nothing() {
     let (cluster, first, second) = two_nodes().await;
     let shard = cluster.shard_of("a");
@@ -81,7 +81,7 @@ async fn silent_owner(cluster: &Cluster, shard: ShardId) -> (NodeId, JoinHandle<
     (node, accepting)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn request_relayed_to_a_stopped_owner_goes_to_the_next_one() {
     let cluster = Cluster::new(4);
     // As long as in earnest: a takeover is waited for.
@@ -102,7 +102,7 @@ async fn request_relayed_to_a_stopped_owner_goes_to_the_next_one() {
     accepting.abort();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn session_through_a_node_whose_owner_stops_goes_on_at_the_next_one() {
     let cluster = Cluster::new(4);
     let first = Served::start(&cluster, GatewayConfig::default()).await;
@@ -120,7 +120,7 @@ async fn session_through_a_node_whose_owner_stops_goes_on_at_the_next_one() {
 }
 
 /// The way to the owner was open before it stopped.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn session_with_an_owner_that_stops_under_way_goes_on_at_the_next_one() {
     let (cluster, [first, second, third]) = three_nodes().await;
     let shard = cluster.shard_of("a");
@@ -145,7 +145,7 @@ async fn session_with_an_owner_that_stops_under_way_goes_on_at_the_next_one() {
 }
 
 /// Only the relay has lost the owner: nobody takes the room over.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn request_relayed_to_an_owner_that_is_cut_off_is_answered_within_seconds() {
     let (cluster, owner, relay) = two_nodes().await;
     let gate = Gate::before(&owner.url).await;
@@ -162,7 +162,7 @@ async fn request_relayed_to_an_owner_that_is_cut_off_is_answered_within_seconds(
 }
 
 /// As after the process was stopped for longer than a request waits for the next owner.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn read_that_ends_long_after_the_room_was_lost_is_not_answered() {
     let cluster = Cluster::new(4);
     let node =

@@ -12,7 +12,7 @@ const WHO: &str = "
     export default app({ session: {}, on: { who: (_, { from }) => from } });";
 
 /// Users may do everything in their own rooms, and an app may tell any room.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn room_gets_an_app_only_from_a_user_who_may_create_all_rooms_of_that_app() {
     let (cluster, owner, other) = nodes().await;
     cluster.deploy("admin", WHO);
@@ -29,7 +29,7 @@ async fn room_gets_an_app_only_from_a_user_who_may_create_all_rooms_of_that_app(
     ann.ok("create", json!({ "room": "admin:ann", "app": "admin" })).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn token_of_a_session_proves_its_user_only_to_that_app_and_until_the_users_token_expires() {
     let (cluster, _owner, node) = nodes().await;
     cluster.deploy("shop", WHO);

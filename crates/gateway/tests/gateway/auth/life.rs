@@ -38,7 +38,7 @@ pub(super) async fn connected(owner: &Served, other: &Served, token: &str) -> Ve
     clients
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn socket_is_closed_when_its_token_runs_out_and_gets_nothing_more() {
     let (cluster, owner, other) = nodes().await;
     let (ann, exp) = short_token();
@@ -54,7 +54,7 @@ async fn socket_is_closed_when_its_token_runs_out_and_gets_nothing_more() {
     assert_eq!(rest(&owner, Some(&ann)).get("/v1/cluster").await.status, 401);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn fresh_token_in_time_keeps_the_socket_and_its_subscriptions() {
     let (cluster, owner, other) = nodes().await;
     let (ann, exp) = short_token();
@@ -74,7 +74,7 @@ async fn fresh_token_in_time_keeps_the_socket_and_its_subscriptions() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn command_with_a_token_that_has_run_out_is_unauthorized() {
     let (_cluster, owner, other) = nodes().await;
     let (ann, exp) = short_token();
@@ -92,7 +92,7 @@ async fn command_with_a_token_that_has_run_out_is_unauthorized() {
     assert_eq!(stored.body["items"], json!([]));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn fresh_token_with_other_scopes_is_in_force_at_once_everywhere() {
     let (_cluster, owner, other) = nodes().await;
     let started = Instant::now();

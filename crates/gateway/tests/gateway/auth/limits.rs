@@ -9,7 +9,7 @@ use super::{bearer, master, nodes_asking_within, nodes_with, now, open, scope, t
 use crate::common::{Client, config};
 use crate::metrics::until;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn sockets_are_counted_by_the_user_of_their_token_however_it_comes() {
     let mut settings = config();
     settings.max_connections_per_user = Some(2);
@@ -49,7 +49,7 @@ async fn sockets_are_counted_by_the_user_of_their_token_however_it_comes() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn client_that_proves_nothing_in_time_is_counted_and_one_whose_token_runs_out_is_not() {
     let (_cluster, owner, _) = nodes_asking_within(Duration::from_millis(300)).await;
     for (count, path) in (1..).zip(["/v1/ws", "/v1/rooms/chat/ws"]) {

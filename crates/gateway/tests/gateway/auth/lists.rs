@@ -25,7 +25,7 @@ fn fill(cluster: &Cluster) {
     cluster.append(cluster.shard_of("~ann:notes"), "~ann:notes", json!(1));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn list_has_rooms_that_its_reader_may_subscribe_to_or_read_and_no_others() {
     let (cluster, owner, other) = nodes().await;
     fill(&cluster);
@@ -68,7 +68,7 @@ async fn list_has_rooms_that_its_reader_may_subscribe_to_or_read_and_no_others()
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn prefix_of_a_list_and_of_its_readers_scopes_both_count() {
     let (cluster, owner, _) = nodes().await;
     fill(&cluster);

@@ -225,7 +225,7 @@ fn prepare(cluster: &Cluster, deed: Deed, claimant: Claimant, number: usize) -> 
     room
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn everything_is_allowed_to_whom_it_is_granted_and_to_nobody_else() {
     let (cluster, owner, other) = nodes().await;
     let mut number = 0;
@@ -247,7 +247,7 @@ async fn everything_is_allowed_to_whom_it_is_granted_and_to_nobody_else() {
 }
 
 /// A refusal is the same whether the room is there or not.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn refusal_does_not_tell_whether_there_is_such_a_room() {
     let (cluster, owner, other) = nodes().await;
     cluster.append(cluster.shard_of("secret"), "secret", json!(1));
@@ -280,7 +280,7 @@ async fn refusal_does_not_tell_whether_there_is_such_a_room() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn names_that_only_look_like_an_allowed_room_are_not_allowed() {
     let (_cluster, node, _) = nodes().await;
     let ann = token("ann", scope("chat.team", &EVERYTHING));
@@ -299,7 +299,7 @@ async fn names_that_only_look_like_an_allowed_room_are_not_allowed() {
     assert_eq!(rest.post("/v1/rooms/chat.team/messages", body).await.code(), "bad_request");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn proofs_are_for_those_who_may_read_the_history() {
     let (cluster, owner, _) = nodes().await;
     cluster.enable_proofs();

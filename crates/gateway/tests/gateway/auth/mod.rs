@@ -12,7 +12,7 @@ mod revoked;
 mod sign_in;
 mod sockets;
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use roomkeeper_auth::{Algorithm, SigningKey, Verifier, VerifyingKey, Vouching};
 use roomkeeper_gateway::{Access, GatewayConfig};
@@ -24,7 +24,7 @@ const KEY: &str = "0123456789abcdef0123456789abcdef";
 const SECRET: &str = "what the nodes of these tests share";
 
 fn now() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs()
+    crate::common::now().millis() / 1_000
 }
 
 /// A token of this user with these scopes, that runs out at this time, in seconds.

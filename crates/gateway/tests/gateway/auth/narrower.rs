@@ -80,7 +80,7 @@ async fn until_ann(bob: &mut Client, has: &str) {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn session_gets_nothing_more_of_a_room_that_its_fresh_token_does_not_allow() {
     let (cluster, owner, other) = nodes().await;
     let mut bob = super::open(&owner, "/v1/ws", &master("bob")).await;
@@ -121,7 +121,7 @@ async fn session_gets_nothing_more_of_a_room_that_its_fresh_token_does_not_allow
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn room_socket_whose_fresh_token_does_not_allow_to_be_subscribed_is_closed() {
     let (cluster, owner, other) = nodes().await;
     let mut bob = super::open(&owner, "/v1/ws", &master("bob")).await;
@@ -139,7 +139,7 @@ async fn room_socket_whose_fresh_token_does_not_allow_to_be_subscribed_is_closed
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn stream_of_messages_ends_before_the_reply_to_the_token_that_forbids_it() {
     let (cluster, owner, other) = nodes().await;
     for way in Way::all() {
@@ -148,8 +148,12 @@ async fn stream_of_messages_ends_before_the_reply_to_the_token_that_forbids_it()
         let (speaking, shard) = (cluster.clone(), cluster.shard_of("chat"));
         let speaker = tokio::spawn(async move {
             loop {
-                speaking.append(shard, "chat", json!("not for ann"));
-                tokio::time::sleep(Duration::from_millis(1)).await;
+                // Keeps the nodes busy for longer than a command takes, so messages arrive while the token is being replaced.
+                for _ in 0..100 {
+                    speaking.append(shard, "chat", json!("not for ann"));
+                    tokio::task::yield_now().await;
+                }
+                tokio::time::sleep(QUIET / 2).await;
             }
         });
         ann.messages_at_least(20).await;
@@ -172,7 +176,7 @@ async fn stream_of_messages_ends_before_the_reply_to_the_token_that_forbids_it()
 }
 
 /// The room's lane, which is to let go of the room, waits for the outcome of a command.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn room_ends_at_once_also_where_its_commands_are_held_up() {
     let (cluster, owner, other) = nodes().await;
     let shard = cluster.shard_of("chat");
@@ -196,7 +200,7 @@ async fn room_ends_at_once_also_where_its_commands_are_held_up() {
 }
 
 /// It was allowed when it was sent, so it is answered; what it would bring is not allowed any more.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn join_under_way_when_the_fresh_token_comes_brings_no_messages() {
     let (cluster, owner, other) = nodes().await;
     for (number, way) in Way::sessions().enumerate() {
@@ -217,7 +221,7 @@ async fn join_under_way_when_the_fresh_token_comes_brings_no_messages() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn room_that_a_still_fresher_token_allows_again_is_joined_again() {
     let (cluster, owner, other) = nodes().await;
     for way in Way::sessions() {
@@ -238,7 +242,7 @@ async fn room_that_a_still_fresher_token_allows_again_is_joined_again() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn wider_token_leaves_what_is_joined_alone() {
     let (cluster, owner, other) = nodes().await;
     for way in Way::all() {

@@ -57,7 +57,7 @@ fn token(seed: u8) -> String {
     key.sign(&seed.to_string().parse().unwrap(), &serde_json::from_value(claims).unwrap()).unwrap()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn client_waits_for_the_key_of_its_token_wherever_it_brings_it() {
     let (cluster, corp) = (Cluster::new(4), Corp::default());
     let (owner, other) = (node(&cluster, &corp).await, node(&cluster, &corp).await);
@@ -85,7 +85,7 @@ async fn client_waits_for_the_key_of_its_token_wherever_it_brings_it() {
     assert_eq!(rest(&owner, Some(&token(1))).get("/v1/cluster").await.status, 401, "its key is withdrawn");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn anybody_is_told_where_to_sign_in() {
     let (cluster, corp) = (Cluster::new(4), Corp::new(Mutex::new(Some(1))));
     let answer = rest(&node(&cluster, &corp).await, None).get("/v1/sign-in").await;

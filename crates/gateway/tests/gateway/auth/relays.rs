@@ -1,14 +1,12 @@
 //! What nodes relay for clients, and what only looks so.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use http::StatusCode;
 use roomkeeper_auth::{Behalf, Identity, Vouching};
 use roomkeeper_types::{NodeId, Timestamp};
 use serde_json::json;
 
 use super::{SECRET, master, nodes, rest, scope, token};
-use crate::common::{Client, Served, uuid};
+use crate::common::{Client, Served, now, uuid};
 
 const MARK: &str = "roomkeeper-relay";
 
@@ -19,8 +17,7 @@ fn mark(secret: &str, request: &str, behalf: &Behalf) -> String {
 
 /// The same by a clock that is so much ahead.
 fn mark_ahead(secret: &str, request: &str, behalf: &Behalf, ahead_ms: u64) -> String {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis();
-    let now = Timestamp(u64::try_from(now).unwrap() + ahead_ms);
+    let now = Timestamp(now().millis() + ahead_ms);
     Vouching::new(secret).unwrap().vouch(NodeId(2), NodeId(1), request, behalf, now).unwrap()
 }
 
@@ -41,7 +38,7 @@ fn forged() -> Vec<String> {
     ]
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn relay_mark_that_is_not_a_nodes_makes_nobody_of_a_client() {
     let (cluster, owner, _) = nodes().await;
     cluster.append(cluster.shard_of("chat"), "chat", json!(1));
@@ -56,7 +53,7 @@ async fn relay_mark_that_is_not_a_nodes_makes_nobody_of_a_client() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn client_with_a_token_and_a_forged_mark_is_a_client_that_is_not_relayed_on() {
     let (cluster, owner, other) = nodes().await;
     cluster.append(cluster.shard_of("chat"), "chat", json!(1));
@@ -71,7 +68,7 @@ async fn client_with_a_token_and_a_forged_mark_is_a_client_that_is_not_relayed_o
 }
 
 /// Its client has a valid token, and can only try again.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn request_relayed_by_a_node_whose_clock_disagrees_is_to_be_tried_again() {
     let (cluster, owner, _) = nodes().await;
     cluster.append(cluster.shard_of("chat"), "chat", json!(1));
@@ -81,7 +78,7 @@ async fn request_relayed_by_a_node_whose_clock_disagrees_is_to_be_tried_again() 
     assert_eq!((answer.status.as_u16(), answer.code()), (503, "unavailable"), "{}", answer.body);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn node_of_the_cluster_is_believed_whom_it_relays_for() {
     let (cluster, owner, _) = nodes().await;
     for room in ["chat", "~bob:notes", "~ann:notes"] {
@@ -100,7 +97,7 @@ async fn node_of_the_cluster_is_believed_whom_it_relays_for() {
     assert_eq!(socket.code("hello", json!({ "token": master("ann") })).await, "unauthorized");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn room_is_created_by_the_way_only_by_who_may_create_it() {
     let (_cluster, owner, other) = nodes().await;
     let mut number = 0;

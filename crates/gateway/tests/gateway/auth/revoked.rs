@@ -21,7 +21,7 @@ fn token(user: &str, id: &str, issued: u64) -> String {
     SigningKey::read(KEY).unwrap().sign(&"k".parse().unwrap(), &claims).unwrap()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn revoked_token_closes_sockets_of_every_kind_and_is_refused_everywhere() {
     let subjects = [Subject::User("ann".into()), Subject::Id("a1".into()), Subject::Key("k".into())];
     for subject in subjects {
@@ -47,7 +47,7 @@ async fn revoked_token_closes_sockets_of_every_kind_and_is_refused_everywhere() 
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn token_issued_later_goes_on_and_so_do_other_users_and_tokens() {
     let (cluster, owner, other) = nodes().await;
     let (old, new) = (token("ann", "a1", now() - 60), token("ann", "a2", now()));
@@ -69,7 +69,7 @@ async fn token_issued_later_goes_on_and_so_do_other_users_and_tokens() {
     assert_eq!(rest(&owner, Some(&new)).get("/v1/cluster").await.status, 200);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn session_that_a_revoked_user_began_is_over_and_its_token_begins_no_other_in_that_name() {
     let (cluster, owner, other) = nodes().await;
     cluster.deploy("shop", include_str!("../../../../../examples/apps/shop.ts"));

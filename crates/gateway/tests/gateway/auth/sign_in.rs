@@ -77,7 +77,7 @@ fn code(verifier: &str) -> Value {
     json!({ "grant_type": "authorization_code", "code": "c", "redirect_uri": redirect_uri, "code_verifier": verifier })
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn node_adds_the_secret_of_the_client_and_passes_the_answer_on() {
     let fake = Arc::new(Fake { lists_pkce: true, ..Fake::default() });
     let served = node(&fake).await;
@@ -110,7 +110,7 @@ async fn node_adds_the_secret_of_the_client_and_passes_the_answer_on() {
     assert_eq!(fake.last(), (format!("{ISSUER}/device"), expected));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn stranger_gets_nothing_for_the_secret_alone() {
     let fake = Arc::new(Fake::default());
     let served = node(&fake).await;
@@ -136,7 +136,7 @@ async fn stranger_gets_nothing_for_the_secret_alone() {
 }
 
 /// Codes stand in URLs, where others may find them.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn code_of_a_provider_without_pkce_is_of_use_only_to_those_who_began_the_sign_in() {
     let fake = Arc::new(Fake::default());
     let served = node(&fake).await;

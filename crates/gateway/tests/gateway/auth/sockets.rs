@@ -13,7 +13,7 @@ fn offering(token: &str) -> String {
     format!("roomkeeper.v1.json, roomkeeper.token.{token}")
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn token_is_taken_from_hello_header_or_subprotocol() {
     let (_cluster, owner, other) = nodes().await;
     let exp = now() + 600;
@@ -45,7 +45,7 @@ fn with(mut fields: Value, name: &str, value: &str) -> Value {
     fields
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn token_that_is_not_valid_ends_the_handshake_or_the_socket() {
     let (_cluster, owner, other) = nodes().await;
     let bad = token_until("ann", scope("*", &["publish"]), now() - 1);
@@ -70,7 +70,7 @@ async fn token_that_is_not_valid_ends_the_handshake_or_the_socket() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn handshake_for_a_room_that_is_out_of_reach_is_refused() {
     let (_cluster, owner, other) = nodes().await;
     let ann = token("ann", scope("chat", &["publish"]));
@@ -85,7 +85,7 @@ async fn handshake_for_a_room_that_is_out_of_reach_is_refused() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn token_in_a_url_is_refused_and_not_repeated() {
     let (_cluster, owner, other) = nodes().await;
     let ann = master("ann");
@@ -100,7 +100,7 @@ async fn token_in_a_url_is_refused_and_not_repeated() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn commands_before_a_valid_hello_are_each_unauthorized_and_nothing_is_done() {
     let (_cluster, owner, _) = nodes().await;
     for path in ["/v1/ws", "/v1/rooms/chat/ws"] {
@@ -122,7 +122,7 @@ async fn commands_before_a_valid_hello_are_each_unauthorized_and_nothing_is_done
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn socket_whose_client_does_not_say_who_it_is_is_closed() {
     let (_cluster, owner, other) = nodes_asking_within(Duration::from_secs(1)).await;
     for (node, path) in
@@ -140,7 +140,7 @@ async fn socket_whose_client_does_not_say_who_it_is_is_closed() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn user_cannot_change_after_a_command() {
     let (_cluster, owner, _) = nodes().await;
     let mut client = owner.client("/v1/ws").await;
@@ -152,7 +152,7 @@ async fn user_cannot_change_after_a_command() {
     assert_eq!(client.ok("hello", json!({ "token": master("bob") })).await["user"], "bob");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn service_map_and_rooms_ask_for_a_token_and_health_does_not() {
     let (_cluster, owner, _) = nodes().await;
     for path in ["/v1/cluster", "/v1/rooms"] {
@@ -165,7 +165,7 @@ async fn service_map_and_rooms_ask_for_a_token_and_health_does_not() {
 }
 
 /// Where only operators connect to is not told to clients.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn service_map_has_peer_and_admin_addresses_for_tokens_with_a_role_only() {
     let (_cluster, owner, _) = nodes().await;
     for (token, shown) in [
@@ -181,7 +181,7 @@ async fn service_map_has_peer_and_admin_addresses_for_tokens_with_a_role_only() 
 }
 
 /// The classic mistake of JavaScript: a token for 50,000 years.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn token_that_runs_out_in_milliseconds_is_refused_with_that_reason() {
     let (_cluster, owner, _) = nodes().await;
     let ann = token_until("ann", scope("*", &["publish"]), now() * 1_000);

@@ -1,5 +1,6 @@
 //! Gateways over a cluster in memory, and clients for them.
 
+mod clock;
 mod cluster;
 mod gate;
 #[path = "../../../../consensus/tests/consensus/support/panics.rs"]
@@ -10,18 +11,19 @@ mod way;
 mod ws;
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use prometheus_client::registry::Registry;
 use roomkeeper_app::{Line, Options, Program};
 use roomkeeper_auth::{Behalf, Vouching};
 use roomkeeper_gateway::{Access, Drain, Gateway, GatewayConfig, Hub};
-use roomkeeper_types::{AppLimits, NodeId, Timestamp};
+use roomkeeper_types::{AppLimits, NodeId};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+pub(crate) use clock::now;
 pub(crate) use cluster::{Cluster, FakeNode, Log};
 pub(crate) use gate::Gate;
 pub(crate) use rest::Rest;
@@ -112,9 +114,7 @@ impl Served {
 
     /// The header that a request of this method and path has when another node relays it to this one.
     pub(crate) fn relay_mark(&self, request: &str) -> (&'static str, String) {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis();
-        let now = Timestamp(now.try_into().unwrap());
-        ("roomkeeper-relay", vouching().vouch(NodeId(9), self.id(), request, &Behalf::Client, now).unwrap())
+        ("roomkeeper-relay", vouching().vouch(NodeId(9), self.id(), request, &Behalf::Client, now()).unwrap())
     }
 
     /// A socket at this path.

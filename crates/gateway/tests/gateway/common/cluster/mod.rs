@@ -5,11 +5,10 @@ mod node;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
 use roomkeeper_auth::{Revocation, Revocations, Subject};
-use roomkeeper_cluster::{Observer, ProofKey, SessionSecret};
+use roomkeeper_cluster::{Clock, Observer, ProofKey, SessionSecret};
 use roomkeeper_gateway::Hub;
 use roomkeeper_gateway::host::{Completion, Identity, SubmitError};
 use roomkeeper_room::row::NameRow;
@@ -24,6 +23,7 @@ use roomkeeper_types::{
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
+use super::clock::{clock, now};
 pub(crate) use node::FakeNode;
 
 /// What happens to commands that are submitted.
@@ -44,6 +44,7 @@ pub(crate) struct Cluster(Arc<Shared>);
 
 struct Shared {
     id: ClusterId,
+    clock: Clock,
     shards: Vec<Shard>,
     nodes: Mutex<Vec<(Identity, Arc<Hub>)>>,
     /// Counts changes of owners.
@@ -110,6 +111,7 @@ impl Cluster {
         });
         let shared = Shared {
             id: ClusterId::generate(),
+            clock: clock(),
             shards: shards.collect(),
             nodes: Mutex::default(),
             changed: watch::Sender::new(0),
@@ -381,10 +383,6 @@ impl Cluster {
         }
         outcome
     }
-}
-
-fn now() -> Timestamp {
-    Timestamp(SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis().try_into().unwrap())
 }
 
 async fn run_shard(

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use roomkeeper_auth::Revocations;
-use roomkeeper_cluster::{NodeEntry, NodeState, ProofKey, ReplicaEntry, SessionSecret, ShardEntry};
+use roomkeeper_cluster::{Clock, NodeEntry, NodeState, ProofKey, ReplicaEntry, SessionSecret, ShardEntry};
 use roomkeeper_gateway::Hub;
 use roomkeeper_gateway::host::{
     ClusterMap, Completion, Host, Identity, LocalCopy, LocateError, Located, Owner, Ownership, Route,
@@ -21,7 +21,7 @@ use roomkeeper_types::{
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::{Cluster, now};
+use super::Cluster;
 
 /// One node of the cluster.
 #[derive(Clone)]
@@ -72,6 +72,10 @@ impl FakeNode {
 impl Host for FakeNode {
     fn identity(&self) -> &Identity {
         &self.identity
+    }
+
+    fn clock(&self) -> Clock {
+        self.cluster.0.clock.clone()
     }
 
     fn shards(&self) -> ShardCount {
@@ -257,7 +261,7 @@ impl Ownership for FakeOwnership {
     }
 
     fn now(&self) -> Timestamp {
-        now()
+        self.cluster.0.clock.now()
     }
 
     fn is_current(&self) -> bool {
