@@ -1,80 +1,93 @@
-# The two commands of the README are `make demo` and `make test`. All targets share a build cache below
-# ~/.cache/roomkeeper (scripts/cargo.sh); plain cargo works too and compiles RocksDB itself.
+# The two commands of the README are `make demo` and `make test`; docs/testing.md explains the tests. All targets share a build cache
+# below ~/.cache/roomkeeper (scripts/cargo.sh); plain cargo works too and compiles RocksDB itself.
 CARGO := scripts/cargo.sh
 TARGET := $(or $(ROOMKEEPER_CACHE),$(or $(XDG_CACHE_HOME),$(HOME)/.cache)/roomkeeper)/target
+# Keeps other clones out of the cache until the command behind it has ended.
+LOCK := scripts/lock.sh
 # Tests are always selected from the whole workspace: a smaller selection has other features, and cargo would compile every
 # dependency again for it.
 TEST := $(CARGO) test --locked --workspace
-CHAOS := $(TARGET)/debug/chaos-tests
+# The ignored tests are those that need root. They run where root may mount and make networks, and count as skipped elsewhere.
+AS_ROOT = $(shell [ "$$(id -u)" = 0 ] && unshare --mount --net true 2>/dev/null && echo --run-ignored all)
+NEXTEST = $(CARGO) nextest run --locked --workspace $(AS_ROOT)
+# Programs run from copies in this clone, which no other clone's build replaces. They are where plain cargo would put them.
+BIN := target/debug
+CHAOS := $(BIN)/chaos-tests
+NPM := ROOMKEEPER_BIN=$(CURDIR)/$(BIN)/roomkeeper scripts/npm.sh
 DATA ?= roomkeeper-dev
 DEV ?= --nodes 3 --port 7700 --data $(DATA) --apps examples/apps
+SEED ?= 1
+DURATION ?= 60m
 
-.PHONY: demo build test prepare format lint unit processes programs console sdk e2e dependencies chaos soak soak-clients timing sabotage fix
+.PHONY: demo build test test-all prepare format lint programs rust rust-all doctests console sdk sdk-all chaos-short dependencies \
+	chaos soak soak-clients timing sabotage fix
 
-# A three-node cluster on this machine, with the example apps; prints the addresses to open. Built as the tests need it, with one small test, so that
-# `make test` continues from there. The binary is also where plain cargo would put it.
+# A three-node cluster on this machine, with the example apps; prints the addresses to open. Built as the tests need it, with one small
+# test, so that `make test` continues from there.
 demo:
-	$(TEST) --test architecture --no-run
-	mkdir -p target/debug
-	ln -sf $(TARGET)/debug/roomkeeper target/debug/
-	target/debug/roomkeeper dev $(DEV)
+	$(LOCK) sh -c '$(TEST) --test architecture --no-run && install -CD -t $(BIN) $(TARGET)/debug/roomkeeper'
+	$(BIN)/roomkeeper dev $(DEV)
 
-# The optimised binary, to install and to measure, where plain cargo would put it; beside it what it is made of, as CycloneDX.
+# The optimised binary, to install and to measure; beside it what it is made of, as CycloneDX.
 build:
-	$(CARGO) build --locked --release --bin roomkeeper
-	mkdir -p target/release
-	cp -f $(TARGET)/release/roomkeeper target/release/
+	$(LOCK) sh -c '$(CARGO) build --locked --release --bin roomkeeper && install -CD -t target/release $(TARGET)/release/roomkeeper'
 	scripts/sbom.py target/release/roomkeeper >target/release/roomkeeper.cdx.json
 	@echo "built target/release/roomkeeper"
 
-# Everything that has to pass. The dependencies are last, as they may have to say that something was not checked.
-test: prepare format unit processes dependencies
+# What every commit has to pass. The dependencies are last, as they may have to say that something was not checked.
+test:
+	@$(LOCK) scripts/phases.sh prepare programs lint rust doctests sdk chaos-short dependencies
 
-# The lints, and what tests real processes: the lints use the time in which the tests wait. `timeout 0` only lets Ctrl-C end all of them.
-processes:
-	mkdir -p target; timeout 0 $(MAKE) lint >target/lint.log 2>&1 & lint=$$!; trap "kill $$lint; exit 130" INT; \
-	$(MAKE) sdk e2e; tests=$$?; \
-	wait $$lint || { cat target/lint.log; exit 1; }; exit $$tests
+# Every test, with new seeds.
+test-all:
+	@SEED=$$(od -An -N3 -tu4 /dev/urandom | tr -d ' ') DURATION=2m \
+		$(LOCK) scripts/phases.sh prepare programs lint rust-all doctests sdk-all chaos soak soak-clients dependencies
 
-# Installs what later steps need while the compiler works. They wait for it, and say what is wrong where it failed.
+# Installs what later phases need while the compiler works. They wait for it, and say what is wrong where it failed.
 prepare:
 	scripts/setup.sh
 	cargo clippy --version >/dev/null && cargo fmt --version >/dev/null || rustup component add clippy rustfmt
-	(scripts/setup.sh sdk && scripts/npm.sh --version && scripts/python.sh) >/dev/null 2>&1 &
+	(scripts/setup.sh browser && scripts/npm.sh --version && scripts/python.sh) >/dev/null 2>&1 &
 
 format:
 	$(CARGO) fmt --all --check
 
-# Gives way to everything else that runs, and holds no lock that other builds wait for. `nice` is for containers that forbid `chrt`.
 lint: format
-	$$(chrt --idle 0 echo chrt --idle 0 2>/dev/null || echo nice) $(CARGO) clippy --locked --workspace --all-targets --target-dir $(TARGET)/lint -- -D warnings
+	$(CARGO) clippy --locked --workspace --all-targets -- -D warnings
+	scripts/lint.sh
 
-# These tests wait for each other's nodes more than they compute.
-unit: export RUST_TEST_THREADS = 4
-unit:
-	$(TEST) --lib --bins
-	$(TEST) --exclude chaos-tests --test '*'
-	$(TEST) --doc
-
-# `roomkeeper` and `chaos-tests`, as the tests use them.
+# Compiles all tests, with `roomkeeper` and `chaos-tests` as they use them.
 programs:
-	$(TEST) --no-run
+	$(LOCK) sh -c '$(TEST) --no-run --quiet && install -CD -t $(BIN) $(TARGET)/debug/roomkeeper $(TARGET)/debug/chaos-tests'
+
+# Unit and integration tests, and a few tests of real processes: .config/nextest.toml selects them.
+rust:
+	PROPTEST_RNG_SEED=$(SEED) $(NEXTEST)
+
+rust-all:
+	PROPTEST_RNG_SEED=$(SEED) $(NEXTEST) --profile all
+
+doctests:
+	$(TEST) --doc --quiet
 
 # Builds what the binary contains after a change in console/ or clients/: console/dist and clients/typescript/bundle. The
 # result is committed.
 console:
 	scripts/npm.sh run bundle --workspaces --if-present
 
-# The packages in clients/ and console/, with Node.js and Chromium against three real nodes.
+# The npm packages, with Node.js and Chromium against real nodes.
 sdk: programs
-	scripts/npm.sh run build
-	ROOMKEEPER_BIN=$(TARGET)/debug/roomkeeper scripts/npm.sh test
+	$(NPM) run build
+	$(NPM) test
 
-# Real processes are killed here: one cluster at a time, or two cores are too few.
-e2e: programs
-	$(TEST) --test e2e --test alerts -- --test-threads=1
+sdk-all: programs
+	$(NPM) run build
+	$(NPM) run test:all
+
+# One chaos scenario, which needs no root.
+chaos-short: programs
 	rm -rf chaos-runs/short
-	$(CHAOS) suite --short --out chaos-runs/short
+	$(CHAOS) suite --short --seed $(SEED) --out chaos-runs/short
 
 # Licences and known vulnerabilities of what Roomkeeper is built from.
 dependencies:
@@ -86,7 +99,6 @@ chaos: programs
 	$(CHAOS) suite --out chaos-runs/suite
 
 # Faults at random for as long as asked: make soak DURATION=60m
-DURATION ?= 60m
 soak: programs
 	$(CHAOS) soak --duration $(DURATION)
 
@@ -97,18 +109,17 @@ soak-clients: programs
 
 # How long clients wait, in a release build: about fifteen minutes.
 timing:
-	$(CARGO) build --locked --release --bin roomkeeper
-	$(CARGO) run --locked --release -p chaos-tests --bin chaos-tests -- timing
+	$(LOCK) sh -c '$(CARGO) build --locked --release --bin roomkeeper && $(CARGO) run --locked --release -p chaos-tests --bin chaos-tests -- timing'
 
 # Every bug that can be put in on purpose has to be caught. The program that has them is set aside, and the real one put
 # back in its place.
 sabotage:
-	$(TEST) --test architecture --features roomkeeper/sabotage --no-run
-	cp $(TARGET)/debug/roomkeeper $(TARGET)/roomkeeper-with-bugs
+	$(LOCK) sh -c '$(TEST) --test architecture --features roomkeeper/sabotage --no-run && install -D $(TARGET)/debug/roomkeeper $(BIN)/roomkeeper-with-bugs'
 	$(MAKE) programs
 	rm -rf chaos-runs/sabotage
-	$(CHAOS) sabotage --program $(TARGET)/roomkeeper-with-bugs
+	$(CHAOS) sabotage --program $(BIN)/roomkeeper-with-bugs
 
 fix:
 	$(CARGO) fmt --all
 	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty
+	scripts/lint.sh --fix

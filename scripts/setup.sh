@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Installs what the build needs beyond a Rust toolchain: a C and C++ compiler, clang for RocksDB and its bindings,
 # and the mold linker, and Python for the tests of the documents; for root also what chaos-tests cuts networks and disks with.
-# `setup.sh web` also installs Node.js, for the packages in clients/, and `setup.sh sdk` what their tests and those of examples/
-# need besides: Chromium, and Qt with cmake. Does nothing where they are there.
+# `setup.sh web` also installs Node.js, for the packages in clients/; `setup.sh browser` adds Chromium for their tests, and
+# `setup.sh sdk` Qt with cmake too, for those of examples/. Does nothing where they are there.
 set -euo pipefail
 
 # Debian's packages that are missing.
@@ -21,12 +21,14 @@ missing() {
         command -v mkfs.ext4 >/dev/null || need+=(e2fsprogs)
         command -v strace >/dev/null || need+=(strace)
     fi
-    if [ "${1:-}" = web ] || [ "${1:-}" = sdk ]; then
+    if [ -n "${1:-}" ]; then
         # For scripts/npm.sh, which brings a newer Node where this one is too old. Rust is built without.
         command -v npm >/dev/null || need+=(nodejs npm)
     fi
-    if [ "${1:-}" = sdk ]; then
+    if [ "${1:-}" = browser ] || [ "${1:-}" = sdk ]; then
         command -v chromium >/dev/null || need+=(chromium)
+    fi
+    if [ "${1:-}" = sdk ]; then
         command -v cmake >/dev/null || need+=(cmake)
         compgen -G '/usr/lib/*/cmake/Qt6WebSockets' >/dev/null || need+=(qt6-websockets-dev)
     fi
