@@ -227,3 +227,65 @@ impl RaftLogStorage<Types> for LogStore {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+    use std::sync::mpsc;
+    use std::time::Duration;
+
+    use bytes::Bytes;
+    use roomkeeper_storage::LogEngine;
+    use roomkeeper_types::ReplicaId;
+
+    use super::*;
+
+    /// Blocks the engine's writer thread in a callback of another replica, until the sender is dropped.
+    async fn block_writer(engine: &LogEngine) -> mpsc::Sender<()> {
+        let ((tell, blocked), (release, released)) = (mpsc::channel(), mpsc::channel());
+        let block = Box::new(move |_| {
+            tell.send(()).unwrap();
+            released.recv().unwrap_err();
+        });
+        let other = engine.group(ReplicaId(2)).unwrap();
+        other.append(LogIndex(1), vec![Bytes::from_static(b"entry")], block).await.unwrap();
+        blocked.recv().unwrap();
+        release
+    }
+
+    /// On a paused clock the timeout elapses as soon as the work can make no progress.
+    async fn is_pending(work: impl Future) -> bool {
+        tokio::time::timeout(Duration::from_secs(60), work).await.is_err()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn append_is_confirmed_only_after_the_writer_has_synced_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = LogEngine::open(dir.path()).unwrap();
+        let mut store = LogStore::new(engine.group(ReplicaId(1)).unwrap());
+        let synced = store.synced().await.unwrap();
+        let release = block_writer(&engine).await;
+
+        let entry = Entry { log_id: log_id(1, 0), payload: EntryPayload::Blank };
+        let mut append = pin!(store.blocking_append([entry]));
+        assert!(is_pending(&mut append).await, "confirmed before the sync");
+        assert_eq!(synced.get().last, None);
+        drop(release);
+        append.await.unwrap();
+        assert!(synced.get().last.is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn vote_is_confirmed_only_after_the_writer_has_synced_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = LogEngine::open(dir.path()).unwrap();
+        let mut store = LogStore::new(engine.group(ReplicaId(1)).unwrap());
+        let release = block_writer(&engine).await;
+
+        let vote = Vote::new(1, 1);
+        let mut save = pin!(store.save_vote(&vote));
+        assert!(is_pending(&mut save).await, "confirmed before the sync");
+        drop(release);
+        save.await.unwrap();
+    }
+}

@@ -15,6 +15,7 @@ use super::marks::Marks;
 use super::queue::{Job, Op};
 use super::{Done, GroupLog, LogEngine, LogOptions};
 use crate::Error;
+use crate::rocks::Db;
 
 /// What the disk does with a write once the test lets it go on.
 enum Verdict {
@@ -95,7 +96,11 @@ impl Gated {
     async fn hold_up(&self) {
         let (done, _) = recorder();
         self.group(u64::MAX).append(LogIndex(1), vec![entry(0)], done).await.unwrap();
-        while self.seen.lock().is_empty() {
+        self.until_writes_begun(1).await;
+    }
+
+    async fn until_writes_begun(&self, count: usize) {
+        while self.seen.lock().len() < count {
             tokio::task::yield_now().await;
         }
     }
@@ -148,10 +153,41 @@ async fn append_before_its_sync_is_readable_and_not_acknowledged() {
     log.append(LogIndex(1), entries(1..4), done).await.unwrap();
     assert_eq!(log.entries(1..4, usize::MAX).unwrap(), entries(1..4));
     assert_eq!(log.state().last, Some(LogIndex(3)));
-    assert!(result.try_recv().is_err());
+    gated.until_writes_begun(1).await;
+    assert!(gated.seen.lock()[0].sync, "an append must be synced");
+    assert!(result.try_recv().is_err(), "acknowledged before the sync");
     assert_eq!(gated.engine.synced_writes(), 0);
     gated.allow(1);
     result.recv().unwrap().unwrap();
+}
+
+/// How often RocksDB has synced its write-ahead log, by its own statistics.
+fn wal_syncs(db: &Db) -> u64 {
+    let stats = db.property_value("rocksdb.dbstats").unwrap().unwrap();
+    // "Cumulative WAL: 3 writes, 2 syncs, ..."
+    let line = stats.lines().find(|line| line.starts_with("Cumulative WAL:")).unwrap();
+    line.split(", ").find_map(|field| field.strip_suffix(" syncs")).unwrap().parse().unwrap()
+}
+
+/// The other tests see only what the writer asks of its disk, and a killed process loses nothing that lacks an fsync.
+#[tokio::test]
+async fn append_is_acknowledged_after_rocksdb_has_synced_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let options = LogOptions::default();
+    let db = Arc::new(disk::open(&dir.path().join("db"), &options).unwrap());
+    let marks = Marks::open(&dir.path().join("marks")).unwrap();
+    let disk = RocksDisk::new(Arc::clone(&db));
+    let engine = LogEngine::start(dir.path(), Arc::clone(&db), disk, marks, &options).unwrap();
+    let log = engine.group(ReplicaId(1)).unwrap();
+    for index in 1..=3 {
+        let before = wal_syncs(&db);
+        let (sender, syncs_at_ack) = channel();
+        let observed = Arc::clone(&db);
+        let done: Done = Box::new(move |result| sender.send(result.map(|()| wal_syncs(&observed))).unwrap());
+        log.append(LogIndex(index), vec![entry(index)], done).await.unwrap();
+        assert!(syncs_at_ack.recv().unwrap().unwrap() > before, "entry {index} was not synced");
+    }
+    engine.close();
 }
 
 #[tokio::test]
@@ -208,8 +244,9 @@ async fn committed_mark_is_written_with_the_next_job_or_at_the_end() {
     log.save_vote(entry(1)).await.unwrap();
     log.save_committed(Some(entry(2))).unwrap();
     gated.engine.close();
-    let seen: Vec<Vec<String>> = gated.seen.lock().iter().map(|seen| seen.ops.clone()).collect();
-    assert_eq!(seen, [vec!["r1 committed", "r1 vote"], vec!["r1 committed"]]);
+    // The writer may wake between the first mark and the vote, so they need not share a write.
+    let ops: Vec<String> = gated.seen.lock().iter().flat_map(|seen| seen.ops.clone()).collect();
+    assert_eq!(ops, ["r1 committed", "r1 vote", "r1 committed"]);
 }
 
 /// An append that is larger than the whole queue waits until that is empty.
@@ -336,9 +373,7 @@ async fn entries_that_wait_while_older_ones_are_evicted_stay_in_memory() {
     let log = gated.group(1);
     let (done, older) = recorder();
     log.append(LogIndex(1), entries(1..6), done).await.unwrap();
-    while gated.seen.lock().is_empty() {
-        tokio::task::yield_now().await;
-    }
+    gated.until_writes_begun(1).await;
     let (done, _) = recorder();
     log.append(LogIndex(6), entries(6..11), done).await.unwrap();
     gated.allow(1);
@@ -380,9 +415,7 @@ async fn write_that_finds_the_disk_full_is_tried_again_and_acknowledged_once() {
         gated.verdicts.send(Verdict::Full).unwrap();
     }
     log.append(LogIndex(1), entries(1..3), done).await.unwrap();
-    while gated.seen.lock().len() < 3 {
-        tokio::task::yield_now().await;
-    }
+    gated.until_writes_begun(3).await;
     assert!(gated.engine.sync_stalled_for() > Duration::from_millis(50), "a disk that is full shows");
     assert!(written.try_recv().is_err(), "acknowledged before it was written");
     gated.allow(1);
@@ -408,16 +441,16 @@ async fn disk_that_stays_full_is_fatal_after_the_patience() {
 
 #[tokio::test]
 async fn close_does_not_wait_for_room_on_the_disk() {
-    let gated = Gated::new(&LogOptions::default());
+    let gated = Gated::new(&LogOptions { space_patience: Duration::MAX, ..LogOptions::default() });
     let log = gated.group(1);
     let (done, written) = recorder();
-    for _ in 0..3 {
+    // The disk is full for 30 s. A writer that waits for room succeeds after that.
+    for _ in 0..600 {
         gated.verdicts.send(Verdict::Full).unwrap();
     }
+    gated.allow(1);
     log.append(LogIndex(1), entries(1..3), done).await.unwrap();
-    while gated.seen.lock().len() < 2 {
-        tokio::task::yield_now().await;
-    }
+    gated.until_writes_begun(2).await;
     gated.engine.close();
     assert!(matches!(written.recv().unwrap(), Err(Error::NoSpace { .. })));
 }
