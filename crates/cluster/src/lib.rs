@@ -65,6 +65,10 @@ mod space;
 mod tasks;
 mod versioned;
 
+#[cfg(test)]
+#[path = "../../progress/tests/support/stepped_clock.rs"]
+mod stepped_clock;
+
 pub use app_log::AppLog;
 pub use clock::Clock;
 pub use config::{Advertise, ConfigError, NodeConfig, Start, Tuning};

@@ -100,7 +100,8 @@ mod tests {
     #[test]
     fn timers_of_all_phases_go_off_at_a_few_points_and_never_early() {
         let now = InstantOfTokio::now();
-        let deadlines: Vec<_> = (0..50).map(|phase| now + Duration::from_millis(500 + phase)).collect();
+        let later = now + Duration::from_secs(3_600);
+        let deadlines: Vec<_> = (0..50).map(|phase| later + Duration::from_millis(phase)).collect();
         let mut points: Vec<_> = deadlines.iter().map(|deadline| align(*deadline)).collect();
         for (deadline, point) in deadlines.iter().zip(&points) {
             assert!(*point >= *deadline && *point - *deadline < GRID);

@@ -1,3 +1,6 @@
+#[path = "../tests/support/stepped_clock.rs"]
+mod stepped_clock;
+
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -65,8 +68,9 @@ async fn bytes_behind_a_question_that_has_arrived_are_no_sign_of_life() {
 
 #[tokio::test]
 async fn wait_lasts_as_long_as_something_moves() {
+    stepped_clock::start();
     let (mut here, mut there) = connection().await;
-    let patience = Duration::from_millis(300);
+    let patience = Duration::from_millis(90);
     let sending = tokio::spawn(async move {
         for _ in 0..10 {
             there.write_all(b"x").await.unwrap();

@@ -104,6 +104,7 @@ async fn stranger_that_has_to_go_finds_its_connection_closed() {
 
 #[tokio::test]
 async fn write_fails_when_nothing_is_taken_for_too_long_and_not_before() {
+    crate::stepped_clock::start();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let stall = Duration::from_millis(300);

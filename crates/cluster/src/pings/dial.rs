@@ -107,7 +107,9 @@ mod tests {
     /// A node's process that dies: its connections are reset while its listener is still there, which goes last.
     #[tokio::test]
     async fn process_that_dies_is_known_to_be_gone_long_before_the_next_interval() {
-        let rhythm = Rhythm { interval: Duration::from_millis(400), silence_max: Duration::from_secs(5) };
+        crate::stepped_clock::start();
+        let hour = Duration::from_secs(3_600);
+        let rhythm = Rhythm { interval: hour, silence_max: 3 * hour };
         let (cluster, me, other) = (ClusterId([1; 16]), NodeId(1), NodeId(2));
         let pings = Pings::new(cluster, Incarnations::draw(me), Default::default(), rhythm);
         let peer = Pings::new(cluster, Incarnations::draw(other), Default::default(), rhythm);
@@ -125,21 +127,27 @@ mod tests {
         };
         tokio::spawn(dial(pings.inner.clone(), Arc::new(around), other));
 
+        // The first attempt comes after one interval.
+        tokio::task::yield_now().await;
+        tokio::time::advance(rhythm.interval).await;
         let (mut stream, _) = listener.accept().await.unwrap();
         Hello::read(&mut stream).await.unwrap();
         peer.inner.hello(me, None).write(&mut stream).await.unwrap();
         let mut changes = pings.changes();
-        sleep(rhythm.interval + Duration::from_millis(50)).await;
+        Frame::read(&mut stream).await.unwrap();
+        // Only a connection that has lasted for an interval is dialled again at once.
+        tokio::time::advance(rhythm.interval).await;
         drop(stream);
-        for _ in 0..2 {
-            drop(listener.accept().await.unwrap());
-        }
-        let died = Instant::now();
-        drop(listener);
-        while pings.suspicion(other).is_none() {
-            changes.changed().await.unwrap();
-        }
+        let suspected = async {
+            for _ in 0..2 {
+                drop(listener.accept().await.unwrap());
+            }
+            drop(listener);
+            while pings.suspicion(other).is_none() {
+                changes.changed().await.unwrap();
+            }
+        };
+        timeout(Duration::from_secs(10), suspected).await.expect("it waits for the next interval");
         assert_eq!(pings.suspicion(other).unwrap().cause, Cause::Refused);
-        assert!(died.elapsed() < rhythm.interval / 2, "{:?}", died.elapsed());
     }
 }

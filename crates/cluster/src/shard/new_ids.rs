@@ -161,7 +161,9 @@ mod tests {
     #[test]
     fn ids_in_any_order_are_found_as_without_it_and_new_ones_mostly_without_a_search() {
         const MESSAGES: u64 = 20_000;
-        let mut random = StdRng::seed_from_u64(7);
+        const SEED: u64 = 7;
+        println!("seed {SEED}");
+        let mut random = StdRng::seed_from_u64(SEED);
         let mut rows = Counted(MemRows::default(), Cell::new(0));
         let (mut new, mut published) = (NewIds::default(), Vec::new());
         for now in 0..MESSAGES {
