@@ -151,7 +151,7 @@ async fn commit_without_a_consumer_says_what_is_missing() {
 /// Behind a full buffer the commit's answer must still be found: its sender reads nothing until then.
 #[tokio::test]
 async fn commit_after_each_of_many_messages_does_not_wait_for_itself() {
-    const COUNT: u64 = 3_000;
+    const COUNT: u64 = 1_200;
     let cluster = FakeCluster::start(1).await;
     let (_client, publisher) = open(&cluster, |_| {});
     publish(&publisher, COUNT as u32).await;

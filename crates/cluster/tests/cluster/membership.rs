@@ -42,6 +42,8 @@ impl Load {
             for (room, count) in &mut acked {
                 *count += 1;
                 assert_eq!(Self::publish_one(&nodes, room).await, Offset(*count), "room {room}");
+                // Leaves most of the CPU to the moves, and to other tests.
+                tokio::time::sleep(Duration::from_millis(5)).await;
             }
         }
         acked

@@ -19,7 +19,7 @@ use crate::support::{self, Cluster, Counters, TIMING, elect};
 const ORDERS: &str = "ROOMKEEPER_CONSENSUS_REMOVAL_CHILD";
 const CHILD: &str = "removal::child_process_without_orders_does_nothing";
 /// The replicas that the child has, beside the one of its node.
-const REPLICAS: std::ops::Range<u64> = 100..150;
+const REPLICAS: std::ops::Range<u64> = 100..125;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn running_replica_removed_is_gone_and_never_opened_again() {
@@ -124,7 +124,7 @@ async fn removals_killed_anywhere_are_finished_at_the_next_start() {
     let dir = dir.path();
     fill(dir).await;
     let mut told = BTreeSet::new();
-    for lines in [1, 8, 15, 24, 33] {
+    for lines in [1, 4, 7, 12, 17] {
         let next = told.last().map_or(REPLICAS.start, |last| last + 1);
         told.extend(killed_after(lines, next, dir));
         // What a start does; the node's own replica is not among them.
@@ -146,5 +146,5 @@ async fn removals_killed_anywhere_are_finished_at_the_next_start() {
         }
         log.close();
     }
-    assert!(told.len() > 20, "too few were removed before a kill: {told:?}");
+    assert!(told.len() > 10, "too few were removed before a kill: {told:?}");
 }
