@@ -77,11 +77,9 @@ console:
 
 # The npm packages, with Node.js and Chromium against real nodes.
 sdk: programs
-	$(NPM) run build
 	$(NPM) test
 
 sdk-all: programs
-	$(NPM) run build
 	$(NPM) run test:all
 
 # One chaos scenario, which needs no root.
