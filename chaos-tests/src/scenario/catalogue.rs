@@ -50,7 +50,7 @@ fn mixed(seed: u64) -> Plan {
 
 /// A third of that load, so that a busy machine keeps up. No members: the checks of presence have deadlines of a second.
 fn light(seed: u64) -> Plan {
-    let plan = mixed(seed);
+    let plan = mixed(seed).with_relaxed_clients();
     Plan { members: false, pause: plan.pause * 3, ..plan }
 }
 

@@ -73,13 +73,17 @@ impl Workload {
     /// # Errors
     /// A subscriber cannot join.
     pub async fn start(recorder: &Recorder, urls: Vec<String>, plan: Plan) -> Result<Self> {
-        let config = |urls, route| ClientConfig {
-            user: Some(plan.user.clone()),
-            deadline: plan.deadline,
-            route,
-            // What the server skips is what is looked for.
-            fill_holes: false,
-            ..crate::admission::config::<String>(urls)
+        let config = |urls, route| {
+            let defaults = crate::admission::config::<String>(urls);
+            ClientConfig {
+                answer_timeout: plan.others_answer_timeout.unwrap_or(defaults.answer_timeout),
+                user: Some(plan.user.clone()),
+                deadline: plan.deadline,
+                route,
+                // What the server skips is what is looked for.
+                fill_holes: false,
+                ..defaults
+            }
         };
         let client = Client::new(config(urls.clone(), Route::Redirect))?;
         let staying = Client::new(ClientConfig {

@@ -47,6 +47,8 @@ pub struct Plan {
     /// How long readers and every other writer stay with a silent owner that owes them an answer. With little patience they have left
     /// before a stopped one wakes, and nobody hears what it says then.
     pub answer_timeout: Duration,
+    /// The same for all other clients, if not the SDK's default.
+    pub others_answer_timeout: Option<Duration>,
     /// Number of rooms that also have a durable consumer that is killed again and again, one who holds
     /// messages and subscribers who are told of them, and one who publishes on a condition.
     pub features: usize,
@@ -93,6 +95,7 @@ impl Plan {
             deadline: Duration::from_secs(60),
             retry_deadline: Duration::from_secs(5),
             answer_timeout: Duration::from_millis(800),
+            others_answer_timeout: None,
             features: 0,
             members: true,
             guests: false,
@@ -115,6 +118,14 @@ impl Plan {
         let more = self.rooms.len() as f64 / before as f64;
         (self.pause, self.read_pause) = (self.pause.mul_f64(more), self.read_pause.mul_f64(more));
         self
+    }
+
+    /// The same with clients that tolerate a slow node. By default they reconnect and resend after 800 ms of silence,
+    /// which overloads a busy machine further. A killed node closes its connections, so they still notice that at once.
+    #[must_use]
+    pub fn with_relaxed_clients(self) -> Self {
+        let answer_timeout = Duration::from_secs(7);
+        Self { answer_timeout, others_answer_timeout: Some(answer_timeout), ..self }
     }
 
     /// Whether [`deploy`](super::deploy) has to come first.

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use chaos_tests::cluster::{Cluster, Setup};
+use chaos_tests::cluster::{Cluster, Setup, Timers};
 use chaos_tests::history::{History, Id, RunInfo};
 use chaos_tests::run::Run;
 use chaos_tests::scratch::Scratch;
@@ -33,6 +33,7 @@ impl Trial {
     /// The same with any cluster, and settings of the nodes: names of environment variables, and values.
     pub(crate) async fn start_with(name: &str, setup: Setup, rooms: u32, settings: &[(&str, &str)]) -> Self {
         let (scratch, plan) = (Scratch::new().unwrap(), Plan::new(name, rooms));
+        let plan = if setup.timers == Timers::Relaxed { plan.with_relaxed_clients() } else { plan };
         println!("{name}: seed {}", plan.seed);
         let info = RunInfo::new(name, plan.seed, setup.size).with_op_limit(plan.deadline + GRACE);
         let run = Run::begin(scratch.path(), info).unwrap();
