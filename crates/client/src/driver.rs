@@ -10,7 +10,7 @@ use std::time::Duration;
 use roomkeeper_protocol::{CloseCode, DecodeError, OwnerHint};
 use roomkeeper_types::{LifeId, RoomName};
 use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep_until};
 
 use crate::connection::{Connection, ConnectionState};
 use crate::dial::{Targets, dial};
@@ -98,7 +98,8 @@ enum Outcome {
 
 impl Driver {
     async fn run(mut self) {
-        let mut wait = Duration::ZERO;
+        // An instant, so that the backoff does not start again when all calls give up during it.
+        let mut not_before = Instant::now();
         loop {
             if !self.idle().await {
                 return;
@@ -106,17 +107,18 @@ impl Driver {
             if !matches!(self.connection.borrow().state, ConnectionState::Waiting(_)) {
                 self.show(ConnectionState::Connecting);
             }
-            let outcome = match self.connect(wait).await {
+            let outcome = match self.connect(not_before).await {
                 Ok(Some((link, token))) => self.serve(link, token).await,
                 // Everything was given up before there was a connection.
                 Ok(None) => continue,
                 Err(error) => Outcome::Reconnect(error, None),
             };
-            wait = match outcome {
+            let wait = match outcome {
                 Outcome::Reconnect(cause, hint) => self.lost(cause, hint),
                 Outcome::Failed => Duration::ZERO,
                 Outcome::Finished => return self.show(ConnectionState::Offline),
             };
+            not_before = Instant::now() + wait;
         }
     }
 
@@ -141,12 +143,12 @@ impl Driver {
     }
 
     /// Waits, then opens a socket to the next node, with the token for it; `None` if nobody needs it any more.
-    async fn connect(&mut self, wait: Duration) -> Result<Option<(Link, Option<String>)>, Error> {
+    async fn connect(&mut self, not_before: Instant) -> Result<Option<(Link, Option<String>)>, Error> {
         let base = self.targets.next().ok_or(Error::NoUrl)?;
         let other = self.targets.peek(&base);
         let (config, metrics, room) = (self.config.clone(), self.metrics.clone(), self.room.clone());
         let dialing = async move {
-            sleep(wait).await;
+            sleep_until(not_before).await;
             let token = match &config.token {
                 Some(source) => Some(source.get().await?),
                 None => None,

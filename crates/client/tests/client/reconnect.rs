@@ -140,6 +140,21 @@ async fn moved_with_a_time_to_wait_waits() {
     assert!(begun.elapsed() >= Duration::from_millis(300), "{:?}", begun.elapsed());
 }
 
+#[tokio::test]
+async fn backoff_that_is_longer_than_the_deadline_ends_although_calls_give_up() {
+    let cluster = FakeCluster::start(2).await;
+    let (_client, room) = open(&cluster, |config| config.deadline = Duration::from_millis(300));
+    let publish = async |n| {
+        let retrying = async { while room.publish(messages(n)).await.is_err() {} };
+        timeout(PATIENCE, retrying).await.expect("the client connects");
+    };
+    publish(1).await;
+    cluster.ask_to_wait(1_000);
+    cluster.move_to(1);
+    publish(2).await;
+    assert_eq!(cluster.stored(), [id(1), id(2)]);
+}
+
 /// A node that drains closes what it does not own with 4301: to be opened again elsewhere.
 #[tokio::test]
 async fn close_for_draining_comes_back_and_resumes() {
