@@ -156,6 +156,7 @@ async fn joined_socket_is_bound_to_the_life_it_joined() {
     assert_eq!(other.code("create", json!({})).await, "already_exists");
     assert_eq!(old.code("publish", json!({ "messages": [{ "id": uuid(), "data": 1 }] })).await, "recreated");
     assert_eq!(old.code("history", json!({ "from": "beginning" })).await, "recreated");
+    assert_eq!(old.code("presence", json!({})).await, "recreated");
     assert_eq!(old.code("join", json!({ "life": life })).await, "recreated");
     let joined = old.ok("join", json!({})).await;
     assert_ne!(joined["life"], life);
