@@ -11,6 +11,7 @@ mod data;
 mod error;
 mod log;
 mod reads;
+mod released;
 mod rocks;
 
 pub use checked_file::{read_checked, write_checked};

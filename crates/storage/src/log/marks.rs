@@ -32,6 +32,7 @@ use super::queue::{Job, Op};
 use super::recover;
 use super::tail::{Recovered, Room};
 use crate::Error;
+use crate::released::is_entry_digest;
 use crate::rocks::Db;
 
 /// The marks of a node's logs.
@@ -94,7 +95,7 @@ impl Marks {
         let range = last.index..last.index + 1;
         recover::read(db, replica, range, &mut Room::new(usize::MAX), &mut entry)?;
         match (entry.first(), last.digest) {
-            (Some(entry), Some(digest)) if xxh3_64(entry) != digest => {
+            (Some(entry), Some(digest)) if xxh3_64(entry) != digest && !is_entry_digest(entry, digest) => {
                 Err(forgotten(format!("entry {} is another one than was on disk", LogIndex(last.index))))
             }
             _ => Ok(()),
