@@ -91,22 +91,25 @@ impl<'r, R: Rows> Applier<'r, R> {
         batch: Batch,
         effects: &mut Vec<Effect>,
     ) -> Result<Vec<Outcome>, RowsError> {
-        let mut outcomes = Vec::with_capacity(batch.commands.len());
-        self.overlay.run().quotas = batch.quotas;
-        for (ordinal, command) in (0..).zip(batch.commands) {
+        let run = self.overlay.run();
+        (run.quotas, run.is_format_1) = (batch.quotas, false);
+        self.apply_each(at, batch.time, batch.commands, |applier, stamp, command| {
+            applier.apply_command(stamp, command, effects)
+        })
+    }
+
+    /// Applies the commands of one entry in order, each with `apply`.
+    pub(crate) fn apply_each<C>(
+        &mut self,
+        at: LogPosition,
+        time: Timestamp,
+        commands: Vec<C>,
+        mut apply: impl FnMut(&mut Self, Stamp, C) -> Result<Outcome, Stop>,
+    ) -> Result<Vec<Outcome>, RowsError> {
+        let mut outcomes = Vec::with_capacity(commands.len());
+        for (ordinal, command) in (0..).zip(commands) {
             let life = LifeId { shard: self.shard, index: at.index.get(), ordinal };
-            let stamp = Stamp { epoch: at.epoch, time: batch.time, life };
-            let decided = match command {
-                Command::Create(create) => self.create(stamp, create),
-                Command::Delete(delete) => self.delete(delete, effects),
-                Command::Publish(publish) => self.publish(stamp, publish, effects),
-                Command::Hold(hold) => self.hold(stamp, hold, effects),
-                Command::Confirm(hold) => self.confirm(stamp, &hold, effects),
-                Command::Rollback(hold) => self.roll_back(stamp.time, &hold, effects),
-                Command::Commit(commit) => self.commit(stamp.time, commit),
-                Command::Forward(forward) => self.forward(stamp, &forward),
-                Command::Sweep(dues) => self.sweep(stamp.time, &dues, effects).map_err(Stop::Failed),
-            };
+            let decided = apply(self, Stamp { epoch: at.epoch, time, life }, command);
             outcomes.push(match decided {
                 Ok(outcome) => outcome,
                 Err(Stop::Refused(refusal)) => Outcome::Refused(refusal),
@@ -117,6 +120,25 @@ impl<'r, R: Rows> Applier<'r, R> {
             });
         }
         Ok(outcomes)
+    }
+
+    pub(crate) fn apply_command(
+        &mut self,
+        stamp: Stamp,
+        command: Command,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Outcome, Stop> {
+        match command {
+            Command::Create(create) => self.create(stamp, create),
+            Command::Delete(delete) => self.delete(delete, effects),
+            Command::Publish(publish) => self.publish(stamp, publish, effects),
+            Command::Hold(hold) => self.hold(stamp, hold, effects),
+            Command::Confirm(hold) => self.confirm(stamp, &hold, effects),
+            Command::Rollback(hold) => self.roll_back(stamp.time, &hold, effects),
+            Command::Commit(commit) => self.commit(stamp.time, commit),
+            Command::Forward(forward) => self.forward(stamp, &forward),
+            Command::Sweep(dues) => self.sweep(stamp.time, &dues, effects).map_err(Stop::Failed),
+        }
     }
 
     /// Everything that the run changed.

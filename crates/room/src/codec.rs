@@ -45,19 +45,19 @@ use crate::{
 
 const V1: u8 = 1;
 
-const CREATE: u8 = 1;
+pub(crate) const CREATE: u8 = 1;
 const DELETE: u8 = 2;
 const PUBLISH: u8 = 3;
-const CREATE_WITH: u8 = 4;
+pub(crate) const CREATE_WITH: u8 = 4;
 const PUBLISH_PLACED: u8 = 5;
 const HOLD: u8 = 6;
 const CONFIRM: u8 = 7;
 const ROLLBACK: u8 = 8;
-const COMMIT: u8 = 9;
+pub(crate) const COMMIT: u8 = 9;
 const FORWARD: u8 = 10;
 const SWEEP: u8 = 11;
 const PUBLISH_WITH: u8 = 12;
-const HOLD_WITH: u8 = 13;
+pub(crate) const HOLD_WITH: u8 = 13;
 const PUBLISH_OF_APP: u8 = 14;
 const CREATE_FOR_APP: u8 = 15;
 
@@ -78,7 +78,7 @@ const DUE_TELL: u8 = 6;
 
 /// Bytes of the smallest command (a delete of a room with a name of one character), and of the smallest due: no
 /// count can be larger than the bytes left divided by these.
-const COMMAND_MIN: usize = 4;
+pub(crate) const COMMAND_MIN: usize = 4;
 const DUE_MIN: usize = 25;
 
 /// An entry's bytes could not be read. The replica must stop: going on would lose what the entry says.
@@ -312,7 +312,13 @@ fn read_quotas(entry: &mut Reader<'_>) -> Result<Quotas, Reason> {
 }
 
 fn read_command(entry: &mut Reader<'_>, bytes: &Bytes) -> Result<Command, Reason> {
-    match entry.u8()? {
+    let number = entry.u8()?;
+    read_numbered(entry, bytes, number)
+}
+
+/// Reads what follows a command's number.
+pub(crate) fn read_numbered(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -> Result<Command, Reason> {
+    match number {
         CREATE => {
             let (room, from, exclusive) = (entry.room()?, entry.user()?, entry.flag()?);
             let options = RoomOptions::default();

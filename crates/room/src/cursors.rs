@@ -14,7 +14,8 @@ use crate::{Commit, CursorId, Due, DueKind, Outcome, QuotaError, Refusal, Rows, 
 pub const CURSOR_IDLE_MS: u64 = 180 * 24 * 60 * 60 * 1000;
 
 impl<R: Rows> Applier<'_, R> {
-    /// Moves a cursor forward, or to where it is reset.
+    /// Moves a cursor forward, or to where it is reset. A consumer without one starts at the cursor of format 1, if its name
+    /// has one. A reset to 0 then stores 0, since removing the cursor would bring the old one back.
     pub(crate) fn commit(&mut self, now: Timestamp, commit: Commit) -> Result<Outcome, Stop> {
         let slot = self.enter(&commit.room, false)?;
         let (room, run) = self.overlay.open(slot).ok_or(Refusal::NotFound)?;
@@ -25,22 +26,25 @@ impl<R: Rows> Applier<'_, R> {
             return Err(Refusal::BeyondHead { next }.into());
         }
         let reads = offset == Offset(0);
+        let start = room.format_1_cursor(run, &id.consumer)?;
         let offset = match room.cursor(run, &id)? {
-            Some(cursor) if reset && reads => {
+            Some(cursor) if reset && reads && start.is_none() => {
                 room.remove_cursor(run, &id, cursor)?;
                 offset
             }
-            Some(cursor) if reads => cursor.offset,
             Some(cursor) if !reset && offset <= cursor.offset => cursor.offset,
             Some(cursor) => {
                 room.put_cursor(run, &id, CursorRow { offset, time: now, ..cursor });
                 offset
             }
-            None if reads => offset,
-            None => {
-                room.add_cursor(run, &id, (offset, now))?;
-                offset
-            }
+            None => match start {
+                Some(start) if !reset && offset <= start => start,
+                None if reads => offset,
+                Some(_) | None => {
+                    room.add_cursor(run, &id, (offset, now))?;
+                    offset
+                }
+            },
         };
         Ok(Outcome::Committed { life, offset })
     }
@@ -97,7 +101,8 @@ impl OpenRoom {
         Ok(())
     }
 
-    /// Removes a cursor whose consumer was given up, or says when to look at it again.
+    /// Removes a cursor whose consumer was given up, or says when to look at it again. One that replaces a cursor of format
+    /// 1 stays: without it the consumer would return to the old one, which may be ahead.
     pub(crate) fn look_at_cursor<R: Rows>(
         &mut self,
         run: &mut Run<'_, R>,
@@ -106,7 +111,8 @@ impl OpenRoom {
     ) -> Result<(), RowsError> {
         let Some(cursor) = self.cursor(run, id)? else { return Ok(()) };
         let idle_at = after(cursor.time, CURSOR_IDLE_MS);
-        if idle_at <= now && cursor.offset.next() < self.row.next {
+        let is_given_up = idle_at <= now && cursor.offset.next() < self.row.next;
+        if is_given_up && self.format_1_cursor(run, &id.consumer)?.is_none() {
             return self.remove_cursor(run, id, cursor);
         }
         run.delete_due(self.cursor_due(id, cursor.due));

@@ -24,8 +24,7 @@
 //! kind and rest of tells       6 │ at: offset u64, place u32
 //! ```
 //!
-//! Rows of the cursor table without a zero are of the time when cursors were kept by their consumers' names alone. Nobody
-//! reads them; they go with their room.
+//! Keys of the cursor table without a zero are of format 1, whose cursors had no user: see `released.rs`.
 //!
 //! A life is shard u32, log index u64, ordinal u32 (see [`LifeId::to_bytes`]). No room's rows are found by its
 //! name but the first, so that a deleted room's rows can never be taken for those of its successor.
@@ -232,7 +231,7 @@ pub fn successor(mut prefix: Vec<u8>) -> Vec<u8> {
     prefix
 }
 
-fn named(table: u8, life: LifeId, name: &str) -> Vec<u8> {
+pub(crate) fn named(table: u8, life: LifeId, name: &str) -> Vec<u8> {
     [&of_life::<LIFE_END>(table, life)[..], name.as_bytes()].concat()
 }
 

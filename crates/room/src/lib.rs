@@ -31,6 +31,9 @@ mod retention;
 mod sweep;
 mod tree;
 
+// What earlier releases stored.
+mod released;
+
 pub use apply::{Applier, Effect, Outcome, Refusal};
 pub use codec::{CommandError, NEWEST_COMMAND, NEWEST_FOR_APPS};
 pub use command::{
@@ -44,6 +47,7 @@ pub use mem::MemRows;
 pub use outcome::RefusedIds;
 pub use quotas::{DEDUPE_MIN_MS, QuotaError, Quotas};
 pub use ran::Ran;
+pub use released::StoredBatch;
 pub use row::{ITEM_OVERHEAD, Item, RoomApp};
 pub use rows::{Rows, RowsError, Visitor, Write};
 pub use tree::{Tree, TreeHash, leaf};

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use roomkeeper_sabotage::{self as sabotage, Bug};
-use roomkeeper_types::{LifeId, MessageId, Offset, Timestamp, UserId, Via};
+use roomkeeper_types::{ConsumerId, LifeId, MessageId, Offset, Timestamp, UserId, Via};
 
 use crate::hash::Digest;
 use crate::overlay::{Run, Stamp};
@@ -29,6 +29,8 @@ pub(crate) struct OpenRoom {
     holds: HashMap<HoldId, Option<Arc<HoldRow>>>,
     /// Cursors that the run moved; `None`: it removed them.
     pub(crate) cursors: HashMap<CursorId, Option<CursorRow>>,
+    /// Cursors that the run's entries of format 1 moved.
+    pub(crate) format_1_cursors: HashMap<ConsumerId, Offset>,
     /// What users have in the room, as far as the run has looked.
     shares: HashMap<UserId, ShareRow>,
     /// What the run appended, if the room may have to trim it.
@@ -48,6 +50,7 @@ impl OpenRoom {
             ids: HashMap::new(),
             holds: HashMap::new(),
             cursors: HashMap::new(),
+            format_1_cursors: HashMap::new(),
             shares: HashMap::new(),
             tail: HashMap::new(),
             app_rows: HashMap::new(),
@@ -147,7 +150,9 @@ impl OpenRoom {
         (hold, share): (HoldRow, ShareRow),
         digests: &[Digest],
     ) {
-        self.put_share(run, &hold.from, share);
+        if !run.is_format_1 {
+            self.put_share(run, &hold.from, share);
+        }
         run.put(keys::hold(self.life, id), hold.encode());
         run.put_due(Due { time: hold.expires, life: self.life, what: DueKind::Hold(id) });
         for (new, &digest) in hold.messages.iter().zip(digests) {
@@ -164,7 +169,8 @@ impl OpenRoom {
         hold: &HoldRow,
     ) -> Result<(), RowsError> {
         let share = self.share(run, &hold.from)?;
-        let left = share.holds.checked_sub(1).zip(share.held_bytes.checked_sub(hold.bytes()));
+        let holds = self.row.uncount(share.holds, 1);
+        let left = holds.zip(self.row.uncount(share.held_bytes, hold.bytes()));
         let (holds, held_bytes) = left.ok_or_else(|| self.miscounted(&hold.from))?;
         self.put_share(run, &hold.from, ShareRow { holds, held_bytes, ..share });
         run.delete(keys::hold(self.life, id));

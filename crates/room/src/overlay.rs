@@ -38,6 +38,8 @@ pub(crate) struct Run<'r, R> {
     pub(crate) rows: &'r R,
     /// Those of the entry that is applied.
     pub(crate) quotas: Quotas,
+    /// Whether that entry is of format 1, and so counts nothing for quotas: see `released.rs`.
+    pub(crate) is_format_1: bool,
     /// By table, since a store inserts neighbouring rows faster. In each table in the order of the commands, except for room rows and
     /// those of apps.
     writes: BTreeMap<u8, Vec<Write>>,
@@ -72,7 +74,14 @@ pub(crate) struct Slot(usize);
 impl<'r, R: Rows> Overlay<'r, R> {
     pub(crate) fn new(rows: &'r R) -> Self {
         let keys = BytesMut::with_capacity(KEYS_BYTES);
-        let run = Run { rows, quotas: Quotas::NONE, writes: BTreeMap::new(), keys, dues: HashMap::new() };
+        let run = Run {
+            rows,
+            quotas: Quotas::NONE,
+            is_format_1: false,
+            writes: BTreeMap::new(),
+            keys,
+            dues: HashMap::new(),
+        };
         let (places, lives) = (HashMap::new(), HashMap::new());
         Self { places, lives, rooms: Vec::new(), created: HashMap::new(), run }
     }
@@ -150,9 +159,13 @@ impl<'r, R: Rows> Overlay<'r, R> {
         let Self { rooms, lives, created, run, .. } = self;
         let room = rooms[slot.0].get_or_insert_with(|| {
             lives.insert(stamp.life, slot);
-            count_rooms(run, created, creator, |count| count + 1);
             run.put(keys::name(name), NameRow::Life(stamp.life).encode());
-            let row = RoomRow::new(name.clone(), creator.clone(), stamp.time, options);
+            let mut row = RoomRow::new(name.clone(), creator.clone(), stamp.time, options);
+            if run.is_format_1 {
+                row.creator = None;
+            } else {
+                count_rooms(run, created, creator, |count| count + 1);
+            }
             OpenRoom::new(stamp.life, row, true)
         });
         (room, run)
@@ -162,7 +175,7 @@ impl<'r, R: Rows> Overlay<'r, R> {
     pub(crate) fn delete(&mut self, slot: Slot, name: &RoomName, life: LifeId) -> Result<(), RowsError> {
         let has = |has: fn(&RoomRow) -> bool| self.room(slot).is_some_and(|room| has(&room.row));
         let (has_app, has_proofs) = (has(|row| row.app.is_some()), has(|row| row.options.proofs));
-        if let Some(creator) = self.room(slot).map(|room| room.row.creator.clone()) {
+        if let Some(creator) = self.room(slot).and_then(|room| room.row.creator.clone()) {
             if self.created_by(&creator)? == 0 {
                 return Err(RowsError::corrupt(&keys::rooms(&creator), read::MISSING));
             }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use roomkeeper_types::{LifeId, MessageId, Offset, RoomName, ShardId, Timestamp};
 
 use crate::row::{self, CursorRow, HoldRow, NameRow, RoomApp, RoomRow, TellRow};
-use crate::{CursorId, Due, HoldId, Item, RoomHash, RoomOptions, Rows, RowsError, keys};
+use crate::{CursorId, Due, HoldId, Item, RoomHash, RoomOptions, Rows, RowsError, keys, released};
 
 /// What is known of one room.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -228,14 +228,18 @@ pub fn forwards<R: Rows>(rows: &R, most: u64) -> Result<u64, RowsError> {
     failed.map_or(Ok(count), Err)
 }
 
-/// The last offset that a consumer has committed in a life, if it ever did.
+/// The last offset that a consumer has committed in a life, if it ever did. Otherwise the cursor that format 1 kept for
+/// its name, if there is one.
 ///
 /// # Errors
 /// The rows could not be read.
 pub fn cursor<R: Rows>(rows: &R, life: LifeId, cursor: &CursorId) -> Result<Option<Offset>, RowsError> {
     let key = keys::cursor(life, cursor);
-    let Some(value) = rows.get(&key)? else { return Ok(None) };
-    Ok(Some(CursorRow::decode(&key, &value)?.offset))
+    if let Some(value) = rows.get(&key)? {
+        return Ok(Some(CursorRow::decode(&key, &value)?.offset));
+    }
+    let Some(room) = room_row(rows, life)? else { return Ok(None) };
+    released::read_cursor(rows, (life, &room), &cursor.consumer)
 }
 
 /// Whether a message id stands in a life's rows: it was published or held there, and is not forgotten yet.

@@ -81,13 +81,15 @@ impl OpenRoom {
     ) {
         let time = after(stored, remembered_ms(self.row.gone, run.quotas.ids_per_room)).max(now);
         run.put_due(Due { time, life: self.life, what: DueKind::Id(id) });
-        self.row.gone += 1;
-        self.changed = true;
+        if !run.is_format_1 {
+            self.row.gone += 1;
+            self.changed = true;
+        }
     }
 
     /// Forgets an id whose message is gone.
     pub(crate) fn forget<R: Rows>(&mut self, run: &mut Run<'_, R>, id: MessageId) -> Result<(), RowsError> {
-        let gone = self.row.gone.checked_sub(1);
+        let gone = self.row.uncount(self.row.gone, 1);
         self.row.gone = gone.ok_or_else(|| {
             RowsError::corrupt(&keys::room(self.life), "it forgets more ids than it counts")
         })?;
@@ -129,7 +131,8 @@ impl OpenRoom {
             self.changed = true;
             self.tail.remove(&offset);
             run.delete(keys::message(self.life, offset));
-            self.forget_later(run, oldest.id, oldest.time.min(now), now);
+            let time = if run.is_format_1 { oldest.time } else { oldest.time.min(now) };
+            self.forget_later(run, oldest.id, time, now);
             trimmed += 1;
         }
         Ok(trimmed)
@@ -138,11 +141,12 @@ impl OpenRoom {
     /// By when the oldest message was stored, and before which offset all others were by then. There is a message.
     ///
     /// That is its own time, unless the shard's time was ahead then and was set right since: a time later than `now` says
-    /// nothing. Then it is the time of the next message that has a right one, if there is one yet.
+    /// nothing. Then it is the time of the next message that has a right one, if there is one yet. Format 1 set no
+    /// time right.
     fn stored_by<R: Rows>(&self, run: &Run<'_, R>, now: Timestamp) -> Result<(Offset, Timestamp), RowsError> {
         let first = self.row.first;
         let (oldest, mut right) = (self.kept(run, first)?.time, Offset(self.row.next.get() - 1));
-        if oldest <= now || self.kept(run, right)?.time > now {
+        if oldest <= now || run.is_format_1 || self.kept(run, right)?.time > now {
             return Ok((first.next(), oldest));
         }
         let mut wrong = first;

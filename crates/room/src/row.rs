@@ -24,8 +24,8 @@ use crate::RowsError;
 use crate::wire::{Reader, Reason, WriteExt};
 
 /// Versions. A new layout of a row takes the next number and still reads those before.
-const V1: u8 = 1;
-const V2: u8 = 2;
+pub(crate) const V1: u8 = 1;
+pub(crate) const V2: u8 = 2;
 const V3: u8 = 3;
 
 /// Where a consumer is.
@@ -34,7 +34,7 @@ const V3: u8 = 3;
 /// version u8 = 2 │ offset u64 │ time u64 │ due u64
 /// ```
 ///
-/// Rows of version 1 have other keys and are not read, see [`keys`](crate::keys).
+/// Rows of version 1 have other keys, see `released.rs`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CursorRow {
     /// The last offset that it has processed.
@@ -78,7 +78,7 @@ pub(crate) fn check_due(key: &[u8], value: &[u8]) -> Result<(), RowsError> {
 }
 
 /// Checks the version, reads the parts and that nothing is left.
-fn read<'a, T>(
+pub(crate) fn read<'a, T>(
     key: &[u8],
     value: &'a [u8],
     newest: u8,
@@ -98,7 +98,7 @@ fn read<'a, T>(
 }
 
 /// As [`read`], of a row that has one version.
-fn read_v1<'a, T>(
+pub(crate) fn read_v1<'a, T>(
     key: &[u8],
     value: &'a [u8],
     parts: impl FnOnce(&mut Reader<'a>) -> Result<T, Reason>,

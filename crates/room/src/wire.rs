@@ -119,6 +119,14 @@ impl<'a> Reader<'a> {
         )
     }
 
+    /// A user's name, or `None` for the length 0.
+    pub(crate) fn user_or_empty(&mut self) -> Result<Option<UserId>, Reason> {
+        match self.rest.first() {
+            Some(0) => self.u8().map(|_| None),
+            _ => self.user().map(Some),
+        }
+    }
+
     pub(crate) fn consumer(&mut self) -> Result<ConsumerId, Reason> {
         ConsumerId::from_stored(self.short_text()?).map_err(|_| "a consumer name is outside the grammar")
     }

@@ -5,7 +5,7 @@ use roomkeeper_types::{AppVersion, LifeId, Offset, RoomName, ShardId, Timestamp,
 
 use super::{Item, RoomApp, V1, V2, V3, read, read_v1};
 use crate::wire::{Reader, Reason, WriteExt};
-use crate::{RoomHash, RoomOptions, RowsError};
+use crate::{RoomHash, RoomOptions, RowsError, released};
 
 /// Where the room of a name is.
 ///
@@ -69,13 +69,14 @@ impl NameRow {
 /// version u8 = 3 │ as version 2 │ app: len u8, text │ its version u64 │ its bytes u64
 /// ```
 ///
-/// Version 1 has the default options and no `age_due`, versions 1 and 2 have no app, and such rows are written so.
+/// Version 1 has the default options and no `age_due`, versions 1 and 2 have no app, and such rows are written so. A room
+/// without a creator has the length 0 there, or the layout in `released.rs` while that holds all of it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RoomRow {
     /// The room's name.
     pub name: RoomName,
-    /// The user who created it.
-    pub creator: UserId,
+    /// The user who created it; `None` if it is of format 1, which did not store that.
+    pub creator: Option<UserId>,
     /// Stamp of the entry that created it.
     pub created: Timestamp,
     /// First offset kept; `first == next`: none is.
@@ -88,7 +89,7 @@ pub struct RoomRow {
     pub bytes: u64,
     /// Rolling hash of all messages below `next`, kept or trimmed.
     pub hash: RoomHash,
-    /// Ids that are known of messages which are trimmed or dropped.
+    /// Ids that are known of messages which are trimmed or dropped. Below 2^56.
     pub gone: u64,
     /// What it was told at its creation.
     pub options: RoomOptions,
@@ -104,7 +105,7 @@ impl RoomRow {
     pub fn new(name: RoomName, creator: UserId, created: Timestamp, options: RoomOptions) -> Self {
         Self {
             name,
-            creator,
+            creator: Some(creator),
             created,
             first: Offset::FIRST,
             next: Offset::FIRST,
@@ -137,7 +138,11 @@ impl RoomRow {
     /// The row's value.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let mut out = Vec::with_capacity(130 + self.name.as_str().len() + self.creator.as_str().len());
+        if let Some(value) = released::encode_room(self) {
+            return value;
+        }
+        let creator = self.creator.as_ref().map_or("", UserId::as_str);
+        let mut out = Vec::with_capacity(130 + self.name.as_str().len() + creator.len());
         out.put_u8(match self.app {
             None if self.is_plain() => V1,
             None => V2,
@@ -151,7 +156,7 @@ impl RoomRow {
         out.put_slice(&self.hash.0);
         out.put_u64(self.gone);
         out.put_name(self.name.as_str());
-        out.put_name(self.creator.as_str());
+        out.put_name(creator);
         if !self.is_plain() {
             out.put_options(&self.options);
             out.put_option(self.age_due, WriteExt::put_time);
@@ -165,7 +170,7 @@ impl RoomRow {
     }
 
     /// Whether the first layout says all of it.
-    fn is_plain(&self) -> bool {
+    pub(crate) fn is_plain(&self) -> bool {
         self.options == RoomOptions::default() && self.age_due.is_none() && self.app.is_none()
     }
 
@@ -174,21 +179,30 @@ impl RoomRow {
     /// # Errors
     /// [`RowsError::Corrupt`].
     pub fn decode(key: &[u8], value: &[u8]) -> Result<Self, RowsError> {
+        if released::is_room(value) {
+            return released::decode_room(key, value);
+        }
         read(key, value, V3, |version, row| {
             let (created, first, next) = (row.time()?, row.offset()?, row.offset()?);
             if first < Offset::FIRST || first > next {
                 return Err("its offsets are out of order");
             }
             let (messages, bytes, hash) = (row.u64()?, row.u64()?, RoomHash(row.array()?));
-            let (gone, name, creator) = (row.u64()?, row.room()?, row.user()?);
+            let (gone, name, creator) = (row.u64()?, row.room()?, row.user_or_empty()?);
+            let (options, age_due, app) = (RoomOptions::default(), None, None);
             let mut read = Self {
+                name,
+                creator,
+                created,
                 first,
                 next,
                 messages,
                 bytes,
                 hash,
                 gone,
-                ..Self::new(name, creator, created, RoomOptions::default())
+                options,
+                age_due,
+                app,
             };
             if version >= V2 {
                 (read.options, read.age_due) = (row.options()?, row.option(Reader::time)?);

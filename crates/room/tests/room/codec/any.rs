@@ -162,7 +162,8 @@ pub(crate) fn any_item() -> impl Strategy<Value = Item> {
 
 pub(crate) fn any_room_row() -> impl Strategy<Value = RoomRow> {
     let numbers = (1..1000_u64, 0..1000_u64, any::<u64>(), any::<u64>());
-    let name = ((any_room(), any_user()), any_time(), (any::<[u8; 32]>(), any::<u64>()));
+    let gone = prop_oneof![Just(0), 0..1_u64 << 56];
+    let name = ((any_room(), option::of(any_user())), any_time(), (any::<[u8; 32]>(), gone));
     let rest = (option::of(any_time()), option::of(any_room_app()));
     (name, numbers, any_options(), rest).prop_map(|(name, numbers, options, (age_due, app))| {
         let ((name, creator), created, (hash, gone)) = name;

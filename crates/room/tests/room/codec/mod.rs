@@ -306,7 +306,7 @@ fn decoded_data_are_slices_of_the_bytes() {
     assert!(within(&Item::decode(b"key", Offset(2), &value).unwrap().payload.bytes, &value));
 }
 
-/// Cursors were kept by their consumers' names alone once. A replica that still has such rows goes on without them.
+/// Only rooms of format 1 continue from cursors without a user. A later room that has such rows goes on without them.
 #[test]
 fn rows_of_a_former_cursor_do_no_harm() {
     let apply = |rows: &mut MemRows, index: u64, time: u64, command: Command| {
