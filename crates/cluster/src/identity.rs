@@ -9,7 +9,7 @@ use roomkeeper_types::{ClusterId, NodeId, ReplicaId, ShardCount};
 use serde::{Deserialize, Serialize};
 
 use crate::error::StartError;
-use crate::versioned;
+use crate::{released, versioned};
 
 /// Format of the data directory and of the messages between nodes. A node joins only a cluster of its own.
 pub(crate) const FORMAT: u32 = 1;
@@ -103,8 +103,8 @@ impl StoredIdentity {
             Err(error @ StorageError::Corrupt { .. }) => return Err(unreadable(&error)),
             Err(error) => return Err(error.into()),
         };
-        let identity: Self =
-            versioned::decode(IDENTITY_VERSION, &bytes).map_err(|error| unreadable(&error))?;
+        let identity: Self = versioned::decode(IDENTITY_VERSION, &bytes)
+            .or_else(|error| released::decode_identity(&bytes).map_err(|_| unreadable(&error)))?;
         if identity.format != FORMAT {
             let reason = format!("it has format {}, this version reads {FORMAT}", identity.format);
             return Err(StartError::IdentityUnreadable(reason));

@@ -40,6 +40,7 @@ mod contacts;
 mod datadir;
 mod identity;
 mod join;
+mod released;
 mod settle;
 mod start;
 mod visit;

@@ -18,7 +18,7 @@ use crate::contacts::Contacts;
 use crate::datadir::DataDir;
 use crate::events::Events;
 use crate::forward::Forwards;
-use crate::identity::{Identity, JoinNonce, RelayKey, StoredIdentity};
+use crate::identity::{Identity, JoinNonce, StoredIdentity};
 use crate::leadership::Leadership;
 use crate::load::Loads;
 use crate::map::ClusterMap;
@@ -126,12 +126,6 @@ impl Node {
     #[must_use]
     pub fn shards(&self) -> ShardCount {
         self.shared.identity.shards
-    }
-
-    /// The key that this cluster's nodes sign relayed requests with.
-    #[must_use]
-    pub fn relay_key(&self) -> RelayKey {
-        self.shared.identity.relay_key
     }
 
     /// The shard that a room's name belongs to.

@@ -11,8 +11,8 @@ use crate::connections::FileBudget;
 use crate::datadir::DataDir;
 use crate::error::StartError;
 use crate::identity::{StoredIdentity, Surviving};
+use crate::meta::MetaState;
 use crate::meta::machine::read_state;
-use crate::meta::{MetaCommand, MetaState};
 use crate::signs_of_life::{Whereabouts, look_for_life};
 
 /// Longest wait for one node's sign of life.
@@ -148,7 +148,10 @@ fn read_copy(dir: &DataDir, replica: ReplicaId) -> Result<MetaState, RescueError
     let store = dir.data.replica(replica).map_err(|error| unreadable(&error))?;
     let mut state = read_state(&store).map_err(|error| unreadable(&error))?;
     for command in commands_behind_rows(&dir.log, &dir.data, replica).map_err(|error| unreadable(&error))? {
-        state.apply(MetaCommand::decode(&command).map_err(|error| unreadable(&error))?);
+        // An entry that is refused changes nothing.
+        if let Ok(command) = state.read_entry(&command).map_err(|error| unreadable(&error))? {
+            state.apply(command);
+        }
     }
     if state.nodes.is_empty() {
         return Err(unreadable(&"it is empty"));

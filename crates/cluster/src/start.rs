@@ -29,7 +29,7 @@ use crate::error::StartError;
 use crate::events::{Event, EventKind, Events};
 use crate::failover::{Failover, pursue_suspects};
 use crate::forward::Forwards;
-use crate::identity::{FORMAT, FOUNDER, Identity, JoinNonce, StoredIdentity, Surviving};
+use crate::identity::{FORMAT, FOUNDER, Identity, JoinNonce, RelayKey, StoredIdentity, Surviving};
 use crate::leadership::Leadership;
 use crate::load::{Loads, measure_load};
 use crate::meta::client::{Meta, MetaError};
@@ -43,6 +43,7 @@ use crate::placement::{
 };
 use crate::quarantine::{Quarantine, tell_standings};
 use crate::reads::Reads;
+use crate::released::agree_on_relay_key;
 use crate::rescue::reconsider;
 use crate::router::{Table, announce, gossip};
 use crate::settle::{check_membership, follow_recovery, keep_addresses, settle_identity};
@@ -257,6 +258,9 @@ impl Shared {
         }
 
         let (leadership, tuning) = (&self.leadership, &self.tuning);
+        if self.identity.relay_key == RelayKey::MISSING {
+            self.tasks.spawn_loop(agree_on_relay_key(self.contacts.clone()));
+        }
         self.tasks.spawn_loop(keep_addresses(self.contacts.clone()));
         self.tasks.spawn_loop(follow_recovery(self.contacts.clone()));
         self.tasks.spawn_loop(watch_meta(self.clone()));

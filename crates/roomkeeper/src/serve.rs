@@ -23,7 +23,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::{Config, ConfigError, LogFormat, Overrides, default_file, load};
-use crate::starting::answer_clients;
+use crate::starting::{answer_clients, await_relay_key};
 use crate::{console, metrics};
 
 /// Why a node does not serve. Each kind has an exit code of its own, so that a supervisor can tell a mistake
@@ -230,7 +230,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     let connections = Connections::new(node_config.tuning.files.connections.clone());
     let connections = connections.with_encryption(node_config.encryption.clone());
     let starting = (!has_identity(&node_config.data_dir))
-        .then(|| answer_clients(&client, connections))
+        .then(|| answer_clients(&client, connections.clone()))
         .transpose()
         .map_err(|error| ServeError::System("cannot serve clients", error))?;
     let node = tokio::select! {
@@ -238,11 +238,19 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
         () = asked.stop.cancelled() => return Ok(()),
     };
     drop(starting);
+    let relay_key = tokio::select! {
+        key = await_relay_key(&node, &client, connections) => key.map(Some),
+        () = asked.stop.cancelled() => Ok(None),
+    };
+    let Ok(Some(relay_key)) = relay_key else {
+        node.shutdown().await;
+        return relay_key.map(drop).map_err(ServeError::Failed);
+    };
     let identity = node.identity().clone();
     tracing::info!(node = %identity.node, cluster = %identity.cluster, url = identity.client_url, "serving");
 
     let stop = CancellationToken::new();
-    let vouching = Vouching::new(node.relay_key()).map_err(|error| ServeError::Failed(error.to_string()))?;
+    let vouching = Vouching::new(relay_key).map_err(|error| ServeError::Failed(error.to_string()))?;
     let access = config.auth.access(tokens, vouching);
     let (for_clients, for_operators) = match config.console {
         true => (console::for_clients(), console::for_operators()),

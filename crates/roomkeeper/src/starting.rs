@@ -3,6 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::AsFd;
+use std::time::Duration;
 
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
@@ -10,13 +11,15 @@ use axum::response::IntoResponse;
 use axum::routing::get;
 use axum::serve::Listener;
 use axum::{Json, Router};
-use roomkeeper_cluster::{Connection, Connections, Door, Port, process_id};
+use roomkeeper_cluster::{Connection, Connections, Door, Node, Port, RelayKey, process_id};
 use roomkeeper_protocol::{Error, ErrorCode, encode_error_json};
 use serde_json::json;
 use tokio::net::TcpListener;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 const REASON: &str = "the node is about to join or found its cluster";
+/// For how long clients wait for a node without a relay key before they are told that it is starting.
+const SILENCE_MAX: Duration = Duration::from_secs(1);
 
 /// Answers on the client port, until the guard is dropped: `/healthz` says which process this is, everything else that it
 /// is not ready. The listener stays open.
@@ -40,6 +43,25 @@ pub(crate) fn answer_clients(listener: &TcpListener, connections: Connections) -
         .with_graceful_shutdown(stop.clone().cancelled_owned());
     tokio::spawn(async move { serving.await });
     Ok(stop.drop_guard())
+}
+
+/// Returns the cluster's relay key. If that takes a while, as at the first start on a directory of format 1, the client
+/// port says meanwhile that the node is starting.
+///
+/// # Errors
+/// The node failed, or the listener cannot be used.
+pub(crate) async fn await_relay_key(
+    node: &Node,
+    listener: &TcpListener,
+    connections: Connections,
+) -> Result<RelayKey, String> {
+    let mut key = std::pin::pin!(node.relay_key());
+    if let Ok(key) = tokio::time::timeout(SILENCE_MAX, &mut key).await {
+        return key;
+    }
+    let _answering =
+        answer_clients(listener, connections).map_err(|error| format!("cannot serve clients: {error}"))?;
+    key.await
 }
 
 struct Entrance {

@@ -20,7 +20,7 @@ const REPLY_VERSION: u8 = 1;
 /// nothing, or is refused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum MetaCommand {
-    /// The cluster begins, with its founder.
+    /// The cluster begins, with its founder. Repeated, it gives a relay key to a cluster that has none (`released.rs`).
     Bootstrap {
         cluster: ClusterId,
         format: u32,

@@ -116,8 +116,14 @@ impl Machine for MetaMachine {
                 replies.push(Reply::None);
                 continue;
             };
-            let command = MetaCommand::decode(payload)
-                .map_err(|source| RowsError::Io(Box::new(UnreadableEntry { at: *at, source })))?;
+            let command = match self.state.read_entry(payload) {
+                Ok(Ok(command)) => command,
+                Ok(Err(refusal)) => {
+                    replies.push(Reply::Bytes(MetaReply::Refused(refusal).encode()));
+                    continue;
+                }
+                Err(source) => return Err(RowsError::Io(Box::new(UnreadableEntry { at: *at, source }))),
+            };
             let reply = match command {
                 MetaCommand::App(order) => Arc::make_mut(&mut self.apps).apply(order),
                 MetaCommand::RotateSecret(order) => match self.state.founded {

@@ -34,4 +34,4 @@ pub(crate) use revocations::RevocationOrder;
 pub use secrets::SessionSecret;
 pub(crate) use shard::{Plan, PlanVersion, ShardRecord, voters};
 pub use state::NodeState;
-pub(crate) use state::{MetaState, NodeRecord};
+pub(crate) use state::{Founded, MetaState, NodeRecord};

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::shard::voters;
 use super::{Joined, MetaCommand, MetaReply, NodeSpec, PlanVersion, Refusal, ShardRecord};
 use crate::identity::{FOUNDER, FOUNDER_META, JoinNonce, RelayKey};
+use crate::released;
 use crate::versioned::{self, DecodeError};
 
 /// 2: plans of moves, and states of nodes. 3: recoveries.
@@ -26,8 +27,8 @@ pub(crate) struct MetaState {
     pub(crate) nodes: BTreeMap<NodeId, NodeRecord>,
     /// By shard id. Empty until the first placement.
     pub(crate) shards: Vec<ShardRecord>,
-    pub(super) next_node: NodeId,
-    pub(super) next_replica: ReplicaId,
+    pub(crate) next_node: NodeId,
+    pub(crate) next_replica: ReplicaId,
 }
 
 /// The cluster's permanent settings.
@@ -92,7 +93,10 @@ impl MetaState {
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
-        versioned::decode(STATE_VERSION, bytes)
+        match bytes.first() {
+            Some(&released::STATE_VERSION) => released::decode_state(bytes),
+            _ => versioned::decode(STATE_VERSION, bytes),
+        }
     }
 
     /// Where the nodes are reached by each other.
@@ -194,7 +198,12 @@ impl MetaState {
 
     fn bootstrap(&mut self, founded: Founded, founder: NodeSpec) -> Result<MetaReply, Refusal> {
         match self.founded {
-            Some(known) if known.cluster == founded.cluster => Ok(MetaReply::Done),
+            Some(known) if known.cluster == founded.cluster => {
+                if self.is_of_format_1() {
+                    self.founded = Some(Founded { relay_key: founded.relay_key, ..known });
+                }
+                Ok(MetaReply::Done)
+            }
             Some(known) => Err(Refusal::AlreadyFounded(known.cluster)),
             None => {
                 self.founded = Some(founded);

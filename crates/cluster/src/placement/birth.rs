@@ -93,7 +93,8 @@ pub(crate) async fn report_births(leadership: Arc<Leadership>, births: Arc<Notif
         }
         leading = led;
         let mut pause = Duration::MAX;
-        if replicas.is_empty() {
+        // Meta would read the command as one of format 1, which named shards.
+        if replicas.is_empty() || state.is_of_format_1() {
             backoff = Backoff::quick();
         } else {
             let (count, command) = (replicas.len(), MetaCommand::Born { replicas });

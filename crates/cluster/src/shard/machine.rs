@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use roomkeeper_consensus::{Committed, Machine, Reply, Run};
-use roomkeeper_room::{Applier, Batch, CommandError, Effect, Rows, RowsError, Write};
+use roomkeeper_room::{Applier, CommandError, Effect, Rows, RowsError, StoredBatch, Write};
 use roomkeeper_storage::ReplicaStore;
 use roomkeeper_types::{LogPosition, ShardCount, ShardId, Timestamp};
 
@@ -59,11 +59,11 @@ impl ShardMachine {
                 replies.push(Reply::None);
                 continue;
             };
-            let batch = Batch::decode(payload.clone()).map_err(|source| {
+            let batch = StoredBatch::decode(payload.clone()).map_err(|source| {
                 RowsError::Io(Box::new(UnreadableEntry { shard: self.shard, at: *at, source }))
             })?;
-            time = time.max(Some(batch.time));
-            replies.push(Reply::Outcomes(applier.apply(*at, batch, &mut effects)?));
+            time = time.max(Some(batch.time()));
+            replies.push(Reply::Outcomes(applier.apply_stored(*at, batch, &mut effects)?));
         }
         let mut writes = applier.into_writes();
         if let Some(time) = time {
@@ -132,7 +132,7 @@ pub(super) fn read_stamp<R: Rows>(rows: &R) -> Result<Option<Timestamp>, RowsErr
 #[cfg(test)]
 mod tests {
     use parking_lot::Mutex;
-    use roomkeeper_room::{Command, Create, MemRows, Outcome, Quotas, RoomOptions};
+    use roomkeeper_room::{Batch, Command, Create, MemRows, Outcome, Quotas, RoomOptions};
     use roomkeeper_types::{Epoch, LogIndex, RoomName};
 
     use super::*;

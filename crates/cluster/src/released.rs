@@ -1,0 +1,334 @@
+//! The identity, and meta's state and commands, of format 1 (`docs/upgrades.md`).
+//!
+//! Format 1 had no relay key, so a cluster that it founded has [`RelayKey::MISSING`] at first. Meta's leader then draws a key
+//! and proposes it ([`agree_on_relay_key`]). That entry divides meta's log: the entries before it are read and applied as
+//! format 1 did, because some replicas have applied them with that code.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use roomkeeper_consensus::Member;
+use roomkeeper_types::{ClusterId, NodeId, ReplicaId, ShardCount, ShardId};
+use serde::Deserialize;
+
+use crate::contacts::Contacts;
+use crate::identity::{Founding, RelayKey, StoredIdentity};
+use crate::meta::{
+    Founded, MetaCommand, MetaState, NodeRecord, NodeSpec, Plan, PlanVersion, Refusal, ShardRecord,
+};
+use crate::node::Node;
+use crate::versioned::{self, DecodeError};
+
+const IDENTITY_VERSION: u8 = 1;
+const COMMAND_VERSION: u8 = 1;
+/// The version byte of meta's state in format 1.
+pub(crate) const STATE_VERSION: u8 = 2;
+
+/// How often a node without a relay key checks whether it leads meta.
+const LEADER_CHECK: Duration = Duration::from_millis(50);
+
+impl RelayKey {
+    /// In place of the key that format 1 did not have. Nothing is ever signed with it.
+    pub(crate) const MISSING: Self = Self([0; 32]);
+}
+
+#[derive(Deserialize)]
+struct Identity {
+    cluster: ClusterId,
+    node: NodeId,
+    format: u32,
+    shards: ShardCount,
+    meta_replica: ReplicaId,
+    founding: Option<Founding>,
+    peers: Vec<(NodeId, String)>,
+}
+
+/// Reads an identity file of format 1. Try the present form first: an old file never passes for that, because the text of
+/// its addresses stands where the present form has two options.
+pub(crate) fn decode_identity(bytes: &[u8]) -> Result<StoredIdentity, DecodeError> {
+    let Identity { cluster, node, format, shards, meta_replica, founding, peers } =
+        versioned::decode(IDENTITY_VERSION, bytes)?;
+    let (relay_key, surviving) = (RelayKey::MISSING, None);
+    Ok(StoredIdentity { cluster, node, format, shards, relay_key, meta_replica, founding, surviving, peers })
+}
+
+#[derive(Deserialize)]
+struct State {
+    founded: Option<Settings>,
+    nodes: BTreeMap<NodeId, NodeRecord>,
+    shards: Vec<Shard>,
+    next_node: NodeId,
+    next_replica: ReplicaId,
+}
+
+#[derive(Deserialize)]
+struct Settings {
+    cluster: ClusterId,
+    format: u32,
+    shards: ShardCount,
+    replicas: u32,
+    initial_nodes: u32,
+}
+
+#[derive(Deserialize)]
+struct Shard {
+    replicas: Vec<Member>,
+    preferred: NodeId,
+    born: bool,
+    version: PlanVersion,
+    plan: Option<Plan>,
+    lost: BTreeSet<ReplicaId>,
+}
+
+/// Reads meta's state row of format 1.
+pub(crate) fn decode_state(bytes: &[u8]) -> Result<MetaState, DecodeError> {
+    let State { founded, nodes, shards, next_node, next_replica } = versioned::decode(STATE_VERSION, bytes)?;
+    let founded = founded.map(|Settings { cluster, format, shards, replicas, initial_nodes }| Founded {
+        cluster,
+        format,
+        shards,
+        relay_key: RelayKey::MISSING,
+        replicas,
+        initial_nodes,
+    });
+    let record = |Shard { replicas, preferred, born, version, plan, lost }| ShardRecord {
+        replicas,
+        preferred,
+        born,
+        version,
+        plan,
+        lost,
+        recovery: None,
+    };
+    Ok(MetaState {
+        founded,
+        nodes,
+        shards: shards.into_iter().map(record).collect(),
+        next_node,
+        next_replica,
+    })
+}
+
+/// The commands of format 1 whose fields differ from the present ones. The others only keep the variants' numbers: without
+/// their fields they do not decode, and are read in the present form.
+#[derive(Deserialize)]
+enum Command {
+    Bootstrap { settings: Settings, founder: NodeSpec },
+    Join,
+    UpdateNode,
+    Place,
+    Born { shards: Vec<ShardId> },
+    Plan,
+    Finish,
+    Renew,
+    Drain { node: NodeId },
+}
+
+impl MetaState {
+    /// Whether format 1 founded the cluster, and meta has not agreed on a relay key since.
+    pub(crate) fn is_of_format_1(&self) -> bool {
+        self.founded.is_some_and(|founded| founded.relay_key == RelayKey::MISSING)
+    }
+
+    /// Reads the log entry that follows this state, whichever release wrote it: the present command that has its effect, or
+    /// the refusal that format 1 answered it with.
+    pub(crate) fn read_entry(&self, bytes: &[u8]) -> Result<Result<MetaCommand, Refusal>, DecodeError> {
+        if self.founded.is_some() && !self.is_of_format_1() {
+            return MetaCommand::decode(bytes).map(Ok);
+        }
+        Ok(match versioned::decode(COMMAND_VERSION, bytes) {
+            Ok(Command::Bootstrap { settings, founder }) if is_plausible(&founder) => {
+                let Settings { cluster, format, shards, replicas, initial_nodes } = settings;
+                let relay_key = RelayKey::MISSING;
+                Ok(MetaCommand::Bootstrap {
+                    cluster,
+                    format,
+                    shards,
+                    relay_key,
+                    replicas,
+                    initial_nodes,
+                    founder,
+                })
+            }
+            Ok(Command::Born { shards }) if self.is_of_format_1() => self.read_births(&shards),
+            // Format 1 did not check that enough nodes remain.
+            Ok(Command::Drain { node }) => Ok(MetaCommand::Drain { node, force: true }),
+            _ => self.refuse_unborn(MetaCommand::decode(bytes)?),
+        })
+    }
+
+    /// Format 1 named the shards that were born. The present command has the same bytes, and names replicas.
+    fn read_births(&self, shards: &[ShardId]) -> Result<MetaCommand, Refusal> {
+        let mut replicas = Vec::new();
+        for shard in shards {
+            let record = self.shard(*shard).ok_or(Refusal::NotPlaced(*shard))?;
+            replicas.extend(record.replicas.iter().map(|member| member.replica));
+        }
+        Ok(MetaCommand::Born { replicas })
+    }
+
+    /// Format 1 refused to move or renew the replicas of a shard that was not born.
+    fn refuse_unborn(&self, command: MetaCommand) -> Result<MetaCommand, Refusal> {
+        let is_meant = |shard: ShardId, record: &ShardRecord| match &command {
+            MetaCommand::Plan { shard: planned, .. } => *planned == shard,
+            MetaCommand::Renew { replica } => record.has(*replica),
+            _ => false,
+        };
+        match self.shards().find(|(shard, record)| !record.born && is_meant(*shard, record)) {
+            Some((shard, _)) => Err(Refusal::NotPlaced(shard)),
+            None => Ok(command),
+        }
+    }
+}
+
+/// Tells a founder of format 1 from the random bytes of a relay key, which stand in its place in the present command.
+fn is_plausible(founder: &NodeSpec) -> bool {
+    !founder.peer.contains(char::is_control) && founder.client_url.starts_with("http")
+}
+
+/// Returns when meta has a relay key and this node's identity has it too. Meta's leader proposes one if there is none.
+pub(crate) async fn agree_on_relay_key(contacts: Arc<Contacts>) {
+    let meta = &contacts.meta;
+    let relay_key = loop {
+        match meta.state().founded {
+            Some(founded) if founded.relay_key != RelayKey::MISSING => break founded.relay_key,
+            Some(Founded { cluster, format, shards, replicas, initial_nodes, .. }) if meta.leads() => {
+                let (relay_key, founder) = (RelayKey::draw(), contacts.spec.clone());
+                let command = MetaCommand::Bootstrap {
+                    cluster,
+                    format,
+                    shards,
+                    relay_key,
+                    replicas,
+                    initial_nodes,
+                    founder,
+                };
+                match meta.propose_here(command.encode()).await {
+                    Ok(reply) => tracing::info!(?reply, "proposed a relay key for a cluster of format 1"),
+                    Err(error) => tracing::warn!(%error, "the cluster has no relay key yet"),
+                }
+            }
+            Some(_) | None => {}
+        }
+        tokio::time::sleep(LEADER_CHECK).await;
+    };
+    if let Err(error) = contacts.update_identity(move |identity| identity.relay_key = relay_key).await {
+        contacts.failure.report(format!("the relay key cannot be stored: {error}"));
+    }
+}
+
+impl Node {
+    /// The key that this cluster's nodes sign relayed requests with. It is known at once, except at the first start on a
+    /// directory of format 1: then this waits until a majority of meta has agreed on one.
+    ///
+    /// # Errors
+    /// The node failed meanwhile; the text says why.
+    pub async fn relay_key(&self) -> Result<RelayKey, String> {
+        let shared = &self.shared;
+        if shared.identity.relay_key != RelayKey::MISSING {
+            return Ok(shared.identity.relay_key);
+        }
+        tracing::info!("the data directory has format 1: waiting for a majority of the nodes to start");
+        let mut states = shared.meta.states();
+        let agreed = async {
+            let state = states.wait_for(|state| state.founded.is_some() && !state.is_of_format_1()).await;
+            state.ok()?.founded.map(|founded| founded.relay_key)
+        };
+        tokio::select! {
+            Some(key) = agreed => Ok(key),
+            reason = shared.failure.wait() => Err(reason),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::meta::MetaReply;
+
+    /// The founding of a cluster with two shards and one copy of each, by a node at `n:1`.
+    const BOOTSTRAP: &[u8] = b"\x01\x00\x10cccccccccccccccc\x01\x02\x01\x01\x03n:1\x08http://n\x00\x00\x01";
+    /// Both shards on node 1, as replicas 2 and 3.
+    const PLACE: &[u8] = b"\x01\x03\x02\x01\x01\x01\x01";
+
+    fn apply(state: &mut MetaState, entry: &[u8]) -> MetaReply {
+        state.read_entry(entry).unwrap().map_or_else(MetaReply::Refused, |command| state.apply(command))
+    }
+
+    fn placed() -> MetaState {
+        let mut state = MetaState::default();
+        assert_eq!(
+            [BOOTSTRAP, PLACE].map(|entry| apply(&mut state, entry)),
+            [MetaReply::Done, MetaReply::Done]
+        );
+        state
+    }
+
+    fn give_key(state: &mut MetaState, key: u8) {
+        let Founded { cluster, format, shards, replicas, initial_nodes, .. } = state.founded.unwrap();
+        let (relay_key, founder) = (RelayKey([key; 32]), state.nodes[&NodeId(1)].spec.clone());
+        let command =
+            MetaCommand::Bootstrap { cluster, format, shards, relay_key, replicas, initial_nodes, founder };
+        assert_eq!(apply(state, &command.encode()), MetaReply::Done);
+    }
+
+    fn births(state: &MetaState) -> Vec<bool> {
+        state.shards.iter().map(|record| record.born).collect()
+    }
+
+    #[test]
+    fn first_relay_key_stays() {
+        let mut state = placed();
+        assert!(state.is_of_format_1());
+        give_key(&mut state, 7);
+        give_key(&mut state, 8);
+        assert_eq!(state.founded.unwrap().relay_key, RelayKey([7; 32]));
+    }
+
+    #[test]
+    fn birth_names_shards_before_the_relay_key_and_replicas_after_it() {
+        let mut state = placed();
+        assert_eq!(
+            apply(&mut state, b"\x01\x04\x01\x02"),
+            MetaReply::Refused(Refusal::NotPlaced(ShardId(2)))
+        );
+        apply(&mut state, b"\x01\x04\x01\x01");
+        assert_eq!(births(&state), [false, true]);
+        give_key(&mut state, 7);
+        apply(&mut state, b"\x01\x04\x01\x02");
+        assert_eq!(births(&state), [true, true]);
+    }
+
+    #[test]
+    fn unborn_shard_keeps_its_replicas_until_the_relay_key() {
+        let mut state = placed();
+        let plan = MetaCommand::Plan { shard: ShardId(0), version: PlanVersion(0), nodes: vec![NodeId(1)] };
+        let renew = MetaCommand::Renew { replica: ReplicaId(2) };
+        for command in [&plan, &renew] {
+            assert!(matches!(apply(&mut state, &command.encode()), MetaReply::Refused(_)));
+        }
+        assert_eq!(state, placed());
+        give_key(&mut state, 7);
+        assert_eq!(apply(&mut state, &renew.encode()), MetaReply::Renewed(Some(ReplicaId(4))));
+    }
+
+    #[test]
+    fn drain_of_format_1_is_forced() {
+        let drain = |force| Ok(Ok(MetaCommand::Drain { node: NodeId(1), force }));
+        assert_eq!(placed().read_entry(b"\x01\x08\x01"), drain(true));
+        assert_eq!(placed().read_entry(b"\x01\x08\x01\x00"), drain(false));
+    }
+
+    /// A replica that had applied the entries is equal to one that applies them today.
+    #[test]
+    fn state_row_is_what_its_entries_come_to() {
+        let row = [
+            &b"\x02\x01\x10cccccccccccccccc\x01\x02\x01\x01"[..],
+            b"\x01\x01\x03n:1\x08http://n\x00\x00\x01\x01\x00\x00\x00",
+            b"\x02\x01\x02\x01\x01\x00\x00\x00\x00\x01\x03\x01\x01\x00\x00\x00\x00",
+            b"\x02\x04",
+        ];
+        assert_eq!(MetaState::decode(&row.concat()), Ok(placed()));
+    }
+}
