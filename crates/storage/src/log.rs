@@ -15,6 +15,7 @@ mod keys;
 mod marks;
 mod queue;
 mod recover;
+mod recycled;
 mod sizes;
 mod tail;
 mod times;

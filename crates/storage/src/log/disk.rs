@@ -10,9 +10,9 @@ use rocksdb::{
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::ReplicaId;
 
-use super::LogOptions;
 use super::keys::{self, Kind};
 use super::queue::{Job, Op};
+use super::{LogOptions, recycled};
 use crate::rocks::{Db, VALUE_VERSION};
 use crate::{Error, rocks};
 
@@ -21,9 +21,6 @@ const FAMILY: &str = "raft";
 /// Small, because recent entries are read from the tail caches. Only lagging followers and restarts read blocks.
 const BLOCK_CACHE_BYTES: usize = 16 << 20;
 
-/// Write-ahead logs that are kept to be written again. To sync a file that does not grow takes little more than half as long. Two,
-/// because one is written while the memtable of the one before is flushed. Each takes about as much disk as a memtable.
-const RECYCLED_FILES: usize = 2;
 /// Tables that wait until they are compacted together. Most rows are deleted before.
 const LEVEL_ZERO_FILES: i32 = 12;
 
@@ -102,15 +99,16 @@ pub(super) fn family(db: &DB) -> Result<Family<'_>, Error> {
 
 /// Opens or creates the database.
 pub(super) fn open(path: &Path, options: &LogOptions) -> Result<Db, Error> {
-    rocks::is_new(path)?;
+    if !rocks::is_new(path)? {
+        recycled::cut_stale_tails(path).map_err(Error::io("checking the raft log's files"))?;
+    }
     let mut database = rocks::database_options(options.open_tables_max);
     // A torn last record is what a power cut leaves; "absolute" would refuse it, and "tolerate" a zeroed tail.
     database.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
     // Refuses to open when a WAL file that was closed and is still needed is missing or shorter than it was. Says
     // nothing of the file in use.
     database.set_track_and_verify_wals_in_manifest(true);
-    // Sound with "point in time" since RocksDB 9.1, if every write goes to the log.
-    database.set_recycle_log_file_num(RECYCLED_FILES);
+    // WAL files must not be recycled, although that makes a sync faster: see `recycled`.
 
     let mut table = BlockBasedOptions::default();
     table.set_block_cache(&Cache::new_lru_cache(BLOCK_CACHE_BYTES));
