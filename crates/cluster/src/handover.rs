@@ -20,7 +20,7 @@ use crate::peer::{Answer, Request};
 /// Longest wait for the batch in flight, and then for the target to have all of the log.
 const QUIET_MAX: Duration = Duration::from_secs(1);
 /// Longest wait for the target to be elected.
-const ELECTED_MAX: Duration = Duration::from_millis(500);
+const ELECTED_MAX: Duration = Duration::from_secs(1);
 /// How often a leader is asked how far its target is.
 const LOOK: Duration = Duration::from_millis(2);
 /// A target that is further behind is refused, because nothing is proposed while it catches up.

@@ -100,6 +100,7 @@ impl Shared {
                 .complaint()
                 .into_iter()
                 .chain(self.pings.clock().complaint())
+                .chain(self.pings.complaint())
                 .chain(self.connections.encryption().complaints())
                 .collect(),
             shards: state.shards().map(|(shard, record)| self.shard_entry(&state, shard, record)).collect(),

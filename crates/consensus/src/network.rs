@@ -25,8 +25,8 @@ use crate::raft_types::{Home, Types, Vote};
 use crate::snapshot::{SnapshotData, export};
 use crate::wire::{self, Body, pb};
 
-/// Timeout of an append. openraft's own timeout is one heartbeat interval, which a slow fsync exceeds. The link notices
-/// a dead peer earlier.
+/// Timeout of an append, which includes the follower's fsync. The link notices a dead peer earlier. openraft gives up on
+/// heartbeats sooner: see `timers.rs`.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Maximum number of unanswered append requests of one stream.

@@ -14,6 +14,10 @@ use openraft::impls::TokioRuntime as Tokio;
 /// Distance between two points of the grid. A timer is late by less than that.
 const GRID: Duration = Duration::from_millis(20);
 
+/// openraft drops the answer to a heartbeat after one heartbeat interval, so a leader would hear nobody over a link with a longer round
+/// trip. A late answer is safe: it counts from the time at which the heartbeat was sent.
+const ANSWER_WAIT_MIN: Duration = Duration::from_millis(500);
+
 /// Tokio with aligned timers.
 #[derive(Debug)]
 pub(crate) struct AlignedTimers(Tokio);
@@ -66,7 +70,7 @@ impl AsyncRuntime for AlignedTimers {
         duration: Duration,
         future: F,
     ) -> Self::Timeout<R, F> {
-        Tokio::timeout(duration, future)
+        Tokio::timeout(duration.max(ANSWER_WAIT_MIN), future)
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(

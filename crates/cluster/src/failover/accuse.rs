@@ -17,7 +17,7 @@ use crate::peer::{Answer, Request};
 use crate::pings::{Cause, Suspicion};
 
 /// Answers that come later than this are not waited for.
-const ROUND_MAX: Duration = Duration::from_millis(150);
+const ROUND_MAX: Duration = Duration::from_millis(300);
 /// A replica that does not say in this time where its log ends has nothing to say: its disk may hang.
 const LOOK_MAX: Duration = Duration::from_millis(50);
 

@@ -14,9 +14,9 @@ use super::Inner;
 use super::frame::{Frame, Hello, Kind};
 use super::thread::Surroundings;
 
-/// A connection that is not there in this time is tried anew: a lost packet costs the kernel a second. With certificates it takes three
-/// round trips.
-const CONNECT_MAX: Duration = Duration::from_millis(400);
+/// A connection that is not there in this time is tried anew. With certificates it takes three round trips. The kernel repeats a lost
+/// SYN after one second, so an attempt is made every second.
+const CONNECT_MAX: Duration = Duration::from_secs(2);
 
 /// So often a connection that was lost is dialled again without waiting for the next interval. The kernel closes what
 /// a process had open one after the other: the first attempts may still find its listener, and end with a reset; the
@@ -24,6 +24,9 @@ const CONNECT_MAX: Duration = Duration::from_millis(400);
 const QUICK_REDIALS: u32 = 20;
 /// Between these.
 const QUICK_PAUSE: Duration = Duration::from_millis(2);
+
+/// Pings without a pong. Beyond that, the next ping waits.
+const UNANSWERED_MAX: usize = 256;
 
 /// Pings a node until this one stops.
 pub(super) async fn dial(inner: Arc<Inner>, around: Arc<Surroundings>, node: NodeId) {
@@ -60,11 +63,13 @@ pub(super) async fn dial(inner: Arc<Inner>, around: Arc<Surroundings>, node: Nod
 async fn connect(inner: &Inner, node: NodeId, address: &str) -> io::Result<(Stream<TcpStream>, Hello)> {
     let (mut stream, secret) = inner.credentials.connect(address, Protocol::Ping).await?;
     inner.hello(node, secret.map(str::to_owned)).write(&mut stream).await?;
+    let sent = Instant::now();
     let hello = Hello::read(&mut stream).await?;
     if hello.cluster != inner.cluster || hello.from != node {
         let error = format!("{} of cluster {} answers there", hello.from, hello.cluster);
         return Err(io::Error::other(error));
     }
+    inner.slow_links.lock().measured(node, sent, Instant::now());
     Ok((stream, hello))
 }
 
@@ -73,11 +78,14 @@ async fn connect(inner: &Inner, node: NodeId, address: &str) -> io::Result<(Stre
 async fn converse(inner: &Inner, stream: Stream<TcpStream>, hello: Hello) -> io::Result<()> {
     let (input, mut output) = tokio::io::split(stream);
     let mut input = BufReader::new(input);
+    // Pongs come in the order of their pings.
+    let (unanswered, mut answered) = tokio::sync::mpsc::channel(UNANSWERED_MAX);
     let ping = async {
         let mut ticks = interval(inner.rhythm.interval);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
+            unanswered.send(Instant::now()).await.map_err(io::Error::other)?;
             inner.frame(Kind::Ping).write(&mut output).await?;
         }
     };
@@ -85,6 +93,9 @@ async fn converse(inner: &Inner, stream: Stream<TcpStream>, hello: Hello) -> io:
         loop {
             let frame = timeout(inner.rhythm.silence_max, Frame::read(&mut input)).await;
             inner.heard(&hello, frame.map_err(|_| io::Error::other("silent for too long"))??)?;
+            if let Ok(sent) = answered.try_recv() {
+                inner.slow_links.lock().measured(hello.from, sent, Instant::now());
+            }
         }
     };
     let ended: io::Result<std::convert::Infallible> = tokio::select! {

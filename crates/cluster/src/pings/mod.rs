@@ -10,6 +10,7 @@ mod detector;
 mod dial;
 mod frame;
 mod pace;
+mod slow_links;
 mod thread;
 
 use std::io;
@@ -33,6 +34,7 @@ use crate::clock::Reading;
 use crate::connections::Connection;
 use detector::{Detector, Health, Tick};
 use frame::{Frame, Hello, Kind};
+use slow_links::SlowLinks;
 
 /// A node that was not heard of for longer than this is shown as not alive. For people to read, and for planned
 /// changes to wait for; fail-over looks at suspicions.
@@ -59,6 +61,7 @@ struct Inner {
     credentials: Credentials,
     rhythm: Rhythm,
     detector: Mutex<Detector>,
+    slow_links: Mutex<SlowLinks>,
     clock: Clock,
     /// Counts suspicions that have begun or ended.
     changes: watch::Sender<u64>,
@@ -84,6 +87,7 @@ impl Pings {
             credentials,
             rhythm,
             detector: Mutex::new(Detector::new(rhythm, Instant::now())),
+            slow_links: Mutex::default(),
             clock: Clock::default(),
             changes: watch::Sender::default(),
             unfit: AtomicBool::new(false),
@@ -99,6 +103,11 @@ impl Pings {
     /// Wakes when a suspicion begins or ends.
     pub(crate) fn changes(&self) -> watch::Receiver<u64> {
         self.inner.changes.subscribe()
+    }
+
+    /// Names the nodes that are too far away, for operators.
+    pub(crate) fn complaint(&self) -> Option<String> {
+        self.inner.slow_links.lock().complaint(Instant::now())
     }
 
     /// All nodes that are suspected not to lead any more.
