@@ -170,6 +170,13 @@ impl Contacts {
         peers.into_iter().collect()
     }
 
+    /// All nodes with an address, including those that have introduced themselves and that meta's copy here lacks.
+    pub(crate) fn known_nodes(&self) -> BTreeSet<NodeId> {
+        let mut nodes: BTreeSet<NodeId> = self.peers().into_iter().map(|(node, _)| node).collect();
+        nodes.extend(self.addresses.found.lock().keys());
+        nodes
+    }
+
     /// Whether meta has a majority and this node's address, so that all others learn it from there.
     fn is_known(&self) -> bool {
         self.recorded(self.me).as_ref() == Some(&self.spec.peer) && self.meta_leader().is_some()

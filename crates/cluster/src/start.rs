@@ -134,7 +134,7 @@ async fn assemble(
     let (shards, table) = (Arc::new(Shards::new(identity.shards)), Arc::new(Table::new(identity.shards)));
     let (space, events) = (Arc::<Space>::default(), Arc::<Events>::default());
     let (tasks, failure) = (Arc::<Tasks>::default(), Arc::<Failure>::default());
-    let contacts = Contacts {
+    let contacts = Arc::new(Contacts {
         cluster,
         me: node,
         spec,
@@ -150,7 +150,7 @@ async fn assemble(
         events: events.clone(),
         failure: failure.clone(),
         tuning: tuning.clone(),
-    };
+    });
     let leadership = Leadership {
         me: node,
         consensus: consensus.clone(),
@@ -170,7 +170,9 @@ async fn assemble(
         events: events.clone(),
         tasks: tasks.clone(),
         tuning: tuning.clone(),
+        contacts: contacts.clone(),
         memory,
+        waiting: Mutex::default(),
         held: Mutex::default(),
         looked: Default::default(),
     };
@@ -191,7 +193,7 @@ async fn assemble(
         relays: Default::default(),
         tuning,
         dir,
-        contacts: Arc::new(contacts),
+        contacts,
         leadership: Arc::new(leadership),
         quarantine: Arc::new(quarantine),
         apps,

@@ -30,7 +30,7 @@ pub use flush::LogRoom;
 pub use group::{Group, GroupError, GroupId, Member, ProposeError, Role, Status};
 pub use inherit::commands_behind_rows;
 pub use machine::{Committed, Machine, Reply, Run};
-pub use membership::Change;
+pub use membership::{Change, Members};
 pub use node::{Consensus, OpenError, Settings, Timing};
 pub use peer::{
     Credentials, Incarnation, Incarnations, OnAuthenticated, PeerConnection, PeerError, PeerHandler,

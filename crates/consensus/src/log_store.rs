@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::io;
 use std::ops::RangeBounds;
+use std::pin::pin;
 
 use futures::{Stream, StreamExt, stream};
 use openraft::storage::{IOFlushed, RaftLogStorage, RaftLogStorageExt};
@@ -59,6 +60,22 @@ impl LogStore {
         let membership = Membership::from(homes.collect::<BTreeMap<_, _>>());
         let first = Entry { log_id: log_id(0, 0), payload: EntryPayload::Membership(membership) };
         self.blocking_append([first]).await.map_err(io::Error::other)
+    }
+
+    /// The newest membership among the entries behind `applied`.
+    pub(crate) async fn last_membership_after(
+        &mut self,
+        applied: Option<LogId>,
+    ) -> io::Result<Option<Membership>> {
+        let (first, _) = self.bounds(&..);
+        let from = applied.map_or(first, |applied| first.max(applied.index + 1));
+        let (mut entries, mut last) = (pin!(self.entries_stream(from..).await), None);
+        while let Some(entry) = entries.next().await {
+            if let EntryPayload::Membership(membership) = entry?.payload {
+                last = Some(membership);
+            }
+        }
+        Ok(last)
     }
 
     /// What it is kept in.

@@ -1,13 +1,33 @@
-//! Changes of a group's members, one step at a time.
+//! A group's members, and how they change one step at a time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::ChangeMembers;
 use openraft::raft::Precondition;
-use roomkeeper_types::LogPosition;
+use roomkeeper_types::{LogPosition, ReplicaId};
 
-use crate::raft_types::{Home, log_id};
+use crate::raft_types::{Home, Membership, log_id};
 use crate::{Group, GroupError, Member};
+
+/// The members of a group, by one entry of its log.
+#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct Members {
+    /// Voters and learners. Empty if the replica has heard of none.
+    pub all: Vec<Member>,
+    /// A quorum is a majority of each set. There are two sets during a change of voters.
+    pub voter_sets: Vec<Vec<Member>>,
+}
+
+impl Members {
+    pub(crate) fn of(membership: &Membership) -> Self {
+        let all: Vec<Member> =
+            membership.nodes().map(|(id, home)| Member { replica: ReplicaId(*id), node: home.0 }).collect();
+        let voters = |ids: &BTreeSet<u64>| {
+            all.iter().copied().filter(|member| ids.contains(&member.replica.0)).collect()
+        };
+        Self { voter_sets: membership.get_joint_config().iter().map(voters).collect(), all }
+    }
+}
 
 /// One step of a change of members. Each leaves a working group, regardless of which member leads it next.
 #[derive(Debug, Clone, PartialEq, Eq)]

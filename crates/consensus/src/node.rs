@@ -14,9 +14,9 @@ use roomkeeper_types::{Epoch, NodeId, ReplicaId};
 use tokio::sync::watch;
 use tonic::transport::Server;
 
+use crate::Members;
 use crate::disk_threads;
 use crate::flush::{self, LogRoom};
-use crate::group::members;
 use crate::log_store::LogStore;
 use crate::machine::{Machine, MachineAdapter, applied_in};
 use crate::network::Network;
@@ -242,12 +242,26 @@ impl Consensus {
         let unreadable = |error: std::io::Error| OpenError::unreadable(replica, error);
         let synced = log.synced().await.map_err(unreadable)?;
         let applied = disk_threads::run(move || applied_in(&store)).await.map_err(OpenError::failed)?;
-        let (applied, membership) = applied.map_err(unreadable)?;
+        let (applied, _) = applied.map_err(unreadable)?;
         if let Some(applied) = applied {
             synced.reaches(&applied);
         }
         let candidate = synced.candidate().filter(|(candidate, _)| *candidate != replica);
-        Ok(Inspection { standing: synced.get(), voters: members(&membership).0, candidate })
+        Ok(Inspection { standing: synced.get(), candidate })
+    }
+
+    /// The members that a replica which does not run would start with: the newest in its log, or else those in its rows. Reads
+    /// all entries that are not applied, because rows reach the disk up to a minute after the log.
+    ///
+    /// # Errors
+    /// As of [`Consensus::open`].
+    pub async fn members_on_disk(&self, replica: ReplicaId) -> Result<Members, OpenError> {
+        let (store, mut log) = self.open_stores(replica).await?;
+        let unreadable = |error: std::io::Error| OpenError::unreadable(replica, error);
+        let applied = disk_threads::run(move || applied_in(&store)).await.map_err(OpenError::failed)?;
+        let (applied, in_rows) = applied.map_err(unreadable)?;
+        let in_log = log.last_membership_after(applied).await.map_err(unreadable)?;
+        Ok(Members::of(in_log.as_ref().unwrap_or(in_rows.membership())))
     }
 
     /// The replica's rows and log, if they are all that it once had as far as its disk knows.
@@ -397,7 +411,8 @@ fn raft_config(group: GroupId, timing: Timing) -> Config {
         enable_pre_vote: Some(true),
         // A restarted leader asks for votes again: its rows may be older than what it acked.
         enable_leader_restore: Some(false),
-        // A log that is shorter after a restart has lost entries. That must be noticed, not tolerated.
+        // A log that is shorter after a restart has lost entries. openraft only checks that in a `debug_assert!`: the marks and
+        // the memory of other nodes are the guards.
         allow_log_reversion: Some(false),
         // A new owner's first append may find the link still connecting. openraft's pause of 200 ms would take longer
         // than the rest of the failover.

@@ -9,11 +9,10 @@ use parking_lot::RwLock;
 use roomkeeper_storage::{GroupLog, ReplicaStore};
 use roomkeeper_types::{Epoch, ReplicaId};
 
-use crate::group::members;
 use crate::machine::MachineAdapter;
 use crate::raft_types::{Types, position};
 use crate::standing::Synced;
-use crate::{GroupId, Member, Standing};
+use crate::{GroupId, Members, Standing};
 
 /// A replica that runs here.
 #[derive(Clone)]
@@ -26,12 +25,9 @@ pub(crate) struct Local {
 }
 
 impl Local {
-    /// All members of its group, as it knows them.
-    pub(crate) fn members(&self) -> Vec<Member> {
-        let metrics = self.raft.metrics();
-        let (mut voters, learners) = members(&metrics.borrow_watched().membership_config);
-        voters.extend(learners);
-        voters
+    /// The members of its group, as it knows them.
+    pub(crate) fn members(&self) -> Members {
+        Members::of(self.raft.metrics().borrow_watched().membership_config.membership())
     }
 
     /// What this replica knows of others: that one which it voted for, and, where it leads, those that took its

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use roomkeeper_types::{Epoch, LogPosition, ReplicaId};
 use serde::{Deserialize, Serialize};
 
-use crate::Member;
+use crate::Members;
 use crate::raft_types::{LogId, Vote, position};
 
 /// What a replica has on disk. Ordered: a replica only ever gets further.
@@ -28,8 +28,6 @@ pub struct Standing {
 pub struct Inspection {
     /// How far it is.
     pub standing: Standing,
-    /// The voters of its group as far as it has applied; empty for a new one.
-    pub voters: Vec<Member>,
     /// What its vote says of the replica that it voted for.
     pub candidate: Option<(ReplicaId, Standing)>,
 }
@@ -41,8 +39,8 @@ pub struct Running {
     pub replica: ReplicaId,
     /// How far it is on disk.
     pub standing: Standing,
-    /// All members of its group, as it knows them.
-    pub members: Vec<Member>,
+    /// The members of its group, as it knows them.
+    pub members: Members,
 }
 
 /// The standing of a replica, told by its log store as writes reach the disk.

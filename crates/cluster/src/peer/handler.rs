@@ -188,6 +188,7 @@ impl Shared {
             Request::Recall { meta, replicas } => {
                 Ok(Answer::Recalled(self.quarantine.recall(meta, &replicas)))
             }
+            Request::Members(replicas) => Ok(Answer::Members(self.quarantine.members_of(&replicas))),
             Request::FreshState => {
                 let state = self.meta.fresh_here().await;
                 Ok(state.map_or_else(|error| self.no_reply(error), |state| Answer::State(state.encode())))

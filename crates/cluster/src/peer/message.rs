@@ -14,7 +14,7 @@ use crate::forward::Inquiry;
 use crate::identity::JoinNonce;
 use crate::meta::{AppOrder, CertificateOrder, Joined, NodeSpec, Refusal};
 use crate::operate::Operation;
-use crate::quarantine::Recollection;
+use crate::quarantine::{LoggedMembers, Recollection};
 use crate::salvage::Found;
 use crate::versioned::{self, DecodeError};
 use crate::visit::Met;
@@ -87,6 +87,8 @@ pub(crate) enum Request {
     ReadsCertificates,
     /// Answer when you know of this version of an app, or of a later one.
     AwaitApp { app: AppName, version: AppVersion },
+    /// Who are the members of the groups of these replicas of mine?
+    Members(Vec<ReplicaId>),
 }
 
 /// A node that wants in.
@@ -156,6 +158,8 @@ pub(crate) enum Answer {
     Unreached(String),
     /// To `RevokedSince`: yes.
     Revoked(Arc<Revocations>),
+    /// To `Members`: of the groups that this node has a replica of.
+    Members(Vec<LoggedMembers>),
 }
 
 impl Request {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::join_all;
-use roomkeeper_consensus::{GroupId, Inspection, OpenError, Standing};
+use roomkeeper_consensus::{GroupId, OpenError, Standing};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{NodeId, ReplicaId};
 
@@ -12,7 +12,7 @@ use super::{Quarantine, Recollection};
 use crate::peer::{Answer, Request};
 
 /// Longest wait for the answers of one round.
-const ROUND_MAX: Duration = Duration::from_millis(300);
+pub(super) const ROUND_MAX: Duration = Duration::from_millis(500);
 
 /// A replica that wants to be opened.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,17 +39,15 @@ impl Quarantine {
     /// replica, or all of shards that are not open yet.
     pub(crate) async fn judge(&self, candidates: &[Candidate]) -> Vec<Result<Verdict, OpenError>> {
         let meta = candidates.iter().any(|candidate| candidate.group == GroupId::Meta);
+        let mut have_waited: Vec<ReplicaId> = candidates.iter().map(|candidate| candidate.replica).collect();
+        have_waited.retain(|replica| self.waiting.lock().contains_key(replica));
         let mut found = Vec::with_capacity(candidates.len());
         let mut questions: BTreeMap<NodeId, Vec<ReplicaId>> = BTreeMap::new();
         for candidate in candidates {
-            let inspected = self.consensus.inspect(candidate.replica).await;
-            let inspected = inspected.map(|inspection| {
-                // A node must inspect its own disk before it answers others.
-                self.memory.remember(inspection.candidate.as_slice());
-                (inspection.standing, voters(candidate, &inspection))
-            });
-            if let Ok((_, voters)) = &inspected {
-                for node in voters.iter().filter(|node| **node != self.me) {
+            let inspected = self.inspect(candidate).await;
+            if let Ok((_, voter_sets)) = &inspected {
+                let voters: BTreeSet<&NodeId> = voter_sets.iter().flatten().collect();
+                for node in voters.into_iter().filter(|node| **node != self.me) {
                     questions.entry(*node).or_default().push(candidate.replica);
                 }
             }
@@ -57,15 +55,27 @@ impl Quarantine {
         }
         self.set_looked(meta);
         let asking = questions.into_iter().map(|(node, replicas)| self.recall_at(node, meta, replicas));
-        let answers: BTreeMap<NodeId, Recollection> = join_all(asking).await.into_iter().flatten().collect();
+        let (answers, ()) = tokio::join!(join_all(asking), self.learn_members(have_waited));
+        let answers: BTreeMap<NodeId, Recollection> = answers.into_iter().flatten().collect();
         if self.consensus.incarnations().is_disputed() {
             return candidates.iter().map(|_| Ok(Verdict::Waits)).collect();
         }
         let judged = candidates.iter().zip(found).map(|(candidate, found)| {
-            let (standing, voters) = found?;
-            Ok(verdict(self.me, candidate.replica, standing, &voters, &answers))
+            let judged =
+                found.map(|(standing, sets)| verdict(self.me, candidate.replica, standing, &sets, &answers));
+            if !matches!(judged, Ok(Verdict::Waits)) {
+                self.waiting.lock().remove(&candidate.replica);
+            }
+            judged
         });
         judged.collect()
+    }
+
+    async fn inspect(&self, candidate: &Candidate) -> Result<(Standing, Vec<BTreeSet<NodeId>>), OpenError> {
+        let inspection = self.consensus.inspect(candidate.replica).await?;
+        // A node must inspect its own disk before it answers others.
+        self.memory.remember(inspection.candidate.as_slice());
+        Ok((inspection.standing, self.voter_sets(candidate, inspection.standing).await?))
     }
 
     /// What this node remembers, for one that asks. A leader knows more of its followers than they have told since.
@@ -101,28 +111,19 @@ impl Quarantine {
     }
 }
 
-/// The nodes that vote in the candidate's group, as far as is known here.
-fn voters(candidate: &Candidate, inspection: &Inspection) -> BTreeSet<NodeId> {
-    match inspection.voters.as_slice() {
-        [] => candidate.nodes.clone(),
-        voters => voters.iter().map(|member| member.node).collect(),
-    }
-}
-
-/// One who remembers more is enough to refuse; to admit, a majority of the voters must have answered, this node
+/// One who remembers more is enough to refuse; to admit, a majority of each set of voters must have answered, this node
 /// included if it is one.
 fn verdict(
     me: NodeId,
     replica: ReplicaId,
     standing: Standing,
-    voters: &BTreeSet<NodeId>,
+    voter_sets: &[BTreeSet<NodeId>],
     answers: &BTreeMap<NodeId, Recollection>,
 ) -> Verdict {
     if is_sabotaged() {
         return Verdict::Admitted;
     }
-    let mut heard = usize::from(voters.contains(&me));
-    for (node, answer) in answers.iter().filter(|(node, _)| voters.contains(node)) {
+    for (node, answer) in answers.iter().filter(|(node, _)| voter_sets.iter().any(|set| set.contains(node))) {
         let remembered = answer.standings.iter().find(|(known, _)| *known == replica);
         if let Some((_, remembered)) = remembered.filter(|(_, remembered)| *remembered > standing) {
             return Verdict::Refused(format!(
@@ -131,9 +132,11 @@ fn verdict(
                 text(&standing)
             ));
         }
-        heard += usize::from(answer.complete);
     }
-    if heard * 2 > voters.len() || voters.is_empty() { Verdict::Admitted } else { Verdict::Waits }
+    let is_heard = |node: &&NodeId| **node == me || answers.get(node).is_some_and(|answer| answer.complete);
+    let has_majority =
+        |set: &BTreeSet<NodeId>| set.is_empty() || set.iter().filter(is_heard).count() * 2 > set.len();
+    if voter_sets.iter().all(has_majority) { Verdict::Admitted } else { Verdict::Waits }
 }
 
 /// Bugs that make a replica less than it was would all be hidden by this one check.
@@ -173,7 +176,7 @@ mod tests {
 
     fn judged(me: u32, voters: &[u32], answers: &[(NodeId, Recollection)]) -> Verdict {
         let voters = voters.iter().map(|node| NodeId(*node)).collect();
-        verdict(NodeId(me), REPLICA, standing(3, 10), &voters, &answers.iter().cloned().collect())
+        verdict(NodeId(me), REPLICA, standing(3, 10), &[voters], &answers.iter().cloned().collect())
     }
 
     #[test]
@@ -184,6 +187,14 @@ mod tests {
         assert_eq!(judged(1, &[1, 2, 3], &[knows(3, Some(standing(3, 10)))]), Verdict::Admitted);
         assert_eq!(judged(1, &[1, 2, 3, 4, 5], &[knows(3, None)]), Verdict::Waits);
         assert_eq!(judged(1, &[1, 2, 3, 4, 5], &[knows(3, None), knows(4, None)]), Verdict::Admitted);
+    }
+
+    #[test]
+    fn change_of_voters_needs_a_majority_of_the_old_and_of_the_new_ones() {
+        let sets = [[1, 2, 3], [1, 3, 4]].map(|set| set.map(NodeId).into());
+        let judged =
+            |other| verdict(NodeId(3), REPLICA, standing(3, 10), &sets, &[knows(other, None)].into());
+        assert_eq!([1, 2, 4].map(judged), [Verdict::Admitted, Verdict::Waits, Verdict::Waits]);
     }
 
     #[test]

@@ -58,7 +58,7 @@ fn news(quarantine: &Quarantine, told: &BTreeMap<NodeId, Standings>) -> BTreeMap
     let mut news: BTreeMap<NodeId, Standings> = BTreeMap::new();
     for running in quarantine.consensus.running() {
         let (replica, standing) = (running.replica, running.standing);
-        let others: BTreeSet<NodeId> = running.members.iter().map(|member| member.node).collect();
+        let others: BTreeSet<NodeId> = running.members.all.iter().map(|member| member.node).collect();
         for node in others.into_iter().filter(|node| *node != me) {
             if told.get(&node).and_then(|told| told.get(&replica)) != Some(&standing) {
                 news.entry(node).or_default().insert(replica, standing);

@@ -19,10 +19,12 @@ mod exchange;
 mod memory;
 mod own_meta;
 mod renewal;
+mod voters;
 
 pub(crate) use admission::{Candidate, Verdict};
 pub(crate) use exchange::tell_standings;
 pub(crate) use memory::{Memory, Recollection};
+pub(crate) use voters::LoggedMembers;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,6 +35,7 @@ use roomkeeper_consensus::{Consensus, GroupId};
 use roomkeeper_types::{NodeId, ReplicaId};
 
 use crate::config::Tuning;
+use crate::contacts::Contacts;
 use crate::events::Events;
 use crate::meta::client::Meta;
 use crate::shard::Shards;
@@ -43,6 +46,7 @@ pub(crate) struct Quarantine {
     /// This node.
     pub(crate) me: NodeId,
     pub(crate) consensus: Consensus,
+    pub(crate) contacts: Arc<Contacts>,
     pub(crate) meta: Arc<Meta>,
     pub(crate) shards: Arc<Shards>,
     pub(crate) events: Arc<Events>,
@@ -50,6 +54,8 @@ pub(crate) struct Quarantine {
     pub(crate) tuning: Arc<Tuning>,
     /// What this node remembers of others' replicas.
     pub(crate) memory: Memory,
+    /// The members of the groups whose replicas here wait for admission.
+    pub(crate) waiting: Mutex<BTreeMap<ReplicaId, LoggedMembers>>,
     /// Replicas that may not take part.
     pub(crate) held: Mutex<BTreeMap<ReplicaId, GroupId>>,
     /// This node has looked at what its own replicas on disk say of others: of shards, and of meta.
