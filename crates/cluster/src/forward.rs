@@ -19,6 +19,7 @@ use tokio::time::Instant;
 use crate::node::{Node, Shared};
 use crate::peer::{Answer, Request};
 use crate::router::Route;
+use crate::shard::Completion;
 use crate::shard::{Ownership, SubmitError};
 
 /// A node that owns the shard answers at once, or after a commit.
@@ -165,7 +166,7 @@ impl Shared {
         let (done, outcome) = oneshot::channel();
         let command = Command::Forward(Forward { room: room.clone(), to });
         // Nobody may wait any more: the forward is made all the same.
-        held.submit(command, Box::new(move |outcome| drop(done.send(outcome)))).await;
+        held.submit(command, Completion::new(move |outcome| drop(done.send(outcome)))).await;
         let dropped = |_| SubmitError::Unknown("it was dropped".to_owned());
         match outcome.await.map_err(dropped)?? {
             Outcome::Forwarded { to } => {

@@ -98,6 +98,6 @@ pub use roomkeeper_room::Quotas;
 pub use roomkeeper_storage::{ReplicaStore, SyncTimes, from_memory, wait_until_closed};
 pub use router::{Owner, Route, Tenure};
 pub use salvage::{LostShard, ShardCopy};
-pub use shard::{Completion, LocalCopy, Ownership, SubmitError};
+pub use shard::{Completion, LocalCopy, Ownership, Sequence, SubmitError};
 pub use signs_of_life::Whereabouts;
 pub use visit::process_id;

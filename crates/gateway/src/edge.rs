@@ -9,6 +9,7 @@ use roomkeeper_cluster::{ConnectionLimits, Connections, Party, Reads};
 use roomkeeper_protocol::{Error, Limits, OwnerHint};
 use roomkeeper_room::RowsError;
 use roomkeeper_types::RoomName;
+use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -146,6 +147,14 @@ impl Edge {
         OwnerHint { room: room.clone(), node, url, epoch, shard, retry_after_ms }
     }
 
+    /// Spawns a task that works for one client only: see [`is_in_client_task`].
+    pub(crate) fn spawn_for_client<F>(&self, task: F) -> JoinHandle<F::Output>
+    where
+        F: Future<Output: Send> + Send + 'static,
+    {
+        self.tasks.spawn(CLIENT_TASK.scope((), task))
+    }
+
     /// Reads rows where blocking is allowed.
     ///
     /// # Errors
@@ -159,6 +168,16 @@ impl Edge {
             Err(_) => Err(failure::timed_out()),
         }
     }
+}
+
+tokio::task_local! {
+    static CLIENT_TASK: ();
+}
+
+/// Whether the running task works for one client only. If such a task panics, the node can go on without it.
+#[must_use]
+pub fn is_in_client_task() -> bool {
+    CLIENT_TASK.try_with(|()| ()).is_ok()
 }
 
 /// How far a planned stop has come.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cluster::{Clock, Connections, ProofKey, Relayed, SessionSecret};
-pub use cluster::{ClusterMap, Completion, Identity, LocateError, Owner, SubmitError, Tenure};
+pub use cluster::{ClusterMap, Completion, Identity, LocateError, Owner, Sequence, SubmitError, Tenure};
 use futures::future::BoxFuture;
 use roomkeeper_auth::Revocations;
 use roomkeeper_cluster as cluster;

@@ -39,6 +39,7 @@ mod subscription;
 
 pub use audit::{Act, AuditEvent, AuditRecord, LeftOut, Note};
 pub use config::{ConfigError, GatewayConfig, RateLimits, RoomDefaults};
+pub use edge::is_in_client_task;
 pub use http::Parameters;
 pub use hub::Hub;
 pub use identity::{Access, Fetch, ask_provider};

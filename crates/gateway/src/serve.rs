@@ -20,6 +20,7 @@ use roomkeeper_app::Options as AppOptions;
 use roomkeeper_cluster::{Connection, Door, Port, Relayed};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
+use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::GatewayConfig;
@@ -142,7 +143,7 @@ impl Gateway {
         // Boxed, like the others, so that it is compiled in this crate and not again in every program that awaits it.
         Box::pin(async move {
             listener.local_addr()?;
-            let background = tokio::spawn(run_background(edge.clone()));
+            let _background = spawn_background(&edge);
             let router = http::client(edge.clone()).merge(pages.for_clients);
             accept_until(&edge, (listener, Port::Client), edge.host.take_relays(), router, shutdown).await;
             edge.stop.cancel();
@@ -150,23 +151,22 @@ impl Gateway {
             if tokio::time::timeout(edge.config.drain_timeout, edge.tasks.wait()).await.is_err() {
                 tracing::warn!(connections = edge.tasks.len(), "connections are cut off");
             }
-            background.abort();
             Ok(())
         })
     }
 }
 
-/// Runs the gateway's background work until the last connection has ended.
-async fn run_background(edge: Arc<Edge>) {
-    tokio::select! {
-        () = edge.hub.run(edge.host.clock()) => {}
-        () = edge.limiter.sweep() => {}
-        () = edge.access.follow_providers() => {}
-        _ = edge.apps.load() => {}
-        () = courier::run(&edge) => {}
-        () = courier::record_acts(&edge) => {}
-        () = edge.tasks.wait() => {}
-    }
+/// Starts the gateway's background work, which ends when the set is dropped. Each job has its own task, so that none delays fan-out.
+fn spawn_background(edge: &Arc<Edge>) -> JoinSet<()> {
+    let jobs: [fn(Arc<Edge>) -> BoxFuture<'static, ()>; 6] = [
+        |edge| Box::pin(async move { edge.hub.run(edge.host.clock()).await }),
+        |edge| Box::pin(async move { edge.limiter.sweep().await }),
+        |edge| Box::pin(async move { edge.access.follow_providers().await }),
+        |edge| Box::pin(async move { match edge.apps.load().await {} }),
+        |edge| Box::pin(async move { courier::run(&edge).await }),
+        |edge| Box::pin(async move { courier::record_acts(&edge).await }),
+    ];
+    jobs.into_iter().map(|job| job(edge.clone())).collect()
 }
 
 /// Leads a planned stop of a gateway that serves.
@@ -218,7 +218,7 @@ async fn accept_until(
         let peer = Peer::new(address, &connection, &edge.connections, &edge.limiter);
         let open = (port == Port::Client).then(|| edge.metrics.open(ConnectionKind::Http));
         let serving = serve_connection(edge.clone(), connection, peer, router.clone());
-        edge.tasks.spawn(async move {
+        edge.spawn_for_client(async move {
             serving.await;
             drop(open);
         });

@@ -3,7 +3,8 @@
 //! No timer: a batch is whatever queued while the one before it was on its way. Commands of one caller keep their
 //! order, also across failures. When the outcome of a batch is unknown, or it was not proposed, every command that was
 //! submitted before that was known ends in the same way. So a client that sends them again in order has them stored in
-//! order. Each command carries the generation that it was submitted in, and a failure begins the next one.
+//! order. Each command carries the generation that it was submitted in, and a failure begins the next one. A caller may
+//! submit its next command between a failure and the completion of its last one: a [`Sequence`](super::Sequence) covers that.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -73,7 +74,7 @@ struct Pending(Option<Completion>);
 impl Pending {
     fn complete(mut self, result: Result<Outcome, SubmitError>) {
         if let Some(done) = self.0.take() {
-            done(result);
+            done.complete(result);
         }
     }
 }
@@ -81,7 +82,7 @@ impl Pending {
 impl Drop for Pending {
     fn drop(&mut self) {
         if let Some(done) = self.0.take() {
-            done(Err(SubmitError::Unknown("the node is stopping".to_owned())));
+            done.complete(Err(SubmitError::Unknown("the node is stopping".to_owned())));
         }
     }
 }
@@ -137,7 +138,7 @@ impl Queue {
             None => {
                 let error = self.verdicts.of_unproposed(generation);
                 // Not on the caller's stack.
-                tokio::spawn(async move { done(Err(error)) });
+                tokio::spawn(async move { done.complete(Err(error)) });
             }
         }
     }
@@ -233,7 +234,8 @@ impl Batcher {
         if is_full && makes_room(&job.command) {
             return Some(job);
         }
-        let is_current = job.generation == self.verdicts.current.load(Ordering::Acquire);
+        let is_current = job.generation == self.verdicts.current.load(Ordering::Acquire)
+            && !job.done.0.as_ref().is_some_and(Completion::is_behind_failure);
         if is_current && !is_full {
             return Some(job);
         }

@@ -8,6 +8,7 @@ use roomkeeper_types::{RoomName, Timestamp};
 use tokio::sync::oneshot;
 
 use super::*;
+use crate::shard::Sequence;
 
 type Answer = Result<Reply, ProposeError>;
 
@@ -61,7 +62,7 @@ impl Bench {
     fn submission_of(&self, command: Command) -> impl Future<Output = ()> + Send + 'static {
         let (name, said) = (command.room().unwrap().to_string(), self.said.clone());
         let queue = self.queue.clone();
-        async move { queue.submit(command, Box::new(move |result| said.lock().push((name, result)))).await }
+        async move { queue.submit(command, Completion::new(move |result| said.lock().push((name, result)))).await }
     }
 
     async fn submit(&self, rooms: &str) {
@@ -320,7 +321,7 @@ async fn command_dropped_with_its_batcher_ends_unknown() {
     );
     let running = tokio::spawn(batcher.run());
     let (done, said) = oneshot::channel();
-    queue.submit(confirm("a"), Box::new(move |result| drop(done.send(result)))).await;
+    queue.submit(confirm("a"), Completion::new(move |result| drop(done.send(result)))).await;
     settle().await;
     running.abort();
     assert!(matches!(said.await, Ok(Err(SubmitError::Unknown(_)))));
@@ -349,4 +350,27 @@ async fn disk_full_refuses_what_is_not_proposed_until_there_is_room_again() {
     bench.submit("e").await;
     assert_eq!(bench.commit().await, ["e"]);
     assert_eq!(bench.said(), "e:ok");
+}
+
+/// "c" is submitted in the next generation, but before its sender has heard that "b" failed.
+#[tokio::test(start_paused = true)]
+async fn command_behind_a_failed_one_of_its_sequence_is_not_proposed() {
+    let (bench, sequence) = (Bench::new(|_| {}), Sequence::default());
+    let completion = || {
+        let (done, result) = oneshot::channel();
+        (Completion::new(move |result| drop(done.send(result))).in_sequence(sequence.clone()), result)
+    };
+    let [(b, first), (c, second)] = [completion(), completion()];
+    bench.submit("a").await;
+    bench.queue.submit(confirm("b"), b).await;
+    let handing_over = bench.queue.quiet();
+    // The batcher fails "a", and then waits for its turn before it looks at "b".
+    let (turn, ()) = tokio::join!(handing_over, bench.fail(ProposeError::NotLeader));
+    bench.queue.submit(confirm("c"), c).await;
+    drop(turn);
+    settle().await;
+    assert!(bench.group.proposed.lock().is_empty());
+    for result in [first, second] {
+        assert_eq!(result.await.unwrap(), Err(SubmitError::NotProposed));
+    }
 }

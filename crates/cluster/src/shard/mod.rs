@@ -1,6 +1,7 @@
 //! This node's replicas of shards, and what it does as their owner.
 
 mod batcher;
+mod completion;
 mod local;
 mod machine;
 mod monitor;
@@ -14,7 +15,8 @@ mod sweeper;
 #[cfg(test)]
 pub(crate) mod testing;
 
+pub use completion::{Completion, Sequence};
 pub use local::LocalCopy;
 pub(crate) use local::{LocalShard, Shards, open_shards};
 pub(crate) use monitor::watch_ownership;
-pub use ownership::{Completion, Ownership, SubmitError};
+pub use ownership::{Ownership, SubmitError};

@@ -6,13 +6,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use roomkeeper_consensus::{Role, Status};
-use roomkeeper_room::{Command, Outcome};
+use roomkeeper_room::Command;
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_storage::ReplicaStore;
 use roomkeeper_types::{Epoch, ShardId, Timestamp};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::Completion;
 use super::batcher::{Batcher, Queue, ShardGroup};
 use super::stamps::Stamps;
 use crate::config::Tuning;
@@ -31,10 +32,6 @@ pub enum SubmitError {
     #[error("outcome unknown: {0}")]
     Unknown(String),
 }
-
-/// Called exactly once with a command's outcome; never on the caller's stack before `submit` returned. Must not
-/// block.
-pub type Completion = Box<dyn FnOnce(Result<Outcome, SubmitError>) + Send>;
 
 /// This node's ownership of a shard in one epoch. Cheap to clone; it does not keep ownership alive.
 #[derive(Clone)]

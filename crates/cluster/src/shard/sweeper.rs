@@ -12,6 +12,7 @@ use roomkeeper_types::Timestamp;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use super::Completion;
 use super::machine::read_stamp;
 use super::stamps::Stamps;
 use super::{Ownership, SubmitError};
@@ -85,7 +86,8 @@ async fn sweep(ownership: &Ownership, dues: Vec<Due>) -> Duration {
     }
     let count = dues.len();
     let (done, outcome) = oneshot::channel();
-    let submit = ownership.submit(Command::Sweep(dues), Box::new(move |result| drop(done.send(result))));
+    let submit =
+        ownership.submit(Command::Sweep(dues), Completion::new(move |result| drop(done.send(result))));
     tokio::select! {
         () = submit => {}
         () = ownership.lost() => return IDLE_PAUSE,

@@ -76,7 +76,7 @@ async fn app_deployed_at_one_node_is_at_all_of_them_and_at_those_that_come_later
             count => Err(format!("{count} secrets")),
         })
         .await;
-        let (secrets, founders) = (secrets.borrow().clone(), site.node().relay_key());
+        let (secrets, founders) = (secrets.borrow().clone(), site.node().relay_key().await.unwrap());
         assert_eq!((&secrets[0].key[..], secrets[0].from.millis()), (founders.as_ref(), 0));
         assert_eq!(secrets[1], b.node().session_secrets().borrow()[1]);
     }

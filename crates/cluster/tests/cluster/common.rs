@@ -12,8 +12,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use roomkeeper_cluster::{
-    Advertise, Encryption, Identity, Node, NodeConfig, Observer, Ownership, Route, Start, StartError,
-    SubmitError, Tuning,
+    Advertise, Completion, Encryption, Identity, Node, NodeConfig, Observer, Ownership, Route, Start,
+    StartError, SubmitError, Tuning,
 };
 use roomkeeper_consensus::Timing;
 use roomkeeper_room::{
@@ -313,7 +313,7 @@ pub(crate) fn publish(room: &RoomName, message: NewMessage) -> Command {
 
 pub(crate) async fn submit(ownership: &Ownership, command: Command) -> Result<Outcome, SubmitError> {
     let (done, outcome) = oneshot::channel();
-    ownership.submit(command, Box::new(move |result| drop(done.send(result)))).await;
+    ownership.submit(command, Completion::new(move |result| drop(done.send(result)))).await;
     tokio::time::timeout(PATIENCE, outcome).await.expect("an answer in time").expect("an answer")
 }
 

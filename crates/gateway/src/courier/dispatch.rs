@@ -225,6 +225,10 @@ impl Pages {
             let next = if page.is_empty() { read::tells(view, later, None, 1)? } else { Vec::new() };
             Ok((page, next.first().map(|(due, _)| due.time)))
         };
+        if self.last.is_some() {
+            // Reads from memory never wait, and a backlog may have thousands of pages.
+            tokio::task::yield_now().await;
+        }
         let (page, next_due) = edge.reads.read(&self.view, read).await?;
         (self.last, self.next_due) = (page.last().map(|(due, _)| due.clone()), next_due);
         Ok(self.last.is_some().then_some(page))

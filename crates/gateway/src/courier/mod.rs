@@ -32,7 +32,7 @@ use tokio::time::Instant;
 use crate::app::has_app_failed;
 use crate::edge::Edge;
 use crate::failure;
-use crate::host::{Owned, Owner, Route};
+use crate::host::{Completion, Owned, Owner, Route};
 use crate::identity::{forbidden, node_identity};
 use crate::metrics::TellOutcome;
 use crate::relay::{Answer, Forwarded, Misdirected};
@@ -266,7 +266,9 @@ async fn send(
 async fn sweep(owned: &Owned, done: &[Due]) -> bool {
     for dues in done.chunks(SWEEP_MAX) {
         let (swept, outcome) = oneshot::channel();
-        owned.submit(Entry::Sweep(dues.to_vec()), Box::new(move |outcome| drop(swept.send(outcome)))).await;
+        owned
+            .submit(Entry::Sweep(dues.to_vec()), Completion::new(move |outcome| drop(swept.send(outcome))))
+            .await;
         if !matches!(outcome.await, Ok(Ok(_))) {
             return false;
         }

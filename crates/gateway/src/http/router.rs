@@ -279,6 +279,12 @@ pub(crate) struct AdminPort {
 /// Serves operators, and refuses unknown query parameters. Their [`Role`] and [`UserId`] are extensions of the request. What is to change
 /// something, and each refusal, is recorded.
 pub(crate) async fn check_operator(State(port): State<AdminPort>, request: Request, next: Next) -> Response {
+    // In a task, because hyper drops this future when the operator disconnects, and the act may have happened by then.
+    let serving = port.edge.clone().spawn_for_client(serve_operator(port, request, next));
+    serving.await.unwrap_or_else(|_| refused(&Error::new(ErrorCode::Internal, "the request failed")))
+}
+
+async fn serve_operator(port: AdminPort, request: Request, next: Next) -> Response {
     let (mut parts, body) = request.into_parts();
     let path = parts.extensions.get::<MatchedPath>().map_or("", MatchedPath::as_str);
     let known = (port.parameters)(path);

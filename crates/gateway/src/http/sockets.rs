@@ -187,7 +187,7 @@ where
         }
         drop(peer);
     };
-    edge.tasks.spawn(task.instrument(span));
+    edge.spawn_for_client(task.instrument(span));
     response
 }
 

@@ -13,7 +13,7 @@ use super::remote_seat::RemoteSeat;
 use super::window::{Answer, Ticket};
 use crate::app::ViewId;
 use crate::failure;
-use crate::host::Tenure;
+use crate::host::{Completion, Tenure};
 use crate::hub::{Full, MemberId, Membership, Subscriber, Waiter};
 use crate::metrics::ServedBy;
 use crate::room::{LocalRoom, Span, open_holds};
@@ -181,14 +181,14 @@ impl LocalSeat {
         life: Option<LifeId>,
         answer: Answer,
     ) {
-        let (count, deadline) = (publish.messages.len(), answer.deadline);
+        let (count, deadline, sequence) = (publish.messages.len(), answer.deadline, answer.sequence.clone());
         let command = self.room.publish_command(life, &conn.identity(), publish);
         let room = self.room.clone();
-        let done = Box::new(move |outcome: Result<_, _>| {
+        let done = Completion::new(move |outcome| {
             let outcome = outcome.map_err(|error| failure::unsubmitted(&error));
             answer.give(room.published(outcome, count).map(Reply::Publish));
         });
-        self.room.propose(command, deadline, done).await;
+        self.room.propose(command, deadline, done.in_sequence(sequence)).await;
     }
 
     /// Carries out a command that needs no socket.

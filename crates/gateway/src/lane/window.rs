@@ -18,6 +18,7 @@ use tokio::time::Instant;
 
 use super::conn::{Claim, Conn, Outgoing};
 use crate::failure;
+use crate::host::Sequence;
 use crate::metrics::{Asked, ServedBy};
 use crate::subscription::Grant;
 
@@ -38,11 +39,14 @@ struct State {
     broken: bool,
     /// Incremented for each owner that gets the publishes; outcomes of earlier rounds are ignored.
     round: u64,
+    /// Replaced when the publishes under way are given up or go to the next owner.
+    sequence: Sequence,
 }
 
 impl State {
     fn fence(&mut self) {
         self.fenced.get_or_insert_with(Instant::now);
+        self.sequence = Sequence::default();
     }
 }
 
@@ -76,8 +80,8 @@ impl Window {
         state.next += 1;
         let handed = u32::from(!state.broken);
         state.pending.insert(number, Pending { ticket, deadline, publish, handed, cause: None });
-        let round = state.round;
-        (!state.broken).then(|| Answer { window: self.clone(), number, round, deadline })
+        let (round, sequence) = (state.round, state.sequence.clone());
+        (!state.broken).then(|| Answer { window: self.clone(), number, round, deadline, sequence })
     }
 
     /// Everything under way, in order, for the next owner.
@@ -85,11 +89,13 @@ impl Window {
         let mut state = self.state.lock();
         state.broken = false;
         state.round += 1;
-        let round = state.round;
+        state.sequence = Sequence::default();
+        let (round, sequence) = (state.round, state.sequence.clone());
         let again = state.pending.iter_mut().map(|(number, pending)| {
             pending.handed += 1;
             pending.cause = None;
-            let answer = Answer { window: self.clone(), number: *number, round, deadline: pending.deadline };
+            let (deadline, sequence) = (pending.deadline, sequence.clone());
+            let answer = Answer { window: self.clone(), number: *number, round, deadline, sequence };
             (pending.publish.clone(), answer)
         });
         again.collect()
@@ -245,6 +251,7 @@ pub(crate) struct Answer {
     round: u64,
     /// After this time the client is told `timeout`.
     pub(super) deadline: Instant,
+    pub(super) sequence: Sequence,
 }
 
 impl Answer {

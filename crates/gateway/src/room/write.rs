@@ -144,7 +144,7 @@ impl LocalRoom {
         let deadline = Instant::now() + timeout;
         let ended = async {
             // After a timeout nobody waits, and the client was told that the outcome is unknown.
-            self.propose(command, deadline, Box::new(move |outcome| drop(done.send(outcome)))).await;
+            self.propose(command, deadline, Completion::new(move |outcome| drop(done.send(outcome)))).await;
             outcome.await
         };
         match tokio::time::timeout_at(deadline, ended).await {
@@ -172,7 +172,7 @@ impl LocalRoom {
             _ => {
                 let refusal = Refusal::Malformed("the room has an app, which takes no held messages");
                 // Not on the caller's stack.
-                tokio::spawn(async move { done(Ok(Outcome::Refused(refusal))) });
+                tokio::spawn(async move { done.complete(Ok(Outcome::Refused(refusal))) });
             }
         }
     }

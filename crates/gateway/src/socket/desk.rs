@@ -213,7 +213,7 @@ fn answer_beat(conn: &Conn, heartbeat: &Heartbeat, ticket: Ticket) {
 /// Lists rooms in a task, as it asks many shards and must not hold up other commands.
 fn spawn_list(conn: &Arc<Conn>, rooms: Rooms, ticket: Ticket) {
     let (edge, reader) = (conn.edge.clone(), conn.identity());
-    conn.edge.tasks.spawn(async move {
+    conn.edge.spawn_for_client(async move {
         ticket.answer(list_rooms(&edge, &reader, &rooms).await.map(Reply::Rooms));
     });
 }
@@ -280,7 +280,7 @@ impl Lanes {
         let lane = Lane::of_session(self.conn.clone(), room.clone(), self.upstreams.clone());
         let has_beat = Arc::<AtomicBool>::default();
         let running = self.running.track_future(run_lane(lane, receiver, has_beat.clone()));
-        self.conn.edge.tasks.spawn(running);
+        self.conn.edge.spawn_for_client(running);
         self.rooms.insert(room, LaneHandle { work: sender, has_beat, is_forbidden: false });
     }
 

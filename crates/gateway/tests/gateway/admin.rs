@@ -9,9 +9,11 @@ use axum::routing::{get, post};
 use axum::{Extension, Json, Router};
 use http::{Method, StatusCode};
 use roomkeeper_auth::Role;
-use roomkeeper_gateway::{Access, Gateway, Hub, Note};
-use serde_json::json;
-use tokio::net::TcpListener;
+use roomkeeper_gateway::{Access, Gateway, Hub, Note, is_in_client_task};
+use roomkeeper_types::NodeId;
+use serde_json::{Value, json};
+use tokio::io::AsyncWriteExt;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -113,22 +115,41 @@ async fn every_refusal_is_an_error_in_json() {
     }
 }
 
-/// Also if the room's owner is away for a moment, or its answer is lost.
-#[tokio::test(start_paused = true)]
-async fn act_is_recorded_once_with_who_asked_and_what_came_of_it() {
+/// A node that owns nothing yet, and the URLs of its client port and of its admin port, which has these routes too.
+async fn both_ports(added: Router) -> (Cluster, NodeId, [String; 2]) {
     let cluster = Cluster::new(1);
     let hub = Hub::new();
     let clients = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let operators = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let [url, port] =
-        [&clients, &operators].map(|listener| format!("http://{}", listener.local_addr().unwrap()));
-    let node = cluster.add_node(url.clone(), hub.clone());
+    let urls = [&clients, &operators].map(|listener| format!("http://{}", listener.local_addr().unwrap()));
+    let node = cluster.add_node(urls[0].clone(), hub.clone());
     let id = node.id();
     let gateway = Gateway::new(node, hub, config(), open_access(), apps());
-    let change = post(async || (StatusCode::CONFLICT, Note::new("no reason"), "no"));
-    let added = Router::new().route("/v1/change", change.delete(async || "done"));
     tokio::spawn(gateway.serve_admin(operators, added, |_| &["force"], CancellationToken::new()));
     tokio::spawn(gateway.serve(clients, CancellationToken::new()));
+    (cluster, id, urls)
+}
+
+/// The audit trail, once it has at least `count` records.
+async fn records(url: &str, count: usize) -> Vec<Value> {
+    let (reader, begun) = (Rest::new(url), Instant::now());
+    loop {
+        let answer = reader.get("/v1/rooms/~cluster:audit/messages").await;
+        let items = answer.body["items"].as_array().cloned().unwrap_or_default();
+        if items.len() >= count {
+            return items;
+        }
+        assert!(begun.elapsed() < PATIENCE, "{items:?}");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+/// Also if the room's owner is away for a moment, or its answer is lost.
+#[tokio::test(start_paused = true)]
+async fn act_is_recorded_once_with_who_asked_and_what_came_of_it() {
+    let change = post(async || (StatusCode::CONFLICT, Note::new("no reason"), "no"));
+    let added = Router::new().route("/v1/change", change.delete(async || "done"));
+    let (cluster, id, [url, port]) = both_ports(added).await;
 
     let admin = Rest::new(&port).with("roomkeeper-user", "ann");
     assert_eq!(admin.post("/v1/change", json!({})).await.status, StatusCode::FORBIDDEN);
@@ -141,17 +162,7 @@ async fn act_is_recorded_once_with_who_asked_and_what_came_of_it() {
     cluster.set_log(shard, Log::Works);
     assert_eq!(admin.delete("/v1/change").await.status, StatusCode::OK);
 
-    let reader = Rest::new(&url);
-    let begun = Instant::now();
-    let records = loop {
-        let answer = reader.get("/v1/rooms/~cluster:audit/messages").await;
-        let items = answer.body["items"].as_array().cloned().unwrap_or_default();
-        if items.len() >= 3 {
-            break items;
-        }
-        assert!(begun.elapsed() < PATIENCE, "{items:?}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    };
+    let (reader, records) = (Rest::new(&url), records(&url, 3).await);
     let acts: Vec<_> = records.iter().map(|record| &record["data"]["act"]).collect();
     let expected = [
         ("POST /v1/change", 403, "header roomkeeper-admin: expected"),
@@ -197,4 +208,35 @@ async fn admin_port_that_others_reach_asks_for_a_role() {
             "health needs no token"
         );
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn act_is_finished_and_recorded_when_the_operator_disconnects() {
+    let (begun, may_end) = (CancellationToken::new(), CancellationToken::new());
+    let change = {
+        let (begun, may_end) = (begun.clone(), may_end.clone());
+        async move || {
+            begun.cancel();
+            may_end.cancelled().await;
+        }
+    };
+    let (cluster, id, [url, port]) = both_ports(Router::new().route("/v1/change", post(change))).await;
+    cluster.set_owner_of_all(id);
+    let mut operator = TcpStream::connect(port.strip_prefix("http://").unwrap()).await.unwrap();
+    let request = "POST /v1/change HTTP/1.1\r\nhost: localhost\r\nroomkeeper-admin: 1\r\n\r\n";
+    operator.write_all(request.as_bytes()).await.unwrap();
+    begun.cancelled().await;
+    drop(operator);
+    tokio::time::sleep(Duration::from_millis(50)).await;
+    may_end.cancel();
+    let act = &records(&url, 1).await[0]["data"]["act"];
+    assert_eq!((&act["request"], &act["status"]), (&json!("POST /v1/change"), &json!(200)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn handler_runs_in_a_task_whose_panic_does_not_stop_the_node() {
+    let asked = get(async || Json(is_in_client_task()));
+    let (_cluster, _, [_, port]) = both_ports(Router::new().route("/v1/task", asked)).await;
+    assert_eq!(Rest::new(&port).get("/v1/task").await.body, true);
+    assert!(!is_in_client_task());
 }

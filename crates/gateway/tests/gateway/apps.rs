@@ -6,9 +6,10 @@ use http::{Method, StatusCode};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
+use roomkeeper_gateway::RateLimits;
 use roomkeeper_room::RoomOptions;
 
-use crate::common::{Client, Cluster, Log, PATIENCE, Served, Way, one_node, two_nodes, uuid};
+use crate::common::{Client, Cluster, Log, PATIENCE, Served, Way, one_node, one_node_with, two_nodes, uuid};
 
 const CLOCK: &str = include_str!("../../../../examples/apps/clock.ts");
 
@@ -535,4 +536,46 @@ async fn stored_event_is_answered_while_its_room_rests() {
     cluster.set_log(shard, Log::Works);
     let replies = [client.reply().await, client.reply().await];
     assert!(replies.iter().any(|reply| reply["ok"]["answers"] == json!([1])), "{replies:?}");
+}
+
+/// Bob's first publish waits for the app's budget while the queue of its room gives up a publish of Ann's.
+#[tokio::test(start_paused = true)]
+async fn publish_is_not_overtaken_when_that_of_another_user_expires() {
+    let (cluster, node) = one_node_with(|config| config.rates = RateLimits::NONE).await;
+    cluster.deploy("sum", SUM);
+    let (room, mut others) = ("sum:a", (0..100).map(|n| format!("sum:{n}")));
+    let crowded = others.find(|other| cluster.shard_of(other) != cluster.shard_of(room)).unwrap();
+    let large =
+        |room: &str| publish(room, &vec![json!({ "type": "silent", "text": "x".repeat(60_000) }); 15]);
+    let hasty = |mut publish: Value| {
+        publish["timeout_ms"] = 100.into();
+        publish
+    };
+    let mut ann = node.client("/v1/ws?user=ann").await;
+    for room in [room, &crowded] {
+        let (shard, before) = (cluster.shard_of(room), cluster.submissions(cluster.shard_of(room)));
+        cluster.set_log(shard, Log::Stalls);
+        ann.send("publish", publish(room, &[add(0)])).await;
+        cluster.submitted(shard, before + 1).await;
+    }
+    // These wait behind the stalled rounds although they are overdue, and use up the budget.
+    let path = |room: &str| format!("/v1/rooms/{room}/messages");
+    let late = node.rest().with("roomkeeper-user", "ann");
+    assert_eq!(late.post(&path(room), hasty(publish(room, &[add(0)]))).await.code(), "timeout");
+    for _ in 0..20 {
+        assert_eq!(late.post(&path(&crowded), hasty(large(&crowded))).await.code(), "timeout");
+    }
+
+    let mut bob = node.client("/v1/ws?user=bob").await;
+    bob.send("publish", large(room)).await;
+    bob.send("publish", publish(room, &[add(7)])).await;
+    for room in [room, &crowded] {
+        tokio::time::sleep(Duration::from_millis(50)).await;
+        cluster.set_log(cluster.shard_of(room), Log::Works);
+    }
+    for _ in 0..2 {
+        assert_eq!(bob.reply().await["error"]["code"], "unavailable");
+    }
+    let mut reader = node.client("/v1/ws").await;
+    assert_eq!(answer(&mut reader, room, add(1)).await, 1, "the second publish was stored without the first");
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
+use roomkeeper_gateway::RateLimits;
 use roomkeeper_room::RoomOptions;
 
 use crate::apps::{add, history, publish, with_sum};
@@ -290,4 +291,29 @@ async fn receiver_that_takes_long_holds_up_no_timer_of_another_app() {
     assert_eq!(counted(&node, "relay:a", 1).await, [json!([1, 3, "relay:a", "timer"])]);
     cluster.set_log(shard, Log::Works);
     assert_eq!(counted(&node, &to, 2).await, [1, 2].map(|n| json!([n, n, "relay:a", "room"])));
+}
+
+/// Fan-out, and everything else, may share a thread with the deliveries.
+#[tokio::test(start_paused = true)]
+async fn scan_of_a_backlog_lets_other_tasks_run_between_its_pages() {
+    let (cluster, node) = one_node_with(|config| config.rates = RateLimits::NONE).await;
+    cluster.deploy(
+        "relay",
+        &RELAY.replace("{ type: 'got', n }", "{ type: 'got', n, text: 'x'.repeat(50_000) }"),
+    );
+    let (from, mut others) = ("relay:a", (0..100).map(|n| format!("relay:{n}")));
+    let to = others.find(|to| cluster.shard_of(to) != cluster.shard_of(from)).unwrap();
+    cluster.set_owner(cluster.shard_of(&to), None);
+    let mut client = node.client("/v1/ws").await;
+    // Some twenty pages.
+    for n in 0..100 {
+        client.ok("publish", publish(from, &[pass(&to, n, 0)])).await;
+    }
+    let (before, mut most) = (cluster.scans(), 0);
+    while cluster.scans() < before + 60 {
+        let seen = cluster.scans();
+        tokio::time::advance(Duration::from_millis(10)).await;
+        most = most.max(cluster.scans() - seen);
+    }
+    assert!(most < 10, "{most} scans ran without a break");
 }

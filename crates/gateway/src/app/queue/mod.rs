@@ -61,7 +61,7 @@ impl Entrance {
         let job = Box::new(Job { publish, done, failures, deadline, is_known: false, _bytes: bytes });
         if let Err(mpsc::error::SendError(job)) = self.jobs.send(job).await {
             // Not on the caller's stack.
-            tokio::spawn(async move { (job.done)(Err(SubmitError::NotProposed)) });
+            tokio::spawn(async move { job.done.complete(Err(SubmitError::NotProposed)) });
         }
     }
 }
@@ -155,10 +155,10 @@ impl Queue {
     }
 
     fn take(&mut self, job: Box<Job>) {
-        if job.failures == self.failures.load(Ordering::Acquire) {
+        if job.failures == self.failures.load(Ordering::Acquire) && !job.done.is_behind_failure() {
             self.waiting.push_back(job);
         } else {
-            (job.done)(Err(SubmitError::NotProposed));
+            job.done.complete(Err(SubmitError::NotProposed));
         }
     }
 
@@ -176,7 +176,7 @@ impl Queue {
         let mut waiting = VecDeque::with_capacity(refusals.len());
         for (job, refusal) in self.waiting.drain(..).zip(refusals) {
             match refusal {
-                Some(refusal) => (job.done)(Ok(Outcome::Refused(refusal))),
+                Some(refusal) => job.done.complete(Ok(Outcome::Refused(refusal))),
                 None => waiting.push_back(job),
             }
         }
@@ -186,7 +186,7 @@ impl Queue {
     /// Ends everything that came before this failure was known: nothing may overtake what has failed.
     fn fail(&mut self, error: &SubmitError) {
         for job in self.waiting.drain(..) {
-            (job.done)(Err(error.clone()));
+            job.done.complete(Err(error.clone()));
         }
         self.is_certain = false;
         self.failures.fetch_add(1, Ordering::AcqRel);
@@ -208,7 +208,7 @@ impl Queue {
         let (over, waiting): (VecDeque<_>, _) = self.waiting.drain(..).partition(|job| is_over(job));
         self.waiting = waiting;
         for job in over {
-            (job.done)(Err(SubmitError::Unknown("the room's app had no time for it".to_owned())));
+            job.done.complete(Err(SubmitError::Unknown("the room's app had no time for it".to_owned())));
         }
         // What is still on its way into the queue could not know either.
         self.failures.fetch_add(1, Ordering::AcqRel);
@@ -221,7 +221,7 @@ impl Queue {
         let (known, new): (VecDeque<_>, _) = self.waiting.drain(..).partition(|job| job.is_known);
         self.waiting = known;
         for job in new {
-            (job.done)(Ok(Outcome::Refused(Refusal::AppRests(ms))));
+            job.done.complete(Ok(Outcome::Refused(Refusal::AppRests(ms))));
         }
     }
 
@@ -242,7 +242,7 @@ impl Queue {
         self.apps.queues.lock().remove(&(self.owned.tenure(), self.room.clone()));
         self.jobs.close();
         while let Some(job) = self.jobs.recv().await {
-            (job.done)(Err(SubmitError::NotProposed));
+            job.done.complete(Err(SubmitError::NotProposed));
         }
     }
 }

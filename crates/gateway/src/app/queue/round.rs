@@ -28,7 +28,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::{Job, Queue, WAITING_MAX, bytes_of};
 use crate::app::removal::REMOVED;
 use crate::app::rows::RoomRows;
-use crate::host::{SubmitError, View};
+use crate::host::{Completion, SubmitError, View};
 use crate::metrics::EventOutcome;
 
 /// Bytes of data after which a round takes no more publishes.
@@ -264,7 +264,7 @@ impl Queue {
                 && sabotage::is(Bug::GuessedRefusal)
             {
                 let (index, reason, id) = (*index, reason.clone(), job.publish.messages[0].id);
-                (job.done)(Ok(Outcome::Refused(Refusal::Invalid { index, id, reason })));
+                job.done.complete(Ok(Outcome::Refused(Refusal::Invalid { index, id, reason })));
                 continue;
             }
             let before = found.at;
@@ -306,7 +306,7 @@ impl Queue {
                 }
                 let settled = if is_new && are_accepted {
                     // Here, as the client waits for it.
-                    (job.done)(outcome);
+                    job.done.complete(outcome);
                     Settled::Answered
                 } else {
                     Settled::Open(job, outcome)
@@ -314,7 +314,7 @@ impl Queue {
                 // The queue may have ended with its node.
                 drop(settle.send(settled));
             };
-            self.owned.submit(Command::Publish(publish), Box::new(done)).await;
+            self.owned.submit(Command::Publish(publish), Completion::new(done)).await;
             proposed.push(Proposed { upon: before, is_accepted, refusal, settled });
         }
         (proposed, found)
@@ -343,13 +343,13 @@ impl Queue {
                     if as_expected && now == upon =>
                 {
                     let refusal = self.refused(app, &job.publish, refusal);
-                    (job.done)(Ok(Outcome::Refused(refusal)));
+                    job.done.complete(Ok(Outcome::Refused(refusal)));
                 }
                 (Ok(Outcome::Refused(Refusal::Stale { .. } | Refusal::NeedsApp(_))), _) => {
                     as_expected &= !is_accepted;
                     match &failure {
                         None => again.push(job),
-                        Some(error) => (job.done)(Err(SubmitError::clone(error))),
+                        Some(error) => job.done.complete(Err(SubmitError::clone(error))),
                     }
                 }
                 (outcome, _) => {
@@ -357,7 +357,7 @@ impl Queue {
                     if let Err(error) = &outcome {
                         failure.get_or_insert_with(|| error.clone());
                     }
-                    (job.done)(outcome);
+                    job.done.complete(outcome);
                 }
             }
         }

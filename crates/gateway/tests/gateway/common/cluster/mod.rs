@@ -59,6 +59,8 @@ struct Shared {
     proof_keys: watch::Sender<Arc<Vec<ProofKey>>>,
     /// Versions of apps that were deployed.
     deployed: AtomicU64,
+    /// Range scans by owners.
+    scans: AtomicU64,
 }
 
 struct Shard {
@@ -123,6 +125,7 @@ impl Cluster {
             revocations: watch::Sender::default(),
             proof_keys: watch::Sender::default(),
             deployed: AtomicU64::new(0),
+            scans: AtomicU64::new(0),
         };
         let cluster = Self(Arc::new(shared));
         for (shard, (submitted, mode)) in (0..).map(ShardId).zip(queues) {
@@ -202,6 +205,11 @@ impl Cluster {
     /// How often the shard's owners have looked at its rows before they did something.
     pub(crate) fn looks(&self, shard: ShardId) -> usize {
         self.shard(shard).state.lock().looks
+    }
+
+    /// How many ranges of rows the owners of all shards have scanned.
+    pub(crate) fn scans(&self) -> u64 {
+        self.0.scans.load(Ordering::Relaxed)
     }
 
     /// Waits until `count` commands were submitted.
@@ -397,7 +405,7 @@ async fn run_shard(
         }
         let mode = *log.borrow();
         if cluster.owner(shard).1 != epoch {
-            done(Err(SubmitError::NotProposed));
+            done.complete(Err(SubmitError::NotProposed));
             continue;
         }
         let outcome = cluster.apply(shard, command);
@@ -405,10 +413,10 @@ async fn run_shard(
             Log::LosesOwner(next) => {
                 cluster.set_log(shard, Log::Works);
                 cluster.set_owner(shard, Some(next));
-                done(Err(SubmitError::Unknown("the answer was lost".into())));
+                done.complete(Err(SubmitError::Unknown("the answer was lost".into())));
             }
-            Log::LosesAnswers => done(Err(SubmitError::Unknown("the answer was lost".into()))),
-            _ => done(Ok(outcome)),
+            Log::LosesAnswers => done.complete(Err(SubmitError::Unknown("the answer was lost".into()))),
+            _ => done.complete(Ok(outcome)),
         }
     }
 }

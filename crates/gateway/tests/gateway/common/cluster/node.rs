@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use bytes::Bytes;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use roomkeeper_auth::Revocations;
@@ -13,7 +14,7 @@ use roomkeeper_gateway::host::{
     ClusterMap, Completion, Host, Identity, LocalCopy, LocateError, Located, Owner, Ownership, Route,
     SubmitError, Tenure, View,
 };
-use roomkeeper_room::Command;
+use roomkeeper_room::{Command, MemRows, Rows, RowsError, Visitor};
 use roomkeeper_types::{
     Apps, Epoch, LogIndex, LogPosition, NodeId, RemovedApps, ReplicaId, RoomName, ShardCount, ShardId,
     Timestamp,
@@ -316,6 +317,24 @@ impl Ownership for FakeOwnership {
 
 impl FakeOwnership {
     fn rows(&self) -> View {
-        View::new(self.cluster.shard(self.shard).state.lock().rows.clone())
+        View::new(CountedRows(self.cluster.shard(self.shard).state.lock().rows.clone(), self.cluster.clone()))
+    }
+}
+
+/// Rows that count their forward scans.
+struct CountedRows(MemRows, Cluster);
+
+impl Rows for CountedRows {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, RowsError> {
+        self.0.get(key)
+    }
+
+    fn scan(&self, from: &[u8], to: &[u8], visit: Visitor<'_>) -> Result<(), RowsError> {
+        self.1.0.scans.fetch_add(1, Ordering::Relaxed);
+        self.0.scan(from, to, visit)
+    }
+
+    fn scan_back(&self, from: &[u8], to: &[u8], visit: Visitor<'_>) -> Result<(), RowsError> {
+        self.0.scan_back(from, to, visit)
     }
 }

@@ -1,0 +1,48 @@
+//! Where the outcome of a command goes, and how the commands of one sender keep their order.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use roomkeeper_room::Outcome;
+
+use super::SubmitError;
+
+/// The pipelined commands of one sender. After one of them has failed, no queue may propose a later one: the sender will
+/// repeat the failed command, which would then be stored behind it.
+#[derive(Debug, Clone, Default)]
+pub struct Sequence {
+    has_failed: Arc<AtomicBool>,
+}
+
+/// Receives a command's outcome exactly once, and never on the caller's stack before `submit` has returned.
+pub struct Completion {
+    report: Box<dyn FnOnce(Result<Outcome, SubmitError>) + Send>,
+    sequence: Option<Sequence>,
+}
+
+impl Completion {
+    /// `report` must not block.
+    pub fn new(report: impl FnOnce(Result<Outcome, SubmitError>) + Send + 'static) -> Self {
+        Self { report: Box::new(report), sequence: None }
+    }
+
+    /// Makes the command the next one of a sequence.
+    #[must_use]
+    pub fn in_sequence(self, sequence: Sequence) -> Self {
+        Self { sequence: Some(sequence), ..self }
+    }
+
+    /// Whether an earlier command of its sequence has failed, so that this one must not be proposed.
+    #[must_use]
+    pub fn is_behind_failure(&self) -> bool {
+        self.sequence.as_ref().is_some_and(|sequence| sequence.has_failed.load(Ordering::Acquire))
+    }
+
+    /// Reports the outcome. An error fails the sequence.
+    pub fn complete(self, result: Result<Outcome, SubmitError>) {
+        if let (Err(_), Some(sequence)) = (&result, &self.sequence) {
+            sequence.has_failed.store(true, Ordering::Release);
+        }
+        (self.report)(result);
+    }
+}
