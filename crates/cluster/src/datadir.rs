@@ -136,10 +136,17 @@ fn open_or_set_aside<T>(
     (database, name): (&Path, &str),
     open: impl Fn() -> Result<T, StorageError>,
 ) -> Result<T, StartError> {
+    let ballast = dir.join(BALLAST);
     match settled(&open) {
         Err(error @ StorageError::Corrupt { .. }) => {
             set_aside(dir, database, name, &error)?;
             Ok(settled(&open)?)
+        }
+        // RocksDB writes while it opens, and the disk may be full. The ballast is made again when there is space.
+        Err(error) if ballast.exists() => {
+            tracing::warn!(%error, "a database does not open: trying again without the ballast");
+            fs::remove_file(&ballast).map_err(|source| io(&ballast, source))?;
+            open_or_set_aside(dir, (database, name), open)
         }
         opened => Ok(opened?),
     }

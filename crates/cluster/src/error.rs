@@ -1,16 +1,18 @@
 //! Why a node does not start.
 
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use roomkeeper_consensus::{GroupError, OpenError, PeerError};
+use roomkeeper_storage::Error as StorageError;
 use roomkeeper_types::{ClusterId, NodeId};
 
 use crate::config::ConfigError;
 
-/// Why a node does not start. Each variant is one thing for the operator to do; the binary gives each its own
-/// exit code. Only [`StartError::JoinTimeout`] and [`StartError::FoundingTimeout`] may go away by themselves.
+/// Why a node does not start. Each variant is one thing for the operator to do, unless it
+/// [may pass](StartError::may_pass).
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// A setting makes no sense.
@@ -52,6 +54,19 @@ pub enum StartError {
         /// The data directory.
         path: PathBuf,
     },
+    /// A node was to found a cluster, but its peer address belongs to a node of an existing one.
+    #[error(
+        "a node of cluster {cluster} calls this address and expects {node} here, so no new cluster is founded. To replace the lost data of \
+         {node}, start with --join and the peer address of another node instead of --bootstrap, then `roomkeeper node remove {} --force`; if \
+         most nodes lost their data, run `roomkeeper recover meta` on a survivor first. For a separate cluster, use another peer address",
+        node.0
+    )]
+    ClusterExists {
+        /// The existing cluster.
+        cluster: String,
+        /// The node that it expects at this address.
+        node: NodeId,
+    },
     /// Another process uses the directory.
     #[error("another process uses {path}")]
     Locked {
@@ -69,7 +84,7 @@ pub enum StartError {
     },
     /// A database in the directory cannot be used.
     #[error(transparent)]
-    Storage(#[from] roomkeeper_storage::Error),
+    Storage(#[from] StorageError),
     /// What says which node the directory belongs to cannot be read.
     #[error("the identity in the data directory is unreadable: {0}")]
     IdentityUnreadable(String),
@@ -154,4 +169,25 @@ pub enum StartError {
     /// The transport to peers failed in a way that does not pass.
     #[error(transparent)]
     Peer(#[from] PeerError),
+}
+
+impl StartError {
+    /// Whether the same command may succeed later: a seed was away, or the system lacked space or other resources.
+    #[must_use]
+    pub fn may_pass(&self) -> bool {
+        match self {
+            Self::JoinTimeout { .. }
+            | Self::FoundingTimeout { .. }
+            | Self::PeerPort(_)
+            | Self::Pings(_)
+            | Self::Meta(_)
+            | Self::MetaReplica(OpenError::Failed(_)) => true,
+            Self::Storage(error) => !matches!(error, StorageError::Corrupt { .. }),
+            Self::DataDir { source, .. } => !matches!(
+                source.kind(),
+                ErrorKind::PermissionDenied | ErrorKind::NotADirectory | ErrorKind::AlreadyExists
+            ),
+            _ => false,
+        }
+    }
 }

@@ -13,6 +13,7 @@ mod events;
 mod login;
 mod metrics;
 mod node;
+mod panics;
 mod provider;
 mod recover;
 mod replay;

@@ -24,7 +24,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::config::{Config, ConfigError, LogFormat, Overrides, default_file, load};
 use crate::starting::{answer_clients, await_relay_key};
-use crate::{console, metrics};
+use crate::{console, metrics, panics};
 
 /// Why a node does not serve. Each kind has an exit code of its own, so that a supervisor can tell a mistake
 /// from an accident.
@@ -71,11 +71,13 @@ pub(crate) fn exit(result: Result<(), ServeError>) -> ExitCode {
 }
 
 impl ServeError {
-    /// 3 configuration, 4 port, 5 data directory or cluster, 6 failed while serving, 1 anything else.
+    /// 3 configuration, 4 port, 5 refused by the data directory or the cluster, 6 a failure that a restart may cure, 1
+    /// anything else.
     fn exit_code(&self) -> ExitCode {
         ExitCode::from(match self {
             Self::Config(_) | Self::Files(_) | Self::Start(StartError::ClientUrl(_)) => 3,
             Self::Port { .. } => 4,
+            Self::Start(error) if error.may_pass() => 6,
             Self::Start(_) => 5,
             Self::Failed(_) => 6,
             Self::System(..) => 1,
@@ -194,6 +196,8 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     let tokens = config.auth.load()?;
     node_config.encryption = config.encryption()?;
     start_logging(&config)?;
+    // Like a crash, which loses nothing that was acked. A shutdown could wait for the task that is gone.
+    panics::on_panic(|| std::process::abort());
     node_config.encryption.follow();
     node_config.tuning.files = share_out_files(&config)?;
     if let Some(bug) = roomkeeper_sabotage::chosen() {
@@ -368,13 +372,19 @@ struct Asked {
 
 impl Asked {
     /// Listens to SIGINT and SIGTERM, of which a second one means at once, and to the end of standard input if
-    /// that is wanted.
+    /// that is wanted. SIGHUP is ignored.
     ///
     /// # Errors
     /// Signals cannot be handled.
     fn listen(until_stdin_closes: bool) -> std::io::Result<Self> {
         let (mut interrupt, mut terminate) =
             (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+        let mut hangup = signal(SignalKind::hangup())?;
+        tokio::spawn(async move {
+            while hangup.recv().await.is_some() {
+                tracing::info!("SIGHUP is ignored: restart the node to change its settings");
+            }
+        });
         let asked = Self::default();
         let told = asked.clone();
         tokio::spawn(async move {
@@ -425,4 +435,27 @@ async fn leave(node: &Node, drain: &Drain, longest: Duration) {
     // Before anybody is dismissed: sockets still see through what they had under way when their room moved.
     tokio::time::sleep(LINGER).await;
     drain.dismiss(longest.saturating_sub(begun.elapsed()).max(DISMISS_MIN)).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::ErrorKind;
+
+    use super::*;
+
+    #[test]
+    fn start_that_may_succeed_later_ends_with_a_code_that_systemd_restarts() {
+        let (waited, last) = (Duration::ZERO, String::new);
+        let io = |kind: ErrorKind| StartError::DataDir { path: PathBuf::new(), source: kind.into() };
+        for (error, code) in [
+            (StartError::JoinTimeout { waited, last: last() }, 6),
+            (StartError::FoundingTimeout { waited, last: last() }, 6),
+            (io(ErrorKind::StorageFull), 6),
+            (io(ErrorKind::PermissionDenied), 5),
+            (StartError::JoinRefused(last()), 5),
+        ] {
+            let error = ServeError::Start(error);
+            assert_eq!(error.exit_code(), ExitCode::from(code), "{error}");
+        }
+    }
 }
