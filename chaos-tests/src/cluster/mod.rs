@@ -307,6 +307,7 @@ impl Cluster {
         // Just before the node takes the ports itself.
         node.reserved = None;
         let mut env = vec![("ROOMKEEPER_CLUSTER_SHARDS".to_owned(), SHARDS.to_string())];
+        env.push(("ROOMKEEPER_CLUSTER_BOOTSTRAP_WAIT".to_owned(), "0s".to_owned()));
         env.extend(self.setup.timers.settings());
         env.extend(self.settings.clone());
         if self.has_secret {

@@ -94,6 +94,8 @@ pub struct Tuning {
     pub answer_timeout: Duration,
     /// How long to look for a node that lets this one join, and for the founding of a cluster.
     pub join_timeout: Duration,
+    /// How long a founder listens for nodes of an existing cluster before it founds a new one.
+    pub bootstrap_wait: Duration,
     /// How often each other node is sent what this one knows of owners, about.
     pub gossip_interval: Duration,
     /// How long a node's load report is valid.
@@ -144,6 +146,7 @@ impl Default for Tuning {
             quorum_age_max: Duration::from_millis(1_500),
             answer_timeout: Duration::from_secs(5),
             join_timeout: Duration::from_secs(60),
+            bootstrap_wait: Duration::from_secs(3),
             gossip_interval: Duration::from_secs(1),
             load_age_max: Duration::from_secs(5),
             replace_after: Duration::from_secs(300),
@@ -309,6 +312,7 @@ impl Tuning {
         )?;
         let day = s(24 * 3_600);
         let times = [
+            ("cluster.bootstrap_wait", self.bootstrap_wait, ms(0)..=s(600), "0 to 600000"),
             ("disk.stall_max", self.disk_stall_max, ms(100)..=s(60), "100 to 60000"),
             (
                 "placement.replace_after",

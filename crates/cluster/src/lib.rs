@@ -48,6 +48,7 @@ mod visit;
 // What the cluster agrees on, and what follows from it.
 mod drain;
 mod failover;
+mod founding;
 mod handover;
 mod leadership;
 mod load;

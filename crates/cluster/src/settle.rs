@@ -15,6 +15,7 @@ use crate::config::{NodeConfig, Start};
 use crate::contacts::Contacts;
 use crate::datadir::DataDir;
 use crate::error::StartError;
+use crate::founding::check_no_cluster_calls;
 use crate::identity::{FORMAT, FOUNDER, FOUNDER_META, Founding, JoinNonce, RelayKey, StoredIdentity};
 use crate::join::{Membership, Seeds};
 use crate::meta::NodeSpec;
@@ -77,6 +78,7 @@ pub(crate) async fn settle_identity(
                 let roots = &config.encryption.roots;
                 check_founder(url, &config.advertise.peer, roots).await.map_err(StartError::ClientUrl)?;
             }
+            check_no_cluster_calls(listener, credentials, config.tuning.bootstrap_wait).await?;
             StoredIdentity {
                 cluster: ClusterId::generate(),
                 node: FOUNDER,

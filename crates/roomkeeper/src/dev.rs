@@ -301,6 +301,9 @@ impl Child {
         }
         if plan.node == 1 {
             command.args(["--bootstrap", "--initial-nodes", &plans.len().to_string()]);
+            if !plans.iter().any(|plan| roomkeeper_cluster::has_identity(&plan.data)) {
+                command.env("ROOMKEEPER_CLUSTER_BOOTSTRAP_WAIT", "0s");
+            }
         } else {
             let seeds: Vec<String> =
                 plans.iter().filter(|other| other.node != plan.node).map(Plan::peer).collect();

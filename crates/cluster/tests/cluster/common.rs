@@ -139,6 +139,7 @@ impl Site {
             load_age_max: PATIENCE,
             join_timeout: PATIENCE,
             disk_ballast: 0,
+            bootstrap_wait: Duration::ZERO,
             ..Tuning::default()
         };
         // A cluster that restarts needs Raft's election timers to find its leaders. A new cluster does not.

@@ -96,6 +96,9 @@ pub trait PeerHandler: Send + Sync + 'static {
         Bytes::new()
     }
 
+    /// Hears of a node of another cluster that has authenticated and expects `expected` at this address. The call is refused.
+    fn called_by_other_cluster(&self, _cluster: &str, _expected: NodeId) {}
+
     /// Whether this node's disk has room for entries. Without it appends fail as if the node were not reached.
     fn has_room(&self) -> bool {
         true

@@ -86,6 +86,7 @@ impl PeerServer {
         self.identity.credentials.admit(key, text(header::SECRET)).map_err(Status::unauthenticated)?;
         let Some(cluster) = text(header::CLUSTER) else { return Ok(None) };
         if cluster != self.identity.cluster.to_string() {
+            self.handler.called_by_other_cluster(cluster, number(header::TO).unwrap_or_default());
             let ours = self.identity.cluster;
             return Err(Status::failed_precondition(format!("this is cluster {ours}, not {cluster}")));
         }

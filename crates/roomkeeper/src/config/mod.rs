@@ -122,6 +122,9 @@ settings! {
     Cluster {
         /// Found a new cluster, once: a data directory that has an identity restarts as that node.
         bootstrap: bool,
+        /// With bootstrap and an empty data directory: how long to listen for nodes of an existing cluster first. If one calls, the node
+        /// founds nothing and exits.
+        bootstrap_wait: Time => bootstrap_wait,
         /// Join the cluster of any of these peer addresses, host:port. A node that has data looks there for the others too.
         join: Vec<String>,
         /// PEM file with the authorities that issue certificates to nodes, and to nobody else: any such certificate makes a node of

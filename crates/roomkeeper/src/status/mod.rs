@@ -13,7 +13,7 @@ use clap::Args;
 use futures::future::{join_all, join3};
 pub(crate) use picture::{NodeState, Picture};
 use roomkeeper_client::protocol::ErrorCode;
-use roomkeeper_client::types::NodeId;
+use roomkeeper_client::types::{ClusterId, NodeId};
 use roomkeeper_client::{Client, ClientConfig, ClusterMap, Error, NodeEntry};
 use serde_json::json;
 
@@ -68,6 +68,8 @@ pub(crate) struct View {
     pub(super) ready: Result<(), String>,
     /// Whether it asks clients for a token. `None`: it did not say.
     pub(super) asks_for_token: Option<bool>,
+    /// The cluster of the node that answers at its URL, if that is another cluster.
+    pub(super) other_cluster: Option<ClusterId>,
 }
 
 /// Finds the nodes through whichever one answers, and asks each.
@@ -84,8 +86,9 @@ pub(crate) async fn ask_everyone(connect: &ConnectArgs) -> Result<Vec<View>, Err
     let urls = &client.config().urls;
     let maps = join_all(urls.iter().map(|url| client.cluster_map_of(url))).await;
     let named = urls.iter().zip(maps).filter_map(|(url, map)| Some((url.as_str(), map.ok()?))).collect();
+    let cluster = first.cluster;
     let nodes = known_nodes(named, first);
-    let asked = join_all(nodes.iter().map(|node| ask(&client, node))).await;
+    let asked = join_all(nodes.iter().map(|node| ask(&client, cluster, node))).await;
     let (views, distrust): (Vec<View>, Vec<Option<Error>>) = asked.into_iter().unzip();
     match distrust.into_iter().collect::<Option<Vec<Error>>>().and_then(|all| all.into_iter().next()) {
         Some(error) => Err(error),
@@ -94,8 +97,9 @@ pub(crate) async fn ask_everyone(connect: &ConnectArgs) -> Result<Vec<View>, Err
 }
 
 /// The nodes by the maps of those that were named on the command line, else by the `first` that answered. What nodes say that
-/// hear a majority of meta is newer than what others say.
-fn known_nodes(named: Vec<(&str, ClusterMap)>, first: ClusterMap) -> Vec<NodeEntry> {
+/// hear a majority of meta is newer than what others say. Only nodes of the first one's cluster count.
+fn known_nodes(mut named: Vec<(&str, ClusterMap)>, first: ClusterMap) -> Vec<NodeEntry> {
+    named.retain(|(_, map)| map.cluster == first.cluster);
     let hears_meta = named.iter().any(|(_, map)| map.meta_leader.is_some());
     let mut nodes = BTreeMap::new();
     for (url, map) in named.into_iter().filter(|(_, map)| !hears_meta || map.meta_leader.is_some()) {
@@ -124,7 +128,7 @@ fn starting_node(node: NodeId, url: &str) -> NodeEntry {
 }
 
 /// What the node says, and why it is not believed to be that node, if so.
-async fn ask(client: &Client, node: &NodeEntry) -> (View, Option<Error>) {
+async fn ask(client: &Client, cluster: ClusterId, node: &NodeEntry) -> (View, Option<Error>) {
     let stranger = client.with_token(None);
     let asked =
         join3(client.cluster_map_of(&node.url), client.ready(&node.url), stranger.cluster_map_of(&node.url));
@@ -132,7 +136,8 @@ async fn ask(client: &Client, node: &NodeEntry) -> (View, Option<Error>) {
     let distrust = map.as_ref().err().filter(|error| matches!(error, Error::Insecure { .. })).cloned();
     let view = View {
         node: node.clone(),
-        map: map.map_err(|error| reason(&error)).and_then(|map| told_by(node.node, map)),
+        other_cluster: map.as_ref().ok().map(|map| map.cluster).filter(|other| *other != cluster),
+        map: map.map_err(|error| reason(&error)).and_then(|map| told_by((cluster, node.node), map)),
         ready: ready.map_err(|error| reason(&error)),
         asks_for_token: match for_stranger {
             Ok(_) => Some(false),
@@ -145,8 +150,9 @@ async fn ask(client: &Client, node: &NodeEntry) -> (View, Option<Error>) {
 
 /// The map, if it is this node's. Another one answers when it has replaced a dead node under its address, or when two
 /// advertise the same URL.
-fn told_by(node: NodeId, map: ClusterMap) -> Result<ClusterMap, String> {
+fn told_by((cluster, node): (ClusterId, NodeId), map: ClusterMap) -> Result<ClusterMap, String> {
     match map.node {
+        _ if map.cluster != cluster => Err(format!("a node of cluster {} answers at its URL", map.cluster)),
         Some(other) if other != node => Err(format!("{other} answers at its URL")),
         _ => Ok(map),
     }
@@ -365,8 +371,17 @@ fn of_shards(shards: &[ShardState]) -> String {
     text
 }
 
-/// What to do first where rooms are not served, or meta has no majority.
+/// What to do first where rooms are not served, meta has no majority, or there is a second cluster.
 fn first_step(picture: &Picture) -> Option<String> {
+    let replaced =
+        list(picture.nodes.iter().filter(|node| node.other_cluster.is_some()).map(|node| &node.node));
+    if !replaced.is_empty() {
+        let recover = if picture.meta_has_majority { "" } else { "see `roomkeeper recover meta`, then " };
+        return Some(format!(
+            "Another cluster answers at the addresses of {replaced}, and accepts writes that this cluster never sees. First stop those \
+             processes. Then {recover}start them on empty data directories with --join instead of --bootstrap"
+        ));
+    }
     if picture.is_served() {
         return None;
     }
@@ -398,8 +413,6 @@ fn first_step(picture: &Picture) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use roomkeeper_client::types::ClusterId;
-
     use super::*;
 
     #[test]
@@ -433,7 +446,10 @@ mod tests {
             shards: vec![],
             nodes: vec![],
         };
-        assert_eq!(told_by(NodeId(3), map(Some(NodeId(5)))), Err("n5 answers at its URL".to_owned()));
-        assert!(told_by(NodeId(3), map(Some(NodeId(3)))).is_ok());
+        assert_eq!(
+            told_by((map(None).cluster, NodeId(3)), map(Some(NodeId(5)))),
+            Err("n5 answers at its URL".to_owned())
+        );
+        assert!(told_by((map(None).cluster, NodeId(3)), map(Some(NodeId(3)))).is_ok());
     }
 }

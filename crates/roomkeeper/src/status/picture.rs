@@ -47,6 +47,9 @@ pub(crate) struct NodeState {
     /// Whether it asks its clients for a token; unknown when it does not answer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) asks_for_token: Option<bool>,
+    /// The cluster of the node that answers at its URL instead, if that is another cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) other_cluster: Option<ClusterId>,
     /// Nodes that answered and count it as alive.
     pub(crate) seen_by: Vec<NodeId>,
     /// Shards it owns.
@@ -205,6 +208,7 @@ fn judge_node(view: &View, maps: &[(NodeId, &ClusterMap)], shards: &[ShardState]
         reason: view.map.as_ref().err().or(view.ready.as_ref().err()).cloned(),
         warnings: view.map.as_ref().map(|map| map.warnings.clone()).unwrap_or_default(),
         asks_for_token: view.asks_for_token,
+        other_cluster: view.other_cluster,
         seen_by: maps.iter().filter(|(_, map)| says_alive(map)).map(|(who, _)| *who).collect(),
         owned: shards.iter().filter(|shard| shard.owner == Some(node)).count(),
         replicas: shards.iter().filter(|shard| shard.replicas.iter().any(|r| r.node == node)).count(),

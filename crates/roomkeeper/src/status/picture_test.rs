@@ -48,7 +48,13 @@ fn map(alive: [bool; 3], owner: Option<u32>, epoch: u64, lags: [Option<u64>; 3])
 }
 
 fn view(id: u32, map: ClusterMap) -> View {
-    View { node: node(id, true), map: Ok(map), ready: Ok(()), asks_for_token: Some(true) }
+    View {
+        node: node(id, true),
+        map: Ok(map),
+        ready: Ok(()),
+        asks_for_token: Some(true),
+        other_cluster: None,
+    }
 }
 
 fn silent(id: u32) -> View {
@@ -57,6 +63,7 @@ fn silent(id: u32) -> View {
         map: Err("connection refused".into()),
         ready: Err("connection refused".into()),
         asks_for_token: None,
+        other_cluster: None,
     }
 }
 
