@@ -13,7 +13,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 const LOOK: Duration = Duration::from_millis(200);
 
 /// Repeats a command until it says all of this, with that exit code.
-async fn until_said(cluster: &Cluster, args: &[&str], expected: i32, words: &[&str]) {
+pub(crate) async fn until_said(cluster: &Cluster, args: &[&str], expected: i32, words: &[&str]) {
     let begun = Instant::now();
     loop {
         let (code, said) = cluster.roomkeeper(args).await.unwrap();
