@@ -6,5 +6,6 @@ mod bounds;
 mod codec;
 mod fold;
 mod model;
+mod released;
 mod trace;
 mod traces;
