@@ -6,6 +6,7 @@ mod access;
 mod apps;
 mod failover;
 mod redirects;
+mod releases;
 mod start_up;
 mod tls;
 mod views;
