@@ -30,6 +30,7 @@ mod rolling_restart;
 mod room_defaults;
 mod scenarios;
 mod second_process;
+mod service;
 mod sessions;
 mod smoke;
 mod tls;
