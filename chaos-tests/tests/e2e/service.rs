@@ -1,7 +1,12 @@
-//! A node under a service manager. The claims: SIGHUP does not end it, and it starts on a full disk by giving up its ballast.
+//! A node under a service manager. The claims: neither SIGHUP nor a log that cannot be written ends it, and it starts on a full disk by giving up its ballast.
 
-use chaos_tests::cluster::{Cluster, Setup};
+use std::process::Stdio;
+use std::time::Duration;
+
+use chaos_tests::cluster::{Cluster, READY_LIMIT, Setup};
 use chaos_tests::disk::DiskKind;
+use chaos_tests::ports::Reserved;
+use chaos_tests::probe::Http;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -14,6 +19,31 @@ async fn node_outlives_sighup() {
     until_said(&cluster, &["room", "publish", "hello", "after"], 0, &[]).await;
     cluster.stop(0).await.unwrap();
     assert!(std::fs::read_to_string(cluster.log(0)).unwrap().contains("SIGHUP is ignored"));
+}
+
+#[tokio::test]
+async fn node_serves_although_its_log_cannot_be_written() {
+    let (folder, addresses) = (tempfile::tempdir().unwrap(), Reserved::new().unwrap().addresses);
+    let mut node = tokio::process::Command::new(chaos_tests::binary::roomkeeper().unwrap())
+        .args(["serve", "--until-stdin-closes", "--bootstrap"])
+        .arg(format!("--data-dir={}", folder.path().display()))
+        .arg(format!("--listen={}", addresses.client))
+        .arg(format!("--listen-peer={}", addresses.peer))
+        .arg(format!("--listen-admin={}", addresses.admin))
+        .env_clear()
+        .stdin(Stdio::piped())
+        .stderr(std::fs::File::create("/dev/full").unwrap())
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap();
+    let http = Http::new(format!("http://{}", addresses.client)).unwrap();
+    let ready = async {
+        while !http.get("/readyz").await.is_ok_and(|answer| answer.status == 200) {
+            assert_eq!(node.try_wait().unwrap(), None);
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::time::timeout(READY_LIMIT, ready).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -345,7 +345,9 @@ fn share_out_files(config: &Config) -> Result<FileBudget, ServeError> {
 fn start_logging(config: &Config) -> Result<(), ConfigError> {
     let filter = tracing_subscriber::EnvFilter::try_new(&config.log.filter)
         .map_err(|error| ConfigError(format!("log.filter: {error}")))?;
-    let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
+    // A failed write to the log would be reported with `eprintln!`, which then panics: a closed terminal must not stop the node.
+    let builder = tracing_subscriber::fmt().log_internal_errors(false);
+    let builder = builder.with_env_filter(filter).with_writer(std::io::stderr);
     match config.log.format {
         LogFormat::Text => builder.with_ansi(std::io::IsTerminal::is_terminal(&std::io::stderr())).init(),
         LogFormat::Json => builder.json().init(),
