@@ -90,4 +90,7 @@ async fn status_does_not_mix_two_clusters_and_says_what_to_do() {
     let words =
         [&id, "0 of 3 nodes ready", "Another cluster answers at the addresses of n1,", "recover meta"];
     until_said(&cluster, &["status", "--url", &cluster.url(2)], 1, &words).await;
+    // Also where the second cluster is named first.
+    let both = format!("{},{}", cluster.url(0), cluster.url(2));
+    until_said(&cluster, &["status", "--url", &both], 1, &words).await;
 }

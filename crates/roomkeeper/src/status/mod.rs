@@ -85,7 +85,9 @@ pub(crate) async fn ask_everyone(connect: &ConnectArgs) -> Result<Vec<View>, Err
     })?;
     let urls = &client.config().urls;
     let maps = join_all(urls.iter().map(|url| client.cluster_map_of(url))).await;
-    let named = urls.iter().zip(maps).filter_map(|(url, map)| Some((url.as_str(), map.ok()?))).collect();
+    let named: Vec<_> =
+        urls.iter().zip(maps).filter_map(|(url, map)| Some((url.as_str(), map.ok()?))).collect();
+    let first = displaced_cluster(&named).cloned().unwrap_or(first);
     let cluster = first.cluster;
     let nodes = known_nodes(named, first);
     let asked = join_all(nodes.iter().map(|node| ask(&client, cluster, node))).await;
@@ -94,6 +96,16 @@ pub(crate) async fn ask_everyone(connect: &ConnectArgs) -> Result<Vec<View>, Err
         Some(error) => Err(error),
         None => Ok(views),
     }
+}
+
+/// The map of a cluster at one of whose URLs another cluster answers. It is the older one, whichever node answered first.
+fn displaced_cluster<'m>(named: &'m [(&str, ClusterMap)]) -> Option<&'m ClusterMap> {
+    named.iter().map(|(_, map)| map).find(|map| {
+        let others = named.iter().filter(|(_, other)| other.cluster != map.cluster);
+        others
+            .flat_map(|(_, other)| &other.nodes)
+            .any(|other| map.nodes.iter().any(|node| node.url == other.url && !node.alive))
+    })
 }
 
 /// The nodes by the maps of those that were named on the command line, else by the `first` that answered. What nodes say that
