@@ -28,7 +28,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::{Job, Queue, WAITING_MAX, bytes_of};
 use crate::app::removal::REMOVED;
 use crate::app::rows::RoomRows;
-use crate::host::{Completion, SubmitError, View};
+use crate::host::{Completion, Sequence, SubmitError, View};
 use crate::metrics::EventOutcome;
 
 /// Bytes of data after which a round takes no more publishes.
@@ -259,6 +259,8 @@ impl Queue {
         let mut proposed = Vec::with_capacity(verdicts.len());
         // Answers keep the order of the publishes.
         let mut are_accepted = true;
+        // If the log rejects one publish of the round, it must not store a later one.
+        let sequence = Sequence::default();
         for (job, verdict) in self.waiting.drain(..verdicts.len()).zip(verdicts) {
             if let Verdict::Refused(AppRefusal { index, reason, .. }) = &verdict
                 && sabotage::is(Bug::GuessedRefusal)
@@ -314,7 +316,9 @@ impl Queue {
                 // The queue may have ended with its node.
                 drop(settle.send(settled));
             };
-            self.owned.submit(Command::Publish(publish), Completion::new(done)).await;
+            self.owned
+                .submit(Command::Publish(publish), Completion::new(done).in_sequence(sequence.clone()))
+                .await;
             proposed.push(Proposed { upon: before, is_accepted, refusal, settled });
         }
         (proposed, found)
