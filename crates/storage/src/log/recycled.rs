@@ -1,9 +1,10 @@
-//! Makes recycled WAL files safe to replay. The release of format 2 wrote such files.
+//! Removes stale bytes from recycled WAL files before they are replayed. The release of format 2 wrote such files.
 //!
 //! A recycled file still holds its former content behind the last record, including messages as users sent them. RocksDB
 //! compares the file number of recyclable records only, so after a crash it would replay a plain record that it finds in a
 //! message. A recycled file never has plain records, so the file is cut at the first one. RocksDB deletes the files after it has
-//! replayed them.
+//! replayed them. A forged recyclable record with the right file number cannot be told from a real one; a clean stop leaves no
+//! stale bytes at all.
 //!
 //! ```text
 //! file     blocks of 32 KiB; a record never crosses a block, and zeros pad the end of a block
