@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Adds the data directories of a release to the tests (docs/upgrades.md).
+"""Adds the data directories of a release to the tests (docs/testing.md).
 
     scripts/release-data.py COMMIT PATH/TO/roomkeeper
 
