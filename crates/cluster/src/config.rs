@@ -146,7 +146,7 @@ impl Default for Tuning {
             quorum_age_max: Duration::from_millis(1_500),
             answer_timeout: Duration::from_secs(5),
             join_timeout: Duration::from_secs(60),
-            bootstrap_wait: Duration::from_secs(3),
+            bootstrap_wait: Duration::from_secs(2),
             gossip_interval: Duration::from_secs(1),
             load_age_max: Duration::from_secs(5),
             replace_after: Duration::from_secs(300),

@@ -1,7 +1,7 @@
 //! Keeps a node whose data directory was emptied from founding a second cluster.
 //!
 //! Its service file still says `--bootstrap`, and the empty directory knows nothing of the first cluster. But that cluster's nodes
-//! call the address at least once a second, also while they wait for a majority. So a founder listens before it founds.
+//! call the address about once a second, also while they wait for a majority. So a founder listens before it founds.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,6 +12,7 @@ use roomkeeper_consensus::{Credentials, PeerHandler, answer_strangers};
 use roomkeeper_types::NodeId;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep_until};
 
 use crate::error::StartError;
 use crate::peer::Answer;
@@ -29,10 +30,11 @@ pub(crate) async fn check_no_cluster_calls(
         return Ok(());
     }
     let (callers, mut called) = mpsc::channel(1);
+    let until = Instant::now() + wait;
     tokio::select! {
         Some(exists) = called.recv() => Err(exists),
-        () = tokio::time::sleep(wait) => Ok(()),
-        answered = answer_strangers(listener, credentials, Arc::new(Listening { callers })) => {
+        () = sleep_until(until) => Ok(()),
+        answered = answer_strangers(listener, credentials, Arc::new(Listening { callers, until })) => {
             let why = answered.map_or_else(|error| error.to_string(), |()| "closed".to_owned());
             Err(StartError::PeerPort(std::io::Error::other(why)))
         }
@@ -41,11 +43,17 @@ pub(crate) async fn check_no_cluster_calls(
 
 struct Listening {
     callers: mpsc::Sender<StartError>,
+    until: Instant,
 }
 
 impl PeerHandler for Listening {
     fn handle(&self, _: Option<NodeId>, _: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
-        Box::pin(async { Ok(Answer::Later("this node is about to found the cluster".to_owned()).encode()) })
+        let until = self.until;
+        Box::pin(async move {
+            // A joining node that was refused at once would back off, and nodes that start later would overtake it.
+            sleep_until(until).await;
+            Ok(Answer::Later("this node is about to found the cluster".to_owned()).encode())
+        })
     }
 
     fn address(&self, _: NodeId) -> Option<String> {
