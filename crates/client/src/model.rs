@@ -25,6 +25,18 @@ pub struct ClusterMap {
     pub nodes: Vec<NodeEntry>,
 }
 
+/// What a node runs (`GET /v1/cluster`).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct NodeVersion {
+    /// Its binary, such as `0.1.0+89fa779`.
+    pub version: String,
+    /// The format of its data directory. It follows the cluster's.
+    pub format: u32,
+    /// The newest format that its binary reads.
+    pub newest_format: u32,
+}
+
 /// A node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeEntry {

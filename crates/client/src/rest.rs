@@ -203,6 +203,20 @@ impl Client {
         json(&url, &self.get(&url).await?)
     }
 
+    /// What that node runs; `None` if it is of a release that does not tell, 89fa779 or older.
+    ///
+    /// # Errors
+    /// [`Error::Unreachable`] and the like: nothing is retried.
+    pub async fn version_of(&self, node: &str) -> Result<Option<crate::NodeVersion>, Error> {
+        #[derive(serde::Deserialize)]
+        struct Map {
+            #[serde(flatten)]
+            version: Option<crate::NodeVersion>,
+        }
+        let url = at(&parse_base(node)?, "/v1/cluster", &[]);
+        json(&url, &self.get(&url).await?).map(|map: Map| map.version)
+    }
+
     /// Whether that node says it is ready, and what it says otherwise.
     ///
     /// # Errors

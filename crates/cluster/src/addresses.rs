@@ -217,7 +217,6 @@ impl Contacts {
                 Ok(Ok(Answer::Removed)) => {
                     self.failure.report(StartError::Removed(self.me).to_string());
                 }
-                // Among others, a node of an older version.
                 other => tracing::debug!(?other, "a node does not say whether it reaches this one"),
             }
         }
@@ -297,6 +296,7 @@ mod tests {
             secret: Some(secret.clone()),
             encryption: Default::default(),
             start: Start::Bootstrap { shards: ShardCount::new(1).unwrap(), replicas: 1, initial_nodes: 1 },
+            version: "test".into(),
             tuning: Tuning { disk_ballast: 0, ..Tuning::default() },
         };
         let node = Node::start(config, listener, Arc::new(Nobody)).await.unwrap();

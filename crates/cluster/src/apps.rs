@@ -1,7 +1,4 @@
 //! The apps of the cluster: what is deployed, and how it changes.
-//!
-//! Rooms with an app have commands in their logs that older versions of Roomkeeper cannot read, and so has meta's log from the
-//! first deployment on. So meta's leader asks every node before, and lets no older one join afterwards.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,9 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use roomkeeper_consensus::{Consensus, Credentials, PeerError, ask_address};
-use roomkeeper_room::{NEWEST_COMMAND, NEWEST_FOR_APPS};
-use roomkeeper_types::{AppCode, AppName, AppVersion, Apps, NodeId, RemovedApps, Timestamp};
+use roomkeeper_consensus::{Consensus, PeerError};
+use roomkeeper_types::{AppCode, AppName, AppVersion, Apps, RemovedApps, Timestamp};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -19,8 +15,7 @@ use crate::meta::client::{Meta, MetaError};
 use crate::meta::machine::DeployedHere;
 use crate::meta::secrets::Rotation;
 use crate::meta::{
-    AppChange, AppOrder, AppRefusal, CertificateOrder, Deployment, Deployments, MetaCommand, MetaReply,
-    Refusal, SessionSecret,
+    AppChange, AppOrder, CertificateOrder, Deployment, Deployments, MetaCommand, MetaReply, SessionSecret,
 };
 use crate::node::Shared;
 use crate::peer::{Answer, Request};
@@ -31,7 +26,7 @@ use crate::{Node, OperateError};
 const TIMEOUT: Duration = Duration::from_secs(8);
 /// Tokens of sessions are sealed with a new key only after so many milliseconds: every node has to know it, or it would refuse them.
 const SPREAD_MS: u64 = 10 * 60_000;
-/// Longest wait for a node that is asked what it can read, or to confirm a version.
+/// Longest wait for a node to confirm a version.
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Node {
@@ -60,7 +55,7 @@ impl Node {
     }
 
     /// Deploys an app, in place of its present version. Returns its version, the present one if the code is the same, when
-    /// all reachable nodes have confirmed it, or have had two seconds for that. Older versions of Roomkeeper are not waited for.
+    /// all reachable nodes have confirmed it, or have had two seconds for that.
     ///
     /// # Errors
     /// [`OperateError`].
@@ -102,14 +97,12 @@ impl Node {
         by: String,
     ) -> Result<AppVersion, OperateError> {
         let apps = &self.shared.apps;
-        // Also here: a leader of an older version could not read the order.
-        apps.check_readers().await.map_err(OperateError::Refused)?;
         let order = AppOrder { app: app.clone(), change, by, at_ms: now_ms() };
         let understand = |answer| match answer {
             Answer::Reply(reply) => MetaReply::decode(&reply).ok(),
             _ => None,
         };
-        let here = || apps.change_here(order.clone());
+        let here = || apps.meta.propose_here(MetaCommand::App(order.clone()).encode());
         let (request, deadline) = (Request::ChangeApp(order.clone()), Instant::now() + TIMEOUT);
         let version = match apps.meta.at_leader(here, request, understand, deadline).await {
             Ok(MetaReply::Deployed(version)) => version,
@@ -155,15 +148,11 @@ fn before_the_present(app: &AppName, all: &BTreeMap<AppName, Vec<Deployment>>) -
     })
 }
 
-/// What the cluster runs in its rooms and keeps beside meta's state, and which nodes can read it.
+/// What the cluster runs in its rooms and keeps beside meta's state.
 pub(crate) struct DeployedApps {
     pub(crate) deployed: Arc<DeployedHere>,
-    /// Held while a node joins, and while it is made sure that all nodes can run apps.
-    pub(crate) admission: tokio::sync::Mutex<()>,
     pub(crate) consensus: Consensus,
     pub(crate) meta: Arc<Meta>,
-    /// How other nodes know this one.
-    pub(crate) credentials: Credentials,
 }
 
 impl DeployedApps {
@@ -179,22 +168,8 @@ impl DeployedApps {
         matches!(tokio::time::timeout(ASK_TIMEOUT, all.wait_for(is_here)).await, Ok(Ok(_)))
     }
 
-    /// At meta's leader.
-    pub(crate) async fn change_here(&self, order: AppOrder) -> Result<MetaReply, MetaError> {
-        let _alone = self.admission.lock().await;
-        self.meta.fresh_here().await?;
-        if let Err(why) = self.check_readers().await {
-            return Ok(MetaReply::Refused(Refusal::App(AppRefusal::OldNode(why))));
-        }
-        self.meta.propose_here(MetaCommand::App(order).encode()).await
-    }
-
     /// At meta's leader. Returns why the request was refused, if it was.
     pub(crate) async fn rotate_secret_here(&self, ends_sessions: bool) -> Result<Option<String>, MetaError> {
-        let _alone = self.admission.lock().await;
-        if let Err(why) = self.check_all_read(&Request::ReadsSecrets, says_yes).await {
-            return Ok(Some(why));
-        }
         let at = Timestamp(now_ms());
         let from = if ends_sessions { at } else { Timestamp(at.millis() + SPREAD_MS) };
         let secret = SessionSecret { key: rand::random(), from };
@@ -215,150 +190,18 @@ impl DeployedApps {
         order: CertificateOrder,
         deadline: Instant,
     ) -> Result<MetaReply, MetaError> {
-        let here = || self.certify_here(order.clone());
+        let here = || self.meta.propose_here(MetaCommand::Certify(order.clone()).encode());
         let understand = |answer| match answer {
             Answer::Reply(reply) => MetaReply::decode(&reply).ok(),
             _ => None,
         };
         self.meta.at_leader(here, Request::Certify(order.clone()), understand, deadline).await
     }
-
-    /// The same at meta's leader. For the first order every node must answer that it can read it. One that is silent later could then,
-    /// or when it joined.
-    pub(crate) async fn certify_here(&self, order: CertificateOrder) -> Result<MetaReply, MetaError> {
-        let _alone = self.admission.lock().await;
-        self.meta.fresh_here().await?;
-        if self.deployed.certificates.borrow().are_unused() {
-            self.check_all_read(&Request::ReadsCertificates, says_yes).await.map_err(MetaError::Unknown)?;
-        }
-        self.meta.propose_here(MetaCommand::Certify(order).encode()).await
-    }
-
-    /// Checks that every node can read something new, which it says by its answer to this question.
-    ///
-    /// # Errors
-    /// Which one cannot or is silent, and what to do.
-    pub(crate) async fn check_all_read(
-        &self,
-        question: &Request,
-        is_yes: impl Fn(&Result<Bytes, PeerError>) -> bool,
-    ) -> Result<(), String> {
-        let others = self.meta.other_nodes();
-        let ask = |node: &NodeId| self.consensus.ask(*node, question.encode(), ASK_TIMEOUT);
-        let answers = join_all(others.iter().map(ask)).await;
-        match others.iter().zip(&answers).find(|(_, answer)| !is_yes(answer)) {
-            Some((node, _)) => Err(format!(
-                "{node} does not answer, or runs a version of roomkeeper that cannot read this: start it with the present version, or \
-                 `roomkeeper node remove {} --force` if it never comes back",
-                node.0
-            )),
-            None => Ok(()),
-        }
-    }
-
-    fn has_apps(&self) -> bool {
-        // Also where all were removed: their rooms are still there.
-        !self.deployed.all.borrow().versions.is_empty()
-    }
-
-    /// Checks that every node can read what apps need. One that is silent could when the first app was deployed, or when it
-    /// joined.
-    ///
-    /// # Errors
-    /// Which one cannot, and what to do.
-    async fn check_readers(&self) -> Result<(), String> {
-        let others = self.meta.other_nodes();
-        let asked = others.iter().map(|node| self.consensus.ask(*node, Request::Reads.encode(), ASK_TIMEOUT));
-        for (node, answer) in others.iter().zip(join_all(asked).await) {
-            match reads(answer, NEWEST_FOR_APPS) {
-                Ok(true) => {}
-                Err(_) if self.has_apps() => {}
-                Ok(false) => {
-                    return Err(format!(
-                        "{node} runs a version of roomkeeper that cannot read rooms with apps, and would stop: install \
-                         the present version there, then deploy again"
-                    ));
-                }
-                Err(_) => {
-                    return Err(format!(
-                        "{node} does not answer, and may run a version of roomkeeper that cannot read rooms with apps: \
-                         start it before the first app is deployed, or `roomkeeper node remove {} --force` if it never \
-                         comes back",
-                        node.0
-                    ));
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Checks that a node that wants to join can read what there is. Returns why it has to ask again.
-    ///
-    /// # Errors
-    /// It cannot read it.
-    pub(crate) async fn check_newcomer(&self, peer: &str) -> Result<Option<Answer>, String> {
-        let ask = |request: Request| ask_address(peer, &self.credentials, request.encode(), ASK_TIMEOUT);
-        let has_proofs = !self.deployed.proof_keys.borrow().is_empty();
-        let needed = if has_proofs { NEWEST_COMMAND } else { NEWEST_FOR_APPS };
-        let has_new_rooms = self.has_apps() || has_proofs;
-        let mut can_read = if has_new_rooms { reads(ask(Request::Reads).await, needed) } else { Ok(true) };
-        let questions = [
-            (!self.deployed.secrets.borrow().is_empty(), Request::ReadsSecrets),
-            (self.has_revocations(), Request::ReadsRevocations),
-            (!self.deployed.certificates.borrow().are_unused(), Request::ReadsCertificates),
-        ];
-        for (_, question) in questions.into_iter().filter(|(matters, _)| *matters) {
-            if matches!(can_read, Ok(true)) {
-                can_read = says_yes_itself(ask(question).await);
-            }
-        }
-        match can_read {
-            Ok(true) => Ok(None),
-            Err(silent @ (PeerError::Unreachable(..) | PeerError::Timeout(..))) => {
-                Ok(Some(Answer::Later(silent.to_string())))
-            }
-            // An older version says that it is joining.
-            _ => Err("this cluster has something that your version of roomkeeper cannot read, such as apps, revoked tokens or certificates: \
-                      install the version that the other nodes have"
-                .to_owned()),
-        }
-    }
 }
 
-/// Whether a node that was asked [`Request::ReadsSecrets`] or the like said that it can.
+/// Whether a node answered [`Answer::Done`].
 pub(crate) fn says_yes(answer: &Result<Bytes, PeerError>) -> bool {
     answer.as_ref().is_ok_and(|answer| matches!(Answer::decode(answer), Ok(Answer::Done)))
-}
-
-/// Whether a node that was asked [`Request::Reads`] said that it can read all that this version writes.
-pub(crate) fn can_read(answer: &Result<Bytes, PeerError>) -> bool {
-    let newest = answer.as_ref().ok().and_then(|answer| Answer::decode(answer).ok());
-    matches!(newest, Some(Answer::Reads(newest)) if newest >= NEWEST_COMMAND)
-}
-
-/// The same for one that wants to join, and may be silent for a moment.
-///
-/// # Errors
-/// It did not answer.
-fn says_yes_itself(answer: Result<Bytes, PeerError>) -> Result<bool, PeerError> {
-    match answer {
-        Err(silent @ (PeerError::Unreachable(..) | PeerError::Timeout(..))) => Err(silent),
-        answer => Ok(says_yes(&answer)),
-    }
-}
-
-/// Whether a node that was asked [`Request::Reads`] can read up to this number.
-///
-/// # Errors
-/// It did not say.
-fn reads(answer: Result<Bytes, PeerError>, needed: u8) -> Result<bool, PeerError> {
-    match answer.map(|answer| Answer::decode(&answer)) {
-        Ok(Ok(Answer::Reads(newest))) => Ok(newest >= needed),
-        Ok(Ok(Answer::Later(why))) => Err(PeerError::Refused("it".to_owned(), why)),
-        // A version that does not know the question.
-        Ok(_) | Err(PeerError::Refused(..)) => Ok(false),
-        Err(silent) => Err(silent),
-    }
 }
 
 #[cfg(test)]
@@ -383,20 +226,5 @@ mod tests {
         // Removed: the code that ran before.
         assert_eq!(deployed(7, 0), Ok(6));
         assert!(before_the_present(&app, &BTreeMap::new()).unwrap_err().contains("no app clock"));
-    }
-
-    #[test]
-    fn node_that_does_not_know_the_question_is_too_old() {
-        let name = || "n2".to_owned();
-        assert_eq!(reads(Ok(Answer::Reads(NEWEST_COMMAND).encode()), NEWEST_COMMAND).ok(), Some(true));
-        assert_eq!(reads(Ok(Answer::Reads(NEWEST_COMMAND - 1).encode()), NEWEST_COMMAND).ok(), Some(false));
-        assert!(can_read(&Ok(Answer::Reads(NEWEST_COMMAND).encode())));
-        assert!(!can_read(&Ok(Answer::Reads(NEWEST_COMMAND - 1).encode())));
-        assert_eq!(
-            reads(Err(PeerError::Refused(name(), "unreadable message".into())), NEWEST_COMMAND).ok(),
-            Some(false)
-        );
-        assert!(reads(Err(PeerError::Unreachable(name(), "refused".into())), NEWEST_COMMAND).is_err());
-        assert!(reads(Ok(Answer::Later("it starts".into()).encode()), NEWEST_COMMAND).is_err());
     }
 }

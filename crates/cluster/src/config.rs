@@ -29,6 +29,8 @@ pub struct NodeConfig {
     pub encryption: Encryption,
     /// What to do in a directory that belongs to no node yet.
     pub start: Start,
+    /// The binary, as operators are told: `0.1.0+89fa779`.
+    pub version: String,
     /// Timers and bounds; the defaults suit a local network.
     pub tuning: Tuning,
 }
@@ -427,6 +429,7 @@ mod tests {
             secret: None,
             encryption: Encryption::default(),
             start: Start::Bootstrap { shards: ShardCount::DEFAULT, replicas: 3, initial_nodes: 3 },
+            version: "test".into(),
             tuning: Tuning::default(),
         }
     }

@@ -115,7 +115,6 @@ impl Contacts {
     /// Why not, for this node's operator.
     pub(crate) async fn is_reached_by(&self, joiner: &str) -> Result<(), String> {
         let answer = ask_address(joiner, &self.credentials, self.introduction(), INTRODUCED_WITHIN).await;
-        // A node of an older version cannot tell.
         let reached = match answer.map(|answer| Answer::decode(&answer)) {
             Ok(Ok(Answer::Unreached(why))) => Err(why),
             _ => Ok(()),

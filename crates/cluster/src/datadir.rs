@@ -5,6 +5,7 @@
 //! log/      the raft log of all groups, and marks of what it had on disk
 //! data/     the rows of all replicas
 //! identity  which node this is; join-nonce: what it asked to join as
+//! needs-roomkeeper-format-N-or-newer   empty: the format, see `format.rs`
 //! peers     what this node remembers of other nodes' replicas
 //! aside/    databases that could not be opened, with the time: for people to look at and delete
 //! ballast   nothing: room that is given up when the disk is full
@@ -22,6 +23,7 @@ use tokio::time::Instant;
 
 use crate::connections::FileBudget;
 use crate::error::StartError;
+use crate::format::Format;
 use crate::identity::{IDENTITY_FILE, NONCE_FILE};
 use crate::quarantine::Memory;
 
@@ -44,6 +46,7 @@ const SETTLE_PAUSE: Duration = Duration::from_millis(20);
 /// An open data directory.
 pub(crate) struct DataDir {
     path: PathBuf,
+    format: Mutex<Format>,
     lock: Mutex<Option<File>>,
     pub(crate) log: LogEngine,
     pub(crate) data: DataStore,
@@ -54,6 +57,9 @@ impl DataDir {
     /// Opens or creates the directory, which from then on only its owner may enter. Blocks.
     pub(crate) fn open(path: &Path, files: &FileBudget) -> Result<Self, StartError> {
         fs::create_dir_all(path).map_err(|source| io(path, source))?;
+        // First, since a newer format may have files that are unknown here.
+        let format = Format::of_directory(path).map_err(|source| io(path, source))?;
+        format.check(path.display())?;
         if let Some(entry) = foreign_entry(path).map_err(|source| io(path, source))? {
             return Err(StartError::DataDirNotEmpty { path: path.to_owned(), entry });
         }
@@ -79,11 +85,24 @@ impl DataDir {
         let memory = Memory::open(&path.join(PEERS))?;
         Ok(Self {
             path: path.to_owned(),
+            format: Mutex::new(format),
             lock: Mutex::new(Some(lock)),
             log,
             data,
             memory: Mutex::new(Some(memory)),
         })
+    }
+
+    /// The format that the directory is marked with.
+    pub(crate) fn format(&self) -> Format {
+        *self.format.lock()
+    }
+
+    /// Closes the directory to releases that cannot read this format. Blocks.
+    pub(crate) fn mark(&self, format: Format) -> std::io::Result<()> {
+        format.mark(&self.path)?;
+        *self.format.lock() = format;
+        Ok(())
     }
 
     /// Whether no replica was ever here.
@@ -123,7 +142,7 @@ fn foreign_entry(path: &Path) -> std::io::Result<Option<String>> {
         let own = OWN
             .iter()
             .any(|own| name.strip_prefix(own).is_some_and(|end| ["", ".next", ".damaged"].contains(&end)));
-        if !own {
+        if !own && Format::of_marker(&name).is_none() {
             return Ok(Some(name));
         }
     }
@@ -205,6 +224,20 @@ mod tests {
         let refused = DataDir::open(dir.path(), &FileBudget::default()).err();
         assert!(matches!(refused, Some(StartError::DataDirNotEmpty { entry, .. }) if entry == "thesis.tex"));
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "it was left as it was");
+    }
+
+    #[test]
+    fn directory_of_a_newer_format_is_refused_and_left_as_it_is() {
+        let dir = tempfile::tempdir().unwrap();
+        Format(99).mark(dir.path()).unwrap();
+        fs::write(dir.path().join("blocks"), "").unwrap();
+        let refused = DataDir::open(dir.path(), &FileBudget::default()).err().unwrap();
+        assert!(
+            refused.to_string().contains("has format 99, but this roomkeeper reads formats up to"),
+            "{refused}"
+        );
+        assert!(!refused.may_pass());
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2);
     }
 
     #[test]

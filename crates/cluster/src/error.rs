@@ -10,6 +10,7 @@ use roomkeeper_storage::Error as StorageError;
 use roomkeeper_types::{ClusterId, NodeId};
 
 use crate::config::ConfigError;
+use crate::format::TooOld;
 
 /// Why a node does not start. Each variant is one thing for the operator to do, unless it
 /// [may pass](StartError::may_pass).
@@ -67,6 +68,9 @@ pub enum StartError {
         /// The node that it expects at this address.
         node: NodeId,
     },
+    /// The data directory or the cluster has a newer format than this binary reads.
+    #[error(transparent)]
+    TooOld(#[from] TooOld),
     /// Another process uses the directory.
     #[error("another process uses {path}")]
     Locked {

@@ -9,10 +9,8 @@ use roomkeeper_types::{ClusterId, NodeId, ReplicaId, ShardCount};
 use serde::{Deserialize, Serialize};
 
 use crate::error::StartError;
+use crate::format::Format;
 use crate::{released, versioned};
-
-/// Format of the data directory and of the messages between nodes. A node joins only a cluster of its own.
-pub(crate) const FORMAT: u32 = 1;
 
 /// The founder of a cluster is always this node, with this replica of meta.
 pub(crate) const FOUNDER: NodeId = NodeId(1);
@@ -39,7 +37,8 @@ pub struct Identity {
 pub(crate) struct StoredIdentity {
     pub(crate) cluster: ClusterId,
     pub(crate) node: NodeId,
-    pub(crate) format: u32,
+    /// The cluster's format when this node founded or joined it.
+    pub(crate) format: Format,
     pub(crate) shards: ShardCount,
     pub(crate) relay_key: RelayKey,
     /// This node's replica of the meta group; another one after it was lost.
@@ -105,10 +104,7 @@ impl StoredIdentity {
         };
         let identity: Self = versioned::decode(IDENTITY_VERSION, &bytes)
             .or_else(|error| released::decode_identity(&bytes).map_err(|_| unreadable(&error)))?;
-        if identity.format != FORMAT {
-            let reason = format!("it has format {}, this version reads {FORMAT}", identity.format);
-            return Err(StartError::IdentityUnreadable(reason));
-        }
+        identity.format.check(dir.display())?;
         Ok(Some(identity))
     }
 
@@ -151,6 +147,7 @@ impl JoinNonce {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::format::FORMAT;
 
     fn identity() -> StoredIdentity {
         StoredIdentity {
@@ -177,8 +174,7 @@ mod tests {
     #[test]
     fn identity_that_is_unreadable_is_an_error() {
         let dir = tempfile::tempdir().unwrap();
-        let other_format = StoredIdentity { format: FORMAT + 1, ..identity() };
-        for row in [&b""[..], b"\x09", b"\x01\x01", &versioned::encode(1, &other_format)] {
+        for row in [&b""[..], b"\x09", b"\x01\x01"] {
             write_checked(&dir.path().join(IDENTITY_FILE), row).unwrap();
             let error = StoredIdentity::load(dir.path()).err();
             assert!(matches!(error, Some(StartError::IdentityUnreadable(_))), "{row:?}");

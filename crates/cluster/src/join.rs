@@ -12,6 +12,7 @@ use tokio::time::Instant;
 
 use crate::backoff::Backoff;
 use crate::error::StartError;
+use crate::format::Format;
 use crate::meta::{Joined, Refusal};
 use crate::peer::{Answer, JoinRequest, Request};
 
@@ -34,6 +35,8 @@ pub(crate) struct Seeds<'a> {
 #[derive(Debug)]
 pub(crate) struct Grant {
     pub(crate) joined: Joined,
+    /// The cluster's.
+    pub(crate) format: Format,
     /// Where the other nodes are.
     pub(crate) peers: Vec<(NodeId, String)>,
 }
@@ -79,20 +82,26 @@ impl Seeds<'_> {
     /// there.
     ///
     /// # Errors
-    /// [`StartError::JoinRefused`] or [`StartError::JoinTimeout`].
+    /// [`StartError::JoinRefused`], [`StartError::TooOld`] or [`StartError::JoinTimeout`].
     pub(crate) async fn join(
         &self,
-        request: JoinRequest,
+        mut request: JoinRequest,
         client_url: Option<&str>,
         within: Duration,
     ) -> Result<Grant, StartError> {
         let begun = Instant::now();
-        let request = Request::Join(request).encode();
         let mut backoff = Backoff::quick();
         let mut last = String::new();
         while begun.elapsed() < within {
-            let why = match self.ask_to_advertise(client_url, &request).await {
-                Ok(Answer::Granted { joined, peers }) => return Ok(Grant { joined, peers }),
+            let format = request.format;
+            let why = match self.ask_to_advertise(client_url, &Request::Join(request.clone()).encode()).await
+            {
+                Ok(Answer::Granted { joined, peers }) => return Ok(Grant { joined, format, peers }),
+                Ok(Answer::Refused(Refusal::Format { cluster, .. })) if cluster != format => {
+                    cluster.check("the cluster")?;
+                    request.format = cluster;
+                    continue;
+                }
                 Ok(Answer::Removed) => {
                     let why = "it shows the certificate of a node that was removed: give it another one, with a new key";
                     return Err(StartError::JoinRefused(why.to_owned()));
@@ -139,7 +148,7 @@ impl Seeds<'_> {
         self.ask_leader(request).await
     }
 
-    /// Has another node look whether clients reach this process by a URL. One of an older version cannot tell.
+    /// Has another node look whether clients reach this process by a URL.
     pub(crate) async fn check_client_url(&self, url: &str) -> Result<(), Setback> {
         let request = Request::Visit(url.to_owned()).encode();
         let mut asked = Ok(());
@@ -164,6 +173,7 @@ impl Seeds<'_> {
                 Answer::Refused(Refusal::NotFounded) => {
                     return Err(Setback::Later(Refusal::NotFounded.to_string()));
                 }
+                answer @ Answer::Refused(Refusal::Format { .. }) => return Ok(answer),
                 Answer::Refused(refusal) => return Err(Setback::Never(refusal.to_string())),
                 Answer::NotLeader { address: Some(leader), .. } if leader != self.own => address = leader,
                 Answer::NotLeader { .. } => return Err(Setback::Later("meta has no leader".to_owned())),
@@ -205,6 +215,17 @@ impl Seeds<'_> {
         });
         // The answer with the newest replica is the most recent; a removal is final.
         said.max_by_key(Membership::weight).unwrap_or(Membership::Unchanged)
+    }
+
+    /// The newest format of the nodes at these addresses, as far as they answer now.
+    pub(crate) async fn format_at(&self, addresses: &BTreeSet<String>) -> Option<Format> {
+        let asked = addresses.iter().filter(|address| *address != self.own);
+        let asked = asked.map(|address| self.ask(address, Request::Version.encode(), WHO_TIMEOUT));
+        let format = |answer| match answer {
+            Ok(Answer::Version(version)) => Some(Format(version.format)),
+            _ => None,
+        };
+        join_all(asked).await.into_iter().filter_map(format).max()
     }
 
     /// The node that answers at this node's own address, if one does.

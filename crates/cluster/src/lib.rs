@@ -48,6 +48,7 @@ mod visit;
 // What the cluster agrees on, and what follows from it.
 mod drain;
 mod failover;
+mod format;
 mod founding;
 mod handover;
 mod leadership;
@@ -57,6 +58,7 @@ mod peer;
 mod pings;
 mod placement;
 mod quarantine;
+mod upgrade;
 
 // Small parts.
 mod backoff;
@@ -82,6 +84,7 @@ pub use counts::Counts;
 pub use drain::Drained;
 pub use error::StartError;
 pub use events::{Event, EventKind};
+pub use format::{NEWEST_FORMAT, TooOld};
 pub use forward::LocateError;
 pub use identity::{Identity, RelayKey, has_identity};
 pub use load::{Load, NodeLoad};
@@ -101,4 +104,5 @@ pub use router::{Owner, Route, Tenure};
 pub use salvage::{LostShard, ShardCopy};
 pub use shard::{Completion, LocalCopy, Ownership, Sequence, SubmitError};
 pub use signs_of_life::Whereabouts;
+pub use upgrade::{NodeVersion, Upgrade, Version};
 pub use visit::process_id;

@@ -7,6 +7,7 @@ use serde::Serialize;
 use crate::load::NodeLoad;
 use crate::meta::{MetaState, NodeRecord, NodeState, Plan, ShardRecord};
 use crate::node::Shared;
+use crate::upgrade::Version;
 
 /// Nodes and shards.
 #[derive(Debug, Clone, Serialize)]
@@ -15,6 +16,9 @@ pub struct ClusterMap {
     pub cluster: ClusterId,
     /// The node that answers.
     pub node: NodeId,
+    /// What that node runs.
+    #[serde(flatten)]
+    pub version: Version,
     /// The node that leads meta, if meta has a majority, as far as this node hears now.
     pub meta_leader: Option<NodeId>,
     /// What is wrong with the node that answers, in words.
@@ -94,6 +98,7 @@ impl Shared {
         ClusterMap {
             cluster: self.identity.cluster,
             node: self.identity.node,
+            version: self.version(),
             meta_leader: self.contacts.meta_leader(),
             warnings: self
                 .space

@@ -47,6 +47,7 @@ pub(crate) struct Shared {
     /// As it was at the start.
     pub(crate) identity: StoredIdentity,
     pub(crate) shown: Identity,
+    pub(crate) binary_version: String,
     /// What this node joined with; a founder has none.
     pub(crate) nonce: Option<JoinNonce>,
     pub(crate) tuning: Arc<Tuning>,

@@ -12,6 +12,7 @@ use tokio::time::Instant;
 
 use crate::Node;
 use crate::events::{Event, EventKind};
+use crate::format::Format;
 use crate::meta::client::MetaError;
 use crate::meta::{
     MetaCommand, MetaReply, MetaState, NodeRecord, NodeState, ProofKey, RevocationOrder, ShardRecord,
@@ -55,7 +56,7 @@ pub enum Operation {
     Revoke {
         /// Which ones.
         revocation: Revocation,
-        /// Also if a silent node may be too old to read that, and would stop.
+        /// Only a leader of format 2 reads it: without, it refuses the first revocation while a node is silent.
         force: bool,
     },
     /// They are valid again, unless they have expired.
@@ -66,6 +67,13 @@ pub enum Operation {
         key: ProofKey,
         /// `true`: there must be a key, which goes on signing beside this one. `false`: this is the first, and is dropped if there is one.
         replaces: bool,
+    },
+    /// The cluster switches to a newer format. [`Node::finish_upgrade`] checks first that every node reads it.
+    Upgrade {
+        /// The format's number.
+        format: u32,
+        /// The nodes with lower ids were checked.
+        next_node: NodeId,
     },
 }
 
@@ -130,14 +138,18 @@ impl Shared {
             Operation::RotateSessionKey { ends_sessions } => {
                 return self.apps.rotate_secret_here(ends_sessions).await;
             }
-            Operation::Revoke { revocation, force } => {
-                return self.apps.revoke_here(RevocationOrder::Add(revocation), force).await;
+            Operation::Revoke { revocation, .. } => {
+                return self.apps.revoke_here(RevocationOrder::Add(revocation)).await;
             }
             Operation::Unrevoke(subject) => {
-                return self.apps.revoke_here(RevocationOrder::Remove(subject), false).await;
+                return self.apps.revoke_here(RevocationOrder::Remove(subject)).await;
             }
             Operation::NewProofKey { key, replaces } => {
                 return self.apps.add_proof_key_here(key, replaces).await;
+            }
+            Operation::Upgrade { format, next_node } => {
+                let command = MetaCommand::Upgrade { format: Format(format), next_node };
+                (command, self.identity.node, "an operator finished the upgrade")
             }
             Operation::Drain { node, force } => {
                 (MetaCommand::Drain { node, force }, node, "an operator drains it")

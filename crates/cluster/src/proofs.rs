@@ -6,12 +6,11 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use crate::Node;
-use crate::apps::{DeployedApps, can_read};
+use crate::apps::DeployedApps;
 use crate::meta::client::MetaError;
 use crate::meta::proof_keys::NewProofKey;
 use crate::meta::{MetaCommand, MetaReply, ProofKey};
 use crate::operate::{OperateError, Operation};
-use crate::peer::Request;
 
 /// Longest wait until this node knows a key that meta has.
 const SPREAD: Duration = Duration::from_secs(2);
@@ -25,11 +24,10 @@ impl Node {
         self.shared.apps.deployed.proof_keys.subscribe()
     }
 
-    /// Lets clients create rooms with proofs: draws the first key, unless there is one. Nodes of versions that cannot read such
-    /// rooms cannot join afterwards.
+    /// Lets clients create rooms with proofs: draws the first key, unless there is one.
     ///
     /// # Errors
-    /// [`OperateError`]; a node is silent or too old.
+    /// [`OperateError`].
     pub async fn enable_proofs(&self) -> Result<(), OperateError> {
         self.operate(Operation::NewProofKey { key: ProofKey(rand::random()), replaces: false }).await?;
         // So that the next request to this node sees it.
@@ -45,18 +43,11 @@ impl DeployedApps {
         key: ProofKey,
         replaces: bool,
     ) -> Result<Option<String>, MetaError> {
-        let _alone = self.admission.lock().await;
         let is_enabled = !self.deployed.proof_keys.borrow().is_empty();
         match (is_enabled, replaces) {
             (true, false) => return Ok(None),
-            // Every node could read it when the first key was drawn, or when it joined.
-            (true, true) => {}
             (false, true) => return Ok(Some(NO_KEY.to_owned())),
-            (false, false) => {
-                if let Err(why) = self.check_all_read(&Request::Reads, can_read).await {
-                    return Ok(Some(why));
-                }
-            }
+            (true, true) | (false, false) => {}
         }
         let order = NewProofKey { key, replaces };
         match self.meta.propose_here(MetaCommand::NewProofKey(order).encode()).await? {

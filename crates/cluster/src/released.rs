@@ -1,8 +1,8 @@
-//! The identity, and meta's state and commands, of format 1 (`docs/upgrades.md`).
+//! The identity, and meta's state and commands, of format 1; and the questions of format 2 (`docs/upgrades.md`).
 //!
 //! Format 1 had no relay key, so a cluster that it founded has [`RelayKey::MISSING`] at first. Meta's leader then draws a key
 //! and proposes it ([`agree_on_relay_key`]). That entry divides meta's log: the entries before it are read and applied as
-//! format 1 did, because some replicas have applied them with that code.
+//! format 1 did, because some replicas have applied them with that code. It also switches the cluster to format 3.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,11 +13,13 @@ use roomkeeper_types::{ClusterId, NodeId, ReplicaId, ShardCount, ShardId};
 use serde::Deserialize;
 
 use crate::contacts::Contacts;
+use crate::format::Format;
 use crate::identity::{Founding, RelayKey, StoredIdentity};
 use crate::meta::{
     Founded, MetaCommand, MetaState, NodeRecord, NodeSpec, Plan, PlanVersion, Refusal, ShardRecord,
 };
 use crate::node::Node;
+use crate::peer::{Answer, Request};
 use crate::versioned::{self, DecodeError};
 
 const IDENTITY_VERSION: u8 = 1;
@@ -37,7 +39,7 @@ impl RelayKey {
 struct Identity {
     cluster: ClusterId,
     node: NodeId,
-    format: u32,
+    format: Format,
     shards: ShardCount,
     meta_replica: ReplicaId,
     founding: Option<Founding>,
@@ -65,7 +67,7 @@ struct State {
 #[derive(Deserialize)]
 struct Settings {
     cluster: ClusterId,
-    format: u32,
+    format: Format,
     shards: ShardCount,
     replicas: u32,
     initial_nodes: u32,
@@ -107,6 +109,7 @@ pub(crate) fn decode_state(bytes: &[u8]) -> Result<MetaState, DecodeError> {
         shards: shards.into_iter().map(record).collect(),
         next_node,
         next_replica,
+        upgraded_to: None,
     })
 }
 
@@ -193,11 +196,11 @@ pub(crate) async fn agree_on_relay_key(contacts: Arc<Contacts>) {
     let relay_key = loop {
         match meta.state().founded {
             Some(founded) if founded.relay_key != RelayKey::MISSING => break founded.relay_key,
-            Some(Founded { cluster, format, shards, replicas, initial_nodes, .. }) if meta.leads() => {
+            Some(Founded { cluster, shards, replicas, initial_nodes, .. }) if meta.leads() => {
                 let (relay_key, founder) = (RelayKey::draw(), contacts.spec.clone());
                 let command = MetaCommand::Bootstrap {
                     cluster,
-                    format,
+                    format: Format::AFTER_1,
                     shards,
                     relay_key,
                     replicas,
@@ -215,6 +218,15 @@ pub(crate) async fn agree_on_relay_key(contacts: Arc<Contacts>) {
     };
     if let Err(error) = contacts.update_identity(move |identity| identity.relay_key = relay_key).await {
         contacts.failure.report(format!("the relay key cannot be stored: {error}"));
+    }
+}
+
+/// A node of format 2 asks the others whether they can read each of its features before it first uses one. They all can.
+pub(crate) fn answer_probe(request: &Request) -> Option<Answer> {
+    match request {
+        Request::Reads => Some(Answer::Reads(16)),
+        Request::ReadsSecrets | Request::ReadsRevocations | Request::ReadsCertificates => Some(Answer::Done),
+        _ => None,
     }
 }
 
@@ -266,7 +278,8 @@ mod tests {
     }
 
     fn give_key(state: &mut MetaState, key: u8) {
-        let Founded { cluster, format, shards, replicas, initial_nodes, .. } = state.founded.unwrap();
+        let Founded { cluster, shards, replicas, initial_nodes, .. } = state.founded.unwrap();
+        let format = Format::AFTER_1;
         let (relay_key, founder) = (RelayKey([key; 32]), state.nodes[&NodeId(1)].spec.clone());
         let command =
             MetaCommand::Bootstrap { cluster, format, shards, relay_key, replicas, initial_nodes, founder };
@@ -284,6 +297,7 @@ mod tests {
         give_key(&mut state, 7);
         give_key(&mut state, 8);
         assert_eq!(state.founded.unwrap().relay_key, RelayKey([7; 32]));
+        assert_eq!(MetaState::decode(&state.encode()).unwrap().format(), Format(3));
     }
 
     #[test]

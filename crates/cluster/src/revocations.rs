@@ -31,14 +31,13 @@ impl Node {
         self.shared.apps.deployed.revocations.subscribe()
     }
 
-    /// Revokes tokens. Returns the nodes that have not confirmed it: they hear of it as soon as they reach another node. With `force`
-    /// also if a silent node may be too old to read it, and would stop.
+    /// Revokes tokens. Returns the nodes that have not confirmed it: they hear of it as soon as they reach another node.
     ///
     /// # Errors
     /// [`OperateError`].
-    pub async fn revoke(&self, revocation: Revocation, force: bool) -> Result<Vec<NodeId>, OperateError> {
+    pub async fn revoke(&self, revocation: Revocation) -> Result<Vec<NodeId>, OperateError> {
         let (subject, at) = (revocation.subject.clone(), revocation.at);
-        self.operate(Operation::Revoke { revocation, force }).await?;
+        self.operate(Operation::Revoke { revocation, force: true }).await?;
         let is_there = |list: &Arc<Revocations>| list.get(&subject).is_some_and(|known| known.at >= at);
         Ok(self.shared.tell_revocations(is_there).await)
     }
@@ -63,27 +62,8 @@ impl DeployedApps {
         self.deployed.show_revocations(revocations);
     }
 
-    /// Whether every node could read revocations when the first one was made. Later ones are asked before they join.
-    pub(crate) fn has_revocations(&self) -> bool {
-        self.deployed.revocations.borrow().version() > 0
-    }
-
     /// At meta's leader. Returns why the request was refused, if it was.
-    pub(crate) async fn revoke_here(
-        &self,
-        order: RevocationOrder,
-        force: bool,
-    ) -> Result<Option<String>, MetaError> {
-        let _alone = self.admission.lock().await;
-        self.meta.fresh_here().await?;
-        if !force
-            && !self.has_revocations()
-            && let Err(why) = self.check_all_read(&Request::ReadsRevocations, says_yes).await
-        {
-            let text =
-                "; --force revokes all the same, and if the node is too old, it stops until it is updated";
-            return Ok(Some(why + text));
-        }
+    pub(crate) async fn revoke_here(&self, order: RevocationOrder) -> Result<Option<String>, MetaError> {
         match self.meta.propose_here(MetaCommand::Revoke(order).encode()).await? {
             MetaReply::Done => Ok(None),
             MetaReply::Refused(refusal) => Ok(Some(refusal.to_string())),

@@ -1,12 +1,12 @@
 //! Who a node is when it starts: what its directory says, else what its configuration wants.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use roomkeeper_consensus::{Credentials, PeerHandler, answer_strangers};
-use roomkeeper_room::NEWEST_COMMAND;
 use roomkeeper_types::{ClusterId, NodeId};
 use tokio::net::TcpListener;
 
@@ -15,11 +15,13 @@ use crate::config::{NodeConfig, Start};
 use crate::contacts::Contacts;
 use crate::datadir::DataDir;
 use crate::error::StartError;
+use crate::format::FORMAT;
 use crate::founding::check_no_cluster_calls;
-use crate::identity::{FORMAT, FOUNDER, FOUNDER_META, Founding, JoinNonce, RelayKey, StoredIdentity};
+use crate::identity::{FOUNDER, FOUNDER_META, Founding, JoinNonce, RelayKey, StoredIdentity};
 use crate::join::{Membership, Seeds};
 use crate::meta::NodeSpec;
 use crate::peer::{Answer, JoinRequest, Request};
+use crate::released::answer_probe;
 use crate::visit::{PATIENCE, check_founder, visit};
 
 /// How often a node asks the others whether its replica of meta is still the one that they know.
@@ -107,7 +109,7 @@ pub(crate) async fn settle_identity(
             StoredIdentity {
                 cluster: grant.joined.cluster,
                 node: grant.joined.node,
-                format: FORMAT,
+                format: grant.format,
                 shards: grant.joined.shards,
                 relay_key: grant.joined.relay_key,
                 meta_replica: grant.joined.meta_replica,
@@ -133,17 +135,14 @@ impl PeerHandler for Joining {
         Box::pin(async move {
             let answer = match Request::decode(&body) {
                 Ok(Request::AreYou(asked)) if asked == nonce => Answer::Done,
-                Ok(Request::Reads) => Answer::Reads(NEWEST_COMMAND),
-                Ok(Request::ReadsSecrets | Request::ReadsRevocations | Request::ReadsCertificates) => {
-                    Answer::Done
-                }
                 Ok(Request::Introduce { cluster, node, address }) => {
                     match find_as_stranger((cluster, node), &address, &credentials).await {
                         Ok(()) => Answer::Peers(Vec::new()),
                         Err(why) => Answer::Unreached(unreached("the joining node", node, &address, why)),
                     }
                 }
-                _ => Answer::Later("this node is joining a cluster itself".to_owned()),
+                other => (other.ok().as_ref().and_then(answer_probe))
+                    .unwrap_or_else(|| Answer::Later("this node is joining a cluster itself".to_owned())),
             };
             Ok(answer.encode())
         })
@@ -213,7 +212,7 @@ pub(crate) async fn keep_addresses(contacts: Arc<Contacts>) {
     }
 }
 
-/// What the others say of this node before it starts. One that was removed stays out. One whose replica of meta is of a
+/// What the others say of this node before it starts. One that was removed, or is too old, stays out. One whose replica of meta is of a
 /// group that was given up takes part with another one. While nobody answers, the cluster may be about to start again.
 pub(crate) async fn check_membership(
     config: &NodeConfig,
@@ -221,12 +220,13 @@ pub(crate) async fn check_membership(
     mut identity: StoredIdentity,
 ) -> Result<StoredIdentity, StartError> {
     let others = identity.peers.iter().filter(|(node, _)| *node != identity.node);
-    let addresses = others.map(|(_, address)| address.clone()).collect();
-    match config
-        .seeds(&config.credentials())
-        .membership(identity.node, identity.meta_replica, addresses)
-        .await
-    {
+    let addresses: BTreeSet<String> = others.map(|(_, address)| address.clone()).collect();
+    let credentials = config.credentials();
+    let seeds = config.seeds(&credentials);
+    let membership = seeds.membership(identity.node, identity.meta_replica, addresses.clone());
+    let (membership, format) = tokio::join!(membership, seeds.format_at(&addresses));
+    format.map_or(Ok(()), |format| format.check("the cluster"))?;
+    match membership {
         Membership::Removed => return Err(StartError::Removed(identity.node)),
         Membership::Renewed { meta, peers } if identity.surviving.is_none() => {
             tracing::warn!(replica = %meta, "meta was recovered without this node: it takes part with a new replica");

@@ -99,7 +99,6 @@ async fn ask(cluster: ClusterId, at: &Whereabouts, credentials: &Credentials, pa
     let (by_peer, by_client, is_open) = asked.await;
     match by_peer.map(|answer| Answer::decode(&answer)) {
         Ok(Ok(Answer::Me { cluster: found, node })) if (found, node) == (cluster, at.node) => {
-            // A node of an older version cannot tell.
             let (heard, leader) = match peer(Request::Heard).await.map(|answer| Answer::decode(&answer)) {
                 Ok(Ok(Answer::Heard { nodes, leader })) => (nodes, leader),
                 _ => Default::default(),

@@ -29,7 +29,7 @@ use crate::error::StartError;
 use crate::events::{Event, EventKind, Events};
 use crate::failover::{Failover, pursue_suspects};
 use crate::forward::Forwards;
-use crate::identity::{FORMAT, FOUNDER, Identity, JoinNonce, RelayKey, StoredIdentity, Surviving};
+use crate::identity::{FOUNDER, Identity, JoinNonce, RelayKey, StoredIdentity, Surviving};
 use crate::leadership::Leadership;
 use crate::load::{Loads, measure_load};
 use crate::meta::client::{Meta, MetaError};
@@ -50,6 +50,7 @@ use crate::settle::{check_membership, follow_recovery, keep_addresses, settle_id
 use crate::shard::{Shards, open_shards};
 use crate::space::{Space, SpaceWatch, offer_shards, watch_space};
 use crate::tasks::{Failure, Tasks};
+use crate::upgrade::follow_format;
 
 /// How long a start waits for other nodes before it returns all the same.
 const START_PATIENCE: Duration = Duration::from_secs(5);
@@ -176,16 +177,11 @@ async fn assemble(
         held: Mutex::default(),
         looked: Default::default(),
     };
-    let apps = DeployedApps {
-        deployed: Arc::default(),
-        admission: tokio::sync::Mutex::default(),
-        consensus: consensus.clone(),
-        meta: meta.clone(),
-        credentials: credentials.clone(),
-    };
+    let apps = DeployedApps { deployed: Arc::default(), consensus: consensus.clone(), meta: meta.clone() };
     let shared = Arc::new(Shared {
         shown: Identity { cluster, node, client_url: config.advertise.client_url },
         identity,
+        binary_version: config.version,
         nonce,
         connections: Connections::new(tuning.files.connections.clone())
             .with_encryption(config.encryption)
@@ -263,6 +259,7 @@ impl Shared {
         if self.identity.relay_key == RelayKey::MISSING {
             self.tasks.spawn_loop(agree_on_relay_key(self.contacts.clone()));
         }
+        self.tasks.spawn_loop(follow_format(self.clone()));
         self.tasks.spawn_loop(keep_addresses(self.contacts.clone()));
         self.tasks.spawn_loop(follow_recovery(self.contacts.clone()));
         self.tasks.spawn_loop(watch_meta(self.clone()));
@@ -390,7 +387,7 @@ impl Shared {
         }
         let command = MetaCommand::Bootstrap {
             cluster: self.identity.cluster,
-            format: FORMAT,
+            format: self.identity.format,
             shards: self.identity.shards,
             relay_key: self.identity.relay_key,
             replicas: founding.replicas,

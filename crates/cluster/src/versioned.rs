@@ -1,4 +1,8 @@
 //! Stored values and peer messages: one version byte, then postcard.
+//!
+//! Postcard stores no names or counts of fields, so a released struct never changes. A value gains a field behind its end instead:
+//! [`Fields::added`] reads it where it is present, and it is written only once the cluster's format allows it. An older release
+//! refuses the extra bytes; if it ignored them, its replica would silently differ from the others.
 
 use bytes::Bytes;
 use serde::Serialize;
@@ -33,14 +37,40 @@ pub(crate) fn encode<T: Serialize>(version: u8, value: &T) -> Bytes {
 
 /// Reads [`encode`] back. Bytes behind the value are refused.
 pub(crate) fn decode<T: DeserializeOwned>(version: u8, bytes: &[u8]) -> Result<T, DecodeError> {
-    let (&found, rest) = bytes.split_first().ok_or(DecodeError::Empty)?;
-    if found != version {
-        return Err(DecodeError::Version { found, known: version });
+    let mut fields = Fields::of(version, bytes)?;
+    let value = fields.read()?;
+    fields.end().map(|()| value)
+}
+
+/// Reads a value that has gained fields. [`encode`] writes it as a tuple of the first value and the fields that it has.
+pub(crate) struct Fields<'b>(&'b [u8]);
+
+impl<'b> Fields<'b> {
+    pub(crate) fn of(version: u8, bytes: &'b [u8]) -> Result<Self, DecodeError> {
+        match bytes.split_first().ok_or(DecodeError::Empty)? {
+            (&found, _) if found != version => Err(DecodeError::Version { found, known: version }),
+            (_, rest) => Ok(Self(rest)),
+        }
     }
-    match postcard::take_from_bytes(rest) {
-        Ok((value, [])) => Ok(value),
-        Ok((_, rest)) => Err(DecodeError::Unreadable(format!("{} bytes behind its end", rest.len()))),
-        Err(error) => Err(DecodeError::Unreadable(error.to_string())),
+
+    pub(crate) fn read<T: DeserializeOwned>(&mut self) -> Result<T, DecodeError> {
+        let (value, rest) =
+            postcard::take_from_bytes(self.0).map_err(|error| DecodeError::Unreadable(error.to_string()))?;
+        self.0 = rest;
+        Ok(value)
+    }
+
+    /// The next field; `None` if the value ends here.
+    pub(crate) fn added<T: DeserializeOwned>(&mut self) -> Result<Option<T>, DecodeError> {
+        if self.0.is_empty() { Ok(None) } else { self.read().map(Some) }
+    }
+
+    /// Refuses fields that this release does not know.
+    pub(crate) fn end(self) -> Result<(), DecodeError> {
+        match self.0.len() {
+            0 => Ok(()),
+            left => Err(DecodeError::Unreadable(format!("{left} bytes behind its end"))),
+        }
     }
 }
 
@@ -56,5 +86,19 @@ mod tests {
         assert_eq!(decode::<u32>(2, &bytes), Err(DecodeError::Version { found: 1, known: 2 }));
         assert!(matches!(decode::<u32>(1, &bytes), Err(DecodeError::Unreadable(_))));
         assert!(matches!(decode::<(u32, String)>(1, &bytes[..3]), Err(DecodeError::Unreadable(_))));
+    }
+
+    #[test]
+    fn value_gains_a_field() {
+        let read = |bytes: &[u8]| -> Result<(u32, Option<String>), DecodeError> {
+            let mut fields = Fields::of(1, bytes)?;
+            let value = (fields.read()?, fields.added()?);
+            fields.end().map(|()| value)
+        };
+        assert_eq!(read(&encode(1, &7u32)), Ok((7, None)));
+        let gained = encode(1, &(7u32, "seven"));
+        assert_eq!(read(&gained), Ok((7, Some("seven".to_owned()))));
+        assert!(read(&gained[..4]).is_err(), "the field is cut off");
+        assert!(read(&encode(1, &(7u32, "seven", true))).is_err(), "a field of a later release");
     }
 }

@@ -38,7 +38,7 @@ pub(crate) struct Nameplate {
 pub(crate) enum Met {
     /// A node's client port.
     Node(Nameplate),
-    /// Something that takes connections with TLS. Only said by nodes of earlier versions, which did not speak it.
+    /// Keeps a number that no release sends.
     Proxy,
     /// Something else, or nothing; in words.
     Other(String),

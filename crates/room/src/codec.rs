@@ -31,8 +31,7 @@
 //! Numbers are big-endian, the other pieces are drawn in `wire.rs`. A command that an older number can say is written
 //! by it: 4 is only what 1 cannot say, with options that are not the default ones, or placed, and 12 and 13 are only
 //! what 3, 5 and 6 cannot say, whose create flag means the default options; 14 and 15 have what only apps need. A new
-//! command takes the next number; an old node that meets it must stop, so it is written only after the whole cluster was
-//! told that it may be.
+//! command takes the next number, and is written only once the cluster's format has it (`docs/upgrades.md`).
 
 use bytes::{BufMut, Bytes};
 use roomkeeper_types::{LifeId, MessageId, ShardId, Via};
@@ -60,14 +59,6 @@ const PUBLISH_WITH: u8 = 12;
 pub(crate) const HOLD_WITH: u8 = 13;
 const PUBLISH_OF_APP: u8 = 14;
 const CREATE_FOR_APP: u8 = 15;
-
-const OPTION_PROOFS: u8 = 16;
-
-/// The highest number that rooms with apps need.
-pub const NEWEST_FOR_APPS: u8 = CREATE_FOR_APP;
-
-/// The highest number that this version reads: nodes tell it each other before something new is written.
-pub const NEWEST_COMMAND: u8 = OPTION_PROOFS;
 
 const DUE_HOLD: u8 = 1;
 const DUE_ID: u8 = 2;

@@ -35,7 +35,7 @@ mod tree;
 mod released;
 
 pub use apply::{Applier, Effect, Outcome, Refusal};
-pub use codec::{CommandError, NEWEST_COMMAND, NEWEST_FOR_APPS};
+pub use codec::CommandError;
 pub use command::{
     Batch, Command, Commit, Create, CursorId, Delete, Forward, Hold, HoldRef, NewMessage, Payload,
     PayloadKind, Publish, RoomOptions,

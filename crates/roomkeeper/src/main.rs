@@ -23,6 +23,7 @@ mod serve;
 mod starting;
 mod status;
 mod token;
+mod upgrade;
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -40,7 +41,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// A self-hosted cluster of realtime rooms.
 #[derive(Debug, Parser)]
-#[command(name = "roomkeeper", version, about, arg_required_else_help = true)]
+#[command(name = "roomkeeper", version = upgrade::LONG_VERSION.as_str(), about, arg_required_else_help = true)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -61,6 +62,8 @@ enum Command {
     Events(events::EventsArgs),
     /// List nodes, add, drain and remove them
     Node(node::NodeArgs),
+    /// Show which versions the nodes run, and finish an upgrade
+    Upgrade(upgrade::UpgradeArgs),
     /// Recover after a majority of nodes is lost for good
     Recover(recover::RecoverArgs),
     /// List, show, create, delete, read and write rooms
@@ -140,6 +143,7 @@ async fn run(command: Command) -> ExitCode {
         Command::Status(args) => status::run(args).await,
         Command::Events(args) => events::run(args).await,
         Command::Node(args) => node::run(args).await,
+        Command::Upgrade(args) => upgrade::run(args).await,
         Command::Recover(args) => recover::run(args).await,
         Command::Room(args) => room::run(args).await.map(|()| FINE),
         Command::App(args) => app::run(args).await,

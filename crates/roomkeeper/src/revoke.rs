@@ -50,8 +50,8 @@ pub(crate) struct RevokeArgs {
     /// How long the revocation is kept: longer than any of these tokens lives
     #[arg(long, default_value = "365d", value_name = "TIME", value_parser = humantime::parse_duration)]
     keep: Duration,
-    /// Also while a node is silent that may be too old for revocations. It stops then, until it is updated
-    #[arg(long)]
+    /// Only nodes of 89fa779 need it, to revoke while another node is silent
+    #[arg(long, hide = true)]
     force: bool,
     #[command(flatten)]
     admin: AdminArgs,

@@ -22,6 +22,15 @@ fn closed_pipe_ends_a_command_without_a_word() {
     assert_eq!(output.status.signal(), Some(13), "{}", output.status);
 }
 
+#[test]
+fn version_names_the_commit_and_the_format() {
+    let output = Command::new(env!("CARGO_BIN_EXE_roomkeeper")).arg("--version").output().unwrap();
+    let (version, commit) = (env!("CARGO_PKG_VERSION"), env!("BUILD_COMMIT"));
+    let format = roomkeeper_cluster::NEWEST_FORMAT;
+    let expected = format!("roomkeeper {version} (commit {commit}, format {format})\n");
+    assert_eq!(String::from_utf8_lossy(&output.stdout), expected);
+}
+
 /// What the README does before it starts three machines.
 #[test]
 fn small_authority_issues_certificates_that_a_node_takes_and_renews_them() {

@@ -91,6 +91,7 @@ struct Opened {
     name: String,
     stored: Stored,
     clients: Vec<Http>,
+    admin: Http,
     launches: Vec<Launch>,
     processes: Vec<Process>,
     folder: Scratch,
@@ -135,7 +136,9 @@ impl Opened {
         let clients =
             addresses.iter().map(|node| Http::new(format!("http://{}", node.client)).unwrap()).collect();
         let name = archive.display().to_string();
-        Self { name, stored, clients, launches, processes: Vec::new(), folder }
+        let admin = Http::new(format!("http://{}", addresses[0].admin)).unwrap();
+        let admin = admin.with_text("roomkeeper-admin", "1");
+        Self { name, stored, clients, admin, launches, processes: Vec::new(), folder }
     }
 
     /// Starts all nodes, after a `kill -9` of those that run.
@@ -317,6 +320,20 @@ impl Opened {
         }
     }
 
+    /// A cluster of format 2 keeps it until the upgrade is finished. One of format 1 has no way back, and switches at once.
+    async fn finish_upgrade(&self) {
+        let before = self.admin.get("/v1/upgrade").await.unwrap().body;
+        for (_, format) in [("324a01a", 3), ("89fa779", 2)].iter().filter(|it| self.name.contains(it.0)) {
+            self.expect(&before, &json!({ "format": format }));
+        }
+        let finished = self.admin.send(Method::POST, "/v1/upgrade", String::new()).await.unwrap();
+        assert_eq!(finished.status, 200, "{}: {}", self.name, finished.body);
+        for client in &self.clients {
+            let map = client.get("/v1/cluster").await.unwrap().body;
+            self.expect(&map, &json!({ "format": before["newest_format"] }));
+        }
+    }
+
     async fn delete_room(&self) {
         self.ask_at(&self.client("ann"), Method::DELETE, "/v1/rooms/chat", &Value::Null).await;
         self.expect(&self.get("ann", "/v1/rooms/chat").await, &error("not_found"));
@@ -364,6 +381,7 @@ async fn check_archive(archive: PathBuf, clock: &Path) {
     opened.move_cursor().await;
     let copies = opened.publish_more().await;
     opened.check_copies(&copies).await;
+    opened.finish_upgrade().await;
     // The logs now have entries of the release and of today, and both are applied again. Three nodes would show no more,
     // and wait for elections.
     if opened.stored.nodes == 1 {

@@ -102,7 +102,7 @@ pub(crate) enum AppRefusal {
     /// A version that is not kept, or never was.
     #[error("{app} has no {version}, only {}", list(.kept))]
     UnknownVersion { app: AppName, version: AppVersion, kept: Vec<AppVersion> },
-    /// A node would stop at it. Never by this state.
+    /// Sent only by a leader of format 2, which asks every node before the first deployment.
     #[error("{0}")]
     OldNode(String),
 }

@@ -71,11 +71,6 @@ impl Certificates {
         Write::Put(Bytes::from_static(KEY), versioned::encode(VERSION, self))
     }
 
-    /// Whether nothing was ever ordered, as far as is known.
-    pub(crate) fn are_unused(&self) -> bool {
-        self.keys.is_empty() && self.invitations.is_empty()
-    }
-
     /// Whether the node is known to have a certificate with this key, valid until then.
     pub(crate) fn has(&self, node: NodeId, key: Key, until: Timestamp) -> bool {
         self.keys.get(&key).is_some_and(|shown| shown.by.contains(&node) && shown.until >= until)

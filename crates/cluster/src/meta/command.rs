@@ -10,6 +10,7 @@ use super::certificates::INVITATIONS_MAX;
 use super::proof_keys::NewProofKey;
 use super::secrets::{Rotation, SECRETS_MAX};
 use super::{AppOrder, AppRefusal, CertificateOrder, PlanVersion, RevocationOrder};
+use crate::format::Format;
 use crate::identity::{JoinNonce, RelayKey};
 use crate::versioned::{self, DecodeError};
 
@@ -20,18 +21,18 @@ const REPLY_VERSION: u8 = 1;
 /// nothing, or is refused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum MetaCommand {
-    /// The cluster begins, with its founder. Repeated, it gives a relay key to a cluster that has none (`released.rs`).
+    /// The cluster begins, with its founder. Repeated, it gives a relay key and a format to a cluster of format 1 (`released.rs`).
     Bootstrap {
         cluster: ClusterId,
-        format: u32,
+        format: Format,
         shards: ShardCount,
         relay_key: RelayKey,
         replicas: u32,
         initial_nodes: u32,
         founder: NodeSpec,
     },
-    /// A node wants in. The same nonce gets the same ids.
-    Join { nonce: JoinNonce, format: u32, node: NodeSpec },
+    /// A node wants in, and will write this format, which must be the cluster's. The same nonce gets the same ids.
+    Join { nonce: JoinNonce, format: Format, node: NodeSpec },
     /// A node restarted and is reached in another way.
     UpdateNode { node: NodeId, spec: NodeSpec },
     /// The first placement: nodes of every shard, preferred owner first.
@@ -63,16 +64,18 @@ pub(crate) enum MetaCommand {
     Recovered { shard: ShardId, version: PlanVersion },
     /// Meta has lost its majority for good: this is the new group's first entry. It began with `replica` on `node`.
     Survive { node: NodeId, replica: ReplicaId, lost: Vec<NodeId> },
-    /// Another version of an app is to run. Older nodes cannot read it: it is proposed only when every node can.
+    /// Another version of an app is to run.
     App(AppOrder),
-    /// Sessions get another secret. Older nodes cannot read it: it is proposed only when every node can.
+    /// Sessions get another secret.
     RotateSecret(Rotation),
-    /// Tokens are revoked, or valid again. Older nodes cannot read it: the first one is proposed only when every node can.
+    /// Tokens are revoked, or valid again.
     Revoke(RevocationOrder),
-    /// Checkpoints get another key. Older nodes cannot read it: it is proposed only when every node can.
+    /// Checkpoints get another key.
     NewProofKey(NewProofKey),
-    /// Something about certificates is to be remembered. Older nodes cannot read it: it is proposed only when every node can.
+    /// Something about certificates is to be remembered.
     Certify(CertificateOrder),
+    /// Every node below `next_node` reads this format: the cluster switches to it, unless another node has joined since.
+    Upgrade { format: Format, next_node: NodeId },
 }
 
 /// What a node says of itself.
@@ -119,9 +122,9 @@ pub(crate) enum Refusal {
     /// Anything but bootstrap before it.
     #[error("the cluster is not founded yet")]
     NotFounded,
-    /// A node of another version.
-    #[error("the cluster has format {cluster}, the node has {node}: install the same version everywhere")]
-    Format { cluster: u32, node: u32 },
+    /// A node offered another format. It asks again with the cluster's, if it can write that.
+    #[error("the cluster has format {cluster}, the node offered format {node}")]
+    Format { cluster: Format, node: Format },
     /// A node that never joined, or was removed.
     #[error("{0} is no node of this cluster")]
     UnknownNode(NodeId),
@@ -176,6 +179,9 @@ pub(crate) enum Refusal {
     /// Those that were used are remembered until they expire.
     #[error("{INVITATIONS_MAX} invitations were used that have not expired: wait until some have")]
     TooManyInvitations,
+    /// Nobody has asked the new node which formats it reads.
+    #[error("a node has just joined, and its version is not checked yet: run the command again")]
+    NodeJoined,
 }
 
 impl MetaCommand {

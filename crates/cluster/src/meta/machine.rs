@@ -91,6 +91,7 @@ impl MetaMachine {
 impl Machine for MetaMachine {
     fn restore(&mut self, store: &ReplicaStore) -> Result<(), RowsError> {
         self.state = read_state(store)?;
+        check_format(&self.state)?;
         self.apps = Arc::new(Deployments::read(store)?);
         self.secrets = Arc::new(secrets::read(store)?);
         self.revocations = Arc::new(revocations::read(store)?);
@@ -144,7 +145,9 @@ impl Machine for MetaMachine {
                 }
                 command => {
                     changed = true;
-                    self.state.apply(command)
+                    let reply = self.state.apply(command);
+                    check_format(&self.state)?;
+                    reply
                 }
             };
             replies.push(Reply::Bytes(reply.encode()));
@@ -187,6 +190,11 @@ impl Machine for MetaMachine {
         };
         Ok(Run { writes, replies, after: Some(Box::new(after)) })
     }
+}
+
+/// Stops the replica of a node that went back to an older release just as the upgrade was finished.
+fn check_format(state: &MetaState) -> Result<(), RowsError> {
+    state.format().check("the cluster").map_err(|error| RowsError::Io(Box::new(error)))
 }
 
 /// The state in these rows; the default where none was applied.

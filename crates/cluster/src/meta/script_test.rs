@@ -4,7 +4,7 @@
 //!
 //! ```text
 //! > bootstrap cluster=1 shards=2 replicas=3 initial=3 peer=a:1
-//! > join nonce=2 peer=b:1 [format=1] [zone=x]
+//! > join nonce=2 peer=b:1 [format=2] [zone=x]
 //! > update node=2 peer=b:2
 //! > place 1,2 2,1
 //! > born 3,5
@@ -16,6 +16,7 @@
 //! > recover 7
 //! > recovered shard=0 version=2
 //! > survive node=1 replica=90 lost=2,3
+//! > upgrade format=3 next=2
 //! > state
 //! ```
 
@@ -26,7 +27,8 @@ use roomkeeper_consensus::Member;
 use roomkeeper_types::{ClusterId, NodeId, ReplicaId, ShardCount, ShardId};
 
 use super::{MetaCommand, MetaReply, MetaState, NodeSpec, NodeState, PlanVersion};
-use crate::identity::{FORMAT, JoinNonce};
+use crate::format::{FORMAT, Format};
+use crate::identity::JoinNonce;
 
 /// The words of a command line: its name, `key=value` pairs and the rest.
 struct Words<'a> {
@@ -64,7 +66,7 @@ impl<'a> Words<'a> {
     }
 
     fn command(&self) -> MetaCommand {
-        let format = self.pairs.get("format").map_or(FORMAT, |format| format.parse().unwrap());
+        let format = self.pairs.get("format").map_or(FORMAT, |format| Format(format.parse().unwrap()));
         let node = NodeId(self.number("node"));
         match self.name {
             "bootstrap" => MetaCommand::Bootstrap {
@@ -80,6 +82,7 @@ impl<'a> Words<'a> {
                 let nonce = JoinNonce([self.number("nonce") as u8; 16]);
                 MetaCommand::Join { nonce, format, node: self.spec() }
             }
+            "upgrade" => MetaCommand::Upgrade { format, next_node: NodeId(self.number("next")) },
             "update" => MetaCommand::UpdateNode { node, spec: self.spec() },
             "place" => {
                 let row = |row: &&str| numbers(row).map(NodeId).collect();

@@ -9,9 +9,10 @@ use serde::{Deserialize, Serialize};
 
 use super::shard::voters;
 use super::{Joined, MetaCommand, MetaReply, NodeSpec, PlanVersion, Refusal, ShardRecord};
+use crate::format::Format;
 use crate::identity::{FOUNDER, FOUNDER_META, JoinNonce, RelayKey};
 use crate::released;
-use crate::versioned::{self, DecodeError};
+use crate::versioned::{self, DecodeError, Fields};
 
 /// 2: plans of moves, and states of nodes. 3: recoveries.
 const STATE_VERSION: u8 = 3;
@@ -29,13 +30,17 @@ pub(crate) struct MetaState {
     pub(crate) shards: Vec<ShardRecord>,
     pub(crate) next_node: NodeId,
     pub(crate) next_replica: ReplicaId,
+    /// The format that the last upgrade switched to. Stored behind the other fields, if there was one.
+    #[serde(skip)]
+    pub(crate) upgraded_to: Option<Format>,
 }
 
 /// The cluster's permanent settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Founded {
     pub(crate) cluster: ClusterId,
-    pub(crate) format: u32,
+    /// The first one: [`MetaState::format`] is the present one.
+    pub(crate) format: Format,
     pub(crate) shards: ShardCount,
     pub(crate) relay_key: RelayKey,
     /// Copies of each shard, where there are nodes enough.
@@ -83,20 +88,32 @@ impl Default for MetaState {
             shards: Vec::new(),
             next_node: FOUNDER,
             next_replica: FOUNDER_META,
+            upgraded_to: None,
         }
     }
 }
 
 impl MetaState {
     pub(crate) fn encode(&self) -> Bytes {
-        versioned::encode(STATE_VERSION, self)
+        match self.upgraded_to {
+            Some(format) => versioned::encode(STATE_VERSION, &(self, format)),
+            None => versioned::encode(STATE_VERSION, self),
+        }
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
-        match bytes.first() {
-            Some(&released::STATE_VERSION) => released::decode_state(bytes),
-            _ => versioned::decode(STATE_VERSION, bytes),
+        if bytes.first() == Some(&released::STATE_VERSION) {
+            return released::decode_state(bytes);
         }
+        let mut fields = Fields::of(STATE_VERSION, bytes)?;
+        let mut state: Self = fields.read()?;
+        state.upgraded_to = fields.added()?;
+        fields.end().map(|()| state)
+    }
+
+    /// The cluster's format: nodes write nothing that it does not have.
+    pub(crate) fn format(&self) -> Format {
+        self.upgraded_to.or(self.founded.map(|founded| founded.format)).unwrap_or(Format::UNMARKED)
     }
 
     /// Where the nodes are reached by each other.
@@ -186,6 +203,7 @@ impl MetaState {
             MetaCommand::Recover { copies } => self.recover(&copies),
             MetaCommand::Recovered { shard, version } => self.recovered(shard, version),
             MetaCommand::Survive { node, replica, lost } => self.survive(node, replica, &lost),
+            MetaCommand::Upgrade { format, next_node } => self.upgrade(format, next_node),
             // Kept beside this state, each in a module of its own.
             MetaCommand::App(_)
             | MetaCommand::RotateSecret(_)
@@ -201,6 +219,7 @@ impl MetaState {
             Some(known) if known.cluster == founded.cluster => {
                 if self.is_of_format_1() {
                     self.founded = Some(Founded { relay_key: founded.relay_key, ..known });
+                    self.upgraded_to = Some(founded.format);
                 }
                 Ok(MetaReply::Done)
             }
@@ -213,10 +232,21 @@ impl MetaState {
         }
     }
 
-    fn join(&mut self, nonce: JoinNonce, format: u32, spec: NodeSpec) -> Result<MetaReply, Refusal> {
+    fn upgrade(&mut self, format: Format, next_node: NodeId) -> Result<MetaReply, Refusal> {
+        self.founded.ok_or(Refusal::NotFounded)?;
+        if format > self.format() {
+            if next_node != self.next_node {
+                return Err(Refusal::NodeJoined);
+            }
+            self.upgraded_to = Some(format);
+        }
+        Ok(MetaReply::Done)
+    }
+
+    fn join(&mut self, nonce: JoinNonce, format: Format, spec: NodeSpec) -> Result<MetaReply, Refusal> {
         let founded = self.founded.ok_or(Refusal::NotFounded)?;
-        if format != founded.format {
-            return Err(Refusal::Format { cluster: founded.format, node: format });
+        if format != self.format() {
+            return Err(Refusal::Format { cluster: self.format(), node: format });
         }
         let node = match self.node_with(nonce) {
             Some(node) => {

@@ -3,7 +3,8 @@
 use roomkeeper_types::{ClusterId, ShardCount};
 
 use super::{MetaCommand, MetaState, NodeSpec};
-use crate::identity::{FORMAT, JoinNonce};
+use crate::format::FORMAT;
+use crate::identity::JoinNonce;
 
 /// A cluster of nodes 1 to `nodes`, three copies of each shard wanted, none placed; each node's replica of meta has
 /// its number.

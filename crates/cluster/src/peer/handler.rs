@@ -5,7 +5,6 @@ use std::sync::{Arc, OnceLock, Weak};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use roomkeeper_consensus::PeerHandler;
-use roomkeeper_room::NEWEST_COMMAND;
 use roomkeeper_types::{NodeId, ReplicaId};
 use serde::Serialize;
 
@@ -14,8 +13,9 @@ use crate::addresses::unreached;
 use crate::events::{Event, EventKind};
 use crate::load::Report;
 use crate::meta::client::MetaError;
-use crate::meta::{CertificateOrder, MetaCommand, MetaReply, MetaState};
+use crate::meta::{CertificateOrder, MetaCommand, MetaReply, MetaState, Refusal};
 use crate::node::Shared;
+use crate::released::answer_probe;
 use crate::visit::{PATIENCE, visit};
 
 /// What consensus asks of the node above it. Made before the node, which it does not keep alive.
@@ -80,23 +80,13 @@ impl Shared {
             Request::Introduce { cluster, node, address } => {
                 self.contacts.welcome(cluster, node, &address).await
             }
-            Request::Return { node, spec, .. } => match self.other_leader() {
-                Some(elsewhere) => Ok(elsewhere),
-                None => match self.contacts.welcome(self.identity.cluster, node, &spec.peer).await? {
-                    Answer::Unreached(why) => Ok(Answer::Later(why)),
-                    answer => Ok(answer),
-                },
-            },
             Request::AreYou(nonce) if self.nonce == Some(nonce) => Ok(Answer::Done),
             Request::AreYou(_) => Ok(self.me()),
             Request::AmIIn { node, meta } => Ok(self.membership(node, meta)),
             Request::Visit(url) => Ok(Answer::Visited(visit(&url, &self.contacts.roots, PATIENCE).await)),
             Request::Heard => Ok(self.heard()),
-            Request::Reads => Ok(Answer::Reads(NEWEST_COMMAND)),
-            Request::ReadsSecrets | Request::ReadsRevocations | Request::ReadsCertificates => {
-                Ok(Answer::Done)
-            }
-            _ => Err("only members may ask this".to_owned()),
+            Request::Version => Ok(Answer::Version(self.version())),
+            other => answer_probe(&other).ok_or_else(|| "only members may ask this".to_owned()),
         }
     }
 
@@ -110,7 +100,8 @@ impl Shared {
             | Request::AmIIn { .. }
             | Request::AreYou(_)
             | Request::Introduce { .. }
-            | Request::Return { .. }
+            | Request::Unused
+            | Request::Version
             | Request::Visit(_)
             | Request::Heard
             | Request::Reads
@@ -165,7 +156,7 @@ impl Shared {
             Request::Events { after } => tell(&self.events.after(after)),
             Request::AppLines { app, after } => tell(&self.app_log.after(app.as_ref(), after)),
             Request::ChangeApp(order) => {
-                let reply = self.apps.change_here(order).await;
+                let reply = self.meta.propose_here(MetaCommand::App(order).encode()).await;
                 Ok(reply.map_or_else(|error| self.no_reply(error), |reply| Answer::Reply(reply.encode())))
             }
             Request::AwaitApp { app, version } => match self.apps.wait_for(&app, version).await {
@@ -182,7 +173,7 @@ impl Shared {
             }
             Request::Certify(order) => {
                 may_certify(from, &order)?;
-                let reply = self.apps.certify_here(order).await;
+                let reply = self.meta.propose_here(MetaCommand::Certify(order).encode()).await;
                 Ok(reply.map_or_else(|error| self.no_reply(error), |reply| Answer::Reply(reply.encode())))
             }
             Request::Recall { meta, replicas } => {
@@ -231,10 +222,6 @@ impl Shared {
                 "{node} joined with a copy of this data directory and is running: start with an empty one"
             ));
         }
-        let _alone = self.apps.admission.lock().await;
-        if let Some(later) = self.apps.check_newcomer(&peer).await? {
-            return Ok(later);
-        }
         match self.meta.propose_here(MetaCommand::Join { nonce, format, node }.encode()).await {
             Ok(MetaReply::Joined(joined)) => {
                 if known.is_none() {
@@ -242,6 +229,10 @@ impl Shared {
                     self.events.record(Event { to: Some(joined.node), ..event });
                 }
                 Ok(Answer::Granted { joined, peers: self.contacts.peers() })
+            }
+            // The node offers its newest format first.
+            Ok(MetaReply::Refused(refusal @ Refusal::Format { cluster, .. })) if cluster < format => {
+                Ok(Answer::Refused(refusal))
             }
             Ok(MetaReply::Refused(refusal)) => {
                 tracing::warn!(peer, reason = %refusal, "node was not let in");
@@ -336,7 +327,7 @@ mod tests {
 
         let founded = MetaCommand::Bootstrap {
             cluster: ClusterId([1; 16]),
-            format: 1,
+            format: crate::format::FORMAT,
             shards: ShardCount::DEFAULT,
             relay_key: crate::identity::RelayKey([9; 32]),
             replicas: 3,

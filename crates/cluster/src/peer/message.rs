@@ -10,12 +10,14 @@ use roomkeeper_types::{AppName, AppVersion, ClusterId, Epoch, NodeId, ReplicaId,
 use serde::{Deserialize, Serialize};
 
 use crate::failover::{Accusation, Testimony};
+use crate::format::Format;
 use crate::forward::Inquiry;
 use crate::identity::JoinNonce;
 use crate::meta::{AppOrder, CertificateOrder, Joined, NodeSpec, Refusal};
 use crate::operate::Operation;
 use crate::quarantine::{LoggedMembers, Recollection};
 use crate::salvage::Found;
+use crate::upgrade::Version;
 use crate::versioned::{self, DecodeError};
 use crate::visit::Met;
 
@@ -58,13 +60,13 @@ pub(crate) enum Request {
     Copies(Vec<ReplicaId>),
     /// Are you the node that has this nonce? Asked at the address that it advertises, before others rely on it.
     AreYou(JoinNonce),
-    /// What nodes of older versions ask instead of `Introduce`; the leader of meta answers.
-    Return { node: NodeId, nonce: JoinNonce, spec: NodeSpec },
+    /// Keeps a number that no release sends.
+    Unused,
     /// Who answers at this client URL? Asked by a node that is about to advertise it.
     Visit(String),
     /// Which nodes do you hear, and who leads meta? Anybody may ask, before nodes are given up that are said to be lost.
     Heard,
-    /// Up to which number do you read the commands of rooms? Anybody may ask; nodes of a version without apps refuse.
+    /// Only format 2 asks this, and the other `Reads…` (`released.rs`).
     Reads,
     /// Another version of an app is to run. For the leader of meta.
     ChangeApp(AppOrder),
@@ -73,9 +75,9 @@ pub(crate) enum Request {
     /// I am this node of this cluster, and advertise this peer address. Do you reach me there, and where are the others?
     /// Anybody may ask.
     Introduce { cluster: ClusterId, node: NodeId, address: String },
-    /// Can you read that sessions get another secret? Anybody may ask; nodes of a version that cannot refuse.
+    /// See `Reads`.
     ReadsSecrets,
-    /// Can you read which tokens are revoked? Anybody may ask; nodes of a version that cannot refuse.
+    /// See `Reads`.
     ReadsRevocations,
     /// These are revoked, unless you know better.
     Revoked(Arc<Revocations>),
@@ -83,19 +85,21 @@ pub(crate) enum Request {
     RevokedSince(u64),
     /// Something about certificates is to be remembered. For the leader of meta.
     Certify(CertificateOrder),
-    /// Can you read what is remembered about certificates? Anybody may ask; nodes of a version that cannot refuse.
+    /// See `Reads`.
     ReadsCertificates,
     /// Answer when you know of this version of an app, or of a later one.
     AwaitApp { app: AppName, version: AppVersion },
     /// Who are the members of the groups of these replicas of mine?
     Members(Vec<ReplicaId>),
+    /// What do you run? Anybody may ask.
+    Version,
 }
 
 /// A node that wants in.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct JoinRequest {
     pub(crate) nonce: JoinNonce,
-    pub(crate) format: u32,
+    pub(crate) format: Format,
     pub(crate) node: NodeSpec,
 }
 
@@ -146,7 +150,7 @@ pub(crate) enum Answer {
     Events(Bytes),
     /// To `Copies`.
     Copies(Found),
-    /// To `Introduce` and `Return`: yes, and where the nodes are, as far as is known here.
+    /// To `Introduce`: yes, and where the nodes are, as far as is known here.
     Peers(Vec<(NodeId, String)>),
     /// To `Visit`.
     Visited(Met),
@@ -160,6 +164,8 @@ pub(crate) enum Answer {
     Revoked(Arc<Revocations>),
     /// To `Members`: of the groups that this node has a replica of.
     Members(Vec<LoggedMembers>),
+    /// To `Version`.
+    Version(Version),
 }
 
 impl Request {

@@ -107,6 +107,9 @@ pub(super) fn next_plans(
     let current = ring::Placement { shards: replicas.collect() };
     let next = ring::rebalance(&current, &members, founded.shards, founded.replicas as usize)?;
 
+    let is_active = |member: &&ring::Member| state.nodes[&member.node].state == NodeState::Active;
+    let copies = members.iter().filter(is_active).count().min(founded.replicas as usize);
+
     let mut busy = Busy::of(state, bounds);
     let mut plans = Vec::new();
     for (((shard, record), before), after) in state.shards().zip(&current.shards).zip(next.shards) {
@@ -114,7 +117,11 @@ pub(super) fn next_plans(
         // A plan under way is only changed if it cannot be carried out.
         let stands =
             record.plan.is_some() && before.nodes == target && target.iter().all(|node| may_hold(*node));
+        // A silent node gets no copy. The shard waits for it, because with two copies it would have a single voter.
+        let had = record.plan.as_ref().map_or(&record.replicas, |plan| &plan.from).len();
+        let loses_copies = after.nodes.len() < copies.min(had);
         if !record.born
+            || loses_copies
             || record.recovery.is_some()
             || stands
             || after.nodes.is_empty()

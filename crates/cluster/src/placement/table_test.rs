@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use roomkeeper_types::{ClusterId, ShardCount};
 
 use super::*;
-use crate::identity::{FORMAT, JoinNonce};
+use crate::format::FORMAT;
+use crate::identity::JoinNonce;
 use crate::meta::{MetaCommand, MetaReply, NodeSpec};
 
 const SHARDS: u32 = 32;
@@ -150,6 +151,25 @@ fn silent_node_is_neither_given_anything_nor_replaced() {
     join(&mut state, 4);
     let silent = |node| if node == NodeId(4) { Silence::Short } else { Silence::None };
     assert_eq!(settle(&mut state, silent), 0);
+}
+
+#[test]
+fn shards_of_a_leaving_node_keep_their_copies_while_its_successor_is_silent() {
+    let leaving = NodeId(3);
+    for leave in [
+        MetaCommand::Drain { node: leaving, force: false },
+        MetaCommand::Remove { node: leaving, force: true },
+    ] {
+        let mut state = cluster(3);
+        join(&mut state, 4);
+        assert_eq!(state.apply(leave), MetaReply::Done);
+        for silence in [Silence::Short, Silence::Long] {
+            settle(&mut state, |node| if node == NodeId(4) { silence } else { Silence::None });
+            assert_eq!(held(&state, 3), SHARDS);
+        }
+        settle(&mut state, heard);
+        assert_eq!((held(&state, 3), held(&state, 4)), (0, SHARDS));
+    }
 }
 
 #[test]

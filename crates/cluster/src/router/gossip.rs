@@ -58,7 +58,6 @@ async fn exchange(shared: &Shared, node: NodeId) {
     join3(exchange_facts(shared, node), tell_load(shared, node), revocations).await;
 }
 
-/// Sent separately, because a node of an earlier version refuses it.
 async fn tell_load(shared: &Shared, node: NodeId) {
     let Some(report) = shared.loads.report(shared.identity.node) else { return };
     let request = Request::Load(report.encode()).encode();

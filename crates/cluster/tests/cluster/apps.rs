@@ -106,21 +106,15 @@ const REPLACING: [u8; 32] = [7; 32];
 const REPLACE: Operation = Operation::NewProofKey { key: ProofKey(REPLACING), replaces: true };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn first_app_waits_for_nodes_that_may_be_too_old() {
+async fn first_use_of_a_feature_needs_only_a_majority() {
     let [a, b, mut c] = three(2).await;
-    let gone = c.node().identity().node;
+    let refused = a.node().operate(REPLACE).await;
+    let reason = "`roomkeeper audit enable-proofs`";
+    assert!(matches!(&refused, Err(OperateError::Refused(why)) if why.contains(reason)), "{refused:?}");
     c.stop().await;
-    match a.node().deploy(clock(), code("one"), "ann".into()).await {
-        Err(OperateError::Refused(why)) => assert!(why.contains(&format!("{gone} does not answer")), "{why}"),
-        other => panic!("{other:?}"),
-    }
-    assert!(b.node().apps().borrow().is_empty());
-    for (refused, reason) in [
-        (a.node().operate(ROTATE).await, format!("{gone} does not answer")),
-        (a.node().enable_proofs().await, format!("{gone} does not answer")),
-        (a.node().operate(REPLACE).await, "`roomkeeper audit enable-proofs`".to_owned()),
-    ] {
-        assert!(matches!(&refused, Err(OperateError::Refused(why)) if why.contains(&reason)), "{refused:?}");
-    }
+    a.node().deploy(clock(), code("one"), "ann".into()).await.unwrap();
+    until_runs(b.node(), 1, "one").await;
+    a.node().operate(ROTATE).await.unwrap();
+    a.node().enable_proofs().await.unwrap();
     stop_all([a, b, c]).await;
 }

@@ -124,6 +124,7 @@ impl Site {
                 .then(|| "what the nodes of these tests share".to_owned()),
             encryption: Encryption { nodes: self.certificate.clone(), ..Encryption::default() },
             start,
+            version: "test".into(),
             tuning: self.tuning(),
         }
     }

@@ -10,7 +10,7 @@ use axum::http::StatusCode;
 use axum::routing::{delete, get, post};
 use axum::{Json, Router};
 use roomkeeper_auth::Role;
-use roomkeeper_cluster::{LostShard, Node, OperateError, Operation, ProofKey, Recorded, Told};
+use roomkeeper_cluster::{LostShard, Node, OperateError, Operation, ProofKey, Recorded, Told, Upgrade};
 use roomkeeper_gateway::Note;
 use roomkeeper_types::{NodeId, ReplicaId};
 use serde::{Deserialize, Serialize};
@@ -26,6 +26,7 @@ pub(crate) fn router(node: Node) -> Router {
         .route("/v1/nodes/{node}/undrain", post(undrain))
         .route("/v1/nodes/{node}", delete(remove))
         .route("/v1/recovery", get(lost_shards).post(recover))
+        .route("/v1/upgrade", get(upgrade).post(finish_upgrade))
         .route("/v1/session-key", post(rotate_session_key))
         .route("/v1/proof-key", post(rotate_proof_key).put(enable_proofs))
         .merge(apps::router())
@@ -193,6 +194,17 @@ async fn recover(
     Ok((Note::new(note), operate(&here, Operation::Recover(copies)).await?))
 }
 
+/// `GET /v1/upgrade`: the cluster's format, and what each node runs.
+async fn upgrade(State(here): State<Node>) -> Result<Json<Upgrade>, Refused> {
+    here.upgrade().await.map(Json).map_err(not_operated)
+}
+
+/// `POST /v1/upgrade`: the cluster switches to this node's newest format.
+async fn finish_upgrade(State(here): State<Node>, Extension(role): Extension<Role>) -> Done {
+    see_admin(role)?;
+    here.finish_upgrade().await.map(|()| Json(Answer { error: None })).map_err(not_operated)
+}
+
 #[derive(Deserialize)]
 struct SessionKeyQuery {
     #[serde(default)]
@@ -211,7 +223,7 @@ async fn rotate_session_key(
     operate(&here, Operation::RotateSessionKey { ends_sessions: end_sessions }).await
 }
 
-/// `PUT /v1/proof-key`: clients may create rooms with proofs, and nodes of versions that cannot read them may not join.
+/// `PUT /v1/proof-key`: clients may create rooms with proofs.
 async fn enable_proofs(State(here): State<Node>, Extension(role): Extension<Role>) -> Done {
     see_admin(role)?;
     here.enable_proofs().await.map(|()| Json(Answer { error: None })).map_err(not_operated)

@@ -1,6 +1,6 @@
 //! The paths of revoked tokens.
 
-use axum::extract::{Extension, Query, State};
+use axum::extract::{Extension, State};
 use axum::http::StatusCode;
 use axum::routing::get;
 use axum::{Json, Router};
@@ -10,7 +10,7 @@ use roomkeeper_gateway::Note;
 use roomkeeper_types::{NodeId, Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 
-use super::{Force, Refused, not_operated, refused};
+use super::{Refused, not_operated, refused};
 
 /// How long a revocation is kept if nobody says how long tokens live, in milliseconds: a year.
 const KEPT_MS: u64 = 365 * 24 * 3_600_000;
@@ -44,12 +44,11 @@ async fn list(State(node): State<Node>) -> Json<Vec<Revocation>> {
     Json(node.revocations().borrow().iter().cloned().collect())
 }
 
-/// `POST /v1/revocations?force=true` with `{"subject": {"user": "ann"}, "issued_before": 1797791400000}`: these tokens are not valid
-/// any more.
+/// `POST /v1/revocations` with `{"subject": {"user": "ann"}, "issued_before": 1797791400000}`: these tokens are not valid
+/// any more. The parameter `force` is accepted and ignored.
 async fn revoke(
     State(node): State<Node>,
     Extension(user): Extension<UserId>,
-    Query(Force { force }): Query<Force>,
     Json(Revoke { subject, issued_before, until }): Json<Revoke>,
 ) -> Changed {
     let at = node.clock().now();
@@ -59,7 +58,7 @@ async fn revoke(
     }
     let note = Note::new(&subject);
     let revocation = Revocation { subject, issued_before, until, by: user.to_string(), at };
-    told(note, node.revoke(revocation, force).await)
+    told(note, node.revoke(revocation).await)
 }
 
 /// `DELETE /v1/revocations` with `{"user": "ann"}`: they are valid again, unless they have expired.

@@ -348,6 +348,7 @@ impl Config {
             // Its files are read by `Config::encryption`.
             encryption: Encryption::default(),
             start,
+            version: crate::upgrade::VERSION.to_owned(),
             tuning,
         })
     }

@@ -108,7 +108,8 @@ async fn list(connect: &ConnectArgs, json: bool) -> Result<u8> {
 }
 
 fn show(nodes: &[status::NodeState]) {
-    let heads = ["NODE", "STATE", "URL", "ZONE", ">WEIGHT", ">OWNS", ">HOLDS", ">LAG", "META", "ALIVE"];
+    let heads =
+        ["NODE", "STATE", "URL", "ZONE", ">WEIGHT", ">OWNS", ">HOLDS", ">LAG", "META", "ALIVE", "VERSION"];
     let mut table = print::table(heads);
     for node in nodes {
         table.add_row([
@@ -122,6 +123,7 @@ fn show(nodes: &[status::NodeState]) {
             node.lag.map_or("-".to_owned(), print::number),
             if node.votes { "votes" } else { "learns" }.to_owned(),
             if node.answers { "yes" } else { "no" }.to_owned(),
+            node.version_text().to_owned(),
         ]);
     }
     print::show(&table);

@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use anyhow::Result;
 use clap::Args;
-use futures::future::{join_all, join3};
+use futures::future::{join_all, join4};
 pub(crate) use picture::{NodeState, Picture};
 use roomkeeper_client::protocol::ErrorCode;
 use roomkeeper_client::types::{ClusterId, NodeId};
-use roomkeeper_client::{Client, ClientConfig, ClusterMap, Error, NodeEntry};
+use roomkeeper_client::{Client, ClientConfig, ClusterMap, Error, NodeEntry, NodeVersion};
 use serde_json::json;
 
 use self::picture::{Problem, ShardState};
@@ -66,6 +66,8 @@ pub(crate) struct View {
     pub(super) map: Result<ClusterMap, String>,
     /// Whether it says it is ready, or what it says instead. Only of a node that answers.
     pub(super) ready: Result<(), String>,
+    /// What it runs. `None`: it did not say.
+    pub(super) version: Option<NodeVersion>,
     /// Whether it asks clients for a token. `None`: it did not say.
     pub(super) asks_for_token: Option<bool>,
     /// The cluster of the node that answers at its URL, if that is another cluster.
@@ -142,14 +144,24 @@ fn starting_node(node: NodeId, url: &str) -> NodeEntry {
 /// What the node says, and why it is not believed to be that node, if so.
 async fn ask(client: &Client, cluster: ClusterId, node: &NodeEntry) -> (View, Option<Error>) {
     let stranger = client.with_token(None);
-    let asked =
-        join3(client.cluster_map_of(&node.url), client.ready(&node.url), stranger.cluster_map_of(&node.url));
-    let (map, ready, for_stranger) = asked.await;
+    let url = &node.url;
+    let asked = join4(
+        client.cluster_map_of(url),
+        client.version_of(url),
+        client.ready(url),
+        stranger.cluster_map_of(url),
+    );
+    let (map, version, ready, for_stranger) = asked.await;
     let distrust = map.as_ref().err().filter(|error| matches!(error, Error::Insecure { .. })).cloned();
     let view = View {
         node: node.clone(),
         other_cluster: map.as_ref().ok().map(|map| map.cluster).filter(|other| *other != cluster),
-        map: map.map_err(|error| reason(&error)).and_then(|map| told_by((cluster, node.node), map)),
+        map: version
+            .clone()
+            .and(map)
+            .map_err(|error| reason(&error))
+            .and_then(|map| told_by((cluster, node.node), map)),
+        version: version.ok().flatten(),
         ready: ready.map_err(|error| reason(&error)),
         asks_for_token: match for_stranger {
             Ok(_) => Some(false),
@@ -186,13 +198,24 @@ fn show(picture: &Picture, all_shards: bool) {
     if let Some(cluster) = picture.cluster {
         println!("cluster {cluster}");
     }
-    let mut nodes =
-        print::table(["NODE", "URL", "ZONE", ">OWNS", ">REPLICAS", ">MSG/S", ">OUT/S", ">SUBS", "STATE"]);
+    let mut nodes = print::table([
+        "NODE",
+        "URL",
+        "VERSION",
+        "ZONE",
+        ">OWNS",
+        ">REPLICAS",
+        ">MSG/S",
+        ">OUT/S",
+        ">SUBS",
+        "STATE",
+    ]);
     let figure = |figure: Option<u64>| figure.map_or("-".to_owned(), print::number);
     for node in &picture.nodes {
         nodes.add_row([
             node.node.to_string(),
             node.url.clone(),
+            node.version_text().to_owned(),
             node.zone.clone().unwrap_or_else(|| "-".to_owned()),
             node.owned.to_string(),
             node.replicas.to_string(),
@@ -206,6 +229,11 @@ fn show(picture: &Picture, all_shards: bool) {
     print::show(&nodes);
     for node in &picture.nodes {
         node.warnings.iter().for_each(|warning| println!("\nWARNING: {}: {warning}", node.node));
+    }
+    if let Some(format) = picture.format_to_finish() {
+        println!(
+            "\nAll nodes read format {format}. `roomkeeper upgrade finish` switches to it, and ends the way back."
+        );
     }
     if let Some(warning) = open_nodes(picture) {
         println!("\n{warning}");

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use roomkeeper_client::types::{ClusterId, Epoch, NodeId, ReplicaId, ShardId};
-use roomkeeper_client::{ClusterMap, NodeLoad, ShardEntry};
+use roomkeeper_client::{ClusterMap, NodeLoad, NodeVersion, ShardEntry};
 use serde::Serialize;
 
 use super::View;
@@ -29,6 +29,9 @@ pub(crate) struct Picture {
 pub(crate) struct NodeState {
     pub(crate) node: NodeId,
     pub(crate) url: String,
+    /// What it runs, if it answers and tells.
+    #[serde(flatten)]
+    pub(crate) version: Option<NodeVersion>,
     pub(crate) zone: Option<String>,
     pub(crate) weight: u32,
     /// What it is to the cluster.
@@ -130,7 +133,7 @@ impl Picture {
         let shards: Vec<ShardState> =
             entries.values().filter_map(|said| judge_shard(said, &answers)).collect();
         let nodes: Vec<NodeState> = views.iter().map(|view| judge_node(view, &maps, &shards)).collect();
-        // Nodes of older versions do not name the leader, but are ready only if there is one.
+        // Nodes of 324a01a do not name the leader, but are ready only if there is one.
         let meta_has_majority =
             maps.iter().any(|(_, map)| map.meta_leader.is_some()) || nodes.iter().any(|node| node.ready);
         let whole = nodes.iter().all(|node| node.ready && node.warnings.is_empty())
@@ -152,6 +155,13 @@ impl Picture {
     /// Meta has a majority, and every shard an owner.
     pub(crate) fn is_served(&self) -> bool {
         self.status != "down"
+    }
+
+    /// The format that all nodes read, if the cluster has an older one.
+    pub(super) fn format_to_finish(&self) -> Option<u32> {
+        let versions: Vec<_> = self.nodes.iter().map(|node| node.version.as_ref()).collect::<Option<_>>()?;
+        let readable = versions.iter().map(|version| version.newest_format).min()?;
+        versions.iter().all(|version| version.format < readable).then_some(readable)
     }
 
     /// The only voter of meta, where there are other nodes or should be.
@@ -179,6 +189,15 @@ impl ShardState {
 }
 
 impl NodeState {
+    /// Its version, for a table.
+    pub(crate) fn version_text(&self) -> &str {
+        match &self.version {
+            Some(version) => &version.version,
+            None if self.answers => "89fa779 or older",
+            None => "-",
+        }
+    }
+
     /// What it is to the cluster, in a word.
     pub(crate) fn standing(&self) -> &'static str {
         use roomkeeper_client::NodeState as State;
@@ -199,6 +218,7 @@ fn judge_node(view: &View, maps: &[(NodeId, &ClusterMap)], shards: &[ShardState]
     NodeState {
         node,
         url: view.node.url.clone(),
+        version: view.version.clone().filter(|_| view.map.is_ok()),
         zone: view.node.zone.clone(),
         weight: view.node.weight,
         state: view.node.state,

@@ -49,6 +49,7 @@ fn map(alive: [bool; 3], owner: Option<u32>, epoch: u64, lags: [Option<u64>; 3])
 
 fn view(id: u32, map: ClusterMap) -> View {
     View {
+        version: None,
         node: node(id, true),
         map: Ok(map),
         ready: Ok(()),
@@ -59,6 +60,7 @@ fn view(id: u32, map: ClusterMap) -> View {
 
 fn silent(id: u32) -> View {
     View {
+        version: None,
         node: node(id, true),
         map: Err("connection refused".into()),
         ready: Err("connection refused".into()),
@@ -300,4 +302,27 @@ fn single_voter_of_meta_is_named_where_there_are_more_nodes() {
     assert!(summary.contains("only n2 votes in meta"), "{summary}");
     let alone = Picture::of(&[view(1, map(ALL, Some(1), 4, EVEN))]);
     assert_eq!(alone.only_voter(), None, "a cluster of one node that wants no copies");
+}
+
+#[test]
+fn upgrade_is_left_to_finish_when_all_nodes_read_a_newer_format() {
+    let runs = |format, newest| {
+        serde_json::from_value(
+            serde_json::json!({ "version": "new", "format": format, "newest_format": newest }),
+        )
+        .ok()
+    };
+    let picture = |versions: [_; 2]| {
+        let views =
+            (1..).zip(versions).map(|(id, version)| View { version, ..view(id, map(ALL, Some(1), 4, EVEN)) });
+        Picture::of(&views.collect::<Vec<_>>())
+    };
+    let mixed = picture([runs(2, 3), None]);
+    assert_eq!(
+        mixed.nodes.iter().map(NodeState::version_text).collect::<Vec<_>>(),
+        ["new", "89fa779 or older"]
+    );
+    assert_eq!(mixed.format_to_finish(), None);
+    assert_eq!(picture([runs(2, 3), runs(2, 4)]).format_to_finish(), Some(3));
+    assert_eq!(picture([runs(3, 3), runs(2, 3)]).format_to_finish(), None);
 }

@@ -178,6 +178,7 @@ impl Host for FakeNode {
         };
         ClusterMap {
             warnings: vec![],
+            version: Default::default(),
             cluster: self.cluster.0.id,
             node: self.identity.node,
             meta_leader: Some(self.identity.node),
