@@ -81,7 +81,7 @@ pub(crate) async fn reconcile_meta(leadership: Arc<Leadership>) {
 /// others come, and only nodes that are well do. With two nodes one votes, since two voters would both be needed.
 ///
 /// A lost voter is replaced by an active node where there is one; where there is none it keeps its vote, since with
-/// one voter less the next failure would be fatal.
+/// one voter less the next failure would be fatal. For the same reason a voter that leaves waits for a successor that is not well.
 fn wanted(state: &MetaState, now: &[Member], is_well: impl Fn(NodeId) -> bool) -> Wanted {
     let all: BTreeMap<Member, NodeState> = state
         .nodes
@@ -100,6 +100,11 @@ fn wanted(state: &MetaState, now: &[Member], is_well: impl Fn(NodeId) -> bool) -
         .collect();
     // Stable: nodes stay in order among each other.
     candidates.sort_by_key(|(member, state)| (*state == NodeState::Lost, !votes(member)));
+    let is_unwell = |(member, state): &(Member, NodeState)| {
+        *state == NodeState::Active && !votes(member) && !is_well(member.node)
+    };
+    let unwell = all.iter().map(|(member, state)| (*member, *state)).filter(is_unwell);
+    candidates.extend(unwell.take(now.len().saturating_sub(candidates.len())));
     let count = candidates.len().min(VOTERS_MAX);
     let odd = if count.is_multiple_of(2) { count.saturating_sub(1) } else { count };
     let mut voters: Vec<Member> = candidates.into_iter().take(odd).map(|(member, _)| member).collect();

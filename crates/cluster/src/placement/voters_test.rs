@@ -67,6 +67,15 @@ fn draining_and_removed_nodes_lose_their_votes() {
 }
 
 #[test]
+fn voter_that_leaves_waits_for_its_silent_successor() {
+    let mut state = cluster(4);
+    state.apply(MetaCommand::Drain { node: NodeId(3), force: false });
+    assert_eq!(voters(&state, &[1, 2, 3], &[4]), [1, 2, 4]);
+    state.apply(MetaCommand::Lose { node: NodeId(4) });
+    assert_eq!(voters(&state, &[1, 2, 3], &[4]), [1]);
+}
+
+#[test]
 fn renewed_replica_votes_in_the_place_of_the_lost_one() {
     let mut state = cluster(3);
     state.apply(MetaCommand::Renew { replica: ReplicaId(2) });
