@@ -91,10 +91,11 @@ chaos-short: programs
 dependencies:
 	scripts/dependencies.sh
 
-# Every scenario, once: about eight minutes. Needs root for partitions, power cuts and disk faults; skips them without.
+# Every scenario, once: about thirteen minutes. Needs root for partitions, power cuts and disk faults; skips them without. The first run
+# also builds the release that the scenario `upgrade` starts from.
 chaos: programs
 	rm -rf chaos-runs/suite
-	$(CHAOS) suite --out chaos-runs/suite
+	release=$$(scripts/release-binary.sh 89fa779) && $(CHAOS) suite --release "$$release" --out chaos-runs/suite
 
 # Faults at random for as long as asked: make soak DURATION=60m
 soak: programs

@@ -1,6 +1,7 @@
 //! What this machine can do: asked, never assumed.
 
 use std::fmt;
+use std::path::{Path, PathBuf};
 
 use crate::command::succeeds;
 use crate::disk::{Disk, DiskKind, Slowed};
@@ -20,6 +21,10 @@ pub enum Need {
     Freeze,
     /// System calls of a running process that can be made to fail.
     Inject,
+    /// Packets between network namespaces that can be delayed and lost.
+    Distance,
+    /// The binary of release 89fa779, which founds the cluster.
+    Release,
 }
 
 impl fmt::Display for Need {
@@ -30,6 +35,8 @@ impl fmt::Display for Need {
             Self::SlowDisk => "the blkio controller, cgroup version 1 (root)",
             Self::Freeze => "fsfreeze (root; package util-linux)",
             Self::Inject => "strace (package strace), and leave to trace",
+            Self::Distance => "TUN devices (root)",
+            Self::Release => "the binary of release 89fa779",
         })
     }
 }
@@ -38,6 +45,7 @@ impl fmt::Display for Need {
 #[derive(Debug, Clone)]
 pub struct Machine {
     lacks: Vec<(Need, String)>,
+    release: Option<PathBuf>,
 }
 
 /// Does on something small what a need is for.
@@ -47,16 +55,31 @@ impl Machine {
     /// Tries everything. Takes some tenths of a second and leaves nothing behind.
     #[must_use]
     pub fn look() -> Self {
-        let tries: [(Need, Attempt); 5] = [
+        let tries: [(Need, Attempt); 7] = [
             (Need::Partitions, partitions),
             (Need::PowerCuts, power_cuts),
             (Need::SlowDisk, slow_disk),
             (Need::Freeze, freeze),
             (Need::Inject, inject),
+            (Need::Distance, crate::net::distance::probe),
+            (Need::Release, || anyhow::bail!("add --release \"$(scripts/release-binary.sh 89fa779)\"")),
         ];
         let failed =
             |(need, attempt): (Need, Attempt)| attempt().err().map(|error| (need, format!("{error:#}")));
-        Self { lacks: tries.into_iter().filter_map(failed).collect() }
+        Self { lacks: tries.into_iter().filter_map(failed).collect(), release: None }
+    }
+
+    /// The same machine with the binary of [`Need::Release`], if there is one.
+    #[must_use]
+    pub fn with_release(mut self, release: Option<PathBuf>) -> Self {
+        self.lacks.retain(|(need, _)| *need != Need::Release || release.is_none());
+        Self { release, ..self }
+    }
+
+    /// The binary of [`Need::Release`].
+    #[must_use]
+    pub fn release(&self) -> Option<&Path> {
+        self.release.as_deref()
     }
 
     /// Why one of these needs cannot be had, if one cannot.
@@ -117,7 +140,7 @@ mod tests {
 
     #[test]
     fn need_that_the_machine_lacks_is_refused_with_its_reason() {
-        let machine = Machine { lacks: vec![(Need::Freeze, "not root".to_owned())] };
+        let machine = Machine { lacks: vec![(Need::Freeze, "not root".to_owned())], release: None };
         assert_eq!(machine.refuses(&[Need::PowerCuts]), None);
         assert!(
             machine.refuses(&[Need::PowerCuts, Need::Freeze]).is_some_and(|why| why.contains("not root"))

@@ -1,4 +1,6 @@
-//! Where nodes listen: on loopback, or in a network namespace each, so that links between them can be cut.
+//! Where nodes listen: on loopback, or in a network namespace each, so that links between them can be cut or delayed.
+
+pub(crate) mod distance;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -7,6 +9,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use anyhow::{Context, Result, bail, ensure};
 
+use self::distance::Carrier;
+pub use self::distance::Distance;
 use crate::command::{self, output, run};
 use crate::guard::{self, Guard, Made};
 use crate::ports::{Addresses, Reserved};
@@ -52,6 +56,32 @@ impl Net {
             Self::Loopback => bail!("nodes on loopback cannot be cut off"),
             Self::Bridged(bridged) => bridged.cut(links),
         }
+    }
+
+    /// Puts a distance between the present nodes, or changes it. Their packets bypass the bridge then, so cuts do not affect them.
+    ///
+    /// # Errors
+    /// The nodes are on loopback, or the machine has no TUN devices.
+    pub fn set_distance(&mut self, distance: Distance, seed: u64) -> Result<()> {
+        let Self::Bridged(bridged) = self else { bail!("packets on loopback cannot be delayed") };
+        let carrier = match bridged.carrier.take() {
+            Some(carrier) => carrier,
+            None => {
+                let node = |k| (bridged.namespace(k), bridged.address(k));
+                Carrier::new(&(0..bridged.namespaces.len()).map(node).collect::<Vec<_>>(), seed)?
+            }
+        };
+        bridged.carrier.insert(carrier).set(distance);
+        Ok(())
+    }
+
+    /// Ends the distance. Returns how many packets were delayed, and how many were lost.
+    ///
+    /// # Errors
+    /// There is none, or packets were not carried all the time.
+    pub fn end_distance(&mut self) -> Result<(u64, u64)> {
+        let Self::Bridged(bridged) = self else { bail!("packets on loopback are not delayed") };
+        bridged.carrier.take().context("no packets are delayed")?.end()
     }
 }
 
@@ -136,6 +166,7 @@ const TRIES: usize = 50;
 /// The namespaces of one cluster. All of it goes away when dropped.
 #[derive(Debug)]
 pub struct Bridged {
+    carrier: Option<Carrier>,
     // Dropped in this order: a namespace takes its end of the cable with it.
     namespaces: Vec<Guard>,
     cables: Vec<Guard>,
@@ -160,14 +191,14 @@ impl Bridged {
             run("ip", ["address", "add", &format!("{}/24", address(subnet, 1)), "dev", &name])?;
             run("ip", ["link", "set", &name, "up"])
         })?;
-        Ok(Self { namespaces: Vec::new(), cables: Vec::new(), _bridge: bridge, tag, subnet })
+        Ok(Self { carrier: None, namespaces: Vec::new(), cables: Vec::new(), _bridge: bridge, tag, subnet })
     }
 
     /// A namespace for node `k`, which must be the next one.
     pub(super) fn add_node(&mut self, k: usize) -> Result<Place> {
         ensure!(k == self.namespaces.len() && k < NODES_MAX, "node {k} is not the next one");
         let (namespace, cable, bridge) =
-            (format!("{}n{k}", self.tag), format!("{}p{k}", self.tag), format!("{}b", self.tag));
+            (self.namespace(k), format!("{}p{k}", self.tag), format!("{}b", self.tag));
         let ip = self.address(k);
         self.namespaces.push(Guard::over(Made::Namespace(namespace.clone()), || {
             run("ip", ["netns", "add", &namespace])?;
@@ -187,6 +218,10 @@ impl Bridged {
     /// Cuts links between nodes until the cut is dropped.
     pub(super) fn cut(&self, links: &Links) -> Result<Cut> {
         Cut::new(&self.tag, links, |k| self.address(k))
+    }
+
+    fn namespace(&self, k: usize) -> String {
+        format!("{}n{k}", self.tag)
     }
 
     fn address(&self, k: usize) -> Ipv4Addr {

@@ -20,6 +20,8 @@ const POLL: Duration = Duration::from_millis(10);
 /// How to start a process.
 #[derive(Debug, Clone, Default)]
 pub struct Launch {
+    /// The `roomkeeper` to start, if not the one under test.
+    pub program: Option<PathBuf>,
     /// Arguments of `roomkeeper`.
     pub args: Vec<String>,
     /// The network namespace to run in, if not the test's own.
@@ -54,7 +56,7 @@ impl Process {
     /// There is no such program, or no such folder for the log.
     pub fn start(launch: &Launch, log: &Path) -> Result<Self> {
         let out = File::options().create(true).append(true).open(log)?;
-        let program = binary::roomkeeper()?;
+        let program = launch.program.clone().map_or_else(binary::roomkeeper, Ok)?;
         // Each becomes the next one, and at last the program itself: the process id stays.
         let mut words = Vec::new();
         if let Some(name) = &launch.namespace {

@@ -15,7 +15,7 @@ use crate::history::{At, Fault, History, Outcome, ReadOutcome, Room, SubEvent};
 pub const ACKS: &str = "acks";
 /// Messages whose outcome nobody knows.
 pub const INFOS: &str = "infos";
-/// Messages refused.
+/// Messages refused, except by an app or because of their condition.
 pub const FAILS: &str = "fails";
 /// Messages whose retry, through whichever node, was answered as a duplicate.
 pub const DEDUPED: &str = "deduped";
@@ -108,6 +108,7 @@ pub fn counts(history: &History) -> BTreeMap<String, u64> {
                     }
                 }
                 Outcome::Fail(_) if send.is_conflict() => add(CONFLICTS, 1),
+                Outcome::Fail(why) if refusal(why).is_some() => add(APP_REFUSALS, 1),
                 Outcome::Fail(_) => add(FAILS, messages),
                 // Tries with little patience, made to end so.
                 Outcome::Info(_) if send.invoke.expect.is_some() => {}
@@ -176,11 +177,6 @@ fn of_features(room: &Room, add: &mut impl FnMut(&str, usize)) {
     }
     if !room.told.is_empty() {
         add(TOLD, room.told.len());
-    }
-    for send in &room.sends {
-        if matches!(&send.outcome, Outcome::Fail(why) if refusal(why).is_some()) {
-            add(APP_REFUSALS, 1);
-        }
     }
     for hold in &room.holds {
         let rolled_back = hold.said(Word::Rollback).any(|asked| asked.done().is_some());

@@ -102,6 +102,37 @@ impl Cluster {
         Ok(())
     }
 
+    /// Waits until meta has a leader and every shard has an owner.
+    pub(crate) async fn wait_served(&self) -> Result<()> {
+        self.wait_for_shards("has no owner", |shard| shard.owner.is_some()).await
+    }
+
+    /// Waits until the cluster is whole, and every shard has all its voters and does not move.
+    pub(crate) async fn wait_at_rest(&self) -> Result<()> {
+        let is_at_rest = |shard: &ShardEntry| shard.moving_to.is_none() && shard.missing_voters == 0;
+        self.wait_for_shards("is not at rest", is_at_rest).await?;
+        self.wait_whole().await
+    }
+
+    /// Waits until meta has a leader and every shard is fine.
+    pub(crate) async fn wait_for_shards(
+        &self,
+        complaint: &str,
+        is_fine: impl Fn(&ShardEntry) -> bool,
+    ) -> Result<()> {
+        let end = Instant::now() + READY_LIMIT;
+        loop {
+            let map = self.any_map().await?;
+            let why = match map.shards.iter().find(|shard| !is_fine(shard)) {
+                Some(shard) => format!("a shard {complaint}: {shard:?}"),
+                None if map.meta_leader.is_none() || map.shards.is_empty() => "meta has no leader".to_owned(),
+                None => return Ok(()),
+            };
+            ensure!(Instant::now() < end, "after {READY_LIMIT:?} {why}");
+            sleep(POLL).await;
+        }
+    }
+
     /// The freshest epoch of every shard, over all nodes that answer.
     ///
     /// # Errors

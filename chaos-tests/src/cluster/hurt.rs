@@ -69,10 +69,16 @@ impl Cluster {
     /// # Errors
     /// It does not end in time, or with another code than 0.
     pub async fn wait_stopped(&mut self, k: usize) -> Result<()> {
-        let status = self.process(k)?.wait(STOP_LIMIT).await?;
-        self.nodes[k].process = None;
+        let status = self.wait_ended(k, STOP_LIMIT).await?;
         ensure!(status.success(), "node {k} stopped with {status}");
         Ok(())
+    }
+
+    /// Waits until a node has ended, and says how.
+    pub(crate) async fn wait_ended(&mut self, k: usize, limit: Duration) -> Result<ExitStatus> {
+        let status = self.process(k)?.wait(limit).await?;
+        self.nodes[k].process = None;
+        Ok(status)
     }
 
     /// Stops a node for good, if it still runs: it is not started again with the others.
@@ -106,15 +112,16 @@ impl Cluster {
     }
 
     /// Cuts the power of some nodes at once: what they had not synced is lost. Their disks are mounted again,
-    /// and the nodes stay down. Each has to run on an image.
+    /// and the nodes stay down. Each needs an image, and may have stopped before.
     ///
     /// The order is what makes it honest: stopped, then the disk, then killed. A node that runs while its disk
     /// goes sees syncs fail or succeed that no real power cut would have let it answer.
     ///
     /// # Errors
-    /// A node does not run or has no disk of its own, or a disk lost nothing at all.
+    /// A node has no disk of its own, or a disk lost nothing at all.
     pub async fn cut_power(&mut self, nodes: &[usize]) -> Result<PowerCut> {
-        for k in nodes {
+        let running: Vec<usize> = nodes.iter().copied().filter(|k| self.runs(*k)).collect();
+        for k in &running {
             self.pause(*k)?;
         }
         sleep(SETTLE).await;
@@ -122,7 +129,7 @@ impl Cluster {
         for k in nodes {
             before.push(self.nodes[*k].disk.image()?.cut()?);
         }
-        self.kill9_at_once(nodes).await?;
+        self.kill9_at_once(&running).await?;
         let mut bytes_dropped = 0;
         for (k, before) in nodes.iter().zip(before) {
             bytes_dropped += self.nodes[*k].disk.image_mut()?.power_on(before)?.bytes_dropped;
@@ -130,7 +137,7 @@ impl Cluster {
         Ok(PowerCut { bytes_dropped })
     }
 
-    /// Empties a stopped node's disk. It will join as a new node.
+    /// Empties a stopped node's disk. It will join as a new node, even if it was retired.
     ///
     /// # Errors
     /// The node runs.
@@ -138,6 +145,7 @@ impl Cluster {
         ensure!(!self.runs(k), "node {k} runs");
         self.nodes[k].disk.wipe()?;
         self.nodes[k].founds = false;
+        self.nodes[k].is_retired = false;
         Ok(())
     }
 

@@ -50,6 +50,9 @@ struct Node {
     namespace: Option<String>,
     log: PathBuf,
     port_retries: u32,
+    /// The binary of an earlier release, if it runs that.
+    release: Option<PathBuf>,
+    zone: String,
     /// Node 0 of a new cluster founds it; any other joins.
     founds: bool,
     /// Gone for good: not started again with the others.
@@ -102,12 +105,20 @@ impl Cluster {
         Self::start_prepared(Self::prepare(setup, None)?, settings).await
     }
 
-    /// The same with the nodes' logs, `node0.log` and so on, in a folder that stays.
+    /// The same with the nodes' logs, `node0.log` and so on, in a folder that stays. With `release`, the first nodes run
+    /// that binary.
     ///
     /// # Errors
     /// As [`Cluster::start_with`].
-    pub async fn start_logging_to(logs: &Path, setup: Setup, settings: &[(&str, &str)]) -> Result<Self> {
-        Self::start_prepared(Self::prepare(setup, Some(logs))?, settings).await
+    pub async fn start_logging_to(
+        logs: &Path,
+        setup: Setup,
+        settings: &[(&str, &str)],
+        release: Option<&Path>,
+    ) -> Result<Self> {
+        let mut cluster = Self::prepare(setup, Some(logs))?;
+        (0..setup.size).for_each(|k| cluster.set_program(k, release.map(Path::to_owned)));
+        Self::start_prepared(cluster, settings).await
     }
 
     /// A new cluster of which no node was started yet.
@@ -148,7 +159,7 @@ impl Cluster {
     }
 
     /// Makes room for one more node, and does not start it.
-    fn place_node(&mut self) -> Result<usize> {
+    pub(crate) fn place_node(&mut self) -> Result<usize> {
         let k = self.nodes.len();
         let place = self.net.add_node(k)?;
         self.nodes.push(Node {
@@ -159,11 +170,25 @@ impl Cluster {
             log: self.logs.join(format!("node{k}.log")),
             process: None,
             port_retries: 0,
+            release: None,
+            zone: format!("node{k}"),
             founds: k == 0,
             is_retired: false,
         });
         self.client = Client::new(crate::admission::config(self.urls()))?;
         Ok(k)
+    }
+
+    /// The same in the zone of node `former`, so that the new node takes replicas from that one only.
+    pub(crate) fn place_successor(&mut self, former: usize) -> Result<usize> {
+        let k = self.place_node()?;
+        self.nodes[k].zone = self.nodes[former].zone.clone();
+        Ok(k)
+    }
+
+    /// From its next start on, a node runs the binary of an earlier release, or with `None` the one under test.
+    pub(crate) fn set_program(&mut self, k: usize, release: Option<PathBuf>) {
+        self.nodes[k].release = release;
     }
 
     /// Starts one more node, which joins, and waits until it is ready.
@@ -238,6 +263,11 @@ impl Cluster {
         &self.net
     }
 
+    /// The same, to change it.
+    pub fn net_mut(&mut self) -> &mut Net {
+        &mut self.net
+    }
+
     /// A folder for whatever has to be put aside; it goes with the cluster.
     #[must_use]
     pub fn aside(&self) -> &Path {
@@ -307,7 +337,10 @@ impl Cluster {
         // Just before the node takes the ports itself.
         node.reserved = None;
         let mut env = vec![("ROOMKEEPER_CLUSTER_SHARDS".to_owned(), SHARDS.to_string())];
-        env.push(("ROOMKEEPER_CLUSTER_BOOTSTRAP_WAIT".to_owned(), "0s".to_owned()));
+        // 89fa779 refuses this setting as unknown.
+        if node.release.is_none() {
+            env.push(("ROOMKEEPER_CLUSTER_BOOTSTRAP_WAIT".to_owned(), "0s".to_owned()));
+        }
         env.extend(self.setup.timers.settings());
         env.extend(self.settings.clone());
         if self.has_secret {
@@ -319,7 +352,8 @@ impl Cluster {
         if let Some(office) = &self.office {
             env.extend(office.settings(node.addresses, self.scratch.path())?);
         }
-        let launch = Launch { args, namespace: node.namespace.clone(), files: self.setup.files, env };
+        let (program, namespace) = (node.release.clone(), node.namespace.clone());
+        let launch = Launch { program, args, namespace, files: self.setup.files, env };
         node.process = Some(Process::start(&launch, &node.log)?);
         Ok(())
     }
@@ -333,7 +367,7 @@ impl Cluster {
             format!("--listen={client}"),
             format!("--listen-peer={peer}"),
             format!("--listen-admin={admin}"),
-            format!("--zone=node{k}"),
+            format!("--zone={}", self.nodes[k].zone),
         ];
         if self.nodes[k].founds {
             args.push("--bootstrap".to_owned());
@@ -368,6 +402,12 @@ impl Cluster {
     #[must_use]
     pub fn runs(&self, k: usize) -> bool {
         self.nodes[k].process.is_some()
+    }
+
+    /// All nodes that run.
+    #[must_use]
+    pub fn running(&self) -> Vec<usize> {
+        (0..self.size()).filter(|k| self.runs(*k)).collect()
     }
 
     /// Waits until every running node says at `/readyz` that it is ready.

@@ -93,6 +93,11 @@ impl Cluster {
         }
     }
 
+    /// Runs a command of `roomkeeper` that has to succeed.
+    pub(crate) async fn operate(&self, args: &[&str]) -> Result<()> {
+        self.command(args, WHOLE_LIMIT).await
+    }
+
     async fn command(&self, args: &[&str], limit: Duration) -> Result<()> {
         let (code, said) = timeout(limit, self.roomkeeper(args))
             .await

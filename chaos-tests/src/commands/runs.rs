@@ -15,6 +15,20 @@ use clap::Args;
 /// Where runs go unless told otherwise, below the current folder.
 const OUT: &str = "chaos-runs";
 
+/// What the machine has beyond what is found by trying.
+#[derive(Debug, Args)]
+struct MachineArgs {
+    /// The binary of release 89fa779, for the scenario `upgrade`: `scripts/release-binary.sh 89fa779` prints its path
+    #[arg(long, value_name = "FILE")]
+    release: Option<PathBuf>,
+}
+
+impl MachineArgs {
+    fn look(self) -> Machine {
+        Machine::look().with_release(self.release)
+    }
+}
+
 /// One scenario.
 #[derive(Debug, Args)]
 pub(crate) struct RunArgs {
@@ -32,6 +46,8 @@ pub(crate) struct RunArgs {
     /// Clients with outboxes that live through it too, half of them in TypeScript: needs `scripts/npm.sh run build`
     #[arg(long, default_value_t = 0)]
     clients: usize,
+    #[command(flatten)]
+    machine: MachineArgs,
     /// New folder for the history and the nodes' logs
     #[arg(long)]
     out: Option<PathBuf>,
@@ -46,6 +62,8 @@ pub(crate) struct SuiteArgs {
     /// Decides everything random
     #[arg(long)]
     seed: Option<u64>,
+    #[command(flatten)]
+    machine: MachineArgs,
     /// New folder for the histories and the nodes' logs
     #[arg(long)]
     out: Option<PathBuf>,
@@ -101,7 +119,7 @@ pub(crate) async fn one(args: RunArgs) -> Result<ExitCode> {
     let seed = seed_or(args.seed);
     let out = out_or(args.out, name, seed);
     let options = Options { seed, nodes: args.nodes, duration: args.duration, clients: args.clients, out };
-    Ok(match run(scenario, &options, &Machine::look()).await? {
+    Ok(match run(scenario, &options, &args.machine.look()).await? {
         Outcome::Skipped(why) => {
             println!("skipped: {why}");
             code(Class::Empty)
@@ -118,7 +136,7 @@ pub(crate) async fn all(args: SuiteArgs) -> Result<ExitCode> {
     let seed = seed_or(args.seed);
     let out = out_or(args.out, if args.short { "short" } else { "suite" }, seed);
     let chosen = if args.short { catalogue::SHORT } else { catalogue::SUITE };
-    Ok(code(suite(chosen, seed, &out, &Machine::look()).await?))
+    Ok(code(suite(chosen, seed, &out, &args.machine.look()).await?))
 }
 
 pub(crate) async fn long(args: SoakArgs) -> Result<ExitCode> {

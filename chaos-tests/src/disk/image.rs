@@ -186,7 +186,7 @@ fn cut_power(mount_point: &Path) -> Result<()> {
     let mut flag = DROP_LOG_AND_DIRTY_PAGES;
     // SAFETY: the descriptor is open for the whole call, and the kernel only reads the four bytes behind the
     // pointer, which live on this stack frame until it returns.
-    #[allow(unsafe_code, reason = "the one call of this crate into the kernel that needs it")]
+    #[allow(unsafe_code, reason = "an ioctl that no crate wraps")]
     let result = unsafe { ffi::ext4_shutdown(folder.as_raw_fd(), &raw mut flag) };
     result.with_context(|| format!("cannot cut the power of {}", mount_point.display()))?;
     Ok(())

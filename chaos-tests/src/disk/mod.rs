@@ -84,6 +84,8 @@ impl Disk {
         let data = self.data();
         if data.exists() {
             fs::remove_dir_all(&data).with_context(|| format!("cannot wipe {}", data.display()))?;
+            // A power cut must not bring it back.
+            fs::File::open(data.parent().context("the data directory is in no folder")?)?.sync_all()?;
         }
         Ok(())
     }

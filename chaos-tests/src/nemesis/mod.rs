@@ -4,6 +4,7 @@
 //! end in the history and sees that what was begun is ended. What a nemesis holds (cut links, a filler, a frozen
 //! disk) it holds through guards, so that it is undone even where the run fails in between.
 
+mod act;
 mod clients;
 mod data;
 mod deploy;
@@ -14,6 +15,7 @@ mod slow_disk;
 use std::fs;
 use std::time::{Duration, Instant};
 
+pub use act::Act;
 use anyhow::{Context, Result, ensure};
 pub use clients::{ReconnectStorm, SlowSubscribers};
 pub use data::{Corrupt, DiskFull, FailingSync, LostLog, LostQuorum, OldCopy, PowerOff, Wipe};
@@ -111,7 +113,7 @@ impl Target {
     /// # Errors
     /// There are none such, or no owner is known.
     pub async fn pick(self, field: &mut Field) -> Result<Vec<usize>> {
-        let mut running: Vec<usize> = (0..field.cluster.size()).filter(|k| field.cluster.runs(*k)).collect();
+        let mut running = field.cluster.running();
         ensure!(!running.is_empty(), "no node runs");
         Ok(match self {
             Self::Owner => vec![owner(field).await?],

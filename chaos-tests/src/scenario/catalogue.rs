@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Scenario, Step, mix};
+use super::{Scenario, Step, cuts, mix, regions, upgrade};
 use crate::check::counts::{OWNER_CHANGES, UNOWNED_MS_MAX};
 use crate::cluster::Timers;
 use crate::disk::DiskKind;
@@ -51,6 +51,18 @@ fn mixed(seed: u64) -> Plan {
 /// A third of that load, so that a busy machine keeps up. No members: the checks of presence have deadlines of a second.
 fn light(seed: u64) -> Plan {
     let plan = mixed(seed).with_relaxed_clients();
+    Plan { members: false, pause: plan.pause * 3, ..plan }
+}
+
+/// The same with retries that outlast the restart of their node.
+fn through_restarts(seed: u64) -> Plan {
+    let plan = light(seed);
+    Plan { retry_deadline: plan.deadline, ..plan }
+}
+
+/// A light load without apps, and few retries through chosen nodes, of which some are down most of the time.
+fn through_outages(seed: u64) -> Plan {
+    let plan = few_retries(seed).with_relaxed_clients();
     Plan { members: false, pause: plan.pause * 3, ..plan }
 }
 
@@ -335,6 +347,66 @@ pub const SUITE: &[Scenario] = &[
         },
         at_least: &[("faults.old_copy", 1), ("faults.wipe", 1)],
         at_most: &[],
+    },
+    Scenario {
+        name: "cut-replacement",
+        about: "power cuts at each step of the replacement of a dead node; only a majority returns",
+        needs: &[Need::PowerCuts],
+        nodes: 3,
+        disk: IMAGE,
+        timers: Timers::Production,
+        plan: through_outages,
+        steps: cuts::replacement,
+        at_least: &[("bytes_dropped", 1), ("faults.power_cut", 7)],
+        at_most: &[],
+    },
+    Scenario {
+        name: "cut-drain",
+        about: "power cuts at each step of a drain and at the removal; only a majority returns",
+        needs: &[Need::PowerCuts],
+        nodes: 4,
+        disk: IMAGE,
+        timers: Timers::Production,
+        plan: through_outages,
+        steps: cuts::drain,
+        at_least: &[("bytes_dropped", 1), ("faults.power_cut", 5)],
+        at_most: &[],
+    },
+    Scenario {
+        name: "cut-recovery",
+        about: "power cuts at each step of `recover meta`, `recover shards` and the growth after them",
+        needs: &[Need::PowerCuts],
+        nodes: 3,
+        disk: IMAGE,
+        timers: Timers::Production,
+        plan: through_outages,
+        steps: cuts::recovery,
+        at_least: &[("bytes_dropped", 1), ("faults.power_cut", 9)],
+        at_most: &[],
+    },
+    Scenario {
+        name: "regions",
+        about: "three regions, 150 ms round trip with jitter and 1 % loss, default settings; an owner is killed",
+        needs: &[Need::Partitions, Need::Distance],
+        nodes: 3,
+        disk: DiskKind::Folder,
+        timers: Timers::Production,
+        plan: light,
+        steps: regions::steps,
+        at_least: &[("packets_delayed", 1_000), ("packets_dropped", 10), ("kills", 1), ("elections", 1)],
+        at_most: &[],
+    },
+    Scenario {
+        name: "upgrade",
+        about: "release 89fa779 is upgraded node by node, rolled back, upgraded and finished; no publish fails",
+        needs: &[Need::Release],
+        nodes: 3,
+        disk: DiskKind::Folder,
+        timers: Timers::Relaxed,
+        plan: through_restarts,
+        steps: upgrade::steps,
+        at_least: &[("faults.upgrade", 6), ("faults.roll_back", 3), ("faults.finish", 1)],
+        at_most: &[("fails", 0), ("infos", 0)],
     },
 ];
 

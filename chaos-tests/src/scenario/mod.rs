@@ -4,8 +4,11 @@
 //! all of them, [`run::soak`] random mixes for as long as asked.
 
 pub mod catalogue;
+mod cuts;
 mod mix;
+mod regions;
 pub mod run;
+mod upgrade;
 
 use std::time::Duration;
 
@@ -14,7 +17,7 @@ use rand::rngs::StdRng;
 use crate::cluster::{Setup, Timers};
 use crate::disk::DiskKind;
 use crate::machine::{Machine, Need};
-use crate::nemesis::Nemesis;
+use crate::nemesis::{Act, Done, Field, Nemesis};
 use crate::workload::Plan;
 
 /// One fault of a schedule.
@@ -30,6 +33,11 @@ impl Step {
     #[must_use]
     pub fn new(nemesis: impl Nemesis + 'static, hold: Duration) -> Self {
         Self { nemesis: Box::new(nemesis), hold }
+    }
+
+    /// A step of a choreography. The next one begins when every room has had acks after it.
+    fn act(name: &'static str, act: impl for<'a> FnMut(&'a mut Field) -> Done<'a> + Send + 'static) -> Self {
+        Self::new(Act::new(name, act), Duration::ZERO)
     }
 }
 

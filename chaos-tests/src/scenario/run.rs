@@ -16,7 +16,7 @@ use crate::check::counts::{self, DEDUPED, TOLD};
 use crate::check::{Class, Verdict};
 use crate::cluster::{Cluster, Timers};
 use crate::history::{Gate, History, Phase, Recorder, RunInfo};
-use crate::machine::Machine;
+use crate::machine::{Machine, Need};
 use crate::nemesis::{Attack, ENDED, Field};
 use crate::outboxes::Outboxes;
 use crate::run::Run;
@@ -104,8 +104,10 @@ pub async fn run(scenario: &Scenario, options: &Options, machine: &Machine) -> R
     let setup = scenario.setup(nodes);
     // Off loopback they ask for tokens anyway.
     let settings = if setup.bridged { Vec::new() } else { crate::admission::of_trusting_node() };
-    let settings: Vec<_> = settings.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
-    let cluster = Cluster::start_logging_to(out, setup, &settings).await?;
+    let mut settings: Vec<_> = settings.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
+    settings.push(("ROOMKEEPER_LOG_FILTER", super::cuts::LOG_FILTER));
+    let release = machine.release().filter(|_| scenario.needs.contains(&Need::Release));
+    let cluster = Cluster::start_logging_to(out, setup, &settings, release).await?;
     let run = Run::begin(out, info(scenario, &plan, nodes))?;
     if plan.needs_apps() {
         deploy(&cluster, run.recorder(), 1).await?;
