@@ -14,8 +14,8 @@ declare global {
 }
 
 const PAGE = `<!doctype html><title>test</title><script type="module">
-  import { createClient } from "/index.js";
-  const { room, ...options } = JSON.parse(decodeURIComponent(location.hash.slice(1)));
+  const { room, sdk = "/index.js", ...options } = JSON.parse(decodeURIComponent(location.hash.slice(1)));
+  const { createClient } = await import(sdk);
   globalThis.client = createClient(options);
   globalThis.room = client.room(room);
   globalThis.room.subscribe(() => {});
@@ -50,7 +50,8 @@ export class Pages {
   static async open(): Promise<Pages> {
     const server = createServer((request, response) => {
       if (request.url === "/") return void response.setHeader("content-type", "text/html").end(PAGE);
-      readFile(new URL(`../../dist${request.url}`, import.meta.url)).then(
+      const folder = request.url?.startsWith("/releases/") ? "../../../../chaos-tests/tests" : "../../dist";
+      readFile(new URL(`${folder}${request.url}`, import.meta.url)).then(
         (file) => response.setHeader("content-type", "text/javascript").end(file),
         () => response.writeHead(404).end(),
       );
@@ -65,7 +66,8 @@ export class Pages {
     return this.browser.newContext();
   }
 
-  async tab(person: BrowserContext, options: ClientOptions & { room: string }): Promise<Page> {
+  /** `sdk` is the path of a release's bundle, to use in place of today's SDK. */
+  async tab(person: BrowserContext, options: ClientOptions & { room: string; sdk?: string }): Promise<Page> {
     const { port } = this.server.address() as AddressInfo;
     const page = await person.newPage();
     await page.goto(`http://127.0.0.1:${port}/#${encodeURIComponent(JSON.stringify(options))}`);

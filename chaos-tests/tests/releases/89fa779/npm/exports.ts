@@ -1,0 +1,81 @@
+// Written by scripts/release-add.py.
+import * as client from "@roomkeeper/client";
+import type * as released_client from "./typescript/index.js";
+import * as client_node from "@roomkeeper/client/node";
+import type * as released_client_node from "./typescript/node.js";
+import * as app from "@roomkeeper/app";
+import type * as released_app from "./app/index.js";
+import * as react from "@roomkeeper/react";
+import type * as released_react from "./react/index.js";
+export const entries = {"@roomkeeper/client": [".", "./node"], "@roomkeeper/app": [".", "./types", "./register"], "@roomkeeper/react": ["."]};
+export const values = {
+  "@roomkeeper/client RoomkeeperError": client.RoomkeeperError satisfies typeof released_client.RoomkeeperError,
+  "@roomkeeper/client createClient": client.createClient satisfies typeof released_client.createClient,
+  "@roomkeeper/client indexedDbStorage": client.indexedDbStorage satisfies typeof released_client.indexedDbStorage,
+  "@roomkeeper/client memoryStorage": client.memoryStorage satisfies typeof released_client.memoryStorage,
+  "@roomkeeper/client/node fileStorage": client_node.fileStorage satisfies typeof released_client_node.fileStorage,
+  "@roomkeeper/app app": app.app satisfies typeof released_app.app,
+  "@roomkeeper/app refuse": app.refuse satisfies typeof released_app.refuse,
+  "@roomkeeper/app table": app.table satisfies typeof released_app.table,
+  "@roomkeeper/app value": app.value satisfies typeof released_app.value,
+  "@roomkeeper/app tell": app.tell satisfies typeof released_app.tell,
+  "@roomkeeper/app send": app.send satisfies typeof released_app.send,
+  "@roomkeeper/app Refused": app.Refused satisfies typeof released_app.Refused,
+  "@roomkeeper/app rooms": app.rooms satisfies typeof released_app.rooms,
+  "@roomkeeper/react RoomkeeperProvider": react.RoomkeeperProvider satisfies typeof released_react.RoomkeeperProvider,
+  "@roomkeeper/react useClient": react.useClient satisfies typeof released_react.useClient,
+  "@roomkeeper/react useConnection": react.useConnection satisfies typeof released_react.useConnection,
+  "@roomkeeper/react useMessages": react.useMessages satisfies typeof released_react.useMessages,
+  "@roomkeeper/react useEnter": react.useEnter satisfies typeof released_react.useEnter,
+  "@roomkeeper/react usePresence": react.usePresence satisfies typeof released_react.usePresence,
+  "@roomkeeper/react useSignals": react.useSignals satisfies typeof released_react.useSignals,
+  "@roomkeeper/react useUnsent": react.useUnsent satisfies typeof released_react.useUnsent,
+  "@roomkeeper/react useView": react.useView satisfies typeof released_react.useView,
+};
+type Has<Today, Members extends keyof Today> = Members;
+export type Types = [
+  Has<client.ErrorCode, keyof released_client.ErrorCode>,
+  Has<client.RefusedItem, keyof released_client.RefusedItem>,
+  Has<client.ErrorDetails, keyof released_client.ErrorDetails>,
+  Has<client.Json, keyof released_client.Json>,
+  Has<client.Unsubscribe, keyof released_client.Unsubscribe>,
+  Has<client.Readable<string>, keyof released_client.Readable<string>>,
+  Has<client.ClientOptions, keyof released_client.ClientOptions>,
+  Has<client.WebSocketConstructor, keyof released_client.WebSocketConstructor>,
+  Has<client.ConnectionSnapshot, keyof released_client.ConnectionSnapshot>,
+  Has<client.MessageState, keyof released_client.MessageState>,
+  Has<client.Message<string>, keyof released_client.Message<string>>,
+  Has<client.Gap, keyof released_client.Gap>,
+  Has<client.Item<string>, keyof released_client.Item<string>>,
+  Has<client.RoomSnapshot<string>, keyof released_client.RoomSnapshot<string>>,
+  Has<client.Member, keyof released_client.Member>,
+  Has<client.PresenceSnapshot, keyof released_client.PresenceSnapshot>,
+  Has<client.Signal<string>, keyof released_client.Signal<string>>,
+  Has<client.ViewSnapshot<string>, keyof released_client.ViewSnapshot<string>>,
+  Has<client.RoomOptions<string>, keyof released_client.RoomOptions<string>>,
+  Has<client.Hold, keyof released_client.Hold>,
+  Has<client.Room<string>, keyof released_client.Room<string>>,
+  Has<client.UnsentMessage, keyof released_client.UnsentMessage>,
+  Has<client.OutboxSnapshot, keyof released_client.OutboxSnapshot>,
+  Has<client.Outbox, keyof released_client.Outbox>,
+  Has<client.RoomInfo, keyof released_client.RoomInfo>,
+  Has<client.Client, keyof released_client.Client>,
+  Has<client.Storage, keyof released_client.Storage>,
+  Has<client.Entry, keyof released_client.Entry>,
+  Has<app.Room, keyof released_app.Room>,
+  Has<app.Event, keyof released_app.Event>,
+  Has<app.Context, keyof released_app.Context>,
+  Has<app.Handler, keyof released_app.Handler>,
+  Has<app.View, keyof released_app.View>,
+  Has<app.SessionNode, keyof released_app.SessionNode>,
+  Has<app.Place, keyof released_app.Place>,
+  Has<app.Definition, keyof released_app.Definition>,
+  Has<app.App, keyof released_app.App>,
+  Has<app.Table<string>, keyof released_app.Table<string>>,
+  Has<app.Value<string>, keyof released_app.Value<string>>,
+  Has<app.Rooms, keyof released_app.Rooms>,
+  Has<react.RoomkeeperProviderProps, keyof released_react.RoomkeeperProviderProps>,
+  Has<react.Connection, keyof released_react.Connection>,
+  Has<react.Messages<string>, keyof released_react.Messages<string>>,
+  Has<react.Unsent, keyof released_react.Unsent>,
+];

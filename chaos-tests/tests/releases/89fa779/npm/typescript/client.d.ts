@@ -1,0 +1,2 @@
+import type { Client, ClientOptions } from "./types.js";
+export declare function createClient(options?: ClientOptions): Client;

@@ -1,0 +1,2 @@
+import type { Storage } from "./types.js";
+export declare function memoryStorage(): Storage;

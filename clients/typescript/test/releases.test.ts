@@ -1,0 +1,81 @@
+/** What releases published to npm and stored on devices (docs/testing.md). `npm run check` compares their types with today's. */
+import { execFileSync } from "node:child_process";
+import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, inject, it, onTestFinished } from "vitest";
+import { WebSocket } from "ws";
+import * as today from "../src/index.js";
+import { fileStorage } from "../src/node.js";
+import { Pages, shown, stored } from "./support/browser.js";
+import { newRoom } from "./support/data.js";
+import { allReady, logOf, url } from "./support/nodes.js";
+
+const ROOT = join(import.meta.dirname, "../../..");
+const RELEASES = join(ROOT, "chaos-tests/tests/releases");
+const releases = readdirSync(RELEASES).filter((release) => existsSync(join(RELEASES, release, "npm")));
+
+let pages: Pages;
+beforeAll(async () => {
+  expect(releases).toContain("89fa779");
+  pages = await Pages.open();
+  await allReady();
+});
+afterAll(() => pages.close());
+
+describe.each(releases)("release %s", (release) => {
+  const file = (name: string) => join(RELEASES, release, name);
+  const setting = (sdk: unknown) => ({ sdk, options: { url: url(), WebSocket }, key: newRoom() });
+
+  beforeAll(() => {
+    const args = ["app", "deploy", file("apps"), "--admin", `127.0.0.1:${inject("port") + 2}`, "--url", url()];
+    execFileSync(process.env["ROOMKEEPER_BIN"]!, args);
+  });
+
+  it("today's packages have its entry points and exports", async () => {
+    const { entries, values }: { entries: Record<string, string[]>; values: object } = await import(file("npm/exports.ts"));
+    for (const [name, paths] of Object.entries(entries)) {
+      const { exports } = JSON.parse(readFileSync(join(ROOT, "node_modules", name, "package.json"), "utf8"));
+      expect(Object.keys(exports), name).toEqual(expect.arrayContaining(paths));
+    }
+    expect(Object.entries(values).filter(([, value]) => value === undefined)).toEqual([]);
+  });
+
+  it("its program and apps run with its bundle", async () => {
+    const { run } = await import(file("npm/program.ts"));
+    await run(setting(await import(file("npm/client.js"))));
+  });
+
+  it("its program and apps run with today's SDK", async () => {
+    const { run } = await import(file("npm/program.ts"));
+    await run(setting(today));
+  });
+
+  it("today's SDK opens its folder, and sends what is unsent", async () => {
+    const folder = mkdtempSync(join(tmpdir(), "roomkeeper-device-"));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    cpSync(file("npm/device"), folder, { recursive: true });
+    const { open } = await import(file("npm/program.ts"));
+    await open({ ...setting(today), key: release }, fileStorage(folder));
+  });
+
+  it("today's SDK opens what its bundle stored in IndexedDB", async () => {
+    const [person, options] = [await pages.person(), { url: url(), user: "ann", room: newRoom() }];
+    const before = await pages.tab(person, { ...options, sdk: `/releases/${release}/npm/client.js` });
+    await before.evaluate(() => room.send("online"));
+    await expect.poll(() => before.evaluate(() => room.getSnapshot().status)).toBe("live");
+    await expect.poll(() => shown(before)).toEqual(stored("online"));
+    await before.evaluate(() => {
+      client.disconnect();
+      room.send("offline");
+      return client.close();
+    });
+    await before.close();
+
+    const after = await pages.tab(person, { ...options, connect: false });
+    await expect.poll(() => shown(after)).toEqual([...stored("online"), "offline queued"]);
+    await after.evaluate(() => client.connect());
+    await expect.poll(() => logOf(options.room)).toEqual(["online", "offline"]);
+    await person.close();
+  });
+});
