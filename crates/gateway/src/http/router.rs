@@ -9,7 +9,7 @@ use axum::extract::{MatchedPath, Request, State};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
-use http::header::{ALLOW, AUTHORIZATION, CONTENT_TYPE, LOCATION, RETRY_AFTER, WWW_AUTHENTICATE};
+use http::header::{ALLOW, AUTHORIZATION, CONTENT_TYPE, LOCATION, ORIGIN, RETRY_AFTER, WWW_AUTHENTICATE};
 use http::{HeaderMap, HeaderName, Method, StatusCode, request};
 use roomkeeper_auth::Role;
 use roomkeeper_protocol::{CommandKind, Error, ErrorCode};
@@ -222,6 +222,10 @@ fn asked(method: &Method, path: &str) -> Option<Asked> {
 /// Header that requests to the admin port need if they change something. Browsers do not send it for pages of other
 /// sites.
 const ADMIN_HEADER: &str = "roomkeeper-admin";
+/// Release 324a01a served these paths without [`ADMIN_HEADER`], so only browsers need it there. They send `Origin` with every
+/// request that changes something.
+const PATHS_BEFORE_ADMIN_HEADER: [&str; 3] =
+    ["/v1/nodes/{node}", "/v1/nodes/{node}/drain", "/v1/nodes/{node}/undrain"];
 /// How long a browser remembers what it may send.
 const PREFLIGHT_AGE: Duration = Duration::from_secs(600);
 
@@ -312,7 +316,9 @@ type Operator = Result<(Role, UserId), Error>;
 impl AdminPort {
     fn admit(&self, parts: &request::Parts, operator: Operator) -> Operator {
         let needed = if parts.method.is_safe() { Role::Viewer } else { Role::Operator };
-        if needed > Role::Viewer && !parts.headers.contains_key(ADMIN_HEADER) {
+        let path = parts.extensions.get::<MatchedPath>().map_or("", MatchedPath::as_str);
+        let is_exempt = PATHS_BEFORE_ADMIN_HEADER.contains(&path) && !parts.headers.contains_key(ORIGIN);
+        if needed > Role::Viewer && !is_exempt && !parts.headers.contains_key(ADMIN_HEADER) {
             let text =
                 format!("header {ADMIN_HEADER}: expected, with any value, on requests that change something");
             return Err(Error::new(ErrorCode::Forbidden, text));
