@@ -4,7 +4,9 @@
 
 mod access;
 mod apps;
+mod clients;
 mod failover;
+mod interface;
 mod redirects;
 mod releases;
 mod start_up;

@@ -1,0 +1,166 @@
+//! The claim: **today's binary has every command, flag, setting, route and metric of every release.**
+//! `scripts/release-interface.py` recorded them in `tests/releases`.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::PathBuf;
+use std::process::{Command, Output};
+use std::time::Duration;
+
+use chaos_tests::cluster::Cluster;
+use chaos_tests::probe::{http, text_at};
+use chaos_tests::scratch::Scratch;
+use futures::future::join_all;
+use serde_json::Value;
+use tokio::time::{Instant, sleep};
+
+/// Only ends a wait for something that is missing.
+const LIMIT: Duration = Duration::from_secs(120);
+
+fn releases() -> Vec<PathBuf> {
+    let listed = fs::read_dir("tests/releases").unwrap();
+    let releases: Vec<_> = listed.map(|release| release.unwrap().path().canonicalize().unwrap()).collect();
+    assert!(releases.len() >= 2, "releases are missing: {releases:?}");
+    releases
+}
+
+/// A folder with the certificates and keys that recorded flags and settings name.
+struct Shell(Scratch);
+
+impl Shell {
+    fn new() -> Self {
+        let shell = Self(Scratch::new().unwrap());
+        for command in ["cert init", "cert issue node.example", "token key --algorithm eddsa --out token.key"]
+        {
+            shell.run(command.split(' '), "").unwrap();
+        }
+        shell
+    }
+
+    /// Runs `roomkeeper` with only the variables in the lines of `env`. Returns its output, or its error.
+    fn run<'a>(&self, args: impl IntoIterator<Item = &'a str>, env: &str) -> Result<String, String> {
+        let mut command = Command::new(chaos_tests::binary::roomkeeper().unwrap());
+        command.env_clear().envs(env.lines().map(|line| line.split_once('=').unwrap()));
+        let Output { status, stdout, stderr } =
+            command.args(args).current_dir(self.0.path()).output().unwrap();
+        let text = |bytes| String::from_utf8(bytes).unwrap();
+        if status.success() { Ok(text(stdout)) } else { Err(text(stderr)) }
+    }
+}
+
+/// A line of `commands.txt` is `ARGUMENTS # REQUIRED VARIABLE…`: how many arguments the command required, and the environment
+/// variables of its flags. `--help` ends the command after its arguments are parsed.
+#[test]
+fn commands_and_flags_are_accepted() {
+    let files: Vec<_> =
+        releases().iter().map(|release| fs::read_to_string(release.join("commands.txt")).unwrap()).collect();
+    let (shell, mut faults) = (Shell::new(), Vec::new());
+    for line in files.iter().flat_map(|file| file.lines()).collect::<BTreeSet<_>>() {
+        let (args, notes) = line.split_once("# ").unwrap();
+        let mut notes = notes.split(' ');
+        let required: usize = notes.next().unwrap().parse().unwrap();
+        match shell.run(args.split_whitespace().chain(["--help"]), "") {
+            Ok(help) => {
+                let usage = help.lines().find(|line| line.starts_with("Usage: ")).unwrap_or_default();
+                if usage.split(' ').filter(|word| word.starts_with('<')).count() > required {
+                    faults.push(format!("{args}: requires more than before: {usage}"));
+                }
+                let ignored = notes.filter(|variable| !help.contains(variable));
+                faults.extend(ignored.map(|variable| format!("{args}: ignores {variable}")));
+            }
+            Err(error) => faults.push(format!("{args}: {error}")),
+        }
+    }
+    assert!(faults.is_empty(), "{}", faults.join("\n"));
+}
+
+/// `settings.toml` and `settings.env` set every key. `config check` refuses unknown keys and variables.
+#[test]
+fn settings_are_accepted_in_a_file_and_in_the_environment() {
+    let shell = Shell::new();
+    for release in releases() {
+        let (file, env) = (release.join("settings.toml"), release.join("settings.env"));
+        shell.run(["config", "check", "--config", file.to_str().unwrap()], "").unwrap();
+        let checked = shell.run(["config", "check"], &fs::read_to_string(&env).unwrap());
+        assert!(checked.is_ok(), "{}: {checked:?}", env.display());
+    }
+}
+
+#[tokio::test]
+async fn routes_answer_and_metrics_are_served() {
+    let check = async |release: PathBuf| {
+        let (cluster, mut faults) = (Cluster::start(1).await.unwrap(), Vec::new());
+        let deadline = Instant::now() + LIMIT;
+        for line in fs::read_to_string(release.join("routes.txt")).unwrap().lines() {
+            faults.extend(check_route(&cluster, line, deadline).await.err());
+        }
+        let scrape = text_at(&format!("http://{}/metrics", cluster.addresses(0).admin)).await.unwrap();
+        for line in fs::read_to_string(release.join("metrics.txt")).unwrap().lines() {
+            faults.extend(missing_series(&scrape, line));
+        }
+        faults.into_iter().map(|fault| format!("{}: {fault}", release.display())).collect::<Vec<_>>()
+    };
+    let faults = join_all(releases().into_iter().map(check)).await.concat();
+    assert!(faults.is_empty(), "{}", faults.join("\n"));
+}
+
+/// A line of `routes.txt` is `LISTENER METHOD PATH BODY => STATUS SHAPE`. The listener `admin+header` gets `Roomkeeper-Admin`.
+/// A GET is repeated until the deadline, because a new node reports some fields only after a while.
+async fn check_route(cluster: &Cluster, line: &str, deadline: Instant) -> Result<(), String> {
+    let (request, answer) = line.rsplit_once(" => ").unwrap();
+    let (status, shape) = answer.split_once(' ').unwrap();
+    let shape: Value = serde_json::from_str(shape).unwrap();
+    let mut words = request.splitn(4, ' ');
+    let [listener, method, path, body] = [(); 4].map(|()| words.next().unwrap_or_default());
+    let address = if listener == "client" { cluster.addresses(0).client } else { cluster.addresses(0).admin };
+    let client = http().build().unwrap();
+    let send = async |method: &str, path: &str| {
+        let mut request = client.request(method.parse().unwrap(), format!("http://{address}{path}"));
+        if listener == "admin+header" {
+            request = request.header("roomkeeper-admin", "1");
+        }
+        let answer =
+            request.header("content-type", "application/json").body(body.to_owned()).send().await.unwrap();
+        (answer.status(), answer.text().await.unwrap())
+    };
+    loop {
+        let answer = send(method, path).await;
+        let is_same =
+            answer.0.as_str() == status && fits(&serde_json::from_str(&answer.1).unwrap_or_default(), &shape);
+        if is_same && (status != "404" || answer != send("GET", "/nothing").await) {
+            return Ok(());
+        }
+        if method != "GET" || Instant::now() > deadline {
+            return Err(format!("{line}\n    today: {answer:?}"));
+        }
+        sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// Whether `value` has the fields of `shape`, with their types. A text in the shape is an error code, unless it is empty.
+fn fits(value: &Value, shape: &Value) -> bool {
+    match (value, shape) {
+        (_, Value::Null) => true,
+        (Value::Object(_), Value::Object(fields)) => {
+            fields.iter().all(|(name, field)| fits(&value[name], field))
+        }
+        (Value::Array(values), Value::Array(shapes)) => {
+            shapes.iter().all(|shape| values.iter().any(|value| fits(value, shape)))
+        }
+        (Value::String(text), Value::String(code)) => code.is_empty() || text == code,
+        _ => std::mem::discriminant(value) == std::mem::discriminant(shape),
+    }
+}
+
+/// A line of `metrics.txt` is `NAME LABEL=VALUE,… …`, where `*` is any value. Returns what a scrape lacks of it.
+fn missing_series(scrape: &str, line: &str) -> Vec<String> {
+    let mut words = line.split(' ');
+    let name = words.next().unwrap();
+    let series: Vec<_> = scrape.lines().filter(|line| line.split(['{', ' ']).next() == Some(name)).collect();
+    let mut parts = vec![String::new()];
+    for (label, values) in words.map(|word| word.split_once('=').unwrap()) {
+        parts.extend(values.split(',').map(|value| format!("{label}=\"{value}\"").replace("*\"", "")));
+    }
+    let is_missing = |part: &String| !series.iter().any(|line| line.contains(part));
+    parts.into_iter().filter(is_missing).map(|part| format!("no metric {name}{{{part}}}")).collect()
+}
