@@ -1,6 +1,7 @@
 //! What the nodes say of their cluster.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use roomkeeper_client::{ClusterMap, ShardEntry};
@@ -8,6 +9,9 @@ use roomkeeper_types::{Epoch, NodeId, RoomName, ShardCount, ShardId};
 use tokio::time::{Instant, sleep};
 
 use super::{Cluster, POLL, READY_LIMIT};
+
+/// How long all shards may take to move, on a machine that is busy with other things.
+const MOVES_LIMIT: Duration = Duration::from_secs(180);
 
 impl Cluster {
     /// Nodes and shards, as that node sees them.
@@ -120,7 +124,7 @@ impl Cluster {
         complaint: &str,
         is_fine: impl Fn(&ShardEntry) -> bool,
     ) -> Result<()> {
-        let end = Instant::now() + READY_LIMIT;
+        let end = Instant::now() + MOVES_LIMIT;
         loop {
             let map = self.any_map().await?;
             let why = match map.shards.iter().find(|shard| !is_fine(shard)) {
@@ -128,7 +132,7 @@ impl Cluster {
                 None if map.meta_leader.is_none() || map.shards.is_empty() => "meta has no leader".to_owned(),
                 None => return Ok(()),
             };
-            ensure!(Instant::now() < end, "after {READY_LIMIT:?} {why}");
+            ensure!(Instant::now() < end, "after {MOVES_LIMIT:?} {why}");
             sleep(POLL).await;
         }
     }

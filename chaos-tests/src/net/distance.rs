@@ -20,6 +20,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
+use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
@@ -51,6 +52,20 @@ struct State {
 pub(super) struct Carrier {
     state: Arc<Mutex<State>>,
     tasks: JoinSet<io::Result<()>>,
+    _thread: Thread,
+}
+
+/// A runtime with one thread. On the load's runtime, packets would also wait for the load's tasks.
+#[derive(Debug)]
+struct Thread(Option<Runtime>);
+
+impl Drop for Thread {
+    fn drop(&mut self) {
+        // A plain drop blocks, which tokio forbids in a task.
+        if let Some(runtime) = self.0.take() {
+            runtime.shutdown_background();
+        }
+    }
 }
 
 type Devices = HashMap<Ipv4Addr, AsyncFd<File>>;
@@ -58,6 +73,9 @@ type Devices = HashMap<Ipv4Addr, AsyncFd<File>>;
 impl Carrier {
     /// `nodes` are the names of the nodes' namespaces, and their addresses.
     pub(super) fn new(nodes: &[(String, Ipv4Addr)], seed: u64) -> Result<Self> {
+        let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+        let (handle, thread) = (runtime.handle().clone(), Thread(Some(runtime)));
+        let _entered = handle.enter();
         let mut devices = Devices::new();
         for (namespace, address) in nodes {
             let name = format!("{namespace}t");
@@ -77,7 +95,7 @@ impl Carrier {
                 )?;
             }
         }
-        Ok(Self { state, tasks })
+        Ok(Self { state, tasks, _thread: thread })
     }
 
     pub(super) fn set(&self, distance: Distance) {
