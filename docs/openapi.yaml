@@ -434,6 +434,8 @@ paths:
       operationId: cluster
       tags: [cluster]
       summary: Returns nodes and shards, enough for a client to find each room's owner by itself.
+      parameters:
+        - {name: node, in: query, description: The node that is to answer. The request is relayed to it., schema: {type: integer, minimum: 1, maximum: 4294967295}}
       responses:
         "200":
           description: The cluster, as this node knows it.
@@ -640,7 +642,7 @@ components:
               node: {type: integer}
               process: {type: string, description: Drawn when the process starts.}
   schemas:
-    RoomName: {type: string, minLength: 1, maxLength: 128, pattern: "^([A-Za-z0-9_:-]|\\.[A-Za-z0-9_~:-]|\\.\\.[A-Za-z0-9._~:-])[A-Za-z0-9._~:-]*$"}
+    RoomName: {type: string, minLength: 1, maxLength: 128, pattern: "^(~[^:\\x00-\\x1f\\x7f-\\x9f]+:[A-Za-z0-9._~:-]|[A-Za-z0-9_:-]|\\.[A-Za-z0-9_~:-]|\\.\\.[A-Za-z0-9._~:-])[A-Za-z0-9._~:-]*$"}
     Consumer: {type: string, pattern: "^([A-Za-z0-9 _:-]|\\.[A-Za-z0-9 _:-]|\\.\\.[A-Za-z0-9 ._:-])[A-Za-z0-9 ._:-]{0,125}$"}
     Uuid: {type: string, format: uuid}
     Offset: {type: integer, minimum: 1, maximum: 9007199254740991}

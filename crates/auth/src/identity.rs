@@ -167,7 +167,7 @@ impl Identity {
             (Reach::Everything | Reach::App(_), _) | (Reach::Shared, None) => Actions::ALL,
             (Reach::Session(own), _) if own == room => IN_SESSION.into_iter().collect(),
             (Reach::Session(_), _) => Actions::NONE,
-            (_, Some(owner)) if owner == self.user.as_str() => Actions::ALL,
+            (_, Some(_)) if room.belongs_to(&self.user) => Actions::ALL,
             (_, Some(_)) => Actions::NONE,
             (Reach::Scopes(scopes), None) => {
                 let granting = scopes.iter().filter(|scope| scope.rooms.matches(room));
@@ -180,7 +180,7 @@ impl Identity {
     /// need not look at any others. Other users' own rooms are in none of them, and the cluster's own room only for those with a role.
     #[must_use]
     pub fn ranges(&self) -> Vec<RoomRange> {
-        let own = RoomRange { prefix: format!("~{}:", self.user), below: None };
+        let own = RoomRange { prefix: RoomName::private_prefix(&self.user), below: None };
         let mut prefixes = match &self.reach {
             Reach::Everything | Reach::App(_) => {
                 return vec![RoomRange { prefix: String::new(), below: None }];

@@ -53,7 +53,7 @@ pub(crate) async fn dial(
 
 fn socket_url(base: &Url, room: &RoomName, config: &ClientConfig) -> Url {
     let mut url = as_socket(base.clone());
-    url.set_path(&format!("/v1/rooms/{room}/ws"));
+    url.set_path(&format!("/v1/rooms/{}/ws", room.in_path()));
     url.set_query(Some(&format!("route={}", config.route.name())));
     url
 }

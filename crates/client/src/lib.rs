@@ -63,8 +63,8 @@ pub use client::{Client, ClientConfig, Counts, Metrics, Route};
 pub use connection::{Connection, ConnectionState};
 pub use error::Error;
 pub use model::{
-    ClusterMap, LocalCopy, NodeEntry, NodeLoad, NodeState, NodeVersion, ReplicaEntry, ReplicaLag, RoomInfo,
-    ShardEntry,
+    ClusterMap, LocalCopy, NodeEntry, NodeLoad, NodeReport, NodeState, NodeVersion, ReplicaEntry, ReplicaLag,
+    RoomInfo, ShardEntry,
 };
 pub use outbox::{Delivery, Outbox, OutboxView, Receipt, StorageError, Unsent};
 pub use proofs::Proven;

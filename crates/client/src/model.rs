@@ -25,6 +25,20 @@ pub struct ClusterMap {
     pub nodes: Vec<NodeEntry>,
 }
 
+/// All that a node says at `GET /v1/cluster`.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[non_exhaustive]
+pub struct NodeReport {
+    /// The cluster as it sees it.
+    #[serde(flatten)]
+    pub map: ClusterMap,
+    /// What it runs; `None` if it is of a release that does not tell, 89fa779 or older.
+    #[serde(flatten)]
+    pub version: Option<NodeVersion>,
+    /// Why it is not ready, if it is not and tells its version.
+    pub not_ready: Option<String>,
+}
+
 /// What a node runs (`GET /v1/cluster`).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]

@@ -25,7 +25,7 @@ impl Client {
     /// # Errors
     /// `not_found`; `bad_request`: the room has no proofs; [`Error::Deadline`].
     pub async fn checkpoint(&self, room: &RoomName) -> Result<String, Error> {
-        let (url, body) = self.get_any(&format!("/v1/rooms/{room}/checkpoint"), &[]).await?;
+        let (url, body) = self.get_any(&format!("/v1/rooms/{}/checkpoint", room.in_path()), &[]).await?;
         String::from_utf8(body.into()).map_err(|error| unreadable(&url, error))
     }
 
@@ -47,7 +47,7 @@ impl Client {
         let mut query =
             vec![("life", life.to_string()), ("size", size.to_string()), ("limit", "250".to_owned())];
         query.extend(from.map(|from| ("from", from.get().to_string())));
-        let page: Page = self.get_json(&format!("/v1/rooms/{room}/proofs"), &query).await?;
+        let page: Page = self.get_json(&format!("/v1/rooms/{}/proofs", room.in_path()), &query).await?;
         Ok(page.items)
     }
 
@@ -66,7 +66,8 @@ impl Client {
             proof: Vec<String>,
         }
         let query = [("life", life.to_string()), ("from", from.to_string()), ("to", to.to_string())];
-        let found: Consistency = self.get_json(&format!("/v1/rooms/{room}/consistency"), &query).await?;
+        let found: Consistency =
+            self.get_json(&format!("/v1/rooms/{}/consistency", room.in_path()), &query).await?;
         Ok(found.proof)
     }
 

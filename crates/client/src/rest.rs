@@ -52,7 +52,7 @@ impl Client {
     /// # Errors
     /// `not_found`, [`Error::Deadline`].
     pub async fn room_info(&self, room: &RoomName) -> Result<RoomInfo, Error> {
-        let (url, body) = self.get_any(&format!("/v1/rooms/{room}"), &[]).await?;
+        let (url, body) = self.get_any(&format!("/v1/rooms/{}", room.in_path()), &[]).await?;
         json(&url, &body)
     }
 
@@ -92,7 +92,7 @@ impl Client {
         let (mut members, mut after) = (Vec::new(), None::<String>);
         loop {
             let query: Vec<_> = after.iter().map(|after| ("after", after.clone())).collect();
-            let (url, body) = self.get_any(&format!("/v1/rooms/{room}/presence"), &query).await?;
+            let (url, body) = self.get_any(&format!("/v1/rooms/{}/presence", room.in_path()), &query).await?;
             match decode_reply_json(CommandKind::Presence, &body) {
                 Ok(Reply::Presence(ok)) => {
                     members.extend(ok.members);
@@ -203,18 +203,18 @@ impl Client {
         json(&url, &self.get(&url).await?)
     }
 
-    /// What that node runs; `None` if it is of a release that does not tell, 89fa779 or older.
+    /// What the node at this URL says of itself and the cluster. With `relay_to`, it asks that node instead.
     ///
     /// # Errors
     /// [`Error::Unreachable`] and the like: nothing is retried.
-    pub async fn version_of(&self, node: &str) -> Result<Option<crate::NodeVersion>, Error> {
-        #[derive(serde::Deserialize)]
-        struct Map {
-            #[serde(flatten)]
-            version: Option<crate::NodeVersion>,
-        }
-        let url = at(&parse_base(node)?, "/v1/cluster", &[]);
-        json(&url, &self.get(&url).await?).map(|map: Map| map.version)
+    pub async fn report_of(
+        &self,
+        node: &str,
+        relay_to: Option<roomkeeper_types::NodeId>,
+    ) -> Result<crate::NodeReport, Error> {
+        let query = relay_to.map(|other| ("node", other.0.to_string()));
+        let url = at(&parse_base(node)?, "/v1/cluster", query.as_slice());
+        json(&url, &self.get(&url).await?)
     }
 
     /// Whether that node says it is ready, and what it says otherwise.
@@ -231,7 +231,7 @@ impl Client {
     /// [`Error::Unreachable`] and the like: nothing is retried.
     pub async fn local_copy(&self, node: &str, room: &RoomName) -> Result<Option<LocalCopy>, Error> {
         let query = [("replica", "local".to_owned())];
-        let url = at(&parse_base(node)?, &format!("/v1/rooms/{room}"), &query);
+        let url = at(&parse_base(node)?, &format!("/v1/rooms/{}", room.in_path()), &query);
         match self.get(&url).await {
             Ok(body) => json(&url, &body).map(Some),
             Err(error) if is_not_found(&error) => Ok(None),
@@ -248,7 +248,8 @@ impl Client {
         command: &Command,
     ) -> Result<Reply, Error> {
         let body = if method == Method::DELETE { Bytes::new() } else { encode_command_json(command) };
-        let (url, body) = self.send_any(method, &format!("/v1/rooms/{room}{what}"), &body).await?;
+        let (url, body) =
+            self.send_any(method, &format!("/v1/rooms/{}{what}", room.in_path()), &body).await?;
         decode_reply_json(command.kind(), &body).map_err(|error| unreadable(&url, error))
     }
 }

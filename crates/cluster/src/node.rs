@@ -117,6 +117,12 @@ impl Node {
         self.shared.contacts.address(node)
     }
 
+    /// Whether nodes of format 2 may be in the cluster.
+    #[must_use]
+    pub fn has_format_2(&self) -> bool {
+        self.shared.meta.state().format() == crate::format::Format::UNMARKED
+    }
+
     /// The cluster's time.
     #[must_use]
     pub fn clock(&self) -> &Clock {

@@ -41,6 +41,9 @@ pub struct GatewayConfig {
     /// How long a client may take to send a request's head, and how long nothing of its body may come.
     #[serde(with = "humantime_serde")]
     pub head_timeout: Duration,
+    /// How long an HTTP connection stays open for its next request. Longer than a load balancer keeps it.
+    #[serde(with = "humantime_serde")]
+    pub keep_alive: Duration,
     /// How long a stopping node takes at most to hand its rooms over and send its clients elsewhere; after that,
     /// how long it waits for its connections to end.
     #[serde(with = "humantime_serde")]
@@ -132,6 +135,7 @@ impl Default for GatewayConfig {
             presence_settling: Duration::from_secs(8),
             write_stall: Duration::from_secs(120),
             head_timeout: Duration::from_secs(10),
+            keep_alive: Duration::from_secs(120),
             drain_timeout: Duration::from_secs(10),
             allowed_origins: Vec::new(),
             max_connections: 65_536,
@@ -185,6 +189,7 @@ impl GatewayConfig {
             ("presence_settling", self.presence_settling, minutes(10)),
             ("write_stall", self.write_stall, minutes(60)),
             ("head_timeout", self.head_timeout, minutes(10)),
+            ("keep_alive", self.keep_alive, minutes(120)),
             ("drain_timeout", self.drain_timeout, minutes(60)),
             ("removed_app_grace", self.removed_app_grace, minutes(60 * 24 * 30)),
         ];

@@ -39,6 +39,11 @@ pub trait Host: Send + Sync + 'static {
         None
     }
 
+    /// Whether nodes of format 2 may be in the cluster.
+    fn has_format_2(&self) -> bool {
+        false
+    }
+
     /// The cluster's time. By default that of this node alone.
     fn clock(&self) -> Clock {
         Clock::default()
@@ -207,6 +212,10 @@ impl Host for cluster::Node {
 
     fn peer_address(&self, node: NodeId) -> Option<String> {
         self.peer_address(node)
+    }
+
+    fn has_format_2(&self) -> bool {
+        self.has_format_2()
     }
 
     fn identity(&self) -> &Identity {

@@ -107,7 +107,8 @@ fn forbidden(text: String) -> Error {
     Error::new(ErrorCode::Forbidden, text)
 }
 
-fn is_of_proxy(name: &HeaderName) -> bool {
+/// Whether a proxy adds this header.
+pub(crate) fn is_of_proxy(name: &HeaderName) -> bool {
     [FORWARDED, VIA].contains(name) || name.as_str().starts_with("x-forwarded-") || name == "x-real-ip"
 }
 

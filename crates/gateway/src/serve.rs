@@ -13,7 +13,7 @@ use futures::future::BoxFuture;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use prometheus_client::registry::Registry;
 use roomkeeper_app::Options as AppOptions;
@@ -27,7 +27,7 @@ use crate::config::GatewayConfig;
 use crate::courier;
 use crate::edge::Edge;
 use crate::host::Host;
-use crate::http::{self, Parameters};
+use crate::http::{self, HeadTimer, Parameters};
 use crate::hub::Hub;
 use crate::identity::Access;
 use crate::limits::Peer;
@@ -250,8 +250,9 @@ async fn serve_connection(edge: Arc<Edge>, connection: Connection, peer: Peer, r
             Ok::<_, Infallible>(answer)
         }
     });
+    let timer = HeadTimer::new(connection.traffic(), edge.config.head_timeout, edge.config.keep_alive);
     let connection = http1::Builder::new()
-        .timer(TokioTimer::new())
+        .timer(timer.clone())
         .header_read_timeout(edge.config.head_timeout)
         .max_buf_size(HTTP_BUFFER)
         .serve_connection(TokioIo::new(connection), service)
@@ -265,7 +266,7 @@ async fn serve_connection(edge: Arc<Edge>, connection: Connection, peer: Peer, r
         }
     };
     if let Err(error) = ended {
-        if error.is_timeout() {
+        if error.is_timeout() && !timer.is_idle() {
             edge.metrics.limited(Limit::HeadTime);
         } else if is_stalled(&error) {
             edge.metrics.limited(Limit::WriteTime);

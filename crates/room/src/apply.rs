@@ -1,12 +1,16 @@
 //! Applying entries: the only place that decides existence, life, dedupe, `expect` and rules.
 
+use std::collections::BTreeSet;
+
 use roomkeeper_sabotage::{self as sabotage, Bug};
+use roomkeeper_types::json::is_same_value;
 use roomkeeper_types::{
     Epoch, LifeId, LogPosition, MessageId, Offset, RoomName, ShardCount, ShardId, Timestamp, UserId, Via,
 };
 
 pub use crate::outcome::{Effect, Outcome, Refusal};
 
+use crate::PayloadKind;
 use crate::app::answers;
 use crate::hash::Digest;
 use crate::open::OpenRoom;
@@ -190,7 +194,14 @@ impl<'r, R: Rows> Applier<'r, R> {
         let (next, options) = match self.overlay.open(slot) {
             Some((room, run)) => {
                 check_life(publish.life, room.life)?;
-                let known = known(room, run, &publish.messages, &self.scratch.digests, stamp.time)?;
+                let known = known(
+                    room,
+                    run,
+                    (&publish.from, publish.via),
+                    &publish.messages,
+                    &self.scratch.digests,
+                    stamp.time,
+                )?;
                 if let Some(known) = known {
                     let (epoch, offsets) = stored(&known).map_err(|_| {
                         let is_held = |place: usize| !matches!(known[place].state, IdState::Stored { .. });
@@ -272,22 +283,32 @@ pub(crate) fn created_with(
     create.filter(|_| life.is_none()).ok_or(Refusal::NotFound)
 }
 
+/// A command is compared with stored data of at most this many times its own size, plus these bytes, so that a small command cannot make
+/// every replica read much. An escape has six times the size of its character.
+const RESPELLED_GROWTH: usize = 8;
+const RESPELLED_EXTRA: usize = 4 << 10;
+
 /// What is known of messages that are to be published or held: `None` if nothing is, else one row per message,
 /// none of them dropped.
 pub(crate) fn known<R: Rows>(
     room: &mut OpenRoom,
     run: &Run<'_, R>,
+    sender: (&UserId, Via),
     messages: &[NewMessage],
     digests: &[Digest],
     now: Timestamp,
 ) -> Result<Option<Vec<IdRow>>, Stop> {
     let mut known = Vec::new();
-    let mut reused = false;
+    let mut reused = BTreeSet::new();
+    let mut budget = messages.iter().map(|new| new.payload.bytes.len()).sum::<usize>() * RESPELLED_GROWTH
+        + RESPELLED_EXTRA;
     for (place, (new, digest)) in messages.iter().zip(digests).enumerate() {
         if let Some(row) = room.known(run, new.id, now)? {
             // Filled up only where something is known, which is seldom.
             known.resize(place, None);
-            reused |= row.digest != *digest;
+            if row.digest != *digest && !is_respelled(room, run, sender, new, &row, &mut budget)? {
+                reused.insert(place);
+            }
             known.push(Some(row));
         }
     }
@@ -295,9 +316,8 @@ pub(crate) fn known<R: Rows>(
         return Ok(None);
     }
     known.resize(messages.len(), None);
-    if reused {
-        let is_reused = |place: usize| known[place].as_ref().is_some_and(|row| row.digest != digests[place]);
-        return Err(Refusal::IdReused(refused(messages, is_reused)).into());
+    if !reused.is_empty() {
+        return Err(Refusal::IdReused(refused(messages, |place| reused.contains(&place))).into());
     }
     if known.iter().any(Option::is_none) {
         return Err(Refusal::PartlyKnown(refused(messages, |place| known[place].is_none())).into());
@@ -308,6 +328,28 @@ pub(crate) fn known<R: Rows>(
         return Err(Refusal::Gone(refused(messages, is_dropped)).into());
     }
     Ok(Some(rows))
+}
+
+/// Whether a message is the known one in another spelling of its JSON. Either way nothing is written, so replicas of format 2, which
+/// compare digests only, keep the same rows. `budget`: stored bytes that may still be compared.
+fn is_respelled<R: Rows>(
+    room: &mut OpenRoom,
+    run: &Run<'_, R>,
+    sender: (&UserId, Via),
+    new: &NewMessage,
+    known: &IdRow,
+    budget: &mut usize,
+) -> Result<bool, RowsError> {
+    if *budget == 0 {
+        return Ok(false);
+    }
+    Ok(room.payload(run, new.id, known.state)?.is_some_and(|first| {
+        *budget = budget.saturating_sub(first.bytes.len());
+        *budget > 0
+            && [first.kind, new.payload.kind] == [PayloadKind::Json; 2]
+            && Digest::of(sender, &first) == known.digest
+            && is_same_value(&first.bytes, &new.payload.bytes)
+    }))
 }
 
 fn refused(messages: &[NewMessage], is_refused: impl Fn(usize) -> bool) -> RefusedIds {

@@ -34,7 +34,14 @@ impl<R: Rows> Applier<'_, R> {
         let (options, share) = match self.overlay.open(slot) {
             Some((room, run)) => {
                 check_life(hold.life, room.life)?;
-                let known = known(room, run, &hold.messages, &self.scratch.digests, stamp.time)?;
+                let known = known(
+                    room,
+                    run,
+                    (&hold.from, Via::Client),
+                    &hold.messages,
+                    &self.scratch.digests,
+                    stamp.time,
+                )?;
                 if let Some(known) = known {
                     return held_before(room, run, &hold, &known);
                 }

@@ -15,7 +15,7 @@ use crate::overlay::{Run, Stamp};
 use crate::retention::Kept;
 use crate::row::{CursorRow, HoldRow, IdRow, IdState, RoomRow, ShareRow, TreeRow};
 use crate::tree::{TreeHash, leaf, leaf_hash, node_hash, subtree};
-use crate::{CursorId, Due, DueKind, HoldId, Item, NewMessage, Rows, RowsError, keys, read};
+use crate::{CursorId, Due, DueKind, HoldId, Item, NewMessage, Payload, Rows, RowsError, keys, read};
 
 /// A room that exists, as the run has left it so far.
 pub(crate) struct OpenRoom {
@@ -35,6 +35,8 @@ pub(crate) struct OpenRoom {
     shares: HashMap<UserId, ShareRow>,
     /// What the run appended, if the room may have to trim it.
     pub(crate) tail: HashMap<Offset, Kept>,
+    /// The messages that the run appended, by publish.
+    appended: Vec<Arc<[Item]>>,
     /// The app's rows that the run wrote, as it left them; `None`: it deleted them.
     pub(crate) app_rows: HashMap<Bytes, Option<Bytes>>,
     /// The last complete subtree of each level that the run made, if the room has proofs.
@@ -53,6 +55,7 @@ impl OpenRoom {
             format_1_cursors: HashMap::new(),
             shares: HashMap::new(),
             tail: HashMap::new(),
+            appended: Vec::new(),
             app_rows: HashMap::new(),
             subtrees: BTreeMap::new(),
         }
@@ -73,6 +76,36 @@ impl OpenRoom {
             known.state = IdState::Dropped;
         }
         Ok(Some(known))
+    }
+
+    /// The data of a known message, unless it was trimmed or dropped.
+    pub(crate) fn payload<R: Rows>(
+        &mut self,
+        run: &Run<'_, R>,
+        id: MessageId,
+        state: IdState,
+    ) -> Result<Option<Payload>, RowsError> {
+        match state {
+            IdState::Stored { offset, .. } if offset >= self.row.first => {
+                if let Some(item) =
+                    self.appended.iter().flat_map(|items| &**items).find(|item| item.offset == offset)
+                {
+                    return Ok(Some(item.payload.clone()));
+                }
+                let key = keys::message(self.life, offset);
+                run.rows
+                    .get(&key)?
+                    .map(|value| Item::decode(&key, offset, &value).map(|item| item.payload))
+                    .transpose()
+            }
+            IdState::Held(hold) => Ok(self
+                .held(run, hold)?
+                .messages
+                .iter()
+                .find(|held| held.id == id)
+                .map(|held| held.payload.clone())),
+            IdState::Stored { .. } | IdState::Dropped => Ok(None),
+        }
     }
 
     /// What stands in the room's rows of a message id.
@@ -233,6 +266,7 @@ impl OpenRoom {
             item
         });
         let items: Arc<[Item]> = items.collect();
+        self.appended.push(items.clone());
         self.changed = true;
         if self.row.options.proofs {
             items.iter().try_for_each(|item| self.add_leaf(run, item))?;

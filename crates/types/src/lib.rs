@@ -5,6 +5,7 @@
 
 mod app;
 mod ids;
+pub mod json;
 mod name;
 mod position;
 mod text;

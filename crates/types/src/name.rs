@@ -74,7 +74,10 @@ macro_rules! name_type {
     };
 }
 
-/// A room's name: 1 to 128 of `A-Z a-z 0-9 . _ ~ : -`, but neither `.` nor `..`; a room local to a user is `~user:name`.
+/// A room's name: 1 to 128 of `A-Z a-z 0-9 . _ ~ : -`, but neither `.` nor `..`.
+///
+/// A user's private room is `~user:name`, in at most 128 bytes. There `user` has any characters of a [`UserId`], with `%25` for `%`
+/// and `%3A` for `:`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RoomName(Arc<str>);
 
@@ -98,6 +101,34 @@ impl RoomName {
     pub fn user(&self) -> Option<&str> {
         let (user, _) = self.0.strip_prefix('~')?.split_once(':')?;
         Some(user)
+    }
+
+    /// What the names of a user's private rooms begin with: `~user:`.
+    #[must_use]
+    pub fn private_prefix(user: &UserId) -> String {
+        format!("~{}:", user.as_str().replace('%', "%25").replace(':', "%3A"))
+    }
+
+    /// Whether it is a private room of this user.
+    #[must_use]
+    pub fn belongs_to(&self, user: &UserId) -> bool {
+        self.0.starts_with(&Self::private_prefix(user))
+    }
+
+    /// Whether it names a user with other characters than those of rooms. Format 2 cannot store such a name.
+    #[must_use]
+    pub fn is_extended(&self) -> bool {
+        self.user().is_some_and(|user| !user.chars().all(is_room_character))
+    }
+
+    /// The name as a segment of a URL's path.
+    #[must_use]
+    pub fn in_path(&self) -> String {
+        let encode = |byte: u8| match char::from(byte) {
+            c if is_room_character(c) => c.to_string(),
+            _ => format!("%{byte:02X}"),
+        };
+        self.0.bytes().map(encode).collect()
     }
 
     /// The cluster's own room, where its nodes record what operators do. It is no user's, although its name looks so: what has rights
@@ -128,8 +159,9 @@ impl RoomName {
         if text.is_empty() || text.len() > Self::MAX_LEN {
             return Err(NameError::RoomLength(text.chars().count()));
         }
-        let allowed = |c: &char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '~' | ':' | '-');
-        if let Some(c) = text.chars().find(|c| !allowed(c)) {
+        let (user, rest) = text.strip_prefix('~').and_then(|text| text.split_once(':')).unwrap_or(("", text));
+        let of_user = user.chars().find(|c| c.is_control());
+        if let Some(c) = of_user.or_else(|| rest.chars().find(|c| !is_room_character(*c))) {
             return Err(NameError::RoomCharacter(c));
         }
         let name = Self(text.into());
@@ -139,6 +171,10 @@ impl RoomName {
         }
         Ok(name)
     }
+}
+
+fn is_room_character(c: char) -> bool {
+    c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '~' | ':' | '-')
 }
 
 impl FromStr for RoomName {
@@ -224,6 +260,20 @@ mod tests {
         }
         assert_eq!("~ann:notes".parse::<RoomName>().unwrap().user(), Some("ann"));
         assert!(AUDIT.parse::<RoomName>().unwrap().is_audit());
+    }
+
+    #[test]
+    fn every_user_has_private_rooms_that_are_nobody_elses() {
+        let users = ["ann", "ann@example.com", "auth0|5f", "Zoë O'Neil/?#", "ann:x", "ann%3Ax"]
+            .map(|it| it.parse().unwrap());
+        for user in &users {
+            let room: RoomName = format!("{}x:notes", RoomName::private_prefix(user)).parse().unwrap();
+            assert_eq!(users.iter().filter(|other| room.belongs_to(other)).collect::<Vec<_>>(), [user]);
+            assert_eq!(room.is_extended(), user.as_str() != "ann");
+        }
+        assert_eq!("~é/%25:a".parse::<RoomName>().unwrap().in_path(), "~%C3%A9%2F%2525:a");
+        assert_eq!("~ann:a@b".parse::<RoomName>(), Err(NameError::RoomCharacter('@')));
+        assert_eq!("~a\nb:c".parse::<RoomName>(), Err(NameError::RoomCharacter('\n')));
     }
 
     #[test]

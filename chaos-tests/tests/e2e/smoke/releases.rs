@@ -326,12 +326,21 @@ impl Opened {
         for (_, format) in [("324a01a", 3), ("89fa779", 2)].iter().filter(|it| self.name.contains(it.0)) {
             self.expect(&before, &json!({ "format": format }));
         }
+        let create = async || {
+            let client = self.client("ann@example.com");
+            self.ask_at(&client, Method::PUT, "/v1/rooms/~ann@example.com:notes", &Value::Null).await
+        };
+        if before["format"] == 2 {
+            let refused = create().await.body.to_string();
+            assert!(refused.contains("upgrade finish"), "format 2 cannot store this name: {refused}");
+        }
         let finished = self.admin.send(Method::POST, "/v1/upgrade", String::new()).await.unwrap();
         assert_eq!(finished.status, 200, "{}: {}", self.name, finished.body);
         for client in &self.clients {
             let map = client.get("/v1/cluster").await.unwrap().body;
             self.expect(&map, &json!({ "format": before["newest_format"] }));
         }
+        assert_eq!(create().await.code(), "", "{}", self.name);
     }
 
     async fn delete_room(&self) {

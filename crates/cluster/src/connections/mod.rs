@@ -9,6 +9,7 @@ mod door;
 mod encryption;
 mod files;
 mod lookup;
+mod relay;
 mod stream;
 
 #[cfg(test)]
@@ -36,6 +37,7 @@ pub use door::Door;
 pub use encryption::Encryption;
 pub use files::{FileBudget, TooFewFiles, raise_file_limit};
 pub use lookup::look_up;
+pub(crate) use relay::RELAY_MAGIC;
 pub use stream::Connection;
 
 /// A listener of a node.
@@ -293,7 +295,7 @@ impl Connections {
         Ok(Taken(Arc::new(Place { shared, port: Port::Client, number: 0, party })))
     }
 
-    /// Connects to the client port of another node, to relay to it for a client.
+    /// Connects to a port of another node, to relay to it for a client.
     ///
     /// # Errors
     /// There is no place or no connection, or the node is not who it should be: [`roomkeeper_tls::explain`] tells.
@@ -305,24 +307,25 @@ impl Connections {
         if is_encrypted { connection.check(&self.encryption.roots, host).await } else { Ok(connection) }
     }
 
-    /// Connects to the peer port of another node, to relay to it for a client. `None`: one of the two has no certificate, so that the
-    /// node is reached at its client port.
+    /// Connects to the peer port of another node, to relay to it for a client. `None`: that node takes no relay there without a
+    /// certificate, as one of format 2 does not.
     ///
     /// # Errors
     /// As [`Connections::connect`].
     pub async fn connect_to_node(&self, address: &str) -> io::Result<Option<Connection>> {
-        let Some(certificate) = &self.credentials.certificate else { return Ok(None) };
-        let place = self.relay().map_err(io::Error::other)?;
         let parts = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
         let (host, port) = parts.ok_or_else(|| io::Error::other("its peer address is not host:port"))?;
-        let tcp = connect_to_any(&look_up(host.trim_matches(['[', ']']), port).await?).await?;
-        tcp.set_nodelay(true)?;
-        let connection = Connection::new(tcp, place, None);
-        match connection.join(certificate, address, Protocol::Relay).await {
-            Ok(connection) => Ok(Some(connection)),
-            Err(error) if self.credentials.has_no_certificate(address, &error) => Ok(None),
-            Err(error) => Err(error),
+        let connect = || self.connect(host.trim_matches(['[', ']']), port, false);
+        if let Some(certificate) = &self.credentials.certificate {
+            match connect().await?.join(certificate, address, Protocol::Relay).await {
+                Err(error) if self.credentials.has_no_certificate(address, &error) => {}
+                joined => return joined.map(Some),
+            }
         }
+        let mut connection = connect().await?;
+        let is_admitted =
+            connection.ask_to_relay(self.credentials.secret.as_deref().unwrap_or_default()).await?;
+        Ok(is_admitted.then_some(connection))
     }
 
     /// Whether another node may relay over it: where all nodes have certificates, only if it has shown one.

@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::enrol::issue;
-use crate::connections::{Connection, Connections, Door, Party};
+use crate::connections::{Connection, Connections, Door, Party, RELAY_MAGIC};
 use crate::events::{Event, EventKind, Events};
 use crate::node::Shared;
 use crate::pings::{PING_MAGIC, Pings};
@@ -107,10 +107,10 @@ impl PeerPort {
     }
 
     /// Hands the connection to whom it is for.
-    async fn sort(&self, connection: Connection, from: SocketAddr) -> io::Result<()> {
+    async fn sort(&self, mut connection: Connection, from: SocketAddr) -> io::Result<()> {
         let credentials = self.connections.credentials();
         let mut first = [0; PING_MAGIC.len()];
-        let is_ping = loop {
+        let magic = loop {
             let seen = connection.tcp().peek(&mut first).await?;
             if seen == 0 {
                 return Ok(());
@@ -118,11 +118,9 @@ impl PeerPort {
             if credentials.certificate_for(first[0]).is_some() {
                 return self.sort_encrypted(connection, from).await;
             }
-            if first[..seen] != PING_MAGIC[..seen] {
-                break false;
-            }
-            if seen == PING_MAGIC.len() {
-                break true;
+            let magic = [PING_MAGIC, RELAY_MAGIC].into_iter().find(|magic| magic.starts_with(&first[..seen]));
+            if magic.is_none() || seen == first.len() {
+                break magic;
             }
             tokio::time::sleep(PEEK_PAUSE).await;
         };
@@ -130,7 +128,23 @@ impl PeerPort {
             // Raft's service tells it what it lacks.
             self.tell_refusal(from, "it shows no certificate");
         }
-        if is_ping { self.pings.receive(connection).await } else { self.hand_over(connection).await }
+        match magic {
+            Some(PING_MAGIC) => self.pings.receive(connection).await,
+            Some(_) => {
+                connection.admit_relay(credentials).await?;
+                self.pass_relay(connection, from)
+            }
+            None => self.hand_over(connection).await,
+        }
+    }
+
+    fn pass_relay(&self, connection: Connection, from: SocketAddr) -> io::Result<()> {
+        connection.place().authenticated(Party::Relay).map_err(io::Error::other)?;
+        connection.limit_unsent()?;
+        if self.relays.try_send((connection, from)).is_err() {
+            tracing::debug!(%from, "a relay was turned away: too many wait, or clients are not served yet");
+        }
+        Ok(())
     }
 
     async fn sort_encrypted(&self, connection: Connection, from: SocketAddr) -> io::Result<()> {
@@ -153,14 +167,7 @@ impl PeerPort {
         }
         match protocol {
             Some(Protocol::Ping) => self.pings.receive(connection).await,
-            Some(Protocol::Relay) => {
-                connection.place().authenticated(Party::Relay).map_err(io::Error::other)?;
-                connection.limit_unsent()?;
-                if self.relays.try_send((connection, from)).is_err() {
-                    tracing::debug!(%from, "a relay was turned away: too many wait, or clients are not served yet");
-                }
-                Ok(())
-            }
+            Some(Protocol::Relay) => self.pass_relay(connection, from),
             Some(Protocol::Enrol | Protocol::Renew) => match self.node.upgrade() {
                 Some(node) => issue(&node, connection, from).await,
                 None => Ok(()),

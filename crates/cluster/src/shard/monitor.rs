@@ -160,7 +160,7 @@ fn take(
         store,
         local.stamps.clone(),
         &shared.tuning,
-        shared.space.clone(),
+        (shared.space.clone(), shared.meta.states()),
     );
     let me = shared.identity.node;
     if !shared.table.hold(me, ownership.clone()) {

@@ -6,10 +6,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use roomkeeper_consensus::{Role, Status};
-use roomkeeper_room::Command;
+use roomkeeper_room::{Command, Outcome, Refusal};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_storage::ReplicaStore;
 use roomkeeper_types::{Epoch, ShardId, Timestamp};
+use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -17,6 +18,8 @@ use super::Completion;
 use super::batcher::{Batcher, Queue, ShardGroup};
 use super::stamps::Stamps;
 use crate::config::Tuning;
+use crate::format::Format;
+use crate::meta::MetaState;
 use crate::space::Space;
 
 /// Why a command got no outcome.
@@ -50,6 +53,8 @@ struct Inner {
     ended: CancellationToken,
     until: Until,
     read_timeout: Duration,
+    /// For the cluster's format.
+    meta: watch::Receiver<Arc<MetaState>>,
 }
 
 /// The condition for ownership: this replica leads, an entry of its own term is applied, and a quorum was heard not too
@@ -74,7 +79,7 @@ impl Ownership {
         store: ReplicaStore,
         stamps: Arc<Stamps>,
         tuning: &Tuning,
-        space: Arc<Space>,
+        (space, meta): (Arc<Space>, watch::Receiver<Arc<MetaState>>),
     ) -> (Self, Batcher) {
         let ended = CancellationToken::new();
         let (queue, batcher) =
@@ -82,7 +87,8 @@ impl Ownership {
         let until = Until::new(until);
         let read_timeout = tuning.answer_timeout;
         let begun = Instant::now();
-        let inner = Inner { shard, epoch, begun, group, store, stamps, queue, ended, until, read_timeout };
+        let inner =
+            Inner { shard, epoch, begun, group, store, stamps, queue, ended, until, read_timeout, meta };
         (Self { inner: Arc::new(inner) }, batcher)
     }
 
@@ -131,6 +137,12 @@ impl Ownership {
     ///
     /// If this future is dropped before it returns, the command is not queued and `done` is not called.
     pub async fn submit(&self, command: Command, done: Completion) {
+        if command.has_extended_name() && self.inner.meta.borrow().format() < Format::EXTENDED_NAMES {
+            let why = "a private room of a user with such a name needs format 3: an operator has to run `roomkeeper upgrade finish`";
+            // Not on the caller's stack.
+            tokio::spawn(async move { done.complete(Ok(Outcome::Refused(Refusal::Malformed(why)))) });
+            return;
+        }
         self.inner.queue.submit(command, done).await;
     }
 

@@ -81,7 +81,7 @@ impl Ownerships {
             store,
             Arc::default(),
             &tuning,
-            Arc::default(),
+            (Arc::default(), tokio::sync::watch::channel(Arc::default()).1),
         )
         .0
     }

@@ -203,8 +203,10 @@ async fn publish(edge: &Arc<Edge>, to: &RoomName, identity: Identity, publish: P
             LocalRoom::new(edge.clone(), owned, to.clone()).publish(&identity, publish).await.map(drop)
         }
         Route::Elsewhere(owner) => {
-            let (path, body) =
-                (format!("/v1/rooms/{to}/messages"), encode_command_json(&Command::Publish(publish)));
+            let (path, body) = (
+                format!("/v1/rooms/{}/messages", to.in_path()),
+                encode_command_json(&Command::Publish(publish)),
+            );
             send(edge, &owner, (path, to), identity, body).await
         }
         Route::Electing(_) => Err(failure::no_owner()),

@@ -3,6 +3,7 @@
 mod answer;
 mod commands;
 mod deliver;
+mod keep_alive;
 mod proofs;
 mod redirect;
 mod request;
@@ -12,5 +13,6 @@ mod show;
 mod sign_in;
 mod sockets;
 
+pub(crate) use keep_alive::HeadTimer;
 pub use router::Parameters;
 pub(crate) use router::{admin, client, health, word_refusal};

@@ -34,6 +34,8 @@ pub(crate) struct Ask {
     pub(crate) origin: bool,
     /// It has an `Authorization`, which clients drop on a redirect to another port.
     pub(crate) authorization: bool,
+    /// It came through a proxy, so the client may not reach the nodes themselves.
+    pub(crate) proxied: bool,
     /// Another node relays it, and has kept the limits of its client.
     pub(crate) relayed: bool,
     /// It claims to be relayed, but no node vouches for it. It is never relayed, as a mistake in the cluster's
@@ -68,6 +70,7 @@ pub(crate) fn decide(ask: Ask) -> Way {
         (Some(RouteMode::Redirect), _) => Way::Redirect,
         (Some(RouteMode::Proxy), _) => Way::Proxy,
         (Some(RouteMode::Frame), true) => Way::Frame,
+        (None, _) if ask.proxied => Way::Proxy,
         (None, true) if ask.origin => Way::Frame,
         (None, true) => Way::Redirect,
         // Plain HTTP has no frames, and takes its default.
@@ -100,6 +103,10 @@ pub(crate) async fn place(
     match edge.whereabouts.route(room, ask.relayed, stale, deadline).await {
         Route::Owned(owned) => Place::Here(owned),
         elsewhere if ask.relayed => Place::Misdirected(elsewhere),
+        // Both advertise a load balancer, so a redirect would lead back there.
+        Route::Elsewhere(owner) if !ask.unproven && owner.url == edge.host.identity().client_url => {
+            Place::There(owner, Way::Proxy)
+        }
         Route::Elsewhere(owner) => Place::There(owner, decide(ask)),
         Route::Electing(_) => Place::Nowhere,
     }
@@ -124,7 +131,9 @@ impl Query {
                 "route" => query.mode = Some(mode(value)?),
                 "hops" => {
                     let expected = || Error::bad_request("hops: expected a whole number, 0 or more");
-                    query.hops = value.parse().map_err(|_| expected())?;
+                    query.hops = roomkeeper_types::json::whole_number(value)
+                        .and_then(|hops| hops.try_into().ok())
+                        .ok_or_else(expected)?;
                 }
                 _ => {}
             }
@@ -228,6 +237,9 @@ mod tests {
             (named(plain, RouteMode::Proxy), Way::Proxy),
             (named(plain, RouteMode::Frame), Way::Redirect),
             (named(browser(plain), RouteMode::Frame), Way::Proxy),
+            (Ask { proxied: true, ..plain }, Way::Proxy),
+            (Ask { proxied: true, ..browser(socket) }, Way::Proxy),
+            (Ask { proxied: true, ..named(plain, RouteMode::Redirect) }, Way::Redirect),
             (Ask { hops: 3, ..plain }, Way::Redirect),
             (Ask { hops: 4, ..plain }, Way::Proxy),
             (Ask { hops: 4, ..named(socket, RouteMode::Frame) }, Way::Proxy),

@@ -95,6 +95,7 @@ pub(crate) fn ask(parts: &request::Parts, caller: &Caller) -> Result<Ask, Error>
         hops: query.hops,
         origin: parts.headers.contains_key(ORIGIN),
         authorization: parts.headers.contains_key(AUTHORIZATION),
+        proxied: parts.headers.keys().any(crate::origins::is_of_proxy),
         relayed: caller.is_relay(),
         unproven: matches!(caller, Caller::Unproven | Caller::Untimely),
     })
@@ -105,9 +106,23 @@ pub(crate) fn ask(parts: &request::Parts, caller: &Caller) -> Result<Ask, Error>
 /// # Errors
 /// `bad_request`: one of them is not what it should be.
 pub(crate) fn query<T: DeserializeOwned>(uri: &Uri) -> Result<T, Error> {
-    let read = AxumQuery::<T>::try_from_uri(uri);
+    let read = AxumQuery::<T>::try_from_uri(uri)
+        .or_else(|error| with_integers(uri).and_then(|uri| AxumQuery::try_from_uri(&uri).ok()).ok_or(error));
     read.map(|AxumQuery(query)| query)
         .map_err(|error| Error::bad_request(format!("query: {}", error.body_text())))
+}
+
+/// The URI with whole numbers such as `2.0` as integers, in the parameters that are numbers.
+fn with_integers(uri: &Uri) -> Option<Uri> {
+    const NUMBERS: [&str; 8] = ["node", "from", "to", "last", "limit", "size", "page", "timeout_ms"];
+    let AxumQuery(pairs) = AxumQuery::<Vec<(String, String)>>::try_from_uri(uri).ok()?;
+    let texts = uri.query()?.split('&').filter(|text| !text.is_empty());
+    let rewritten =
+        texts.zip(pairs).map(|(text, (name, value))| match roomkeeper_types::json::whole_number(&value) {
+            Some(whole) if NUMBERS.contains(&name.as_str()) => format!("{name}={whole}"),
+            _ => text.to_owned(),
+        });
+    format!("/?{}", rewritten.collect::<Vec<_>>().join("&")).parse().ok()
 }
 
 /// The life that a request names.

@@ -180,6 +180,7 @@ fn admit(edge: &Edge, parts: &request::Parts, now: Instant) -> Result<(), Error>
 pub(crate) fn parameters(method: &Method, path: &str) -> &'static [&'static str] {
     let method = if *method == Method::HEAD { &Method::GET } else { method };
     match (method, path) {
+        (&Method::GET, "/v1/cluster") => &["node"],
         // `shards` is sent by other nodes.
         (&Method::GET, ROOMS) => &["prefix", "after", "limit", "page", "shards"],
         (&Method::GET, ROOM) => &["life", "replica"],

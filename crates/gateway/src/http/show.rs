@@ -1,13 +1,15 @@
 //! What is shown of nodes and rooms: health, `/v1/cluster`, `GET /v1/rooms`, `/v1/rooms/{room}` and its cursors.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::Response;
-use http::StatusCode;
-use roomkeeper_auth::Action;
-use roomkeeper_cluster::process_id;
+use bytes::Bytes;
+use http::{HeaderMap, Method, StatusCode};
+use roomkeeper_auth::{Action, Behalf};
+use roomkeeper_cluster::{ClusterMap, process_id};
 use roomkeeper_protocol::{Command, Commit, Error, ErrorCode, Reply, RoomRef, Rooms, validate};
 use roomkeeper_room::{CursorId, RoomOptions, read};
 use roomkeeper_types::{ClusterId, Epoch, NodeId, Offset, ReplicaId, RoomName, ShardId};
@@ -19,9 +21,13 @@ use super::deliver::Delivery;
 use super::request::{RoomRequest, ask, life, param, query};
 use crate::edge::Edge;
 use crate::failure;
-use crate::host::Route;
+use crate::host::{Owner, Route};
 use crate::identity::check;
+use crate::relay::{Answer, Forwarded};
 use crate::room::{Cursor, LocalRoom, list_rooms, merge, own_rooms};
+
+/// Longest wait for another node's map: shorter than `roomkeeper status` waits for this one.
+const MAP_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 #[derive(Serialize)]
 struct Health {
@@ -31,8 +37,22 @@ struct Health {
     reason: Option<String>,
 }
 
+/// The map, and why the node that answers is not ready, if it is not.
+#[derive(Serialize)]
+struct MapBody {
+    #[serde(flatten)]
+    map: ClusterMap,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    not_ready: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct MapQuery {
+    node: Option<NodeId>,
+}
+
 /// `GET /v1/cluster` for clients: every authenticated client may see it. Where only operators connect to is shown
-/// to tokens with a role.
+/// to tokens with a role. With `?node=`, that node answers, for those who reach the cluster at one address only.
 pub(crate) async fn map_for_clients(
     State(edge): State<Arc<Edge>>,
     request: Request,
@@ -40,12 +60,38 @@ pub(crate) async fn map_for_clients(
     let (parts, _) = request.into_parts();
     let identity = edge.access.of_request(&parts, &edge.caller(&parts))?;
     let mut map = edge.host.map();
+    let MapQuery { node } = query(&parts.uri)?;
+    if let Some(node) = node.filter(|node| *node != map.node) {
+        return Ok(map_of(&edge, &map, node, parts.headers).await?);
+    }
     if edge.access.is_token_needed() && identity.role().is_none() {
         for node in &mut map.nodes {
             (node.peer, node.admin) = (None, None);
         }
     }
-    Ok(json(StatusCode::OK, &map))
+    Ok(json(StatusCode::OK, &MapBody { map, not_ready: readiness(&edge).err() }))
+}
+
+/// Relays the request for the map to another node.
+async fn map_of(edge: &Edge, map: &ClusterMap, node: NodeId, headers: HeaderMap) -> Result<Response, Error> {
+    let entry = map.nodes.iter().find(|entry| entry.node == node);
+    let entry =
+        entry.ok_or_else(|| Error::new(ErrorCode::NotFound, format!("{} knows no node {node}", map.node)))?;
+    let to = Owner { shard: ShardId(0), node, url: entry.url.clone(), epoch: Epoch::default() };
+    let path = "/v1/cluster".to_owned();
+    let request =
+        Forwarded { method: Method::GET, path, headers, body: Bytes::new(), behalf: Behalf::Client };
+    let why = match edge.peers.send(&to, &request, MAP_TIMEOUT).await {
+        Ok(Answer::Final(answer)) => return Ok(answer),
+        Ok(Answer::Misdirected(_)) => "it refused the request".to_owned(),
+        Err(error) => error.to_string(),
+    };
+    Err(Error::new(ErrorCode::Unavailable, format!("{} does not reach {node}: {why}", map.node)))
+}
+
+fn readiness(edge: &Edge) -> Result<(), String> {
+    let stops = edge.draining.has_begun() || edge.stop.is_cancelled();
+    if stops { Err("draining".to_owned()) } else { edge.host.ready() }
 }
 
 /// `GET /v1/cluster`: nodes and shards, enough for a client to find rooms by itself.
@@ -70,9 +116,7 @@ pub(crate) async fn alive(State(edge): State<Arc<Edge>>) -> Response {
 
 /// `GET /readyz`: there is a quorum, the owners of all shards are known, and the node is not about to stop.
 pub(crate) async fn ready(State(edge): State<Arc<Edge>>) -> Response {
-    let stops = edge.draining.has_begun() || edge.stop.is_cancelled();
-    let ready = if stops { Err("draining".to_owned()) } else { edge.host.ready() };
-    match ready {
+    match readiness(&edge) {
         Ok(()) => json(StatusCode::OK, &Health { status: "ready", reason: None }),
         Err(reason) => {
             json(StatusCode::SERVICE_UNAVAILABLE, &Health { status: "not ready", reason: Some(reason) })

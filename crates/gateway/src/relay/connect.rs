@@ -1,4 +1,5 @@
-//! Connections to other nodes: to their peer ports, where nodes know each other by certificate, else to their client ports.
+//! Connections to other nodes: to their peer ports. A client URL may lead to a load balancer, or nowhere from here, so it is
+//! used only for a node of format 2 without a certificate, and where the host has no peer ports.
 
 use std::io;
 use std::pin::Pin;
@@ -34,10 +35,12 @@ impl Connector {
     /// # Errors
     /// There is no place or no connection, or the node is not who it should be: [`roomkeeper_tls::explain`] tells.
     pub(super) async fn connect(&self, node: NodeId, url: &Uri) -> io::Result<cluster::Connection> {
-        if let Some(address) = self.host.peer_address(node)
-            && let Some(connection) = self.connections.connect_to_node(&address).await?
-        {
-            return Ok(connection);
+        if let Some(address) = self.host.peer_address(node) {
+            match self.connections.connect_to_node(&address).await? {
+                Some(connection) => return Ok(connection),
+                None if self.host.has_format_2() => {}
+                None => return Err(io::Error::other("its peer port refused the relay")),
+            }
         }
         let is_encrypted = url.scheme() == Some(&Scheme::HTTPS) || url.scheme_str() == Some("wss");
         let host = url.host().ok_or_else(|| io::Error::other("its client URL names no host"))?;

@@ -132,6 +132,32 @@ async fn size_above_its_limit_is_refused_and_counted_by_which_it_was() {
     }
 }
 
+/// A load balancer keeps its connections for 60 to 90 s.
+#[tokio::test(start_paused = true)]
+async fn connection_waits_long_for_its_next_request_but_not_for_the_rest_of_a_head() {
+    let (_cluster, node) = one_node_with(|_| {}).await;
+    for (then, closed_after) in [("", 120), ("GET /he", 10)] {
+        let mut tcp = TcpStream::connect(node.url.strip_prefix("http://").unwrap()).await.unwrap();
+        for pause in [0, 100] {
+            tokio::time::sleep(Duration::from_secs(pause)).await;
+            tcp.write_all(b"GET /healthz HTTP/1.1\r\nhost: localhost\r\n\r\n").await.unwrap();
+            let mut answer = Vec::new();
+            while !answer.ends_with(b"}") {
+                assert_ne!(tcp.read_buf(&mut answer).await.unwrap(), 0, "closed after {pause} s");
+            }
+        }
+        tcp.write_all(then.as_bytes()).await.unwrap();
+        let begun = tokio::time::Instant::now();
+        tcp.read_to_end(&mut Vec::new()).await.unwrap();
+        assert_eq!(begun.elapsed().as_secs_f64().round(), f64::from(closed_after));
+    }
+    assert_eq!(
+        node.scrape().value("limited_total{limit=\"head_time\"}"),
+        1.0,
+        "an idle connection is no offender"
+    );
+}
+
 /// Clients that send a head byte by byte, or nothing at all.
 #[tokio::test(start_paused = true)]
 async fn head_that_is_not_there_in_time_ends_its_connection() {

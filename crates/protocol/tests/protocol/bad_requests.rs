@@ -69,7 +69,7 @@ fn frame_above_the_limit_is_too_large() {
 
 #[test]
 fn id_that_is_none_is_refused_under_zero() {
-    for id in ["0", "-1", "4294967296", "1.0", "1e3", "\"7\"", "null", "true", "[7]", "99999999999999999999"]
+    for id in ["0", "-1", "4294967296", "1.5", "1e-3", "\"7\"", "null", "true", "[7]", "99999999999999999999"]
     {
         refused(
             &format!(r#"{{"id": {id}, "leave": {{}}}}"#),

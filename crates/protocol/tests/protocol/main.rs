@@ -11,3 +11,4 @@ mod never_panics;
 mod readable_data;
 mod round_trip;
 mod tolerance;
+mod whole_numbers;

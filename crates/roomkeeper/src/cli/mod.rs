@@ -74,7 +74,7 @@ pub(crate) fn http(roots: &Roots) -> reqwest::ClientBuilder {
 /// The URL of a path at an admin address, which is `host:port`, or `https://host:port` where it needs TLS.
 pub(crate) fn admin_url(address: &str, path: &str) -> String {
     let scheme = if address.contains("://") { "" } else { "http://" };
-    format!("{scheme}{address}{path}")
+    format!("{scheme}{}{path}", address.trim_end_matches('/'))
 }
 
 /// The subprotocol to speak.
@@ -178,14 +178,17 @@ impl ConnectArgs {
         Client::new(ClientConfig { user: Some(user), ..self.config() })
     }
 
-    /// The cluster, and the settings of a client that starts at any of its nodes, not only at those that were named.
+    /// The cluster, and the settings of a client that starts at any of its nodes that is reached from here, not only at those that were named.
     ///
     /// # Errors
     /// Those of [`ConnectArgs::map`].
     pub(crate) async fn all_nodes(&self) -> Result<(ClusterMap, ClientConfig), Error> {
         let (map, mut config) = (self.map().await?, self.config());
-        for node in &map.nodes {
-            if !config.urls.contains(&node.url) {
+        let client = Client::new(ClientConfig { connect_timeout: ADMIN_CONNECT, ..self.config() })?;
+        let answers =
+            futures::future::join_all(map.nodes.iter().map(|node| client.cluster_map_of(&node.url))).await;
+        for (node, answer) in map.nodes.iter().zip(answers) {
+            if answer.is_ok_and(|other| other.cluster == map.cluster) && !config.urls.contains(&node.url) {
                 config.urls.push(node.url.clone());
             }
         }

@@ -146,6 +146,11 @@ const GATEWAY: &[(&str, Kind, &str)] = &[
         "How long a client may take to send a request's head, and how long nothing of its body may come.",
     ),
     (
+        "keep_alive",
+        Kind::Text,
+        "How long an HTTP connection stays open for its next request. Longer than a load balancer keeps it.",
+    ),
+    (
         "drain_timeout",
         Kind::Text,
         "How long a stopping node takes at most to hand its rooms over, then to end its connections.",

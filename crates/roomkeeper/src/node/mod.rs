@@ -334,12 +334,17 @@ impl AdminArgs {
         let addresses: BTreeSet<String> = addresses.into_iter().collect();
         let http = connect.operator(PATIENCE).await?;
         let mut troubles = Vec::new();
-        for address in addresses {
+        // A load balancer may serve the admin ports below the clients' URL (`docs/operations.md`).
+        let below = connect.urls.iter().filter(|url| self.admin.is_empty() && url.starts_with("http"));
+        let below = below.map(|url| format!("{}/admin", url.trim_end_matches('/')));
+        for address in addresses.iter().cloned().chain(below) {
+            let is_guess = !addresses.contains(&address);
             let request = http.request(method.clone(), admin_url(&address, path));
             let request = if method == Method::GET { request } else { request.json(body) };
             let sent = request.send().await;
             let answer = match sent {
                 Ok(answer) => answer,
+                Err(_) if is_guess => continue,
                 Err(error) => {
                     let why = explain(&error, "those that this system trusts, or --ca names");
                     let why = why.unwrap_or_else(|| error.to_string());
@@ -351,6 +356,7 @@ impl AdminArgs {
             match (status, admin_answer(answer).await) {
                 (_, Ok(answer)) => return Ok(Ok(answer.bytes().await?)),
                 (StatusCode::CONFLICT, Err(why)) => return Ok(Err(why)),
+                (StatusCode::NOT_FOUND, Err(_)) if is_guess => {}
                 (_, Err(why)) => troubles.push(format!("{address}: {why}")),
             }
         }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use clap::Args;
-use futures::future::{join_all, join4};
+use futures::future::{join_all, join3};
 pub(crate) use picture::{NodeState, Picture};
 use roomkeeper_client::protocol::ErrorCode;
 use roomkeeper_client::types::{ClusterId, NodeId};
@@ -70,6 +70,8 @@ pub(crate) struct View {
     pub(super) version: Option<NodeVersion>,
     /// Whether it asks clients for a token. `None`: it did not say.
     pub(super) asks_for_token: Option<bool>,
+    /// Why it is not reached at its own URL from here, if another node had to ask it.
+    pub(super) detour: Option<String>,
     /// The cluster of the node that answers at its URL, if that is another cluster.
     pub(super) other_cluster: Option<ClusterId>,
 }
@@ -91,8 +93,31 @@ pub(crate) async fn ask_everyone(connect: &ConnectArgs) -> Result<Vec<View>, Err
         urls.iter().zip(maps).filter_map(|(url, map)| Some((url.as_str(), map.ok()?))).collect();
     let first = displaced_cluster(&named).cloned().unwrap_or(first);
     let cluster = first.cluster;
+    let entry = named.iter().find(|(_, map)| map.cluster == cluster).map(|(url, _)| *url);
     let nodes = known_nodes(named, first);
-    let asked = join_all(nodes.iter().map(|node| ask(&client, cluster, node))).await;
+    let ask_somehow = async |node: &NodeEntry| {
+        let direct = ask(&client, cluster, node).await;
+        // Behind a shared URL, each of the direct requests may have met another node.
+        let is_shared = nodes.iter().any(|other| other.node != node.node && other.url == node.url);
+        let detour = match &direct.0.map {
+            _ if direct.0.other_cluster.is_some() => return direct,
+            _ if is_shared => "other nodes advertise the same URL".to_owned(),
+            Ok(_) => return direct,
+            Err(why) => why.clone(),
+        };
+        let Some(entry) = entry else { return direct };
+        match client.report_of(entry, Some(node.node)).await {
+            Ok(report) if report.map.node == Some(node.node) && report.map.cluster == cluster => {
+                let (map, ready) = (Ok(report.map), report.not_ready.map_or(Ok(()), Err));
+                (View { map, ready, version: report.version, detour: Some(detour), ..direct.0 }, None)
+            }
+            Err(error) if is_shared && direct.0.map.is_err() => {
+                (View { map: Err(reason(&error)), ..direct.0 }, direct.1)
+            }
+            _ => direct,
+        }
+    };
+    let asked = join_all(nodes.iter().map(ask_somehow)).await;
     let (views, distrust): (Vec<View>, Vec<Option<Error>>) = asked.into_iter().unzip();
     match distrust.into_iter().collect::<Option<Vec<Error>>>().and_then(|all| all.into_iter().next()) {
         Some(error) => Err(error),
@@ -145,23 +170,17 @@ fn starting_node(node: NodeId, url: &str) -> NodeEntry {
 async fn ask(client: &Client, cluster: ClusterId, node: &NodeEntry) -> (View, Option<Error>) {
     let stranger = client.with_token(None);
     let url = &node.url;
-    let asked = join4(
-        client.cluster_map_of(url),
-        client.version_of(url),
-        client.ready(url),
-        stranger.cluster_map_of(url),
-    );
-    let (map, version, ready, for_stranger) = asked.await;
+    let (report, ready, for_stranger) =
+        join3(client.report_of(url, None), client.ready(url), stranger.cluster_map_of(url)).await;
+    let version = report.as_ref().ok().and_then(|report| report.version.clone());
+    let map = report.map(|report| report.map);
     let distrust = map.as_ref().err().filter(|error| matches!(error, Error::Insecure { .. })).cloned();
     let view = View {
         node: node.clone(),
         other_cluster: map.as_ref().ok().map(|map| map.cluster).filter(|other| *other != cluster),
-        map: version
-            .clone()
-            .and(map)
-            .map_err(|error| reason(&error))
-            .and_then(|map| told_by((cluster, node.node), map)),
-        version: version.ok().flatten(),
+        map: map.map_err(|error| reason(&error)).and_then(|map| told_by((cluster, node.node), map)),
+        version,
+        detour: None,
         ready: ready.map_err(|error| reason(&error)),
         asks_for_token: match for_stranger {
             Ok(_) => Some(false),
@@ -229,6 +248,14 @@ fn show(picture: &Picture, all_shards: bool) {
     print::show(&nodes);
     for node in &picture.nodes {
         node.warnings.iter().for_each(|warning| println!("\nWARNING: {}: {warning}", node.node));
+    }
+    for node in &picture.nodes {
+        if let Some(why) = &node.detour {
+            println!(
+                "\n{} was asked through another node, as {} does not lead to it from here: {why}",
+                node.node, node.url
+            );
+        }
     }
     if let Some(format) = picture.format_to_finish() {
         println!(
@@ -424,6 +451,20 @@ fn first_step(picture: &Picture) -> Option<String> {
     }
     if picture.is_served() {
         return None;
+    }
+    let (unreached, dead): (Vec<_>, Vec<_>) =
+        picture.nodes.iter().filter(|node| !node.answers).partition(|node| !node.seen_by.is_empty());
+    if !unreached.is_empty() {
+        let dead = if dead.is_empty() {
+            String::new()
+        } else {
+            format!(", and start {} again", list(dead.iter().map(|it| &it.node)))
+        };
+        return Some(format!(
+            "This command does not reach {}, but other nodes do, so the cluster may be better than shown. First run the command again, \
+             or from a machine that reaches the nodes' URLs{dead}",
+            list(unreached.iter().map(|it| &it.node))
+        ));
     }
     let recover = if picture.meta_has_majority { "shards" } else { "meta" };
     let silent = list(picture.nodes.iter().filter(|node| !node.answers).map(|node| &node.node));

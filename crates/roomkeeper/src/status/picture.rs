@@ -53,6 +53,9 @@ pub(crate) struct NodeState {
     /// The cluster of the node that answers at its URL instead, if that is another cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) other_cluster: Option<ClusterId>,
+    /// Why its URL does not lead to it from here, if it answered through another node.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) detour: Option<String>,
     /// Nodes that answered and count it as alive.
     pub(crate) seen_by: Vec<NodeId>,
     /// Shards it owns.
@@ -229,6 +232,7 @@ fn judge_node(view: &View, maps: &[(NodeId, &ClusterMap)], shards: &[ShardState]
         warnings: view.map.as_ref().map(|map| map.warnings.clone()).unwrap_or_default(),
         asks_for_token: view.asks_for_token,
         other_cluster: view.other_cluster,
+        detour: view.detour.clone(),
         seen_by: maps.iter().filter(|(_, map)| says_alive(map)).map(|(who, _)| *who).collect(),
         owned: shards.iter().filter(|shard| shard.owner == Some(node)).count(),
         replicas: shards.iter().filter(|shard| shard.replicas.iter().any(|r| r.node == node)).count(),

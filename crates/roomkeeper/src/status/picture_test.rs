@@ -50,6 +50,7 @@ fn map(alive: [bool; 3], owner: Option<u32>, epoch: u64, lags: [Option<u64>; 3])
 fn view(id: u32, map: ClusterMap) -> View {
     View {
         version: None,
+        detour: None,
         node: node(id, true),
         map: Ok(map),
         ready: Ok(()),
@@ -61,6 +62,7 @@ fn view(id: u32, map: ClusterMap) -> View {
 fn silent(id: u32) -> View {
     View {
         version: None,
+        detour: None,
         node: node(id, true),
         map: Err("connection refused".into()),
         ready: Err("connection refused".into()),

@@ -17,6 +17,7 @@ use serde_json::value::RawValue;
 use super::data::sharing;
 use super::explain::explain;
 use super::inline::{Key, Known, ObjectSeed, once};
+use super::numbers::with_integers;
 use super::{read_error, read_reply};
 use crate::codec::{DecodeError, ID_EXPECTED, excerpt};
 use crate::validate::validate;
@@ -30,7 +31,10 @@ pub(in crate::codec) fn decode_request(frame: &Bytes, limits: &Limits) -> Result
         let unreadable = DecodeError::unreadable(format!("frame: expected UTF-8 text: {error}"));
         DecodeError { id: id.unwrap_or(0), ..unreadable }
     })?;
-    let request: Request = sharing(frame, || serde_json::from_str(text)).map_err(|_| refuse(text))?;
+    let Ok(request) = sharing(frame, || serde_json::from_str::<Request>(text)) else {
+        return with_integers(text)
+            .map_or_else(|| Err(refuse(text)), |text| decode_request(&text.into(), limits));
+    };
     match validate(&request.command, limits) {
         Ok(()) => Ok(request),
         Err(error) => Err(DecodeError { id: request.id, error }),

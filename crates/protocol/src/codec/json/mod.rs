@@ -11,6 +11,7 @@ mod explain;
 pub(crate) mod fields;
 mod frame;
 mod inline;
+mod numbers;
 
 use std::io;
 
@@ -152,9 +153,10 @@ pub(crate) fn decode_body<T: DeserializeOwned>(body: &Bytes) -> Result<T, Error>
         |why: &dyn std::fmt::Display| Error::bad_request(format!("body: expected a JSON object: {why}"));
     let text = std::str::from_utf8(body).map_err(|error| wrong(&error))?;
     let read = sharing(body, || serde_json::from_str::<inline::Object<T>>(text));
-    read.map(|object| object.0).map_err(|error| match error.classify() {
-        serde_json::error::Category::Data => explain::explain::<inline::Object<T>>(text, "body"),
-        _ => wrong(&error),
+    read.map(|object| object.0).or_else(|error| match (numbers::with_integers(text), error.classify()) {
+        (Some(text), _) => decode_body(&text.into()),
+        (None, serde_json::error::Category::Data) => Err(explain::explain::<inline::Object<T>>(text, "body")),
+        (None, _) => Err(wrong(&error)),
     })
 }
 
