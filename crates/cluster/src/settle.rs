@@ -120,6 +120,10 @@ pub(crate) async fn settle_identity(
         }
     };
     identity.save(dir.path())?;
+    if identity.format > dir.format() {
+        dir.mark(identity.format)
+            .map_err(|source| StartError::DataDir { path: dir.path().to_owned(), source })?;
+    }
     Ok(identity)
 }
 

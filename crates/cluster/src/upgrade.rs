@@ -90,14 +90,15 @@ impl Node {
         Ok(self.shared.upgrade_of(&*self.shared.fresh_state().await?).await)
     }
 
-    /// Switches the cluster to this node's newest format, and returns when every node that answers has marked its directory. May be
-    /// repeated.
+    /// Switches the cluster to this node's newest format, and returns when every node has marked its directory. A
+    /// repetition does not wait for silent nodes.
     ///
     /// # Errors
     /// [`OperateError`]; a node is silent or too old.
     pub async fn finish_upgrade(&self) -> Result<(), OperateError> {
         let state = self.shared.fresh_state().await?;
-        if state.format().0 < NEWEST_FORMAT {
+        let switches = state.format().0 < NEWEST_FORMAT;
+        if switches {
             if let Some(obstacle) = self.shared.upgrade_of(&state).await.obstacle() {
                 return Err(OperateError::Refused(obstacle));
             }
@@ -107,7 +108,7 @@ impl Node {
         loop {
             let nodes = self.shared.upgrade_of(&state).await.nodes;
             let is_behind =
-                |it: &&NodeVersion| it.version.as_ref().is_some_and(|it| it.format < NEWEST_FORMAT);
+                |it: &&NodeVersion| it.version.as_ref().map_or(switches, |it| it.format < NEWEST_FORMAT);
             let Some(NodeVersion { node, .. }) = nodes.iter().find(is_behind) else { return Ok(()) };
             if Instant::now() >= deadline {
                 let why = format!("the cluster has format {NEWEST_FORMAT}, but {node} has not confirmed it");
@@ -120,7 +121,7 @@ impl Node {
 
 impl Shared {
     pub(crate) fn version(&self) -> Version {
-        let format = self.dir.format().max(self.identity.format).0;
+        let format = self.dir.format().0;
         Version { version: self.binary_version.clone(), format, newest_format: NEWEST_FORMAT }
     }
 
@@ -170,13 +171,9 @@ pub(crate) async fn follow_format(shared: Arc<Shared>) {
                 .failure
                 .report(format!("the data directory cannot be marked with format {format}: {error}"));
         }
-        if former < format.0 {
-            let event = Event::new(
-                EventKind::Membership,
-                format!("switched from format {former} to format {format}"),
-            );
-            shared.events.record(Event { to: Some(shared.identity.node), ..event });
-        }
+        let event =
+            Event::new(EventKind::Membership, format!("switched from format {former} to format {format}"));
+        shared.events.record(Event { to: Some(shared.identity.node), ..event });
     }
 }
 

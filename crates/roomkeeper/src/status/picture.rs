@@ -164,7 +164,7 @@ impl Picture {
     pub(super) fn format_to_finish(&self) -> Option<u32> {
         let versions: Vec<_> = self.nodes.iter().map(|node| node.version.as_ref()).collect::<Option<_>>()?;
         let readable = versions.iter().map(|version| version.newest_format).min()?;
-        versions.iter().all(|version| version.format < readable).then_some(readable)
+        versions.iter().any(|version| version.format < readable).then_some(readable)
     }
 
     /// The only voter of meta, where there are other nodes or should be.

@@ -326,5 +326,5 @@ fn upgrade_is_left_to_finish_when_all_nodes_read_a_newer_format() {
     );
     assert_eq!(mixed.format_to_finish(), None);
     assert_eq!(picture([runs(2, 3), runs(2, 4)]).format_to_finish(), Some(3));
-    assert_eq!(picture([runs(3, 3), runs(2, 3)]).format_to_finish(), None);
+    assert_eq!(picture([runs(3, 3), runs(3, 4)]).format_to_finish(), None);
 }
