@@ -59,6 +59,7 @@ traces! {
     publish_room_present
     publish_after_change_of_owner
     publish_again
+    publish_again_in_other_spelling
     publish_again_in_same_batch
     publish_again_to_next_life
     publish_id_of_other_message
