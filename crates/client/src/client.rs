@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use reqwest::Url;
+use reqwest::redirect::Policy;
+use reqwest::{StatusCode, Url};
 use roomkeeper_protocol::Codec;
 use roomkeeper_tls::Roots;
 use roomkeeper_types::{LifeId, RoomName, UserId};
@@ -40,10 +41,15 @@ impl Client {
         let seeds: Arc<[Url]> = config.urls.iter().map(|url| parse_base(url)).collect::<Result<_, _>>()?;
         config.window = config.window.clamp(1, WINDOW_MAX);
         config.buffer = config.buffer.max(1);
+        // Only a proxy serves the cluster under a path.
+        if seeds.iter().any(|seed| seed.path() != "/") {
+            config.route = Route::Proxy;
+        }
         let http = reqwest::Client::builder()
             .connect_timeout(config.connect_timeout)
             .tls_backend_preconfigured(config.roots.client_config())
             .https_only(are_encrypted(&seeds))
+            .redirect(redirects())
             .build()
             .map_err(|error| Error::Unreadable {
                 url: "the HTTP client".into(),
@@ -102,10 +108,20 @@ impl Client {
     }
 }
 
+/// Follows the redirects of proxies, but not a node's `307` to a room's owner: [`Client::answer`] asks for a relay instead.
+fn redirects() -> Policy {
+    Policy::custom(|attempt| match attempt.status() {
+        StatusCode::TEMPORARY_REDIRECT if attempt.url().query_pairs().any(|(name, _)| name == "hops") => {
+            attempt.stop()
+        }
+        _ => Policy::default().redirect(attempt),
+    })
+}
+
 /// How a node that does not own the room should answer (`?route=` of the contract).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Route {
-    /// With a `307` to the owner, which the client follows.
+    /// With a `307` to the owner, which the client follows. If it cannot reach the owner's URL, it asks for a relay.
     #[default]
     Redirect,
     /// With one push that names the owner, as browsers need it.
@@ -130,7 +146,8 @@ impl Route {
 #[derive(Debug, Clone)]
 pub struct ClientConfig {
     /// Client URLs of some nodes, `https://host:port` or `http://host:port`; at least one. Any node will do, and after a
-    /// failure the next one is tried. If all are `https`, the client never goes to a node that is not.
+    /// failure the next one is tried. If all are `https`, the client never goes to a node that is not. The URL of a
+    /// load balancer is enough, also with a path: `https://example.com/rk`.
     pub urls: Vec<String>,
     /// Whose certificates are trusted; by default those that the system trusts.
     pub roots: Roots,
@@ -142,7 +159,7 @@ pub struct ClientConfig {
     pub token: Option<TokenSource>,
     /// The subprotocol.
     pub codec: Codec,
-    /// How to get to a room's owner.
+    /// How a socket gets to a room's owner. With a path in a URL it is always [`Route::Proxy`].
     pub route: Route,
     /// Publishes of one [`Room`](crate::Room) that may be unanswered at a time, 1 to 65,536. When as many
     /// are, `publish` waits.

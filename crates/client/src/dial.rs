@@ -1,7 +1,11 @@
-//! Opening a room's socket: the handshake, and the redirects on the way to the owner.
+//! Opening a room's socket: the handshake, and the redirects on the way to the owner. If the owner's URL is of no use to this
+//! client, the seed relays.
 
+use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::{Either, select};
 use rand::{Rng, RngExt};
 use reqwest::Url;
 use roomkeeper_progress::Tracked;
@@ -19,7 +23,9 @@ use tokio_tungstenite::tungstenite::http::header::{
 use tokio_tungstenite::tungstenite::http::{HeaderMap, Response, StatusCode};
 
 use crate::link::{Link, Socket, socket_config};
-use crate::{ClientConfig, Error, Metrics};
+use crate::rest::at;
+use crate::retry::PATIENCE;
+use crate::{ClientConfig, Error, Metrics, Route};
 
 /// Longest wait that a server can ask for with `Retry-After`.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(5);
@@ -30,32 +36,89 @@ enum Answer {
     Elsewhere(Url),
 }
 
-/// Opens a room's socket, starting at the node `base` and following at most `hops_max` redirects.
-pub(crate) async fn dial(
-    config: &ClientConfig,
-    metrics: &Metrics,
-    base: &Url,
-    room: &RoomName,
-) -> Result<Link, Error> {
-    let mut url = socket_url(base, room, config);
-    for _ in 0..=config.hops_max {
-        match handshake(config, &url).await? {
-            Answer::Open(ws) => return Ok(Link::new(*ws, config.codec, origin(&url))),
-            Answer::Elsewhere(next) => {
-                tracing::debug!(room = %room, from = %origin(&url), to = %origin(&next), "redirected");
-                metrics.redirected();
-                url = next;
-            }
-        }
-    }
-    Err(Error::TooManyRedirects { hops: config.hops_max, url: origin(&url) })
+/// Opens sockets to one room.
+pub(crate) struct Dialer {
+    pub(crate) config: Arc<ClientConfig>,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) seeds: Vec<Url>,
+    pub(crate) room: RoomName,
+    pub(crate) route: Route,
 }
 
-fn socket_url(base: &Url, room: &RoomName, config: &ClientConfig) -> Url {
-    let mut url = as_socket(base.clone());
-    url.set_path(&format!("/v1/rooms/{}/ws", room.in_path()));
-    url.set_query(Some(&format!("route={}", config.route.name())));
-    url
+impl Dialer {
+    /// Opens a socket, starting at `base`: a seed, or the URL that a node advertises.
+    pub(crate) async fn dial(&self, base: &Url) -> Result<Link, Error> {
+        let url = self.socket_url(base, self.route);
+        if find_seed(&self.seeds, base).is_none() {
+            // Another server may answer at an advertised URL, so only a seed's refusal is final.
+            let not_final = |error: Error| {
+                if error.is_retryable() { error } else { Error::disconnected(origin(base), error) }
+            };
+            return self.follow(url, 0).await.map_err(not_final);
+        }
+        let owner = match handshake(&self.config, &url).await {
+            Ok(Answer::Open(ws)) => return Ok(Link::new(*ws, self.config.codec, origin(&url))),
+            Ok(Answer::Elsewhere(owner)) => owner,
+            // A balancer ends TLS, and the nodes behind it advertise `http`.
+            Err(Error::Insecure { url: owner, .. }) if owner != origin(base) => {
+                return self.relay(base).await;
+            }
+            Err(error) => return Err(error),
+        };
+        if origin(&owner) == origin(base) {
+            // The nodes advertise their balancer.
+            return self.relay(base).await;
+        }
+        self.metrics.redirected();
+        if find_seed(&self.seeds, &owner).is_some() {
+            // The application can reach it. If it is dead, the next attempt finds its successor.
+            return self.follow(owner, 1).await;
+        }
+        let mut direct = pin!(self.follow(owner, 1));
+        match timeout(PATIENCE, &mut direct).await {
+            Ok(Ok(link)) => Ok(link),
+            Ok(Err(error)) => {
+                tracing::debug!(room = %self.room, %error, "the owner is not reachable, asking for a relay");
+                self.relay(base).await
+            }
+            Err(_) => match select(direct, pin!(self.relay(base))).await {
+                Either::Left((Ok(link), _)) | Either::Right((Ok(link), _)) => Ok(link),
+                Either::Left((Err(_), relay)) => relay.await,
+                Either::Right((Err(error), direct)) => direct.await.map_err(|_| error),
+            },
+        }
+    }
+
+    /// Opens a socket that the node at `base` relays to the owner.
+    async fn relay(&self, base: &Url) -> Result<Link, Error> {
+        self.follow(self.socket_url(base, Route::Proxy), 0).await
+    }
+
+    /// Opens a socket at `url`, which took `hops` redirects to find, following at most `hops_max` in all.
+    async fn follow(&self, mut url: Url, hops: usize) -> Result<Link, Error> {
+        for _ in hops..=self.config.hops_max {
+            match handshake(&self.config, &url).await? {
+                Answer::Open(ws) => return Ok(Link::new(*ws, self.config.codec, origin(&url))),
+                Answer::Elsewhere(next) => {
+                    tracing::debug!(room = %self.room, from = %origin(&url), to = %origin(&next), "redirected");
+                    self.metrics.redirected();
+                    url = next;
+                }
+            }
+        }
+        Err(Error::TooManyRedirects { hops: self.config.hops_max, url: origin(&url) })
+    }
+
+    fn socket_url(&self, base: &Url, route: Route) -> Url {
+        let mut url = as_socket(at(base, &format!("/v1/rooms/{}/ws", self.room.in_path()), &[]));
+        url.set_query(Some(&format!("route={}", route.name())));
+        url
+    }
+}
+
+/// The seed with the scheme, host and port of `url`.
+fn find_seed<'a>(seeds: &'a [Url], url: &Url) -> Option<&'a Url> {
+    seeds.iter().find(|seed| origin(seed) == origin(url))
 }
 
 async fn handshake(config: &ClientConfig, url: &Url) -> Result<Answer, Error> {
@@ -162,8 +225,19 @@ impl Targets {
             let reason = "the room's owner is not, and this client uses only nodes with https".to_owned();
             return Err(Error::BadUrl { url: url.to_owned(), reason });
         }
-        self.hint = Some(owner);
+        // The seed may have a path, which advertised URLs lack.
+        self.hint = Some(find_seed(&self.seeds, &owner).cloned().unwrap_or(owner));
         Ok(())
+    }
+
+    /// The URLs that the application gave.
+    pub(crate) fn seeds(&self) -> &[Url] {
+        &self.seeds
+    }
+
+    /// Whether a URL leads to one of the seeds.
+    pub(crate) fn is_seed(&self, url: &str) -> bool {
+        parse_base(url).is_ok_and(|url| find_seed(&self.seeds, &url).is_some())
     }
 
     /// The node at this origin has failed: should it be the next one in turn, the others come first.
@@ -209,7 +283,8 @@ pub(crate) fn origin(url: &Url) -> String {
     format!("{scheme}://{}:{port}", url.host_str().unwrap_or_default())
 }
 
-/// Reads the URL of a node: `http://host:port` or `https://host:port`, `ws` and `wss` allowed for them.
+/// Reads the URL of a node: `http://host:port` or `https://host:port`, `ws` and `wss` allowed for them. A path is the prefix
+/// under which a proxy serves the cluster.
 pub(crate) fn parse_base(text: &str) -> Result<Url, Error> {
     let bad = |reason: &str| Error::BadUrl { url: text.to_owned(), reason: reason.to_owned() };
     let mut url = Url::parse(text).map_err(|error| bad(&error.to_string()))?;
@@ -221,6 +296,10 @@ pub(crate) fn parse_base(text: &str) -> Result<Url, Error> {
     }
     if url.host_str().is_none() {
         return Err(bad("it has no host"));
+    }
+    // The address of a session socket names its node, and no prefix.
+    if url.path() == "/v1/ws" {
+        url.set_path("/");
     }
     Ok(url)
 }

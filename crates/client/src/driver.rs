@@ -7,20 +7,20 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_protocol::{CloseCode, DecodeError, OwnerHint};
+use roomkeeper_protocol::{CloseCode, DecodeError, ErrorCode, OwnerHint, ServerFrame};
 use roomkeeper_types::{LifeId, RoomName};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
 
 use crate::connection::{Connection, ConnectionState};
-use crate::dial::{Targets, dial};
+use crate::dial::{Dialer, Targets};
 use crate::handle::{Handle, Op, Outlet, Reader, Waiter};
 use crate::link::{Io, Link};
 use crate::retry::{Backoff, hedge};
 use crate::session::{Effect, Session, Settings};
 use crate::silence::{Looks, Silence, Verdict};
-use crate::token::Renewal;
-use crate::{ClientConfig, Error, Metrics};
+use crate::token::{Refusals, Renewal, blame_source};
+use crate::{ClientConfig, Error, Metrics, Route};
 
 /// Calls taken, and frames read, before the other gets its turn.
 const BATCH: usize = 256;
@@ -46,6 +46,7 @@ pub(crate) fn spawn(
     let driver = Driver {
         session: Session::new(hello, life, settings),
         renewal: Renewal::new(config.token.clone()),
+        refusals: Refusals::new(&config),
         config,
         metrics,
         targets,
@@ -77,6 +78,7 @@ struct Driver {
     closing: bool,
     outlet: Outlet,
     renewal: Renewal,
+    refusals: Refusals,
     backoff: Backoff,
     /// Hints of an owner followed since a command last succeeded.
     hints: usize,
@@ -146,16 +148,22 @@ impl Driver {
     async fn connect(&mut self, not_before: Instant) -> Result<Option<(Link, Option<String>)>, Error> {
         let base = self.targets.next().ok_or(Error::NoUrl)?;
         let other = self.targets.peek(&base);
+        let route = match self.config.route {
+            // The owner that was named first did not serve the room: its URL may be of no use here.
+            Route::Frame if self.hints > 1 => Route::Proxy,
+            route => route,
+        };
         let (config, metrics, room) = (self.config.clone(), self.metrics.clone(), self.room.clone());
+        let dialer = Dialer { config, metrics, seeds: self.targets.seeds().to_vec(), room, route };
         let dialing = async move {
             sleep_until(not_before).await;
-            let token = match &config.token {
+            let token = match &dialer.config.token {
                 Some(source) => Some(source.get().await?),
                 None => None,
             };
-            let first = dial(&config, &metrics, &base, &room);
+            let first = dialer.dial(&base);
             let link = match &other {
-                Some(other) => hedge(first, dial(&config, &metrics, other, &room)).await?,
+                Some(other) => hedge(first, dialer.dial(other)).await?,
                 None => first.await?,
             };
             Ok((link, token))
@@ -193,6 +201,7 @@ impl Driver {
             }
             if !greeted && self.session.is_greeted() {
                 greeted = true;
+                self.refusals.reset();
                 self.show(ConnectionState::Online);
             }
             if self.closing && !self.session.has_work() {
@@ -267,8 +276,11 @@ impl Driver {
             // Two nodes that name each other: back to the seeds.
             return jitter.max(asked);
         }
+        if self.config.route == Route::Proxy && !self.targets.is_seed(&url) {
+            return jitter.max(asked);
+        }
         if let Err(error) = self.targets.learn(&url) {
-            tracing::warn!(room = %self.room, %error, "the owner's address is unusable");
+            tracing::debug!(room = %self.room, %error, "the owner's address is unusable");
             return jitter;
         }
         self.metrics.redirected();
@@ -297,6 +309,12 @@ impl Driver {
             match io {
                 Ok(Io::Frame(frame)) => {
                     match link.codec().decode_server(&frame, |id| self.session.kind_of(id)) {
+                        // The commands behind it are refused too. All are sent again with the next token.
+                        Ok(Some(ServerFrame::Reply(_, Err(error))))
+                            if error.code == ErrorCode::Unauthorized && self.renewal.is_possible() =>
+                        {
+                            return Some(self.perform().unwrap_or_else(|| self.token_refused(error.into())));
+                        }
                         Ok(Some(frame)) => self.session.received(frame, now),
                         Ok(None) => {}
                         Err(error) => self.unreadable(link, error),
@@ -330,12 +348,30 @@ impl Driver {
             return outcome;
         }
         // A token that ran out, or was taken back, and there may be another one.
-        let was_token = code == CloseCode::Unauthorized.number() && self.session.is_healthy();
-        if CloseCode::should_reconnect(code) || (was_token && self.renewal.is_possible()) {
+        let was_token = code == CloseCode::Unauthorized.number() && self.renewal.is_possible();
+        if was_token && !self.session.is_healthy() {
+            return self.token_refused(Error::Closed { code, reason });
+        }
+        if CloseCode::should_reconnect(code) || was_token {
             let error = Error::disconnected(link.url(), format!("closed with {code} {reason}"));
             return Outcome::Reconnect(error, None);
         }
         self.session.fail(Error::Closed { code, reason });
+        Outcome::Failed
+    }
+
+    /// The server has refused a token of the source.
+    fn token_refused(&mut self, error: Error) -> Outcome {
+        if let Some(failure) = self.session.token().and_then(|token| blame_source(&self.config, token)) {
+            return Outcome::Reconnect(failure, None);
+        }
+        if self.refusals.may_pass() {
+            return Outcome::Reconnect(
+                Error::Token { reason: format!("the server refused the last one: {error}") },
+                None,
+            );
+        }
+        self.session.fail(error);
         Outcome::Failed
     }
 

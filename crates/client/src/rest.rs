@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use reqwest::header::CONTENT_TYPE;
-use reqwest::{Method, RequestBuilder, Response, StatusCode, Url};
+use reqwest::{Method, Response, StatusCode, Url};
 use roomkeeper_protocol::{
     Command, CommandKind, Commit, Create, CreateOk, ErrorCode, HoldOk, HoldRef, Member, NewMessage,
     Placement, Publish, PublishOk, Reply, RoomOptions, RoomRef, Rooms, RoomsOk, decode_error_json,
@@ -19,7 +19,8 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::dial::{Targets, origin, parse_base};
 use crate::retry::{Backoff, hedge};
 use crate::room::{millis, wrong_reply};
-use crate::{Client, ClusterMap, Error, LocalCopy, RoomInfo};
+use crate::token::{Refusals, blame_source};
+use crate::{Client, ClusterMap, Error, LocalCopy, RoomInfo, Route};
 
 impl Client {
     /// A page of the list of rooms.
@@ -293,16 +294,15 @@ impl Client {
     ) -> Result<(Url, Bytes), Error> {
         self.until_answered(|base, _| {
             let url = at(&base, path, &[]);
-            let request = self.http.request(method.clone(), url.clone());
-            let request = request.header(CONTENT_TYPE, "application/json").body(body.clone());
-            async move { self.answer(request, body.len(), &url).await.map(|body| (url, body)) }.boxed()
+            let (method, body) = (method.clone(), body.clone());
+            async move { self.answer(method, &url, Some(body)).await.map(|body| (url, body)) }.boxed()
         })
         .await
     }
 
     /// Asks that node, once.
     pub(crate) async fn get(&self, url: &Url) -> Result<Bytes, Error> {
-        self.answer(self.http.get(url.clone()), 0, url).await
+        self.answer(Method::GET, url, None).await
     }
 
     /// Asks seeds, each with the one that comes after it, until the deadline.
@@ -314,6 +314,7 @@ impl Client {
         let end = Instant::now() + deadline;
         let mut targets = Targets::new(self.seeds.to_vec(), &mut rand::rng());
         let mut backoff = Backoff::default();
+        let mut refusals = Refusals::new(self.config());
         loop {
             let mut last = Error::NoUrl;
             for _ in 0..self.seeds.len() {
@@ -322,6 +323,9 @@ impl Client {
                 match ask(base, other).await {
                     Ok(answer) => return Ok(answer),
                     Err(error) if error.is_retryable() => last = error,
+                    Err(error) if error.code() == Some(ErrorCode::Unauthorized) && refusals.may_pass() => {
+                        last = error
+                    }
                     Err(error) => return Err(error),
                 }
             }
@@ -333,15 +337,37 @@ impl Client {
         }
     }
 
-    /// The answer to a request with a body of `sends` bytes. It may take any time, as long as bytes keep arriving.
-    async fn answer(&self, request: RequestBuilder, sends: usize, url: &Url) -> Result<Bytes, Error> {
+    /// The answer to a request. A node that redirects to the room's owner is asked to relay, so that no other URL has to be reachable.
+    async fn answer(&self, method: Method, url: &Url, body: Option<Bytes>) -> Result<Bytes, Error> {
+        match self.exchange(method.clone(), url, body.clone()).await {
+            Err(Error::Refused { status, .. }) if status == StatusCode::TEMPORARY_REDIRECT.as_u16() => {
+                let mut relayed = url.clone();
+                relayed.query_pairs_mut().append_pair("route", Route::Proxy.name());
+                self.exchange(method, &relayed, body).await
+            }
+            result => result,
+        }
+    }
+
+    /// One request and its answer, which may take any time, as long as bytes keep arriving.
+    async fn exchange(&self, method: Method, url: &Url, body: Option<Bytes>) -> Result<Bytes, Error> {
         let config = self.config();
+        let sends = body.as_ref().map_or(0, Bytes::len);
+        let request = self.http.request(method, url.clone());
+        let request = match body {
+            Some(body) => request.header(CONTENT_TYPE, "application/json").body(body),
+            None => request,
+        };
         let request = match &config.user {
             Some(user) => request.header(USER_HEADER, user.as_str()),
             None => request,
         };
-        let request = match &config.token {
-            Some(source) => request.bearer_auth(source.get().await?),
+        let token = match &config.token {
+            Some(source) => Some(source.get().await?),
+            None => None,
+        };
+        let request = match &token {
+            Some(token) => request.bearer_auth(token),
             None => request,
         };
         let patience = config.handshake_timeout;
@@ -363,7 +389,9 @@ impl Client {
             return Ok(body);
         }
         if let Ok(error) = decode_error_json(&body) {
-            return Err(error.into());
+            let is_about_token = error.code == ErrorCode::Unauthorized;
+            let blame = token.filter(|_| is_about_token).and_then(|token| blame_source(config, &token));
+            return Err(blame.unwrap_or_else(|| error.into()));
         }
         Err(Error::Refused { url: origin(url), status: status.as_u16(), message: words(&body), retry_after })
     }
@@ -374,10 +402,10 @@ fn retry_after(response: &Response) -> Option<Duration> {
     Some(Duration::from_secs(seconds))
 }
 
-/// A node's URL with that path and query.
+/// A node's URL with that path behind its own, and that query.
 pub(crate) fn at(base: &Url, path: &str, query: &[(&str, String)]) -> Url {
     let mut url = base.clone();
-    url.set_path(path);
+    url.set_path(&format!("{}{path}", base.path().trim_end_matches('/')));
     if !query.is_empty() {
         url.query_pairs_mut().extend_pairs(query);
     }

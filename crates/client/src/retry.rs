@@ -32,7 +32,7 @@ pub(crate) async fn hedge<T, E>(
 /// The first wait is 0 to this long.
 const FIRST: Duration = Duration::from_millis(50);
 /// No wait is longer.
-const LONGEST: Duration = Duration::from_secs(2);
+pub(crate) const LONGEST: Duration = Duration::from_secs(2);
 
 /// Attempts since the last success.
 #[derive(Debug, Default)]

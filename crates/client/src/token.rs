@@ -2,20 +2,34 @@
 
 use std::fmt;
 use std::future::Future;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use roomkeeper_protocol::ErrorCode;
 use roomkeeper_types::Timestamp;
-use tokio::time::{Instant, sleep_until};
+use serde_json::Value;
+use tokio::time::{Instant, sleep_until, timeout};
+use xxhash_rust::xxh3::xxh3_128;
 
-use crate::Error;
+use crate::{ClientConfig, Error, retry};
 
 /// Before the source is asked again that had no token.
 const RETRY: Duration = Duration::from_secs(1);
 /// A token is not renewed more often, even where the server's clock is behind this one's.
 const SHORTEST: Duration = Duration::from_secs(1);
+/// A source that takes longer has failed.
+const FETCH_MAX: Duration = Duration::from_secs(15);
+/// How long the server may refuse a source's tokens before that is final. A source may return an expired one for a moment.
+const GRACE: Duration = Duration::from_secs(10);
+/// The protocol's limit for a token in a `hello`.
+const TOKEN_BYTES_MAX: usize = 16 << 10;
+/// How the tokens of an app's sessions begin. All others are JWTs.
+const SESSION_PREFIX: &str = "rks_";
 
 type Fetched = BoxFuture<'static, Result<String, Error>>;
 
@@ -33,6 +47,10 @@ impl TokenSource {
     /// Asked before every connection, before every request over plain HTTP, and when three quarters of the
     /// last token's time are over; while it fails, again every second. What it says of a failure is told to
     /// those who wait for a connection.
+    ///
+    /// It has also failed if it panics, takes more than 15 s, or returns something that is no token, such as an error page. Blanks
+    /// and line ends around a token are ignored. The client gives up when the server has refused its tokens for 10 s
+    /// (less with a short [`ClientConfig::deadline`]).
     ///
     /// ```
     /// use roomkeeper_client::{ClientConfig, TokenSource};
@@ -56,9 +74,34 @@ impl TokenSource {
     /// The token to use now.
     pub(crate) async fn get(&self) -> Result<String, Error> {
         match &self.0 {
-            Kind::Fixed(token) => Ok(token.to_string()),
-            Kind::Fresh(fetch) => fetch().await,
+            Kind::Fixed(text) => clean(text).map_err(|what| {
+                roomkeeper_protocol::Error::new(ErrorCode::Unauthorized, format!("the token is {what}"))
+                    .into()
+            }),
+            Kind::Fresh(fetch) => {
+                let failed = |reason: String| Error::Token { reason };
+                let fetching = AssertUnwindSafe(async { fetch().await }).catch_unwind();
+                let text = timeout(FETCH_MAX, fetching)
+                    .await
+                    .map_err(|_| failed(format!("the token source did not answer within {FETCH_MAX:?}")))?
+                    .map_err(|_| failed("the token source panicked".to_owned()))??;
+                let token = clean(&text)
+                    .and_then(|token| if token.is_empty() { Err("nothing".to_owned()) } else { Ok(token) });
+                token.map_err(|what| failed(format!("the token source returned {what}")))
+            }
         }
+    }
+
+    /// The same source, whose fresh tokens are used only if `check` accepts them.
+    pub(crate) fn checked(&self, check: impl Fn(&str) -> Result<(), Error> + Send + Sync + 'static) -> Self {
+        if !self.is_fresh() {
+            return self.clone();
+        }
+        let (source, check) = (self.clone(), Arc::new(check));
+        Self(Kind::Fresh(Arc::new(move || {
+            let (source, check) = (source.clone(), check.clone());
+            async move { source.get().await.and_then(|token| check(&token).map(|()| token)) }.boxed()
+        })))
     }
 
     /// Whether the next one may be another one.
@@ -77,6 +120,72 @@ impl fmt::Debug for TokenSource {
     // A token is a secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(if self.is_fresh() { "TokenSource::fresh" } else { "TokenSource" })
+    }
+}
+
+/// The token in a text, without a byte order mark, blanks and line ends around it. The error says what the text is instead,
+/// without quoting it.
+fn clean(text: &str) -> Result<String, String> {
+    let token = text.trim_start_matches('\u{feff}').trim();
+    if token.len() > TOKEN_BYTES_MAX {
+        return Err(format!("a text of {} bytes, which is too long for a token", token.len()));
+    }
+    match token.chars().find(|c| !matches!(c, ' '..='~') || matches!(c, '<' | '{' | '"')) {
+        Some(c) => Err(format!("a text with {c:?} in it, which no token has")),
+        None => Ok(token.to_owned()),
+    }
+}
+
+/// A fingerprint of whom a token claims to be for. Nothing is verified: it only tells users apart before a server has named them.
+/// `None`: the text is no token.
+pub(crate) fn subject(token: &str) -> Option<String> {
+    let whom = if token.starts_with(SESSION_PREFIX) {
+        token.to_owned()
+    } else {
+        let claims = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?.trim_end_matches('=')).ok()?;
+        let claims: Value = serde_json::from_slice(&claims).ok().filter(Value::is_object)?;
+        format!("{} {}", claims["iss"], claims["sub"])
+    };
+    Some(format!("{:032x}", xxh3_128(whom.as_bytes())))
+}
+
+/// The server has refused `token`. If a source returned it and it is no token at all, that is a failure of the source, which may pass.
+pub(crate) fn blame_source(config: &ClientConfig, token: &str) -> Option<Error> {
+    let is_fresh = config.token.as_ref().is_some_and(TokenSource::is_fresh);
+    let reason = format!("the token source returned {} bytes that are no token", token.len());
+    (is_fresh && subject(token).is_none()).then_some(Error::Token { reason })
+}
+
+/// Decides when the server's refusal of tokens is final.
+#[derive(Debug)]
+pub(crate) struct Refusals {
+    /// `None`: there is no other token to try.
+    grace: Option<Duration>,
+    /// The first and the last one of the current series.
+    series: Option<(Instant, Instant)>,
+}
+
+impl Refusals {
+    pub(crate) fn new(config: &ClientConfig) -> Self {
+        // Callers get the refusal before their deadline.
+        let grace = GRACE.min(config.deadline.saturating_sub(retry::LONGEST) / 2);
+        Self {
+            grace: config.token.as_ref().is_some_and(TokenSource::is_fresh).then_some(grace),
+            series: None,
+        }
+    }
+
+    /// Counts a refusal, and returns whether another token is worth a try.
+    pub(crate) fn may_pass(&mut self) -> bool {
+        let now = Instant::now();
+        let first = self.series.filter(|(_, last)| now - *last < GRACE).map_or(now, |(first, _)| first);
+        self.series = Some((first, now));
+        self.grace.is_some_and(|grace| now - first < grace)
+    }
+
+    /// The server has accepted a token.
+    pub(crate) fn reset(&mut self) {
+        self.series = None;
     }
 }
 

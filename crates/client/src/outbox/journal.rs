@@ -6,8 +6,8 @@
 //! history/       copies of what the server has, which may be deleted at any time (see `timeline`)
 //!
 //! line  = checksum of what follows (xxh3, 16 hex digits), space, JSON, line feed
-//! JSON  = {"format": 1} in the first line, then [change, …]
-//! change = {"put": {"publish": {"room", "life"?, "messages"}, "user"?, "written", "tried"?, "together"?, "ended"?}} | {"drop": id}
+//! JSON  = {"format": 1, "users"?: {"first", "last"}} in the first line, then [change, …]
+//! change = {"put": {"publish": {"room", "life"?, "messages"}, "user"?, "subject"?, "written", "tried"?, "together"?, "ended"?}} | {"drop": id}
 //! ```
 //!
 //! A write is reported when it is synced. What a crash leaves of an unreported one is an incomplete last line, which is ignored.
@@ -25,6 +25,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::identity::{Identity, Users};
 use super::queue::{Ended, Group};
 
 /// The file is written anew when it is larger than this, and has doubled since the last time.
@@ -86,6 +87,8 @@ impl StorageError {
 #[derive(Serialize, Deserialize)]
 struct Header {
     format: u32,
+    #[serde(default)]
+    users: Users,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -101,6 +104,8 @@ struct Saved {
     publish: Box<RawValue>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     user: Option<UserId>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    subject: Option<String>,
     written: Timestamp,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     tried: Option<Timestamp>,
@@ -121,6 +126,7 @@ pub(super) struct Journal {
     file: Option<File>,
     size: u64,
     compact_at: u64,
+    users: Users,
     _lock: File,
 }
 
@@ -145,13 +151,15 @@ impl Journal {
             Err(TryLockError::WouldBlock) => return Err(StorageError::InUse { folder: folder.to_owned() }),
             Err(TryLockError::Error(error)) => return Err(unusable(error)),
         }
-        let mut journal = Self { folder: folder.to_owned(), file: None, size: 0, compact_at: 0, _lock: lock };
+        let users = Users::default();
+        let mut journal =
+            Self { folder: folder.to_owned(), file: None, size: 0, compact_at: 0, users, _lock: lock };
         let text = match fs::read(journal.path()) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             Err(error) => return Err(unusable(error)),
         };
-        let (groups, damaged) = read(&text, folder)?;
+        let (groups, damaged) = read(&text, folder, &mut journal.users)?;
         let damage = if damaged > 0 {
             let aside = free_name(&folder.join("damaged"));
             // A link takes no space, which there may not be.
@@ -165,6 +173,19 @@ impl Journal {
         // Without the incomplete last line that a crash has left.
         let failure = journal.replace(&groups).err();
         Ok(Found { journal, groups, damage, failure })
+    }
+
+    /// Who has used the folder.
+    pub(super) fn users(&self) -> &Users {
+        &self.users
+    }
+
+    /// They are in the file's first line, so a change makes the next write replace the file.
+    pub(super) fn set_users(&mut self, users: &Users) {
+        if self.users != *users {
+            self.users = users.clone();
+            self.file = None;
+        }
     }
 
     /// Whether the next write has to bring all groups.
@@ -198,7 +219,7 @@ impl Journal {
 
     fn try_replace(&mut self, groups: &[Arc<Group>]) -> io::Result<()> {
         let mut text = Vec::new();
-        add_line(&mut text, &Header { format: FORMAT });
+        add_line(&mut text, &Header { format: FORMAT, users: self.users.clone() });
         for group in groups {
             add_line(&mut text, &[Change::new(group.id(), Some(group))]);
         }
@@ -242,8 +263,8 @@ impl Change {
         let text = encode_command_json(&Command::Publish(publish));
         let text = String::from_utf8(text.into()).expect("JSON is text: data was checked when it was sent");
         let publish = RawValue::from_string(text).expect("the codec writes JSON");
-        let Group { user, written, tried, together, ended, .. } = group.clone();
-        Self::Put(Saved { publish, user, written, tried, together, ended })
+        let Group { author: Identity { user, subject }, written, tried, together, ended, .. } = group.clone();
+        Self::Put(Saved { publish, user, subject, written, tried, together, ended })
     }
 }
 
@@ -251,9 +272,18 @@ impl Saved {
     fn read(self) -> Option<Group> {
         let publish: Publish = serde_json::from_str(self.publish.get()).ok()?;
         let RoomRef { room, life } = publish.room;
-        let Self { user, written, tried, together, ended, .. } = self;
+        let Self { user, subject, written, tried, together, ended, .. } = self;
         let (room, messages) = (room?, publish.messages);
-        let group = Group { room, life, messages, user, written, tried, together, ended };
+        let group = Group {
+            room,
+            life,
+            messages,
+            author: Identity { user, subject },
+            written,
+            tried,
+            together,
+            ended,
+        };
         (!group.messages.is_empty()).then_some(group)
     }
 }
@@ -271,8 +301,12 @@ fn checked(line: &[u8]) -> Option<&str> {
     (u64::from_str_radix(sum, 16).ok()? == xxh3_64(json.as_bytes())).then_some(json)
 }
 
-/// The groups in a file, and how many of its lines are damaged.
-fn read(text: &[u8], folder: &Path) -> Result<(BTreeMap<MessageId, Group>, usize), StorageError> {
+/// The groups in a file, and how many of its lines are damaged. Fills in `users`.
+fn read(
+    text: &[u8],
+    folder: &Path,
+    users: &mut Users,
+) -> Result<(BTreeMap<MessageId, Group>, usize), StorageError> {
     let (mut groups, mut damaged) = (BTreeMap::new(), 0);
     let complete = text.iter().rposition(|byte| *byte == b'\n').unwrap_or(0);
     for line in text[..complete].split(|byte| *byte == b'\n').filter(|line| !line.is_empty()) {
@@ -282,10 +316,10 @@ fn read(text: &[u8], folder: &Path) -> Result<(BTreeMap<MessageId, Group>, usize
         };
         let Ok(changes) = serde_json::from_str::<Vec<Change>>(json) else {
             match serde_json::from_str(json) {
-                Ok(Header { format }) if format > FORMAT => {
+                Ok(Header { format, .. }) if format > FORMAT => {
                     return Err(StorageError::Newer { folder: folder.to_owned(), format });
                 }
-                Ok(Header { .. }) => {}
+                Ok(header) => *users = header.users,
                 Err(_) => damaged += 1,
             }
             continue;

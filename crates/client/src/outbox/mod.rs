@@ -1,8 +1,9 @@
 //! Messages that are delivered once, in order, now or after a restart: an outbox on disk.
 //!
 //! [`queue`] is its content, [`journal`] its folder, [`writer`] the task that keeps the two equal, [`sender`] the task that
-//! publishes a room's messages while there are any. docs/sdk.md specifies all of it.
+//! publishes a room's messages while there are any. [`identity`] keeps users apart. docs/sdk.md specifies all of it.
 
+mod identity;
 mod journal;
 mod queue;
 mod sender;
@@ -24,6 +25,8 @@ use tokio::sync::{Notify, Semaphore, oneshot, watch};
 
 use crate::timeline::{Live, Timeline};
 use crate::{Client, Error};
+pub(crate) use identity::Identity;
+use identity::Users;
 pub use journal::StorageError;
 use queue::{Ended, Group, Queue};
 
@@ -64,6 +67,10 @@ impl Drop for Handle {
 impl Outbox {
     /// Opens the outbox in this folder, which is made if there is none, and sends what earlier processes have left there.
     ///
+    /// What other users have left stays hidden until they return. To learn who the user is, this waits up to 5 s for a token; without
+    /// one, and without [`ClientConfig::user`](crate::ClientConfig::user), it assumes the folder's last user. Close the outbox when
+    /// the user signs out.
+    ///
     /// # Errors
     /// [`StorageError::InUse`]; the folder cannot be read. A full disk is no error: see [`OutboxView::durable`].
     ///
@@ -74,12 +81,17 @@ impl Outbox {
         let path = folder.clone();
         let found = tokio::task::spawn_blocking(move || journal::Journal::open(&path)).await;
         let found = found.expect("opening an outbox does not panic")?;
-        let state = State {
+        let users = found.journal.users().clone();
+        let (identity, is_assumed) = users.identify(client.config()).await;
+        let mut state = State {
+            users,
+            is_assumed,
             queue: Queue::new(found.groups),
             failure: found.failure,
             damage: found.damage,
             ..State::default()
         };
+        state.belong_to(identity);
         let shared = Arc::new(Shared {
             client,
             folder,
@@ -87,10 +99,12 @@ impl Outbox {
             changes: watch::Sender::default(),
             written: watch::Sender::default(),
             mode: watch::Sender::new(Mode::Online),
+            generation: watch::Sender::default(),
             to_write: Notify::new(),
             turns: Semaphore::new(SENDERS_MAX),
         });
         tokio::spawn(writer::run(shared.clone(), found.journal));
+        shared.to_write.notify_one();
         shared.resume();
         Ok(Self(Arc::new(Handle(shared))))
     }
@@ -261,6 +275,7 @@ pub struct Receipt {
     group: Arc<Group>,
     ids: Vec<MessageId>,
     revision: u64,
+    generation: u64,
     shared: Arc<Shared>,
     outcome: oneshot::Receiver<Result<Vec<Offset>, Error>>,
     /// Gone without them if the reply that had them was lost.
@@ -297,7 +312,8 @@ impl Receipt {
         }
         // The room knows the messages, so that this only asks again. No room expects this offset, so that a new one of that name does
         // not store them.
-        let room = self.shared.client.room(self.group.room.clone());
+        let room =
+            self.shared.open_room(self.generation, self.group.room.clone(), None, watch::Sender::default());
         Ok(room.publish_expecting(self.group.messages.clone(), Offset::MAX).await?.answers)
     }
 }
@@ -341,6 +357,8 @@ pub(crate) struct Shared {
     /// The last revision that the writer has seen to: it is on disk, or `failure` says why not.
     written: watch::Sender<u64>,
     mode: watch::Sender<Mode>,
+    /// Changes only while `state` is locked.
+    generation: watch::Sender<u64>,
     to_write: Notify,
     turns: Semaphore,
 }
@@ -360,8 +378,11 @@ struct State {
     timelines: HashMap<RoomName, Weak<Live>>,
     /// Tasks of timelines that run.
     followed: usize,
-    /// Who the client is to the server, once that is known.
-    user: Option<UserId>,
+    /// The current user.
+    identity: Identity,
+    /// Whether that is the folder's last user, for lack of a token.
+    is_assumed: bool,
+    users: Users,
     /// Why the last write failed.
     failure: Option<StorageError>,
     damage: Option<StorageError>,
@@ -428,17 +449,17 @@ impl Shared {
         if state.queue.bytes() + data.iter().map(|data| data.bytes().len()).sum::<usize>() > BYTES_MAX {
             return Err(Error::OutboxFull { limit: BYTES_MAX });
         }
-        let user = self.client.config().user.clone().or_else(|| state.user.clone());
+        let author = state.identity.clone();
         let live = state.timelines.get(room).and_then(Weak::upgrade).filter(|_| kind != Kind::Again);
         let life = live.and_then(|live| live.life());
-        let group = state.queue.add(room.clone(), data, user, life, kind == Kind::Together, now());
+        let group = state.queue.add(room.clone(), data, author, life, kind == Kind::Together, now());
         state.receipts.insert(group.id(), resolve);
         state.answers.insert(group.id(), answer);
-        let revision = self.changed(&mut state, room);
+        let (revision, generation) = (self.changed(&mut state, room), *self.generation.borrow());
         drop(state);
         self.wake(room);
         let ids = group.messages.iter().map(|message| message.id).collect();
-        Ok(Receipt { group, ids, revision, shared: self.clone(), outcome, answers })
+        Ok(Receipt { group, ids, revision, generation, shared: self.clone(), outcome, answers })
     }
 
     /// Deletes a message with all that is sent together with it, unless an attempt may have stored them.
@@ -486,7 +507,8 @@ impl Shared {
             state.queue.remove(group.id());
         }
         state.trouble.remove(&room);
-        if let Some(live) = state.timelines.get(&room).and_then(Weak::upgrade) {
+        let is_own = state.identity.user.as_ref() == Some(user);
+        if let Some(live) = state.timelines.get(&room).and_then(Weak::upgrade).filter(|_| is_own) {
             live.stored(items);
         }
         self.changed(&mut state, &room);
@@ -523,7 +545,7 @@ impl Shared {
     ) -> T {
         let state = self.state.lock();
         let unsent = state.queue.of(room).flat_map(|group| state.unsent(group)).collect();
-        look(unsent, self.client.config().user.as_ref().or(state.user.as_ref()))
+        look(unsent, state.identity.user.as_ref())
     }
 
     /// A timeline's task has ended.
@@ -601,10 +623,6 @@ impl Shared {
     /// Where copies of rooms are kept.
     pub(crate) fn history(&self) -> PathBuf {
         self.folder.join("history")
-    }
-
-    pub(crate) fn set_user(&self, user: &UserId) {
-        self.state.lock().user = Some(user.clone());
     }
 }
 

@@ -7,6 +7,8 @@ use roomkeeper_protocol::{Data, Limits, NewMessage};
 use roomkeeper_types::{LifeId, MessageId, RoomName, Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 
+use super::Identity;
+
 /// Several groups share a publish up to this many bytes. A slow link must be able to send it before the server counts as gone.
 const PUBLISH_BYTES_MAX: usize = 64 << 10;
 /// Bytes that a message takes beside its data.
@@ -18,8 +20,8 @@ pub(super) struct Group {
     pub(super) room: RoomName,
     /// At least one.
     pub(super) messages: Vec<NewMessage>,
-    /// The user who wrote it, if known.
-    pub(super) user: Option<UserId>,
+    /// The user who wrote it, as far as known.
+    pub(super) author: Identity,
     /// The room's life at that time, if known.
     pub(super) life: Option<LifeId>,
     /// When, by this machine's clock.
@@ -50,7 +52,7 @@ impl Group {
 
 /// The user who wrote these groups. One that was written offline may not know it.
 pub(super) fn user_of(groups: &[Arc<Group>]) -> Option<&UserId> {
-    groups.iter().find_map(|group| group.user.as_ref())
+    groups.iter().find_map(|group| group.author.user.as_ref())
 }
 
 /// The life of the room that these groups are for, if one of them knows it.
@@ -77,7 +79,9 @@ pub(super) enum Ended {
 #[derive(Debug, Default)]
 pub(super) struct Queue {
     groups: BTreeMap<MessageId, Arc<Group>>,
-    /// The same by room.
+    /// The groups of other users, which wait for their return.
+    hidden: BTreeMap<MessageId, Arc<Group>>,
+    /// The ids of `groups` by room.
     rooms: HashMap<RoomName, BTreeSet<MessageId>>,
     /// Groups that are being published.
     sending: BTreeSet<MessageId>,
@@ -99,12 +103,35 @@ impl Queue {
         queue
     }
 
+    /// Hides the groups of all other users. Those that remain get what is known of this one.
+    pub(super) fn show_only(&mut self, identity: &Identity) {
+        let mut changed = std::mem::take(&mut self.changed);
+        let others: Vec<_> = self.all().filter(|group| !identity.owns(&group.author)).cloned().collect();
+        for group in others {
+            self.remove(group.id());
+            self.hidden.insert(group.id(), group);
+        }
+        let own: Vec<_> = self.hidden.extract_if(.., |_, group| identity.owns(&group.author)).collect();
+        for (_, group) in own {
+            self.put(group);
+        }
+        let is_known_better = |Identity { user, subject }: &Identity| {
+            (user.is_none() || *user == identity.user) && (subject.is_none() || *subject == identity.subject)
+        };
+        let vague = self.all().filter(|group| group.author != *identity && is_known_better(&group.author));
+        for group in vague.cloned().collect::<Vec<_>>() {
+            changed.insert(group.id());
+            self.put(Arc::new(Group { author: identity.clone(), ..group.as_ref().clone() }));
+        }
+        self.changed = changed;
+    }
+
     /// A new group, behind all others.
     pub(super) fn add(
         &mut self,
         room: RoomName,
         data: Vec<Data>,
-        user: Option<UserId>,
+        author: Identity,
         life: Option<LifeId>,
         together: bool,
         now: Timestamp,
@@ -112,7 +139,7 @@ impl Queue {
         let messages =
             data.into_iter().map(|data| NewMessage { id: self.new_id(now), data, sent: Some(now) }).collect();
         let (written, tried, ended) = (now, None, None);
-        let group = Arc::new(Group { room, messages, user, life, written, tried, together, ended });
+        let group = Arc::new(Group { room, messages, author, life, written, tried, together, ended });
         self.put(group.clone());
         group
     }
@@ -180,7 +207,12 @@ impl Queue {
         self.bytes
     }
 
-    /// All groups, in order.
+    /// The groups of all users.
+    pub(super) fn to_save(&self) -> Vec<Arc<Group>> {
+        self.groups.values().chain(self.hidden.values()).cloned().collect()
+    }
+
+    /// All groups of the current user, in order.
     pub(super) fn all(&self) -> impl Iterator<Item = &Arc<Group>> {
         self.groups.values()
     }
@@ -220,13 +252,13 @@ impl Queue {
             if let Some(first) = batch.first() {
                 let is_other = first.tried != group.tried
                     || differ(life, group.life, group.together)
-                    || differ(user, group.user.as_ref(), group.together);
+                    || differ(user, group.author.user.as_ref(), group.together);
                 let is_full = count > limits.max_batch as usize || bytes > PUBLISH_BYTES_MAX;
                 if is_other || (is_full && !group.together) {
                     break;
                 }
             }
-            (life, user) = (life.or(group.life), user.or(group.user.as_ref()));
+            (life, user) = (life.or(group.life), user.or(group.author.user.as_ref()));
             batch.push(group.clone());
         }
         let tried = batch.first()?.tried;
@@ -267,7 +299,8 @@ impl Queue {
 
     /// What the disk has not, which counts as written from now on.
     pub(super) fn take_changes(&mut self) -> Vec<(MessageId, Option<Arc<Group>>)> {
-        std::mem::take(&mut self.changed).into_iter().map(|id| (id, self.groups.get(&id).cloned())).collect()
+        let changed = std::mem::take(&mut self.changed).into_iter();
+        changed.map(|id| (id, self.groups.get(&id).or_else(|| self.hidden.get(&id)).cloned())).collect()
     }
 }
 
@@ -284,7 +317,7 @@ mod tests {
     fn add_to(queue: &mut Queue, size: usize, user: Option<&str>, together: bool, now: u64) -> MessageId {
         let (room, data) = (ROOM.parse().unwrap(), vec![Data::json_string(&"x".repeat(size))]);
         let user = user.map(|user| user.parse().unwrap());
-        queue.add(room, data, user, None, together, Timestamp(now)).id()
+        queue.add(room, data, Identity { user, subject: None }, None, together, Timestamp(now)).id()
     }
 
     fn batch(queue: &mut Queue, now: u64) -> (Vec<MessageId>, u64) {

@@ -31,14 +31,18 @@ const PAGE: u32 = 1_000;
 /// Sends a room's messages until there are none, or the outbox is offline.
 pub(super) async fn run(shared: Arc<Shared>, room: RoomName, wake: Arc<Notify>) {
     let mut mode = shared.mode();
+    let mut generations = shared.generation();
     loop {
-        let connection = shared.client.open(room.clone(), None, watch::Sender::default());
-        let sender = Sender { shared: &shared, room: &room, connection: &connection };
+        let generation = *generations.borrow_and_update();
+        let connection = shared.open_room(generation, room.clone(), None, watch::Sender::default());
+        let sender = Sender { shared: &shared, room: &room, connection: &connection, generation };
         let work = async {
             let _turn = shared.turns.acquire().await;
             sender.work(&wake).await;
         };
         tokio::select! {
+            biased;
+            _ = generations.changed() => {}
             () = work => {}
             _ = mode.wait_for(|mode| *mode != Mode::Online) => {}
         }
@@ -59,6 +63,7 @@ struct Sender<'a> {
     shared: &'a Arc<Shared>,
     room: &'a RoomName,
     connection: &'a Room,
+    generation: u64,
 }
 
 impl Sender<'_> {
@@ -99,9 +104,13 @@ impl Sender<'_> {
             Ok(hello) => hello,
             Err(error) => return self.refused_all(error),
         };
-        self.shared.set_user(&hello.user);
+        self.shared.greeted(self.generation, &hello.user)?;
         let (groups, tried, revision) = {
             let mut state = self.shared.state.lock();
+            if *self.shared.generation.borrow() != self.generation {
+                // The next round ends this sender.
+                return Ok(());
+            }
             let next = state.queue.next_batch(self.room, hello.limits, hello.time);
             let Some((groups, tried)) = next else { return Ok(()) };
             (groups, tried, self.shared.changed(&mut state, self.room))

@@ -56,7 +56,8 @@ pub(super) async fn run(shared: Arc<Shared>, mut journal: Journal) {
 async fn write(shared: &Shared, mut journal: Journal) -> (Journal, u64, Result<(), StorageError>) {
     let (revision, changes, all) = {
         let mut state = shared.state.lock();
-        let all = journal.needs_all().then(|| state.queue.all().cloned().collect::<Vec<_>>());
+        journal.set_users(&state.users);
+        let all = journal.needs_all().then(|| state.queue.to_save());
         (state.revision, state.queue.take_changes(), all)
     };
     if changes.is_empty() && all.is_none() {

@@ -156,6 +156,11 @@ impl<W> Session<W> {
         self.republished += self.calls.begin(own);
     }
 
+    /// The token of the last hello.
+    pub(crate) fn token(&self) -> Option<&str> {
+        self.hello.token.as_ref().map(roomkeeper_types::Token::secret)
+    }
+
     /// The connection goes on with another token.
     pub(crate) fn renew(&mut self, token: String) {
         self.hello.token = Some(token.into());

@@ -30,7 +30,7 @@ struct View<W> {
     shown: Sender<ViewSnapshot>,
     /// Waits for the first value.
     waiter: Option<(W, Instant)>,
-    /// The server could not answer, and is asked again.
+    /// The server could not answer, or refused the watch, and is asked again.
     is_open: bool,
 }
 
@@ -40,7 +40,14 @@ impl<W> View<W> {
     }
 
     fn show(&self, status: ViewStatus) {
-        self.shown.send_modify(|shown| shown.status = status);
+        self.shown.send_if_modified(|shown| {
+            let is_repeated = matches!(
+                (&shown.status, &status),
+                (ViewStatus::Failed(Error::Server(before)), ViewStatus::Failed(Error::Server(now))) if before == now
+            );
+            shown.status = status;
+            !is_repeated
+        });
     }
 }
 
@@ -125,6 +132,12 @@ impl<W> Session<W> {
             self.views.backoff.reset();
         }
         self.shown(&watch.view, watch.args.as_ref(), &result);
+        // The server pushes nothing after it has refused a watch, also when the app would show the view again.
+        if result.is_err_and(|error| !matches!(error, Error::Recreated)) {
+            for view in self.views.all.iter_mut().filter(|it| it.is(&watch.view, watch.args.as_ref())) {
+                view.is_open = true;
+            }
+        }
     }
 
     /// A view has a new value, or none.

@@ -12,6 +12,8 @@ use roomkeeper_types::{LifeId, Offset, RoomName};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::outbox::Identity;
+
 /// Messages kept of each room, the newest ones.
 pub(super) const KEPT: usize = 1_000;
 
@@ -25,13 +27,24 @@ pub(super) struct About {
     /// time is this machine's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) acked: Option<Offset>,
+    /// Who was shown these messages. Earlier releases did not say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) reader: Option<Identity>,
 }
 
-/// Reads a room's copy; `None` if there is none that can be used.
-pub(super) fn read(folder: &Path, room: &RoomName) -> Option<(About, Vec<Item>)> {
+/// Reads a room's copy; `None` if there is none that `user` can use. A copy that names no reader is that of `first`.
+pub(super) fn read(
+    folder: &Path,
+    room: &RoomName,
+    user: &Identity,
+    first: &Identity,
+) -> Option<(About, Vec<Item>)> {
     let text = fs::read(path(folder, room)).ok()?;
     let end = text.iter().position(|byte| *byte == b'\n')?;
     let about: About = serde_json::from_slice(&text[..end]).ok()?;
+    if !user.owns(about.reader.as_ref().unwrap_or(first)) {
+        return None;
+    }
     let page = bytes::Bytes::from(text).slice(end + 1..);
     match decode_reply_json(CommandKind::History, &page) {
         Ok(Reply::History(page)) if about.room == *room => Some((about, page.items)),

@@ -1,10 +1,11 @@
 //! The task that keeps a timeline up to date.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::StreamExt;
-use roomkeeper_protocol::{ErrorCode, From, Item, JoinOk};
+use roomkeeper_protocol::{CloseCode, ErrorCode, From, Item, JoinOk};
 use roomkeeper_types::{ConsumerId, Offset};
 use tokio::time::sleep;
 
@@ -32,7 +33,7 @@ pub(super) async fn run(inner: Arc<Inner>) {
     };
     tokio::select! {
         () = is_over => {}
-        () = inner.follow() => {}
+        () = inner.follow_for_each_user() => {}
     }
     let connection = inner.state.lock().connection.take();
     if let Some(room) = connection {
@@ -52,17 +53,35 @@ enum End {
 }
 
 impl Inner {
-    async fn follow(&self) {
+    /// Starts over whenever another user has signed in.
+    async fn follow_for_each_user(&self) {
+        let mut generations = self.outbox.generation();
+        loop {
+            let generation = self.generation.load(Ordering::Acquire);
+            tokio::select! {
+                biased;
+                _ = generations.wait_for(|now| *now != generation) => {}
+                () = self.follow(generation) => {}
+            }
+            let former = std::mem::take(&mut *self.state.lock());
+            if let Some(room) = former.connection {
+                room.close().await;
+            }
+            self.load().await;
+        }
+    }
+
+    async fn follow(&self, generation: u64) {
         let mut mode = self.outbox.mode();
         let mut backoff = Backoff::default();
         loop {
             // The sender is part of the outbox.
             let _ = mode.wait_for(|mode| *mode == Mode::Online).await;
             let life = self.state.lock().life;
-            let room = self.outbox.client.open(self.room.clone(), life, self.connection.clone());
+            let room = self.outbox.open_room(generation, self.room.clone(), life, self.connection.clone());
             self.state.lock().connection = Some(room.clone());
             let end = tokio::select! {
-                end = self.subscribe(&room, &mut backoff) => self.sort(end),
+                end = self.subscribe(&room, generation, &mut backoff) => self.sort(end),
                 _ = mode.wait_for(|mode| *mode != Mode::Online) => End::Offline,
             };
             self.state.lock().connection = None;
@@ -76,10 +95,22 @@ impl Inner {
                     sleep(pause).await;
                 }
                 End::Stopped(status) => {
+                    self.forget_if_forbidden(&status);
                     self.show(status);
                     self.rejoin.notified().await;
                 }
             }
+        }
+    }
+
+    /// A copy that names no reader is another user's if this one may not read the room.
+    fn forget_if_forbidden(&self, status: &TimelineStatus) {
+        let TimelineStatus::Failed(error) = status else { return };
+        let is_forbidden = error.code() == Some(ErrorCode::Forbidden)
+            || matches!(error, Error::Closed { code, .. } if *code == CloseCode::Forbidden.number());
+        let mut state = self.state.lock();
+        if is_forbidden && state.is_of_unknown_reader {
+            *state = State::default();
         }
     }
 
@@ -98,12 +129,14 @@ impl Inner {
     }
 
     /// Joins the room and takes in what it sends. Returns why that has ended.
-    async fn subscribe(&self, room: &Room, backoff: &mut Backoff) -> Error {
+    async fn subscribe(&self, room: &Room, generation: u64, backoff: &mut Backoff) -> Error {
         let user = match room.connect().await {
             Ok(hello) => hello.user,
             Err(error) => return error,
         };
-        self.outbox.set_user(&user);
+        if let Err(error) = self.outbox.greeted(generation, &user) {
+            return error;
+        }
         let consumer = read_position();
         let subscription = match self.join(room, &consumer).await {
             Ok(subscription) => subscription,
@@ -158,6 +191,7 @@ impl Inner {
             return Err(Error::disconnected("the room", "too many messages are missing to load all of them"));
         }
         state.status = TimelineStatus::Stale;
+        state.is_of_unknown_reader = false;
         state.life = Some(ok.life);
         state.owner = Some(ok.owner);
         state.log.first = ok.first;
@@ -249,19 +283,25 @@ impl Inner {
     /// Writes a copy of what is here.
     async fn save(&self) {
         let (folder, room) = (self.outbox.history(), self.room.clone());
+        let Some((user, first)) = self.outbox.identities(self.generation.load(Ordering::Acquire)) else {
+            return;
+        };
         let copy = {
             let state = self.state.lock();
             state.life.map(|life| {
                 let acked = state.acked.keys().next().copied();
                 let mut items = state.log.newest(KEPT);
                 items.extend(state.acked.values().cloned());
-                (About { room: room.clone(), life, read: state.read, acked }, items)
+                let reader = (!state.is_of_unknown_reader).then(|| user.clone());
+                (About { room: room.clone(), life, read: state.read, acked, reader }, items)
             })
         };
         let work = move || match copy {
             Some((about, items)) => cache::write(&folder, &about, items),
             None => {
-                cache::remove(&folder, &room);
+                if cache::read(&folder, &room, &user, &first).is_some() {
+                    cache::remove(&folder, &room);
+                }
                 Ok(())
             }
         };
@@ -272,23 +312,26 @@ impl Inner {
         }
     }
 
-    /// Reads the copy on disk.
+    /// Fills the empty state with the current user's copy on disk.
     async fn load(&self) {
+        let generation = *self.outbox.generation().borrow();
+        let Some((user, first)) = self.outbox.identities(generation) else { return };
         let (folder, room) = (self.outbox.history(), self.room.clone());
-        let found = tokio::task::spawn_blocking(move || cache::read(&folder, &room)).await;
+        let found = tokio::task::spawn_blocking(move || cache::read(&folder, &room, &user, &first)).await;
         if let Ok(Some((about, mut items))) = found {
             let acked =
                 about.acked.map_or(items.len(), |first| items.partition_point(|item| item.offset < first));
             let acked = items.split_off(acked);
             let mut state = self.state.lock();
+            state.is_of_unknown_reader = about.reader.is_none();
             state.life = Some(about.life);
             state.read = about.read;
             state.log.add(items);
             // Not in the log, so that the next join begins before them and brings the server's time.
             state.acked.extend(acked.into_iter().map(|item| (item.offset, item)));
-            drop(state);
-            self.changes.send_replace(());
         }
+        self.generation.store(generation, Ordering::Release);
+        self.changes.send_replace(());
     }
 }
 

@@ -8,6 +8,7 @@ mod log;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use roomkeeper_protocol::{Data, From, Item};
@@ -210,11 +211,20 @@ struct Inner {
     room: RoomName,
     outbox: Arc<Shared>,
     state: Mutex<State>,
+    /// The outbox's generation that `state` belongs to.
+    generation: AtomicU64,
     changes: watch::Sender<()>,
     connection: watch::Sender<Connection>,
     was_read: Notify,
     rejoin: Notify,
     unused: watch::Sender<bool>,
+}
+
+impl Inner {
+    /// Whether `state` is that of the outbox's current user. It is not for a moment after another one has signed in.
+    fn is_current(&self) -> bool {
+        self.generation.load(Ordering::Acquire) == *self.outbox.generation().borrow()
+    }
 }
 
 #[derive(Debug, Default)]
@@ -232,6 +242,8 @@ struct State {
     head: Offset,
     /// The gap is so large that the next join starts with the newest messages.
     is_far_behind: bool,
+    /// The messages are from a copy that names no reader, and the room was not joined since.
+    is_of_unknown_reader: bool,
     /// While there is one.
     connection: Option<Room>,
 }
@@ -239,7 +251,9 @@ struct State {
 impl Live {
     /// Starts following the room.
     pub(crate) fn start(outbox: Arc<Shared>, room: RoomName) -> Arc<Self> {
+        let generation = AtomicU64::new(*outbox.generation().borrow());
         let inner = Arc::new(Inner {
+            generation,
             room,
             outbox,
             state: Mutex::default(),
@@ -254,7 +268,8 @@ impl Live {
     }
 
     fn view(&self, unsent: Vec<Unsent>, user: Option<&UserId>) -> TimelineView {
-        let state = self.0.state.lock();
+        let (locked, empty) = (self.0.state.lock(), State::default());
+        let state = if self.0.is_current() { &*locked } else { &empty };
         let stored = |item: &Item| {
             Entry::Message(Message {
                 id: item.id,
@@ -301,7 +316,7 @@ impl Live {
 
     /// The life of the room that is shown.
     pub(crate) fn life(&self) -> Option<LifeId> {
-        self.0.state.lock().life
+        self.0.state.lock().life.filter(|_| self.0.is_current())
     }
 
     /// Own messages were stored.

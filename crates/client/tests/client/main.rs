@@ -4,8 +4,12 @@
 
 mod support;
 
+mod balancer;
 mod company;
 mod consumers;
 mod outbox;
 mod reconnect;
 mod rest;
+mod tokens;
+mod users;
+mod views;

@@ -32,7 +32,7 @@ async fn online(cluster: &FakeCluster, folder: &Path) -> Outbox {
 }
 
 /// The content of all messages.
-fn texts(view: &OutboxView) -> Vec<String> {
+pub(crate) fn texts(view: &OutboxView) -> Vec<String> {
     view.messages.iter().map(|message| serde_json::from_slice(message.data.bytes()).unwrap()).collect()
 }
 
@@ -49,7 +49,7 @@ async fn until(outbox: &Outbox, is_so: impl Fn(&OutboxView) -> bool) -> OutboxVi
 }
 
 /// Waits until the room is shown so.
-async fn shown(timeline: &Timeline, is_so: impl Fn(&TimelineView) -> bool) {
+pub(crate) async fn shown(timeline: &Timeline, is_so: impl Fn(&TimelineView) -> bool) {
     let mut changes = timeline.changes();
     while !is_so(&timeline.view()) {
         timeout(PATIENCE, changes.changed())

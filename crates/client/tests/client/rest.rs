@@ -7,11 +7,11 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use roomkeeper_client::protocol::{Data, ErrorCode, NewMessage, Placement, RoomOptions};
 use roomkeeper_client::types::{MessageId, Offset, RoomName};
-use roomkeeper_client::{Client, ClientConfig, Error};
+use roomkeeper_client::{Client, ClientConfig, Error, TokenSource};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::support::config_without_timeouts;
+use crate::support::{config_without_timeouts, token_for};
 
 const UUID: &str = "0192f0c1-2345-7abc-8def-0123456789ab";
 
@@ -86,7 +86,9 @@ async fn serve(
             let mut answers = answers.lock();
             if answers.len() > 1 { answers.pop_front() } else { answers.front().cloned() }.unwrap()
         };
-        let answer = format!("HTTP/1.1 {status} X\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+        // A path at which nobody may ask.
+        let location = if status == 307 { "location: /owner?hops=1\r\n" } else { "" };
+        let answer = format!("HTTP/1.1 {status} X\r\n{location}content-length: {}\r\n\r\n{body}", body.len());
         stream.write_all(answer.as_bytes()).await.unwrap();
     }
 }
@@ -177,12 +179,35 @@ async fn unknown_and_rate_limited_are_asked_again_and_a_no_is_not() {
 async fn user_and_token_go_with_every_request() {
     let node = Node::start(&[(200, "{}")]).await;
     let client = node.client(|config| {
-        (config.user, config.token) = (Some("ann".parse().unwrap()), Some("secret".into()));
+        (config.user, config.token) = (Some("ann".parse().unwrap()), Some("secret\r\n".into()));
     });
     client.delete_room(&room()).await.unwrap();
     let headers = node.asked.lock()[0].headers.join("\n").to_lowercase();
     assert!(headers.contains("roomkeeper-user: ann"), "{headers}");
     assert!(headers.contains("authorization: bearer secret"), "{headers}");
+}
+
+#[tokio::test]
+async fn path_of_the_url_is_kept_and_a_node_that_redirects_is_asked_to_relay() {
+    for prefix in ["/rk", "/rk/"] {
+        let node = Node::start(&[(307, "{}"), (200, r#"{"committed":1}"#)]).await;
+        let client = node.client(|config| config.urls[0].push_str(prefix));
+        client.commit(&room(), "mailer".parse().unwrap(), Offset(1)).await.unwrap();
+        let body = r#"{"consumer":"mailer","offset":1}"#;
+        let asked = |query| (format!("POST /rk/v1/rooms/general/cursors{query}"), body.to_owned());
+        assert_eq!(node.asked(), [asked(""), asked("?route=proxy")]);
+    }
+}
+
+#[tokio::test]
+async fn request_whose_fresh_token_is_refused_is_repeated_with_the_next_one() {
+    let refusal = r#"{"error":{"code":"unauthorized","message":"m","retry":false}}"#;
+    for token in ["Bad Gateway".to_owned(), token_for("ann", 0)] {
+        let node = Node::start(&[(401, refusal), (200, "{}")]).await;
+        let source = TokenSource::fresh(move || std::future::ready(Ok::<_, String>(token.clone())));
+        node.client(|config| config.token = Some(source)).delete_room(&room()).await.unwrap();
+        assert_eq!(node.asked().len(), 2);
+    }
 }
 
 #[tokio::test]

@@ -178,17 +178,18 @@ impl ConnectArgs {
         Client::new(ClientConfig { user: Some(user), ..self.config() })
     }
 
-    /// The cluster, and the settings of a client that starts at any of its nodes that is reached from here, not only at those that were named.
+    /// The cluster, and the settings of a client that starts at any of its nodes that answer, not only at those that were named.
     ///
     /// # Errors
     /// Those of [`ConnectArgs::map`].
     pub(crate) async fn all_nodes(&self) -> Result<(ClusterMap, ClientConfig), Error> {
         let (map, mut config) = (self.map().await?, self.config());
-        let client = Client::new(ClientConfig { connect_timeout: ADMIN_CONNECT, ..self.config() })?;
+        // Behind a load balancer the advertised URLs may lead nowhere, or to another cluster.
+        let client = Client::new(config.clone())?;
         let answers =
             futures::future::join_all(map.nodes.iter().map(|node| client.cluster_map_of(&node.url))).await;
         for (node, answer) in map.nodes.iter().zip(answers) {
-            if answer.is_ok_and(|other| other.cluster == map.cluster) && !config.urls.contains(&node.url) {
+            if answer.is_ok_and(|answer| answer.cluster == map.cluster) && !config.urls.contains(&node.url) {
                 config.urls.push(node.url.clone());
             }
         }

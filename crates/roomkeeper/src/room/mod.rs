@@ -212,7 +212,12 @@ async fn show(client: &Client, room: &RoomName, json: bool) -> Result<()> {
     let map = client.cluster_map().await?;
     let copies = map.nodes.iter().map(|node| async {
         // A node that does not answer has no copy to show; `status` is about nodes.
-        (node.node, client.local_copy(&node.url, room).await.map_err(|error| error.to_string()))
+        let copy = match client.local_copy(&node.url, room).await {
+            // Its URL is a load balancer's.
+            Ok(Some(copy)) if copy.node != node.node => Err(format!("{} answers at {}", copy.node, node.url)),
+            copy => copy.map_err(|error| error.to_string()),
+        };
+        (node.node, copy)
     });
     let copies: Vec<_> = futures::future::join_all(copies).await;
     let copies: Vec<(_, Result<LocalCopy, String>)> =

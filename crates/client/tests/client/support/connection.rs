@@ -7,7 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use futures::{FutureExt, SinkExt, StreamExt};
 use roomkeeper_client::protocol::{
     Codec, Command, Data, Error, ErrorCode, Frame, From, Heartbeat, Hello, HelloOk, HistoryOk, Isolation,
-    Item, Join, JoinOk, Limits, Member, PresenceOk, Push, Reply, Request, ServerFrame, SignalPush,
+    Item, Join, JoinOk, Limits, Member, PresenceOk, Push, Reply, Request, ServerFrame, SignalPush, WatchOk,
 };
 use roomkeeper_client::types::{ClusterId, ConsumerId, Epoch, LifeId, NodeId, Offset, ShardId, Timestamp};
 use tokio::net::TcpStream;
@@ -18,7 +18,7 @@ use tokio_tungstenite::tungstenite::Error as WsError;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Message};
 
-use super::{Order, REFUSED, State, room, take, user};
+use super::{Order, REFUSED, State, room, take, user, user_of};
 
 pub(super) struct Connection {
     pub(super) number: u64,
@@ -215,6 +215,10 @@ impl Connection {
                 Ok(Reply::Credit)
             }
             Command::Heartbeat(_) => Ok(Reply::Heartbeat),
+            Command::Watch(_) => match *state.view.lock() {
+                Some(value) => Ok(Reply::Watch(WatchOk { value: value.into() })),
+                None => Err(Error::new(ErrorCode::Invalid, "members only")),
+            },
             Command::Presence(_) => Ok(Reply::Presence(PresenceOk { members: log.members(), next: None })),
             Command::History(_) => {
                 Ok(Reply::History(HistoryOk { items: log.kept(), next: log.next(), more_held: false }))
@@ -238,7 +242,7 @@ impl Connection {
         Ok(Reply::Hello(HelloOk {
             node: NodeId(1),
             cluster: ClusterId([0; 16]),
-            user: user(),
+            user: hello.token.as_ref().and_then(|token| user_of(token.secret())).unwrap_or_else(user),
             session: "s".into(),
             time: Timestamp(self.state.time.load(Ordering::SeqCst)),
             heartbeat_ms: [self.state.heartbeat_ms.load(Ordering::SeqCst); 2],

@@ -13,6 +13,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use parking_lot::Mutex;
 use roomkeeper_client::protocol::{Codec, Data, Error, ErrorCode, Hello, NewMessage, OwnerHint, Push};
 use roomkeeper_client::types::{ConsumerId, Epoch, MessageId, NodeId, Offset, RoomName, UserId};
@@ -90,6 +92,10 @@ struct State {
     frozen: AtomicUsize,
     /// Whether each node redirects to the next one, endlessly.
     circular: bool,
+    /// The path under which the nodes are served.
+    prefix: Mutex<String>,
+    /// The value of every view; `None`: the app refuses to show it.
+    view: Mutex<Option<&'static str>>,
 }
 
 impl FakeCluster {
@@ -127,6 +133,8 @@ impl FakeCluster {
             time: AtomicU64::new(1),
             frozen: AtomicUsize::new(NOBODY),
             circular,
+            prefix: Mutex::default(),
+            view: Mutex::default(),
         });
         let mut nodes = Vec::new();
         for node in 0..count {
@@ -141,6 +149,21 @@ impl FakeCluster {
     /// The nodes' URLs.
     pub(crate) fn urls(&self) -> Vec<String> {
         self.nodes.iter().map(|address| format!("http://{address}")).collect()
+    }
+
+    /// From now on all nodes advertise this URL.
+    pub(crate) fn advertise(&self, url: &str) {
+        self.state.nodes.lock().fill(url.to_owned());
+    }
+
+    /// From now on other paths are answered 404.
+    pub(crate) fn serve_under(&self, prefix: &str) {
+        prefix.clone_into(&mut self.state.prefix.lock());
+    }
+
+    /// What a watch is answered from now on; `None`: the app refuses it.
+    pub(crate) fn show(&self, value: Option<&'static str>) {
+        *self.state.view.lock() = value;
     }
 
     /// The ids stored, in order.
@@ -397,13 +420,29 @@ fn answer(
     if owner == NOBODY {
         return refuse(StatusCode::SERVICE_UNAVAILABLE, "retry-after", "0".into());
     }
-    if owner != node && !framed {
+    if !request.uri().path().starts_with(&format!("{}/v1/", state.prefix.lock())) {
+        return refuse(StatusCode::NOT_FOUND, "server", "proxy".into());
+    }
+    // The nodes share the room, so that serving it is as good as relaying.
+    if owner != node && !framed && request.uri().query() != Some("route=proxy") {
         let url = state.url_of(owner).unwrap().replace("http:", "ws:");
         let path = request.uri().path_and_query().unwrap();
         return refuse(StatusCode::TEMPORARY_REDIRECT, "location", format!("{url}{path}&hops=1"));
     }
     response.headers_mut().insert("sec-websocket-protocol", codec.subprotocol().parse().unwrap());
     Ok(response)
+}
+
+/// A token for this user, which the fake takes at its word. `serial` tells a user's tokens apart.
+pub(crate) fn token_for(user: &str, serial: u32) -> String {
+    format!("e30.{}.c2ln", URL_SAFE_NO_PAD.encode(format!(r#"{{"sub":"{user}","jti":"{serial}"}}"#)))
+}
+
+/// The user of a token of [`token_for`]. As with a provider, the name is not the token's `sub`.
+fn user_of(token: &str) -> Option<UserId> {
+    let claims = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
+    let claims: serde_json::Value = serde_json::from_slice(&claims).ok()?;
+    format!("corp.{}", claims["sub"].as_str()?).parse().ok()
 }
 
 fn user() -> UserId {

@@ -1,0 +1,176 @@
+//! Whose an outbox's messages and copies of rooms are. Each is stored with its user, and other users neither see nor send it.
+//!
+//! Only the server knows a user's name. Before its first `hello`, the token tells users apart. While there is no token either, the
+//! folder's last user is assumed.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use roomkeeper_protocol::ErrorCode;
+use roomkeeper_types::{LifeId, RoomName, UserId};
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use super::queue::Ended;
+use super::{Shared, State};
+use crate::token::subject;
+use crate::{ClientConfig, Connection, Error, Room};
+
+/// How long opening an outbox waits for a token.
+const TOKEN_WAIT: Duration = Duration::from_secs(5);
+
+/// What is known of a user.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Identity {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) user: Option<UserId>,
+    /// The [`subject`] of the user's tokens.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) subject: Option<String>,
+}
+
+impl Identity {
+    /// Whether something stored for `author` is this user's. It is, unless something speaks against it.
+    pub(crate) fn owns(&self, author: &Self) -> bool {
+        match (&self.user, &author.user) {
+            _ if self.subject.is_some() && self.subject == author.subject => true,
+            (Some(user), Some(other)) => user == other,
+            _ => author.subject.is_none(),
+        }
+    }
+}
+
+/// Who has used a folder.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Users {
+    /// Owns the copies of rooms that name no user, as those of earlier releases.
+    pub(super) first: Identity,
+    last: Identity,
+}
+
+impl Users {
+    /// Who opens the folder, and whether that is only assumed.
+    pub(super) async fn identify(&self, config: &ClientConfig) -> (Identity, bool) {
+        let user = config.user.clone();
+        let Some(source) = &config.token else { return (Identity { user, subject: None }, false) };
+        // Connections ask again, and report why there is none.
+        let token = timeout(TOKEN_WAIT, source.get()).await.ok().and_then(Result::ok);
+        match token.as_deref().and_then(subject) {
+            None if user.is_none() || user == self.last.user => (self.last.clone(), user.is_none()),
+            subject if subject.is_some() && subject == self.last.subject => (self.last.clone(), false),
+            subject => (Identity { user, subject }, false),
+        }
+    }
+}
+
+impl State {
+    /// Shows and sends only the messages of this user from now on.
+    pub(super) fn belong_to(&mut self, identity: Identity) {
+        if identity != Identity::default() {
+            if identity.owns(&self.users.first) {
+                self.users.first = identity.clone();
+            }
+            self.users.last = identity.clone();
+        }
+        self.queue.show_only(&identity);
+        self.identity = identity;
+    }
+
+    /// The assumed user was the wrong one, so either user may have written this process's messages. None is sent by itself.
+    fn refuse_assumed(&mut self) {
+        let text = "it was written while there was no token, and then another user signed in";
+        let error = roomkeeper_protocol::Error::new(ErrorCode::Forbidden, text);
+        let groups: Vec<_> =
+            self.queue.all().filter(|group| self.receipts.contains_key(&group.id())).cloned().collect();
+        self.queue.end(&groups, &Ended::Refused(error.clone()));
+        for group in &groups {
+            self.resolve(group, Err(error.clone().into()));
+        }
+    }
+}
+
+impl Shared {
+    /// Counts the changes of user. A connection, and a timeline's content, belong to one generation.
+    pub(crate) fn generation(&self) -> watch::Receiver<u64> {
+        self.generation.subscribe()
+    }
+
+    /// The user, and the owner of copies that name none. `None`: the generation is over.
+    pub(crate) fn identities(&self, generation: u64) -> Option<(Identity, Identity)> {
+        let state = self.state.lock();
+        (*self.generation.borrow() == generation).then(|| (state.identity.clone(), state.users.first.clone()))
+    }
+
+    /// Opens a room for the user of this generation: it never connects with the token of another one.
+    pub(crate) fn open_room(
+        self: &Arc<Self>,
+        generation: u64,
+        room: RoomName,
+        life: Option<LifeId>,
+        connection: watch::Sender<Connection>,
+    ) -> Room {
+        let shared = Arc::downgrade(self);
+        let check = move |token: &str| match (shared.upgrade(), subject(token)) {
+            (Some(shared), subject) => shared.learn(generation, Identity { user: None, subject }),
+            (None, _) => Err(Error::Stopped),
+        };
+        let source = self.client.config().token.as_ref().map(|source| source.checked(check));
+        self.client.with_token(source).open(room, life, connection)
+    }
+
+    /// The server has named the user of a connection.
+    ///
+    /// # Errors
+    /// The connection is not that of the current user.
+    pub(crate) fn greeted(self: &Arc<Self>, generation: u64, user: &UserId) -> Result<(), Error> {
+        self.learn(generation, Identity { user: Some(user.clone()), subject: None })
+    }
+
+    /// Takes in what a token or a `hello` says about the user.
+    fn learn(self: &Arc<Self>, generation: u64, news: Identity) -> Result<(), Error> {
+        let changed = || Error::Token { reason: "another user has signed in".to_owned() };
+        let mut state = self.state.lock();
+        if *self.generation.borrow() != generation {
+            return Err(changed());
+        }
+        if news == Identity::default() {
+            return Ok(());
+        }
+        let (known, was_assumed) = (state.identity.clone(), std::mem::take(&mut state.is_assumed));
+        // For a token that is known, the server's name counts, whatever `ClientConfig::user` says.
+        let is_token_known = known.subject.is_some() && !was_assumed;
+        let is_other = differs(known.subject.as_ref(), news.subject.as_ref())
+            || (!is_token_known && differs(known.user.as_ref(), news.user.as_ref()));
+        let identity = if is_other {
+            news
+        } else {
+            Identity { user: news.user.or(known.user), subject: news.subject.or(known.subject) }
+        };
+        if identity == state.identity {
+            return Ok(());
+        }
+        if is_other {
+            if was_assumed {
+                state.refuse_assumed();
+            }
+            state.trouble.clear();
+            self.generation.send_modify(|generation| *generation += 1);
+        }
+        state.belong_to(identity);
+        state.revision += 1;
+        self.to_write.notify_one();
+        self.changes.send_replace(());
+        for live in state.timelines.values().filter_map(Weak::upgrade) {
+            live.changed();
+        }
+        drop(state);
+        self.resume();
+        if is_other { Err(changed()) } else { Ok(()) }
+    }
+}
+
+fn differs<T: PartialEq>(known: Option<T>, news: Option<T>) -> bool {
+    known.zip(news).is_some_and(|(known, news)| known != news)
+}

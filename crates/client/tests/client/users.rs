@@ -1,0 +1,163 @@
+//! Users who share an outbox's folder neither see nor send what another one has left there.
+
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use roomkeeper_client::protocol::{Data, ErrorCode};
+use roomkeeper_client::{Client, Entry, Outbox, Timeline, TimelineStatus, TimelineView, TokenSource};
+use tokio::time::timeout;
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::outbox::{shown, texts};
+use crate::support::{FakeCluster, PATIENCE, config_without_timeouts, room, token_for};
+
+/// Who is signed in at the application; `None`: its backend gives no token.
+#[derive(Clone)]
+struct Login(Arc<Mutex<Option<&'static str>>>);
+
+impl Login {
+    fn new(user: Option<&'static str>) -> Self {
+        Self(Arc::new(Mutex::new(user)))
+    }
+
+    async fn open(&self, cluster: &FakeCluster, folder: &Path) -> Outbox {
+        let mut config = config_without_timeouts(cluster.urls());
+        let user = self.0.clone();
+        config.token = Some(TokenSource::fresh(move || {
+            std::future::ready(user.lock().map(|user| token_for(user, rand::random())).ok_or("no network"))
+        }));
+        Outbox::open(Client::new(config).unwrap(), folder).await.unwrap()
+    }
+}
+
+/// A cluster that never says hello.
+async fn unreachable() -> FakeCluster {
+    let cluster = FakeCluster::start(1).await;
+    cluster.orphan();
+    cluster
+}
+
+fn lines(view: &TimelineView) -> Vec<String> {
+    let text = |entry: &Entry| match entry {
+        Entry::Message(message) => serde_json::from_slice(message.data.bytes()).unwrap(),
+        Entry::Gap(gap) => panic!("{gap:?}"),
+    };
+    view.entries.iter().map(text).collect()
+}
+
+/// The room's timeline, when its copy on disk was read: it connects after that.
+async fn loaded(outbox: &Outbox) -> Timeline {
+    let timeline = outbox.timeline(&room());
+    let mut connection = timeline.connection();
+    timeout(PATIENCE, connection.wait_for(|connection| connection.losses > 0))
+        .await
+        .expect("an attempt")
+        .unwrap();
+    timeline
+}
+
+/// Ann has used the folder online, and has a copy of the room with "note" in it.
+async fn used_by_ann(cluster: &FakeCluster, folder: &Path) {
+    let outbox = Login::new(Some("ann")).open(cluster, folder).await;
+    let timeline = outbox.timeline(&room());
+    outbox.send(&room(), Data::json_string("note")).unwrap().await.unwrap();
+    shown(&timeline, |view| matches!(view.status, TimelineStatus::Live) && lines(view) == ["note"]).await;
+    outbox.close().await;
+}
+
+#[tokio::test]
+async fn what_ann_wrote_offline_is_hidden_from_bob_and_sent_when_she_returns() {
+    // Offline her application has a token for her, or none.
+    for offline in [Some("ann"), None] {
+        let folder = tempfile::tempdir().unwrap();
+        let (cluster, nowhere) = (FakeCluster::start(1).await, unreachable().await);
+        used_by_ann(&cluster, folder.path()).await;
+        let ann = Login::new(offline).open(&nowhere, folder.path()).await;
+        let hers = ann.send(&room(), Data::json_string("hers")).unwrap().ids()[0];
+        assert_eq!(lines(&loaded(&ann).await.view()), ["note", "hers"]);
+        ann.close().await;
+
+        let bob = Login::new(Some("bob")).open(&nowhere, folder.path()).await;
+        assert_eq!(lines(&loaded(&bob).await.view()), [""; 0]);
+        assert!(bob.view().messages.is_empty() && !bob.discard(hers));
+        bob.close().await;
+        let bob = Login::new(Some("bob")).open(&cluster, folder.path()).await;
+        bob.send(&room(), Data::json_string("his")).unwrap().await.unwrap();
+        bob.close().await;
+        assert!(!cluster.stored().contains(&hers));
+
+        let ann = Login::new(Some("ann")).open(&cluster, folder.path()).await;
+        ann.drained().await;
+        assert_eq!(cluster.stored().last(), Some(&hers));
+    }
+}
+
+#[tokio::test]
+async fn message_of_a_user_who_never_connected_is_not_sent_by_the_next_one() {
+    let folder = tempfile::tempdir().unwrap();
+    let ann = Login::new(Some("ann")).open(&unreachable().await, folder.path()).await;
+    ann.send(&room(), Data::json_string("hers")).unwrap();
+    ann.close().await;
+    let cluster = FakeCluster::start(1).await;
+    let bob = Login::new(Some("bob")).open(&cluster, folder.path()).await;
+    let his = bob.send(&room(), Data::json_string("his")).unwrap();
+    let ids = his.ids().to_vec();
+    his.await.unwrap();
+    assert_eq!(cluster.stored(), ids);
+}
+
+#[tokio::test]
+async fn open_outbox_forgets_the_assumed_user_when_a_token_names_another_one() {
+    let folder = tempfile::tempdir().unwrap();
+    used_by_ann(&FakeCluster::start(1).await, folder.path()).await;
+    let (login, nowhere) = (Login::new(None), unreachable().await);
+    let outbox = login.open(&nowhere, folder.path()).await;
+    let timeline = loaded(&outbox).await;
+    let receipt = outbox.send(&room(), Data::json_string("whose?")).unwrap();
+    *login.0.lock() = Some("bob");
+    let error = timeout(PATIENCE, receipt).await.expect("a result").unwrap_err();
+    assert_eq!(error.code(), Some(ErrorCode::Forbidden));
+    assert_eq!(lines(&timeline.view()), [""; 0]);
+
+    nowhere.kill_and_move_to(0);
+    outbox.send(&room(), Data::json_string("his")).unwrap().await.unwrap();
+    shown(&timeline, |view| matches!(view.status, TimelineStatus::Live) && lines(view) == ["his"]).await;
+    assert_eq!(nowhere.stored().len(), 1);
+}
+
+/// A folder as release 89fa779 wrote it: one message whose user was known, one written before the first hello, and a copy of the room.
+fn write_released_folder(folder: &Path) {
+    let id = |n: u32| format!("0192f0c1-2345-7abc-8def-{n:012}");
+    let put = |n, user| {
+        let messages = format!(r#"[{{"id":"{}","data":"unsent {n}"}}]"#, id(n));
+        format!(r#"[{{"put":{{"publish":{{"room":"general","messages":{messages}}},{user}"written":5}}}}]"#)
+    };
+    let journal = [r#"{"format":1}"#.to_owned(), put(2, r#""user":"corp.ann","#), put(3, "")];
+    let journal = journal.map(|json| format!("{:016x} {json}\n", xxh3_64(json.as_bytes())));
+    fs::write(folder.join("outbox.jsonl"), journal.concat()).unwrap();
+    let item =
+        format!(r#"{{"offset":1,"epoch":1,"id":"{}","from":"corp.ann","time":5,"data":"note"}}"#, id(1));
+    let copy =
+        format!("{}\n{{\"items\":[{item}],\"next\":2}}", r#"{"room":"general","life":"0-1-0","read":0}"#);
+    fs::create_dir(folder.join("history")).unwrap();
+    fs::write(folder.join(format!("history/{:016x}.json", xxh3_64(b"general"))), copy).unwrap();
+}
+
+#[tokio::test]
+async fn folder_of_a_release_opens_whole_and_belongs_to_its_first_user() {
+    let folder = tempfile::tempdir().unwrap();
+    write_released_folder(folder.path());
+    let (cluster, nowhere) = (FakeCluster::start(1).await, unreachable().await);
+    let ann = Login::new(Some("ann")).open(&nowhere, folder.path()).await;
+    assert_eq!(texts(&ann.view()), ["unsent 2", "unsent 3"]);
+    assert_eq!(lines(&loaded(&ann).await.view()), ["note", "unsent 2", "unsent 3"]);
+    ann.close().await;
+    let ann = Login::new(Some("ann")).open(&cluster, folder.path()).await;
+    ann.drained().await;
+    assert_eq!(cluster.stored().len(), 2);
+    ann.close().await;
+    let bob = Login::new(Some("bob")).open(&nowhere, folder.path()).await;
+    assert_eq!(lines(&loaded(&bob).await.view()), [""; 0]);
+}
