@@ -8,6 +8,8 @@ const source = (path: string) => fileURLToPath(new URL(path, import.meta.url));
 const node = process.env["ROOMKEEPER_URL"] ?? "http://127.0.0.1:7700";
 
 export default defineConfig({
+  // A proxy may serve the console under a path.
+  base: "./",
   plugins: [react()],
   resolve: {
     alias: {

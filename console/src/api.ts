@@ -1,4 +1,5 @@
 /** What the console asks nodes over HTTP. Names are those of `GET /v1/cluster`, see docs/protocol.md. */
+import { home } from "./home.js";
 import { freshToken, token } from "./token.js";
 
 export interface NodeEntry {
@@ -83,7 +84,7 @@ export class ApiError extends Error {
 /** A node that takes longer does not answer. */
 const PATIENCE_MS = 3_000;
 
-/** Asks a node. `url` is a path of this page's own node, or a whole URL. */
+/** Asks a node. */
 async function ask<T>(url: string, init: RequestInit = {}): Promise<T> {
   const headers = new Headers(init.headers);
   const bearer = await freshToken();
@@ -108,14 +109,14 @@ function reason(body: unknown): string | undefined {
 }
 
 /** The cluster as a node sees it; without `url` as this page's node does. */
-export function fetchMap(url = ""): Promise<ClusterMap> {
+export function fetchMap(url = home()): Promise<ClusterMap> {
   return ask(`${url}/v1/cluster`);
 }
 
 /** Events of all nodes, of each those after the number given. Admin port only. */
 export function fetchEvents(after: ReadonlyMap<number, number>): Promise<readonly Told[]> {
   const seen = Array.from(after, ([node, number]) => `${node}:${number}`).join(",");
-  return ask(`/v1/cluster/events?after=${seen}`);
+  return ask(`${home()}/v1/cluster/events?after=${seen}`);
 }
 
 /** Says who asks, where no token does: such clusters believe the name. */
@@ -160,12 +161,12 @@ export async function fetchLastTime(url: string, user: string, name: string): Pr
 
 /** Which node owns a room, asked of any node. */
 export function fetchRoom(url: string, name: string): Promise<RoomPlace> {
-  return ask(`${url}/v1/rooms/${encodeURIComponent(name)}`);
+  return ask(`${url}/v1/rooms/${encodeURIComponent(name)}?route=proxy`);
 }
 
 /** Empties a node, or lets it hold shards again. Admin port only. */
 export function drain(node: number, how: "drain" | "drain-anyway" | "undrain"): Promise<unknown> {
   const path = how === "undrain" ? "undrain" : `drain?force=${how === "drain-anyway"}`;
   // Pages of other sites cannot send this header.
-  return ask(`/v1/nodes/${node}/${path}`, { method: "POST", headers: { "Roomkeeper-Admin": "1" } });
+  return ask(`${home()}/v1/nodes/${node}/${path}`, { method: "POST", headers: { "Roomkeeper-Admin": "1" } });
 }

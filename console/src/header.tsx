@@ -2,6 +2,7 @@ import { useClient, useConnection, useUnsent } from "@roomkeeper/react";
 import { useEffect, useState, type FormEvent, type ReactNode } from "react";
 
 import type { ClusterMap } from "./api.js";
+import { directNodes } from "./nodes.js";
 import { operatorPage } from "./operator-page.js";
 import { SecondWindow } from "./second-window.js";
 import { session, setOffline, useSession } from "./session.js";
@@ -13,37 +14,50 @@ import "./header.css";
 interface HeaderProps {
   readonly page: "rooms" | "cluster";
   readonly cluster: ClusterMap | undefined;
+  /** The node that the page is connected to, if it has a client. */
+  readonly node?: number | undefined;
   readonly children?: ReactNode;
 }
 
 /** The bar at the top. Rooms and Cluster may be on two ports, so that each is a link to where it is. */
-export function Header({ page, cluster, children }: HeaderProps): ReactNode {
+export function Header({ page, cluster, node, children }: HeaderProps): ReactNode {
   const here = cluster?.nodes.find((node) => node.node === cluster.node);
   const isAdminPort = document.documentElement.dataset["port"] === "admin";
-  const [clusterPage, setClusterPage] = useState("#/cluster");
-  useEffect(() => {
-    if (!isAdminPort && here?.admin) {
-      void operatorPage(here.admin).then((url) => url && setClusterPage(url));
-    }
-  }, [here?.admin, isAdminPort]);
+  const clusterPage = useOperatorPage(directNodes(cluster).find((entry) => entry.node === node)?.admin) ?? "#/cluster";
   const rooms = isAdminPort ? (here?.url ?? "") : "#/rooms";
   return (
     <header className="header">
       <a className="header-brand" href={rooms}>
-        <img src="/icon.svg" alt="" width="22" height="22" />
+        <img src="icon.svg" alt="" width="22" height="22" />
         <span>Roomkeeper</span>
       </a>
       <nav aria-label="Pages">
         <a href={rooms} aria-current={page === "rooms" ? "page" : undefined}>
           Rooms
         </a>
-        <a href={isAdminPort ? "#/cluster" : clusterPage} aria-current={page === "cluster" ? "page" : undefined}>
+        <a href={clusterPage} aria-current={page === "cluster" ? "page" : undefined}>
           Cluster
         </a>
       </nav>
       <div className="header-end">{children}</div>
     </header>
   );
+}
+
+/** The console at this admin address, once the browser has reached it. */
+function useOperatorPage(admin: string | null | undefined): string | undefined {
+  const [reached, setReached] = useState<string>();
+  useEffect(() => {
+    let isOver = false;
+    if (admin) {
+      void operatorPage(admin).then((url) => isOver || setReached(url));
+    }
+    return () => {
+      isOver = true;
+      setReached(undefined);
+    };
+  }, [admin]);
+  return reached;
 }
 
 /** The connection with its offline switch, and the user. */

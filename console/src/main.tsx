@@ -6,7 +6,7 @@ import "./ui/base.css";
 
 // Only on https and on this machine do browsers have it.
 if (import.meta.env.PROD && "serviceWorker" in navigator) {
-  navigator.serviceWorker.register("/worker.js").catch((error: unknown) => console.warn("the page will not open offline", error));
+  navigator.serviceWorker.register("worker.js").catch((error: unknown) => console.warn("the page will not open offline", error));
 }
 
 const root = document.getElementById("root");

@@ -1,4 +1,5 @@
 /** Signing in at an OpenID Connect provider: authorization code flow with PKCE (RFC 7636). A node exchanges the code. */
+import { home, scoped } from "./home.js";
 import { askForTokens, keep, ProviderError, type Provider } from "./token.js";
 
 /** What this tab remembers while its user is at the provider. */
@@ -14,14 +15,14 @@ const DEPARTURE_KEY = "roomkeeper.departure";
 
 /** The providers at which people can sign in for this cluster. */
 export async function fetchProviders(): Promise<readonly Provider[]> {
-  const answer = await fetch("/v1/sign-in", { signal: AbortSignal.timeout(10_000) });
+  const answer = await fetch(`${home()}/v1/sign-in`, { signal: AbortSignal.timeout(10_000) });
   const { providers } = (await answer.json()) as { providers?: readonly Provider[] };
   return (providers ?? []).filter((provider) => provider.authorization_endpoint !== null && provider.token_endpoint !== null);
 }
 
 /** Where providers send users back to. */
 function returnAddress(): string {
-  return `${location.origin}/`;
+  return `${home()}/`;
 }
 
 function base64url(bytes: Uint8Array): string {
@@ -38,7 +39,7 @@ export async function leaveFor(provider: Provider): Promise<void> {
     throw new Error("Browsers allow this on https:// and on localhost only.");
   }
   const departure: Departure = { provider, state: random(), verifier: random(), hash: location.hash };
-  sessionStorage.setItem(DEPARTURE_KEY, JSON.stringify(departure));
+  sessionStorage.setItem(scoped(DEPARTURE_KEY), JSON.stringify(departure));
   const hash = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(departure.verifier));
   const proof = base64url(new Uint8Array(hash));
   const url = new URL(provider.authorization_endpoint ?? "");
@@ -59,14 +60,14 @@ export async function leaveFor(provider: Provider): Promise<void> {
 /** Takes the tokens for the code with which a provider has sent the user back, if one has. */
 export async function comeBack(): Promise<void> {
   const answer = new URL(location.href).searchParams;
-  const text = sessionStorage.getItem(DEPARTURE_KEY);
+  const text = sessionStorage.getItem(scoped(DEPARTURE_KEY));
   if (text === null || !answer.has("state")) {
     return;
   }
   // A code works once, also after a reload.
-  sessionStorage.removeItem(DEPARTURE_KEY);
+  sessionStorage.removeItem(scoped(DEPARTURE_KEY));
   const { provider, state, verifier, hash } = JSON.parse(text) as Departure;
-  history.replaceState(null, "", `/${hash}`);
+  history.replaceState(null, "", returnAddress() + hash);
   // Otherwise another site could sign the user in as somebody else, or one provider answer for another (RFC 9207).
   if (answer.get("state") !== state || (answer.get("iss") ?? provider.issuer) !== provider.issuer) {
     throw new ProviderError("This answer is not for the sign-in that was begun here. Try again.");

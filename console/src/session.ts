@@ -2,9 +2,10 @@ import { createClient, type Client } from "@roomkeeper/client";
 import { useSyncExternalStore } from "react";
 
 import { ApiError, fetchMap, type ClusterMap } from "./api.js";
+import { scoped } from "./home.js";
 import { addresses, recall, remember } from "./nodes.js";
 import { comeBack } from "./provider.js";
-import { freshToken, setToken, subject, token } from "./token.js";
+import { forgetUserKeys, freshToken, setToken, subject, token } from "./token.js";
 
 /** Who uses the console, and the client that it has for them. */
 export type Session =
@@ -41,16 +42,16 @@ function chosenName(): string {
   const url = new URL(location.href);
   const asked = url.searchParams.get("user");
   if (asked) {
-    sessionStorage.setItem(NAME_KEY, asked);
+    sessionStorage.setItem(scoped(NAME_KEY), asked);
     url.searchParams.delete("user");
     history.replaceState(null, "", url);
   }
-  const known = sessionStorage.getItem(NAME_KEY) ?? localStorage.getItem(NAME_KEY);
+  const known = sessionStorage.getItem(scoped(NAME_KEY)) ?? localStorage.getItem(scoped(NAME_KEY));
   if (known) {
     return known;
   }
   const name = NAMES[Math.floor(Math.random() * NAMES.length)] ?? "ann";
-  localStorage.setItem(NAME_KEY, name);
+  localStorage.setItem(scoped(NAME_KEY), name);
   return name;
 }
 
@@ -86,15 +87,16 @@ async function begin(isAdminPort: boolean): Promise<void> {
     return;
   }
   const url = addresses(cluster);
-  const connect = sessionStorage.getItem(OFFLINE_KEY) === null;
+  const connect = sessionStorage.getItem(scoped(OFFLINE_KEY)) === null;
   const bearer = token();
   if (bearer !== undefined) {
     // Nobody sends what another user has left in the outbox.
-    const client = createClient({ url, connect, profile: subject(bearer), token: async () => (await freshToken()) ?? bearer });
+    const profile = scoped(subject(bearer));
+    const client = createClient({ url, connect, profile, token: async () => (await freshToken()) ?? bearer });
     set({ phase: "ready", client, name: undefined, cluster });
   } else {
     const name = chosenName();
-    set({ phase: "ready", client: createClient({ url, connect, user: name }), name, cluster });
+    set({ phase: "ready", client: createClient({ url, connect, user: name, profile: scoped(name) }), name, cluster });
   }
 }
 
@@ -109,10 +111,10 @@ async function end(how: "close" | "wipe"): Promise<void> {
 /** Takes this tab offline, or back. */
 export function setOffline(client: Client | null, isOffline: boolean): void {
   if (isOffline) {
-    sessionStorage.setItem(OFFLINE_KEY, "");
+    sessionStorage.setItem(scoped(OFFLINE_KEY), "");
     client?.disconnect();
   } else {
-    sessionStorage.removeItem(OFFLINE_KEY);
+    sessionStorage.removeItem(scoped(OFFLINE_KEY));
     client?.connect();
   }
 }
@@ -139,14 +141,15 @@ export const session = {
   /** Forgets the token and everything that is stored on this device, unsent messages too. */
   async signOut(): Promise<void> {
     await end("wipe");
+    forgetUserKeys();
     setToken(undefined);
     set({ phase: "signed-out", refusal: undefined });
   },
   /** Goes on under another name, on clusters that take users at their word. */
   async rename(name: string): Promise<void> {
     await end("close");
-    sessionStorage.removeItem(NAME_KEY);
-    localStorage.setItem(NAME_KEY, name);
+    sessionStorage.removeItem(scoped(NAME_KEY));
+    localStorage.setItem(scoped(NAME_KEY), name);
     await begin(false);
   },
 };

@@ -25,7 +25,7 @@ export function SignIn({ refusal, forOperators }: SignInProps): ReactNode {
   const why = problem ?? refusal;
   return (
     <main className="sign-in">
-      <img src="/icon.svg" alt="" width="40" height="40" />
+      <img src="icon.svg" alt="" width="40" height="40" />
       <h1>{forOperators ? "Sign in as an operator" : "Sign in"}</h1>
       {why !== undefined && (
         <p id="refusal" className="error" role="alert">

@@ -1,4 +1,5 @@
 /** The user's token, and how it is renewed if a provider gave it. All of it is gone with the tab. */
+import { scoped } from "./home.js";
 import { addresses, recall } from "./nodes.js";
 
 const TOKEN_KEY = "roomkeeper.token";
@@ -7,6 +8,8 @@ const LOGIN_KEY = "roomkeeper.login";
 const RENEW_BEFORE_MS = 30_000;
 /** A node that takes longer does not answer. The provider has ten seconds of it. */
 const PATIENCE_MS = 15_000;
+/** Errors of a provider that are no refusal (RFC 6749, 4.1.2.1). */
+const PASSING = ["server_error", "temporarily_unavailable"];
 
 /** A provider at which people sign in, as nodes tell it at `/v1/sign-in`. */
 export interface Provider {
@@ -27,7 +30,9 @@ interface Granted {
   readonly access_token?: string;
   readonly id_token?: string;
   readonly refresh_token?: string;
-  readonly expires_in?: number;
+  readonly expires_in?: number | string;
+  /** Added here: when the answer came, in seconds, by the node's clock if it tells the time. */
+  readonly now: number;
 }
 
 /** A user who has signed in at a provider. */
@@ -42,15 +47,15 @@ interface Login {
 export class ProviderError extends Error {}
 
 export function token(): string | undefined {
-  return sessionStorage.getItem(TOKEN_KEY) ?? undefined;
+  return sessionStorage.getItem(scoped(TOKEN_KEY)) ?? undefined;
 }
 
 export function setToken(text: string | undefined): void {
-  sessionStorage.removeItem(LOGIN_KEY);
+  sessionStorage.removeItem(scoped(LOGIN_KEY));
   if (text === undefined) {
-    sessionStorage.removeItem(TOKEN_KEY);
+    sessionStorage.removeItem(scoped(TOKEN_KEY));
   } else {
-    sessionStorage.setItem(TOKEN_KEY, text.trim());
+    sessionStorage.setItem(scoped(TOKEN_KEY), text.trim());
   }
 }
 
@@ -71,8 +76,24 @@ export function subject(token: string): string {
   return provider ? `${provider.name}.${sub}` : sub;
 }
 
+/** The name in the browser's storage of something that other users of this browser must not be shown. */
+export function userKey(name: string): string {
+  const bearer = token();
+  return scoped(bearer === undefined ? name : `${name} of ${subject(bearer)}`);
+}
+
+/** Deletes all that is stored under a `userKey` of the user who is signed in. */
+export function forgetUserKeys(): void {
+  const ending = userKey("");
+  for (const storage of token() === undefined ? [] : [localStorage, sessionStorage]) {
+    for (const key of Object.keys(storage).filter((key) => key.startsWith("roomkeeper.") && key.endsWith(ending))) {
+      storage.removeItem(key);
+    }
+  }
+}
+
 function login(): Login | undefined {
-  const text = sessionStorage.getItem(LOGIN_KEY);
+  const text = sessionStorage.getItem(scoped(LOGIN_KEY));
   return text === null ? undefined : (JSON.parse(text) as Login);
 }
 
@@ -87,10 +108,12 @@ export async function askForTokens(provider: Provider, grant: Record<string, str
       // The provider's own errors are texts.
       const said = (await answer.json()) as Granted & { error?: string | { message: string }; error_description?: string };
       if (typeof said.error === "string") {
-        throw new ProviderError(said.error_description ?? said.error);
+        const Failure = PASSING.includes(said.error) ? Error : ProviderError;
+        throw new Failure(said.error_description ?? said.error);
       }
       if (said.error === undefined) {
-        return said;
+        // The header has whole seconds, rounded down.
+        return { ...said, now: (Date.parse(answer.headers.get("Date") ?? "") + 1_000 || Date.now()) / 1_000 };
       }
       trouble = new Error(said.error.message);
     } catch (error) {
@@ -101,18 +124,27 @@ export async function askForTokens(provider: Provider, grant: Record<string, str
   throw trouble;
 }
 
+/**
+ * How long a token that was just granted stays valid: the least of what is known. Entra dates `iat` five minutes back, and its
+ * `expires_in` is that of the access token, which outlives the ID token.
+ */
+export function secondsLeft(text: string, { expires_in, now }: Granted): number {
+  const { exp, iat } = claims(text);
+  const known = [Number(exp) - now, Number(exp) - Number(iat), Number(expires_in)].filter((seconds) => seconds > 0);
+  return known.length === 0 ? 0 : Math.min(...known);
+}
+
 /** Goes on with what a provider has granted. */
 export function keep(provider: Provider, granted: Granted, formerRefreshToken?: string): void {
   const text = granted[provider.token];
   if (text === undefined) {
     throw new ProviderError(`${provider.name} gave no ${provider.token}`);
   }
-  const { exp, iat } = claims(text);
-  const seconds = typeof exp === "number" && typeof iat === "number" ? exp - iat : (granted.expires_in ?? 0);
+  const seconds = secondsLeft(text, granted);
   const renewAt = Date.now() + seconds * 1_000 - Math.min(seconds * 200, RENEW_BEFORE_MS) - 1_000;
   setToken(text);
   const next: Login = { provider, refreshToken: granted.refresh_token ?? formerRefreshToken, renewAt };
-  sessionStorage.setItem(LOGIN_KEY, JSON.stringify(next));
+  sessionStorage.setItem(scoped(LOGIN_KEY), JSON.stringify(next));
 }
 
 let renewal: Promise<void> | undefined;
@@ -138,6 +170,6 @@ async function renew(known: Login, refreshToken: string): Promise<void> {
       throw error;
     }
     // The last token stays good until it expires. Then servers refuse it, and the page asks the user to sign in.
-    if (isCurrent()) sessionStorage.setItem(LOGIN_KEY, JSON.stringify({ ...known, refreshToken: undefined }));
+    if (isCurrent()) sessionStorage.setItem(scoped(LOGIN_KEY), JSON.stringify({ ...known, refreshToken: undefined }));
   }
 }

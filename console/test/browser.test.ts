@@ -1,8 +1,9 @@
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 
-import { killOwner, url } from "../../clients/typescript/test/support/nodes.js";
+import { deploy, killNode, killOwner, url } from "../../clients/typescript/test/support/nodes.js";
 import { isOnDisk, picture } from "./chromium.js";
 import { open, PATIENCE_MS, say, shown } from "./pages.js";
+import { startProxy } from "./proxy.js";
 
 test("a chat goes on when the room's owner is killed, and says which node took over", async () => {
   const room = `show-${Date.now()}`;
@@ -23,6 +24,66 @@ test("a chat goes on when the room's owner is killed, and says which node took o
   await expect.poll(() => shown(ann)).toEqual(expected);
   await expect.poll(() => shown(bob)).toEqual(expected);
   await picture(ann, "4-owner-killed");
+});
+
+test("links follow the connection to another node", async () => {
+  const ann = await open(`${url(1)}/?user=ann#/rooms/links-${Date.now()}`);
+  const link = (name: string | RegExp) => () => ann.getByRole("link", { name, exact: true }).first().getAttribute("href");
+  const operatorPage = (node: 1 | 2) => `http://127.0.0.1:${Number(new URL(url(node)).port) + 2}/#/cluster`;
+  await expect.poll(link("Cluster")).toBe(operatorPage(1));
+  killNode(url(1));
+  await ann.getByText("connected to n2").waitFor();
+  await expect.poll(link("Cluster")).toBe(operatorPage(2));
+  await expect.poll(link(/Open another window/)).toContain(`${url(2)}/?user=bob`);
+});
+
+test("a JSON object is sent as an event, and the app's answer or refusal is shown", async () => {
+  await Promise.all([deploy("user"), deploy("shop")]);
+  const ann = await open(`${url(1)}/?user=ann#/rooms/user:ann`);
+  await ann.getByRole("textbox", { name: /Message to/ }).fill("{type: 1}");
+  await ann.getByText("it is not JSON").waitFor();
+  await picture(ann, "12-not-json");
+  await say(ann, '{"type":"tweet","text":""}');
+  await ann.locator(".message[data-state=refused]").getByText("1 to 280 characters").waitFor();
+  await say(ann, '{"type":"tweet","text":"x"}');
+  await ann.locator(".message[data-state=stored]").getByText('"type": "tweet"').waitFor();
+  await picture(ann, "13-event");
+
+  await ann.goto(`${url(1)}/#/rooms/shop:7`);
+  await ann.getByRole("heading", { name: "shop:7" }).waitFor();
+  await say(ann, '{"type":"login","user":"ann"}');
+  await ann.getByText('The app answered: "hello, ann"').waitFor();
+  await picture(ann, "14-answer");
+});
+
+test("under a proxy's path the console uses no other address, and opens offline", async () => {
+  const proxy = await startProxy(url(1));
+  onTestFinished(proxy.close);
+  const room = `proxied-${Date.now()}`;
+  const used = new Set<string>();
+  const ann = await open(`${proxy.url}/?user=ann#/rooms/${room}`, (page) => {
+    page.context().on("request", (request) => used.add(request.url()));
+    page.on("websocket", (socket) => used.add(socket.url().replace("ws", "http")));
+  });
+  used.add((await ann.getByRole("link", { name: /Open another window/ }).getAttribute("href")) ?? "");
+  await say(ann, "through the proxy");
+  await ann.locator(".message[data-state=stored]").waitFor();
+  await ann.getByRole("link", { name: "Cluster" }).click();
+  await ann.getByLabel("Who owns a room?").fill(room);
+  await ann.keyboard.press("Enter");
+  await ann.getByText(`owns ${room}`).waitFor();
+  // From the second round on, a page asks the other nodes too.
+  await ann.waitForResponse(/v1\/cluster$/);
+  await ann.waitForResponse(/v1\/cluster$/);
+  await picture(ann, "15-proxy");
+  expect([...used].filter((address) => !address.startsWith(`${proxy.url}/`))).toEqual([]);
+
+  await ann.evaluate(() => navigator.serviceWorker.ready.then(() => undefined));
+  await ann.goto(`${proxy.url}/#/rooms/${room}`);
+  await expect.poll(() => isOnDisk(ann, "through the proxy")).toBe(true);
+  proxy.close();
+  await ann.reload();
+  await ann.getByRole("log").getByText("through the proxy").waitFor();
 });
 
 test("without a network the page opens, with what was said and what is unsent", async () => {

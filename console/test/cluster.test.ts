@@ -4,8 +4,9 @@ import type { ClusterMap, NodeEntry, ShardEntry } from "../src/api.js";
 import { health, holdings } from "../src/cluster/health.js";
 import { merge } from "../src/cluster/use-cluster.js";
 import { group, type NodeEvent } from "../src/cluster/use-events.js";
+import { isBehindProxy } from "../src/nodes.js";
 import { toRoomName } from "../src/rooms/name.js";
-import { claims } from "../src/token.js";
+import { claims, secondsLeft } from "../src/token.js";
 
 function node(node: number, more: Partial<NodeEntry> = {}): NodeEntry {
   return { node, url: `http://n${node}`, weight: 1, state: "active", votes: true, alive: true, ...more };
@@ -88,6 +89,27 @@ test("tokens of two users are told apart", () => {
   expect(claims(token("ann"))["sub"]).toBe("ann");
   expect(claims(token("jürgen"))["sub"]).not.toBe(claims(token("jörgen"))["sub"]);
   expect(claims("no token")).toEqual({});
+});
+
+test("a token is renewed in time whatever its provider says of its age", () => {
+  const left = (claims: object, expires_in: number | string, now: number) =>
+    secondsLeft(`e30.${Buffer.from(JSON.stringify(claims)).toString("base64url")}.c2ln`, { expires_in, now });
+  expect(left({ iat: 700, exp: 4_600 }, 5_000, 1_000), "Entra's ID token").toBe(3_600);
+  expect(left({ iat: 700, exp: 4_600 }, "3600", 0), "a clock that is behind").toBe(3_600);
+  expect(left({ iat: 1_000, exp: 4_600 }, 5_000, 9_000), "a clock that is ahead").toBe(3_600);
+  expect(left({ exp: 4_600 }, 86_400, 1_000), "no iat").toBe(3_600);
+});
+
+test("a page knows whether it came through a proxy", () => {
+  const cluster = (...urls: string[]) => map(1, [], urls.map((url, at) => node(at + 1, { url })));
+  const own = cluster("http://10.0.0.1:7700", "http://10.0.0.2:7700");
+  for (const address of ["http://10.0.0.1:7700", "http://node1.lan:7700"]) {
+    expect(isBehindProxy(own, address), address).toBe(false);
+  }
+  for (const address of ["http://lb", "https://lb:7700", "http://10.0.0.1:7700/rk"]) {
+    expect(isBehindProxy(own, address), address).toBe(true);
+  }
+  expect(isBehindProxy(cluster("https://lb", "https://lb"), "https://lb")).toBe(true);
 });
 
 test("what a person types becomes a room's name", () => {

@@ -1,5 +1,5 @@
 // Keeps the time clock on the device, so that it opens without a connection.
-const FILES = ["clock.html", "style.css", "/sdk/v1/client.js"];
+const FILES = ["clock.html", "style.css", "../sdk/v1/client.js"];
 
 addEventListener("install", (event) => event.waitUntil(caches.open("apps").then((cache) => cache.addAll(FILES))));
 addEventListener("fetch", (event) => {

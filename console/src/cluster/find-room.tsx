@@ -6,22 +6,23 @@ import "./find-room.css";
 
 interface FindRoomProps {
   readonly map: ClusterMap;
+  /** A client URL at which to ask. */
+  readonly address: string | undefined;
   /** Shows the shard on the ring. */
   readonly onFound: (shard: number | undefined) => void;
 }
 
 /** Says which node owns a room, and which have copies. */
-export function FindRoom({ map, onFound }: FindRoomProps): ReactNode {
+export function FindRoom({ map, address, onFound }: FindRoomProps): ReactNode {
   const [answer, setAnswer] = useState<RoomPlace | string>();
   const find = async (event: FormEvent<HTMLFormElement>) => {
     event.preventDefault();
     const name = String(new FormData(event.currentTarget).get("room")).trim();
-    const node = map.nodes.find((node) => node.node === map.node);
-    if (name === "" || !node) {
+    if (name === "" || address === undefined) {
       return;
     }
     try {
-      const place = await fetchRoom(node.url, name);
+      const place = await fetchRoom(address, name);
       setAnswer(place);
       onFound(place.shard);
     } catch (error) {

@@ -6,6 +6,7 @@ import { health, type Health } from "./health.js";
 import { Nodes } from "./nodes.js";
 import { about, Ring } from "./ring.js";
 import { useCluster } from "./use-cluster.js";
+import { isBehindProxy } from "../nodes.js";
 import { adminOrigin } from "../operator-page.js";
 import { NodeTag } from "../ui/node-tag.js";
 import "./page.css";
@@ -13,6 +14,8 @@ import "./page.css";
 interface ClusterPageProps {
   /** Events and what changes nodes are for operators, on the admin port. */
   readonly access: "operator" | "client";
+  /** Where the page reaches the cluster. */
+  readonly address: string;
 }
 
 const TITLES: Record<Health["level"], string> = {
@@ -22,8 +25,8 @@ const TITLES: Record<Health["level"], string> = {
 };
 
 /** Nodes, who owns what, load and events. */
-export function ClusterPage({ access }: ClusterPageProps): ReactNode {
-  const view = useCluster();
+export function ClusterPage({ access, address }: ClusterPageProps): ReactNode {
+  const view = useCluster(address, access === "operator");
   const [hovered, setHovered] = useState<number>();
   const [found, setFound] = useState<number>();
   useEffect(() => {
@@ -35,12 +38,16 @@ export function ClusterPage({ access }: ClusterPageProps): ReactNode {
   const { map, rates, error } = view;
   const { level, problems, notes } = health(map);
   const total = map.nodes.reduce((sum, node) => sum + (node.alive ? (node.load?.messages_per_s ?? 0) : 0), 0);
+  const isProxied = access === "client" && isBehindProxy(map, address);
+  const silent = isProxied ? "The cluster" : `n${map.node}`;
+  // The admin port serves no rooms.
+  const roomsAt = access === "client" ? address : map.nodes.find((node) => node.node === map.node)?.url;
   const chosen = hovered ?? found;
   const shard = chosen === undefined ? undefined : map.shards[chosen];
   return (
     <main className="cluster-page">
       <div className="health" role="status" data-level={error === undefined ? level : "down"}>
-        <h1>{error === undefined ? TITLES[level] : `n${map.node} does not answer`}</h1>
+        <h1>{error === undefined ? TITLES[level] : `${silent} does not answer`}</h1>
         <ul>
           {error === undefined ? (
             <>
@@ -54,6 +61,10 @@ export function ClusterPage({ access }: ClusterPageProps): ReactNode {
                 <li key={text}>{text}</li>
               ))}
             </>
+          ) : isProxied ? (
+            <li>
+              {address}: {error}
+            </li>
           ) : (
             <li>
               This page came from it. <Elsewhere map={map} access={access} />
@@ -79,7 +90,7 @@ export function ClusterPage({ access }: ClusterPageProps): ReactNode {
         <p className="ring-about hint">
           {shard === undefined ? `${map.shards.length} shards; the thin rings are copies.` : about(shard)}
         </p>
-        <FindRoom map={map} onFound={setFound} />
+        <FindRoom map={map} address={roomsAt} onFound={setFound} />
       </section>
       <Nodes map={map} rates={rates} mayDrain={access === "operator"} />
       {access === "operator" ? (
@@ -90,7 +101,7 @@ export function ClusterPage({ access }: ClusterPageProps): ReactNode {
           <p>
             Only operators see events and drain nodes, on the admin port of any node. This browser cannot reach it without a tunnel:
           </p>
-          <pre>{`ssh -L 7702:127.0.0.1:7702 ${location.hostname}`}</pre>
+          <pre>{`ssh -L 7702:127.0.0.1:7702 ${isProxied ? "NODE" : new URL(address).hostname}`}</pre>
         </section>
       )}
     </main>

@@ -1,6 +1,7 @@
 import { useEffect, useState } from "react";
 
 import { fetchMap, type ClusterMap, type ShardEntry } from "../api.js";
+import { isBehindProxy } from "../nodes.js";
 
 /** Nodes tell each other their load once a second. */
 const EVERY_MS = 1_000;
@@ -16,8 +17,11 @@ export interface ClusterView {
   readonly error: string | undefined;
 }
 
-/** Asks all nodes for their picture of the cluster, once a second while the page is visible. */
-export function useCluster(): ClusterView | { readonly map: undefined; readonly error: string | undefined } {
+/** Asks the node at `address` for its picture of the cluster, and the others too, once a second while the page is visible. */
+export function useCluster(
+  address: string,
+  isAdminPort: boolean,
+): ClusterView | { readonly map: undefined; readonly error: string | undefined } {
   const [view, setView] = useState<ClusterView | { map: undefined; error: string | undefined }>({
     map: undefined,
     error: undefined,
@@ -29,7 +33,7 @@ export function useCluster(): ClusterView | { readonly map: undefined; readonly 
     const ask = async () => {
       if (!document.hidden) {
         try {
-          const map = await askAll(known);
+          const map = await askAll(address, known && (isAdminPort || !isBehindProxy(known, address)) ? known : undefined);
           known = map;
           if (!isOver) {
             setView((former) => ({ map, error: undefined, rates: addRates(former.map && former.rates, map) }));
@@ -50,7 +54,7 @@ export function useCluster(): ClusterView | { readonly map: undefined; readonly 
       isOver = true;
       clearTimeout(timer);
     };
-  }, []);
+  }, [address, isAdminPort]);
   return view;
 }
 
@@ -58,9 +62,10 @@ export function useCluster(): ClusterView | { readonly map: undefined; readonly 
  * The map of this page's node, completed by those of the others: only a shard's owner knows how far its replicas are. Those
  * that do not answer are left out.
  */
-async function askAll(known: ClusterMap | undefined): Promise<ClusterMap> {
+async function askAll(address: string, known: ClusterMap | undefined): Promise<ClusterMap> {
   const others = known?.nodes.filter((node) => node.alive && node.node !== known.node) ?? [];
-  const [here, ...answers] = await Promise.all([fetchMap(), ...others.map((node) => fetchMap(node.url).catch(() => undefined))]);
+  const asked = others.map((node) => fetchMap(node.url).catch(() => undefined));
+  const [here, ...answers] = await Promise.all([fetchMap(address), ...asked]);
   return merge(
     here,
     answers.filter((map) => map !== undefined),

@@ -8,6 +8,7 @@ import { Icon } from "../ui/icon.js";
 import { Menu } from "../ui/menu.js";
 import { NodeTag } from "../ui/node-tag.js";
 import { clock } from "../ui/time.js";
+import { useAddress } from "../use-address.js";
 import "./chat-header.css";
 
 /** Faces that are shown; the others are a number. */
@@ -20,7 +21,8 @@ interface ChatHeaderProps {
 
 export function ChatHeader({ name, room }: ChatHeaderProps): ReactNode {
   const client = useClient();
-  const { url, status } = useConnection();
+  const { status } = useConnection();
+  const address = useAddress();
   const isOnline = status === "online";
   const remove = () => {
     if (window.confirm(`Delete the room ${name} with all its messages, for everybody?`)) {
@@ -50,7 +52,7 @@ export function ChatHeader({ name, room }: ChatHeaderProps): ReactNode {
       <Members name={name} />
       <Menu label="More" button={<Icon name="more" />}>
         <p className="hint">Read along in a terminal:</p>
-        <pre>{`roomkeeper room tail ${name} --url ${url ?? location.origin}`}</pre>
+        <pre>{`roomkeeper room tail ${name} --url ${address}`}</pre>
         <button type="button" className="danger" onClick={remove}>
           Delete this room …
         </button>

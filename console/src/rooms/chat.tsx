@@ -7,6 +7,7 @@ import { MessageList } from "./message-list.js";
 import { OutboxBar } from "./outbox-bar.js";
 import { useTakeovers } from "./takeovers.js";
 import { useTyping } from "./typing.js";
+import { useEvent } from "./use-event.js";
 import "./chat.css";
 
 /** One room: its messages, who is there, and a field to write. */
@@ -15,6 +16,7 @@ export function Chat({ room: name }: { readonly room: string }): ReactNode {
   useEnter(name);
   const takeovers = useTakeovers(room.owner, room.messages);
   const typing = useTyping(name);
+  const { send, outcome } = useEvent(name);
   useEffect(() => {
     document.title = `${name} · Roomkeeper`;
     return () => {
@@ -42,8 +44,9 @@ export function Chat({ room: name }: { readonly room: string }): ReactNode {
       <Composer
         name={name}
         onType={typing.tell}
-        onSend={(text) => {
-          room.send(text);
+        outcome={outcome}
+        onSend={(data) => {
+          send(data);
           typing.stop();
         }}
       />

@@ -1,7 +1,10 @@
+import type { Json } from "@roomkeeper/client";
 import { useConnection } from "@roomkeeper/react";
 import { useEffect, useLayoutEffect, useRef, useState, type KeyboardEvent, type ReactNode } from "react";
 
+import { userKey } from "../token.js";
 import { Icon } from "../ui/icon.js";
+import { toData } from "./text.js";
 import "./composer.css";
 
 /** The server refuses longer messages; this leaves room for characters of several bytes. */
@@ -10,15 +13,20 @@ const LONGEST = 16_000;
 interface ComposerProps {
   readonly name: string;
   readonly onType: () => void;
-  readonly onSend: (text: string) => void;
+  readonly onSend: (data: Json) => void;
+  /** What became of the last event. */
+  readonly outcome: string | undefined;
 }
 
 /** The field to write in. Enter sends, Shift+Enter begins a line. What is not sent yet is still there after a reload. */
-export function Composer({ name, onType, onSend }: ComposerProps): ReactNode {
-  const draft = `roomkeeper.draft.${name}`;
+export function Composer({ name, onType, onSend, outcome }: ComposerProps): ReactNode {
+  const draft = userKey(`roomkeeper.draft.${name}`);
   const [text, setText] = useState(() => sessionStorage.getItem(draft) ?? "");
   const field = useRef<HTMLTextAreaElement>(null);
   const isOffline = useConnection().status === "offline";
+  const { data, hint } = toData(text.trim());
+  // The app `poll` serves the rooms `poll:…`.
+  const prompt = /^[\w.-]+:/.test(name) ? 'Message, or event: {"type": …}' : `Message to ${name}`;
 
   useEffect(() => {
     // On a phone the keyboard would cover the messages.
@@ -43,7 +51,7 @@ export function Composer({ name, onType, onSend }: ComposerProps): ReactNode {
 
   const send = () => {
     if (text.trim() !== "") {
-      onSend(text.trim());
+      onSend(data);
       setText("");
     }
   };
@@ -61,13 +69,16 @@ export function Composer({ name, onType, onSend }: ComposerProps): ReactNode {
         send();
       }}
     >
+      <p className="hint" role="status">
+        {hint ?? outcome}
+      </p>
       <textarea
         ref={field}
         rows={1}
         value={text}
         maxLength={LONGEST}
         aria-label={`Message to ${name}`}
-        placeholder={isOffline ? "Write; it is sent when you are back online" : `Message to ${name}`}
+        placeholder={isOffline ? "Write; it is sent when you are back online" : prompt}
         onChange={(event) => {
           setText(event.target.value);
           if (event.target.value !== "") {

@@ -2,6 +2,7 @@ import { useConnection } from "@roomkeeper/react";
 import { useEffect, useState } from "react";
 
 import { fetchLastTime, fetchRooms } from "../api.js";
+import { userKey } from "../token.js";
 
 /** New rooms and messages are not announced, so the list is asked for this often while the page is visible. */
 const EVERY_MS = 5_000;
@@ -40,7 +41,7 @@ export function useRooms(): readonly RoomEntry[] | undefined {
     const show = (list: readonly RoomEntry[]) => {
       if (!isOver) {
         setRooms(list);
-        localStorage.setItem(KEY, JSON.stringify(list));
+        localStorage.setItem(userKey(KEY), JSON.stringify(list));
       }
     };
     const ask = async () => {
@@ -102,7 +103,7 @@ async function update(
 }
 
 function recall(): readonly RoomEntry[] | undefined {
-  const text = localStorage.getItem(KEY);
+  const text = localStorage.getItem(userKey(KEY));
   if (text === null) {
     return undefined;
   }

@@ -1,10 +1,12 @@
 import type { ReactNode } from "react";
 
 import { toRoom } from "../route.js";
+import { useAddress } from "../use-address.js";
 import "./welcome.css";
 
 /** What is there before a room is open. */
 export function Welcome({ isFirst }: { readonly isFirst: boolean }): ReactNode {
+  const address = useAddress();
   return (
     <div className="welcome">
       {isFirst ? (
@@ -22,7 +24,7 @@ export function Welcome({ isFirst }: { readonly isFirst: boolean }): ReactNode {
         </>
       )}
       <p className="hint">From a terminal:</p>
-      <pre>{`roomkeeper room publish hello 'Hello, world' --url ${location.origin}`}</pre>
+      <pre>{`roomkeeper room publish hello 'Hello, world' --url ${address}`}</pre>
     </div>
   );
 }

@@ -13,6 +13,7 @@ import { afterAll, beforeAll, expect, test, vi } from "vitest";
 
 import { freePorts, startNodes } from "../../../clients/typescript/test/support/cluster.js";
 import { launch, picture } from "../chromium.js";
+import { startProxy, type Proxy } from "../proxy.js";
 
 const PROGRAM = fileURLToPath(new URL("../provider.mjs", import.meta.url));
 const folder = mkdtempSync(join(tmpdir(), "roomkeeper-sign-in-"));
@@ -20,13 +21,14 @@ const folder = mkdtempSync(join(tmpdir(), "roomkeeper-sign-in-"));
 let browser: Browser;
 let nodes: Awaited<ReturnType<typeof startNodes>>;
 let port: number;
+let proxy: Proxy;
 const providers: ChildProcess[] = [];
 
 const node = (number: number) => `http://127.0.0.1:${nodes.port + 10 * (number - 1)}`;
 
 /** Starts a provider whose keys have this in their names. */
 async function provide(at: number, key: string): Promise<ChildProcess> {
-  const origins = [1, 2, 3].map(node);
+  const origins = [...[1, 2, 3].map(node), proxy.url];
   const provider = spawn(process.execPath, [PROGRAM, String(at), key, ...origins], { stdio: "ignore" });
   providers.push(provider);
   await vi.waitFor(() => fetch(`http://127.0.0.1:${at}/jwks`), { timeout: 30_000 });
@@ -54,10 +56,12 @@ beforeAll(async () => {
       TERMINAL_SECRET: "secret of the terminal",
     }),
   ]);
+  proxy = await startProxy(node(1));
   await provide(port, "first");
 });
 
 afterAll(async () => {
+  proxy?.close();
   await Promise.all([browser?.close(), nodes?.stop(), ...providers.map(stop)]);
   rmSync(folder, { recursive: true, force: true });
 });
@@ -139,6 +143,23 @@ test("a browser signs in at the provider, uses the rooms that the rules grant, s
   }
   // The provider still gives tokens, which are of no use.
   await page.getByRole("alert").getByText("revoked").waitFor();
+  await page.close();
+});
+
+test("a browser signs in under a proxy's path, and signing out leaves neither its drafts nor its list of rooms", async () => {
+  const page = await browser.newPage();
+  const address = `${proxy.url}/#/rooms/team.secret`;
+  await page.goto(address);
+  await page.getByRole("button", { name: "Sign in with corp" }).click();
+  await enterName(page, "eve");
+  await page.getByRole("textbox", { name: /Message to/ }).fill("a secret draft");
+  expect(page.url()).toBe(address);
+  const kept = () => page.evaluate(() => [localStorage, sessionStorage].map((storage) => JSON.stringify(storage).includes("secret")));
+  await expect.poll(kept).toEqual([true, true]);
+  await page.getByLabel("You are corp.eve").click();
+  await page.getByRole("button", { name: "Sign out" }).click();
+  await page.getByRole("button", { name: "Sign in with corp" }).waitFor();
+  expect(await kept()).toEqual([false, false]);
   await page.close();
 });
 
