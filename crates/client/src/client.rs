@@ -45,7 +45,7 @@ impl Client {
         if seeds.iter().any(|seed| seed.path() != "/") {
             config.route = Route::Proxy;
         }
-        let http = reqwest::Client::builder()
+        let http = crate::http_builder()
             .connect_timeout(config.connect_timeout)
             .tls_backend_preconfigured(config.roots.client_config())
             .https_only(are_encrypted(&seeds))

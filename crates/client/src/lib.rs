@@ -47,6 +47,7 @@ mod link;
 mod model;
 mod outbox;
 mod proofs;
+mod proxy;
 mod rest;
 mod resume;
 mod retry;
@@ -68,6 +69,8 @@ pub use model::{
 };
 pub use outbox::{Delivery, Outbox, OutboxView, Receipt, StorageError, Unsent};
 pub use proofs::Proven;
+#[doc(hidden)]
+pub use proxy::http_builder;
 pub use room::{PublishTicket, Room, message};
 pub use subscription::{Event, Presence, SubscribeOptions, Subscription};
 pub use timeline::{Entry, Gap, GapReason, Message, Timeline, TimelineStatus, TimelineView};

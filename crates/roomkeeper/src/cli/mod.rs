@@ -68,7 +68,7 @@ fn read_roots(path: &str) -> Result<Roots, String> {
 
 /// An HTTP client that accepts these authorities' certificates.
 pub(crate) fn http(roots: &Roots) -> reqwest::ClientBuilder {
-    reqwest::Client::builder().tls_backend_preconfigured(roots.client_config())
+    roomkeeper_client::http_builder().tls_backend_preconfigured(roots.client_config())
 }
 
 /// The URL of a path at an admin address, which is `host:port`, or `https://host:port` where it needs TLS.
@@ -161,7 +161,7 @@ impl ConnectArgs {
         if let Some(own) = &self.cert {
             own.present(&mut tls);
         }
-        let client = reqwest::Client::builder().tls_backend_preconfigured(tls);
+        let client = roomkeeper_client::http_builder().tls_backend_preconfigured(tls);
         let client = client.connect_timeout(ADMIN_CONNECT).timeout(timeout);
         Ok(client.default_headers(headers).build()?)
     }
