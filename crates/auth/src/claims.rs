@@ -2,6 +2,7 @@
 
 use roomkeeper_types::{Timestamp, UserId};
 use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::{Map, Value};
 
 use crate::{Role, Scope};
 
@@ -64,7 +65,7 @@ impl From<Option<String>> for Audience {
 impl<'de> Deserialize<'de> for Audience {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         #[derive(Deserialize)]
-        #[serde(untagged)]
+        #[serde(untagged, expecting = "expected a string or an array of strings")]
         enum Form {
             One(String),
             Several(Vec<String>),
@@ -81,6 +82,20 @@ impl Claims {
     #[must_use]
     pub fn expires(&self) -> Timestamp {
         millis(self.exp)
+    }
+
+    /// Reads claims.
+    ///
+    /// # Errors
+    /// One is missing or malformed. The text names it: `scopes[0].rooms: …`.
+    pub(crate) fn read(claims: Map<String, Value>) -> Result<Self, String> {
+        serde_path_to_error::deserialize(Value::Object(claims)).map_err(|error| {
+            let text = error.to_string();
+            match text.starts_with("scopes") {
+                true => format!(r#"{text}; scopes look like [{{"rooms": "chat.*", "actions": ["publish"]}}], one pattern each"#),
+                false => text,
+            }
+        })
     }
 }
 
@@ -106,13 +121,13 @@ fn seconds<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> 
 }
 
 fn known_role<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Role>, D::Error> {
-    let role = serde_json::Value::deserialize(deserializer)?;
+    let role = Value::deserialize(deserializer)?;
     Ok(role.as_str().and_then(|name| name.parse().ok()))
 }
 
 /// Not every issuer keeps to text.
 fn text_if_any<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
-    let value = serde_json::Value::deserialize(deserializer)?;
+    let value = Value::deserialize(deserializer)?;
     Ok(value.as_str().map(str::to_owned))
 }
 

@@ -21,6 +21,7 @@
 //! Fetching what providers publish is for others.
 
 mod action;
+mod audience;
 mod claims;
 mod identity;
 mod key;

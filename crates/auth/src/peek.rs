@@ -32,7 +32,7 @@ impl Peek {
     /// # Errors
     /// What is missing or wrong, for people.
     pub fn claims(&self) -> Result<Claims, String> {
-        serde_json::from_value(Value::Object(self.claims.clone())).map_err(|error| error.to_string())
+        Claims::read(self.claims.clone())
     }
 }
 

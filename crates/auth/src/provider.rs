@@ -13,7 +13,7 @@ use serde_json::{Map, Value};
 use crate::published::is_safe_url;
 use crate::rule::{Rule, SCOPES_MAX, texts};
 use crate::verifier::open;
-use crate::{Claims, Metadata, PublishedKeys, Role, RuleConfig, Scope, Texts, Unverified};
+use crate::{Claims, Metadata, PublishedKeys, Role, RuleConfig, Scope, Texts, Unverified, audience};
 
 /// A provider as the configuration has it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,7 +37,7 @@ pub struct ProviderConfig {
     /// What they ask for.
     #[serde(default = "default_scope")]
     pub scope: String,
-    /// The claim that names a user. It must never change hands.
+    /// The claim that names a user, or several of which the first present one counts: `uid or sub`. It must never change hands.
     #[serde(default = "default_user")]
     pub user: String,
     /// Whether its users' names are the claim alone, `ann`. At most one provider may have such names.
@@ -66,7 +66,8 @@ pub struct ProviderError(pub(crate) String);
 pub struct Provider {
     config: Arc<ProviderConfig>,
     rules: Arc<[Rule]>,
-    keys: PublishedKeys,
+    /// `None`: it has not answered yet.
+    keys: Option<PublishedKeys>,
     /// That of browsers, and that of devices if they have their own.
     clients: Arc<[Client]>,
 }
@@ -132,7 +133,7 @@ impl Provider {
         let rules = config.rules.iter().enumerate().map(read).collect::<Result<_, _>>()?;
         let ids = [&config.client_id, &config.device_client_id].into_iter().flatten();
         let clients = ids.map(|id| Client { id: id.clone(), secret: None }).collect();
-        Ok(Self { config: Arc::new(config), rules, keys: PublishedKeys::default(), clients })
+        Ok(Self { config: Arc::new(config), rules, keys: None, clients })
     }
 
     /// The same with the secrets of its clients. `read` finds a secret at the place that the configuration names.
@@ -190,14 +191,24 @@ impl Provider {
         audience.is_empty() || self.config.client_id.as_ref().is_some_and(|client| audience.contains(client))
     }
 
+    /// What is likely to be unsafe in its configuration, for operators.
+    #[must_use]
+    pub fn warning(&self) -> Option<&'static str> {
+        let ProviderConfig { url, audience, user, .. } = self.config();
+        let is_api = |name: &String| self.clients.iter().all(|client| client.id != *name);
+        (url.contains(".okta") && user == "sub" && audience.0.iter().any(is_api)).then_some(
+            "in Okta's access tokens, sub is the login name, which can pass to another person: set user = \"uid or sub\"",
+        )
+    }
+
     /// The same with the keys that it publishes now.
     pub(crate) fn with_keys(&self, keys: PublishedKeys) -> Self {
-        Self { keys, ..self.clone() }
+        Self { keys: Some(keys), ..self.clone() }
     }
 
     /// Whether it has published a key of this name.
     pub(crate) fn has_key(&self, id: &str) -> bool {
-        self.keys.get(id).is_some()
+        self.keys.as_ref().is_some_and(|keys| keys.get(id).is_some())
     }
 
     /// Whether tokens that name this issuer are its own. Google's may lack the scheme.
@@ -215,10 +226,8 @@ impl Provider {
     /// What a token of it says. Times are not looked at.
     pub(crate) fn open(&self, token: &str, header: &Header) -> Result<Claims, Unverified> {
         let id = header.kid.as_deref().ok_or(Unverified::NoKey)?;
-        if self.keys.is_empty() {
-            return Err(Unverified::KeysAway);
-        }
-        let key = self.keys.get(id).ok_or(Unverified::UnknownKey)?;
+        let keys = self.keys.as_ref().ok_or(Unverified::KeysAway)?;
+        let key = keys.get(id).ok_or(Unverified::UnknownKey)?;
         let Said(claims) = open(token, header, key)?;
         self.translate(claims)
     }
@@ -227,7 +236,7 @@ impl Provider {
     ///
     /// # Errors
     /// It is not for this cluster, names no user, or would allow more than a token can.
-    pub fn translate(&self, mut said: Map<String, Value>) -> Result<Claims, Unverified> {
+    pub fn translate(&self, said: Map<String, Value>) -> Result<Claims, Unverified> {
         // A message about a user, such as that they have signed out (RFC 8417), is signed and addressed like an ID token.
         if said.contains_key("events") {
             return Err(Unverified::Kind);
@@ -242,22 +251,25 @@ impl Provider {
         if scopes.len() > SCOPES_MAX {
             return Err(Unverified::TooManyScopes);
         }
-        // What these mean here is for the rules to say.
-        for ours in ["scopes", "cluster_role"] {
-            said.remove(ours);
-        }
-        said.insert("sub".to_owned(), user.as_str().into());
-        let claims: Claims = serde_json::from_value(Value::Object(said)).map_err(|_| Unverified::Claims)?;
-        let (audience, is_named) = (&self.config.audience.0, |name: &String| claims.aud.names(name));
-        let is_for_us = if audience.is_empty() {
-            self.clients.iter().any(|client| is_named(&client.id))
-        } else {
-            audience.iter().any(is_named)
-        };
+        let is_for_us = audience::check(&self.config, &said).is_ok();
+        let claims = standard_claims(said, &user).map_err(|_| Unverified::Claims)?;
         if !is_for_us {
             return Err(Unverified::Audience);
         }
         Ok(Claims { scopes, cluster_role: role, ..claims })
+    }
+
+    /// Which of these claims is at fault in a token that was refused for that reason.
+    pub(crate) fn fault(&self, said: Map<String, Value>, why: Unverified) -> Option<String> {
+        let claim = &self.config.user;
+        match (why, self.user(&said)) {
+            (Unverified::Audience, _) => audience::check(&self.config, &said).err(),
+            (Unverified::Claims, Ok(user)) => standard_claims(said, &user).err(),
+            (Unverified::Claims | Unverified::User, _) => {
+                Some(format!("{claim} is {:?}", texts(&said, claim)))
+            }
+            _ => None,
+        }
     }
 
     fn user(&self, said: &Map<String, Value>) -> Result<UserId, Unverified> {
@@ -287,6 +299,16 @@ impl Provider {
         };
         self.rules.iter().map(judge).collect()
     }
+}
+
+/// The claims of a provider's token that mean the same here, for this user.
+fn standard_claims(mut said: Map<String, Value>, user: &UserId) -> Result<Claims, String> {
+    // What these mean here is for the rules to say.
+    for ours in ["scopes", "cluster_role"] {
+        said.remove(ours);
+    }
+    said.insert("sub".to_owned(), user.as_str().into());
+    Claims::read(said)
 }
 
 /// All claims of a token, each of them once.

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::jwk::Jwk;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -83,37 +85,58 @@ pub struct PublishedKeys(Arc<BTreeMap<String, VerifyingKey>>);
 
 impl PublishedKeys {
     /// Reads a set of keys (RFC 7517, section 5). Those for other purposes and algorithms are left out, and so are those
-    /// without an id: tokens must name theirs.
+    /// without an id: tokens must name theirs. None may be left: a provider can withdraw all its keys.
     ///
     /// # Errors
-    /// It is unreadable, or no key is left.
+    /// It is no set of keys.
     pub fn read(text: &[u8]) -> Result<Self, PublishedError> {
         #[derive(Deserialize)]
         struct Set {
-            keys: Vec<Value>,
+            /// Required. Go writes an empty list as `null`.
+            #[serde(deserialize_with = "Option::deserialize")]
+            keys: Option<Vec<Value>>,
         }
         let set: Set = serde_json::from_slice(text)
             .map_err(|error| PublishedError(format!("its keys are unreadable: {error}")))?;
         // One at a time: a key of a kind that is not known yet does not spoil the others.
-        let keys = set.keys.into_iter().filter_map(|key| {
+        let keys = set.keys.into_iter().flatten().filter_map(|mut key| {
+            normalize(&mut key)?;
             let key: Jwk = serde_json::from_value(key).ok()?;
             Some((key.common.key_id.clone()?, VerifyingKey::of_jwk(&key)?))
         });
-        let keys: BTreeMap<_, _> = keys.collect();
-        if keys.is_empty() {
-            let why = "it publishes no key for EdDSA, ES256 or RS256 that has an id (kid)";
-            return Err(PublishedError(why.to_owned()));
-        }
-        Ok(Self(Arc::new(keys)))
+        Ok(Self(Arc::new(keys.collect())))
     }
 
     pub(crate) fn get(&self, id: &str) -> Option<&VerifyingKey> {
         self.0.get(id)
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    /// Whether no token can be checked with them.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
+}
+
+/// Bytes of a coordinate on the curve P-256.
+const COORDINATE_BYTES: usize = 32;
+
+/// Rewrites a key's numbers as RFC 7518 demands. Providers also use padding and the standard alphabet of base64, and add or drop
+/// leading zeros. `None`: a number is no base64.
+fn normalize(key: &mut Value) -> Option<()> {
+    let kind = key["kty"].as_str()?.to_owned();
+    for name in ["n", "e", "x", "y"] {
+        let Some(Value::String(text)) = key.get_mut(name) else { continue };
+        let bytes =
+            URL_SAFE_NO_PAD.decode(text.trim_end_matches('=').replace('+', "-").replace('/', "_")).ok()?;
+        let digits = &bytes[bytes.iter().take_while(|byte| **byte == 0).count()..];
+        *text = URL_SAFE_NO_PAD.encode(match kind.as_str() {
+            "RSA" => digits.to_vec(),
+            "EC" => [&vec![0; COORDINATE_BYTES.saturating_sub(digits.len())], digits].concat(),
+            _ => bytes,
+        });
+    }
+    Some(())
 }
 
 #[cfg(test)]
@@ -175,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn set_without_a_usable_key_is_refused() {
+    fn unusable_keys_are_left_out() {
         let secret = json!({ "kty": "oct", "kid": "a", "alg": "HS256", "k": "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY" });
         let ed =
             json!({ "kty": "OKP", "crv": "Ed25519", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo" });
@@ -193,8 +216,10 @@ mod tests {
             (&ed, json!({ "kid": "a", "x": "AAAA" })),
             (&ed, json!({ "kid": "a", "crv": "X25519" })),
         ] {
-            assert!(with(key, more.clone()).is_err(), "{key} {more}");
+            assert!(with(key, more.clone()).unwrap().is_empty(), "{key} {more}");
         }
-        assert!(PublishedKeys::read(b"<html>").is_err());
+        for no_set in ["<html>", "{}", r#"{"error": "busy"}"#] {
+            assert!(PublishedKeys::read(no_set.as_bytes()).is_err(), "{no_set}");
+        }
     }
 }

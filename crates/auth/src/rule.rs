@@ -129,8 +129,14 @@ fn find<'c>(claims: &'c Map<String, Value>, name: &str) -> Option<&'c Value> {
     })
 }
 
-/// The texts of a claim. An `email` has none unless the provider has verified it: until then anybody can name somebody else's.
-pub(crate) fn texts<'c>(claims: &'c Map<String, Value>, name: &str) -> Vec<Cow<'c, str>> {
+/// The texts of a claim. Of several claims, written `uid or sub`, those of the first that has any.
+pub(crate) fn texts<'c>(claims: &'c Map<String, Value>, names: &str) -> Vec<Cow<'c, str>> {
+    let mut found = names.split(" or ").map(|name| texts_of_one(claims, name));
+    found.find(|texts| !texts.is_empty()).unwrap_or_default()
+}
+
+/// An `email` has no texts unless the provider has verified it: until then anybody can name somebody else's.
+fn texts_of_one<'c>(claims: &'c Map<String, Value>, name: &str) -> Vec<Cow<'c, str>> {
     fn add<'c>(value: &'c Value, texts: &mut Vec<Cow<'c, str>>) {
         match value {
             Value::String(text) => texts.push(text.into()),

@@ -11,10 +11,14 @@ use serde::de::DeserializeOwned;
 use crate::claims::millis;
 use crate::revocation::OWN_KEYS;
 use crate::rule::SCOPES_MAX;
-use crate::{Claims, Identity, KeyId, Provider, ProviderError, PublishedKeys, TokenRef, VerifyingKey};
+use crate::{Claims, Identity, KeyId, Peek, Provider, ProviderError, PublishedKeys, TokenRef, VerifyingKey};
 
-/// Longest token, in bytes.
+/// Longest token by a configured key, in bytes. Its scopes have to fit into a relay's voucher.
 const TOKEN_BYTES_MAX: usize = 8 << 10;
+/// Longest token of a provider. Entra lists up to 200 groups, which take about 12 KiB.
+const PROVIDER_TOKEN_BYTES_MAX: usize = 16 << 10;
+/// Longest description of a claim at fault, which may quote the token.
+const FAULT_BYTES_MAX: usize = 300;
 /// How far an issuer's clock may be ahead of ours. Expiry is exact.
 const LEEWAY_MS: u64 = 10_000;
 /// No token is meant to last longer than this, in seconds since 1970: the year 5138. Milliseconds of today are above it.
@@ -45,7 +49,7 @@ pub struct Invalid(#[from] pub Unverified);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Unverified {
     /// It is too long to be one of ours.
-    #[error("it is longer than {TOKEN_BYTES_MAX} bytes")]
+    #[error("it is longer than {TOKEN_BYTES_MAX} bytes, or {PROVIDER_TOKEN_BYTES_MAX} for a provider's")]
     TooLong,
     /// It is not three parts of base64url between dots, or its header is none.
     #[error("it is no signed JWT")]
@@ -72,7 +76,7 @@ pub enum Unverified {
     #[error("its signature is not by the key")]
     Signature,
     /// A claim is missing, of another type, out of range, or given twice.
-    #[error("its claims are incomplete or malformed: sub and exp are needed")]
+    #[error("a claim is missing or malformed")]
     Claims,
     /// Its times are in milliseconds, as JavaScript's `Date.now()` has them.
     #[error(
@@ -171,7 +175,7 @@ impl Verifier {
         struct Issued {
             iss: String,
         }
-        if self.providers.is_empty() || token.len() > TOKEN_BYTES_MAX {
+        if self.providers.is_empty() || token.len() > PROVIDER_TOKEN_BYTES_MAX {
             return None;
         }
         let issued: Issued = insecure_decode_claims(token).ok()?;
@@ -182,7 +186,7 @@ impl Verifier {
     #[must_use]
     pub fn lacks_key_of(&self, token: &str) -> Option<usize> {
         let provider = self.provider_of(token)?;
-        let key = header(token, TOKEN_BYTES_MAX, &KINDS).ok()?.kid?;
+        let key = header(token, PROVIDER_TOKEN_BYTES_MAX, &KINDS).ok()?.kid?;
         (!self.providers[provider].has_key(&key)).then_some(provider)
     }
 
@@ -206,8 +210,8 @@ impl Verifier {
     /// # Errors
     /// The token is not valid.
     pub fn claims(&self, token: &str, now: Timestamp) -> Result<Claims, Invalid> {
-        let header = header(token, TOKEN_BYTES_MAX, &KINDS)?;
         if let Some(at) = self.provider_of(token) {
+            let header = header(token, PROVIDER_TOKEN_BYTES_MAX, &KINDS)?;
             let claims = self.providers[at].open(token, &header)?;
             check_times(&claims, now)?;
             let user = claims.sub.as_str();
@@ -218,6 +222,7 @@ impl Verifier {
                 false => Ok(claims),
             };
         }
+        let header = header(token, TOKEN_BYTES_MAX, &KINDS)?;
         if self.keys.is_empty() {
             return Err(Unverified::Issuer.into());
         }
@@ -227,6 +232,32 @@ impl Verifier {
         check_times(&claims, now)?;
         self.check_addresses(&claims)?;
         Ok(claims)
+    }
+
+    /// Describes why a token was refused. Unlike `why` alone it names the claim at fault, but only if the signature was right.
+    #[must_use]
+    pub fn describe(&self, token: &str, why: Unverified) -> String {
+        if !matches!(why, Unverified::Claims | Unverified::Audience | Unverified::User) {
+            return why.to_string();
+        }
+        let fault = match (Peek::at(token), self.provider_of(token)) {
+            (Err(_), _) => Some("expected a JSON object".to_owned()),
+            (Ok(peek), Some(at)) => self.providers[at].fault(peek.claims, why),
+            (Ok(peek), None) => peek.claims().err(),
+        };
+        match fault {
+            Some(fault) => format!("{why}: {}", &fault[..fault.floor_char_boundary(FAULT_BYTES_MAX)]),
+            // A peek sees only the last of two.
+            None if why == Unverified::Claims => format!("{why}: one is given twice, or sub is not a string"),
+            None => why.to_string(),
+        }
+    }
+
+    /// Whether a provider has withdrawn the key of a token that was valid before.
+    #[must_use]
+    pub fn is_withdrawn(&self, token: &TokenRef) -> bool {
+        let (Some(issuer), Some(key)) = (&token.issuer, &token.key) else { return false };
+        self.providers.iter().any(|provider| provider.config().name == *issuer && !provider.has_key(key))
     }
 
     fn check_addresses(&self, claims: &Claims) -> Result<(), Unverified> {

@@ -1,8 +1,9 @@
-//! The record of administration: who asked the admin port for what, from where, and what came of it.
+//! The record of administration: who asked the admin port for what, or deleted a room, from where, and what came of it.
 //!
 //! Each record is a line of the node's log at once, and soon a message in the cluster's own room `~cluster:audit`, which operators read
-//! like any other. It waits in memory while that room has no owner. Two things are left out there, and their number is recorded
-//! instead: refusals beyond [`REFUSALS_MAX`], so that strangers cannot fill the disks, and what comes while [`WAITING_MAX`] wait.
+//! like any other. It waits in memory while that room has no owner. Three things are left out there, and their number is recorded
+//! instead: refusals beyond [`REFUSALS_MAX`] and deletions beyond [`DELETIONS_MAX`], so that strangers and clients cannot fill the disks,
+//! and what comes while [`WAITING_MAX`] wait.
 
 use std::collections::{HashSet, VecDeque};
 use std::net::IpAddr;
@@ -13,10 +14,10 @@ use axum::response::Response;
 use bytes::Bytes;
 use http::{StatusCode, request};
 use parking_lot::Mutex;
-use roomkeeper_auth::Role;
+use roomkeeper_auth::{Identity, Role};
 use roomkeeper_protocol::Error;
 use roomkeeper_room::RoomOptions;
-use roomkeeper_types::{MessageId, NodeId, Timestamp, UserId};
+use roomkeeper_types::{MessageId, NodeId, RoomName, Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -30,6 +31,8 @@ const WAITING_MAX: usize = 1_024;
 const TOGETHER_MAX: usize = 64;
 /// Different refusals that a node records in each [`WINDOW`].
 const REFUSALS_MAX: usize = 20;
+/// Deletions of rooms by clients without a role that a node records in each [`WINDOW`]. Later ones are in the node's log only.
+const DELETIONS_MAX: usize = 500;
 const WINDOW: Duration = Duration::from_secs(600);
 /// Longest pause between two looks at what was left out.
 const LOOK: Duration = Duration::from_secs(60);
@@ -65,13 +68,13 @@ pub struct AuditRecord {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AuditEvent {
-    /// A request to the admin port that was to change something, or was refused.
+    /// A request to the admin port that was to change something, or was refused; or the deletion of a room.
     Act(Act),
     /// So much is not recorded one by one.
     LeftOut(LeftOut),
 }
 
-/// A request to the admin port.
+/// A request to the admin port, or to delete a room.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Act {
     /// Method, path and query.
@@ -97,7 +100,7 @@ pub struct Act {
 pub struct LeftOut {
     /// Refusals: there were too many, or they were the same.
     pub refusals: u64,
-    /// Others, which only the node's log has: the room had no owner for too long.
+    /// Others, which only the node's log has: the room had no owner for too long, or clients deleted too many rooms.
     pub acts: u64,
 }
 
@@ -113,6 +116,29 @@ impl Act {
             status: 0,
             note: None,
         }
+    }
+
+    /// The deletion of a room, written as its HTTP request also if it came over a socket. A private room's name is left out: operators
+    /// cannot list those either.
+    pub(crate) fn deletion(room: &RoomName, by: &Identity, from: Option<IpAddr>, status: StatusCode) -> Self {
+        let request = match room.as_str().split_once(':') {
+            Some((owner, _)) if room.user().is_some() => format!("DELETE /v1/rooms/{owner}:…"),
+            _ => format!("DELETE /v1/rooms/{room}"),
+        };
+        Self {
+            request,
+            user: Some(by.user().clone()),
+            role: by.role(),
+            from,
+            status: status.as_u16(),
+            note: None,
+        }
+    }
+
+    fn log(&self) {
+        let Self { request, user, role, from, status, note } = self;
+        let user = user.as_ref().map(UserId::as_str);
+        tracing::info!(target: "roomkeeper::audit", request, user, ?role, ?from, status, note, "administration");
     }
 
     /// Whether it was refused because of who asked.
@@ -140,6 +166,8 @@ struct State {
     left_out: LeftOut,
     /// The refusals of this window, by request, user and address.
     refusals: HashSet<(String, Option<UserId>, Option<IpAddr>)>,
+    /// Deletions of this window by clients without a role.
+    deletions: usize,
     begun: Instant,
 }
 
@@ -149,6 +177,7 @@ impl Default for State {
             waiting: VecDeque::new(),
             left_out: LeftOut::default(),
             refusals: HashSet::new(),
+            deletions: 0,
             begun: Instant::now(),
         }
     }
@@ -160,7 +189,7 @@ impl State {
         if now.saturating_duration_since(self.begun) < WINDOW || self.waiting.len() >= WAITING_MAX {
             return None;
         }
-        (self.begun, self.refusals) = (now, HashSet::new());
+        (self.begun, self.refusals, self.deletions) = (now, HashSet::new(), 0);
         Some(std::mem::take(&mut self.left_out)).filter(|left_out| *left_out != LeftOut::default())
     }
 
@@ -201,9 +230,25 @@ impl Audit {
         if !state.admits(&act) {
             return;
         }
-        let Act { request, user, role, from, status, note } = &act;
-        let user = user.as_ref().map(UserId::as_str);
-        tracing::info!(target: "roomkeeper::audit", request, user, ?role, ?from, status, note, "administration");
+        act.log();
+        state.push(&AuditRecord { at, node, event: AuditEvent::Act(act) });
+        drop(state);
+        self.more.notify_one();
+    }
+
+    /// Records an [`Act::deletion`].
+    pub(crate) fn record_deletion(&self, (node, at): (NodeId, Timestamp), act: Act) {
+        act.log();
+        let mut state = self.state.lock();
+        self.tell_what_was_left_out(&mut state, (node, at));
+        if act.role.is_none() {
+            // Half of the queue stays free for operators.
+            if state.deletions >= DELETIONS_MAX || state.waiting.len() >= WAITING_MAX / 2 {
+                state.left_out.acts += 1;
+                return;
+            }
+            state.deletions += 1;
+        }
         state.push(&AuditRecord { at, node, event: AuditEvent::Act(act) });
         drop(state);
         self.more.notify_one();
@@ -308,6 +353,24 @@ mod tests {
         assert_eq!(found.len(), WAITING_MAX + 1);
         assert!(matches!(&found[0], AuditEvent::Act(act) if act.request == "0"));
         assert!(found.contains(&AuditEvent::LeftOut(LeftOut { refusals: 0, acts: 3 })));
+    }
+
+    #[test]
+    fn flood_of_deletions_is_counted_and_does_not_displace_those_of_operators() {
+        let audit = Audit::default();
+        for number in 0..WAITING_MAX {
+            audit.record_deletion(WHOSE, act(number));
+        }
+        audit.record_deletion(WHOSE, Act { role: Some(Role::Viewer), ..act("operator's") });
+        next_window(&audit);
+        let found: Vec<_> = (0..WAITING_MAX / TOGETHER_MAX).flat_map(|_| records(&audit)).collect();
+        let [AuditEvent::Act(last), AuditEvent::LeftOut(left_out)] = &found[DELETIONS_MAX..] else {
+            panic!("{found:?}")
+        };
+        assert_eq!(
+            (last.request.as_str(), left_out.acts),
+            ("operator's", (WAITING_MAX - DELETIONS_MAX) as u64)
+        );
     }
 
     #[test]

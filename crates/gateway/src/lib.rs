@@ -42,5 +42,5 @@ pub use config::{ConfigError, GatewayConfig, RateLimits, RoomDefaults};
 pub use edge::is_in_client_task;
 pub use http::Parameters;
 pub use hub::Hub;
-pub use identity::{Access, Fetch, ask_provider};
+pub use identity::{AUTHORIZATION_FIELD, Access, Fetch, ask_provider};
 pub use serve::{Drain, Gateway};

@@ -26,8 +26,8 @@ use crate::provider;
 const LEFT_MIN: Duration = Duration::from_secs(30);
 /// A node that does not take a connection in this time is passed over.
 const CONNECT_MAX: Duration = Duration::from_secs(2);
-/// Longest time that a node's answer may take. The provider has ten seconds of it.
-const ANSWER_MAX: Duration = Duration::from_secs(15);
+/// Longest time that a node's answer may take. It may ask the provider twice, for ten seconds each.
+const ANSWER_MAX: Duration = Duration::from_secs(25);
 /// Pause between two questions whether the user has signed in, where the provider names none.
 const POLL_EVERY: u64 = 5;
 

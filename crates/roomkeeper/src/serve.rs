@@ -199,6 +199,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     // Like a crash, which loses nothing that was acked. A shutdown could wait for the task that is gone.
     panics::on_panic(|| std::process::abort());
     node_config.encryption.follow();
+    let private_roots = config.tls.ca.as_ref().map(|_| node_config.encryption.roots.clone());
     node_config.tuning.files = share_out_files(&config)?;
     if let Some(bug) = roomkeeper_sabotage::chosen() {
         tracing::error!(bug = bug.name(), "SABOTAGED: this process has a bug on purpose and will lose data");
@@ -255,7 +256,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
 
     let stop = CancellationToken::new();
     let vouching = Vouching::new(relay_key).map_err(|error| ServeError::Failed(error.to_string()))?;
-    let access = config.auth.access(tokens, vouching);
+    let access = config.auth.access(tokens, vouching, private_roots.as_ref());
     let (for_clients, for_operators) = match config.console {
         true => (console::for_clients(), console::for_operators()),
         false => Default::default(),

@@ -1,5 +1,7 @@
 //! Tokens of OpenID Connect providers, several at once.
 
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use jsonwebtoken::jwk::Jwk;
 use jsonwebtoken::{Algorithm, EncodingKey, Header, encode};
 use roomkeeper_auth::{
@@ -253,4 +255,123 @@ fn rules_are_explained_one_by_one() {
         corp.explain(&serde_json::Map::new())[0].obstacle.as_deref(),
         Some("groups is missing, expected staff")
     );
+}
+
+/// What becomes of a token of Corp with these claims, where the client `web` signs people in: its user, or why not.
+fn outcome(settings: &Value, mut claims: Value) -> Result<String, String> {
+    let mut config = json!({ "name": "corp", "url": CORP, "client_id": "web", "device_client_id": "tv" });
+    config.as_object_mut().unwrap().extend(settings.as_object().unwrap().clone());
+    for (name, value) in [("iss", json!(CORP)), ("sub", json!("ann")), ("exp", json!(NOW + 60))] {
+        claims.as_object_mut().unwrap().entry(name).or_insert(value);
+    }
+    let (verifier, token) = (verifier(provider(config)), token(Algorithm::ES256, &claims));
+    match verifier.verify(&token, Timestamp(NOW * 1_000)) {
+        Ok(identity) => Ok(identity.user().to_string()),
+        Err(Invalid(why)) => Err(verifier.describe(&token, why)),
+    }
+}
+
+#[test]
+fn token_that_was_issued_to_another_client_is_refused() {
+    let (unset, client) = (json!({}), json!({ "audience": "web" }));
+    let (both, api) = (json!({ "audience": ["web", "rooms"] }), json!({ "audience": "rooms" }));
+    let keycloak = json!({ "aud": ["web", "account"], "azp": "wiki", "typ": "Bearer", "scope": "openid" });
+    let cognito = |client: &str| json!({ "token_use": "access", "client_id": client });
+    let entra = json!({ "aud": "web", "azp": "page", "azpacr": "0", "scp": "chat" });
+    for (settings, claims, reason) in [
+        (&unset, keycloak.clone(), r#"issued to the client "wiki" (azp)"#),
+        (&client, keycloak.clone(), r#"issued to the client "wiki" (azp)"#),
+        (&both, keycloak, r#"issued to the client "wiki" (azp)"#),
+        (&unset, json!({ "aud": "web", "azp": "wiki" }), "(azp)"),
+        (&unset, json!({ "aud": "web", "client_id": "wiki" }), "(client_id)"),
+        (&unset, json!({ "aud": "web", "cid": "wiki" }), "(cid)"),
+        (&unset, entra.clone(), "(azp)"),
+        (&unset, json!({ "aud": ["web", "project"], "azp": "web" }), r#"set audience to ["web", "tv"]"#),
+        (&client, json!({ "aud": ["web", "wiki"] }), "no azp"),
+        (&unset, cognito("wiki"), r#"client_id is ["wiki"]"#),
+        (&api, cognito("web"), r#"expected one of ["rooms"]"#),
+        (&unset, json!({ "client_id": "web" }), "aud is []"),
+        (&unset, json!({ "token_use": "access", "client_id": "web", "aud": "mail" }), r#"aud is ["mail"]"#),
+    ] {
+        let error = outcome(settings, claims.clone()).unwrap_err();
+        assert!(error.contains("another audience") && error.contains(reason), "{settings} {claims}: {error}");
+    }
+    let platforms = json!({ "audience": ["web", "android"] });
+    for (settings, claims) in [
+        (&unset, json!({ "aud": ["web", "tv"], "azp": "tv" })),
+        (&unset, cognito("web")),
+        (&platforms, cognito("android")),
+        (&platforms, json!({ "aud": "web", "azp": "android" })),
+        (&client, json!({ "aud": ["web", "project"], "azp": "web" })),
+        (&client, entra),
+        (&both, json!({ "aud": ["rooms", "account"], "azp": "wiki" })),
+    ] {
+        assert_eq!(outcome(settings, claims.clone()).as_deref(), Ok("corp.ann"), "{settings} {claims}");
+    }
+}
+
+/// Okta's access tokens have the login in `sub` and the id in `uid`; its ID tokens have the id in `sub`.
+#[test]
+fn first_present_claim_names_the_user() {
+    let settings = json!({ "audience": ["web", "api://default"], "user": "uid or sub" });
+    let access = json!({ "aud": "api://default", "cid": "web", "sub": "ann@example.com", "uid": "00u1" });
+    let id = json!({ "aud": "web", "sub": "00u1" });
+    for claims in [access, id.clone()] {
+        assert_eq!(outcome(&settings, claims).as_deref(), Ok("corp.00u1"));
+    }
+    assert!(outcome(&json!({ "user": "uid" }), id).unwrap_err().ends_with("uid is []"));
+
+    let warning =
+        |user: &str| corp(json!({ "url": "https://a.okta.com/oauth2/default", "user": user })).warning();
+    assert!(warning("sub").unwrap().contains("uid or sub"));
+    assert_eq!((warning("uid"), corp(json!({})).warning()), (None, None));
+}
+
+#[test]
+fn providers_token_has_room_for_200_groups() {
+    let with_groups = |count: u32| {
+        let groups: Vec<_> = (0..count).map(|n| format!("{n:036}")).collect();
+        outcome(&json!({}), json!({ "aud": "web", "groups": groups, "others": "x".repeat(2_000) }))
+    };
+    assert_eq!(with_groups(200).as_deref(), Ok("corp.ann"));
+    assert!(with_groups(300).unwrap_err().contains("16384"));
+}
+
+#[test]
+fn malformed_claim_of_a_provider_is_named() {
+    let error = outcome(&json!({}), json!({ "aud": "web", "exp": "soon", "scopes": "its own" })).unwrap_err();
+    assert!(error.contains(": exp: invalid type"), "{error}");
+}
+
+#[test]
+fn set_without_a_usable_key_withdraws_the_former_ones() {
+    let (verifier, token) = (verifier(corp(json!({}))), of_corp(json!({})));
+    let ann = verifier.verify(&token, Timestamp(NOW * 1_000)).unwrap();
+    assert!(!verifier.is_withdrawn(ann.token().unwrap()));
+    let other_algorithm = Jwk::from_encoding_key(&key(Algorithm::PS256), Algorithm::PS256).unwrap();
+    for keys in [json!([]), json!(null), json!([other_algorithm])] {
+        let keys = PublishedKeys::read(json!({ "keys": keys }).to_string().as_bytes()).unwrap();
+        let verifier = verifier.with_keys(0, keys);
+        assert_eq!(why(&verifier, &token), Unverified::UnknownKey);
+        assert!(verifier.is_withdrawn(ann.token().unwrap()));
+    }
+}
+
+#[test]
+fn key_is_read_with_padding_the_standard_alphabet_and_leading_zeros() {
+    for (algorithm, zeros) in
+        [(Algorithm::RS256, 0), (Algorithm::RS256, 1), (Algorithm::ES256, 0), (Algorithm::ES256, 1)]
+    {
+        let mut jwk = json!(Jwk::from_encoding_key(&key(algorithm), algorithm).unwrap());
+        jwk["kid"] = "k".into();
+        for name in ["n", "e", "x", "y"] {
+            if let Some(Value::String(text)) = jwk.get_mut(name) {
+                *text = STANDARD.encode([vec![0; zeros], URL_SAFE_NO_PAD.decode(&text).unwrap()].concat());
+            }
+        }
+        let keys = PublishedKeys::read(json!({ "keys": [jwk] }).to_string().as_bytes()).unwrap();
+        let token = token(algorithm, &json!({ "iss": CORP, "aud": "rooms", "sub": "ann", "exp": NOW + 60 }));
+        let verified = verifier(corp(json!({}))).with_keys(0, keys).verify(&token, Timestamp(NOW * 1_000));
+        assert!(verified.is_ok(), "{jwk}: {verified:?}");
+    }
 }

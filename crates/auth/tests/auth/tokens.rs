@@ -355,3 +355,30 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn malformed_claim_is_named() {
+    let described = |token: &str| verifier().describe(token, why(token));
+    let scope = |rooms: Value, actions: Value| json!([{ "rooms": "a", "actions": [] }, { "rooms": rooms, "actions": actions }]);
+    for (name, value, expected) in [
+        ("scopes", scope(json!(["a", "b"]), json!([])), "scopes[1].rooms: invalid type: sequence"),
+        ("scopes", scope(json!("a b"), json!([])), "scopes[1].rooms: a pattern of rooms is"),
+        ("scopes", scope(json!("a"), json!("all")), "scopes[1].actions: invalid type"),
+        ("scopes", json!([{ "room": "a" }]), "scopes[0]: missing field `rooms`"),
+        ("scopes", json!("publish"), "scopes look like"),
+        ("sub", json!(42), "sub: invalid type: integer"),
+        ("exp", json!("1h"), "exp: invalid type"),
+        ("iat", json!(-1), "iat: expected a time in seconds"),
+        ("aud", json!([1]), "aud: expected a string or an array"),
+        ("nbf", json!("\u{1b}\n".repeat(500)), r"nbf: invalid type: string "),
+    ] {
+        let mut claims = usual();
+        claims[name] = value;
+        let text = described(&with_claims(&claims));
+        assert!(text.contains(expected) && text.len() < 400 && !text.contains(char::is_control), "{text}");
+    }
+    assert!(described(&with_claims(&json!({ "sub": "ann" }))).ends_with("missing field `exp`"));
+    let twice =
+        forge(&json!({ "alg": "HS256", "kid": "hs" }), r#"{"sub":"ann","sub":"root","exp":1900000000}"#);
+    assert!(described(&twice).contains("given twice"));
+}

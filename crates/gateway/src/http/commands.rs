@@ -126,13 +126,13 @@ async fn carry_out(
         }
     }
     let is_repeatable = is_repeatable(&command) || delivery.parts.method.is_safe();
-    let (command, identity) = (&command, &identity);
+    let (command, identity, from) = (&command, &identity, delivery.address());
     let act = |room: LocalRoom, may_be_done: bool| async move {
         // A limit is a definite no, which would be wrong if the command has been carried out.
         if !may_be_done {
             admit(&room, identity, command)?;
         }
-        room.carry_out(identity, command.clone()).await
+        room.carry_out(identity, from, command.clone()).await
     };
     let (_, done) = delivery.run(is_repeatable, act).await?;
     Ok(match charge {

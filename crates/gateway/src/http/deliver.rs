@@ -2,6 +2,7 @@
 //! relayed.
 
 use std::future::Future;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +20,7 @@ use super::request::{RoomRequest, body};
 use crate::edge::Edge;
 use crate::failure;
 use crate::host::{Owner, Route, Tenure};
+use crate::limits::Peer;
 use crate::metrics::{RedirectKind, RelayKind, ServedBy};
 use crate::relay::{Answer, Forwarded, Misdirected, RelayError};
 use crate::room::LocalRoom;
@@ -55,6 +57,11 @@ impl Delivery {
         let body = body(edge, edge.limits(ask.relayed).max_frame, unread).await?;
         let deadline = Instant::now() + edge.config.hold;
         Ok(Self { edge: edge.clone(), room, ask, parts, body, deadline, stale: None, may_be_done: false })
+    }
+
+    /// The client's address, unless another node relays for it.
+    pub(crate) fn address(&self) -> Option<IpAddr> {
+        self.parts.extensions.get::<Peer>().filter(|_| !self.ask.relayed).map(|peer| peer.address.ip())
     }
 
     /// Puts the room on a shard with little load, unless the room has a shard already.

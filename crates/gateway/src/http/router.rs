@@ -295,7 +295,11 @@ async fn serve_operator(port: AdminPort, request: Request, next: Next) -> Respon
     let known = (port.parameters)(path);
     find_key(&port.edge, &parts.headers).await;
     let operator = port.operator(&parts);
-    let (act, changes) = (Act::new(&parts, operator.as_ref().ok()), !parts.method.is_safe());
+    let (mut act, changes) = (Act::new(&parts, operator.as_ref().ok()), !parts.method.is_safe());
+    if operator.as_ref().is_err_and(|error| error.code == ErrorCode::Forbidden) {
+        // A valid token without a role still says who asked.
+        act.user = port.edge.access.proved_user(&parts);
+    }
     let admitted = port.admit(&parts, operator);
     let answer = match admitted.and_then(|operator| check_parameters(&parts.uri, &[known]).map(|()| operator))
     {
@@ -340,7 +344,7 @@ impl AdminPort {
             Err(Error::new(ErrorCode::Unauthorized, text))
         };
         match near {
-            Ok(()) => Ok((Role::Admin, said(parts)?)),
+            Ok(()) => Ok((Role::Admin, self.edge.access.proved_user(parts).map_or_else(|| said(parts), Ok)?)),
             Err(error) => match self.edge.access.operator_by_certificate(parts)? {
                 Some(operator) => Ok(operator),
                 None => self.edge.access.operator_by_token(parts)?.ok_or(error),

@@ -89,6 +89,18 @@ impl Access {
         self.revocations.borrow().revokes(identity, self.now())
     }
 
+    /// Changes whenever a provider's keys are replaced. `None`: no tokens are checked.
+    pub(crate) fn key_changes(&self) -> Option<watch::Receiver<Arc<Verifier>>> {
+        self.tokens.as_ref().map(Tokens::key_changes)
+    }
+
+    /// Whether the provider of a client's token has withdrawn its key since. Sessions outlast the key that began them.
+    pub(super) fn is_withdrawn(&self, identity: &Identity) -> bool {
+        let known = self.tokens.as_ref().zip(identity.token());
+        !identity.is_of_session()
+            && known.is_some_and(|(tokens, token)| tokens.verifier().is_withdrawn(token))
+    }
+
     /// The time by which tokens are checked.
     pub(crate) fn now(&self) -> Timestamp {
         self.clock.now()
@@ -181,13 +193,17 @@ impl Access {
             return if identity.is_expired(self.now()) { Err(session_over()) } else { Ok(identity) };
         }
         let tokens = self.tokens.as_ref().ok_or_else(invalid)?;
-        let identity = tokens.verifier().verify(token, self.now());
+        let verifier = tokens.verifier();
+        let identity = verifier.verify(token, self.now());
         let identity = identity.and_then(|identity| match self.is_revoked(&identity) {
             true => Err(Unverified::Revoked.into()),
             false => Ok(identity),
         });
         let identity = identity.map_err(|Invalid(why)| {
+            let is_awaited = why == Unverified::UnknownKey && tokens.awaits_key(token);
+            let why = if is_awaited { Unverified::KeysAway } else { why };
             if let Some(more) = self.refusals.count(why, Instant::now()) {
+                let why = verifier.describe(token, why);
                 tracing::warn!(%why, client = ?from, not_logged = more, "a token is refused");
             }
             match why {
@@ -195,7 +211,8 @@ impl Access {
                     Error::new(ErrorCode::Unavailable, "the token's provider cannot be reached; try again")
                 }
                 // The signature is valid, so this is a mistake of the issuer, or the client needs to know.
-                Unverified::Milliseconds | Unverified::Revoked => {
+                Unverified::Claims | Unverified::Milliseconds | Unverified::Revoked => {
+                    let why = verifier.describe(token, why);
                     Error::new(ErrorCode::Unauthorized, format!("the token is not valid: {why}"))
                 }
                 _ => invalid(),

@@ -1,10 +1,12 @@
 //! Who a client is, and what it may do.
 //!
 //! [`Access`] has the settings: the keys of tokens, and how nodes vouch for clients to each other. [`tokens`] follows the keys that
-//! providers publish, [`sign_in`] gets tokens of providers for people, [`request`] identifies the client of a request or handshake,
+//! providers publish, [`sign_in`] gets tokens of providers for people with a [`client_secret`],
+//! [`request`] identifies the client of a request or handshake,
 //! [`Who`] is the identity of a socket's client, and [`needs`] has the action that each command needs.
 
 mod access;
+mod client_secret;
 mod needs;
 mod request;
 mod sign_in;
@@ -17,6 +19,7 @@ use roomkeeper_types::{NodeId, RoomName, UserId};
 
 pub use access::Access;
 pub(crate) use access::Way;
+pub use client_secret::AUTHORIZATION_FIELD;
 pub(crate) use needs::{check, is_of_another};
 pub(crate) use request::{Caller, Credentials, RELAY_HEADER, USER_HEADER, bearer, said, session_token};
 pub(crate) use sign_in::{Answer, Choice, SignIn};

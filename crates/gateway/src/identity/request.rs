@@ -171,6 +171,15 @@ impl Access {
         Ok(Some((role, user)))
     }
 
+    /// The user that a request's certificate or token proves, with or without a role. `None`: neither is there and valid.
+    pub(crate) fn proved_user(&self, parts: &request::Parts) -> Option<UserId> {
+        if let Ok(Some((_, user))) = self.operator_by_certificate(parts) {
+            return Some(user);
+        }
+        let token = bearer(&parts.headers).ok().flatten().filter(|token| !is_session_token(token))?;
+        self.by_token(token, address(parts)).ok().map(|identity| identity.user().clone())
+    }
+
     fn find(&self, Credentials { parts, caller, offered }: Credentials<'_>) -> Result<Found, Error> {
         match caller {
             Caller::Relay(Behalf::Of(identity)) => return Ok(Found::Vouched(identity.clone())),

@@ -10,6 +10,7 @@ use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
 
 use super::access::Access;
+use super::client_secret::refuses_client;
 use super::tokens::Tokens;
 
 /// How people sign in at a provider: what the console and `roomkeeper login` need to know.
@@ -109,8 +110,10 @@ impl Access {
     /// As [`Access::get_tokens`].
     pub(crate) async fn begin_device(&self, provider: &str) -> Result<Answer, Error> {
         let asker = AsClient::find(self, provider, Provider::device_client).await?;
-        let form = [("scope".to_owned(), asker.provider.config().scope.clone().into())];
-        asker.ask(asker.metadata.device_authorization_endpoint.as_ref(), form.into_iter().collect()).await
+        // Some providers want the id here even if the header has it.
+        let form = [("client_id", &asker.client.id), ("scope", &asker.provider.config().scope)];
+        let form = form.into_iter().map(|(name, text)| (name.to_owned(), text.as_str().into())).collect();
+        asker.ask(asker.metadata.device_authorization_endpoint.as_ref(), form).await
     }
 }
 
@@ -120,6 +123,8 @@ pub(crate) type Choice = fn(&Provider) -> Option<&Client>;
 /// Asks a provider as one of its clients.
 struct AsClient<'t> {
     tokens: &'t Tokens,
+    /// The provider's place among the verifier's.
+    at: usize,
     provider: Provider,
     metadata: Metadata,
     client: Client,
@@ -135,20 +140,15 @@ impl<'t> AsClient<'t> {
             providers.find(|(_, provider)| provider.config().name == name).ok_or_else(unknown)?;
         let client = client(provider).cloned().ok_or_else(unknown)?;
         let metadata = tokens.metadata(at).await.ok_or_else(|| silent(name, "it has not answered yet"))?;
-        Ok(Self { tokens, provider: provider.clone(), metadata, client })
+        Ok(Self { tokens, at, provider: provider.clone(), metadata, client })
     }
 
     /// Sends a form as the client.
-    async fn ask(&self, endpoint: Option<&String>, mut form: Map<String, Value>) -> Result<Answer, Error> {
+    async fn ask(&self, endpoint: Option<&String>, form: Map<String, Value>) -> Result<Answer, Error> {
         let name = &self.provider.config().name;
         let endpoint =
             endpoint.ok_or_else(|| Error::bad_request(format!("{name} offers no such sign-in")))?;
-        form.insert("client_id".to_owned(), self.client.id.as_str().into());
-        if let Some(secret) = &self.client.secret {
-            form.insert("client_secret".to_owned(), secret.secret().into());
-        }
-        let answer = (self.tokens.fetch())(endpoint.clone(), Some(form)).await;
-        let answer = answer.map_err(|why| silent(name, &why))?;
+        let answer = self.send(endpoint, form).await.map_err(|why| silent(name, &why))?;
         let answer: Answer = serde_json::from_slice(&answer)
             .map_err(|_| silent(name, &format!("{endpoint}: its answer is no JSON")))?;
         let known = ["error", "access_token", "id_token", "device_code"];
@@ -156,6 +156,27 @@ impl<'t> AsClient<'t> {
             return Err(silent(name, &format!("{endpoint}: its answer has neither tokens nor an error")));
         }
         Ok(answer)
+    }
+
+    /// Adds the client's credentials. A provider that lists both methods for secrets may still accept only the one that the client was
+    /// registered with, so the other one is tried after a refusal.
+    async fn send(&self, endpoint: &str, mut form: Map<String, Value>) -> Result<Vec<u8>, String> {
+        let (fetch, id) = (self.tokens.fetch(), self.client.id.as_str());
+        let Some(secret) = &self.client.secret else {
+            form.insert("client_id".to_owned(), id.into());
+            return fetch(endpoint.to_owned(), Some(form)).await;
+        };
+        let method = self.tokens.secret_method(self.at, id);
+        let first = fetch(endpoint.to_owned(), Some(method.add(form.clone(), id, secret.secret()))).await?;
+        if !refuses_client(&first) {
+            return Ok(first);
+        }
+        let second = fetch(endpoint.to_owned(), Some(method.other().add(form, id, secret.secret()))).await?;
+        if refuses_client(&second) {
+            return Ok(first);
+        }
+        self.tokens.learn_secret_method(self.at, id, method.other());
+        Ok(second)
     }
 }
 

@@ -1,18 +1,22 @@
 //! Tokens are checked by keys that follow those which their providers publish.
 
+use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use futures::future::{BoxFuture, join_all};
-use parking_lot::{Mutex, RwLock};
+use futures::future::{BoxFuture, OptionFuture, join_all};
+use parking_lot::Mutex;
 use roomkeeper_auth::{Metadata, PublishedKeys, Verifier};
 use serde_json::{Map, Value};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-/// Gets what is at a URL, or what it answers to a form, whose fields are texts. A refusal of the form (4xx) is an answer, too. Otherwise says
-/// why there is none. The answer must have a bound, and so must the time.
+use super::client_secret::SecretMethod;
+
+/// Gets what is at a URL, or what it answers to a form, whose fields are texts; [`AUTHORIZATION_FIELD`](crate::AUTHORIZATION_FIELD) is sent
+/// as a header. A refusal of the form (4xx) is an answer, too. Otherwise says why there is none. The answer must have a bound, and so must the time.
 pub type Fetch = Arc<
     dyn Fn(String, Option<Map<String, Value>>) -> BoxFuture<'static, Result<Vec<u8>, String>> + Send + Sync,
 >;
@@ -23,19 +27,30 @@ const FRESH: Duration = Duration::from_secs(300);
 const ASK_EVERY: Duration = Duration::from_secs(10);
 /// … but so many times in a row.
 const ASKS_IN_A_ROW: u32 = 5;
-/// Longest time that a provider's answers may take, and so clients whose tokens wait for them.
-const ANSWER_MAX: Duration = Duration::from_secs(3);
+/// Longest time that a client waits for a provider's keys. The fetch goes on without it.
+const WAIT_MAX: Duration = Duration::from_secs(3);
+/// Longest time that a provider's answers may take together.
+const ANSWERS_MAX: Duration = Duration::from_secs(60);
 
 /// Asks a provider where its endpoints are, and for its keys.
 ///
 /// # Errors
 /// It does not answer, or not what a provider answers; the text is for operators.
 pub async fn ask_provider(fetch: &Fetch, issuer: &str) -> Result<(Metadata, PublishedKeys), String> {
-    let metadata = fetch(Metadata::url(issuer), None).await?;
-    let metadata = Metadata::read(&metadata, issuer).map_err(|error| error.to_string())?;
-    let keys = fetch(metadata.jwks_uri.clone(), None).await?;
-    let keys = PublishedKeys::read(&keys).map_err(|error| format!("{}: {error}", metadata.jwks_uri))?;
+    let (metadata, _) = fetch_metadata(fetch, issuer).await?;
+    let keys = fetch_keys(fetch, &metadata.jwks_uri).await?;
     Ok((metadata, keys))
+}
+
+async fn fetch_metadata(fetch: &Fetch, issuer: &str) -> Result<(Metadata, SecretMethod), String> {
+    let document = fetch(Metadata::url(issuer), None).await?;
+    let metadata = Metadata::read(&document, issuer).map_err(|error| error.to_string())?;
+    Ok((metadata, SecretMethod::listed_in(&document)))
+}
+
+async fn fetch_keys(fetch: &Fetch, url: &str) -> Result<PublishedKeys, String> {
+    let keys = fetch(url.to_owned(), None).await?;
+    PublishedKeys::read(&keys).map_err(|error| format!("{url}: {error}"))
 }
 
 /// Checks tokens. Cheap to clone.
@@ -43,7 +58,7 @@ pub async fn ask_provider(fetch: &Fetch, issuer: &str) -> Result<(Metadata, Publ
 pub(crate) struct Tokens(Arc<Inner>);
 
 struct Inner {
-    verifier: RwLock<Arc<Verifier>>,
+    verifier: watch::Sender<Arc<Verifier>>,
     /// In the order of the verifier's providers.
     providers: Vec<Asked>,
     fetch: Fetch,
@@ -54,26 +69,37 @@ struct Inner {
 struct Asked {
     /// Counts answers, also those that did not come.
     answers: AtomicU64,
+    /// Number of the newest answer for which a client has waited in vain.
+    overdue: AtomicU64,
     /// When the next question is due, if questions had been asked at regular intervals. Locked while the provider is asked.
     due: Arc<tokio::sync::Mutex<Option<Instant>>>,
     metadata: Mutex<Option<Metadata>>,
+    /// How it says that it takes secrets.
+    listed_method: Mutex<SecretMethod>,
+    /// How it last accepted the secret of each configured client, by the client's id.
+    accepted_methods: Mutex<HashMap<String, SecretMethod>>,
 }
 
 impl fmt::Debug for Tokens {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Tokens").field(&self.0.verifier).finish()
+        f.debug_tuple("Tokens").field(&self.verifier()).finish()
     }
 }
 
 impl Tokens {
     pub(crate) fn new(verifier: Verifier, fetch: Fetch) -> Self {
         let providers = verifier.providers().iter().map(|_| Asked::default()).collect();
-        Self(Arc::new(Inner { verifier: RwLock::new(Arc::new(verifier)), providers, fetch }))
+        Self(Arc::new(Inner { verifier: watch::Sender::new(Arc::new(verifier)), providers, fetch }))
     }
 
     /// Checks tokens by the keys that are known now.
     pub(crate) fn verifier(&self) -> Arc<Verifier> {
-        self.0.verifier.read().clone()
+        self.0.verifier.borrow().clone()
+    }
+
+    /// Changes whenever a provider's keys are replaced.
+    pub(super) fn key_changes(&self) -> watch::Receiver<Arc<Verifier>> {
+        self.0.verifier.subscribe()
     }
 
     /// Waits until the key of a token is known, if its provider may have published it since it was asked last. Those who come
@@ -81,8 +107,16 @@ impl Tokens {
     pub(crate) async fn find_key(&self, token: &str) {
         let lacks = || self.verifier().lacks_key_of(token);
         if let Some(at) = lacks() {
-            self.ask(at, || lacks().is_some()).await;
+            self.ask_for_client(at, || lacks().is_some()).await;
         }
+    }
+
+    /// Whether the key of a token may be in an answer that is late.
+    pub(super) fn awaits_key(&self, token: &str) -> bool {
+        self.verifier().lacks_key_of(token).is_some_and(|at| {
+            let Asked { answers, overdue, .. } = &self.0.providers[at];
+            overdue.load(Ordering::Acquire) > answers.load(Ordering::Acquire)
+        })
     }
 
     /// Keeps what is known of all providers fresh. Never ends.
@@ -96,13 +130,34 @@ impl Tokens {
     /// What a provider, the one at this place, says of itself. `None`: it has never answered.
     pub(super) async fn metadata(&self, provider: usize) -> Option<Metadata> {
         let known = &self.0.providers[provider].metadata;
-        self.ask(provider, || known.lock().is_none()).await;
+        self.ask_for_client(provider, || known.lock().is_none()).await;
         known.lock().clone()
+    }
+
+    /// How to send a client's secret to a provider first.
+    pub(super) fn secret_method(&self, provider: usize, client: &str) -> SecretMethod {
+        let asked = &self.0.providers[provider];
+        let accepted = asked.accepted_methods.lock().get(client).copied();
+        accepted.unwrap_or_else(|| *asked.listed_method.lock())
+    }
+
+    /// Remembers how a provider has accepted a client's secret.
+    pub(super) fn learn_secret_method(&self, provider: usize, client: &str, method: SecretMethod) {
+        self.0.providers[provider].accepted_methods.lock().insert(client.to_owned(), method);
     }
 
     /// How providers are asked.
     pub(super) fn fetch(&self) -> &Fetch {
         &self.0.fetch
+    }
+
+    /// As [`Tokens::ask`], but waits for [`WAIT_MAX`] at most.
+    async fn ask_for_client(&self, at: usize, is_necessary: impl Fn() -> bool) {
+        let Asked { answers, overdue, .. } = &self.0.providers[at];
+        let awaited = answers.load(Ordering::Acquire) + 1;
+        if timeout(WAIT_MAX, self.ask(at, is_necessary)).await.is_err() {
+            overdue.fetch_max(awaited, Ordering::Release);
+        }
     }
 
     /// Asks a provider if that is still necessary, and it was not asked too often.
@@ -137,12 +192,40 @@ impl Tokens {
 
     async fn take_answer(&self, at: usize) {
         let issuer = self.verifier().providers()[at].config().url.clone();
-        let answer = timeout(ANSWER_MAX, ask_provider(&self.0.fetch, &issuer)).await;
-        match answer.unwrap_or_else(|_| Err(format!("no answer within {ANSWER_MAX:?}"))) {
-            Ok((metadata, keys)) => {
-                let mut verifier = self.0.verifier.write();
-                *verifier = Arc::new(verifier.with_keys(at, keys));
-                *self.0.providers[at].metadata.lock() = Some(metadata);
+        if timeout(ANSWERS_MAX, self.refresh(at, &issuer)).await.is_err() {
+            tracing::warn!(issuer, limit = ?ANSWERS_MAX, "a provider has not answered in time: its known keys stay in use");
+        }
+    }
+
+    /// Fetches what a provider says of itself, and its keys. Once it is known where they are, the keys do not depend on the first.
+    async fn refresh(&self, at: usize, issuer: &str) {
+        let asked = &self.0.providers[at];
+        let known = asked.metadata.lock().as_ref().map(|metadata| metadata.jwks_uri.clone());
+        let keys = OptionFuture::from(known.as_deref().map(|url| self.refresh_keys(at, issuer, url)));
+        match tokio::join!(fetch_metadata(&self.0.fetch, issuer), keys).0 {
+            Ok((metadata, method)) => {
+                let url = metadata.jwks_uri.clone();
+                *asked.listed_method.lock() = method;
+                *asked.metadata.lock() = Some(metadata);
+                if known.as_ref() != Some(&url) {
+                    self.refresh_keys(at, issuer, &url).await;
+                }
+            }
+            Err(error) => tracing::warn!(issuer, %error, "a provider's discovery document cannot be fetched"),
+        }
+    }
+
+    async fn refresh_keys(&self, at: usize, issuer: &str, url: &str) {
+        match fetch_keys(&self.0.fetch, url).await {
+            Ok(keys) => {
+                if keys.is_empty() {
+                    tracing::warn!(
+                        issuer,
+                        url,
+                        "a provider publishes no key for EdDSA, ES256 or RS256 (from 2048 bits) with a kid: its tokens are refused"
+                    );
+                }
+                self.0.verifier.send_modify(|verifier| *verifier = Arc::new(verifier.with_keys(at, keys)));
             }
             Err(error) => {
                 tracing::warn!(issuer, %error, "a provider's keys cannot be fetched: those known stay in use");

@@ -157,7 +157,7 @@ impl Who {
         if self.proof == Proof::None {
             return Some(access.timeout().saturating_sub(opened.elapsed()));
         }
-        if access.is_revoked(&self.identity) {
+        if access.is_revoked(&self.identity) || access.is_withdrawn(&self.identity) {
             return Some(Duration::ZERO);
         }
         let left = self.identity.expires()?.millis().saturating_sub(access.now().millis());

@@ -2,10 +2,12 @@
 
 use std::borrow::Cow;
 use std::collections::HashSet;
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use futures::future::OptionFuture;
 use parking_lot::Mutex;
 use roomkeeper_auth::{Action, Identity};
 use roomkeeper_cluster::Party;
@@ -14,7 +16,7 @@ use roomkeeper_protocol::{
 };
 use roomkeeper_types::{RoomName, UserId};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
-use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::Instant;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_util::sync::CancellationToken;
@@ -260,6 +262,11 @@ impl Conn {
         self.edge.limiter.reply(self.who.lock().identity().user()).map(Some)
     }
 
+    /// The client's address, unless another node relays for it.
+    pub(crate) fn address(&self) -> Option<IpAddr> {
+        self.peer.as_ref().filter(|_| !self.relayed).map(|peer| peer.address.ip())
+    }
+
     /// What the client has asked for, if its limits are kept here.
     pub(crate) fn meter(&self) -> Option<&Meter> {
         self.is_measured_here().then_some(&self.meter)
@@ -327,9 +334,9 @@ impl Conn {
         who.changes() == 0 || who.identity().allows(Action::Subscribe, room)
     }
 
-    /// Resolves when the client has not identified itself in time, or its token has expired or was revoked; with the reason.
+    /// Resolves when the client has not identified itself in time, or its token has expired, was revoked or lost its key; with the reason.
     pub(crate) async fn unproven(&self) -> &'static str {
-        let mut revocations = self.edge.access.revocations();
+        let (mut revocations, mut keys) = (self.edge.access.revocations(), self.edge.access.key_changes());
         loop {
             let renewed = self.renewed.notified();
             let left = self.who.lock().time_left(&self.edge.access, self.opened);
@@ -337,6 +344,7 @@ impl Conn {
                 tokio::select! {
                     () = renewed => {}
                     Ok(()) = revocations.changed() => {}
+                    Some(Ok(())) = OptionFuture::from(keys.as_mut().map(watch::Receiver::changed)) => {}
                 }
             };
             match left {

@@ -196,7 +196,7 @@ impl LocalSeat {
     /// # Errors
     /// As the command.
     pub(crate) async fn ask(&mut self, conn: &Conn, command: Command) -> Result<Reply, Error> {
-        self.room.carry_out(&conn.identity(), command).await
+        self.room.carry_out(&conn.identity(), conn.address(), command).await
     }
 }
 

@@ -6,6 +6,7 @@ mod read;
 mod session;
 mod write;
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -165,11 +166,16 @@ pub(crate) fn is_repeatable(command: &Command) -> bool {
 }
 
 impl LocalRoom {
-    /// Carries out a command that needs no socket.
+    /// Carries out a command that needs no socket. `from`: the client's address, unless another node relays for it.
     ///
     /// # Errors
     /// As the command.
-    pub(crate) async fn carry_out(&self, identity: &Identity, command: Command) -> Result<Reply, Error> {
+    pub(crate) async fn carry_out(
+        &self,
+        identity: &Identity,
+        from: Option<IpAddr>,
+        command: Command,
+    ) -> Result<Reply, Error> {
         let user = identity.user().clone();
         match command {
             Command::Publish(publish) => self.publish(identity, publish).await.map(Reply::Publish),
@@ -183,7 +189,7 @@ impl LocalRoom {
             Command::Create(create) => {
                 self.create(user, &create.options, create.app).await.map(Reply::Create)
             }
-            Command::Delete(room) => self.delete(room.life).await.map(|()| Reply::Delete),
+            Command::Delete(room) => self.delete_for(identity, from, room.life).await.map(|()| Reply::Delete),
             other => Err(failure::not_yet(other.name())),
         }
     }

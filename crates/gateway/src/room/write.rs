@@ -1,8 +1,10 @@
 //! Commands that change a room: they go through the shard's log. Signals, which are not stored, are here too.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
+use http::StatusCode;
 use roomkeeper_auth::{Action, Identity};
 use roomkeeper_protocol::{
     self as protocol, Commit, CommitOk, CreateOk, Data, Error, ErrorCode, HoldOk, HoldRef, Publish,
@@ -65,6 +67,34 @@ impl LocalRoom {
             Outcome::Deleted { .. } => Ok(()),
             other => Err(unexpected(&other)),
         }
+    }
+
+    /// Deletes the room for a client, and records that in the audit log unless the deletion is known not to have happened.
+    ///
+    /// # Errors
+    /// As [`LocalRoom::delete`].
+    pub(super) async fn delete_for(
+        &self,
+        identity: &Identity,
+        from: Option<IpAddr>,
+        life: Option<LifeId>,
+    ) -> Result<(), Error> {
+        let (room, identity) = (self.clone(), identity.clone());
+        // In a task, so that a client cannot avoid the record by disconnecting.
+        let deleting = self.edge.spawn_for_client(async move {
+            let deleted = room.delete(life).await;
+            let status = match deleted.as_ref().map_err(|error| error.code) {
+                Ok(()) => StatusCode::OK,
+                Err(ErrorCode::Unavailable | ErrorCode::Timeout) if !room.is_elsewhere() => {
+                    StatusCode::SERVICE_UNAVAILABLE
+                }
+                Err(_) => return deleted,
+            };
+            let (edge, act) = (&room.edge, audit::Act::deletion(&room.name, &identity, from, status));
+            edge.audit.record_deletion((edge.host.identity().node, edge.access.now()), act);
+            deleted
+        });
+        deleting.await.unwrap_or_else(|_| Err(Error::new(ErrorCode::Internal, "the deletion failed")))
     }
 
     /// Whether this client creates the room by joining or publishing to it. Apps create only rooms with an app, so that a

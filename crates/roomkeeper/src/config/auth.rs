@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use roomkeeper_auth::{Algorithm, KeyId, Provider, ProviderConfig, Verifier, VerifyingKey, Vouching};
 use roomkeeper_gateway::Access;
+use roomkeeper_tls::Roots;
 use serde::{Deserialize, Serialize};
 
 use super::{Auth, ConfigError};
@@ -186,11 +187,27 @@ impl Auth {
         verifier.map_err(|error| ConfigError(format!("auth.providers: {error}")))
     }
 
-    /// What clients are asked for, by the keys that were read. `vouching`: of the node's cluster.
-    pub(crate) fn access(&self, tokens: Option<Verifier>, vouching: Vouching) -> Access {
+    /// What clients are asked for, by the keys that were read. `vouching`: of the node's cluster. `private`: the authorities of `tls.ca`.
+    pub(crate) fn access(
+        &self,
+        tokens: Option<Verifier>,
+        vouching: Vouching,
+        private: Option<&Roots>,
+    ) -> Access {
+        for provider in tokens.iter().flat_map(Verifier::providers) {
+            if let Some(warning) = provider.warning() {
+                tracing::warn!(
+                    provider = provider.config().name,
+                    warning,
+                    "a provider's settings are unsafe"
+                );
+            }
+        }
         let open = Access::open(vouching);
         match tokens {
-            Some(tokens) => open.with_tokens(tokens, self.required, self.timeout.0).with_fetch(fetch()),
+            Some(tokens) => {
+                open.with_tokens(tokens, self.required, self.timeout.0).with_fetch(fetch(private))
+            }
             None => open,
         }
     }

@@ -80,7 +80,7 @@ settings! {
         /// PEM file with its private key.
         key: Option<PathBuf>,
         /// PEM file with the authorities whose certificates are accepted at the client URLs of other nodes; unset: those that the
-        /// system trusts.
+        /// system trusts. Identity providers may have a certificate from either.
         ca: Option<PathBuf>,
         /// PEM file with the authorities whose certificates let operators in at listen.admin, with the role that is in them; unset: only
         /// tokens do.

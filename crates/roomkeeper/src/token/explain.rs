@@ -28,7 +28,8 @@ pub(super) struct ExplainArgs {
 /// Prints who made the token, what each rule grants it, and whether it is valid. Exit code 1: it is not.
 pub(super) async fn run(args: ExplainArgs) -> Result<u8> {
     let token = args.token.secret();
-    let Some(mut verifier) = load_with_environment(args.config.as_deref(), Vec::new())?.auth.load()? else {
+    let config = load_with_environment(args.config.as_deref(), Vec::new())?;
+    let Some(mut verifier) = config.auth.load()? else {
         println!(
             "this configuration has neither auth.keys nor auth.providers: nodes with it look at no tokens"
         );
@@ -50,7 +51,11 @@ pub(super) async fn run(args: ExplainArgs) -> Result<u8> {
             let provider = verifier.providers()[at].clone();
             println!("made by    {} ({})", provider.config().name, provider.config().url);
             tell_rules(&provider, &peek);
-            match ask_provider(&fetch(), &provider.config().url).await {
+            if let Some(warning) = provider.warning() {
+                println!("warning    {warning}");
+            }
+            let private = config.tls.ca.as_ref().map(|_| config.roots()).transpose()?;
+            match ask_provider(&fetch(private.as_ref()), &provider.config().url).await {
                 Ok((_, keys)) => verifier = verifier.with_keys(at, keys),
                 Err(error) => println!("keys       cannot be fetched: {error}"),
             }
@@ -63,7 +68,7 @@ pub(super) async fn run(args: ExplainArgs) -> Result<u8> {
             Ok(FINE)
         }
         Err(Invalid(why)) => {
-            println!("\nnot valid: {why}");
+            println!("\nnot valid: {}", harmless(&verifier.describe(token, why)));
             Ok(NO)
         }
     }

@@ -1,6 +1,7 @@
 //! Tokens: who may do what, where it is asked, and for how long.
 
 mod apps;
+mod audit;
 mod life;
 mod limits;
 mod lists;

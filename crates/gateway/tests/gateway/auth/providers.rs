@@ -8,8 +8,9 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use roomkeeper_auth::{KeyPair, Provider, SigningKey, Verifier, Vouching};
 use roomkeeper_gateway::{Access, Fetch};
 use serde_json::{Value, json};
+use tokio::time::sleep;
 
-use super::{SECRET, bearer, now, rest};
+use super::{SECRET, bearer, now, open, rest};
 use crate::common::{Cluster, Served, config};
 
 const ISSUER: &str = "https://corp.example";
@@ -35,17 +36,21 @@ fn answer(url: &str, seed: u8) -> Value {
 }
 
 async fn node(cluster: &Cluster, corp: &Corp) -> Served {
-    let provider = json!({
-        "name": "corp", "url": ISSUER, "client_id": "rooms", "rules": [{ "rooms": "chat", "actions": ["publish", "create"] }],
-    });
-    let provider = Provider::new(serde_json::from_value(provider).unwrap()).unwrap();
-    let tokens = Verifier::new([], None, None).unwrap().with_providers(vec![provider]).unwrap();
     let corp = corp.clone();
     let fetch: Fetch = Arc::new(move |url, _| {
         let seed = *corp.lock().unwrap();
         let answer = seed.map(|seed| answer(&url, seed).to_string().into_bytes());
         Box::pin(async move { answer.ok_or_else(|| "away".to_owned()) })
     });
+    node_fetching(cluster, fetch).await
+}
+
+async fn node_fetching(cluster: &Cluster, fetch: Fetch) -> Served {
+    let provider = json!({
+        "name": "corp", "url": ISSUER, "client_id": "rooms", "rules": [{ "rooms": "chat", "actions": ["publish", "create"] }],
+    });
+    let provider = Provider::new(serde_json::from_value(provider).unwrap()).unwrap();
+    let tokens = Verifier::new([], None, None).unwrap().with_providers(vec![provider]).unwrap();
     let access = Access::open(Vouching::new(SECRET).unwrap());
     let access = access.with_tokens(tokens, true, Duration::from_secs(5)).with_fetch(fetch);
     Served::guarded(cluster, config(), access).await
@@ -93,4 +98,56 @@ async fn anybody_is_told_where_to_sign_in() {
     let told = ["name", "issuer", "client_id", "scope", "token", "token_endpoint"]
         .map(|name| provider[name].as_str().unwrap());
     assert_eq!(told, ["corp", ISSUER, "rooms", "openid", "id_token", "https://corp.example/token"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn keys_of_a_slow_provider_arrive_and_clients_are_told_to_try_again_meanwhile() {
+    let corp = Corp::new(Mutex::new(Some(1)));
+    let published = corp.clone();
+    let fetch: Fetch = Arc::new(move |url, _| {
+        let answer = answer(&url, published.lock().unwrap().unwrap());
+        Box::pin(async move {
+            sleep(Duration::from_secs(4)).await;
+            Ok(answer.to_string().into_bytes())
+        })
+    });
+    let node = node_fetching(&Cluster::new(4), fetch).await;
+    for seed in [1, 2] {
+        *corp.lock().unwrap() = Some(seed);
+        let client = rest(&node, Some(&token(seed)));
+        assert_eq!(client.get("/v1/cluster").await.code(), "unavailable", "key {seed}");
+        sleep(Duration::from_secs(3)).await;
+        assert_eq!(client.get("/v1/cluster").await.status, 200, "key {seed}");
+    }
+}
+
+/// Also while the discovery document cannot be fetched.
+#[tokio::test(start_paused = true)]
+async fn withdrawn_key_is_refused_and_its_sockets_are_closed() {
+    let corp = Corp::new(Mutex::new(Some(1)));
+    let published = corp.clone();
+    let fetch: Fetch = Arc::new(move |url, _| {
+        let answer = match *published.lock().unwrap() {
+            Some(seed) => Ok(answer(&url, seed)),
+            None if url.ends_with("/keys") => Ok(json!({ "keys": [] })),
+            None => Err("away".to_owned()),
+        };
+        Box::pin(async move { Ok(answer?.to_string().into_bytes()) })
+    });
+    let cluster = Cluster::new(4);
+    let (owner, other) = (node_fetching(&cluster, fetch.clone()).await, node_fetching(&cluster, fetch).await);
+    cluster.set_owner_of_all(owner.id());
+    let path = "/v1/rooms/chat/ws?route=proxy";
+    let clients = [open(&owner, path, &token(1)).await, open(&other, path, &token(1)).await];
+
+    *corp.lock().unwrap() = None;
+    for node in [&owner, &other] {
+        // An unknown key makes the node ask before its time.
+        for seed in [2, 1] {
+            assert_eq!(rest(node, Some(&token(seed))).get("/v1/cluster").await.status, 401);
+        }
+    }
+    for client in clients {
+        assert_eq!(client.rest().await.2.0, Some(4500));
+    }
 }

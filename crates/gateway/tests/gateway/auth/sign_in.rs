@@ -4,9 +4,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD as BASE64};
 use roomkeeper_auth::{Provider, Verifier, Vouching};
-use roomkeeper_gateway::{Access, Fetch};
+use roomkeeper_gateway::{AUTHORIZATION_FIELD, Access, Fetch};
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
 
@@ -20,6 +20,10 @@ const ISSUER: &str = "https://id.example";
 struct Fake {
     /// Whether it says that it knows PKCE.
     lists_pkce: bool,
+    /// Its `token_endpoint_auth_methods_supported`.
+    methods: Value,
+    /// The field without which it refuses a client.
+    demands: Option<&'static str>,
     /// What it answers to forms; `null`: nothing.
     answer: Mutex<Value>,
     forms: Mutex<Vec<(String, Map<String, Value>)>>,
@@ -28,7 +32,11 @@ struct Fake {
 impl Fake {
     fn answer(&self, url: String, form: Option<Map<String, Value>>) -> Result<Value, String> {
         if let Some(form) = form {
+            let is_refused = self.demands.is_some_and(|field| !form.contains_key(field));
             self.forms.lock().unwrap().push((url, form));
+            if is_refused {
+                return Ok(json!({ "error": "invalid_client" }));
+            }
             let answer = self.answer.lock().unwrap().clone();
             return if answer.is_null() { Err("away".to_owned()) } else { Ok(answer) };
         }
@@ -38,7 +46,7 @@ impl Fake {
         }
         let mut metadata = json!({
             "issuer": ISSUER, "jwks_uri": format!("{ISSUER}/keys"), "token_endpoint": format!("{ISSUER}/token"),
-            "device_authorization_endpoint": format!("{ISSUER}/device"),
+            "device_authorization_endpoint": format!("{ISSUER}/device"), "token_endpoint_auth_methods_supported": self.methods,
         });
         if self.lists_pkce {
             metadata["code_challenge_methods_supported"] = json!(["plain", "S256"]);
@@ -157,5 +165,31 @@ async fn code_of_a_provider_without_pkce_is_of_use_only_to_those_who_began_the_s
         assert_eq!(answer.body.get("id_token").is_some(), status == 200);
         let (_, form) = fake.last();
         assert_eq!((form.get("code_verifier"), &form["code"]), (None, &json!("c")));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn secret_goes_by_basic_where_the_provider_lists_or_demands_that() {
+    let (basic, post) = ("client_secret_basic", "client_secret_post");
+    for (methods, mistakes) in [(json!([basic]), 0), (json!([basic, post]), 1), (Value::Null, 1)] {
+        let fake = Arc::new(Fake { methods, demands: Some(AUTHORIZATION_FIELD), ..Fake::default() });
+        *fake.answer.lock().unwrap() = json!({ "access_token": "a" });
+        let served = node(&fake).await;
+        let node = rest(&served, None);
+        let refresh = json!({ "grant_type": "refresh_token", "refresh_token": "r" });
+        for _ in 0..2 {
+            assert_eq!(node.post("/v1/sign-in/google/token", refresh.clone()).await.status, 200);
+        }
+        assert_eq!(fake.forms.lock().unwrap().len(), 2 + mistakes, "the method is remembered");
+        let mut expected = refresh;
+        expected[AUTHORIZATION_FIELD] = format!("Basic {}", STANDARD.encode("web:web%27s+secret")).into();
+        assert_eq!(fake.last().1, expected);
+
+        assert_eq!(node.post("/v1/sign-in/google/device", json!({})).await.status, 200);
+        let credentials = format!("Basic {}", STANDARD.encode("tv:tv%27s+secret"));
+        assert_eq!(
+            fake.last().1,
+            json!({ "client_id": "tv", "scope": "openid", AUTHORIZATION_FIELD: credentials })
+        );
     }
 }

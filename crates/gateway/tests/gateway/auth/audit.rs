@@ -1,0 +1,77 @@
+//! Whom the audit log names.
+
+use std::time::Duration;
+
+use axum::Router;
+use axum::routing::post;
+use roomkeeper_gateway::{Gateway, Hub};
+use serde_json::{Value, json};
+use tokio::net::TcpListener;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use super::{asking, bearer, master, nodes, open, rest, token_with_role};
+use crate::common::{Cluster, Rest, apps, config};
+
+/// These fields of each act in the audit log of the node with this client URL.
+async fn acts(url: &str, fields: &[&str]) -> Value {
+    // The clock advances only when the nodes have nothing left to do.
+    sleep(Duration::from_secs(1)).await;
+    let reader = Rest::new(url).with("authorization", bearer(&token_with_role(Some("viewer"))));
+    let answer = reader.get("/v1/rooms/~cluster:audit/messages").await;
+    let items = answer.body["items"].as_array().unwrap().iter();
+    items
+        .map(|item| fields.iter().map(|field| item["data"]["act"][field].clone()).collect::<Value>())
+        .collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn valid_token_names_who_acted_also_on_loopback_and_without_a_role() {
+    let (cluster, hub) = (Cluster::new(1), Hub::new());
+    let clients = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let operators = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let [url, port] =
+        [&clients, &operators].map(|listener| format!("http://{}", listener.local_addr().unwrap()));
+    let node = cluster.add_node(url.clone(), hub.clone());
+    cluster.set_owner_of_all(node.id());
+    let gateway = Gateway::new(node, hub, config(), asking(), apps());
+    let added = Router::new().route("/v1/change", post(async || "done"));
+    tokio::spawn(gateway.serve_admin(operators, added, |_| &[], CancellationToken::new()));
+    tokio::spawn(gateway.serve(clients, CancellationToken::new()));
+
+    for (token, host) in [
+        (token_with_role(Some("viewer")), "localhost"),
+        (master("bob"), "localhost"),
+        ("a.b.c".to_owned(), "localhost"),
+        (master("eve"), "behind-a-proxy.example"),
+    ] {
+        let admin = Rest::new(&port).with("roomkeeper-admin", "1").with("roomkeeper-user", "root");
+        admin.with("host", host).with("authorization", bearer(&token)).post("/v1/change", json!({})).await;
+    }
+    let expected =
+        json!([["ann", "admin", 200], ["bob", "admin", 200], ["root", "admin", 200], ["eve", null, 403]]);
+    assert_eq!(acts(&url, &["user", "role", "status"]).await, expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn deletion_of_a_room_is_recorded_once_whichever_way_it_came() {
+    let (_cluster, owner, other) = nodes().await;
+    let bob = master("bob");
+    let mut expected = Vec::new();
+    for (node, from) in [(&owner, json!("127.0.0.1")), (&other, Value::Null)] {
+        let mut socket = open(node, "/v1/ws", &bob).await;
+        socket.ok("create", json!({ "room": "chat" })).await;
+        socket.ok("delete", json!({ "room": "chat" })).await;
+        socket.ok("create", json!({ "room": "~bob:diary" })).await;
+        for status in [200, 404] {
+            assert_eq!(
+                rest(node, Some(&bob)).delete("/v1/rooms/~bob:diary?route=proxy").await.status,
+                status
+            );
+        }
+        expected.extend(
+            ["chat", "~bob:…"].map(|room| json!([format!("DELETE /v1/rooms/{room}"), "bob", from, 200])),
+        );
+    }
+    assert_eq!(acts(&owner.url, &["request", "user", "from", "status"]).await, Value::from(expected));
+}
