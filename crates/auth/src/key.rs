@@ -75,7 +75,7 @@ pub enum KeyError {
     #[error("expected a public key for {0} in PEM (-----BEGIN PUBLIC KEY-----)")]
     NotPublic(Algorithm),
     /// It is no private key in PEM, or one of another kind.
-    #[error("expected a private key for EdDSA or RS256 in PEM, or a secret for HS256")]
+    #[error("expected a private key for EdDSA or RS256 in PEM without a password, or a secret for HS256")]
     NotPrivate,
     /// An RSA key of fewer than 2,048 bits.
     #[error("expected at least 2048 bits, this RSA key has {0}")]
@@ -100,6 +100,8 @@ const P256_BYTES: usize = 65;
 pub struct VerifyingKey {
     algorithm: Algorithm,
     key: DecodingKey,
+    /// A secret with the byte order mark of its file. Issuers that read the file byte for byte sign with this one.
+    marked: Option<DecodingKey>,
 }
 
 impl fmt::Debug for VerifyingKey {
@@ -109,13 +111,13 @@ impl fmt::Debug for VerifyingKey {
 }
 
 impl VerifyingKey {
-    /// Reads a key: for [`Algorithm::Hs256`] the secret itself, without blanks and line ends around it, for all others a public
-    /// one in PEM.
+    /// Reads a key: for [`Algorithm::Hs256`] the secret itself, without a byte order mark, blanks and line ends around it, for
+    /// all others a public one in PEM.
     ///
     /// # Errors
     /// It is none for the algorithm, too short, or a private one.
     pub fn read(algorithm: Algorithm, text: &str) -> Result<Self, KeyError> {
-        let text = text.trim();
+        let (written, text) = (text.trim(), &*clean(text));
         let public = |read: fn(&[u8]) -> jsonwebtoken::errors::Result<DecodingKey>| {
             if text.contains("PRIVATE KEY-----") {
                 return Err(KeyError::Private);
@@ -129,7 +131,13 @@ impl VerifyingKey {
             Algorithm::EdDsa => public(DecodingKey::from_ed_pem)?,
             Algorithm::Es256 => public(DecodingKey::from_ec_pem)?,
             Algorithm::Rs256 => public(DecodingKey::from_rsa_pem)?,
-            Algorithm::Hs256 => return Self::of_secret(secret(text)?),
+            Algorithm::Hs256 => {
+                let marked = (written != text).then(|| Self::of_secret(written.as_bytes())).transpose()?;
+                return Ok(Self {
+                    marked: marked.map(|marked| marked.key),
+                    ..Self::of_secret(secret(text)?)?
+                });
+            }
         };
         Self::of_public(algorithm, key)
     }
@@ -164,7 +172,7 @@ impl VerifyingKey {
             },
             Algorithm::Hs256 => false,
         };
-        if fits { Ok(Self { algorithm, key }) } else { Err(KeyError::NotPublic(algorithm)) }
+        if fits { Ok(Self { algorithm, key, marked: None }) } else { Err(KeyError::NotPublic(algorithm)) }
     }
 
     /// Reads a key of an algorithm that it tells by what it is. For people who look at a token; a node is told.
@@ -190,9 +198,13 @@ impl VerifyingKey {
         &self.key
     }
 
+    pub(crate) fn marked(&self) -> Option<&DecodingKey> {
+        self.marked.as_ref()
+    }
+
     pub(crate) fn of_secret(secret: &[u8]) -> Result<Self, KeyError> {
         let key = DecodingKey::from_secret(secret).map_err(|_| KeyError::ShortSecret(secret.len()))?;
-        Ok(Self { algorithm: Algorithm::Hs256, key })
+        Ok(Self { algorithm: Algorithm::Hs256, key, marked: None })
     }
 }
 
@@ -206,6 +218,12 @@ fn rsa_bits(key: &DecodingKey) -> Option<usize> {
     };
     let first = modulus.iter().position(|byte| *byte != 0)?;
     Some((modulus.len() - first) * 8 - modulus[first].leading_zeros() as usize)
+}
+
+/// A key's text without what surrounds it. In PEM, `\n` counts as a line break: files of variables and JSON write it so.
+fn clean(text: &str) -> String {
+    let text = text.trim_start_matches('\u{feff}').trim();
+    if text.contains("-----BEGIN ") { text.replace("\\r", "").replace("\\n", "\n") } else { text.to_owned() }
 }
 
 fn secret(text: &str) -> Result<&[u8], KeyError> {
@@ -236,7 +254,7 @@ impl SigningKey {
     /// # Errors
     /// It is none of them.
     pub fn read(text: &str) -> Result<Self, KeyError> {
-        let text = text.trim();
+        let text = &*clean(text);
         if !text.contains("-----BEGIN ") {
             return Self::of_secret(secret(text)?);
         }

@@ -320,7 +320,13 @@ pub(crate) fn open<T: DeserializeOwned>(
     // Checked by us, at the time that we are given.
     validation.required_spec_claims.clear();
     (validation.validate_exp, validation.validate_nbf, validation.validate_aud) = (false, false, false);
-    match decode(token, key.inner(), &validation) {
+    let decoded = decode(token, key.inner(), &validation).or_else(|error| match key.marked() {
+        Some(marked) if matches!(error.kind(), ErrorKind::InvalidSignature) => {
+            decode(token, marked, &validation)
+        }
+        _ => Err(error),
+    });
+    match decoded {
         Ok(data) => Ok(data.claims),
         Err(error) => Err(match error.kind() {
             // Read only after the signature was found to be right.

@@ -11,6 +11,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use roomkeeper_protocol::ErrorCode;
+use roomkeeper_text::trim;
 use roomkeeper_types::Timestamp;
 use serde_json::Value;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -71,7 +72,7 @@ impl TokenSource {
         Self(Kind::Fresh(Arc::new(fetch)))
     }
 
-    /// The token to use now.
+    /// The token to use now, without the line end or byte order mark of a file that it was read from.
     pub(crate) async fn get(&self) -> Result<String, Error> {
         match &self.0 {
             Kind::Fixed(text) => clean(text).map_err(|what| {
@@ -126,7 +127,7 @@ impl fmt::Debug for TokenSource {
 /// The token in a text, without a byte order mark, blanks and line ends around it. The error says what the text is instead,
 /// without quoting it.
 fn clean(text: &str) -> Result<String, String> {
-    let token = text.trim_start_matches('\u{feff}').trim();
+    let token = trim(text);
     if token.len() > TOKEN_BYTES_MAX {
         return Err(format!("a text of {} bytes, which is too long for a token", token.len()));
     }
@@ -261,7 +262,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn token_is_renewed_when_three_quarters_of_its_time_are_over() {
-        let source = TokenSource::fresh(|| async { Ok::<_, String>("next".to_owned()) });
+        let source = TokenSource::fresh(|| async { Ok::<_, String>("next\n".to_owned()) });
         let mut renewal = Renewal::new(Some(source));
         let begun = Instant::now();
         renewal.expires(in_ms(40_000));
@@ -290,7 +291,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn fixed_token_is_never_renewed_and_never_shown() {
-        let source = TokenSource::from("secret");
+        let source = TokenSource::from("\u{feff}secret\r\n");
         assert_eq!(source.get().await.unwrap(), "secret");
         assert!(!format!("{source:?}").contains("secret"));
         let mut renewal = Renewal::new(Some(source));

@@ -15,7 +15,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("model", &[]),
     ("types", &[]),
     ("progress", &[]),
-    ("tls", &[]),
+    ("text", &[]),
+    ("tls", &["text"]),
     ("protocol", &["types"]),
     ("auth", &["types"]),
     ("ring", &["types"]),
@@ -25,11 +26,14 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("consensus", &["types", "sabotage", "tls", "room", "storage"]),
     ("cluster", &["types", "auth", "sabotage", "progress", "tls", "ring", "room", "storage", "consensus"]),
     ("gateway", &["types", "sabotage", "progress", "tls", "protocol", "auth", "app", "room", "cluster"]),
-    ("client", &["types", "progress", "tls", "protocol"]),
+    ("client", &["types", "text", "progress", "tls", "protocol"]),
     ("load", &["client"]),
     (
         "roomkeeper",
-        &["types", "sabotage", "tls", "protocol", "auth", "app", "cluster", "gateway", "client", "load"],
+        &[
+            "types", "sabotage", "text", "tls", "protocol", "auth", "app", "cluster", "gateway", "client",
+            "load",
+        ],
     ),
     ("chaos-tests", &["types", "sabotage", "tls", "protocol", "auth", "client", "load"]),
 ];

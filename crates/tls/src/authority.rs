@@ -44,8 +44,8 @@ pub struct Issued {
 #[derive(Debug, thiserror::Error)]
 pub enum AuthorityError {
     /// A name that no certificate can have, or a key or certificate that is none.
-    #[error(transparent)]
-    Wrong(#[from] rcgen::Error),
+    #[error("{}", in_words(.0))]
+    Wrong(rcgen::Error),
     /// The certificates are of other authorities than the key.
     #[error("no certificate there has this key")]
     OtherKey,
@@ -55,6 +55,23 @@ pub enum AuthorityError {
     /// The authority's own certificate.
     #[error("the authority's certificate cannot be used: {0}")]
     Unusable(#[from] rustls::Error),
+}
+
+impl From<rcgen::Error> for AuthorityError {
+    fn from(error: rcgen::Error) -> Self {
+        Self::Wrong(error)
+    }
+}
+
+fn in_words(error: &rcgen::Error) -> String {
+    match error {
+        rcgen::Error::CouldNotParseKeyPair => {
+            "expected a key for RSA, P-256, P-384 or Ed25519 as PKCS #8 in PEM format (BEGIN PRIVATE KEY), without a password: \
+             `openssl pkey -in FILE` converts other forms"
+                .to_owned()
+        }
+        other => other.to_string(),
+    }
 }
 
 impl Authority {

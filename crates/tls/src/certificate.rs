@@ -8,17 +8,17 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rustls::client::ResolvesClientCert;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::pki_types::CertificateDer;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ClientHello, NoClientAuth, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
-use rustls::{ServerConfig, SignatureScheme};
+use rustls::{InconsistentKeys, ServerConfig, SignatureScheme};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::{TlsAcceptor, TlsStream};
 use x509_parser::parse_x509_certificate;
 use x509_parser::time::ASN1Time;
 
+use crate::failure::fault;
 use crate::files::{File, Watched};
 use crate::{FileError, KeyId, Stream, provider};
 
@@ -145,20 +145,35 @@ fn config(
 
 pub(crate) fn parse(files: &[File]) -> Result<Shown, FileError> {
     let [chain, key] = files else { return Err(FileError("expected two files".to_owned())) };
-    let certificates: Vec<CertificateDer<'static>> = CertificateDer::pem_slice_iter(&chain.text)
-        .collect::<Result<_, _>>()
-        .map_err(|error| chain.wrong(error))?;
-    let Some(own) = certificates.first() else {
-        return Err(chain.wrong("expected a certificate in PEM format"));
-    };
-    let Range { start, end: expires } = validity(own).map_err(|why| chain.wrong(why))?;
+    let certificates = chain.certificates("a certificate")?;
+    let own = &certificates[0];
+    let damaged = || chain.wrong("the certificate is damaged: it is not valid X.509");
+    let Range { start, end: expires } = validity(own).map_err(|_| damaged())?;
     let life = expires.duration_since(start).unwrap_or_default();
-    let id = KeyId::of(own).ok_or_else(|| chain.wrong("its public key is unreadable"))?;
-    let private = PrivateKeyDer::from_pem_slice(&key.text)
-        .map_err(|_| key.wrong("expected a private key in PEM format, without a password"))?;
-    let certified = CertifiedKey::from_der(certificates, private, &provider())
-        .map_err(|error| key.wrong(format!("is not the key of {}: {error}", chain.path.display())))?;
-    Ok(Shown { key: Arc::new(certified), id, expires, life })
+    let id = KeyId::of(own).ok_or_else(damaged)?;
+    let private = provider().key_provider.load_private_key(key.private_key()?).map_err(|_| {
+        key.wrong("this kind of key is not supported: use RSA with 2048 to 4096 bits, ECDSA with P-256 or P-384, or Ed25519")
+    })?;
+    let certified = CertifiedKey::new(certificates, private);
+    match certified.keys_match() {
+        Ok(()) | Err(rustls::Error::InconsistentKeys(InconsistentKeys::Unknown)) => {
+            Ok(Shown { key: Arc::new(certified), id, expires, life })
+        }
+        Err(rustls::Error::InconsistentKeys(_)) => {
+            let has_key = |other: &CertificateDer<'static>| {
+                CertifiedKey::new(vec![other.clone()], certified.key.clone()).keys_match().is_ok()
+            };
+            Err(match certified.cert.iter().position(has_key) {
+                Some(index) => chain.wrong(format!(
+                    "the chain is in the wrong order: certificate {} belongs to {}, and must be the first",
+                    index + 1,
+                    key.path.display()
+                )),
+                None => key.wrong(format!("is not the key of {}", chain.path.display())),
+            })
+        }
+        Err(error) => Err(chain.wrong(format!("the certificate {}", fault(&error)))),
+    }
 }
 
 impl Watched<Shown> {

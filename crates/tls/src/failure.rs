@@ -13,22 +13,17 @@ pub fn explain(error: &(dyn Error + 'static), trusted: &str) -> Option<String> {
         rustls::Error::InvalidMessage(_) => {
             "no TLS is spoken there: https:// and wss:// are for ports with TLS"
         }
-        rustls::Error::InvalidCertificate(wrong) => match wrong {
-            // The latter of another authority with the same name.
-            CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-                return Some(format!("its certificate is from an authority that is not among {trusted}"));
-            }
-            CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
-                "its certificate has expired"
-            }
-            CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
-                "its certificate is not valid yet, by this machine's clock"
-            }
-            CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
-                "its certificate is for other names"
-            }
-            other => return Some(format!("its certificate is not valid: {other}")),
-        },
+        // The latter of another authority with the same name.
+        rustls::Error::InvalidCertificate(
+            CertificateError::UnknownIssuer | CertificateError::BadSignature,
+        ) => {
+            return Some(format!(
+                "its certificate is from an authority that is not among {trusted}, or comes without its intermediate certificates"
+            ));
+        }
+        error @ rustls::Error::InvalidCertificate(_) => {
+            return Some(format!("its certificate {}", fault(error)));
+        }
         rustls::Error::NoCertificatesPresented => "it shows no certificate",
         rustls::Error::AlertReceived(AlertDescription::ProtocolVersion) => {
             "it speaks only versions of TLS before 1.2"
@@ -42,9 +37,77 @@ pub fn explain(error: &(dyn Error + 'static), trusted: &str) -> Option<String> {
         rustls::Error::AlertReceived(AlertDescription::CertificateExpired) => {
             "to it, this end's certificate has expired"
         }
+        rustls::Error::AlertReceived(
+            AlertDescription::BadCertificate
+            | AlertDescription::UnsupportedCertificate
+            | AlertDescription::CertificateUnknown,
+        ) => {
+            "it refuses this end's certificate, which must be for clientAuth, of X.509 version 3, and no authority's own"
+        }
+        rustls::Error::AlertReceived(AlertDescription::HandshakeFailure) => {
+            "it has no cipher or kind of key in common with this end, which supports RSA, P-256, P-384 and Ed25519"
+        }
         other => return Some(other.to_string()),
     };
     Some(words.to_owned())
+}
+
+/// What is wrong with a certificate, as the rest of a sentence that begins with "the certificate".
+pub(crate) fn fault(error: &rustls::Error) -> String {
+    let rustls::Error::InvalidCertificate(wrong) = error else { return format!("cannot be used: {error}") };
+    let words = match wrong {
+        CertificateError::Expired | CertificateError::ExpiredContext { .. } => "has expired",
+        CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
+            "is not valid yet, by this machine's clock"
+        }
+        CertificateError::NotValidForName => "is for other names",
+        CertificateError::NotValidForNameContext { presented, .. } if presented.is_empty() => {
+            "names no host: it needs a subjectAltName, because the common name (CN) does not count"
+        }
+        CertificateError::NotValidForNameContext { expected, presented } => {
+            let names: Vec<&str> = presented.iter().map(|name| bare_name(name)).collect();
+            return format!("is for other names than {}: {}", expected.to_str(), names.join(", "));
+        }
+        CertificateError::BadEncoding => "is damaged: it is not valid X.509",
+        CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
+            "is for another purpose: its extendedKeyUsage needs serverAuth for a server, clientAuth for an operator, and both \
+             between nodes"
+        }
+        CertificateError::UnsupportedSignatureAlgorithmContext { .. }
+        | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
+            "is signed with an unsupported algorithm, such as SHA-1 or P-521: use RSA, P-256 or P-384 with SHA-256 or SHA-384, \
+             or Ed25519"
+        }
+        CertificateError::Other(other) => match other.0.downcast_ref() {
+            Some(webpki::Error::CaUsedAsEndEntity) => {
+                "is an authority's own (CA:TRUE, the default of `openssl req -x509`): make it with \
+                 `-addext basicConstraints=critical,CA:FALSE`, or use `roomkeeper cert`"
+            }
+            Some(webpki::Error::EndEntityUsedAsCa) => {
+                "is signed by a certificate that is no authority (CA:FALSE)"
+            }
+            Some(webpki::Error::UnsupportedCertVersion) => {
+                "is of X.509 version 1, which cannot name a host: issue it again with a subjectAltName (`openssl x509 -extfile`)"
+            }
+            Some(webpki::Error::UnsupportedCriticalExtension) => {
+                "has a critical extension that is not supported"
+            }
+            Some(webpki::Error::NameConstraintViolation) => {
+                "has a name that the name constraints of its authority forbid"
+            }
+            Some(webpki::Error::PathLenConstraintViolated) => {
+                "has more intermediate certificates than its authority allows (pathlen)"
+            }
+            _ => return format!("is not valid: {other}"),
+        },
+        other => return format!("is not valid: {other}"),
+    };
+    words.to_owned()
+}
+
+/// `a.example` of `DnsName("a.example")`, as rustls lists names.
+fn bare_name(name: &str) -> &str {
+    name.split_once('(').map_or(name, |(_, inner)| inner.trim_end_matches(')').trim_matches('"'))
 }
 
 /// Whether a handshake failed because the other end does not speak TLS.

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -21,10 +21,17 @@ pub struct FileError(pub(crate) String);
 #[derive(Hash)]
 pub(crate) struct File {
     pub(crate) path: PathBuf,
-    pub(crate) text: Vec<u8>,
+    pub(crate) bytes: Vec<u8>,
 }
 
 impl File {
+    pub(crate) fn read(path: &Path) -> Result<Self, FileError> {
+        match std::fs::read(path) {
+            Ok(bytes) => Ok(Self { path: path.to_owned(), bytes }),
+            Err(error) => Err(FileError(format!("cannot read {}: {error}", path.display()))),
+        }
+    }
+
     pub(crate) fn wrong(&self, why: impl fmt::Display) -> FileError {
         FileError(format!("{}: {why}", self.path.display()))
     }
@@ -127,11 +134,7 @@ async fn follow<T: Send + Sync + 'static>(watched: Weak<Watched<T>>) {
 }
 
 fn read(paths: &[PathBuf]) -> Result<Vec<File>, FileError> {
-    let one = |path: &PathBuf| match std::fs::read(path) {
-        Ok(text) => Ok(File { path: path.clone(), text }),
-        Err(error) => Err(FileError(format!("cannot read {}: {error}", path.display()))),
-    };
-    paths.iter().map(one).collect()
+    paths.iter().map(|path| File::read(path)).collect()
 }
 
 /// Tells contents apart without keeping keys in memory.

@@ -51,6 +51,7 @@ mod files;
 mod nodes;
 #[cfg(feature = "server")]
 mod office;
+mod pem;
 #[cfg(feature = "server")]
 mod person;
 #[cfg(feature = "server")]

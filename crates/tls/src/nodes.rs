@@ -20,6 +20,7 @@ use tokio_rustls::{LazyConfigAcceptor, TlsConnector, TlsStream};
 use x509_parser::parse_x509_certificate;
 
 use crate::certificate::{Resolver, Shown, parse as parse_shown};
+use crate::failure::fault;
 use crate::files::{File, Watched};
 use crate::office::{Introducing, Office, parse as parse_office};
 use crate::person::is_of_person;
@@ -398,7 +399,7 @@ impl Authorities {
             Err(rustls::Error::InvalidCertificate(
                 CertificateError::UnknownIssuer | CertificateError::BadSignature,
             )) => Err("another authority has issued it".to_owned()),
-            Err(error) => Err(error.to_string()),
+            Err(error) => Err(format!("it {}", fault(&error))),
         }
     }
 }

@@ -8,7 +8,7 @@ use rustls::sign::CertifiedKey;
 
 use crate::certificate::Shown;
 use crate::files::{File, Watched};
-use crate::{Authority, FileError, Issued};
+use crate::{Authority, AuthorityError, FileError, Issued};
 
 /// An authority whose key this node has.
 pub struct Office {
@@ -20,11 +20,14 @@ pub struct Office {
 
 pub(crate) fn parse(files: &[File]) -> Result<Office, FileError> {
     let [trusted, key] = files else { return Err(FileError("expected two files".to_owned())) };
-    let text =
-        |file: &File| String::from_utf8(file.text.clone()).map_err(|_| file.wrong("expected PEM format"));
-    let own = Issued { certificate: text(trusted)?, key: text(key)? };
-    let authority = Authority::read(&own).map_err(|error| {
-        key.wrong(format!("not the key of an authority in {}: {error}", trusted.path.display()))
+    trusted.certificates("certificates of authorities")?;
+    key.private_key()?;
+    let own = Issued { certificate: trusted.pem()?, key: key.pem()? };
+    let authority = Authority::read(&own).map_err(|error| match error {
+        AuthorityError::OtherKey => {
+            key.wrong(format!("not the key of an authority in {}: {error}", trusted.path.display()))
+        }
+        error => key.wrong(error),
     })?;
     Ok(Office { authority, trusted: own.certificate })
 }

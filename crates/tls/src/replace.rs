@@ -12,6 +12,7 @@ use rustls::pki_types::pem::PemObject;
 use tempfile::NamedTempFile;
 
 use crate::certificate::validity;
+use crate::files::File;
 use crate::{FileError, NodeCertificate};
 
 impl NodeCertificate {
@@ -40,7 +41,7 @@ impl NodeCertificate {
         if !validity(&new).map_err(|error| wrong(&error))?.contains(&SystemTime::now()) {
             return Err(wrong(&"the renewed certificate is not valid now: compare the nodes' clocks"));
         }
-        let text = std::fs::read_to_string(path).map_err(|error| wrong(&error))?;
+        let text = File::read(path)?.pem()?;
         let stored = CertificateDer::from_pem_slice(text.as_bytes()).map_err(|error| wrong(&error))?;
         let (begin, end) = ("-----BEGIN CERTIFICATE-----", "-----END CERTIFICATE-----");
         let parts = text.split_once(begin).and_then(|(before, rest)| Some((before, rest.split_once(end)?.1)));

@@ -6,12 +6,12 @@ use std::sync::{Arc, LazyLock};
 
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{ServerCertVerified, ServerCertVerifier};
-use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, ConfigBuilder, RootCertStore, WantsVerifier};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::{TlsConnector, TlsStream};
 
+use crate::failure::fault;
 use crate::files::{File, Watched};
 use crate::{FileError, Stream, provider};
 
@@ -49,7 +49,16 @@ impl Roots {
     }
 
     fn of_system() -> Self {
-        let found = rustls_native_certs::load_native_certs();
+        let mut found = rustls_native_certs::load_native_certs();
+        // The library skips what follows a byte order mark, and reads no UTF-16.
+        if let Some(path) = std::env::var_os("SSL_CERT_FILE") {
+            match File::read(Path::new(&path))
+                .and_then(|file| file.certificates("certificates of authorities"))
+            {
+                Ok(certificates) => found.certs.extend(certificates),
+                Err(error) => tracing::warn!(%error, "SSL_CERT_FILE cannot be used"),
+            }
+        }
         let mut roots = RootCertStore::empty();
         let (used, _) = roots.add_parsable_certificates(found.certs);
         if used == 0 {
@@ -108,12 +117,10 @@ fn parse(files: &[File]) -> Result<Arc<WebPkiServerVerifier>, FileError> {
 /// The authorities in a file.
 pub(crate) fn read_roots(file: &File) -> Result<RootCertStore, FileError> {
     let mut roots = RootCertStore::empty();
-    for certificate in CertificateDer::pem_slice_iter(&file.text) {
-        let certificate = certificate.map_err(|error| file.wrong(error))?;
-        roots.add(certificate).map_err(|error| file.wrong(error))?;
-    }
-    if roots.is_empty() {
-        return Err(file.wrong("expected certificates of authorities in PEM format"));
+    for (number, certificate) in (1..).zip(file.certificates("certificates of authorities")?) {
+        roots
+            .add(certificate)
+            .map_err(|error| file.wrong(format!("certificate {number} {}", fault(&error))))?;
     }
     Ok(roots)
 }

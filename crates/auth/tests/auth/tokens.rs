@@ -111,6 +111,30 @@ fn token_by_any_key_is_who_it_says() {
 
 /// Nodes check such tokens; `roomkeeper token create` makes none.
 #[test]
+fn byte_order_mark_is_no_part_of_a_secret_but_issuers_may_still_sign_with_it() {
+    let saved = format!("\u{feff}{SECRET}\r\n");
+    let key = VerifyingKey::read(Algorithm::Hs256, &saved).unwrap();
+    let marked = Verifier::new([(id("hs"), key)], None, None).unwrap();
+    let token = SigningKey::read(&saved).unwrap().sign(&id("hs"), &claims()).unwrap();
+    verifier().verify(&token, now()).unwrap();
+    marked.verify(&token, now()).unwrap();
+    let message = token.rsplit_once('.').unwrap().0;
+    let signed_with = |secret: &str| {
+        let key = EncodingKey::from_secret(secret.as_bytes()).unwrap();
+        format!("{message}.{}", sign(message.as_bytes(), &key, Jwt::HS256).unwrap())
+    };
+    marked.verify(&signed_with(saved.trim()), now()).unwrap();
+    assert_eq!(why(&signed_with(saved.trim())), Unverified::Signature);
+    assert!(marked.verify(&signed_with(&SECRET.replace('0', "1")), now()).is_err());
+}
+
+#[test]
+fn key_in_pem_may_have_its_line_breaks_written_out() {
+    VerifyingKey::read(Algorithm::EdDsa, &ED_PUBLIC.replace('\n', "\\n")).unwrap();
+    SigningKey::read(&RSA.replace('\n', "\\r\\n")).unwrap();
+}
+
+#[test]
 fn token_by_a_key_for_es256_is_who_it_says() {
     let header = BASE64.encode(json!({ "alg": "ES256", "kid": "ec" }).to_string());
     let message = format!("{header}.{}", BASE64.encode(usual().to_string()));

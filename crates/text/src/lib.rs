@@ -1,0 +1,56 @@
+//! Reads text as editors, shells and Windows save it. All files and standard input that people write are read here.
+//!
+//! Text is UTF-8, or UTF-16 in either byte order. Lines end with LF or CRLF, or with CR if there is no LF at all. Byte order marks are
+//! dropped at the start of every line, because `cat` joins files that have one.
+
+mod lines;
+
+use std::io;
+use std::path::Path;
+
+pub use lines::{Line, Lines};
+
+const BYTE_ORDER_MARK: char = '\u{feff}';
+
+/// Reads a text file. Every line of the result ends with LF, and keeps its number.
+///
+/// # Errors
+/// The file cannot be read, or is neither UTF-8 nor UTF-16. The error names the line, but not the file.
+pub fn read(path: &Path) -> io::Result<String> {
+    decode(&std::fs::read(path)?)
+}
+
+/// As [`read`], for the content of a file.
+///
+/// # Errors
+/// It is neither UTF-8 nor UTF-16.
+pub fn decode(bytes: &[u8]) -> io::Result<String> {
+    Lines::new(bytes).map(|line| Ok(line?.into_text()? + "\n")).collect()
+}
+
+/// Reads a file that may hold a secret. UTF-8 is returned byte for byte, because any change would make it another secret.
+///
+/// # Errors
+/// As [`read`].
+pub fn read_secret(path: &Path) -> io::Result<String> {
+    match String::from_utf8(std::fs::read(path)?) {
+        Ok(text) if !text.contains("-\0-\0-\0-\0-\0B\0E\0G\0I\0N\0") => Ok(text),
+        // PEM in UTF-16 without a byte order mark is valid UTF-8 too.
+        Ok(pem) => decode(pem.as_bytes()),
+        Err(error) => decode(error.as_bytes()),
+    }
+}
+
+/// The content of a PEM file without indentation. The comments around its blocks may be in any encoding.
+///
+/// # Errors
+/// It is damaged UTF-16, or UTF-32.
+pub fn decode_pem(bytes: &[u8]) -> io::Result<String> {
+    Lines::new(bytes).map(|line| Ok(format!("{}\n", trim(&String::from_utf8_lossy(&line?.bytes))))).collect()
+}
+
+/// A value without the blanks, line ends and byte order mark that `$(cat FILE)` or a file of variables leaves around it.
+#[must_use]
+pub fn trim(value: &str) -> &str {
+    value.trim_matches(|c: char| c.is_whitespace() || c == BYTE_ORDER_MARK)
+}

@@ -1,0 +1,68 @@
+//! The forms in which people save text.
+
+#![allow(clippy::unwrap_used, reason = "allowed in tests; clippy knows only functions with #[test] as such")]
+
+use std::io::{self, BufReader, Read};
+
+use roomkeeper_text::{Lines, decode, decode_pem, trim};
+
+/// In UTF-16, `Ċ` and `ਊ` contain the byte of a line feed, and `ਊĀ` and `Āਊ` even both of its bytes.
+const CLEAN: &str = "[a] Zoë Ċ ਊĀਊ 🦀\n\n  indented \nlast\n";
+
+fn utf16(text: &str, bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
+    text.encode_utf16().flat_map(bytes).collect()
+}
+
+#[test]
+fn every_form_gives_the_clean_text() {
+    let ends = ["\n", "\r\n", "\r\r\n", "\r"].into_iter();
+    for (end, last) in ends.flat_map(|end| ["", "\n", "\n\n \t\n"].map(|last| (end, last))) {
+        for mark in ["", "\u{feff}"] {
+            let text = format!("{mark}{}{last}", CLEAN.trim_end()).replace('\n', end);
+            let little = utf16(&text, u16::to_le_bytes);
+            for bytes in [text.as_bytes(), &little, &utf16(&text, u16::to_be_bytes)] {
+                assert_eq!(decode(bytes).unwrap(), CLEAN, "{text:?} as {bytes:x?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn joined_files_lose_each_byte_order_mark_and_content_stays() {
+    assert_eq!(decode("\u{feff}a\r\n\u{feff}b\u{feff}\rc\n".as_bytes()).unwrap(), "a\nb\u{feff}\rc\n");
+    assert_eq!(decode("\u{feff}".as_bytes()).unwrap(), "");
+    assert_eq!(decode(b"\n").unwrap(), "\n", "a blank line that follows no text is content");
+}
+
+#[test]
+fn other_encodings_are_refused_by_their_line() {
+    let error = |bytes: &[u8]| decode(bytes).unwrap_err().to_string();
+    assert_eq!(error(b"a\r\n\r\ncaf\xe9\r\n"), "line 3 is not UTF-8 text: save the file as UTF-8");
+    assert!(error(b"\xff\xfe\0\0a\0\0\0").contains("UTF-32"));
+    assert!(error(b"\xff\xfea\0\n\0b").starts_with("line 2 is damaged UTF-16"));
+    assert!(error(b"\xff\xfe\0\xd8\n\0").starts_with("line 1 is damaged UTF-16"));
+    assert_eq!(
+        decode_pem(b"caf\xe9\r\n  -----BEGIN X----- \r\n").unwrap(),
+        "caf\u{fffd}\n-----BEGIN X-----\n"
+    );
+}
+
+#[test]
+fn line_is_returned_before_more_input_arrives() {
+    struct Silent;
+    impl Read for Silent {
+        fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
+            Err(io::ErrorKind::WouldBlock.into())
+        }
+    }
+    for bytes in [b"a\n".to_vec(), utf16("a\n", u16::to_le_bytes), utf16("a\n", u16::to_be_bytes)] {
+        let mut lines = Lines::new(BufReader::new(bytes.as_slice().chain(Silent)));
+        assert_eq!(lines.next().unwrap().unwrap().bytes, b"a");
+        assert_eq!(lines.next().unwrap().unwrap_err().kind(), io::ErrorKind::WouldBlock);
+    }
+}
+
+#[test]
+fn value_loses_only_what_is_around_it() {
+    assert_eq!(trim("\u{feff} a b\u{a0}\r\n"), "a b");
+}
