@@ -9,6 +9,7 @@ use roomkeeper_auth::Role;
 use roomkeeper_cluster::{Enrolled, Invitation, accept_invitation};
 use roomkeeper_tls::{Authority, Issued, Person, check_replaceable, names_in, replace_files};
 
+use crate::cli::input;
 use crate::token::write_new;
 
 /// `roomkeeper cert`.
@@ -30,7 +31,7 @@ pub(crate) enum CertCommand {
 #[derive(Debug, Args)]
 pub(crate) struct InitArgs {
     /// Folder of the authority
-    #[arg(long, value_name = "DIR", default_value = ".")]
+    #[arg(long, value_name = "DIR", default_value = ".", value_parser = input::path())]
     dir: PathBuf,
     /// What the authority is called
     #[arg(long, default_value = "Roomkeeper")]
@@ -44,7 +45,7 @@ pub(crate) struct InitArgs {
 #[derive(Debug, Args)]
 struct Terms {
     /// Folder of the authority
-    #[arg(long, value_name = "DIR", default_value = ".")]
+    #[arg(long, value_name = "DIR", default_value = ".", value_parser = input::path())]
     dir: PathBuf,
     /// Days until the certificate expires
     #[arg(long, default_value_t = 365)]
@@ -68,7 +69,7 @@ pub(crate) struct IssueArgs {
 #[derive(Debug, Args)]
 pub(crate) struct RenewArgs {
     /// Certificates, such as node1.example.crt; the keys are beside them
-    #[arg(required = true, value_name = "FILE")]
+    #[arg(required = true, value_name = "FILE", value_parser = input::path())]
     certificates: Vec<PathBuf>,
     #[command(flatten)]
     terms: Terms,
@@ -96,7 +97,7 @@ pub(crate) struct JoinArgs {
     /// What `cert invite` has printed; without it, the first line of standard input
     invitation: Option<String>,
     /// Folder for the files. Those of a former certificate are replaced
-    #[arg(long, value_name = "DIR", default_value = ".")]
+    #[arg(long, value_name = "DIR", default_value = ".", value_parser = input::path())]
     dir: PathBuf,
 }
 
@@ -154,7 +155,8 @@ fn init(args: &InitArgs) -> Result<()> {
 }
 
 fn read(path: &Path) -> Result<String> {
-    std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))
+    let text = std::fs::read(path).and_then(|bytes| roomkeeper_text::decode_pem(&bytes));
+    text.with_context(|| format!("cannot read {}", path.display()))
 }
 
 fn authority(dir: &Path) -> Result<Authority> {
@@ -249,15 +251,23 @@ fn invite(args: InviteArgs) -> Result<()> {
     Ok(())
 }
 
+async fn first_line_with_text() -> Result<String> {
+    let mut lines = input::Stdin::open();
+    while let Some((_, line)) = lines.next().await? {
+        if !line.trim().is_empty() {
+            return Ok(line);
+        }
+    }
+    bail!("standard input has no invitation: give the line that `roomkeeper cert invite` printed")
+}
+
 async fn join(args: JoinArgs) -> Result<()> {
     let invitation = match args.invitation {
         Some(invitation) => invitation,
-        None => {
-            let mut line = String::new();
-            std::io::stdin().read_line(&mut line).context("cannot read the invitation")?;
-            line
-        }
+        None => first_line_with_text().await?,
     };
+    // Mail and terminals wrap long lines.
+    let invitation = input::bare(&invitation).replace(char::is_whitespace, "");
     std::fs::create_dir_all(&args.dir).with_context(|| format!("cannot create {}", args.dir.display()))?;
     // An invitation is good for one attempt: see first whether files can be made here.
     check_replaceable(&args.dir.join("ca.crt"))?;

@@ -23,6 +23,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use crate::app::watch_apps;
 use crate::cert::{LOCAL, issue_for_this_machine};
 use crate::cli::ConnectArgs;
+use crate::cli::{input, print};
 use crate::node::{AdminArgs, Answer};
 
 /// How long the cluster may take to be ready.
@@ -41,14 +42,14 @@ pub(crate) struct DevArgs {
     #[arg(long, default_value_t = 7700, value_parser = clap::value_parser!(u16).range(1..=65_000))]
     port: u16,
     /// Folder of the nodes' data and logs; a second run goes on where the first ended
-    #[arg(long, default_value = "roomkeeper-dev", value_name = "DIR")]
+    #[arg(long, default_value = "roomkeeper-dev", value_name = "DIR", value_parser = input::path())]
     data: PathBuf,
     /// Start a node that died again, on the same data, after this long (for example 5s)
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     restart_after: Option<Duration>,
     /// Deploy the apps of this folder, again whenever a file is saved, print what they log, and serve all its files but hidden
     /// ones at /apps
-    #[arg(long, value_name = "PATH")]
+    #[arg(long, value_name = "PATH", value_parser = input::path())]
     apps: Option<PathBuf>,
     /// Let the nodes know each other by certificates, of an authority that is made in the folder of the data
     #[arg(long)]
@@ -115,7 +116,8 @@ pub(crate) async fn run(args: DevArgs) -> Result<()> {
                     println!("\nnode {node} died ({status})");
                     if !is_ready {
                         let plan = &plans[index(node)];
-                        break Err(anyhow::anyhow!("it said:\n{}", plan.last_log_lines(8)));
+                        print::error_lines(&plan.last_log_lines(8));
+                        break Err(anyhow::anyhow!("node {node} did not start; its log is {}", plan.log.display()));
                     }
                     tell_after_death(&plans[index(node)], args.restart_after);
                     if let Some(pause) = args.restart_after {
@@ -373,7 +375,7 @@ fn show(plans: &[Plan], children: &[Child], open: bool, restart_after: Option<Du
             child.pid().to_string(),
         ]);
     }
-    println!("{table}");
+    print::lines(&table.to_string());
     let url = plans.first().map(Plan::url).unwrap_or_default();
     let victim = children.last().map(|child| child.pid().to_string()).unwrap_or_default();
     println!("Ready: {url}\n");

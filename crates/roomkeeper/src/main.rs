@@ -1,11 +1,14 @@
 //! `roomkeeper`: a node, a cluster on one machine, and the tools around them.
 
+// First, so that its `println!` is that of all other modules.
+#[macro_use]
+mod cli;
+
 mod admin;
 mod app;
 mod audit;
 mod bench;
 mod cert;
-mod cli;
 mod config;
 mod console;
 mod dev;
@@ -32,7 +35,7 @@ use clap::{Parser, Subcommand};
 use nix::sys::signal::{SigHandler, SigSet, Signal, signal};
 use tokio::runtime::Builder;
 
-use cli::trouble::{FINE, report};
+use cli::trouble::{FINE, report, report_usage};
 use serve::ServeError;
 
 /// A fifth of the time of a busy node went into glibc's allocator.
@@ -94,7 +97,10 @@ enum Command {
 const CLOSE_MAX: Duration = Duration::from_secs(5);
 
 fn main() -> ExitCode {
-    let command = Cli::parse().command;
+    let command = match Cli::try_parse() {
+        Ok(cli) => cli.command,
+        Err(error) => return report_usage(error),
+    };
     if let Command::AppWorker = command {
         return serve::exit(
             roomkeeper_app::run_worker().map_err(|error| ServeError::System("no apps run", error)),

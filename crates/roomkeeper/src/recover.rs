@@ -14,7 +14,7 @@ use roomkeeper_cluster::{Credentials, LostShard, ShardCopy, Whereabouts, read_me
 use tokio::time::Instant;
 
 use crate::cli::trouble::{FINE, NO};
-use crate::cli::{ConnectArgs, print};
+use crate::cli::{ConnectArgs, input, print};
 use crate::node::{AdminArgs, Answer, parse_node};
 use crate::serve::load_with_environment;
 
@@ -60,14 +60,14 @@ fn is_confirmed(yes: bool, question: &str) -> Result<bool> {
 #[derive(Debug, Args)]
 struct MetaArgs {
     /// Data folder of the node, which must be stopped
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", value_parser = input::path())]
     data_dir: PathBuf,
     /// The nodes that never come back, comma-separated, such as 2,3
     #[arg(long, value_delimiter = ',', value_parser = parse_node, required = true, value_name = "NODE,…")]
     lost: Vec<NodeId>,
     /// The node's configuration file: its certificate or cluster.secret is needed to ask the other nodes, unless the environment
     /// has them
-    #[arg(long, env = "ROOMKEEPER_CONFIG", value_name = "FILE")]
+    #[arg(long, env = "ROOMKEEPER_CONFIG", value_name = "FILE", value_parser = input::path())]
     config: Option<PathBuf>,
     /// Do not ask
     #[arg(long)]

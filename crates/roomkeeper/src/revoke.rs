@@ -130,7 +130,7 @@ fn tell(answer: Result<impl AsRef<[u8]>, String>, done: &str) -> Result<u8> {
             return Ok(NO);
         }
     };
-    println!("{}", print::harmless(done));
+    println!("{done}");
     let Told { unconfirmed } = serde_json::from_slice(answer.as_ref())?;
     if !unconfirmed.is_empty() {
         let nodes = unconfirmed.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
@@ -156,7 +156,7 @@ pub(crate) async fn list(args: RevocationsArgs) -> Result<u8> {
     for Revocation { subject, issued_before, until, by, at } in &all {
         let before = issued_before.map_or_else(|| "any time".to_owned(), moment);
         let cells = [subject.to_string(), before, moment(*until), by.clone(), moment(*at)];
-        table.add_row(cells.map(|cell| print::harmless(&cell)));
+        table.add_row(cells);
     }
     print::show(&table);
     Ok(FINE)

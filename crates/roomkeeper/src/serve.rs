@@ -22,6 +22,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::cli::{input, print};
 use crate::config::{Config, ConfigError, LogFormat, Overrides, default_file, load};
 use crate::starting::{answer_clients, await_relay_key};
 use crate::{console, metrics, panics};
@@ -64,7 +65,13 @@ pub(crate) fn exit(result: Result<(), ServeError>) -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("error: {error}");
+            match error {
+                ServeError::Config(_) | ServeError::Port { .. } => {
+                    print::error_lines(&format!("error: {error}"))
+                }
+                // Other nodes have a part in these.
+                _ => eprintln!("error: {error}"),
+            }
             error.exit_code()
         }
     }
@@ -105,8 +112,10 @@ pub(crate) fn config(command: ConfigCommand) -> Result<(), ServeError> {
             let asked = if config.auth.is_token_needed() { "with a token" } else { "without a token" };
             let url = node.advertise.client_url;
             println!("The configuration is valid: clients reach this node at {url}, {asked}");
+            let data = std::path::absolute(&node.data_dir).unwrap_or(node.data_dir);
+            println!("Its data is in {}", data.display());
         }
-        ConfigCommand::Default => print!("{}", default_file()),
+        ConfigCommand::Default => print::lines(&default_file()),
     }
     Ok(())
 }
@@ -115,7 +124,7 @@ pub(crate) fn config(command: ConfigCommand) -> Result<(), ServeError> {
 #[derive(Debug, Args)]
 pub(crate) struct ServeArgs {
     /// TOML file; `roomkeeper config default` prints one with every key explained
-    #[arg(long, env = "ROOMKEEPER_CONFIG", value_name = "FILE")]
+    #[arg(long, env = "ROOMKEEPER_CONFIG", value_name = "FILE", value_parser = input::path())]
     config: Option<PathBuf>,
     /// Folder of this node's data
     #[arg(long, value_name = "DIR")]

@@ -19,6 +19,7 @@ use serde_json::Value;
 
 use self::explain::ExplainArgs;
 use crate::cli::trouble::{FINE, NO};
+use crate::cli::{input, print};
 use crate::config::KeySource;
 use crate::revoke::{self, RevocationsArgs, RevokeArgs, UnrevokeArgs};
 
@@ -81,7 +82,7 @@ struct KeyArgs {
     #[arg(long, value_enum, ignore_case = true, default_value = "eddsa")]
     algorithm: AlgorithmArg,
     /// The new file; a public key goes beside it, FILE.pub
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = input::path())]
     out: PathBuf,
 }
 
@@ -117,7 +118,7 @@ fn make_keys(args: &KeyArgs) -> Result<()> {
             (out.clone(), Algorithm::Hs256)
         }
     };
-    println!("\n{}", next_steps(&out, &for_nodes, algorithm));
+    print::lines(&format!("\n{}", next_steps(&out, &for_nodes, algorithm)));
     Ok(())
 }
 
@@ -130,7 +131,7 @@ fn next_steps(key: &Path, for_nodes: &Path, algorithm: Algorithm) -> String {
          \x20  or in its configuration file: auth.keys = [\"main {algorithm} file:{for_nodes}\"]\n\
          \x20  Nodes on several machines also share a cluster.secret (`openssl rand -hex 32`).\n\
          2. Make a token, which the command line takes from the environment:\n\
-         \x20      export ROOMKEEPER_TOKEN=$(roomkeeper token create --key {key} --kid main --sub ann --rooms '*' --actions all \
+         \x20      export ROOMKEEPER_TOKEN=$(roomkeeper token create --key '{key}' --kid main --sub ann --rooms '*' --actions all \
          --ttl 1h)\n\
          \x20      roomkeeper room publish hello 'Hello, world'\n\
          \x20  Clients send theirs as `Authorization: Bearer …`, or in `hello`. --role operator makes one for operators."
@@ -224,7 +225,7 @@ fn make(args: CreateArgs) -> Result<String> {
 #[derive(Debug, Args)]
 struct InspectArgs {
     /// The token
-    #[arg(env = "ROOMKEEPER_TOKEN", hide_env_values = true)]
+    #[arg(env = "ROOMKEEPER_TOKEN", hide_env_values = true, value_parser = input::token)]
     token: Token,
     /// What its signature is checked with: a public key in PEM or a secret, in a file or, with env: before it, a
     /// variable

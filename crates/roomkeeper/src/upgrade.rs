@@ -72,7 +72,7 @@ pub(crate) async fn run(UpgradeArgs { command, connect }: UpgradeArgs) -> Result
 
 async fn ask(admin: &AdminArgs, connect: &ConnectArgs) -> Result<Upgrade> {
     admin.get(connect, PATH).await.map_err(|error| {
-        anyhow::anyhow!("{error:#}\nThis command needs the admin port of a node that is newer than 89fa779.")
+        anyhow::anyhow!("{error:#}. This command needs the admin port of a node that is newer than 89fa779.")
     })
 }
 

@@ -8,6 +8,7 @@ mod balancer;
 mod clients;
 mod failover;
 mod interface;
+mod input;
 mod redirects;
 mod releases;
 mod start_up;

@@ -64,8 +64,7 @@ fn collect(folder: &Path, entry: &str) -> Result<AppCode> {
             continue;
         }
         let place = folder.join(&path);
-        let source =
-            std::fs::read_to_string(&place).with_context(|| format!("cannot read {}", place.display()))?;
+        let source = crate::cli::input::read(&place)?;
         // Of an import that leads nowhere the worker tells the file.
         open.extend(
             imports(&source).filter_map(|name| find_import(&path, name, |it| folder.join(it).is_file()).ok()),

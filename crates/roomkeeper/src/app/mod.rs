@@ -37,6 +37,7 @@ enum AppCommand {
     /// Deploy apps: clock.ts serves the rooms `clock:…` from then on
     Deploy {
         /// A file, or a folder of which every .ts file is an app
+        #[arg(value_parser = crate::cli::input::path())]
         path: PathBuf,
         #[command(flatten)]
         admin: AdminArgs,
@@ -182,7 +183,7 @@ async fn deploy(connect: &ConnectArgs, admin: &AdminArgs, apps: BTreeMap<AppName
     let (checker, mut code) = (Checker::start(), FINE);
     for (app, source) in &apps {
         if let Err(fault) = checker.check(app, source.clone()).await? {
-            eprintln!("{}", harmless(&fault));
+            print::error_lines(&harmless(&fault));
             code = NO;
         }
     }
@@ -287,7 +288,7 @@ fn show_lines(lines: &[ToldBy<AppLine>], json: bool) -> Result<()> {
     for line in lines {
         match json {
             true => println!("{}", serde_json::to_string(line)?),
-            false => println!("{}", words(line)),
+            false => print::lines(&words(line)),
         }
     }
     Ok(())

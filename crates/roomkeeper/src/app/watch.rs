@@ -64,7 +64,7 @@ async fn deploy_changes(
         let answer = put(connect, admin, &app, &code).await;
         match answer.with_context(|| format!("{app} is not deployed yet"))? {
             Ok(done) => println!("{done}"),
-            Err(fault) => println!("{app} stays as it was: {}", harmless(&fault)),
+            Err(fault) => crate::cli::print::lines(&format!("{app} stays as it was: {}", harmless(&fault))),
         }
         deployed.insert(app, code);
     }

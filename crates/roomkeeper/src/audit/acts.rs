@@ -10,7 +10,6 @@ use roomkeeper_client::types::RoomName;
 use roomkeeper_client::{Event, Room};
 use roomkeeper_gateway::{Act, AuditEvent, AuditRecord, LeftOut};
 
-use crate::cli::print::harmless;
 use crate::cli::trouble::FINE;
 use crate::cli::{ConnectArgs, print};
 
@@ -78,9 +77,9 @@ fn show(items: &[Item], json: bool) -> Result<()> {
     for item in items {
         let data = item.data.bytes();
         match serde_json::from_slice::<AuditRecord>(data) {
-            Ok(record) if !json => println!("{}", harmless(&words(&record))),
+            Ok(record) if !json => println!("{}", words(&record)),
             // Or a record of a newer version.
-            _ => println!("{}", harmless(&String::from_utf8_lossy(data))),
+            _ => println!("{}", String::from_utf8_lossy(data)),
         }
     }
     Ok(())

@@ -19,6 +19,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sha2::Sha256;
 
+use crate::cli::input::json_fault;
+
 /// The first line.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -99,9 +101,14 @@ fn wrong(line: usize) -> impl Fn(&dyn fmt::Display) -> Wrong {
     move |why| Wrong { line, why: why.to_string() }
 }
 
+/// The lines with their numbers. Blank lines and the blanks around a line are no part of what is proven.
+fn lines(file: &str) -> impl Iterator<Item = (usize, &str)> {
+    (1..).zip(file.lines().map(str::trim_ascii)).filter(|(_, line)| !line.is_empty())
+}
+
 /// The signed note of a file.
 pub(super) fn checkpoint_of(file: &str) -> anyhow::Result<String> {
-    let head: Head = serde_json::from_str(file.lines().next().unwrap_or_default())?;
+    let head: Head = serde_json::from_str(lines(file).next().unwrap_or_default().1)?;
     Ok(head.checkpoint)
 }
 
@@ -110,9 +117,7 @@ pub(super) fn checkpoint_of(file: &str) -> anyhow::Result<String> {
 /// # Errors
 /// The first line that is wrong.
 pub(super) fn verify(file: &str, keys: &[NoteKey], witnesses: &[NoteKey]) -> Result<Evidence, Wrong> {
-    let whole = file.strip_suffix('\n');
-    let whole = whole.ok_or_else(|| wrong(file.lines().count())(&"the file ends within a line"))?;
-    let mut lines = (1..).zip(whole.split('\n')).peekable();
+    let mut lines = lines(file).peekable();
     let (at, first) = lines.next().unwrap_or((1, ""));
     let Head { checkpoint: note } = read(at, first)?;
     let (checkpoint, signed, key) = signed(&note, keys).map_err(|error| wrong(at)(&error))?;
@@ -168,7 +173,7 @@ pub(super) fn verify(file: &str, keys: &[NoteKey], witnesses: &[NoteKey]) -> Res
 }
 
 fn read<T: DeserializeOwned>(at: usize, line: &str) -> Result<T, Wrong> {
-    serde_json::from_str(line).map_err(|error| wrong(at)(&error))
+    serde_json::from_str(line).map_err(|error| wrong(at)(&json_fault(&error)))
 }
 
 /// A checkpoint of the cluster that has one of these keys, when it was signed, and with which.
@@ -250,6 +255,17 @@ mod tests {
         assert_eq!((evidence.checkpoint.size, evidence.signed), (7, 1_700_000_007));
         assert_eq!(evidence.earlier, Some((3, 1_700_000_003)));
         assert_eq!(verify(&file(&[]), &[cluster().key()], &[]).unwrap().messages, 0);
+    }
+
+    #[test]
+    fn blanks_and_line_ends_change_nothing_and_lines_keep_their_numbers() {
+        let (clean, keys) = (file(&[2, 3]), [cluster().key()]);
+        let evidence = verify(&clean, &keys, &[]).unwrap();
+        for saved in [clean.replace('\n', " \r\n\r\n"), clean.trim_end().to_owned()] {
+            assert_eq!(verify(&saved, &keys, &[]).unwrap(), evidence);
+        }
+        let wrong = verify(&format!("\n{clean}\n{{n\n"), &keys, &[]).unwrap_err();
+        assert_eq!(wrong.to_string(), "line 9: key must be a string at column 2");
     }
 
     #[test]

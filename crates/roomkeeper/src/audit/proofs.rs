@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io::{BufWriter, Write};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context, Result, bail};
@@ -15,7 +15,7 @@ use roomkeeper_client::types::{LifeId, Offset, RoomName};
 use super::file::{self, Evidence, Head, Line, Proof};
 use super::witness::cosign;
 use crate::cli::trouble::{FINE, NO};
-use crate::cli::{ConnectArgs, print};
+use crate::cli::{ConnectArgs, input, print};
 use crate::node::{AdminArgs, Answer};
 
 #[derive(Debug, Subcommand)]
@@ -44,7 +44,7 @@ pub(super) struct ExportArgs {
     /// The room
     room: RoomName,
     /// The file to write
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = input::path())]
     out: PathBuf,
     /// Offset of the first message; without it the first that the room keeps
     #[arg(long, value_name = "OFFSET")]
@@ -53,7 +53,7 @@ pub(super) struct ExportArgs {
     #[arg(long, value_name = "OFFSET")]
     to: Option<u64>,
     /// An earlier export: prove that nothing which the room had then was changed or removed
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = input::path())]
     since: Option<PathBuf>,
     /// Have a witness sign that it knows the same log: the URL before /add-checkpoint (C2SP tlog-witness). It has to know the
     /// cluster's key
@@ -65,13 +65,14 @@ pub(super) struct ExportArgs {
 #[derive(Debug, Args)]
 pub(super) struct VerifyArgs {
     /// What `audit export` wrote
+    #[arg(value_parser = input::path())]
     file: PathBuf,
     /// The cluster's public key, as `audit key` prints it. Get it from the operator, not from the person who gave you the file. May be given
     /// several times, if the key has changed
-    #[arg(long = "key", value_name = "KEY", required = true)]
+    #[arg(long = "key", value_name = "KEY", required = true, value_parser = input::value::<NoteKey>)]
     keys: Vec<NoteKey>,
     /// The public key of a witness who must have signed, too
-    #[arg(long = "witness", value_name = "KEY")]
+    #[arg(long = "witness", value_name = "KEY", value_parser = input::value::<NoteKey>)]
     witnesses: Vec<NoteKey>,
 }
 
@@ -130,7 +131,9 @@ async fn export(client: &Client, connect: &ConnectArgs, args: &ExportArgs) -> Re
     let mut out = BufWriter::new(File::create(&unfinished).with_context(create)?);
     Line::Head(Head { checkpoint: note }).write(&mut out)?;
     if let Some(since) = &args.since {
-        let earlier = file::checkpoint_of(&read(since)?)?;
+        let earlier = file::checkpoint_of(&input::read(since)?).with_context(|| {
+            format!("--since {}: not a file of `roomkeeper audit export`", since.display())
+        })?;
         let before = Note::read(&earlier)?.checkpoint()?;
         let proof = log.since(&before).await.with_context(|| format!("--since {}", since.display()))?;
         Line::Earlier(file::Earlier { earlier, proof }).write(&mut out)?;
@@ -198,14 +201,10 @@ impl Log<'_> {
     }
 }
 
-fn read(path: &Path) -> Result<String> {
-    std::fs::read_to_string(path).with_context(|| format!("{} cannot be read", path.display()))
-}
-
 fn verify(args: &VerifyArgs) -> Result<u8> {
-    match file::verify(&read(&args.file)?, &args.keys, &args.witnesses) {
+    match file::verify(&input::read(&args.file)?, &args.keys, &args.witnesses) {
         Ok(evidence) => {
-            println!("{}", in_words(&evidence));
+            in_words(&evidence).iter().for_each(|line| println!("{line}"));
             Ok(FINE)
         }
         Err(wrong) => {
@@ -215,7 +214,7 @@ fn verify(args: &VerifyArgs) -> Result<u8> {
     }
 }
 
-fn in_words(evidence: &Evidence) -> String {
+fn in_words(evidence: &Evidence) -> Vec<String> {
     let Evidence { checkpoint, signed, messages, offsets, earlier, witnesses } = evidence;
     let size = print::count(checkpoint.size, "message");
     let mut lines =
@@ -234,12 +233,12 @@ fn in_words(evidence: &Evidence) -> String {
         lines.push(format!("Of the {size} that it had at {}, none was changed or removed.", time(*signed)));
     }
     for (name, signed) in witnesses {
-        lines.push(format!("{} saw the same log at {}.", print::harmless(name), time(*signed)));
+        lines.push(format!("{name} saw the same log at {}.", time(*signed)));
     }
     if witnesses.is_empty() {
         lines.push("No witness was asked for (--witness): only the cluster says that it shows everybody the same log.".to_owned());
     }
-    lines.join("\n")
+    lines
 }
 
 fn time(seconds: u64) -> String {

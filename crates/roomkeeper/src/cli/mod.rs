@@ -1,8 +1,13 @@
 //! What the client-side commands share: how to reach a cluster, how to report trouble, how to print.
 
+#[macro_use]
+mod macros;
+
+pub(crate) mod input;
 pub(crate) mod print;
 pub(crate) mod trouble;
 
+use std::convert::Infallible;
 use std::path::Path;
 use std::time::Duration;
 
@@ -41,13 +46,14 @@ pub(crate) struct ConnectArgs {
         env = "ROOMKEEPER_URL",
         global = true,
         value_delimiter = ',',
+        value_parser = url,
         default_value = "http://127.0.0.1:7700",
         value_name = "URL,…"
     )]
     pub(crate) urls: Vec<String>,
     /// Access token, if the cluster requires one. Without it, that of `roomkeeper login` is used. Prefer the environment variable:
     /// other users of this machine can see command lines
-    #[arg(long, env = "ROOMKEEPER_TOKEN", hide_env_values = true, global = true)]
+    #[arg(long, env = "ROOMKEEPER_TOKEN", hide_env_values = true, global = true, value_parser = input::token)]
     pub(crate) token: Option<Token>,
     /// PEM file with the authorities whose certificates are accepted, instead of those that the system trusts
     #[arg(long, env = "ROOMKEEPER_CA", global = true, value_name = "FILE", value_parser = read_roots)]
@@ -57,13 +63,18 @@ pub(crate) struct ConnectArgs {
     pub(crate) cert: Option<Certificate>,
 }
 
+/// One URL of a list, which may have quotes around all of it.
+fn url(text: &str) -> Result<String, Infallible> {
+    Ok(input::bare(text).trim_matches(['"', '\'']).to_owned())
+}
+
 fn read_certificate(path: &str) -> Result<Certificate, String> {
-    let path = Path::new(path);
-    Certificate::read(path, &path.with_extension("key")).map_err(|error| error.to_string())
+    let path = input::resolve(Path::new(path))?;
+    Certificate::read(&path, &path.with_extension("key")).map_err(|error| error.to_string())
 }
 
 fn read_roots(path: &str) -> Result<Roots, String> {
-    Roots::read(Path::new(path)).map_err(|error| error.to_string())
+    Roots::read(&input::resolve(Path::new(path))?).map_err(|error| error.to_string())
 }
 
 /// An HTTP client that accepts these authorities' certificates.

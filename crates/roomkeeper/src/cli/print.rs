@@ -3,12 +3,26 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use comfy_table::{CellAlignment, Table, presets};
+use comfy_table::{CellAlignment, presets};
 use serde::Serialize;
+
+/// A table whose cells are [`harmless`].
+pub(crate) struct Table(comfy_table::Table);
+
+impl Table {
+    pub(crate) fn add_row(&mut self, cells: impl IntoIterator<Item = impl AsRef<str>>) {
+        self.0.add_row(cells.into_iter().map(|cell| harmless(cell.as_ref())));
+    }
+
+    /// The head, then one line per row.
+    pub(crate) fn lines(&self) -> impl Iterator<Item = String> {
+        self.0.lines()
+    }
+}
 
 /// A table without lines. Columns whose head begins with `>` are aligned to the right.
 pub(crate) fn table<const N: usize>(heads: [&str; N]) -> Table {
-    let mut table = Table::new();
+    let mut table = comfy_table::Table::new();
     table.load_preset(presets::NOTHING);
     table.set_header(heads.map(|head| head.trim_start_matches('>')));
     for (head, column) in heads.iter().zip(table.column_iter_mut()) {
@@ -17,7 +31,7 @@ pub(crate) fn table<const N: usize>(heads: [&str; N]) -> Table {
             column.set_cell_alignment(CellAlignment::Right);
         }
     }
-    table
+    Table(table)
 }
 
 /// Prints a table without the blanks that its last column would leave at the end of lines.
@@ -46,9 +60,31 @@ pub(crate) fn harmless(line: &str) -> String {
     out
 }
 
+/// `text`, which was formatted from `template`, made [`harmless`] but for the template's own line breaks. If an argument has brought one,
+/// only those that begin and end the template can be told from it, and stay.
+pub(crate) fn harmless_arguments(template: &str, text: &str) -> String {
+    if text.matches('\n').count() == template.matches('\n').count() {
+        return text.split('\n').map(harmless).collect::<Vec<_>>().join("\n");
+    }
+    let before = template.len() - template.trim_start_matches('\n').len();
+    let behind = template.len() - template.trim_end_matches('\n').len();
+    let end = text.len() - behind;
+    [&text[..before], &harmless(&text[before..end]), &text[end..]].concat()
+}
+
+/// Prints several lines. Other people's text in them must be [`harmless`] already, or it could add lines.
+pub(crate) fn lines(text: &str) {
+    text.split_terminator('\n').for_each(|line| println!("{line}"));
+}
+
+/// As [`lines`], to standard error.
+pub(crate) fn error_lines(text: &str) {
+    text.split_terminator('\n').for_each(|line| eprintln!("{line}"));
+}
+
 /// Prints one JSON object, indented.
 pub(crate) fn json(value: &impl Serialize) -> Result<()> {
-    println!("{}", serde_json::to_string_pretty(value)?);
+    lines(&serde_json::to_string_pretty(value)?);
     Ok(())
 }
 
@@ -98,6 +134,17 @@ mod tests {
         let json = serde_json::Value::from(title_clear_and_forged_line);
         assert_eq!(serde_json::from_str::<serde_json::Value>(&harmless(&json.to_string())).unwrap(), json);
         assert_eq!(harmless("Zoë 👩‍💻\tשלום"), "Zoë 👩‍💻\tשלום");
+    }
+
+    #[test]
+    fn only_line_breaks_of_the_template_begin_lines() {
+        let (plain, forging) = ("a\u{1b}", "\na\n");
+        assert_eq!(formatted!("\n1 {plain}\n2\n"), "\n1 a\\u001b\n2\n");
+        assert_eq!(formatted!("\n{forging}\n"), "\n\\u000aa\\u000a\n");
+        let mut table = table(["A", "B"]);
+        table.add_row([forging, "b"]);
+        let lines: Vec<String> = table.lines().map(|line| line.trim_end().to_owned()).collect();
+        assert_eq!(lines, ["A              B", "\\u000aa\\u000a  b"]);
     }
 
     #[test]

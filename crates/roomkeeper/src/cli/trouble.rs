@@ -3,8 +3,12 @@
 use std::fmt::Write;
 use std::process::ExitCode;
 
+use clap::error::{ContextKind, ContextValue};
 use roomkeeper_client::Error;
 use roomkeeper_client::protocol::ErrorCode;
+
+use super::print;
+use crate::config::ConfigError;
 
 /// Nothing to complain about.
 pub(crate) const FINE: u8 = 0;
@@ -15,8 +19,31 @@ pub(crate) const NO_ANSWER: u8 = 2;
 
 /// Prints an error with what to do about it, and chooses the exit code.
 pub(crate) fn report(error: &anyhow::Error) -> ExitCode {
-    eprintln!("{}", explain(error));
+    print::error_lines(&explain(error));
     ExitCode::from(code(error))
+}
+
+/// Prints what is wrong with the arguments, or the help that they ask for. An argument may have been copied from somebody else.
+pub(crate) fn report_usage(mut error: clap::Error) -> ExitCode {
+    if !error.use_stderr() {
+        error.exit();
+    }
+    for kind in [ContextKind::InvalidValue, ContextKind::InvalidArg, ContextKind::InvalidSubcommand] {
+        if let Some(ContextValue::String(given)) = error.get(kind) {
+            let shown = print::harmless(given);
+            if shown != *given {
+                // Tips repeat it.
+                error.remove(ContextKind::Suggested);
+                error.insert(kind, ContextValue::String(shown));
+            }
+        }
+    }
+    let mut text = error.render().to_string();
+    if let Some(cause) = std::error::Error::source(&error).map(ToString::to_string) {
+        text = text.replace(&cause, &print::harmless(&cause));
+    }
+    print::error_lines(&text);
+    ExitCode::from(NO_ANSWER)
 }
 
 /// The exit code of an error.
@@ -30,6 +57,10 @@ pub(crate) fn code(error: &anyhow::Error) -> u8 {
 /// The error and what to do next.
 fn explain(error: &anyhow::Error) -> String {
     let mut text = format!("error: {error:#}");
+    // Only errors of the configuration have lines of their own, and nobody else has a part in them.
+    if !error.is::<ConfigError>() {
+        text = print::harmless(&text);
+    }
     if let Some(next) = error.downcast_ref().and_then(next_step) {
         // Writing to a string cannot fail.
         let _ = write!(text, "\n{next}");

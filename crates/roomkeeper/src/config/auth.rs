@@ -1,6 +1,7 @@
 //! What clients are asked for: the section `auth`.
 
 use std::fmt;
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -12,6 +13,7 @@ use roomkeeper_tls::Roots;
 use serde::{Deserialize, Serialize};
 
 use super::{Auth, ConfigError};
+use crate::cli::input;
 use crate::provider::fetch;
 
 /// A key that tokens are checked with, and where it is: `main EdDSA file:/etc/roomkeeper/token.pub`.
@@ -40,7 +42,13 @@ impl KeySource {
     pub(crate) fn read(&self) -> Result<String, String> {
         match self {
             Self::File(path) => {
-                std::fs::read_to_string(path).map_err(|error| format!("cannot read {self}: {error}"))
+                roomkeeper_text::read_secret(&input::resolve(path)?).map_err(|error| match error.kind() {
+                    ErrorKind::InvalidData => format!(
+                        "{self} is not text: expected a key in PEM (`openssl pkey -inform der` converts one), or a secret in UTF-8 \
+                         (`openssl rand -hex 32` makes one)"
+                    ),
+                    _ => format!("cannot read {self}: {error}"),
+                })
             }
             Self::Env(name) => std::env::var(name).map_err(|_| format!("{self} is not set, or is no text")),
         }
@@ -62,7 +70,9 @@ impl FromStr for KeySource {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         match text.split_once(':') {
             Some(("file", path)) if !path.is_empty() => Ok(Self::File(path.into())),
-            Some(("env", name)) if !name.is_empty() => Ok(Self::Env(name.to_owned())),
+            Some(("env", name)) if !name.is_empty() && !name.contains(char::is_whitespace) => {
+                Ok(Self::Env(name.to_owned()))
+            }
             _ => Err("expected file:PATH or env:VARIABLE"),
         }
     }
@@ -81,9 +91,12 @@ impl FromStr for KeySpec {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let mut words = text.split_whitespace();
-        let parts = (words.next(), words.next(), words.next(), words.next());
-        let (Some(id), Some(algorithm), Some(source), None) = parts else {
+        // The source is all the rest, because a path may have blanks.
+        let parts = text.trim().split_once(char::is_whitespace).and_then(|(id, rest)| {
+            let (algorithm, source) = rest.trim_start().split_once(char::is_whitespace)?;
+            Some((id, algorithm, input::bare(source)))
+        });
+        let Some((id, algorithm, source)) = parts else {
             return Err("expected ID ALGORITHM SOURCE, such as `main EdDSA file:token.pub`".to_owned());
         };
         // Nothing is repeated: the key itself may stand where its place belongs.
@@ -180,7 +193,8 @@ impl Auth {
     ) -> Result<Verifier, ConfigError> {
         let verifier = Verifier::new(keys, self.issuer.clone(), self.audience.clone())
             .map_err(|error| ConfigError(format!("auth.keys: {error}")))?;
-        let read = |place: &str| read(&place.parse()?);
+        let read =
+            |place: &str| read(&place.parse()?).map(|secret| roomkeeper_text::trim(&secret).to_owned());
         let provider = |config: &ProviderConfig| Provider::new(config.clone())?.with_secrets(read);
         let providers = self.providers.iter().map(provider).collect::<Result<_, _>>();
         let verifier = providers.and_then(|providers| verifier.with_providers(providers));
@@ -231,7 +245,7 @@ mod tests {
 
     #[test]
     fn key_is_an_id_an_algorithm_and_a_place() {
-        for text in ["main EdDSA file:/a/token.pub", "a.b RS256 file:b", "dev HS256 env:KEY"] {
+        for text in ["main EdDSA file:/a/token.pub", "a.b RS256 file:my  keys/b", "dev HS256 env:KEY"] {
             assert_eq!(String::from(text.parse::<KeySpec>().unwrap()), text);
         }
         assert_eq!("a  hs256 env:K".parse::<KeySpec>().unwrap(), "a HS256 env:K".parse().unwrap());
@@ -243,7 +257,7 @@ mod tests {
             "m/n HS256 env:K",
             "main HS256 K",
             "a HS256 env:",
-            "a HS256 file:a b",
+            "a HS256 env:K L",
         ] {
             let error = text.parse::<KeySpec>().unwrap_err();
             assert!(error.contains("expected") || error.contains("key's id"), "{text}: {error}");

@@ -8,6 +8,7 @@ use toml::{Table, Value};
 
 use super::settings::{KEYS, Kind};
 use super::{Config, ConfigError};
+use crate::cli::input;
 
 /// Variables that are no settings: they name the file itself, what client commands use, and where the build keeps what it made.
 const OF_OTHERS: [&str; 6] = [
@@ -47,21 +48,41 @@ pub(crate) fn load(
             }
             continue;
         };
-        let value = value(key.kind, &text).map_err(|why| ConfigError(format!("{name}={text}: {why}")))?;
+        let value =
+            value(&key.path, key.kind, &text).map_err(|why| ConfigError(format!("{name}={text}: {why}")))?;
         set(&mut table, &key.path, value)?;
     }
     for (path, text) in flags {
         let kind = KEYS.iter().find(|key| key.path == path).map_or(Kind::Text, |key| key.kind);
-        let value = value(kind, &text).map_err(|why| ConfigError(format!("{path} = {text}: {why}")))?;
+        let value = value(path, kind, &text).map_err(|why| ConfigError(format!("{path} = {text}: {why}")))?;
         set(&mut table, path, value)?;
     }
-    let config = Config::deserialize_table(table)?;
+    resolve_paths(&mut table)?;
+    let mut config = Config::deserialize_table(table)?;
+    // No node could ever send a secret with these. Blanks stay, because nodes of 89fa779 compare them.
+    config.cluster.secret =
+        config.cluster.secret.map(|secret| secret.trim_matches(['\u{feff}', '\r', '\n']).to_owned());
     match unknown_variables.iter().find(|name| !config.auth.reads_variable(name)) {
         Some(name) => Err(ConfigError(format!(
             "environment variable {name} names no setting; `roomkeeper config default` lists them all"
         ))),
         None => Ok(config),
     }
+}
+
+/// Replaces each path by the one that is [meant](input::resolve).
+fn resolve_paths(table: &mut Table) -> Result<(), ConfigError> {
+    for key in KEYS.iter().filter(|key| key.kind == Kind::Path) {
+        let mut names = key.path.split('.');
+        let first = names.next().and_then(|name| table.get_mut(name));
+        if let Some(Value::String(text)) = names.fold(first, |value, name| value?.get_mut(name)) {
+            let wrong = |why: String| ConfigError(format!("{}: {why}", key.path));
+            let meant = input::resolve(Path::new(text)).map_err(wrong)?.into_os_string();
+            *text =
+                meant.into_string().map_err(|_| wrong("the home folder's name is not UTF-8".to_owned()))?;
+        }
+    }
+    Ok(())
 }
 
 impl Config {
@@ -88,12 +109,13 @@ fn is_of_kubernetes(name: &str, text: &str) -> bool {
 }
 
 fn read(path: &Path) -> Result<Table, ConfigError> {
-    let text = std::fs::read_to_string(path)
+    let text = roomkeeper_text::read(path)
         .map_err(|error| ConfigError(format!("cannot read {}: {error}", path.display())))?;
     // Checked as a whole first: errors then point into the file.
     let at = |error: toml::de::Error| {
         let place = error.span().map(|span| place(&text, span.start)).unwrap_or_default();
-        ConfigError(format!("{}{place}: {}", path.display(), without_values(error)))
+        let hint = error.span().map(|span| look_alike(&text, span.start)).unwrap_or_default();
+        ConfigError(format!("{}{place}: {}{hint}", path.display(), without_values(error)))
     };
     toml::from_str::<Config>(&text).map_err(at)?;
     let table = text.parse().map_err(at)?;
@@ -117,10 +139,22 @@ fn place(text: &str, at: usize) -> String {
     format!(", line {}{}{name}", number + 1, if name.is_empty() { "" } else { ", " })
 }
 
+/// Names a character in the line at `at` that looks like one of TOML's, as text copied from a web page has them.
+fn look_alike(text: &str, at: usize) -> &'static str {
+    let number = text.get(..at).unwrap_or(text).matches('\n').count();
+    match text.lines().nth(number).unwrap_or_default() {
+        line if line.contains('\u{a0}') => "; the line has a no-break space: type an ordinary one",
+        line if line.contains(['“', '”', '„', '‘', '’']) => {
+            "; the line has typographic quotes: type straight ones"
+        }
+        _ => "",
+    }
+}
+
 /// An error's text without the file's own, and without the value that has another type than expected.
 fn without_values(mut error: toml::de::Error) -> String {
     error.set_input(None);
-    let text = error.to_string();
+    let text = error.to_string().replace("\nin `", " in `");
     let text = text.trim_end();
     let wrong = text.strip_prefix("invalid type: ").or_else(|| text.strip_prefix("invalid value: "));
     match wrong.and_then(|wrong| wrong.rsplit_once(", expected ")) {
@@ -144,17 +178,21 @@ fn unknown(section: &str, table: &Table) -> Option<String> {
     })
 }
 
-fn value(kind: Kind, text: &str) -> Result<Value, &'static str> {
+fn value(path: &str, kind: Kind, text: &str) -> Result<Value, &'static str> {
+    // `load` cleans these two, whatever their source.
+    let text = if kind == Kind::Path || path == "cluster.secret" { text } else { input::bare(text) };
     match kind {
-        Kind::Text => Ok(Value::String(text.to_owned())),
+        Kind::Text | Kind::Path => Ok(Value::String(text.to_owned())),
         Kind::Number => text.parse().map(Value::Integer).map_err(|_| "expected a whole number"),
-        Kind::Switch => text.parse().map(Value::Boolean).map_err(|_| "expected true or false"),
+        Kind::Switch => {
+            text.to_ascii_lowercase().parse().map(Value::Boolean).map_err(|_| "expected true or false")
+        }
         Kind::Listener => match text.parse::<SocketAddr>() {
             Ok(_) => Ok(Value::String(text.to_owned())),
             Err(_) => Err("expected an IP address of this machine and a port, for example 127.0.0.1:7700"),
         },
         Kind::List => {
-            let parts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
+            let parts = text.split([',', '\n']).map(input::bare).filter(|part| !part.is_empty());
             Ok(Value::Array(parts.map(|part| Value::String(part.to_owned())).collect()))
         }
         Kind::Tables => {
@@ -199,6 +237,26 @@ mod tests {
         assert_eq!(config.zone.as_deref(), Some("flag"));
         assert_eq!(config.weight, 2);
         assert_eq!(config.cluster.join, ["b:1", "c:2"]);
+    }
+
+    #[test]
+    fn variables_from_a_file_saved_on_windows_are_the_clean_ones() {
+        let clean = [
+            ("ROOMKEEPER_DATA_DIR", "/no/such folder"),
+            ("ROOMKEEPER_ZONE", "a"),
+            ("ROOMKEEPER_WEIGHT", "2"),
+            ("ROOMKEEPER_CONSOLE", "False"),
+            ("ROOMKEEPER_LISTEN_CLIENT", "127.0.0.1:1"),
+            ("ROOMKEEPER_DISK_RESERVE", "1GiB"),
+            ("ROOMKEEPER_CLUSTER_JOIN", "a:1,b:2"),
+        ];
+        let expected = load(None, environment(&clean), Vec::new()).unwrap();
+        for form in ["{}\r", " {} \n", "\"{}\"\r", "\u{feff}'{}'"] {
+            let written = clean.map(|(name, text)| (name.to_owned(), form.replace("{}", text)));
+            assert_eq!(load(None, written, Vec::new()).unwrap(), expected, "{form:?}");
+        }
+        let secret = environment(&[("ROOMKEEPER_CLUSTER_SECRET", "'a secret' \r\n")]);
+        assert_eq!(load(None, secret, Vec::new()).unwrap().cluster.secret.unwrap(), "'a secret' ");
     }
 
     #[test]

@@ -30,6 +30,8 @@ pub(super) struct Key {
 pub(super) enum Kind {
     /// As it is.
     Text,
+    /// Names a file or a folder.
+    Path,
     /// A whole number.
     Number,
     /// `true` or `false`.
@@ -109,7 +111,8 @@ macro_rules! values {
 }
 
 values! {
-    Text: PathBuf, Option<PathBuf>, String, Option<String>, Time, Size, Limit<Size>, LogFormat;
+    Path: PathBuf, Option<PathBuf>;
+    Text: String, Option<String>, Time, Size, Limit<Size>, LogFormat;
     Number: u32, usize, Limit<u32>, Limit<u64>;
     Switch: bool;
     List: Vec<String>, Vec<KeySpec>, Vec<HttpPort>;

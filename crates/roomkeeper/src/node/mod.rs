@@ -101,7 +101,7 @@ async fn list(connect: &ConnectArgs, json: bool) -> Result<u8> {
     } else {
         show(&picture.nodes);
         if !picture.is_served() {
-            println!("\n{}", status::summary(&picture));
+            print::lines(&format!("\n{}", status::summary(&picture)));
         }
     }
     Ok(if picture.nodes.iter().all(|node| node.ready) { FINE } else { NO })
@@ -255,7 +255,7 @@ const PATIENCE: Duration = Duration::from_secs(15);
 pub(crate) struct AdminArgs {
     /// Admin addresses of some nodes, comma-separated, with https:// before those that need TLS; without it those that the nodes
     /// advertise are tried
-    #[arg(long, value_delimiter = ',', value_name = "HOST:PORT,…")]
+    #[arg(long, value_delimiter = ',', value_name = "HOST:PORT,…", value_parser = crate::cli::input::value::<String>)]
     admin: Vec<String>,
 }
 
@@ -368,8 +368,8 @@ impl AdminArgs {
         }
         bail!(
             "no admin listener did it (they are on loopback unless you say otherwise: run this on a node's machine, or \
-             name an address with --admin)\n{}",
-            troubles.join("\n")
+             name an address with --admin): {}",
+            troubles.join("; ")
         );
     }
 }

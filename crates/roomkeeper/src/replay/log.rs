@@ -11,6 +11,7 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap};
+use std::io::Cursor;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
@@ -57,7 +58,12 @@ impl LogFile {
     }
 
     /// Splits a log into its lines. A last line without a line feed is one too.
-    pub(super) fn new(bytes: Vec<u8>, room: RoomName) -> Result<Self> {
+    pub(super) fn new(saved: Vec<u8>, room: RoomName) -> Result<Self> {
+        let mut bytes = Vec::with_capacity(saved.len());
+        for line in roomkeeper_text::Lines::new(Cursor::new(saved)) {
+            bytes.extend(line?.bytes);
+            bytes.push(b'\n');
+        }
         let mut log = Self {
             ids: Ids::of(&room),
             room,
@@ -339,11 +345,21 @@ mod tests {
         let log = log(b"[09:14] <a> one\r\n\n=== x has joined\n[09:15] <caf\xe9> \xe9\n[09:16] <a> last");
         let lines: Vec<&[u8]> = (0..log.len()).filter_map(|n| log.line(n)).collect();
         let expected: [&[u8]; 5] =
-            [b"[09:14] <a> one\r", b"", b"=== x has joined", b"[09:15] <caf\xe9> \xe9", b"[09:16] <a> last"];
+            [b"[09:14] <a> one", b"", b"=== x has joined", b"[09:15] <caf\xe9> \xe9", b"[09:16] <a> last"];
         assert_eq!(lines, expected);
         let nicks: Vec<&str> = (0..log.len()).filter_map(|n| Some(log.nick(n)?.as_str())).collect();
         assert_eq!(nicks, ["a", "===", "===", "caf?", "a"]);
         assert_eq!(log.nicks.len(), 3);
+    }
+
+    #[test]
+    fn log_saved_on_windows_has_the_lines_of_the_clean_one() {
+        let saved = "\u{feff}[09:14] <a> one\r\n[09:15] <b> two\r\n\r\n";
+        for bytes in [saved.as_bytes().to_vec(), saved.encode_utf16().flat_map(u16::to_le_bytes).collect()] {
+            let log = log(&bytes);
+            let lines: Vec<&[u8]> = (0..log.len()).filter_map(|n| log.line(n)).collect();
+            assert_eq!(lines, [b"[09:14] <a> one", b"[09:15] <b> two"]);
+        }
     }
 
     #[test]

@@ -29,7 +29,7 @@ use tokio::time::Instant;
 
 use self::log::{LogFile, rooms_for};
 use crate::cli::trouble::{FINE, NO, NO_ANSWER};
-use crate::cli::{CodecArg, ConnectArgs, print};
+use crate::cli::{CodecArg, ConnectArgs, input, print};
 use company::Company;
 use compare::{Comparer, Differences, check_acks};
 use play::{Nicks, Pace, Progress, play};
@@ -39,7 +39,7 @@ use report::{Report, RoomReport};
 #[derive(Debug, Args)]
 pub(crate) struct ReplayArgs {
     /// Chat logs: lines of `[HH:MM] <nick> text`, or with a channel, a date and seconds in front
-    #[arg(required = true, value_name = "FILE")]
+    #[arg(required = true, value_name = "FILE", value_parser = input::path())]
     files: Vec<PathBuf>,
     #[command(flatten)]
     connect: ConnectArgs,

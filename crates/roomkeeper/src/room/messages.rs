@@ -3,16 +3,17 @@
 use std::io::Write;
 use std::time::{Duration, UNIX_EPOCH};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, anyhow, bail};
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
 use futures::StreamExt;
 use roomkeeper_client::protocol::{self, Data, Item, Member, NewMessage};
 use roomkeeper_client::types::{ConsumerId, MessageId, Offset, RoomName, Timestamp};
 use roomkeeper_client::{Client, Event, Presence, SubscribeOptions, message};
+use serde::de::IgnoredAny;
 use serde_json::{Value, json};
-use tokio::io::{AsyncBufReadExt, BufReader, Lines, Stdin};
 
+use crate::cli::input::{Stdin, json_fault};
 use crate::cli::print::harmless;
 
 /// Flags of `room publish`.
@@ -67,9 +68,9 @@ pub(super) async fn publish(client: &Client, args: PublishArgs) -> Result<()> {
         (None, None) => publish_lines(client, room, args.data).await,
         (None, Some(time)) => {
             let mut messages = Vec::new();
-            let mut lines = lines();
-            while let Some(line) = next_line(&mut lines).await? {
-                messages.push(new(&line)?);
+            let mut lines = Stdin::open();
+            while let Some((_, data)) = next_data(&mut lines, args.data).await? {
+                messages.push(message(data));
             }
             hold(&room, messages, time).await
         }
@@ -78,20 +79,30 @@ pub(super) async fn publish(client: &Client, args: PublishArgs) -> Result<()> {
 
 /// One message per line, several on their way at a time, offsets printed in order.
 async fn publish_lines(client: &Client, room: roomkeeper_client::Room, is_json: bool) -> Result<()> {
-    let mut lines = lines();
+    let mut lines = Stdin::open();
     let (sender, mut tickets) = tokio::sync::mpsc::channel(client.config().window);
     let publishing = async move {
-        while let Some(line) = next_line(&mut lines).await? {
-            let ticket = room.publish_pipelined(vec![message(data_of(&line, is_json)?)]).await?;
-            if sender.send(ticket).await.is_err() {
+        loop {
+            let sent = match next_data(&mut lines, is_json).await {
+                Ok(Some((number, data))) => {
+                    let ticket = room.publish_pipelined(vec![message(data)]).await;
+                    ticket.map(|ticket| (number, ticket)).with_context(|| place(number))
+                }
+                Ok(None) => break,
+                Err(error) => Err(error),
+            };
+            // An error waits its turn, so that the lines before it are stored and their offsets are printed.
+            let has_failed = sent.is_err();
+            if sender.send(sent).await.is_err() || has_failed {
                 break;
             }
         }
         anyhow::Ok(())
     };
     let printing = async move {
-        while let Some(ticket) = tickets.recv().await {
-            let ok = ticket.await?;
+        while let Some(sent) = tickets.recv().await {
+            let (number, ticket) = sent?;
+            let ok = ticket.await.with_context(|| place(number))?;
             show_stored(&ok.offsets, &ok.answers);
         }
         anyhow::Ok(())
@@ -132,22 +143,37 @@ pub(super) async fn signal(client: &Client, args: SignalArgs) -> Result<()> {
 fn show_stored(offsets: &[Offset], answers: &[Bytes]) {
     for (index, offset) in offsets.iter().enumerate() {
         match answers.get(index).filter(|answer| answer.as_ref() != b"null") {
-            Some(answer) => println!("{} {}", offset.get(), harmless(&String::from_utf8_lossy(answer))),
+            Some(answer) => println!("{} {}", offset.get(), String::from_utf8_lossy(answer)),
             None => println!("{}", offset.get()),
         }
     }
 }
 
-fn lines() -> Lines<BufReader<Stdin>> {
-    BufReader::new(tokio::io::stdin()).lines()
+/// The next message of standard input, with the number of its line. A blank line is an empty text, but no JSON.
+async fn next_data(lines: &mut Stdin, is_json: bool) -> Result<Option<(usize, Data)>> {
+    while let Some((number, line)) = lines.next().await? {
+        if is_json && roomkeeper_text::trim(&line).is_empty() {
+            continue;
+        }
+        let data = data_of(&line, is_json).map_err(|error| match serde_json::from_str::<IgnoredAny>(&line) {
+            Err(error) => anyhow!("--data expects one JSON value per line: {}", json_fault(&error)),
+            Ok(_) => error,
+        });
+        return Ok(Some((number, data.with_context(|| place(number))?)));
+    }
+    Ok(None)
 }
 
-async fn next_line(lines: &mut Lines<BufReader<Stdin>>) -> Result<Option<String>> {
-    lines.next_line().await.context("reading standard input")
+fn place(number: usize) -> String {
+    format!("line {number} of standard input")
 }
 
 fn data_of(text: &str, is_json: bool) -> Result<Data> {
-    if is_json { Ok(Data::json(text.to_owned())?) } else { Ok(Data::json_string(text)) }
+    if is_json {
+        Ok(Data::json(roomkeeper_text::trim(text).to_owned())?)
+    } else {
+        Ok(Data::json_string(text))
+    }
 }
 
 /// Flags of `room tail`.
@@ -219,7 +245,7 @@ pub(super) async fn tail(client: &Client, args: TailArgs, json: bool) -> Result<
             if json {
                 event_json(&event).map_or(Ok(()), print)?;
             } else {
-                event_lines(&event).iter().for_each(|line| eprintln!("-- {}", harmless(line)));
+                event_lines(&event).iter().for_each(|line| eprintln!("-- {line}"));
             }
             continue;
         };

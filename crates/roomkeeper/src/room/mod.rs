@@ -346,12 +346,12 @@ struct CommitArgs {
 async fn show_members(client: &Client, room: RoomName, json: bool) -> Result<()> {
     let members = client.room(room).presence().await?;
     if json {
-        members_json(&members).iter().for_each(|member| println!("{}", print::harmless(&member.to_string())));
+        members_json(&members).iter().for_each(|member| println!("{member}"));
         return Ok(());
     }
     let mut table = print::table(["USER", "DEVICE", "SINCE"]);
     for member in &members {
-        let device = member.device.as_deref().map_or("-".to_owned(), print::harmless);
+        let device = member.device.as_deref().unwrap_or("-").to_owned();
         table.add_row([member.user.to_string(), device, since(member)]);
     }
     print::show(&table);

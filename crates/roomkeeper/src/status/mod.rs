@@ -279,7 +279,7 @@ fn show(picture: &Picture, all_shards: bool) {
         print::show(&shards);
     }
     println!();
-    println!("{}", summary(picture));
+    print::lines(&summary(picture));
 }
 
 /// A warning of nodes that take clients at their word.

@@ -9,7 +9,7 @@ use roomkeeper_client::types::Token;
 use roomkeeper_gateway::ask_provider;
 
 use super::{granted, now, tell};
-use crate::cli::print::harmless;
+use crate::cli::input;
 use crate::cli::trouble::{FINE, NO};
 use crate::provider::fetch;
 use crate::serve::load_with_environment;
@@ -18,10 +18,10 @@ use crate::serve::load_with_environment;
 #[derive(Debug, Args)]
 pub(super) struct ExplainArgs {
     /// The token
-    #[arg(env = "ROOMKEEPER_TOKEN", hide_env_values = true)]
+    #[arg(env = "ROOMKEEPER_TOKEN", hide_env_values = true, value_parser = input::token)]
     token: Token,
     /// The node's configuration file. Its environment counts too
-    #[arg(long, env = "ROOMKEEPER_CONFIG", value_name = "FILE")]
+    #[arg(long, env = "ROOMKEEPER_CONFIG", value_name = "FILE", value_parser = input::path())]
     config: Option<PathBuf>,
 }
 
@@ -85,6 +85,6 @@ fn tell_rules(provider: &Provider, peek: &Peek) {
             }
             None => format!("applies: {}", grants.join("; ")),
         };
-        println!("rule {:<5} {}", at + 1, harmless(&words));
+        println!("rule {:<5} {words}", at + 1);
     }
 }
