@@ -9,6 +9,7 @@ const feed = table<Tweet>("feed"); // by time: this user's tweets, and those of 
 const mine = (from: string, room: { key: string }) => from === room.key || refuse("this is another user's room");
 
 export default app({
+  inputs: "private", // otherwise the room's messages would show everybody the feed
   on: {
     tweet({ text }, { id, from, now, room }) {
       mine(from, room);

@@ -47,6 +47,8 @@ impl State {
             }
             (Self::Purse(left), "look") => return Ok(json!(left)),
             (Self::Purse(left), "paid") => *left += amount,
+            // What a purse is told has no data, except in earlier releases. The `paid` that it sends behind it counts.
+            (Self::Purse(_), "" | "credit") => {}
             (_, other) => return Err(format!("there is no event \"{other}\"")),
         }
         Ok(Value::Null)

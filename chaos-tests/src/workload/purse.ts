@@ -1,4 +1,4 @@
-import { app, refuse, tell, value } from "roomkeeper:app";
+import { app, refuse, send, tell, value } from "roomkeeper:app";
 
 // Money that moves between rooms. Later versions differ in this number; check/apps.rs has the same rules.
 const VERSION = 1;
@@ -11,13 +11,16 @@ export default app({
     pay({ to, amount, after }, { id }) {
       if (amount > left()) refuse(`only ${left()} left`);
       balance.set(left() - amount);
-      tell(to, { type: "paid", amount, by: id }, after);
+      tell(to, { type: "credit", amount, by: id }, after);
       return [VERSION, left()];
     },
     look: () => [VERSION, left()],
   },
   told: {
-    paid({ amount }) { balance.set(left() + amount); },
+    credit({ amount, by }) {
+      balance.set(left() + amount);
+      send({ type: "paid", amount, by }); // the event itself is private
+    },
   },
   views: { left },
 });

@@ -57,7 +57,10 @@ export interface Definition {
   told?: Record<string, Handler>;
   /** What devices may watch. */
   views?: Record<string, View>;
-  /** `private`: nobody but the app sees what clients publish. Default: `public`, like any message of the room. */
+  /**
+   * `private`: events are stored without their data, also those that rooms tell and timers, and those that this app tells rooms of other
+   * apps. What it `send`s, or tells a plain room, stays readable. Default: `public`, like any message of the room.
+   */
   inputs?: "public" | "private";
   /**
    * Each room is a session of one user, which ends and is deleted. Anybody may begin one, without a token.
@@ -123,6 +126,8 @@ export function value<Type>(name: string): Value<Type>;
  * Sends an event to another room, or to this one later. It arrives once, also if nodes fail, and runs a handler of `told`.
  *
  * If that refuses it, the event is dropped and logged. If it throws, the event waits up to an hour for a version that does not.
+ *
+ * `after_ms` is rounded up to whole milliseconds; a negative one means at once.
  *
  * At most 1,000 an event: for more, tell this room to go on.
  */

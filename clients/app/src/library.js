@@ -7,8 +7,12 @@ const { freeze, getPrototypeOf, hasOwn, keys } = Object;
 const { isFinite, isInteger } = Number;
 const plainObject = Object.prototype;
 
-/** Deepest nesting of a value. */
+/** Deepest nesting of a row or view. */
 const DEPTH_MAX = 100;
+/** Deepest nesting of a message or answer: as for clients, see `check_readable` in crates/protocol. */
+const SENT_DEPTH_MAX = 64;
+/** An escape in JSON text: a backslash, or (in the group) half a surrogate pair. `stringify` escapes no whole pair. */
+const ESCAPE = /\\\\|(\\ud[89a-f]..)/g;
 /** Most rows that one list returns. */
 const LIST_MAX = 1_000;
 /** Most characters of a view's value, as JSON. */
@@ -27,17 +31,17 @@ export class Refused extends Error {
  *
  * Runs for every row that is written. QuickJS is slow at `for … of`, so it uses none.
  */
-function loss(value, depth) {
+function loss(value, depth, max) {
   const type = typeof value;
   if (type !== "object") {
     if (type === "string" || isFinite(value) || type === "boolean") return undefined;
     return { at: "", why: type === "number" || type === "undefined" ? `is ${value}` : `is a ${type}` };
   }
   if (value === null) return undefined;
-  if (depth === DEPTH_MAX) return { at: "", why: `is nested more than ${DEPTH_MAX} levels deep, or contains itself` };
+  if (depth === max) return { at: "", why: `is nested more than ${max} levels deep, or contains itself` };
   if (isArray(value)) {
     for (let index = 0; index < value.length; index++) {
-      const lost = loss(value[index], depth + 1);
+      const lost = loss(value[index], depth + 1, max);
       if (lost) return { at: depth > 8 ? "…" : `[${index}]${lost.at}`, why: lost.why };
     }
     return undefined;
@@ -53,20 +57,39 @@ function loss(value, depth) {
     const field = value[key];
     // A field that is undefined reads back as such.
     if (field === undefined || isFinite(field) || typeof field === "string") continue;
-    const lost = loss(field, depth + 1);
+    const lost = loss(field, depth + 1, max);
     if (lost) return { at: depth > 8 ? "…" : `.${key}${lost.at}`, why: lost.why };
   }
   return undefined;
 }
 
 /** The JSON text of a value, `what` or the row `key` of it. Throws if the value would read back as another one. */
-function encode(value, what, key) {
-  const lost = loss(value, 0);
+function encode(value, what, key, depthMax = DEPTH_MAX) {
+  const lost = loss(value, 0, depthMax);
   if (lost) {
     const row = key === undefined ? "" : `["${key}"]`;
     throw new TypeError(`${what}${row}${lost.at} ${lost.why}: only JSON values can be stored and sent`);
   }
   return stringify(value);
+}
+
+/** JSON text with U+FFFD for each half of a surrogate pair, which many parsers refuse. */
+function wellFormed(json) {
+  return json.includes("\\ud") ? json.replace(ESCAPE, (escape, half) => (half ? "\ufffd" : escape)) : json;
+}
+
+/** The JSON text of a message, event or answer. Throws if a node would refuse it from a client. */
+function encodeSent(value, what) {
+  const json = encode(value, what, undefined, SENT_DEPTH_MAX);
+  if (wellFormed(json) === json) return json;
+  throw new TypeError(`${what} has half a character: a text was cut within a surrogate pair, which \`text.toWellFormed()\` mends`);
+}
+
+/** The delay of a `tell` in whole milliseconds. One that has passed means at once. */
+function delay(ms) {
+  if (typeof ms === "number" && ms <= Number.MAX_SAFE_INTEGER) return Math.max(Math.ceil(ms), 0);
+  const shown = typeof ms === "number" ? ms : nameOf(ms);
+  throw new RangeError(`tell(room, event, after_ms) is ${shown}: expected a number of milliseconds up to ${Number.MAX_SAFE_INTEGER}`);
 }
 
 function text(value, what) {
@@ -250,13 +273,12 @@ export function library(host) {
 
     tell(room, event, after_ms = 0) {
       const name = text(typeof room === "object" && room !== null ? room.name : room, "tell(room)");
-      whole(after_ms, Number.MAX_SAFE_INTEGER, "tell(room, event, after_ms)");
       if (typeof event?.type !== "string") throw new TypeError('tell(room, event): an event is an object with a "type"');
-      host.tell(name, encode(event, "event"), after_ms);
+      host.tell(name, encodeSent(event, "event"), delay(after_ms));
     },
 
     send(data) {
-      host.send(encode(data, "data"));
+      host.send(encodeSent(data, "data"));
     },
 
     /** For the host: what it needs of an app to run it. Everything is JSON text, a string or a number. */
@@ -310,7 +332,7 @@ export function library(host) {
           const group = via === "client" ? "on" : "told";
           const handler = find(groups[group], data.type, "event");
           const answer = settled(handler(data, context), group, data.type);
-          return via === "client" && answer !== undefined ? encode(answer, "the answer") : undefined;
+          return via === "client" && answer !== undefined ? encodeSent(answer, "the answer") : undefined;
         },
 
         /** Changes a room's rows from those of an older version to those of this one. */
@@ -333,10 +355,11 @@ export function library(host) {
               return from;
             },
           };
-          // Where the view begins: QuickJS knows it, Node.js does not.
+          // Where the view begins: QuickJS knows it, Node.js does not. The lines of a bundle would say nothing.
           const { fileName, lineNumber } = handler;
-          const name = `${fileName ? `${fileName}:${lineNumber}: ` : ""}views.${view}`;
-          const value = encode(settled(handler(read(args, "args"), viewer), name) ?? null, name);
+          const name = `${fileName && !fileName.endsWith(".bundle.js") ? `${fileName}:${lineNumber}: ` : ""}views.${view}`;
+          // An error would hide the whole view for as long as one row has half a character.
+          const value = wellFormed(encode(settled(handler(read(args, "args"), viewer), name) ?? null, name));
           if (value.length <= VIEW_MAX) return value;
           throw new RangeError(`${name} has ${value.length} characters: at most ${VIEW_MAX} are allowed, so show fewer rows`);
         },

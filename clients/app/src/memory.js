@@ -1,10 +1,17 @@
 // Rooms in memory, for tests of apps. Everything happens at once: an event, what it tells other rooms, and what they tell.
+import { Buffer } from "node:buffer";
+import { Refused } from "./library.js";
+import { sandboxed } from "./sandbox.js";
 
 /** Most rows that one list returns. */
 const LIST_MAX = 1_000;
 /** As a node's limits: bytes of a row, message or event, and how many of each an event may make. */
 const ROW_MAX = 64 << 10;
 const PARTS_MAX = 1_000;
+/** Bytes of a table's name and a key; of all that one event makes; and what each of its parts counts beside its own. */
+const KEY_MAX = 1_023;
+const EVENT_MAX = 256 << 10;
+const PART_BYTES = 64;
 /** Events that follow from one publish: an app that tells itself to go on for ever fails here. */
 const EVENTS_MAX = 100_000;
 
@@ -17,7 +24,7 @@ function byKey([a], [b]) {
 
 /** The host of the library: rows and effects of whatever event runs. */
 export class Memory {
-  /** `{ rows, writes, tells, sends }` of the event that runs. */
+  /** `{ rows, is_view, written, tells, sends, refused }` of the event that runs. */
   #turn;
 
   #here() {
@@ -32,14 +39,14 @@ export class Memory {
   }
 
   get(table, key) {
-    return this.#here().rows.get(`${table}\0${key}`);
+    return this.#here().rows.get(nameOf(table, key));
   }
 
   set(table, key, row) {
     const { rows, written } = this.#writes();
-    const name = `${table}\0${key}`;
+    const name = nameOf(table, key);
     if (row === undefined) rows.delete(name);
-    else rows.set(name, fits(row, name));
+    else rows.set(name, fits(row, name, Buffer.byteLength(name)));
     written.add(name);
     fewer(written.size);
   }
@@ -68,23 +75,32 @@ export class Memory {
     fewer(sends.push(fits(data, "a message")));
   }
 
-  refuse() {}
+  refuse(reason) {
+    if (this.#turn) this.#turn.refused ??= reason;
+  }
 
   looked() {}
 
-  /** Runs code upon these rows; puts them back as they were if it throws. */
-  #run(rows, is_view, code) {
-    const before = new Map(rows);
-    this.#turn = { rows, is_view, written: new Set(), tells: [], sends: [] };
+  /** Runs one event upon these rows at the time `now`, or without a time a view. */
+  #run(rows, now, code) {
+    const is_view = now === undefined;
+    const turn = { rows, is_view, written: new Set(), tells: [], sends: [] };
+    this.#turn = turn;
     try {
-      return { result: code(), ...this.#turn };
+      turn.result = sandboxed(is_view ? noClock : () => now, code);
     } catch (error) {
-      rows.clear();
-      for (const [name, row] of before) rows.set(name, row);
-      throw error;
+      if (turn.refused === undefined || error instanceof Refused) throw error;
     } finally {
       this.#turn = undefined;
     }
+    // A refusal stands even if the app caught it.
+    if (turn.refused !== undefined) throw new Refused(turn.refused);
+    if (is_view) return turn;
+    const parts = [...turn.written].map((name) => name + (rows.get(name) ?? "")).concat(turn.sends, turn.tells.map(({ event }) => event));
+    if (turn.result !== undefined) parts.push(fits(turn.result, "the answer"));
+    const bytes = parts.reduce((sum, part) => sum + Buffer.byteLength(part) + PART_BYTES, 0);
+    if (bytes > EVENT_MAX) throw new RangeError(`the app wrote, sent and told ${bytes} bytes at one event: at most ${EVENT_MAX} are allowed`);
+    return turn;
   }
 
   rooms(library, apps, { now = Date.parse("2026-01-01T00:00:00Z") } = {}) {
@@ -113,9 +129,15 @@ export class Memory {
     const run = (room, events, from, via, id) => {
       const { rows, sent } = stateOf(room);
       const { handle } = appOf(room);
-      const { result, tells, sends } = this.#run(rows, false, () =>
-        events.map((event, index) => handle(event, (index === 0 && id) || idOf(), from, via, now, room)),
-      );
+      const before = new Map(rows);
+      let turns;
+      try {
+        turns = events.map((event, index) => this.#run(rows, now, () => handle(event, (index === 0 && id) || idOf(), from, via, now, room)));
+      } catch (error) {
+        stateOf(room).rows = before;
+        throw error;
+      }
+      const [result, tells, sends] = [turns.map((turn) => turn.result), turns.flatMap((turn) => turn.tells), turns.flatMap((turn) => turn.sends)];
       sent.push(...sends.map((data) => parse(data)));
       due.push(...tells.map((tell) => ({ ...tell, from: room, at: now + tell.after_ms })));
       if (via === "timer" && result[0] !== undefined) forget(room);
@@ -149,7 +171,7 @@ export class Memory {
       },
       view: (room, view, args = {}, { from = "ann" } = {}) => {
         const { see } = appOf(room);
-        const { result } = this.#run(stateOf(room).rows, true, () => see(view, JSON.stringify(args), from, room));
+        const { result } = this.#run(stateOf(room).rows, undefined, () => see(view, JSON.stringify(args), from, room));
         return parse(result);
       },
       advance(ms) {
@@ -165,8 +187,17 @@ export class Memory {
   }
 }
 
-function fits(text, what) {
-  const bytes = Buffer.byteLength(text);
+function nameOf(table, key) {
+  if (Buffer.byteLength(table + key) <= KEY_MAX) return `${table}\0${key}`;
+  throw new RangeError(`a key in "${table}" has ${Buffer.byteLength(key)} bytes: table and key together have at most ${KEY_MAX}`);
+}
+
+function noClock() {
+  throw new RangeError("there is no clock here: the time is that of an event, `now`");
+}
+
+function fits(text, what, keyBytes = 0) {
+  const bytes = keyBytes + Buffer.byteLength(text);
   if (bytes > ROW_MAX) throw new RangeError(`${what.replace("\0", "/")} has ${bytes} bytes: at most ${ROW_MAX} are allowed`);
   return text;
 }

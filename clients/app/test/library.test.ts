@@ -77,6 +77,31 @@ test("tells wait for their time, arrive in order, and refused ones are listed", 
   expect(lost).toEqual([{ from: "test:1", room: "test:2", event: { type: "never" }, reason: "never" }]);
 });
 
+test("a delay that has passed means at once, and a fraction is rounded up", () => {
+  const { publish, advance, sent } = rooms({
+    test: app({ on: { begin: ({ ms }, { room }) => tell(room, { type: "tick" }, ms) }, told: { tick: (_, { now }) => send(now) } }),
+  }, { now: 5_000 });
+  publish("test:1", [{ type: "begin", ms: 10.2 }, { type: "begin", ms: -2_000 }]);
+  advance(100);
+  expect(sent("test:1")).toEqual([5_000, 5_011]);
+});
+
+test("a throw in an async function undoes the publish, and names its error", () => {
+  const pay = async () => {
+    rows.set("a", 1);
+    throw new Error("half done");
+  };
+  const { publish, view } = rooms({ test: app({ on: { pay: () => void pay() }, views: { all: () => rows.list() } }) });
+  expect(() => publish("test:1", { type: "pay" })).toThrow("half done");
+  expect(view("test:1", "all")).toEqual([]);
+});
+
+test("a view shows half a character as U+FFFD, and has no clock", () => {
+  const { view } = rooms({ test: app({ views: { cut: () => ["😀".slice(0, 1), "\\ud83d"], time: () => Date.now() } }) });
+  expect(view("test:1", "cut")).toEqual(["\ufffd", "\\ud83d"]);
+  expect(() => view("test:1", "time")).toThrow("there is no clock here");
+});
+
 test("definitions that cannot work are refused when they are made", () => {
   expect(() => app({ on: { async later() {} } })).toThrow("on.later }) is async: handlers are synchronous");
   expect(() => app({ told: { one: 1 as never } })).toThrow("expected a function, not number");

@@ -9,15 +9,26 @@ use rquickjs::loader::{ImportAttributes, Loader, Resolver};
 use rquickjs::module::Declared;
 use rquickjs::{Ctx, Error, Module};
 
+use crate::origins::Origins;
 use crate::typescript::TypeScript;
 
 /// What apps import the library as; the second is its package in npm's registry, which test runners find by themselves.
 const LIBRARY: [&str; 2] = ["roomkeeper:app", "@roomkeeper/app"];
 
+/// Ends the error of an app that imports a package.
+const NEEDS_BUNDLE: &str = "Deploy it with `roomkeeper app deploy`, which bundles packages";
+
+/// Whether an app did not load, with this error, because it imports a package.
+#[must_use]
+pub fn needs_bundle(error: &str) -> bool {
+    error.ends_with(NEEDS_BUNDLE)
+}
+
 /// Shared by all contexts of one version of an app: each file is made into a script once.
 #[derive(Clone)]
 pub(crate) struct Files {
     pub(crate) code: Rc<AppCode>,
+    pub(crate) origins: Rc<Origins>,
     scripts: Rc<RefCell<BTreeMap<String, Rc<str>>>>,
     typescript: Rc<TypeScript>,
     /// Why an import failed last; exceptions hold only 255 bytes.
@@ -25,8 +36,9 @@ pub(crate) struct Files {
 }
 
 impl Files {
-    pub(crate) fn new(code: AppCode, typescript: Rc<TypeScript>) -> Self {
-        Self { code: Rc::new(code), scripts: Rc::default(), typescript, failure: Rc::default() }
+    pub(crate) fn new(code: AppCode, typescript: Rc<TypeScript>) -> Result<Self, String> {
+        let origins = Rc::new(Origins::of(&code)?);
+        Ok(Self { code: Rc::new(code), origins, scripts: Rc::default(), typescript, failure: Rc::default() })
     }
 
     pub(crate) fn take_failure(&self) -> Option<String> {
@@ -74,7 +86,7 @@ pub fn find_import(base: &str, name: &str, has: impl Fn(&str) -> bool) -> Result
     if !name.starts_with("./") && !name.starts_with("../") {
         return Err(format!(
             "{base} imports \"{name}\": apps import \"roomkeeper:app\" and files of their own, with ./ before the name. \
-                 Bundle a package into such a file"
+                 {NEEDS_BUNDLE}"
         ));
     }
     let mut path: Vec<&str> = base.split('/').collect();

@@ -16,7 +16,9 @@
 mod files;
 mod link;
 mod numbers;
+mod origins;
 mod process;
+mod promises;
 mod protocol;
 mod rota;
 mod rows;
@@ -26,9 +28,10 @@ mod time;
 mod turn;
 mod typescript;
 mod waste;
+mod web;
 mod worker;
 
-pub use files::find_import;
+pub use files::{find_import, needs_bundle};
 pub use process::{Program, run_worker};
 pub use protocol::{
     About, Accepted, Event, Line, Outcome, Page, Publish, Range, Reads, Refusal, Run, Seen, Session,

@@ -87,7 +87,7 @@ pub struct About {
     pub told: Vec<String>,
     /// Views that clients may watch.
     pub views: Vec<String>,
-    /// Whether nobody but the app sees what clients publish.
+    /// Whether nobody but the app sees its events, and those that it tells the rooms of apps.
     pub is_private: bool,
     /// Whether a new version changes a room's rows before its first event.
     pub upgrades: bool,

@@ -60,40 +60,52 @@
 
   // A frozen prototype would also forbid `error.name = …` on what inherits from it: these properties can still be set there.
   function inheritable(prototype, name) {
-    const { value } = getOwnPropertyDescriptor(prototype, name);
+    const { value, writable, configurable } = getOwnPropertyDescriptor(prototype, name) ?? {};
+    if (!writable || !configurable) return;
     defineProperty(prototype, name, {
-      get: () => value,
-      set(own) {
-        if (this === prototype) throw new TypeError(`${name} of a built-in prototype cannot be changed`);
-        defineProperty(this, name, { value: own, writable: true, enumerable: true, configurable: true });
-      },
+      get: freeze(() => value),
+      set: freeze({
+        set(own) {
+          if (this === prototype) throw new TypeError(`${String(name)} of a built-in prototype cannot be changed`);
+          defineProperty(this, name, { value: own, writable: true, enumerable: true, configurable: true });
+        },
+      }.set),
     });
   }
 
+  // Everything built in that code can reach: the globals, and the prototypes behind syntax. Found before the app loads, since what the
+  // app puts on `globalThis` is its own, like the variables of its modules.
+  const globals = ownKeys(globalThis);
+  const builtins = new Set([
+    globalThis,
+    ...[function* () {}, async function () {}, async function* () {}].map(getPrototypeOf),
+    ...[[][Symbol.iterator](), new Map().entries(), new Set().values(), ""[Symbol.iterator](), "".matchAll(/a/g)].map(getPrototypeOf),
+    ...[[].values().drop(0), Iterator.from({ next() {} }), Iterator.concat()].map(getPrototypeOf),
+  ]);
+  const add = (value) => {
+    if (value !== null && (typeof value === "object" || typeof value === "function")) builtins.add(value);
+  };
+  for (const object of builtins) {
+    add(getPrototypeOf(object));
+    for (const name of ownKeys(object)) {
+      const property = getOwnPropertyDescriptor(object, name);
+      add(property.value);
+      add(property.get);
+      add(property.set);
+    }
+  }
+  builtins.delete(globalThis);
+
   return function seal() {
     const errors = [Error, TypeError, RangeError, SyntaxError, ReferenceError, EvalError, URIError, AggregateError];
-    for (const { prototype } of errors) for (const name of ["name", "message"]) inheritable(prototype, name);
-    for (const name of ["toString", "toLocaleString", "valueOf", "constructor"]) inheritable(Object.prototype, name);
-
-    // Everything that code can reach without a name of its own: the globals, and the prototypes behind syntax.
-    const found = new Set([
-      globalThis,
-      ...[function* () {}, async function () {}, async function* () {}].map(getPrototypeOf),
-      ...[[][Symbol.iterator](), new Map().entries(), new Set().values(), ""[Symbol.iterator](), "".matchAll(/a/g)].map(getPrototypeOf),
-      ...[[].values().drop(0), Iterator.from({ next() {} }), Iterator.concat()].map(getPrototypeOf),
-    ]);
-    for (const object of found) {
-      const add = (value) => {
-        if (value !== null && (typeof value === "object" || typeof value === "function")) found.add(value);
-      };
-      add(getPrototypeOf(object));
-      for (const name of ownKeys(object)) {
-        const property = getOwnPropertyDescriptor(object, name);
-        add(property.value);
-        add(property.get);
-        add(property.set);
-      }
-      if (!ArrayBuffer.isView(object)) freeze(object);
+    for (const { prototype } of [Object, Function, ...errors]) for (const name of ownKeys(prototype)) inheritable(prototype, name);
+    // Not all of their methods: an accessor makes each call slower.
+    for (const { prototype } of [Array, Date, RegExp]) for (const name of ["toString", "toJSON"]) inheritable(prototype, name);
+    for (const object of builtins) freeze(object);
+    for (const name of globals) {
+      const property = getOwnPropertyDescriptor(globalThis, name);
+      if (property) defineProperty(globalThis, name, "value" in property ? { writable: false, configurable: false } : { configurable: false });
     }
+    Object.preventExtensions(globalThis);
   };
 };

@@ -4,15 +4,17 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
-use rquickjs::context::intrinsic;
 use rquickjs::convert::Coerced;
 use rquickjs::function::IntoArgs;
 use rquickjs::{Context, Ctx, Error, Exception, Function, Module, Object, Persistent, Runtime, Value};
 
 use crate::files::Files;
+use crate::origins::Origins;
+use crate::promises::Promises;
 use crate::protocol::About;
 use crate::time::{EVENT_MAX, time_used};
 use crate::turn::{LINE_MAX, Phase, Turn, shorten};
+use crate::web;
 
 /// Most memory of a context, in bytes.
 pub(crate) const MEMORY_MAX: usize = 64 << 20;
@@ -22,19 +24,6 @@ pub(crate) const STACK_MAX: usize = 1 << 20;
 pub(crate) const FIRST_LOAD_MAX: Duration = Duration::from_secs(1);
 /// How long it may take after that: an event may have to wait for it.
 pub(crate) const LOAD_MAX: Duration = Duration::from_millis(100);
-
-/// What an app's code can import, beside what every context has.
-type Builtins = (
-    intrinsic::Date,
-    intrinsic::Eval,
-    intrinsic::RegExpCompiler,
-    intrinsic::RegExp,
-    intrinsic::Json,
-    intrinsic::Proxy,
-    intrinsic::MapSet,
-    intrinsic::TypedArrays,
-    intrinsic::Promise,
-);
 
 /// Why code gave no result.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -79,10 +68,12 @@ pub(crate) struct Sandbox {
     handle: Persistent<Function<'static>>,
     see: Persistent<Function<'static>>,
     upgrade: Persistent<Function<'static>>,
+    promises: Promises,
     context: Context,
     runtime: Runtime,
     turn: Rc<RefCell<Turn>>,
     watch: Rc<Watch>,
+    origins: Rc<Origins>,
     /// Whether what ran last may have left it broken: it must not run anything more.
     pub(crate) is_spoiled: bool,
 }
@@ -103,7 +94,7 @@ impl Sandbox {
         watch.start(limit);
         let watched = watch.clone();
         runtime.set_interrupt_handler(Some(Box::new(move || watched.is_over())));
-        let context = Context::custom::<Builtins>(&runtime).map_err(|error| error.to_string())?;
+        let context = Context::full(&runtime).map_err(|error| error.to_string())?;
         // Read here, so that an error in its types names the line.
         let entry = &files.code.entry;
         let script = files.script(entry)?;
@@ -111,12 +102,15 @@ impl Sandbox {
         let loaded = context.with(|ctx| {
             let load = || {
                 let host = host(&ctx, turn, &watch)?;
+                let locale = include_str!("../../../clients/app/src/locale.js");
+                export(&ctx, "roomkeeper:locale", locale, "install")?.call::<_, ()>(())?;
+                export(&ctx, "roomkeeper:web", include_str!("web.js"), "install")?
+                    .call::<_, ()>((web::natives(&ctx)?,))?;
+                export(&ctx, "roomkeeper:clone", include_str!("clone.js"), "install")?.call::<_, ()>(())?;
                 let prepare: Function = ctx.eval(include_str!("sandbox.js"))?;
                 let seal: Function = prepare.call((host.clone(),))?;
                 let source = include_str!("../../../clients/app/src/library.js");
-                let (module, done) = Module::declare(ctx.clone(), "roomkeeper:library", source)?.eval()?;
-                done.finish::<()>()?;
-                let library: Object = module.get::<_, Function>("library")?.call((host,))?;
+                let library: Object = export(&ctx, "roomkeeper:library", source, "library")?.call((host,))?;
                 ctx.globals().set("roomkeeper", library.clone())?;
                 let source = "export const { app, refuse, table, value, tell, send } = roomkeeper;";
                 Module::evaluate(ctx.clone(), "roomkeeper:app", source)?.finish::<()>()?;
@@ -124,6 +118,10 @@ impl Sandbox {
 
                 let (module, done) = Module::declare(ctx.clone(), entry.as_str(), &*script)?.eval()?;
                 done.finish::<()>()?;
+                // Jobs that the files left waiting would fail every event.
+                ctx.drain_jobs().map_err(|error| {
+                    error.into_value(&ctx).map_or_else(|error| error, |value| ctx.throw(value))
+                })?;
                 let definition: Value = module.namespace()?.get("default")?;
                 let app: Object = library.get::<_, Function>("open")?.call((definition,))?;
                 seal.call::<_, ()>(())?;
@@ -140,11 +138,12 @@ impl Sandbox {
                     format!("{entry}: a top-level await never ends: an app has nothing to wait for")
                 }
                 error => {
-                    let (what, _) = thrown(&ctx, error);
+                    let (what, _) = thrown(&ctx, error, &files.origins);
                     match files.take_failure() {
                         Some(why) => why,
                         None if watch.is_over.get() => format!("{entry} took more than {limit:?} to load"),
                         None if files.code.files.keys().any(|file| what.starts_with(file)) => what,
+                        None if files.origins.is_bundle() => what,
                         None => format!("{entry}: {what}"),
                     }
                 }
@@ -153,8 +152,19 @@ impl Sandbox {
         let (handle, see, upgrade, about) = loaded?;
         let about =
             serde_json::from_str(&about).map_err(|error| format!("{entry}: app({{ … }}): {error}"))?;
-        let turn = turn.clone();
-        let sandbox = Self { handle, see, upgrade, context, runtime, turn, watch, is_spoiled: false };
+        let (turn, origins, promises) = (turn.clone(), files.origins.clone(), Promises::watch(&runtime));
+        let sandbox = Self {
+            handle,
+            see,
+            upgrade,
+            promises,
+            context,
+            runtime,
+            turn,
+            watch,
+            origins,
+            is_spoiled: false,
+        };
         Ok((sandbox, about))
     }
 
@@ -190,13 +200,18 @@ impl Sandbox {
     {
         self.turn.borrow_mut().begin(phase);
         self.watch.start(EVENT_MAX);
-        let result = self.context.with(|ctx| {
+        let (result, is_pending) = self.context.with(|ctx| {
+            let read = |error| thrown(&ctx, error, &self.origins);
             let result = function.restore(&ctx).and_then(|function| function.call::<_, Option<String>>(args));
-            result.map_err(|error| thrown(&ctx, error))
+            let result = result.map_err(read);
+            match self.promises.check(&ctx).map_err(read) {
+                Ok(is_pending) => (result, is_pending),
+                Err(rejection) => (result.and(Err(rejection)), false),
+            }
         });
         let is_late = self.watch.is_over.get();
         // Promises would go on in the next event.
-        let is_pending = self.runtime.is_job_pending();
+        let is_pending = is_pending || self.runtime.is_job_pending();
         let is_out_of_memory = matches!(result, Err((_, true)));
         self.is_spoiled = is_late || is_pending || is_out_of_memory;
         let mut turn = self.turn.borrow_mut();
@@ -233,6 +248,13 @@ pub(crate) struct Call<'a> {
     pub(crate) via: &'a str,
     pub(crate) now: f64,
     pub(crate) room: &'a str,
+}
+
+/// A function that one of the sandbox's own modules exports.
+fn export<'js>(ctx: &Ctx<'js>, module: &str, source: &str, name: &str) -> rquickjs::Result<Function<'js>> {
+    let (module, done) = Module::declare(ctx.clone(), module, source)?.eval()?;
+    done.finish::<()>()?;
+    module.get(name)
 }
 
 /// What the library calls.
@@ -292,7 +314,7 @@ fn host<'js>(ctx: &Ctx<'js>, turn: &Rc<RefCell<Turn>>, watch: &Rc<Watch>) -> rqu
 
 /// What code threw, for the author of the code: the place, the error and the calls that led there. Also whether it was for want of
 /// memory.
-pub(crate) fn thrown(ctx: &Ctx<'_>, error: Error) -> (String, bool) {
+fn thrown(ctx: &Ctx<'_>, error: Error, origins: &Origins) -> (String, bool) {
     if !error.is_exception() {
         let is_out_of_memory = matches!(error, Error::Allocation);
         return (error.to_string(), is_out_of_memory);
@@ -320,7 +342,7 @@ pub(crate) fn thrown(ctx: &Ctx<'_>, error: Error) -> (String, bool) {
     let exception = exception.as_object();
     let (name, message) = (read(exception, "name"), read(exception, "message"));
     let stack = read(exception, "stack");
-    let calls: Vec<_> = stack.lines().filter_map(|call| Some((call, place(call)?))).collect();
+    let calls: Vec<_> = stack.lines().filter_map(|call| Some((call, place(call, origins)?))).collect();
     let mut text = calls.first().map_or_else(String::new, |(_, place)| format!("{place}: "));
     text.extend([name.as_str(), ": ", &message, missing(&message)]);
     for (call, place) in &calls {
@@ -338,18 +360,19 @@ fn missing(message: &str) -> &'static str {
         Some("app" | "refuse" | "table" | "value" | "tell" | "send") => ": import it from \"roomkeeper:app\"",
         Some("setTimeout" | "setInterval") => ": `tell(room, event, ms)` sends an event later",
         Some("fetch" | "WebSocket" | "XMLHttpRequest") => ": apps have no network, only `tell(room, event)`",
+        Some("Intl") => ": apps have no locale data, so format in the client",
         _ => "",
     }
 }
 
 /// File and line of a call on the stack, `    at stop (clock.ts:20:15)`, if it is the app's. Types were stripped within the lines, so
 /// columns are not those of the source.
-fn place(call: &str) -> Option<&str> {
+fn place<'a>(call: &'a str, origins: &'a Origins) -> Option<&'a str> {
     let place = match call.strip_suffix(')') {
         Some(call) => call.rsplit_once('(')?.1,
         None => call.trim_start().strip_prefix("at ")?,
     };
-    let (place, _column) = place.rsplit_once(':')?;
+    let (place, column) = place.rsplit_once(':')?;
     let is_own = ["roomkeeper:", "eval_script"].iter().any(|own| place.starts_with(own));
-    (!is_own).then_some(place)
+    origins.find(place, column).filter(|_| !is_own)
 }

@@ -29,6 +29,8 @@ use crate::typescript::TypeScript;
 pub(crate) const CONTEXTS_MAX: usize = 16;
 /// An app or room that has used the processor for this long leaves the rest of its work for its next turn.
 pub const TURN_MAX: Duration = Duration::from_millis(50);
+/// Bytes of a bundle that is still loaded again for each event in development.
+const FRESH_BUNDLE_MAX: usize = 64 << 10;
 
 struct App {
     version: AppVersion,
@@ -112,7 +114,10 @@ impl Worker {
 
     fn load(&mut self, load: Load) -> Result<About, String> {
         let Load { app, version, code, limits, is_fresh } = load;
-        let files = Files::new(code, self.typescript.clone());
+        let files = Files::new(code, self.typescript.clone())?;
+        // Loading it for each event would use up the time of a publish.
+        let is_large = files.origins.is_bundle() && files.script(&files.code.entry)?.len() > FRESH_BUNDLE_MAX;
+        let is_fresh = is_fresh && !is_large;
         self.stand_in(&app, None, limits);
         Sandbox::load(&files, &self.turn, FIRST_LOAD_MAX)?;
         let (sandbox, about) = Sandbox::load(&files, &self.turn, LOAD_MAX)?;
@@ -246,7 +251,7 @@ impl Worker {
     ) -> io::Result<Result<Accepted, (u32, Failure)>> {
         let Some(app) = self.apps.get(name) else { return Ok(Err((0, unloaded()))) };
         let (version, limits, is_private, upgrades) =
-            (app.version, app.limits, app.about.is_private && publish.via == Via::Client, app.about.upgrades);
+            (app.version, app.limits, app.about.is_private, app.about.upgrades);
         let time_max = PublishLimit::new(publish.events.len(), app.is_fresh).stop;
         let mut accepted = Accepted { version, ..Accepted::default() };
         let mut bytes = 0;

@@ -36,7 +36,7 @@ async fn events_of_one_publish_happen_all_or_none() {
 #[tokio::test]
 async fn tweet_arrives_at_every_follower_once() {
     let mut world = World::new(Program::Thread);
-    world.load_example("user").await;
+    assert!(world.load_example("user").await.is_private, "the messages would show the feed");
     for follower in 0..250 {
         let (from, follow) = (format!("f{follower}"), json!({"type": "follow", "whom": "ann"}));
         assert_eq!(

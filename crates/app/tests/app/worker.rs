@@ -315,18 +315,45 @@ async fn new_version_changes_the_rows_before_its_first_event() {
 }
 
 #[tokio::test]
-async fn private_inputs_are_marked_and_what_rooms_tell_is_not() {
+async fn private_inputs_are_marked_whoever_sends_them() {
     let mut world = World::new(Program::Thread);
     let source = "import { app } from 'roomkeeper:app';
                   export default app({ inputs: 'private', on: { a() {} }, told: { a() {} } });";
     assert!(world.load("secret", 1, source).await.unwrap().is_private);
     let publishes =
-        vec![world.publishes("ann", Via::Client, &event("a")), world.publishes("b", Via::Room, &event("a"))];
+        [Via::Client, Via::Room, Via::Timer].map(|via| world.publishes("ann", via, &event("a"))).into();
     let run = world.run_of("secret:1", publishes);
     let outcomes = world.runner.run(run, world.rooms["secret:1"].clone()).await.unwrap();
     let is_private =
         |outcome: &Outcome| matches!(outcome, Outcome::Accepted(accepted) if accepted.events[0].is_private);
-    assert_eq!(outcomes.iter().map(is_private).collect::<Vec<_>>(), [true, false]);
+    assert_eq!(outcomes.iter().map(is_private).collect::<Vec<_>>(), [true; 3]);
+}
+
+#[tokio::test]
+async fn throw_in_an_async_function_fails_an_upgrade_or_view() {
+    let mut world = World::new(Program::Thread);
+    let source = "import { app } from 'roomkeeper:app';
+                  const half = () => void (async () => { throw new Error('half') })();
+                  export default app({ upgrade: half, on: { add() {} }, views: { half } });";
+    world.load("counter", 2, source).await.unwrap();
+    assert!(refusal(&mut world, "half").await.fault.unwrap().contains("half"));
+    let run = Run { ran_last: Some(AppVersion(1)), ..run(&mut world, &["add"]) };
+    let outcomes = run_all(&mut world, run).await;
+    let is_half = |refusal: &Refusal| refusal.fault.as_ref().is_some_and(|fault| fault.contains("half"));
+    assert!(matches!(&outcomes[0], Outcome::Refused(refusal) if is_half(refusal)), "{outcomes:?}");
+}
+
+#[tokio::test]
+async fn what_files_leave_on_the_global_object_or_in_promises_is_theirs_at_events() {
+    let mut world = World::new(Program::Thread);
+    let source = "import { app } from 'roomkeeper:app';
+                  globalThis.settings = {};
+                  globalThis.crypto = { own: true };
+                  Promise.resolve().then(() => 1).then(() => 2).then(() => 3).then(() => { settings.late = true });
+                  export default app({ on: { go: () => Object.assign(settings, crypto) } });";
+    world.load("own", 1, source).await.unwrap();
+    let answer = world.publish("own:1", "ann", &event("go")).await;
+    assert_eq!(answer, Answer::Ok(vec![json!({"late": true, "own": true})]));
 }
 
 #[tokio::test]
