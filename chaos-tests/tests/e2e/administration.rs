@@ -174,6 +174,7 @@ fn acts() -> Vec<(Method, &'static str, Value, Role)> {
         (Method::POST, "/v1/session-key", Value::Null, Role::Operator),
         (Method::PUT, "/v1/apps/none", json!({ "entry": "none.ts", "files": {} }), Role::Operator),
         (Method::POST, "/v1/apps/none/rollback", Value::Null, Role::Operator),
+        (Method::POST, "/v1/apps/none/reserve", Value::Null, Role::Operator),
         (Method::DELETE, "/v1/apps/none", Value::Null, Role::Operator),
         (Method::POST, "/v1/revocations", json!({ "subject": nobody }), Role::Operator),
         (Method::DELETE, "/v1/revocations", nobody, Role::Operator),

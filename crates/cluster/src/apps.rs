@@ -11,6 +11,7 @@ use roomkeeper_types::{AppCode, AppName, AppVersion, Apps, RemovedApps, Timestam
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::format::Format;
 use crate::meta::client::{Meta, MetaError};
 use crate::meta::machine::DeployedHere;
 use crate::meta::secrets::Rotation;
@@ -51,7 +52,9 @@ impl Node {
     /// The versions of every app that one can go back to, oldest first. The last one runs.
     #[must_use]
     pub fn deployments(&self) -> BTreeMap<AppName, Vec<Deployment>> {
-        self.shared.apps.deployed.all.borrow().versions.clone()
+        let mut apps = self.shared.apps.deployed.all.borrow().versions.clone();
+        apps.retain(|_, versions| !versions.iter().any(Deployment::is_reservation));
+        apps
     }
 
     /// Deploys an app, in place of its present version. Returns its version, the present one if the code is the same, when
@@ -61,6 +64,24 @@ impl Node {
     /// [`OperateError`].
     pub async fn deploy(&self, app: AppName, code: AppCode, by: String) -> Result<AppVersion, OperateError> {
         self.change_app(app, AppChange::Deploy(code), by).await
+    }
+
+    /// Reserves the name of an app whose first deploy failed: its new rooms refuse events until it is deployed or removed. Returns
+    /// `false`, and does nothing, if the app has a version.
+    ///
+    /// # Errors
+    /// [`OperateError`].
+    pub async fn reserve_app(&self, app: AppName, by: String) -> Result<bool, OperateError> {
+        if self.deployments().contains_key(&app) {
+            return Ok(false);
+        }
+        // Nodes of format 2 refuse the order, so their replicas would differ.
+        if self.shared.apps.meta.state().format() <= Format::UNMARKED {
+            return Err(OperateError::Refused(
+                "names can be reserved after `roomkeeper upgrade finish`".to_owned(),
+            ));
+        }
+        self.change_app(app, AppChange::Restore(AppVersion::default()), by).await.map(|_| true)
     }
 
     /// Has an app run the code of an earlier version, under a new number. Without a version: the code before the present one.
@@ -74,6 +95,9 @@ impl Node {
         by: String,
     ) -> Result<AppVersion, OperateError> {
         let version = match to {
+            Some(AppVersion(0)) => {
+                return Err(OperateError::Refused(format!("{app} has no v0: versions begin at 1")));
+            }
             Some(version) => version,
             // Chosen here, since the order may be given twice.
             None => before_the_present(&app, &self.deployments()).map_err(OperateError::Refused)?,
@@ -97,6 +121,7 @@ impl Node {
         by: String,
     ) -> Result<AppVersion, OperateError> {
         let apps = &self.shared.apps;
+        let is_removal = change == AppChange::Remove;
         let order = AppOrder { app: app.clone(), change, by, at_ms: now_ms() };
         let understand = |answer| match answer {
             Answer::Reply(reply) => MetaReply::decode(&reply).ok(),
@@ -110,7 +135,10 @@ impl Node {
             Ok(reply) => return Err(OperateError::Unavailable(format!("meta answered {reply:?}"))),
             Err(error) => return Err(OperateError::Unavailable(error.to_string())),
         };
-        self.wait_for_all(&app, version).await;
+        // A reservation that is removed leaves no version to wait for.
+        if !is_removal || version > AppVersion::default() {
+            self.wait_for_all(&app, version).await;
+        }
         Ok(version)
     }
 

@@ -89,7 +89,7 @@ pub use forward::LocateError;
 pub use identity::{Identity, RelayKey, has_identity};
 pub use load::{Load, NodeLoad};
 pub use map::{ClusterMap, NodeEntry, ReplicaEntry, ShardEntry};
-pub use meta::{Deployment, NodeState, ProofKey, SessionSecret};
+pub use meta::{Deployment, NEVER_RAN, NodeState, ProofKey, SessionSecret};
 pub use node::Node;
 pub use observer::{Audience, Observer};
 pub use operate::{OperateError, Operation};

@@ -36,6 +36,9 @@ const NAMES_MAX: usize = 4 * APPS_MAX;
 /// Bytes of all code that is kept. Every node has it in memory.
 const BYTES_MAX: u64 = 16 << 20;
 
+/// When an app counts as removed whose name is only reserved: its first deploy failed.
+pub const NEVER_RAN: Timestamp = Timestamp(0);
+
 /// What somebody wants done with an app. May be ordered twice: the second time changes nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct AppOrder {
@@ -51,7 +54,7 @@ pub(crate) struct AppOrder {
 pub(crate) enum AppChange {
     /// This code.
     Deploy(AppCode),
-    /// The code of this version again.
+    /// The code of this version again. Version 0 reserves the name of an app that never ran, from format 3 on.
     Restore(AppVersion),
     /// Nothing. That is a version too, so that the next one has a higher number than rooms have seen.
     Remove,
@@ -77,6 +80,11 @@ impl Deployment {
     #[must_use]
     pub fn is_removal(&self) -> bool {
         self.code_of == AppVersion::default()
+    }
+
+    /// Whether it only reserves the name. An app has no other version then.
+    pub(crate) fn is_reservation(&self) -> bool {
+        self.version == AppVersion::default()
     }
 }
 
@@ -169,7 +177,8 @@ impl Deployments {
     pub(crate) fn removed(&self) -> RemovedApps {
         let last = self.versions.iter().filter_map(|(app, versions)| Some((app, versions.last()?)));
         let removed = last.filter(|(_, last)| last.is_removal());
-        removed.map(|(app, last)| (app.clone(), Timestamp(last.at_ms))).collect()
+        let since = |last: &Deployment| if last.is_reservation() { NEVER_RAN } else { Timestamp(last.at_ms) };
+        removed.map(|(app, last)| (app.clone(), since(last))).collect()
     }
 
     /// Carries out an order. What is refused changes nothing.
@@ -196,8 +205,22 @@ impl Deployments {
                 self.code.insert((app.clone(), version), Arc::new(code));
                 (version, bytes)
             }
+            AppChange::Restore(AppVersion(0)) if last.is_none_or(Deployment::is_reservation) => {
+                self.check(&app, 0)?;
+                let version = AppVersion::default();
+                self.versions
+                    .entry(app)
+                    .or_insert_with(|| vec![Deployment { version, code_of: version, bytes: 0, by, at_ms }]);
+                return Ok(version);
+            }
+            AppChange::Remove if last.is_some_and(Deployment::is_reservation) => {
+                self.versions.remove(&app);
+                return Ok(AppVersion::default());
+            }
             AppChange::Restore(wanted) => {
-                let last = last.ok_or_else(|| AppRefusal::UnknownApp(app.clone()))?;
+                let last = last
+                    .filter(|last| !last.is_reservation())
+                    .ok_or_else(|| AppRefusal::UnknownApp(app.clone()))?;
                 let kept = || kept.iter().filter(|kept| !kept.is_removal());
                 let Some(found) = kept().find(|kept| kept.version == wanted) else {
                     let kept = kept().map(|kept| kept.version).collect();
@@ -217,6 +240,7 @@ impl Deployments {
             }
         };
         let versions = self.versions.entry(app).or_default();
+        versions.retain(|kept| !kept.is_reservation());
         versions.push(Deployment { version, code_of, bytes, by, at_ms });
         if versions.len() > VERSIONS_MAX {
             versions.remove(0);
@@ -378,6 +402,21 @@ mod tests {
         assert_eq!(world.order("clock", AppChange::Remove), Ok(4));
         assert_eq!(world.deploy("clock", "a"), Ok(5));
         assert_eq!(world.runs("clock"), (5, "a".into()));
+    }
+
+    #[test]
+    fn name_is_reserved_until_the_first_version_or_its_removal() {
+        let mut world = World::default();
+        let clock: AppName = "clock".parse().unwrap();
+        assert_eq!(world.restore("clock", 0), Ok(0));
+        assert_eq!(world.deployments.removed()[&clock], NEVER_RAN);
+        assert!(world.restore("clock", 1).unwrap_err().contains("no app clock"));
+        let mut freed = world.deployments.clone();
+        freed.apply(AppOrder { app: clock, change: AppChange::Remove, by: "ann".into(), at_ms: 1 });
+        assert_eq!(freed, Deployments::default());
+        assert_eq!(world.deploy("clock", "a"), Ok(1));
+        assert_eq!(world.versions("clock"), [1]);
+        assert!(world.deployments.removed().is_empty());
     }
 
     #[test]

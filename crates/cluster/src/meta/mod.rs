@@ -24,8 +24,8 @@ mod script_test;
 #[cfg(test)]
 pub(crate) mod testing;
 
-pub use apps::Deployment;
 pub(crate) use apps::{AppChange, AppOrder, AppRefusal, Deployments};
+pub use apps::{Deployment, NEVER_RAN};
 pub(crate) use certificates::{CertificateOrder, Certificates};
 pub(crate) use command::{Joined, MetaCommand, MetaReply, NodeSpec, Refusal};
 pub use proof_keys::ProofKey;

@@ -45,6 +45,7 @@ impl RoomApps {
                         tracing::info!(%app, %version, "app loaded");
                         *attempts = 0;
                         self.note_session(app, about.session);
+                        self.privacy.lock().insert(app.clone(), about.is_private);
                         self.loaded.send_modify(|loaded| {
                             loaded.insert(app.clone(), version);
                         });

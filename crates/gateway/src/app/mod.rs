@@ -29,7 +29,7 @@ use roomkeeper_cluster::Reads;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::row::TellRow;
 use roomkeeper_room::{Publish, read};
-use roomkeeper_types::{AppName, AppVersion, Apps, Offset, RemovedApps, RoomName, ShardId};
+use roomkeeper_types::{AppName, AppVersion, Apps, Offset, RemovedApps, RoomName, ShardId, UserId};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 
@@ -64,6 +64,8 @@ pub(crate) struct RoomApps {
     loaded: watch::Sender<BTreeMap<AppName, AppVersion>>,
     /// The loaded apps whose rooms are sessions.
     sessions: Mutex<BTreeMap<AppName, Session>>,
+    /// Whether each app that this node has loaded keeps its inputs private.
+    privacy: Mutex<BTreeMap<AppName, bool>>,
     queues: Mutex<HashMap<(Tenure, RoomName), Entrance>>,
     /// The rooms whose views are watched.
     views: AllViews,
@@ -93,6 +95,7 @@ impl RoomApps {
             options,
             loaded: watch::Sender::default(),
             sessions: Mutex::default(),
+            privacy: Mutex::default(),
             queues: Mutex::default(),
             views: Mutex::default(),
             hub,
@@ -176,6 +179,19 @@ impl RoomApps {
                 "the room's app {app} does not run on this node; try again"
             ))),
         }
+    }
+
+    /// Whether what this room tells is private, because the app that it is named after keeps its inputs private. An app that this node
+    /// cannot load counts as private.
+    async fn tells_privately(&self, sender: &UserId) -> bool {
+        let Some(app) = sender.as_str().parse::<RoomName>().ok().and_then(|room| room.app()) else {
+            return false;
+        };
+        let is_known = || self.privacy.lock().get(&app).copied();
+        if !self.deployed.borrow().contains_key(&app) {
+            return is_known().unwrap_or_else(|| self.removed.borrow().contains_key(&app));
+        }
+        self.wait_for(&app, AppVersion::default()).await.is_err() || is_known().unwrap_or(true)
     }
 
     /// Resolves when an app is deployed, or was.

@@ -2,7 +2,10 @@
 //!
 //! For a while (`removed_app_grace`) the rooms wait: events are `unavailable`, and timers stay. If the app comes back by then, nothing is
 //! lost. After that its sessions end, and what is sent to its rooms is refused, so that nobody waits forever.
+//!
+//! An app whose first deploy failed counts as removed at [`NEVER_RAN`]. Its new rooms refuse events until it is deployed.
 
+use roomkeeper_cluster::NEVER_RAN;
 use roomkeeper_room::read;
 use roomkeeper_types::{AppName, RoomName, Timestamp};
 
@@ -11,19 +14,29 @@ use crate::host::Owned;
 
 /// Why events of such a room are refused.
 pub(crate) const REMOVED: &str = "the app was removed from this cluster, so its rooms can only be read";
+/// Why events of a new room are refused whose app never ran.
+const NOT_DEPLOYED: &str = "the app's first deploy failed: fix it and deploy it again, or free its name with `roomkeeper app remove`";
 
 impl RoomApps {
+    /// Why the app's rooms refuse events, if they do not wait for it.
+    pub(super) fn absence(&self, app: &AppName, now: Timestamp) -> Option<&'static str> {
+        let removed = self.removed.borrow().get(app).copied()?;
+        if removed == NEVER_RAN {
+            return Some(NOT_DEPLOYED);
+        }
+        let grace = u64::try_from(self.removal_grace.as_millis()).unwrap_or(u64::MAX);
+        (now.millis() >= removed.millis().saturating_add(grace)).then_some(REMOVED)
+    }
+
     /// Whether the app was removed, and its rooms do not wait for it any more.
     pub(super) fn is_given_up(&self, app: &AppName, now: Timestamp) -> bool {
-        let removed = self.removed.borrow().get(app).copied();
-        let grace = u64::try_from(self.removal_grace.as_millis()).unwrap_or(u64::MAX);
-        removed.is_some_and(|at| now.millis() >= at.millis().saturating_add(grace))
+        self.absence(app, now).is_some()
     }
 
     /// The removed app whose name is the first part of the room's, while it may come back.
     pub(super) fn awaited_by(&self, room: &RoomName, now: Timestamp) -> Option<AppName> {
         let app = room.app().filter(|app| self.removed.borrow().contains_key(app))?;
-        (!self.is_given_up(&app, now)).then_some(app)
+        (self.absence(&app, now) != Some(REMOVED)).then_some(app)
     }
 
     /// Whether the room waits for its app, which was removed.

@@ -70,7 +70,7 @@ impl RoomApps {
     }
 
     /// Whether the rooms of an app that this node has loaded are sessions.
-    pub(crate) fn has_sessions(&self, app: &AppName) -> bool {
+    fn has_sessions(&self, app: &AppName) -> bool {
         self.sessions.lock().contains_key(app)
     }
 

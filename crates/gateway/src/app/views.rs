@@ -20,7 +20,6 @@ use roomkeeper_types::{AppName, AppVersion, LifeId, RoomName, UserId};
 use tokio::time::{sleep, timeout};
 
 use super::RoomApps;
-use super::removal::REMOVED;
 use super::rows::RoomRows;
 use crate::failure;
 use crate::host::{Owned, Tenure, View};
@@ -221,11 +220,12 @@ impl RoomApps {
         };
         let info = info.ok_or_else(|| failure::not_found(room))?;
         let (app, version) = info.app.map(|app| (app.name, app.version)).unzip();
-        let app = app.or_else(|| self.named_by(room));
+        let awaited = || self.awaited_by(room, owned.now()).filter(|app| self.is_given_up(app, owned.now()));
+        let app = app.or_else(|| self.named_by(room)).or_else(awaited);
         let app =
             app.ok_or_else(|| Error::bad_request(format!("room {room} has no app, and so no views")))?;
-        if self.is_given_up(&app, owned.now()) {
-            return Err(Error::new(ErrorCode::Invalid, REMOVED));
+        if let Some(why) = self.absence(&app, owned.now()) {
+            return Err(Error::new(ErrorCode::Invalid, why));
         }
         let ran_last = version.filter(|version| *version > AppVersion::default());
         let loaded = self.wait_for(&app, ran_last.unwrap_or_default()).await;

@@ -3,7 +3,8 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use roomkeeper_types::RoomName;
+use roomkeeper_room::row::TellRow;
+use roomkeeper_types::{MessageId, RoomName, Via};
 use tokio::time::Instant;
 
 use super::{RETRY, RETRY_MAX};
@@ -13,6 +14,21 @@ const APP_RETRY: Duration = Duration::from_secs(1);
 /// Pauses of one [`Backoff`]. Beyond that, all its later events wait until one ends.
 const PAUSES_MAX: usize = 65_536;
 
+/// Events to one room that keep their order: when the room's app fails at one, the others wait.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(super) enum Lane {
+    /// All events of another room.
+    Sender(RoomName),
+    /// One event that the room told itself. Timers do not depend on each other.
+    Timer(MessageId),
+}
+
+impl Lane {
+    pub(super) fn of(tell: &TellRow) -> Self {
+        if tell.via() == Via::Timer { Self::Timer(tell.id) } else { Self::Sender(tell.from.clone()) }
+    }
+}
+
 /// Why an event was not delivered.
 pub(super) enum Obstacle {
     /// The room takes no events now, from any sender.
@@ -20,8 +36,8 @@ pub(super) enum Obstacle {
         /// Whether it took some just before.
         has_progressed: bool,
     },
-    /// The room's app failed at an event of this sender. The event is dropped after the time that is `left`.
-    AppFailed { from: RoomName, overdue: Duration, left: Duration },
+    /// The room's app failed at an event of this lane. The event is dropped after the time that is `left`.
+    AppFailed { lane: Lane, overdue: Duration, left: Duration },
 }
 
 struct Pause {
@@ -33,8 +49,8 @@ struct Pause {
 pub(super) struct Backoff {
     /// The last deploy or change of owner.
     pub(super) since: Instant,
-    /// By receiver and sender; `None`: all senders.
-    pauses: HashMap<(RoomName, Option<RoomName>), Pause>,
+    /// By receiver and lane; `None`: all lanes.
+    pauses: HashMap<(RoomName, Option<Lane>), Pause>,
 }
 
 impl Backoff {
@@ -42,24 +58,24 @@ impl Backoff {
         Self { since, pauses: HashMap::new() }
     }
 
-    /// Whether events to a room have to wait at that time: those of one sender, or with `None` those of all.
-    pub(super) fn is_paused(&self, to: &RoomName, from: Option<&RoomName>, at: Instant) -> bool {
-        self.pauses.get(&(to.clone(), from.cloned())).is_some_and(|pause| pause.until >= at)
+    /// Whether events to a room have to wait at that time: those of one lane, or with `None` those of all.
+    pub(super) fn is_paused(&self, to: &RoomName, lane: Option<Lane>, at: Instant) -> bool {
+        self.pauses.get(&(to.clone(), lane)).is_some_and(|pause| pause.until >= at)
     }
 
     /// Begins a pause, which is the longer the longer the obstacle has lasted.
     pub(super) fn pause(&mut self, to: RoomName, obstacle: Obstacle, now: Instant) {
-        let (from, length) = match obstacle {
+        let (lane, length) = match obstacle {
             Obstacle::Unavailable { has_progressed } => {
                 let before = self.pauses.get(&(to.clone(), None)).filter(|_| !has_progressed);
                 (None, before.map_or(RETRY, |before| RETRY_MAX.min(2 * before.length)))
             }
             // These grow fast: each attempt costs the worker's time, and it usually takes a deploy to help.
-            Obstacle::AppFailed { from, overdue, left } => {
-                (Some(from), APP_RETRY.max(3 * overdue.min(now - self.since)).min(left))
+            Obstacle::AppFailed { lane, overdue, left } => {
+                (Some(lane), APP_RETRY.max(3 * overdue.min(now - self.since)).min(left))
             }
         };
-        self.pauses.insert((to, from), Pause { length, until: now + length });
+        self.pauses.insert((to, lane), Pause { length, until: now + length });
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -100,7 +116,11 @@ mod tests {
             let [overdue, deployed_for, left, expected] = seconds.map(Duration::from_secs);
             let mut backoff = Backoff::new(Instant::now());
             let now = backoff.since + deployed_for;
-            backoff.pause(room("to"), Obstacle::AppFailed { from: room("a"), overdue, left }, now);
+            backoff.pause(
+                room("to"),
+                Obstacle::AppFailed { lane: Lane::Sender(room("a")), overdue, left },
+                now,
+            );
             assert_eq!(backoff.forget_before(now), Some(now + expected), "{seconds:?}");
         }
     }

@@ -126,7 +126,7 @@ impl Dispatcher {
                 if starting.contains(&party) {
                     continue;
                 }
-                if self.busy.contains(&party) || backoff.is_some_and(|it| waits(edge, it, &tell, started)) {
+                if self.busy.contains(&party) || backoff.is_some_and(|it| waits(it, &tell, started)) {
                     let kib = u32::try_from(tell.event.len() / 1_024).unwrap_or(u32::MAX);
                     *self.delays.entry(party).or_default() += DELAY_PER_WAITING + kib * DELAY_PER_WAITING;
                     continue;

@@ -5,7 +5,8 @@
 //! publishes it again: its id never changes, so the room takes it once.
 //!
 //! An event that its room refuses is dropped. One that the room's app fails at waits for a better version, for up to
-//! `removed_app_grace`, and later events of the same sender wait behind it (docs/decisions/0041-a-failure-is-no-refusal.md).
+//! `removed_app_grace`, and later events of the same sender wait behind it, unless they are the room's own timers
+//! (docs/decisions/0041-a-failure-is-no-refusal.md).
 //!
 //! `dispatch` decides when to deliver, and this file how.
 
@@ -37,7 +38,7 @@ use crate::identity::{forbidden, node_identity};
 use crate::metrics::TellOutcome;
 use crate::relay::{Answer, Forwarded, Misdirected};
 use crate::room::{Ending, LocalRoom, publish_of};
-use backoff::{Backoff, Obstacle};
+use backoff::{Backoff, Lane, Obstacle};
 
 /// Pause before what could not be delivered is tried again. While nothing can be, each is twice as long.
 const RETRY: Duration = Duration::from_millis(250);
@@ -68,9 +69,8 @@ fn between(earlier: Timestamp, later: Timestamp) -> Duration {
 }
 
 /// Whether an event has to wait at that time, behind one that could not be delivered.
-fn waits(edge: &Edge, backoff: &Backoff, tell: &TellRow, at: Instant) -> bool {
-    backoff.is_paused(&tell.to, None, at)
-        || (backoff.is_paused(&tell.to, Some(&tell.from), at) && !is_logout(edge, tell))
+fn waits(backoff: &Backoff, tell: &TellRow, at: Instant) -> bool {
+    backoff.is_paused(&tell.to, None, at) || backoff.is_paused(&tell.to, Some(Lane::of(tell)), at)
 }
 
 /// Delivers the events that do not have to wait, to several rooms at once. Returns what is done.
@@ -82,7 +82,7 @@ async fn deliver_page(
 ) -> Vec<Due> {
     // A room is told one thing after the other, in the order in which they became due.
     let mut rooms: BTreeMap<RoomName, Vec<(Due, TellRow)>> = BTreeMap::new();
-    for (due, tell) in page.into_iter().filter(|(_, tell)| !waits(edge, backoff, tell, started)) {
+    for (due, tell) in page.into_iter().filter(|(_, tell)| !waits(backoff, tell, started)) {
         rooms.entry(tell.to.clone()).or_default().push((due, tell));
     }
     let telling = iter(rooms).map(async |(room, tells)| (room, deliver_all(edge, tells, now).await));
@@ -130,10 +130,9 @@ async fn deliver_all(
             }
             Err(error) if has_app_failed(&error) && !left.is_zero() => {
                 edge.apps.postponed(tell, &error, left);
-                obstacles.push(Obstacle::AppFailed { from: tell.from.clone(), overdue, left });
-                waiting.retain(|later| {
-                    later.iter().all(|(_, later)| later.from != tell.from || is_logout(edge, later))
-                });
+                let lane = Lane::of(tell);
+                waiting.retain(|later| later.iter().all(|(_, later)| Lane::of(later) != lane));
+                obstacles.push(Obstacle::AppFailed { lane, overdue, left });
                 continue;
             }
             Err(error) => edge.apps.undelivered(tell, &error),
@@ -141,13 +140,6 @@ async fn deliver_all(
         done.extend(some.iter().map(|(due, _)| due.clone()));
     }
     (done, obstacles)
-}
-
-/// Whether a session tells itself to end. That does not wait behind a timer that fails.
-fn is_logout(edge: &Edge, tell: &TellRow) -> bool {
-    tell.via() == Via::Timer
-        && Ending::of(&tell.event) == Some(Ending::End)
-        && tell.to.app().is_some_and(|app| edge.apps.has_sessions(&app))
 }
 
 /// Whether the room's owner will create it once it has heard of the app that was just deployed, within the time that is `left`.

@@ -239,6 +239,44 @@ async fn event_that_its_receiver_fails_at_waits_for_the_fix_and_holds_up_only_it
 }
 
 #[tokio::test(start_paused = true)]
+async fn timer_that_fails_waits_for_the_fix_and_holds_up_no_other_timer() {
+    let (cluster, node) = one_node().await;
+    cluster.deploy("relay", &buggy_relay());
+    let room = "relay:a";
+    let timers = [pass(room, 13, 0), pass(room, 14, 0), pass(room, 15, 500)];
+    node.client("/v1/ws").await.ok("publish", publish(room, &timers)).await;
+    counted(&node, room, 2).await;
+    cluster.deploy("relay", RELAY);
+    let told: Vec<_> = counted(&node, room, 3).await.iter().map(|told| told[1].clone()).collect();
+    assert_eq!(told, [14, 15, 13]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_a_private_app_tells_or_is_told_is_stored_without_its_data() {
+    let (cluster, owner, other) = two_nodes().await;
+    cluster.deploy("relay", RELAY);
+    cluster.deploy("vault", &RELAY.replace("app({", "app({ inputs: 'private',"));
+    let remote = (0..100)
+        .map(|n| format!("relay:{n}"))
+        .find(|room| cluster.shard_of(room) != cluster.shard_of("vault:a"));
+    let remote = remote.unwrap();
+    cluster.set_owner(cluster.shard_of(&remote), Some(other.id()));
+    let at = |room: &str| if cluster.shard_of(room) == cluster.shard_of(&remote) { &other } else { &owner };
+    for (from, to, is_readable) in [
+        ("vault:a", "vault:a", false),
+        ("vault:a", "vault:b", false),
+        ("vault:a", remote.as_str(), false),
+        ("relay:a", "vault:c", false),
+        ("relay:a", "relay:b", true),
+    ] {
+        at(from).client("/v1/ws").await.ok("publish", publish(from, &[pass(to, 7, 100)])).await;
+        counted(at(to), to, 1).await;
+        let told = json!({ "type": "got", "n": 7 });
+        assert_eq!(history(at(to), to).await.contains(&told), is_readable, "{from} to {to}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn event_that_its_receiver_keeps_failing_at_is_dropped_after_the_grace() {
     let (cluster, node) = one_node_with(|config| config.removed_app_grace = Duration::from_millis(300)).await;
     cluster.deploy("relay", &buggy_relay());

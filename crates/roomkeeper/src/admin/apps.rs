@@ -6,7 +6,7 @@ use axum::extract::{Extension, Path, Query, State};
 use axum::http::StatusCode;
 use axum::routing::{get, post, put};
 use axum::{Json, Router};
-use roomkeeper_cluster::{Deployment, Node, Told};
+use roomkeeper_cluster::{Deployment, Node, OperateError, Told};
 use roomkeeper_gateway::Note;
 use roomkeeper_types::{AppCode, AppLine, AppName, AppVersion, UserId};
 use serde::{Deserialize, Serialize};
@@ -19,6 +19,7 @@ pub(super) fn router() -> Router<Node> {
         .route("/v1/apps", get(list))
         .route("/v1/apps/{app}", put(deploy).delete(remove))
         .route("/v1/apps/{app}/rollback", post(roll_back))
+        .route("/v1/apps/{app}/reserve", post(reserve))
         .route("/v1/cluster/logs", get(logs))
 }
 
@@ -42,21 +43,42 @@ fn deployed(version: AppVersion, changed: bool) -> (Extension<Note>, Json<Deploy
     (Note::new(version), Json(Deployed { version, changed }))
 }
 
-/// `PUT /v1/apps/clock` with `{"entry": "clock.ts", "files": {"clock.ts": "…"}}`. 409 also if the app does not load.
+/// `PUT /v1/apps/clock` with `{"entry": "clock.ts", "files": {"clock.ts": "…"}}`. 409 also if the app does not load. A first deploy
+/// that is refused reserves the name.
 async fn deploy(
     State(node): State<Node>,
     Extension(user): Extension<UserId>,
     Path(app): Path<AppName>,
     Json(code): Json<AppCode>,
 ) -> Changed {
-    match Checker::start().check(&app, code.clone()).await {
-        Ok(Ok(_)) => {}
-        Ok(Err(fault)) => return Err(refused(StatusCode::CONFLICT, fault)),
-        Err(error) => return Err(refused(StatusCode::SERVICE_UNAVAILABLE, error)),
-    }
+    let checked = Checker::start().check(&app, code.clone()).await;
     let before = present(&node, &app);
-    let version = node.deploy(app, code, user.to_string()).await.map_err(not_operated)?;
+    let outcome = match checked.map_err(|error| refused(StatusCode::SERVICE_UNAVAILABLE, error))? {
+        Ok(_) => node.deploy(app.clone(), code, user.to_string()).await,
+        Err(fault) => Err(OperateError::Refused(fault)),
+    };
+    if matches!(outcome, Err(OperateError::Refused(_)))
+        && let Err(error) = node.reserve_app(app.clone(), user.to_string()).await
+    {
+        tracing::warn!(%app, %error, "the name of an app that was not deployed is not reserved");
+    }
+    let version = outcome.map_err(not_operated)?;
     Ok(deployed(version, before != Some(version)))
+}
+
+#[derive(Serialize)]
+struct Reserved {
+    /// `false`: the app has a version, and nothing changed.
+    reserved: bool,
+}
+
+/// `POST /v1/apps/clock/reserve`: new rooms of an app that was never deployed refuse events until it is.
+async fn reserve(
+    State(node): State<Node>,
+    Extension(user): Extension<UserId>,
+    Path(app): Path<AppName>,
+) -> Result<Json<Reserved>, Refused> {
+    Ok(Json(Reserved { reserved: node.reserve_app(app, user.to_string()).await.map_err(not_operated)? }))
 }
 
 #[derive(Deserialize)]
@@ -85,7 +107,7 @@ async fn remove(
 ) -> Changed {
     let before = present(&node, &app);
     let version = node.remove_app(app, user.to_string()).await.map_err(not_operated)?;
-    Ok(deployed(version, before.is_some()))
+    Ok(deployed(version, before.is_some() || version == AppVersion::default()))
 }
 
 fn present(node: &Node, app: &AppName) -> Option<AppVersion> {

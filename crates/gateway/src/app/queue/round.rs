@@ -26,7 +26,6 @@ use tokio::task::unconstrained;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{Job, Queue, WAITING_MAX, bytes_of};
-use crate::app::removal::REMOVED;
 use crate::app::rows::RoomRows;
 use crate::host::{Completion, Sequence, SubmitError, View};
 use crate::metrics::EventOutcome;
@@ -194,11 +193,13 @@ impl Queue {
         now: Timestamp,
         count: usize,
     ) -> Result<Vec<Verdict>, SubmitError> {
-        let is_removed = self.apps.is_given_up(app, now);
+        let absence = self.apps.absence(app, now);
         let decided: Vec<_> =
-            self.waiting.iter().take(count).map(|job| before_the_app(job, is_removed)).collect();
+            self.waiting.iter().take(count).map(|job| before_the_app(job, absence)).collect();
         let open = self.waiting.iter().zip(&decided).filter(|(_, decided)| decided.is_none());
         let publishes: Vec<_> = open.map(|(job, _)| events(&job.publish)).collect();
+        let told_by = |publish: &Publish| (publish.via == Via::Room).then(|| publish.from.clone());
+        let senders: Vec<_> = self.waiting.iter().take(count).map(|job| told_by(&job.publish)).collect();
         let mut handled = Vec::new().into_iter();
         if !publishes.is_empty() {
             let run = Run {
@@ -244,7 +245,14 @@ impl Queue {
                 Handling::Unsettled | Handling::Unreadable => None,
             })
         };
-        let verdicts: Vec<_> = decided.into_iter().map_while(verdict).collect();
+        let mut verdicts: Vec<_> = decided.into_iter().map_while(verdict).collect();
+        for (verdict, from) in verdicts.iter_mut().zip(senders) {
+            if let (Verdict::Accepted(accepted), Some(from)) = (verdict, from)
+                && self.apps.tells_privately(&from).await
+            {
+                accepted.events.iter_mut().for_each(|event| event.is_private = true);
+            }
+        }
         if verdicts.is_empty() { Err(unreadable()) } else { Ok(verdicts) }
     }
 
@@ -408,7 +416,7 @@ fn unreadable() -> SubmitError {
 }
 
 /// What needs no app to be decided.
-fn before_the_app(job: &Job, is_removed: bool) -> Option<Verdict> {
+fn before_the_app(job: &Job, absence: Option<&str>) -> Option<Verdict> {
     if job.is_known {
         return Some(Verdict::Known);
     }
@@ -416,8 +424,8 @@ fn before_the_app(job: &Job, is_removed: bool) -> Option<Verdict> {
         let index = u32::try_from(index).unwrap_or(u32::MAX);
         Some(Verdict::Refused(AppRefusal { index, reason: reason.to_owned(), fault: None }))
     };
-    if is_removed {
-        return refuse(0, REMOVED);
+    if let Some(why) = absence {
+        return refuse(0, why);
     }
     let binary = |new: &NewMessage| new.payload.kind != PayloadKind::Json;
     refuse(job.publish.messages.iter().position(binary)?, "the room has an app, which takes JSON only")
