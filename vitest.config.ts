@@ -16,7 +16,13 @@ const SLOW = [
 ];
 
 /** Files that start their own nodes, in packages whose other files share a cluster. */
-const STANDALONE = ["console/test/sign-in/*.test.ts", "examples/test/dev.test.ts", "examples/test/tutorial.test.ts"];
+const STANDALONE = [
+  "console/test/sign-in/*.test.ts",
+  "examples/test/dev.test.ts",
+  "examples/test/packages.test.ts",
+  "examples/test/runtime.test.ts",
+  "examples/test/tutorial.test.ts",
+];
 
 const CLUSTER = "clients/typescript/test/support/cluster.ts";
 const testsIn = (folder: string) => [`${folder}/**/*.test.{ts,tsx,js,mjs}`];

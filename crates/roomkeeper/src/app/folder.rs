@@ -16,7 +16,7 @@ use roomkeeper_types::{AppCode, AppName};
 /// A file cannot be read, its name cannot be an app's, or there is no app.
 pub(crate) fn read(path: &Path) -> Result<BTreeMap<AppName, AppCode>> {
     let is_file = path.metadata().with_context(|| format!("cannot read {}", path.display()))?.is_file();
-    let folder = if is_file { path.parent().unwrap_or(Path::new("")) } else { path };
+    let folder = of(path);
     let mut apps = BTreeMap::new();
     for entry in if is_file { vec![path.to_owned()] } else { files(path)? } {
         let Some((name, entry)) = entry.file_stem().zip(entry.file_name()) else { continue };
@@ -37,6 +37,11 @@ pub(crate) fn read(path: &Path) -> Result<BTreeMap<AppName, AppCode>> {
     }
     ensure!(!apps.is_empty(), "there is no app in {}: clock.ts would be the app `clock`", path.display());
     Ok(apps)
+}
+
+/// The folder of the apps at `path`, which is that folder or a file in it.
+pub(super) fn of(path: &Path) -> &Path {
+    if path.is_file() { path.parent().unwrap_or(Path::new("")) } else { path }
 }
 
 fn files(folder: &Path) -> Result<Vec<std::path::PathBuf>> {

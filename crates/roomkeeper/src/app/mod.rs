@@ -1,11 +1,12 @@
 //! `roomkeeper app …`: the code that runs in rooms, deployed to a cluster.
 
+mod bundle;
 pub(crate) mod check;
 mod folder;
 mod watch;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context, Result};
@@ -119,7 +120,7 @@ fn parse_version(text: &str) -> Result<AppVersion, String> {
 /// Runs it. Exit code 1: refused, or an app does not load, or (`logs`) some node did not answer.
 pub(crate) async fn run(AppArgs { command, connect }: AppArgs) -> Result<u8> {
     match command {
-        AppCommand::Deploy { path, admin } => deploy(&connect, &admin, folder::read(&path)?).await,
+        AppCommand::Deploy { path, admin } => deploy(&connect, &admin, &path).await,
         AppCommand::List { json, admin } => list(&connect, &admin, json).await,
         AppCommand::Logs { app, last, follow, json, admin } => {
             let path = match app {
@@ -179,18 +180,29 @@ fn refused(why: &str) -> u8 {
 }
 
 /// Deploys all of them, or none if one does not load.
-async fn deploy(connect: &ConnectArgs, admin: &AdminArgs, apps: BTreeMap<AppName, AppCode>) -> Result<u8> {
-    let (checker, mut code) = (Checker::start(), FINE);
-    for (app, source) in &apps {
-        if let Err(fault) = checker.check(app, source.clone()).await? {
-            print::error_lines(&harmless(&fault));
-            code = NO;
+async fn deploy(connect: &ConnectArgs, admin: &AdminArgs, path: &Path) -> Result<u8> {
+    let (checker, sources, mut apps) = (Checker::start(), folder::read(path)?, BTreeMap::new());
+    for (app, source) in &sources {
+        match checker.prepare(folder::of(path), app, source.clone()).await? {
+            Ok(code) => drop(apps.insert(app, code)),
+            Err(fault) => print::error_lines(&harmless(&fault)),
         }
     }
-    if code != FINE {
+    if apps.len() < sources.len() {
         eprintln!("nothing was deployed");
-        return Ok(code);
+        for app in sources.keys() {
+            match reserve(connect, admin, app).await {
+                Ok(None) => {}
+                Ok(Some(note)) => eprintln!("{note}"),
+                Err(error) => {
+                    eprintln!("rooms of apps that were never deployed still take plain messages: {error:#}");
+                    break;
+                }
+            }
+        }
+        return Ok(NO);
     }
+    let mut code = FINE;
     for (app, source) in &apps {
         match put(connect, admin, app, source).await? {
             Ok(done) => println!("{done}"),
@@ -198,6 +210,23 @@ async fn deploy(connect: &ConnectArgs, admin: &AdminArgs, apps: BTreeMap<AppName
         }
     }
     Ok(code)
+}
+
+/// Keeps the rooms of an app that failed to deploy from taking its events as plain messages. Returns what to tell about it: nothing if
+/// the app was deployed before.
+async fn reserve(connect: &ConnectArgs, admin: &AdminArgs, app: &AppName) -> Result<Option<String>> {
+    #[derive(Deserialize)]
+    struct Answer {
+        reserved: bool,
+    }
+    Ok(match admin.send(connect, Method::POST, &format!("/v1/apps/{app}/reserve"), &()).await? {
+        Ok(answer) => serde_json::from_slice::<Answer>(&answer)?
+            .reserved
+            .then(|| format!("new rooms {app}:… refuse events until {app} is deployed")),
+        Err(why) => {
+            Some(format!("rooms {app}:… take plain messages until {app} is deployed: {}", harmless(&why)))
+        }
+    })
 }
 
 /// Deploys one app. Returns what to tell about it; the inner error is why it was refused.
@@ -229,6 +258,10 @@ async fn remove(connect: &ConnectArgs, admin: &AdminArgs, app: &AppName, force: 
         }
     }
     Ok(match change(connect, admin, Method::DELETE, &format!("/v1/apps/{app}"), &()).await? {
+        Ok(Deployed { version: AppVersion(0), .. }) => {
+            println!("{app} was never deployed: its name is free for plain rooms again");
+            FINE
+        }
         Ok(Deployed { changed: true, .. }) => {
             println!(
                 "{app} is removed: `roomkeeper app rollback {app}` brings it back. Nothing is lost within \

@@ -1,13 +1,14 @@
 //! `roomkeeper dev --apps`: deploys a folder again whenever a file is saved, and prints what its apps log.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
-use std::time::Duration;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result};
 use roomkeeper_types::{AppCode, AppName};
 
-use super::{folder, harmless, put, show_lines};
+use super::check::Checker;
+use super::{folder, harmless, put, reserve, show_lines};
 use crate::cli::ConnectArgs;
 use crate::events::Source;
 use crate::node::AdminArgs;
@@ -23,10 +24,11 @@ pub(crate) async fn watch_apps(path: PathBuf, admin: Vec<String>) {
     let (mut seen, mut deployed, mut trouble) = (BTreeMap::new(), BTreeMap::new(), None);
     loop {
         let looked = async {
-            let apps = folder::read(&path)?;
+            let (apps, installed) = (folder::read(&path)?, last_install(&path));
+            let apps: BTreeMap<_, _> = apps.into_iter().map(|(app, code)| (app, (code, installed))).collect();
             // Some editors write a file in two steps.
             if std::mem::replace(&mut seen, apps.clone()) == apps {
-                deploy_changes(apps, &connect, &admin, &mut deployed).await?;
+                deploy_changes(folder::of(&path), apps, &connect, &admin, &mut deployed).await?;
             }
             let (lines, _) = lines.next().await?;
             show_lines(&lines, false)
@@ -40,13 +42,30 @@ pub(crate) async fn watch_apps(path: PathBuf, admin: Vec<String>) {
     }
 }
 
+/// An app's files, and when packages were installed last.
+type Sources = (AppCode, Option<SystemTime>);
+
+/// When a package manager last finished in the project around `path`: it may have brought what an app lacked.
+fn last_install(path: &Path) -> Option<SystemTime> {
+    let marks = [
+        "package.json",
+        "node_modules/.package-lock.json",
+        "node_modules/.modules.yaml",
+        "node_modules/.yarn-integrity",
+    ];
+    let path = path.canonicalize().ok()?;
+    let files = path.ancestors().flat_map(|folder| marks.map(|mark| folder.join(mark)));
+    files.filter_map(|file| file.metadata().and_then(|file| file.modified()).ok()).max()
+}
+
 /// Deploys the apps whose files are not as they were when they were deployed, or refused, last. Those without a file are not removed,
 /// as their rooms would not go on.
 async fn deploy_changes(
-    apps: BTreeMap<AppName, AppCode>,
+    folder: &Path,
+    apps: BTreeMap<AppName, Sources>,
     connect: &ConnectArgs,
     admin: &AdminArgs,
-    deployed: &mut BTreeMap<AppName, AppCode>,
+    deployed: &mut BTreeMap<AppName, Sources>,
 ) -> Result<()> {
     deployed.retain(|app, _| {
         let has_file = apps.contains_key(app);
@@ -57,16 +76,23 @@ async fn deploy_changes(
         }
         has_file
     });
-    for (app, code) in apps {
-        if deployed.get(&app) == Some(&code) {
+    for (app, sources) in apps {
+        if deployed.get(&app) == Some(&sources) {
             continue;
         }
-        let answer = put(connect, admin, &app, &code).await;
-        match answer.with_context(|| format!("{app} is not deployed yet"))? {
+        let not_yet = || format!("{app} is not deployed yet");
+        let answer = match Checker::start().prepare(folder, &app, sources.0.clone()).await? {
+            Ok(code) => put(connect, admin, &app, &code).await.with_context(not_yet)?,
+            Err(fault) => Err(fault),
+        };
+        match answer {
             Ok(done) => println!("{done}"),
-            Err(fault) => crate::cli::print::lines(&format!("{app} stays as it was: {}", harmless(&fault))),
+            Err(fault) => match reserve(connect, admin, &app).await.with_context(not_yet)? {
+                Some(note) => crate::cli::print::lines(&format!("{app} is not deployed: {}\n{note}", harmless(&fault))),
+                None => crate::cli::print::lines(&format!("{app} stays as it was: {}", harmless(&fault))),
+            },
         }
-        deployed.insert(app, code);
+        deployed.insert(app, sources);
     }
     Ok(())
 }
