@@ -1,3 +1,4 @@
+import { Account } from "./account.js";
 import { Connection } from "./connection.js";
 import { Delivery } from "./delivery.js";
 import { RoomkeeperError } from "./errors.js";
@@ -7,7 +8,7 @@ import { Queue } from "./queue.js";
 import { READER, RoomState } from "./room.js";
 import { Tabs } from "./tabs.js";
 import type { News } from "./tabs.js";
-import { backoff, pause } from "./time.js";
+import { backoff, pause, within } from "./time.js";
 import type { Client, ClientOptions, Json, Room, RoomOptions, Storage } from "./types.js";
 import { uuid } from "./uuid.js";
 import { Vault } from "./vault.js";
@@ -15,6 +16,8 @@ import type { Commands, Push } from "./wire.js";
 
 /** Time limit for the sending tab to discard a message of another tab. */
 const DISCARD_MS = 2_000;
+/** How long `close` and `wipe` wait for a token callback that is running, if they need to know the user. */
+const IDENTIFY_MS = 3_000;
 
 /** Connects to a cluster, and opens the data stored on this device. */
 export function createClient(options: ClientOptions = {}): Client {
@@ -26,6 +29,7 @@ class ClientState {
   readonly api: Client;
   readonly #rooms = new Map<string, RoomState<unknown>>();
   readonly #vault: Vault;
+  readonly #account: Account;
   readonly #tabs: Tabs;
   readonly #connection: Connection;
   readonly #queue: Queue;
@@ -34,6 +38,10 @@ class ClientState {
   #device: Promise<string> | undefined;
   /** Resolves when this tab, if it sends for all, knows what is on disk. */
   #leading = Promise.resolve();
+  /** The user whose data the rooms have, and the state of the account for which the queue was loaded. */
+  #shownFor: string | undefined;
+  #loadedFor: string;
+  #isEnded = false;
 
   constructor(private readonly options: ClientOptions) {
     const storage = options.storage ?? defaultStorage(options.profile ?? options.user ?? "default");
@@ -42,21 +50,31 @@ class ClientState {
       recovered: () => this.#recovered(),
       kept: () => [...this.#queue.entries(), ...[...this.#rooms.values()].map((room) => room.meta).filter(([, meta]) => meta)],
     });
+    this.#account = new Account(options, this.#vault, () => this.#userChanged());
+    this.#shownFor = this.#account.user;
+    this.#loadedFor = this.#account.id;
     this.#tabs = new Tabs(storage.sharedAs, {
       hear: (news) => this.#hear(news),
       lead: (isLeading) => {
         if (isLeading) this.#leading = this.#lead();
       },
+      isWaiting: () => this.#connection.isOnline && !this.#queue.isEmpty,
     });
     this.#connection = new Connection(options, {
       device: () => (this.#device ??= this.#loadDevice()),
+      // An answer that arrives after a wipe must not be stored.
+      token: (token) => this.#isEnded || this.#account.token(token),
+      noToken: (why) => this.#isEnded || this.#account.noToken(why),
+      greeted: (user, token) => this.#account.greeted(user, token),
+      renewed: () => this.#rooms.forEach((room) => room.renewed()),
+      // Ends the promises of `drained`.
+      failed: () => this.#queue.store.changed(),
       online: () => this.#online(),
       offline: () => this.#offline(),
       push: (push) => this.#push(push),
       beat: () => Object.fromEntries(this.#joined().map((room) => [room.name, room.seen])),
     });
-    this.#queue = new Queue(this.#vault, this.#tabs, {
-      user: () => this.#connection.user,
+    this.#queue = new Queue(this.#vault, this.#tabs, this.#account, {
       changed: (room) => this.#rooms.get(room)?.changed(),
       stored: (groups) =>
         groups.flatMap(([group, offset]) => {
@@ -66,7 +84,7 @@ class ClientState {
     });
     this.#delivery = new Delivery(this.#queue, this.#connection, {
       isLeading: () => this.#tabs.isLeading,
-      nudge: () => void this.#tabs.nudge(),
+      nudge: () => this.#tabs.nudge(),
       recover: (room) => this.#recover(room),
       answered: (answers) => this.#tabs.tell({ answers }),
       discardElsewhere: (id) => this.#discardElsewhere(id),
@@ -74,9 +92,11 @@ class ClientState {
     this.api = this.#makeApi();
     this.#listen(true);
     void this.#queue.loaded;
-    // Has the sending tab look for what closed tabs have left on disk since it began.
-    this.#tabs.tell({ ask: true });
+    this.#tabs.open(this.#account.writer);
     if (options.connect !== false) this.#connection.connect();
+    else if (options.token && this.#account.isAnonymous) this.#connection.identify();
+    // The callback is not running, so its next answer may be for another user.
+    else this.#account.noToken("unusable");
   }
 
   #makeApi(): Client {
@@ -88,15 +108,13 @@ class ClientState {
       deleteRoom: async (name) => {
         await this.#connection.request("delete", { room: name });
       },
-      connect: () => this.#connection.connect(),
+      connect: () => {
+        if (!this.#connection.isBusy) this.#account.asking();
+        this.#connection.connect();
+      },
       disconnect: () => this.#connection.disconnect(),
       close: () => this.#close(),
-      wipe: async () => {
-        this.#connection.disconnect("closed");
-        this.#queue.clear();
-        await this.#vault.wipe();
-        await this.#close();
-      },
+      wipe: () => this.#wipe(),
     };
   }
 
@@ -104,6 +122,7 @@ class ClientState {
     let room = this.#rooms.get(name) as RoomState<T> | undefined;
     if (!room) {
       room = new RoomState<T>(name, options, {
+        account: this.#account,
         connection: this.#connection,
         queue: this.#queue,
         delivery: this.#delivery,
@@ -142,11 +161,29 @@ class ClientState {
     }
   }
 
+  /** Shows and sends the data of the account's user, and of nobody else. */
+  #userChanged(): void {
+    if (this.#isEnded) return;
+    const { id, user, writer } = this.#account;
+    this.#tabs.open(writer);
+    this.#queue.review();
+    if (id !== this.#loadedFor) {
+      this.#loadedFor = id;
+      void this.#queue.reload().then(() => {
+        this.#delivery.resume();
+        this.#tabs.nudge();
+      });
+    }
+    if (user === this.#shownFor) return;
+    this.#shownFor = user;
+    for (const room of this.#rooms.values()) room.reset();
+  }
+
   #online(): void {
     this.#tabs.compete();
     // Unsent messages first, so that they do not move behind new messages of others.
     this.#delivery.resume();
-    if (!this.#queue.isEmpty) void this.#tabs.nudge();
+    this.#tabs.nudge();
     for (const room of this.#rooms.values()) room.online();
   }
 
@@ -168,7 +205,9 @@ class ClientState {
   }
 
   #hear(news: News): void {
+    if (news.wiped) return this.#wipedElsewhere();
     this.#queue.hear(news);
+    if (news.groups) this.#tabs.nudge();
     if (news.ask && this.#tabs.isLeading) this.#leading = this.#lead();
     const rooms = new Set(news.groups?.map(({ room }) => room));
     // Behind what is older on disk.
@@ -213,9 +252,10 @@ class ClientState {
   }
 
   async #loadDevice(): Promise<string> {
+    await this.#account.read();
     if (this.options.device !== undefined) return this.options.device;
     const [entry] = (await this.#vault.read("device", "device\0")) ?? [];
-    if (entry) return String(entry[1]);
+    if (entry?.[1]) return String(entry[1]);
     const name = uuid();
     await this.#vault.write([["device", name]]);
     return name;
@@ -235,18 +275,52 @@ class ClientState {
     else this.#connection.wake();
   };
 
+  async #wipe(): Promise<void> {
+    this.#connection.disconnect("closed");
+    // Also waits until the device's name is written.
+    await Promise.allSettled([this.#account.read(), this.#device]);
+    if (this.#account.isAnonymous) await within(this.#connection.identified, IDENTIFY_MS);
+    this.#account.leave();
+    this.#isEnded = true;
+    await this.#queue.loaded;
+    this.#tabs.tell({ wiped: true });
+    await this.#queue.clear();
+    await this.#vault.rewrite((all) => this.#account.wiped(all));
+    await this.#close();
+  }
+
+  /** Another tab has deleted the user's data. This one must not show it, or write it again. */
+  #wipedElsewhere(): void {
+    if (this.options.token && !this.#connection.isClosed) {
+      this.#account.leave();
+      this.#connection.signOut(RoomkeeperError.signedOut("the user has signed out in another tab"));
+    }
+    void this.#queue.clear();
+    void this.#vault
+      .rewrite((all) => this.#account.cached(all).map((key) => [key, undefined]))
+      .then(() => this.#rooms.forEach((room) => room.reset()));
+  }
+
   async #close(): Promise<void> {
     this.#listen(false);
     this.#connection.disconnect("closed");
     for (const room of this.#rooms.values()) room.close();
     // Ends promises that wait for messages to be stored.
     this.#queue.store.changed();
+    // Messages without an author are not sent by the next client.
+    if (this.#account.isAnonymous && !this.#queue.isEmpty) await within(this.#connection.identified, IDENTIFY_MS);
     await this.#delivery.saved;
+    this.#isEnded = true;
     this.#tabs.close();
     await this.#vault.close();
   }
 }
 
 function defaultStorage(profile: string): Storage {
-  return globalThis.indexedDB === undefined ? memoryStorage() : indexedDbStorage(`roomkeeper-${profile}`);
+  try {
+    if (globalThis.indexedDB === undefined) return memoryStorage();
+  } catch {
+    // Where site data is blocked, some browsers throw here. The storage throws the same error, which the outbox reports.
+  }
+  return indexedDbStorage(`roomkeeper-${profile}`);
 }

@@ -1,6 +1,9 @@
 /** Keeps one session socket open: reconnects, heartbeats and token renewal. */
+import type { NoToken } from "./account.js";
 import { RoomkeeperError } from "./errors.js";
 import { Store } from "./store.js";
+import { background } from "./time.js";
+import { claimOf, parseToken } from "./token.js";
 import type { ClientOptions, ConnectionSnapshot } from "./types.js";
 import { ServerError } from "./wire.js";
 import type { Commands, Frame, HelloOk, Push } from "./wire.js";
@@ -8,6 +11,10 @@ import type { Commands, Frame, HelloOk, Push } from "./wire.js";
 const SUBPROTOCOL = "roomkeeper.v1.json";
 /** Time limit for the handshake and the reply to `hello`. */
 const OPEN_MS = 10_000;
+/** The token callback is called again if it has not answered within this time. A late answer still counts. */
+const TOKEN_MS = 10_000;
+/** Pauses after refusals of the token. The first token may just have expired. One more refusal signs the user out. */
+const REFUSED_MS = [0, 1_000, 4_000];
 /** Heartbeat timeout after the device woke up or its network changed. */
 const PROBE_MS = 2_000;
 /** Heartbeat timeout otherwise. */
@@ -16,8 +23,12 @@ const SILENCE_MS = 8_000;
 const SLOWEST = 8;
 /** Bytes that the system takes from a socket before they are sent. */
 const SYSTEM_BYTES = 256 * 1024;
+/** This close code ends by itself, when other connections of the user close or time out. */
+const TOO_MANY_SOCKETS = 4504;
 const RETRY_MS_MIN = 300;
 const RETRY_MS_MAX = 20_000;
+/** Shortest time between two attempts to renew a token. */
+const RENEW_MS_MIN = 1_000;
 /** The retry delay starts over after a connection that lasted this long. */
 const STABLE_MS = 5_000;
 /** Longest delay that `setTimeout` supports. */
@@ -25,7 +36,16 @@ const TIMER_MS_MAX = 2 ** 31 - 1;
 
 /** Callbacks into the client. */
 export interface Host {
+  /** Resolves when the storage has been read. */
   device: () => Promise<string>;
+  token: (token: string) => void;
+  noToken: (why: NoToken) => void;
+  /** The node has named the user. `online` follows. */
+  greeted: (user: string, token: string | undefined) => void;
+  /** The node has accepted a fresh token. */
+  renewed: () => void;
+  /** The status is `failed`. */
+  failed: () => void;
   /** `hello` was answered: commands can be sent. */
   online: () => void;
   /** The connection was lost. Pending commands have been rejected; their results are unknown. */
@@ -46,6 +66,8 @@ interface Waiting {
 interface Link {
   readonly socket: WebSocket;
   readonly waiting: Map<number, Waiting>;
+  /** The result of the token callback. */
+  readonly token: string | RoomkeeperError | undefined;
   /** When `hello` was answered. */
   greetedAt?: number;
   /** The last error that concerns the connection itself; it explains the close code. */
@@ -58,15 +80,23 @@ interface Link {
 
 export class Connection {
   #snapshot: ConnectionSnapshot = { status: "offline" };
-  readonly state = new Store(() => this.#snapshot);
+  #isObserved = false;
+  readonly state = new Store(
+    () => this.#snapshot,
+    (used) => (this.#isObserved = used),
+  );
   limits = { max_frame: 1_048_576, max_message: 65_536, max_batch: 1_000 };
   /** The configured addresses, then those of other nodes that the cluster has named. */
   readonly #urls: string[];
   #hasLearned = false;
   #urlAt = 0;
   #link: Link | undefined;
-  /** Number of the current attempt; callbacks of earlier ones are ignored. */
+  /** Changes when the answers of the token callback that are still due become outdated. */
   #attempt = 0;
+  /** False until `connect`, and after `disconnect`. */
+  #isWanted = false;
+  /** Resolves when the last call of the token callback has been handled. */
+  identified: Promise<void> | undefined;
   #failures = 0;
   #tokensRefused = 0;
   #nextId = 1;
@@ -95,35 +125,51 @@ export class Connection {
     return this.#snapshot.status === "closed";
   }
 
-  /** The user, as far as known without a connection. */
-  get user(): string | undefined {
-    return this.#snapshot.user ?? this.options.user;
-  }
-
   /** The server's time, in milliseconds since the Unix epoch. This device's clock may be wrong by days. */
   now(): number {
     return Date.now() - this.#aheadMs;
   }
 
+  /** Whether `connect` would do nothing. */
+  get isBusy(): boolean {
+    return ["closed", "online", "connecting"].includes(this.#snapshot.status);
+  }
+
   /** Connects now instead of waiting for the next attempt. */
   connect(): void {
-    const { status } = this.#snapshot;
-    if (status === "closed" || status === "online" || status === "connecting") return;
+    if (this.isBusy) return;
+    this.#attempt++;
     this.#tokensRefused = 0;
-    void this.#open();
+    this.#isWanted = true;
+    this.#show({ status: "connecting" });
+    this.#drop("the client connects again");
+    this.#open();
+  }
+
+  /** Asks the token callback who the user is, without connecting. */
+  identify(): void {
+    this.identified = this.#ask();
   }
 
   /** Goes offline until `connect`; with `closed`, permanently. */
   disconnect(status: "offline" | "closed" = "offline"): void {
+    this.#isWanted = false;
+    this.#stopTimers();
+    if (!this.isClosed) this.#show({ status });
+    this.#drop("the client was disconnected");
+  }
+
+  /** Stops until `connect`. */
+  signOut(error: RoomkeeperError): void {
     this.#attempt++;
     this.#stopTimers();
-    this.#show({ status });
-    this.#drop("the client was disconnected");
+    this.#stop("signed-out", error);
+    this.#drop(error.message);
   }
 
   /** Checks the connection after an event that often breaks it, or reconnects without delay. */
   wake(): void {
-    if (this.#snapshot.retryAt !== undefined) this.connect();
+    if (this.#snapshot.retryAt !== undefined) this.#open();
     else if (this.isOnline) this.#beat(PROBE_MS);
   }
 
@@ -147,38 +193,70 @@ export class Connection {
         resolve(ok);
       };
       link.waiting.set(id, { size: text.length, resolve: settle, reject });
-      link.socket.send(text);
+      try {
+        link.socket.send(text);
+      } catch (error) {
+        this.#lose(link, 1006, `the socket cannot send: ${describe(error)}`);
+      }
     });
   }
 
-  async #open(): Promise<void> {
-    const attempt = ++this.#attempt;
-    const isOver = () => attempt !== this.#attempt;
+  #open(): void {
     this.#stopTimers();
-    this.#show({ status: "connecting" });
-    let token: string | undefined;
-    let device: string;
-    try {
-      device = await this.host.device();
-      token = await this.options.token?.();
-    } catch (error) {
-      if (!isOver()) this.#failToken(error);
-      return;
+    if (!this.#isSignedOut) this.#show({ status: "connecting" });
+    this.#retryTimer = setTimeout(() => {
+      if (!this.#isSignedOut) this.host.noToken("unusable");
+      this.#retry(new RoomkeeperError("client_token", `the token callback has not answered within ${TOKEN_MS / 1_000} s`, true));
+    }, TOKEN_MS);
+    this.identify();
+  }
+
+  /** A refused token is tried again in this state, which only a successful `hello` ends. */
+  get #isSignedOut(): boolean {
+    return this.#snapshot.status === "signed-out";
+  }
+
+  /** Calls the token callback and connects. Of several calls that are running, the first to answer counts. */
+  async #ask(): Promise<void> {
+    const attempt = this.#attempt;
+    // The callback may use the client, which `createClient` has not returned yet.
+    const asked = Promise.resolve().then(async () => this.options.token && parseToken(await this.options.token()));
+    const [device, token] = await Promise.allSettled([this.host.device(), asked]);
+    if (attempt !== this.#attempt) return;
+    this.#attempt++;
+    this.#stopTimers();
+    if (token.status === "rejected") return this.#failToken(token.reason);
+    if (!this.#isSignedOut && token.value !== undefined) {
+      if (typeof token.value === "string") this.host.token(token.value);
+      else this.host.noToken("unusable");
     }
-    if (isOver()) return;
+    if (!this.#isWanted) return;
+    if (device.status === "fulfilled") return this.#dial(device.value, token.value);
+    const cause: unknown = device.reason;
+    this.#stop("failed", new RoomkeeperError("client_protocol", `ids need crypto.getRandomValues: ${describe(cause)}`, false, { cause }));
+  }
+
+  #dial(device: string, answer: Link["token"]): void {
+    // Without a token the client still tries: a cluster for development needs none.
+    const token = typeof answer === "string" ? answer : undefined;
+    if (!this.#isSignedOut) this.#show({ status: "connecting" });
     const url = this.#urls[this.#urlAt % this.#urls.length]!;
     const Socket = this.options.WebSocket ?? globalThis.WebSocket;
     if (!Socket) {
-      return this.#stop("failed", new RoomkeeperError("client_protocol", "there is no WebSocket here: pass one in the client's options", false));
+      const message = 'there is no WebSocket here: install the package "ws" and pass its class, as in createClient({ WebSocket })';
+      return this.#stop("failed", new RoomkeeperError("client_protocol", message, false));
     }
     let socket: WebSocket;
     try {
       socket = new Socket(`${url.replace(/^http/, "ws")}/v1/ws`, [SUBPROTOCOL]) as WebSocket;
     } catch (cause) {
       // For example an http address on an https page.
-      return this.#stop("failed", new RoomkeeperError("client_protocol", `${url}: ${String(cause)}`, false, { cause }));
+      const isLasting = this.#urls.length === 1 && /^(Security|Syntax|Type)Error/.test(describe(cause));
+      const error = new RoomkeeperError("client_protocol", `${url}: ${describe(cause)}`, !isLasting, { cause });
+      this.#urlAt++;
+      return isLasting ? this.#stop("failed", error) : this.#retry(error);
     }
-    const link: Link = { socket, waiting: new Map(), unsent: 0 };
+    const link: Link = { socket, waiting: new Map(), token: answer, unsent: 0 };
     this.#link = link;
     this.#retryTimer = setTimeout(() => this.#lose(link, 1006, `${url} does not answer`), OPEN_MS);
     socket.onopen = () => {
@@ -186,22 +264,23 @@ export class Connection {
       const hello = { client: "roomkeeper-ts 0.1.0", device, ...(token && { token }), ...(user && { user }) };
       this.#send(link, "hello", hello).then(
         (ok) => {
-          this.#greeted(link, url, ok);
+          this.#greeted(link, url, ok, token);
           void this.#learn(url, token);
         },
         (error: RoomkeeperError) => {
           link.lastError = error;
-          // For `unauthorized` the server closes the socket with the right code itself.
-          if (!error.retry && error.code !== "unauthorized") this.#lose(link, 4502, error.message);
+          if (!error.retry) this.#lose(link, error.code === "unauthorized" ? 4500 : 4502, error.message);
         },
       );
     };
     socket.onmessage = ({ data }) => this.#receive(link, data);
-    socket.onerror = () => {};
-    socket.onclose = ({ code, reason }) => this.#lose(link, code, reason);
+    const lost = () => (link.greetedAt === undefined ? `cannot connect to ${url}` : `the connection to ${url} was lost`);
+    // Only Node.js tells the cause, and some of its versions send no `close` after it.
+    socket.onerror = (event) => this.#lose(link, 1006, [lost(), (event as ErrorEvent | undefined)?.message].filter(Boolean).join(": "));
+    socket.onclose = ({ code, reason }) => this.#lose(link, code, reason || lost());
   }
 
-  #greeted(link: Link, url: string, hello: HelloOk): void {
+  #greeted(link: Link, url: string, hello: HelloOk, token: string | undefined): void {
     if (link !== this.#link) return;
     clearTimeout(this.#retryTimer);
     link.greetedAt = Date.now();
@@ -210,6 +289,7 @@ export class Connection {
     this.#tokensRefused = 0;
     this.#renewBefore(hello.expires);
     this.#scheduleBeat(hello.heartbeat_ms);
+    this.host.greeted(hello.user, token);
     this.#show({ status: "online", user: hello.user, node: hello.node, url, clockAheadMs: this.#aheadMs });
     this.host.online();
   }
@@ -235,7 +315,13 @@ export class Connection {
     if (link !== this.#link) return;
     clearTimeout(this.#answerTimer);
     delete link.answerDue;
-    const frame = JSON.parse(String(data)) as Frame;
+    let frame: Frame;
+    try {
+      frame = { ...JSON.parse(String(data)) } as Frame;
+    } catch {
+      link.lastError = new RoomkeeperError("client_protocol", "the server sent a frame that is not JSON: check the address", true);
+      return this.#lose(link, 1006, link.lastError.message);
+    }
     if (frame.id === undefined) return this.host.push(frame);
     const error = frame.error && new ServerError(frame.error);
     if (frame.id === 0 && error) link.lastError = error;
@@ -249,40 +335,57 @@ export class Connection {
   #lose(link: Link, code: number, reason: string): void {
     if (link !== this.#link) return;
     const wasStable = link.greetedAt !== undefined && Date.now() - link.greetedAt > STABLE_MS;
-    const error = link.lastError ?? offline(reason || "the connection was lost");
+    const error = link.lastError ?? offline(reason);
     this.#attempt++;
     this.#stopTimers();
     if (code === 4500) {
-      // The token may just have expired: ask for a new one once.
-      if (this.options.token && this.#tokensRefused++ === 0) this.#retry(error, 0);
-      else this.#stop("signed-out", error);
-    } else if (code > 4500 && code < 4600) {
+      this.#refused(link, error);
+    } else if (code > 4500 && code < 4600 && code !== TOO_MANY_SOCKETS) {
       const says = code === 4502 && !link.lastError ? new RoomkeeperError("client_protocol", reason, false) : error;
       this.#stop("failed", says);
     } else {
       if (wasStable) this.#failures = 0;
       this.#urlAt++;
-      this.#retry(error, RETRY_MS_MIN * 2 ** this.#failures++);
+      this.#retry(error);
     }
     this.#drop(error.message);
   }
 
+  /** The node did not accept the token, or its lack. */
+  #refused(link: Link, error: RoomkeeperError): void {
+    const why = error.code === "client_offline" ? new RoomkeeperError("unauthorized", error.message, false) : error;
+    if (link.token === undefined) return this.#stop("signed-out", why);
+    if (typeof link.token !== "string") return this.#retry(link.token);
+    const delay = REFUSED_MS[this.#tokensRefused++];
+    if (delay === undefined) this.#stop("signed-out", why);
+    this.#retry(why, delay);
+  }
+
   #failToken(error: unknown): void {
-    if (error instanceof RoomkeeperError && !error.retry) return this.#stop("signed-out", error);
-    const why = new RoomkeeperError("client_token", `the token callback failed: ${String(error)}`, true, { cause: error });
-    this.#retry(why, RETRY_MS_MIN * 2 ** this.#failures++);
+    if (error instanceof RoomkeeperError && !error.retry) return this.#isWanted ? this.signOut(error) : this.host.noToken("signed-out");
+    if (!this.#isSignedOut) this.host.noToken("threw");
+    if (this.#isWanted) this.#retry(new RoomkeeperError("client_token", `the token callback failed: ${describe(error)}`, true, { cause: error }));
   }
 
   #stop(status: "signed-out" | "failed", error: RoomkeeperError): void {
+    if (this.#snapshot.status === status && this.#snapshot.error?.message === error.message) return;
+    // A script would otherwise hang or exit without a word.
+    if (!this.#isObserved) console.error(`Roomkeeper: the connection is ${status}: ${error.message}`);
     this.#show({ status, error });
+    if (status === "failed") this.host.failed();
+    else this.host.noToken("signed-out");
   }
 
-  /** Schedules the next attempt with full jitter, so that the clients of a failed node do not reconnect all at once. */
-  #retry(error: RoomkeeperError, withinMs: number): void {
-    const delay = Math.random() * Math.min(withinMs, RETRY_MS_MAX);
+  /** Schedules the next attempt, by default with full jitter, so that the clients of a failed node do not reconnect all at once. */
+  #retry(error: RoomkeeperError, delay = Math.random() * Math.min(RETRY_MS_MIN * 2 ** this.#failures++, RETRY_MS_MAX)): void {
+    if (this.#isSignedOut) {
+      // The refusal may end, for example when the node gets a new key or the backend's clock is corrected.
+      this.#retryTimer = background(() => this.#open(), RETRY_MS_MAX / 4 + delay);
+      return;
+    }
     const status = globalThis.navigator?.onLine === false ? "offline" : "waiting";
     this.#show({ status, error, retryAt: Date.now() + delay });
-    this.#retryTimer = setTimeout(() => void this.#open(), delay);
+    this.#retryTimer = setTimeout(() => this.#open(), delay);
   }
 
   /** Closes the socket and rejects its pending commands. */
@@ -333,18 +436,29 @@ export class Connection {
     if (expires === undefined || !this.options.token) return;
     const left = expires - this.now();
     const wait = left - Math.min(left * 0.2, 30_000);
-    this.#tokenTimer = setTimeout(() => void this.#renew(), Math.min(Math.max(wait, 0), TIMER_MS_MAX));
+    this.#tokenTimer = setTimeout(() => void this.#renew(expires), Math.min(Math.max(wait, 0), TIMER_MS_MAX));
   }
 
-  async #renew(): Promise<void> {
-    const link = this.#link;
+  async #renew(expires: number): Promise<void> {
+    const link = this.#link!;
+    // In case this attempt fails or hangs. When the token expires, the server closes the connection, and the next attempt reports the error.
+    this.#tokenTimer = setTimeout(() => void this.#renew(expires), Math.max((expires - this.now()) / 2, RENEW_MS_MIN));
+    const reconnect = () => this.#lose(link, 1006, "another user has signed in");
     try {
-      const token = await this.options.token?.();
-      if (!link || link !== this.#link || token === undefined) return;
+      const token = parseToken(await this.options.token!());
+      if (link !== this.#link || typeof token !== "string") return;
+      // A socket that has not been used yet would change its user, and send this user's messages in the other's name.
+      if (typeof link.token !== "string" || claimOf(token)?.login !== claimOf(link.token)?.login) return reconnect();
       const hello = await this.#send(link, "hello", { token, client: "roomkeeper-ts 0.1.0" });
+      if (link !== this.#link) return;
+      if (hello.user !== this.#snapshot.user) return reconnect();
+      // The callback returned a token from its cache.
+      if (hello.expires === expires) return;
+      clearTimeout(this.#tokenTimer);
       this.#renewBefore(hello.expires);
-    } catch {
-      // The server closes the connection when the token expires. The next attempt asks again and reports the error.
+      this.host.renewed();
+    } catch (error) {
+      if (link === this.#link && error instanceof RoomkeeperError && error.code === "client_token" && !error.retry) this.signOut(error);
     }
   }
 
@@ -359,6 +473,15 @@ export class Connection {
     clearTimeout(this.#beatTimer);
     clearTimeout(this.#tokenTimer);
     clearTimeout(this.#answerTimer);
+  }
+}
+
+/** Callbacks can throw anything, including objects that cannot be converted to a string. */
+function describe(error: unknown): string {
+  try {
+    return String(error);
+  } catch {
+    return "an unknown error";
   }
 }
 

@@ -2,8 +2,9 @@
 import { closed } from "./connection.js";
 import type { Connection } from "./connection.js";
 import { RoomkeeperError } from "./errors.js";
+import type { Group } from "./group.js";
 import { errorOf } from "./queue.js";
-import type { Group, Queue } from "./queue.js";
+import type { Queue } from "./queue.js";
 import { backoff, pause } from "./time.js";
 import type { Json, Outbox } from "./types.js";
 import { isUnknown, ServerError } from "./wire.js";
@@ -73,12 +74,12 @@ export class Delivery {
   async answer(id: string): Promise<Json> {
     const told = new Promise<Json | undefined>((resolve) => this.#asked.set(id, resolve));
     try {
-      const { room, messages } = await this.#stored(id);
+      const group = await this.#stored(id);
       // The room may deliver the message before the publish is answered.
       const late = setTimeout(() => this.hear([[id, undefined]]), ANSWER_MS);
       const answer = await told;
       clearTimeout(late);
-      return answer === undefined ? await this.#askAgain(room, messages) : answer;
+      return answer === undefined ? await this.#askAgain(group) : answer;
     } finally {
       this.#asked.delete(id);
     }
@@ -90,8 +91,9 @@ export class Delivery {
   }
 
   /** The reply was lost. The room knows the message, so publishing it again only returns the answer. */
-  async #askAgain(room: string, messages: Group["messages"]): Promise<Json> {
+  async #askAgain({ room, messages, user }: Group): Promise<Json> {
     for (let tries = 0; ; tries++) {
+      if (user !== this.queue.user) throw otherUser();
       try {
         // No room expects offset 2^53 - 1, so a new room of that name does not store it.
         const { answers } = await this.connection.request("publish", { room, messages: [...messages], expect: Number.MAX_SAFE_INTEGER });
@@ -115,6 +117,7 @@ export class Delivery {
         stop();
         if (this.connection.isClosed) reject(closed());
         else if (group?.ended) reject(errorOf(group.ended));
+        else if (last.user !== this.queue.user) reject(otherUser());
         // Only a group that was never tried can be discarded.
         else if (last.tried === undefined) reject(new RoomkeeperError("client_closed", "the message was discarded", false));
         else resolve(last);
@@ -162,11 +165,13 @@ export class Delivery {
 
   async #drained(): Promise<void> {
     await this.queue.loaded;
-    return new Promise((resolve) => {
+    return new Promise((resolve, reject) => {
       const look = () => {
-        if (!this.queue.isEmpty) return;
+        const { status, error = closed() } = this.connection.state.getSnapshot();
+        if (this.queue.isDrained) resolve();
+        else if (status === "failed" || status === "closed") reject(error);
+        else return;
         stop();
-        resolve();
       };
       const stop = this.queue.store.subscribe(look);
       look();
@@ -182,7 +187,7 @@ export class Delivery {
     // Their place is behind what is there.
     await this.queue.loaded;
     // As they are now: an attempt may have begun since.
-    const groups = new Set(this.#unsaved.map((group) => this.queue.get(group.id) ?? group));
+    const groups = new Set(this.#unsaved.flatMap((group) => this.queue.get(group.id) ?? []));
     this.#unsaved = [];
     const rooms = [...new Set([...groups].map((group) => group.room))];
     const isNext = (room: string) => !this.#busy.has(room) && this.queue.waiting(room).every((group) => groups.has(group));
@@ -190,7 +195,7 @@ export class Delivery {
     const tried = this.connection.now();
     await this.queue.save([...groups].map((group) => (ready.has(group.room) ? { ...group, tried } : group)));
     for (const room of rooms) this.pump(room);
-    if (this.connection.isOnline && !this.host.isLeading()) this.host.nudge();
+    this.host.nudge();
   }
 
   async #drain(room: string): Promise<void> {
@@ -232,14 +237,11 @@ export class Delivery {
   /** Publishes groups, and repeats that until the result is known or the connection is lost. */
   async #publish(room: string, groups: readonly Group[]): Promise<void> {
     const [life, user] = [known("life", groups), known("user", groups)];
-    const current = this.connection.state.getSnapshot().user;
-    if (user !== undefined && user !== current) {
-      const message = `it was written by ${user}, and ${current} is signed in`;
-      return this.#end(groups, "refused", new RoomkeeperError("forbidden", message, false));
-    }
     const messages = groups.flatMap((group) => group.messages);
     const delivered = this.#delivered(groups);
     for (let tries = 0; this.connection.isOnline; tries++) {
+      // Before each attempt: another user may have connected since the last one. Then the groups have left the queue, and wait on disk.
+      if (user !== this.connection.state.getSnapshot().user) return this.#end(groups, "refused", otherUser());
       try {
         const fields = { room, messages, ...(life !== undefined && { life }) };
         const reply = this.connection.request("publish", fields, ({ answers = [] }) => this.#answered(groups, answers));
@@ -319,6 +321,10 @@ export class Delivery {
   async #end(groups: readonly Group[], state: "refused" | "uncertain", { code, message, retry, items }: RoomkeeperError): Promise<void> {
     await this.queue.save(groups.map((group) => ({ ...group, ended: { state, code, message, retry, items } })));
   }
+}
+
+function otherUser(): RoomkeeperError {
+  return new RoomkeeperError("forbidden", "another user is signed in than the one who wrote the message", false);
 }
 
 /** The user who wrote these groups, or the life of their room. One that was written offline may not know it. */

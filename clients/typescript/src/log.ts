@@ -6,12 +6,14 @@ import type { Item as WireItem } from "./wire.js";
 const CELLS_MAX = 10_000;
 
 /** A message as stored on this device. `acked`: an own one that the server has, but has not delivered yet. Its time is this device's. */
-export type Stored = Pick<WireItem, "offset" | "id" | "from" | "time" | "data" | "data_b64"> & { readonly acked?: true };
+export type Stored = Pick<WireItem, "offset" | "id" | "from" | "time" | "data" | "data_b64" | "kind"> & { readonly acked?: true };
 
 /** An offset and its item; `undefined` for item kinds that this client does not know. */
 interface Cell<T> {
   readonly offset: number;
   readonly item: Item<T> | undefined;
+  /** Whether it counts as unread until the read position has passed it. */
+  readonly isOthers?: boolean;
 }
 
 export class Log<T> {
@@ -33,11 +35,9 @@ export class Log<T> {
     return this.#cells.at(-1)?.offset;
   }
 
-  /** When the server stored the message at this offset; `undefined` if it is not in memory. */
-  timeOf(offset: number): number | undefined {
-    if (offset > (this.last ?? 0)) return undefined;
-    const item = this.#cells.find((cell) => cell.offset === offset)?.item;
-    return item?.kind === "message" ? item.time : undefined;
+  /** The item at this offset; `undefined` if it is not in memory. */
+  at(offset: number): Item<T> | undefined {
+    return offset > (this.last ?? 0) ? undefined : this.#cells.find((cell) => cell.offset === offset)?.item;
   }
 
   /** The offset after which to join: the last one, or the one before the newest gap if that is at most `missingMax` back. */
@@ -80,8 +80,7 @@ export class Log<T> {
   othersAfter(offset: number): number {
     let count = 0;
     for (let at = this.#cells.length - 1; at >= 0 && this.#cells[at]!.offset > offset; at--) {
-      const item = this.#cells[at]!.item;
-      if (item?.kind === "message" && !item.own) count++;
+      if (this.#cells[at]!.isOthers) count++;
     }
     const start = this.start;
     return start === undefined ? 0 : count + Math.max(0, start - 1 - Math.max(offset, this.first - 1));
@@ -99,23 +98,31 @@ export class Log<T> {
         if (gone >= next) items.push(gap("trimmed", next, gone));
         if (offset > Math.max(next, gone + 1)) items.push(gap("not-loaded", Math.max(next, gone + 1), offset - 1));
       }
-      if (item) items.push(item);
+      const before = items.at(-1);
+      if (isPrivate(item) && isPrivate(before) && before.last === offset - 1) items[items.length - 1] = { ...before, last: offset };
+      else if (item) items.push(item);
       next = offset + 1;
     }
     if (from === undefined && this.start === undefined && this.first > 1) items.push(gap("trimmed", 1, this.first - 1));
     return items;
   }
 
-  #cell({ offset, id, from, time, data, data_b64 }: Stored): Cell<T> {
+  #cell({ offset, id, from, time, data, data_b64, kind }: Stored): Cell<T> {
     if (data_b64 !== undefined) return { offset, item: gap("unreadable", offset, offset) };
-    if (data === undefined) return { offset, item: undefined };
+    const own = this.isOwn(from);
+    if (data === undefined && kind !== undefined) return { offset, item: undefined };
+    if (data === undefined) return { offset, item: { ...gap("unreadable", offset, offset), private: true }, isOthers: !own };
     try {
-      const message: Message<T> = { kind: "message", id, state: "stored", data: this.parse(data), from, own: this.isOwn(from), time, offset };
-      return { offset, item: message };
+      const message: Message<T> = { kind: "message", id, state: "stored", data: this.parse(data), from, own, time, offset };
+      return { offset, item: message, isOthers: !own };
     } catch {
       return { offset, item: gap("unreadable", offset, offset) };
     }
   }
+}
+
+function isPrivate<T>(item: Item<T> | undefined): item is Gap {
+  return item?.kind === "gap" && item.private === true;
 }
 
 function gap(reason: Gap["reason"], first: number, last: number): Gap {

@@ -1,48 +1,15 @@
 /**
- * The unsent messages: on disk, in memory, and synchronized between tabs. docs/sdk.md specifies their life cycle.
+ * The user's unsent messages: on disk, in memory, and synchronized between tabs. docs/sdk.md specifies their life cycle.
  */
+import type { Account } from "./account.js";
 import { RoomkeeperError } from "./errors.js";
-import type { ErrorCode, RefusedItem } from "./errors.js";
+import { isGroup, OUTBOX } from "./group.js";
+import type { Ended, Group } from "./group.js";
 import { Store } from "./store.js";
 import type { Tabs } from "./tabs.js";
 import type { Entry, Json, OutboxSnapshot, UnsentMessage } from "./types.js";
 import { follow, uuid } from "./uuid.js";
 import type { Vault } from "./vault.js";
-
-const PREFIX = "o/";
-
-/** The messages of one `send` or `sendAll`. The server stores all of them or none. */
-export interface Group {
-  /** Id of the first message. */
-  readonly id: string;
-  /** Groups are sent in the order of this; of `id` if it is missing. */
-  readonly order?: string;
-  readonly room: string;
-  readonly messages: readonly { readonly id: string; readonly data: Json }[];
-  /** The user who wrote it, if known. */
-  readonly user?: string;
-  /** The life of the room at that time, if known. */
-  readonly life?: string;
-  /** Time of writing, by this device's clock. */
-  readonly written: number;
-  /**
-   * The server's time at the first attempt; missing if there was none. Groups with the same value were published together,
-   * and are published together again.
-   */
-  readonly tried?: number;
-  /** Stored with the group before it or not at all, if neither was tried before. */
-  readonly together?: boolean;
-  /** Why the client stopped sending it. */
-  readonly ended?: Ended;
-}
-
-interface Ended {
-  readonly state: "refused" | "uncertain";
-  readonly code: ErrorCode;
-  readonly message: string;
-  readonly retry: boolean;
-  readonly items?: readonly RefusedItem[];
-}
 
 /** A stored group and the offset of its first message. */
 export type Stored = readonly [group: Group, offset: number];
@@ -57,7 +24,6 @@ export interface QueueNews {
 }
 
 export interface QueueHost {
-  user: () => string | undefined;
   changed: (room: string) => void;
   /** The groups were stored and leave the queue. Returns entries to write in the same transaction. */
   stored: (groups: readonly Stored[]) => readonly Entry[];
@@ -80,6 +46,8 @@ export class Queue {
   /** Groups that were added before those on disk were known. */
   readonly #early = new Set<string>();
   #isRead = false;
+  /** Whether the disk has waiting groups that were not admitted. */
+  #hasHidden = false;
   #loaded: Promise<void> | undefined;
   /** Whether groups can be sent: those on disk are known, or the disk does not answer. */
   isLoaded = false;
@@ -88,24 +56,26 @@ export class Queue {
   constructor(
     private readonly vault: Vault,
     private readonly tabs: Tabs,
+    private readonly account: Account,
     private readonly host: QueueHost,
   ) {
     this.store = new Store(() => this.#snapshot());
   }
 
-  /** Resolves when the groups that earlier pages or processes left have been loaded once. */
+  /** Resolves when the groups that earlier pages or processes left have been loaded once for this user. */
   get loaded(): Promise<void> {
     return (this.#loaded ??= this.load());
   }
 
   /** Loads the groups on disk that are not in memory. */
   async load(): Promise<void> {
-    const entries = await this.vault.list(PREFIX);
-    for (const entry of entries ?? []) {
+    const entries = (await this.account.read()) ? await this.vault.list(OUTBOX) : undefined;
+    this.#hasHidden = false;
+    for (const entry of entries ?? this.vault.unsaved(OUTBOX)) {
       const [, value] = entry;
       if (!isGroup(value)) await this.vault.setAside(entry);
       // The copy in memory is newer.
-      else if (!this.#groups.has(value.id)) this.#put(value);
+      else if (!this.#groups.has(value.id)) this.#admit(value);
     }
     if (entries && !this.#isRead) {
       this.#isRead = true;
@@ -113,11 +83,37 @@ export class Queue {
       this.#early.clear();
     }
     this.isLoaded = true;
+    this.store.changed();
+  }
+
+  /** The user may have changed: drops the groups of others from memory. They stay on disk. */
+  review(): void {
+    const changed: Group[] = [];
+    for (const group of [...this.#groups.values()]) {
+      const own = this.account.review(group);
+      if (own) {
+        if (own.user !== group.user || own.login !== group.login || `${own.candidates}` !== `${group.candidates}`) changed.push(own);
+        continue;
+      }
+      this.#drop(group.id);
+      // It may not have been written yet.
+      if (!group.ended) void this.vault.write([[OUTBOX + group.id, group]]);
+    }
+    for (const group of changed) this.#put(group);
+    // The others are written as soon as their place is known.
+    const placed = changed.filter((group) => this.isLoaded || !this.#early.has(group.id));
+    if (placed.length > 0) void this.save(placed);
+  }
+
+  /** Loads the groups of a new user. Nothing is sent until then. */
+  reload(): Promise<void> {
+    this.isLoaded = false;
+    return (this.#loaded = this.load());
   }
 
   /** The groups that have to be on disk, as entries. */
   entries(): readonly Entry[] {
-    return [...this.#groups.values()].map((group) => [PREFIX + group.id, group]);
+    return [...this.#groups.values()].map((group) => [OUTBOX + group.id, group]);
   }
 
   /** Names of the rooms with unsent messages. */
@@ -132,6 +128,16 @@ export class Queue {
 
   get isEmpty(): boolean {
     return [...this.#groups.values()].every((group) => group.ended);
+  }
+
+  /** Whether nothing waits, including groups on disk that may turn out to be this user's. */
+  get isDrained(): boolean {
+    return this.isLoaded && this.isEmpty && (this.account.isKnown || !this.#hasHidden);
+  }
+
+  /** The user whose groups these are, if known. */
+  get user(): string | undefined {
+    return this.account.writer;
   }
 
   /** The group with this id. */
@@ -162,16 +168,14 @@ export class Queue {
   /** Adds a group in memory; `save` writes it to disk. */
   add(room: string, data: readonly Json[], life: string | undefined, together: boolean): Group {
     const messages = data.map((one) => ({ id: uuid(), data: one }));
-    const user = this.host.user();
-    const group: Group = {
+    const group = this.account.sign({
       id: messages[0]!.id,
       room,
       messages,
       written: Date.now(),
-      ...(user !== undefined && { user }),
       ...(life !== undefined && { life }),
       ...(together && { together }),
-    };
+    });
     this.#put(group);
     if (!this.#isRead) this.#early.add(group.id);
     return group;
@@ -182,7 +186,7 @@ export class Queue {
     // Some may have been stored or discarded meanwhile.
     const current = groups.filter((group) => this.#groups.has(group.id));
     for (const group of current) this.#put(group);
-    await this.vault.write(current.map((group) => [PREFIX + group.id, group]));
+    await this.vault.write(current.map((group) => [OUTBOX + group.id, group]));
     this.tabs.tell({ groups: current });
   }
 
@@ -192,22 +196,20 @@ export class Queue {
     if (known.length === 0) return;
     const entries = this.host.stored(known);
     for (const [group] of known) this.#drop(group.id);
-    await this.vault.write([...known.map(([group]) => [PREFIX + group.id, undefined] as const), ...entries]);
+    await this.vault.write([...known.map(([group]) => [OUTBOX + group.id, undefined] as const), ...entries]);
     this.tabs.tell({ stored: known });
   }
 
   async remove(groups: readonly Group[]): Promise<void> {
     const removed = groups.map((group) => group.id);
     for (const id of removed) this.#drop(id);
-    await this.vault.write(removed.map((id) => [PREFIX + id, undefined]));
+    await this.vault.write(removed.map((id) => [OUTBOX + id, undefined]));
     this.tabs.tell({ removed });
   }
 
-  /** Removes all groups, in all tabs. */
-  clear(): void {
-    const removed = [...this.#groups.keys()];
-    for (const id of removed) this.#drop(id);
-    this.tabs.tell({ removed });
+  /** Removes all groups of the user, in all tabs. */
+  clear(): Promise<void> {
+    return this.remove([...this.#groups.values()]);
   }
 
   /** Sets whether groups are shown as `sending`, and why the last attempt failed. */
@@ -222,7 +224,7 @@ export class Queue {
 
   /** Applies changes of another tab. */
   hear({ groups = [], stored = [], removed = [], sending, paused }: QueueNews): void {
-    for (const group of groups) this.#put(group);
+    for (const group of groups) this.#admit(group);
     const known = stored.filter(([group]) => this.#groups.has(group.id));
     if (known.length > 0) this.host.stored(known);
     for (const id of [...known.map(([group]) => group.id), ...removed]) this.#drop(id);
@@ -242,6 +244,14 @@ export class Queue {
   #moveEarly(): void {
     const early = [...this.#early].map((id) => this.#groups.get(id)!).filter((group) => group.tried === undefined);
     if (early.length > 0) void this.save(early.map((group) => ({ ...group, order: uuid() })));
+  }
+
+  #admit(group: Group): void {
+    const own = this.account.admit(group);
+    if (own) return this.#put(own);
+    this.#hasHidden ||= !group.ended;
+    // It may be admitted later, and is older than what is written until then.
+    follow(placeOf(group));
   }
 
   #put(group: Group): void {
@@ -285,7 +295,7 @@ export class Queue {
     const { ended, room, written: time } = group;
     const why = ended ? errorOf(ended) : error;
     const state = ended?.state ?? (isSending ? "sending" : "queued");
-    const from = group.user ?? this.host.user() ?? "";
+    const from = group.user ?? this.user ?? "";
     const messages = group.messages.map(
       ({ id, data }): UnsentMessage => ({ kind: "message", id, room, state, data, from, own: true, time, ...(why && { error: why }) }),
     );
@@ -315,15 +325,4 @@ function placeOf(group: Group): string {
 
 function inOrder(a: Group, b: Group): number {
   return placeOf(a) < placeOf(b) ? -1 : 1;
-}
-
-function isGroup(value: unknown): value is Group {
-  const group = value as Partial<Group> | undefined;
-  return (
-    typeof group?.id === "string" &&
-    typeof group.room === "string" &&
-    Array.isArray(group.messages) &&
-    group.messages.length > 0 &&
-    group.messages.every((message) => typeof message?.id === "string" && "data" in message)
-  );
 }

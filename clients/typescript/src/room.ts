@@ -1,6 +1,8 @@
 /** A room: its snapshot, and the subscription that keeps it up to date. */
+import type { Account } from "./account.js";
 import type { Connection } from "./connection.js";
 import { RoomkeeperError } from "./errors.js";
+import { toJson } from "./json.js";
 import { Log } from "./log.js";
 import type { Stored } from "./log.js";
 import type { Delivery } from "./delivery.js";
@@ -31,6 +33,7 @@ interface Meta {
 
 /** The parts of the client that a room uses. */
 export interface RoomHost {
+  account: Account;
   connection: Connection;
   queue: Queue;
   delivery: Delivery;
@@ -55,8 +58,8 @@ export class RoomState<T> {
   /** Offset of the newest message that the join will deliver; 0 if there is none. */
   #head = 0;
   #life: string | undefined;
-  /** The user of the last connection, to recognize own messages offline. */
-  #user: string | undefined;
+  /** Counts the changes of the user. What was read for an earlier one is ignored. */
+  #resets = 0;
   #read = 0;
   #committed = 0;
   #loading: Promise<void> | undefined;
@@ -82,7 +85,7 @@ export class RoomState<T> {
     this.#page = options.page ?? PAGE;
     this.#together = options.together ?? false;
     const parse = options.parse ?? ((data: Json) => data as T);
-    this.#log = new Log(parse, (user) => user === (host.connection.user ?? this.#user));
+    this.#log = new Log(parse, (user) => user === host.account.user);
     this.#store = new Store(
       () => this.#snapshot(),
       (used) => this.#use(used),
@@ -108,11 +111,11 @@ export class RoomState<T> {
       },
       enter: () => this.#enter(),
       signal: async (data) => {
-        await this.host.connection.request("signal", { room: this.name, data });
+        await this.host.connection.request("signal", { room: this.name, data: toJson(data, "data") });
       },
       onSignal: (listener) => this.#onSignal(listener),
       hold: (data, ms) => this.#hold(data, ms),
-      watch: (view, args) => this.#view(view, args).store,
+      watch: (view, args) => this.#view(view, args === undefined ? args : toJson(args, "args")).store,
     };
   }
 
@@ -158,6 +161,24 @@ export class RoomState<T> {
   /** The disk can be read, which may have failed before. */
   reload(): void {
     if (this.#uses > 0) void this.#loaded();
+  }
+
+  /** The user has changed or signed out: forgets everything in memory, and loads what the device has for the new user. */
+  reset(): void {
+    this.#resets++;
+    this.#joins++;
+    this.#clear();
+    this.#isJoined = this.#isExhausted = false;
+    this.#loading = this.#owner = undefined;
+    this.#people.push({ room: this.name, members: [], settled: false });
+    for (const view of this.#views.values()) view.reset();
+    this.#show("idle");
+    if (!this.host.connection.isClosed) this.online();
+  }
+
+  /** The token was renewed, and may allow more. */
+  renewed(): void {
+    if (this.#status === "failed" && this.#uses > 0) void this.#join();
   }
 
   /** The client is closed. */
@@ -227,10 +248,12 @@ export class RoomState<T> {
   /** An own message was stored. It moves into the log when the subscription delivers it. Returns entries to save. */
   stored(id: string, data: Json, offset: number, time: number): readonly Entry[] {
     // Programs that only send messages need no copies.
-    if (this.#uses === 0) return [];
-    const from = this.host.connection.state.getSnapshot().user ?? "";
-    const delivered = this.#log.timeOf(offset);
-    const row: Stored = { offset, id, from, data, ...(delivered === undefined ? { time, acked: true } : { time: delivered }) };
+    const from = this.host.account.user;
+    if (this.#uses === 0 || from === undefined) return [];
+    const delivered = this.#log.at(offset);
+    // The device keeps what the room has delivered, not the content of a private input.
+    if (delivered?.kind === "gap") return [];
+    const row: Stored = { offset, id, from, data, ...(delivered ? { time: delivered.time } : { time, acked: true }) };
     if (offset > (this.#log.last ?? 0)) this.#ack(row);
     this.#store.changed();
     return this.#rows([row]);
@@ -281,14 +304,8 @@ export class RoomState<T> {
   }
 
   #send(data: readonly T[]): readonly string[] {
-    if (data.length === 0) return [];
-    // Show what others will receive: JSON turns dates into strings and drops undefined fields.
-    const plain = data.map((one, at) => {
-      const text = JSON.stringify(one) as string | undefined;
-      if (text === undefined) throw new TypeError(`data[${at}]: expected a value that JSON can hold, got ${typeof one}`);
-      return JSON.parse(text) as Json;
-    });
-    return this.host.delivery.send(this.name, plain, this.#life, this.#together);
+    const plain = allToJson(data);
+    return plain.length === 0 ? [] : this.host.delivery.send(this.name, plain, this.#life, this.#together);
   }
 
   #use(used: boolean): void {
@@ -411,9 +428,14 @@ export class RoomState<T> {
 
   /** Loads the state and the newest messages from this device. */
   async #load(): Promise<void> {
-    const { vault } = this.host;
-    const metas = (await vault.read(`r/${this.name}`, `r/${this.name}\0`)) as [string, Meta][] | undefined;
-    const rows = await vault.read(this.#key(0), this.#key(Number.MAX_SAFE_INTEGER), this.#page);
+    const { account, vault } = this.host;
+    const resets = this.#resets;
+    const isRead = await account.read();
+    if (resets !== this.#resets || account.user === undefined) return;
+    const [key] = this.meta;
+    const metas = isRead ? ((await vault.read(key, `${key}\0`)) as [string, Meta][] | undefined) : undefined;
+    const rows = metas && (await vault.read(this.#key(0), this.#key(Number.MAX_SAFE_INTEGER), this.#page));
+    if (resets !== this.#resets) return;
     if (!metas || !rows) {
       // The next attempt may succeed.
       this.#loading = undefined;
@@ -424,10 +446,9 @@ export class RoomState<T> {
     if (meta?.life !== undefined && this.#life !== undefined && meta.life !== this.#life) return this.#forget();
     if (meta) {
       this.#life ??= meta.life;
-      this.#user = meta.user;
-      this.#read = Math.max(this.#read, meta.read);
+      this.#read = Math.max(this.#read, meta.read || 0);
     }
-    const stored = rows.map(([, row]) => row as Stored);
+    const stored = messagesOf(rows);
     this.#log.add(stored.filter((row) => !row.acked));
     // Not in the log, so that the next join begins before them.
     for (const row of stored) if (row.acked && row.offset > (this.#log.last ?? 0)) this.#ack(row);
@@ -445,11 +466,13 @@ export class RoomState<T> {
   async #loadOlder(): Promise<void> {
     this.#store.changed();
     await this.#loaded();
+    const resets = this.#resets;
     const missing = this.#log.missing();
     if (!missing) return;
     const [first, last] = missing;
     const stored = (await this.host.vault.read(this.#key(first), this.#key(last + 1), this.#page)) ?? [];
-    const here = stored.map(([, item]) => item as Stored).filter((item) => !item.acked);
+    if (resets !== this.#resets) return;
+    const here = messagesOf(stored).filter((item) => !item.acked);
     if (here.at(-1)?.offset === last || !this.host.connection.isOnline) {
       this.#isExhausted = here.length === 0;
       this.#add(here);
@@ -457,7 +480,7 @@ export class RoomState<T> {
     }
     const from: From = { range: [Math.max(first, last - this.#page + 1), last] };
     const life = this.#life === undefined ? {} : { life: this.#life };
-    for (let tries = 0; this.host.connection.isOnline; tries++) {
+    for (let tries = 0; this.host.connection.isOnline && resets === this.#resets; tries++) {
       try {
         const { items } = await this.host.connection.request("history", { room: this.name, from, limit: this.#page, ...life });
         return this.host.vault.cache(this.#rows(this.#add(items)));
@@ -479,7 +502,7 @@ export class RoomState<T> {
 
   async #hold(data: readonly T[], ms: number): Promise<Hold> {
     const { connection } = this.host;
-    const messages = data.map((one) => ({ id: uuid(), data: one as Json }));
+    const messages = allToJson(data).map((one) => ({ id: uuid(), data: one }));
     const room = this.name;
     const ids = messages.map((message) => message.id);
     const { expires = 0 } = await connection.request("publish", { room, messages, hold_ms: ms });
@@ -495,22 +518,26 @@ export class RoomState<T> {
 
   /** Joins the room that has this name now. */
   async #startOver(): Promise<void> {
-    if (this.#status !== "deleted" && this.#status !== "failed") return;
+    if (this.#status !== "deleted" && this.#status !== "failed") return this.#watchAgain();
     const wasDeleted = this.#status === "deleted";
     this.#show("loading");
     if (wasDeleted) {
       // Until a leave or a join, the server takes what is sent as meant for the deleted room.
       void this.host.connection.request("leave", { room: this.name }).catch(ignoreOffline);
-      this.#log.clear();
-      this.#acked.clear();
-      this.#life = undefined;
-      this.#read = this.#committed = 0;
+      this.#clear();
       this.#saveMeta();
       await this.host.vault.flush();
       await this.#forget();
     }
     await this.#join();
     this.#watchAgain();
+  }
+
+  #clear(): void {
+    this.#log.clear();
+    this.#acked.clear();
+    this.#life = undefined;
+    this.#read = this.#committed = 0;
   }
 
   async #commit(): Promise<void> {
@@ -525,17 +552,17 @@ export class RoomState<T> {
   /** Entries that save messages. Each one also deletes the message `KEPT` offsets earlier. */
   #rows(items: readonly Stored[]): readonly Entry[] {
     const oldest = (this.#log.last ?? 0) - KEPT;
-    return items.flatMap(({ offset, id, from, time, data, data_b64, acked }): Entry[] => {
+    return items.flatMap(({ offset, id, from, time, data, data_b64, kind, acked }): Entry[] => {
       if (offset <= oldest) return [];
-      const item = { offset, id, from, time, ...(data_b64 === undefined ? { data } : { data_b64 }), ...(acked && { acked }) };
+      const item = { offset, id, from, time, ...(data_b64 === undefined ? { data } : { data_b64 }), ...(kind && { kind }), ...(acked && { acked }) };
       return offset > KEPT ? [[this.#key(offset), item], [this.#key(offset - KEPT), undefined]] : [[this.#key(offset), item]];
     });
   }
 
   /** What to keep on this device apart from messages, as an entry; nothing before the room is known. */
   get meta(): Entry {
-    const meta: Meta = { life: this.#life, user: this.host.connection.user ?? this.#user, read: this.#read };
-    return [`r/${this.name}`, this.#life === undefined ? undefined : meta];
+    const meta: Meta = { life: this.#life, user: this.host.account.user, read: this.#read };
+    return [`r/${this.host.account.keyOf(this.name)}`, this.#life === undefined ? undefined : meta];
   }
 
   #saveMeta(): void {
@@ -544,7 +571,7 @@ export class RoomState<T> {
 
   /** Padded offsets sort like numbers. Room names contain no slash. */
   #key(offset: number): string {
-    return `m/${this.name}/${String(offset).padStart(16, "0")}`;
+    return `m/${this.host.account.keyOf(this.name)}/${String(offset).padStart(16, "0")}`;
   }
 
   #show(status: RoomSnapshot["status"], error?: RoomkeeperError): void {
@@ -572,6 +599,16 @@ export class RoomState<T> {
 
 /** The consumer whose cursor is the user's read position. All devices of a user share it. */
 export const READER = "read";
+
+function allToJson(data: readonly unknown[]): Json[] {
+  if (!Array.isArray(data)) throw new TypeError("data: expected an array of messages");
+  return Array.from(data, (one, at) => toJson(one, data.length === 1 ? "data" : `data[${at}]`));
+}
+
+/** Skips damaged entries: the server has the originals. */
+function messagesOf(rows: readonly Entry[]): Stored[] {
+  return rows.map(([, row]) => row as Stored).filter((row) => Number.isInteger(row?.offset));
+}
 
 function keyOf(view: string, args: Json | undefined): string {
   return JSON.stringify([view, args]);

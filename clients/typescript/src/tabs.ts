@@ -1,4 +1,4 @@
-/** Coordinates tabs that share a storage: broadcasts changes, and elects the tab that sends for all. */
+/** Coordinates the tabs of one user that share a storage: broadcasts changes, and elects the tab that sends for all. */
 import type { Answers } from "./delivery.js";
 import type { QueueNews } from "./queue.js";
 
@@ -15,41 +15,70 @@ export interface News extends QueueNews {
   discard?: string;
   discarded?: readonly [id: string, done: boolean];
   answers?: Answers;
+  /** The user's data was deleted. */
+  wiped?: true;
 }
 
 export interface TabsHost {
   hear: (news: News) => void;
   /** This tab became the sending one, or stopped being it. */
   lead: (isLeading: boolean) => void;
+  /** Whether this tab is online and has unsent messages. */
+  isWaiting: () => boolean;
 }
 
 export class Tabs {
   isLeading = false;
+  /** Of the lock and the channel. */
+  #name: string | undefined;
   #channel: BroadcastChannel | undefined;
+  /** Web Locks or BroadcastChannel are missing or refused: this tab sends for itself. */
+  #isAlone = false;
   #release: (() => void) | undefined;
   #isAwake = true;
+  #nudgeTimer: ReturnType<typeof setTimeout> | undefined;
 
-  /** @param name of the shared storage. Without one, or without Web Locks, each tab sends for itself. */
+  /** @param sharedAs name of the shared storage. Without one, each tab sends for itself. */
   constructor(
-    private readonly name: string | undefined,
+    private readonly sharedAs: string | undefined,
     private readonly host: TabsHost,
-  ) {
-    if (name === undefined || !globalThis.navigator?.locks) return;
-    this.#channel = new BroadcastChannel(name);
-    this.#channel.onmessage = ({ data }: MessageEvent<News>) => {
-      if (data.ask && this.isLeading) this.tell({ awake: true });
-      if (data.awake) this.#isAwake = true;
-      host.hear(data);
-    };
+  ) {}
+
+  /** Joins the tabs of a user, and leaves those of the previous one. */
+  open(user: string | undefined): void {
+    const name = this.sharedAs === undefined || user === undefined ? undefined : `${this.sharedAs}/${user}`;
+    if (name === this.#name) return;
+    this.close();
+    this.#name = name;
+    if (name === undefined) return;
+    try {
+      this.#channel = new BroadcastChannel(name);
+      this.#channel.onmessage = ({ data }: MessageEvent<News>) => {
+        if (this.#isAlone && !data.wiped) return;
+        if (data.ask && this.isLeading) this.tell({ awake: true });
+        if (data.awake) this.#isAwake = true;
+        this.host.hear(data);
+      };
+      this.#isAlone = !navigator.locks;
+    } catch {
+      this.#isAlone = true;
+    }
+    // Has the sending tab look for what closed tabs have left on disk since it began.
+    this.tell({ ask: true });
   }
 
   tell(news: News): void {
-    this.#channel?.postMessage(news);
+    if (this.#isAlone && !news.wiped) return;
+    try {
+      this.#channel?.postMessage(news);
+    } catch {
+      this.#goAlone();
+    }
   }
 
   /** Waits for the lock of the sending tab, or steals it. Only tabs with a connection compete. */
   compete(steal = false): void {
-    if (!this.#channel) return this.#lead(true);
+    if (!this.#channel || this.#isAlone) return this.#lead(true);
     if (this.#release && !steal) return;
     this.#release?.();
     let release = () => {};
@@ -65,35 +94,40 @@ export class Tabs {
       this.#lead(true);
       return isReleased;
     };
-    navigator.locks
-      .request(this.name!, steal ? { steal } : { signal: abort.signal }, hold)
-      .catch(() => {
-        // Released before it was granted, or stolen by another tab. `nudge` competes again.
-      })
-      .finally(() => {
-        if (this.#release !== mine) return;
-        this.#release = undefined;
-        this.#lead(false);
-      });
+    const request = async () => navigator.locks.request(this.#name!, steal ? { steal } : { signal: abort.signal }, hold);
+    const end = (error?: Error) => {
+      if (this.#release !== mine) return;
+      // Refused, for example where the user blocks site data.
+      if (!this.isLeading || error?.name !== "AbortError") return this.#goAlone();
+      // Stolen by another tab.
+      this.yield();
+      this.nudge();
+    };
+    request().then(() => end(), end);
+    // Two senders are harmless, so do not depend on the browser's answer.
+    if (steal) this.#lead(true);
   }
 
   /** Releases the lock. */
   yield(): void {
+    clearTimeout(this.#nudgeTimer);
+    this.#nudgeTimer = undefined;
     this.#release?.();
     this.#release = undefined;
     this.#lead(false);
   }
 
-  /** Takes over if the sending tab is frozen. */
-  async nudge(): Promise<void> {
-    if (!this.#channel || this.isLeading || !this.#isAwake) return;
+  /** Watches the sending tab as long as messages wait, and takes over if it is frozen. */
+  nudge(): void {
+    if (this.isLeading || this.#nudgeTimer !== undefined || !this.host.isWaiting()) return;
     this.compete();
     this.#isAwake = false;
     this.tell({ ask: true });
-    await new Promise((resolve) => setTimeout(resolve, SILENCE_MS));
-    const isFrozen = !this.#isAwake;
-    this.#isAwake = true;
-    if (isFrozen && !this.isLeading && this.#release && document.visibilityState === "visible") this.compete(true);
+    this.#nudgeTimer = setTimeout(() => {
+      this.#nudgeTimer = undefined;
+      if (!this.#isAwake && !this.isLeading && this.host.isWaiting()) this.compete(true);
+      else this.nudge();
+    }, SILENCE_MS);
   }
 
   close(): void {
@@ -101,6 +135,11 @@ export class Tabs {
     this.#channel?.close();
     // Writes that are still in progress have nobody to tell.
     this.#channel = undefined;
+  }
+
+  #goAlone(): void {
+    this.#isAlone = true;
+    if (this.#release) this.#lead(true);
   }
 
   #lead(isLeading: boolean): void {

@@ -2,6 +2,19 @@ export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
+/** Waits for a promise, but at most `ms`. */
+export async function within(promise: Promise<unknown> | undefined, ms: number): Promise<void> {
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  await Promise.race([promise, new Promise((resolve) => (timer = setTimeout(resolve, ms)))]).finally(() => clearTimeout(timer));
+}
+
+/** A timer that does not keep Node.js running. */
+export function background(call: () => void, ms: number): ReturnType<typeof setTimeout> {
+  const timer = setTimeout(call, ms);
+  (timer as { unref?: () => void }).unref?.();
+  return timer;
+}
+
 /** Delay before the next attempt, with full jitter so that clients do not retry all at once. */
 export function backoff(tries: number): number {
   return Math.random() * Math.min(100 * 2 ** tries, 5_000);

@@ -25,8 +25,9 @@ export interface ClientOptions {
    */
   readonly url?: string | readonly string[];
   /**
-   * Returns a token for the current user. Called before each connection, before the current token expires and once after a
-   * token was refused. Throw `RoomkeeperError.signedOut()` if nobody is signed in; after any other error it is called again.
+   * Returns a token for the current user. Called before each connection, before the current token expires and after a token was
+   * refused. Throw `RoomkeeperError.signedOut()` if nobody is signed in. It is called again after any other error, if it returns
+   * something that is not a token, and if it has not answered after 10 s.
    */
   readonly token?: () => string | Promise<string>;
   /** The user's name, for clusters without tokens (development). */
@@ -38,7 +39,10 @@ export interface ClientOptions {
    * `fileStorage(folder)` in `@roomkeeper/client/node`.
    */
   readonly storage?: Storage;
-  /** Keeps the stored data of different users apart, for example a user id. Default: `user`, or `"default"`. */
+  /**
+   * Says who the user is while there is no token, for example a user id. It also names the default storage. Default: `user`, or
+   * `"default"`. Without it, a client whose token callback throws takes the storage's last user.
+   */
   readonly profile?: string;
   /** Whether to connect immediately. Default: true. */
   readonly connect?: boolean;
@@ -56,7 +60,7 @@ export interface ConnectionSnapshot {
    * - `online`: connected.
    * - `waiting`: the last attempt failed; the next one is at `retryAt`.
    * - `offline`: the device has no network (the client reconnects by itself), or `disconnect` was called.
-   * - `signed-out`: the token was refused, or nobody is signed in. Sign in, then call `connect`.
+   * - `signed-out`: the token was refused for 5 s, or nobody is signed in. Rooms are empty. Sign in, then call `connect`.
    * - `failed`: the server refuses this client; `error` says why. `connect` tries again.
    * - `closed`: `close` was called.
    */
@@ -115,9 +119,11 @@ export interface Gap {
   /**
    * - `trimmed`: deleted by the room's retention.
    * - `not-loaded`: available on the server; `loadOlder` loads them.
-   * - `unreadable`: `parse` threw an error, or the content is not JSON.
+   * - `unreadable`: `parse` threw an error, the content is not JSON, or it is `private`.
    */
   readonly reason: "trimmed" | "not-loaded" | "unreadable";
+  /** Set if the room's app keeps the content of these messages private (`inputs: "private"`). */
+  readonly private?: true;
 }
 
 /** An entry of a room's list. */
@@ -178,7 +184,8 @@ export interface ViewSnapshot<V = Json> {
    * - `loading`: there is no value yet.
    * - `live`: up to date.
    * - `stale`: shows the last value until the client is connected again, or the room has an owner.
-   * - `failed`: the app refused to show it or failed, or the room was deleted; `error` says why.
+   * - `failed`: the app refused to show it or failed, or the room was deleted; `error` says why. It is `live` again as soon as
+   *   there is a value.
    */
   readonly status: "idle" | "loading" | "live" | "stale" | "failed";
   /** The last value. */
@@ -219,8 +226,8 @@ export interface Room<T = Json> extends Readable<RoomSnapshot<T>> {
   readonly name: string;
   /**
    * Sends a message, which appears in the list immediately. It is delivered exactly once: now, or as soon as there is a
-   * connection, even after a reload. Returns its id. Throws a `TypeError` if JSON cannot hold `data`, and a `RoomkeeperError` with the
-   * code `client_closed` after `Client.close`.
+   * connection, even after a reload. Returns its id. Throws a `TypeError` if JSON cannot hold `data` or a part of it, such as a
+   * `Uint8Array`, a `Map` or `NaN`, and a `RoomkeeperError` with the code `client_closed` after `Client.close`.
    */
   readonly send: (data: T) => string;
   /** Sends messages as a group: the server stores all of them at consecutive offsets, or none. Returns their ids. */
@@ -243,7 +250,7 @@ export interface Room<T = Json> extends Readable<RoomSnapshot<T>> {
   readonly follow: () => AsyncGenerator<Item<T>, never, void>;
   /** Marks all messages in the list as read, on all devices of this user. */
   readonly markRead: () => void;
-  /** Joins again after `deleted` or `failed`. */
+  /** Joins again after `deleted` or `failed`, and asks again for the views. */
   readonly rejoin: () => void;
   /** The members. Subscribing to the list does not make this user a member; `enter` does. */
   readonly presence: Readable<PresenceSnapshot>;
@@ -270,7 +277,7 @@ export interface UnsentMessage extends Message {
   readonly room: string;
 }
 
-/** The unsent messages of all rooms and all tabs. */
+/** The user's unsent messages of all rooms and all tabs. */
 export interface OutboxSnapshot {
   /** In the order they were written. */
   readonly messages: readonly UnsentMessage[];
@@ -286,7 +293,10 @@ export interface Outbox extends Readable<OutboxSnapshot> {
   readonly retry: (id: string) => void;
   /** Deletes a message and the rest of its group. Returns false if an attempt to send it has already begun. */
   readonly discard: (id: string) => Promise<boolean>;
-  /** Resolves when no message is `queued` or `sending`. */
+  /**
+   * Resolves when no message is `queued` or `sending`; those that remain in the snapshot are `refused` or `uncertain`. Rejects with a
+   * `RoomkeeperError` if messages wait and the connection is `failed` or `closed`.
+   */
   readonly drained: () => Promise<void>;
 }
 
@@ -323,7 +333,10 @@ export interface Client {
   readonly disconnect: () => void;
   /** Ends the client. Unsent messages stay on the device, and the next client sends them. This one refuses further messages. */
   readonly close: () => Promise<void>;
-  /** Ends the client and deletes all its data on this device, including unsent messages. Check `outbox` first. */
+  /**
+   * Ends the client and deletes its user's data on this device, including unsent messages: check `outbox` first. The user's other tabs
+   * become `signed-out`. The data of other users stays.
+   */
   readonly wipe: () => Promise<void>;
 }
 

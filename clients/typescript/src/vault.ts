@@ -1,4 +1,5 @@
 import { RoomkeeperError } from "./errors.js";
+import { background, within } from "./time.js";
 import type { Entry, Storage } from "./types.js";
 
 /** Prefix of cached messages. They are deleted first when the disk is full, and not kept in memory when it fails. */
@@ -39,6 +40,7 @@ export class Vault {
   #isClosed = false;
   #cacheTimer: ReturnType<typeof setTimeout> | undefined;
   #retryTimer: ReturnType<typeof setTimeout> | undefined;
+  #readTimer: ReturnType<typeof setTimeout> | undefined;
 
   constructor(
     private readonly storage: Storage,
@@ -60,20 +62,31 @@ export class Vault {
     return this.#failure ?? this.#damage;
   }
 
-  /** Returns the entries whose key begins with `prefix`, but for those about to change; `undefined` as {@link read}. */
+  /** Returns the entries whose key begins with `prefix`, with the changes that are not on disk yet; `undefined` as {@link read}. */
   async list(prefix: string): Promise<readonly Entry[] | undefined> {
+    // A write may end while the disk is read.
+    const before = [...this.#unsaved];
     const entries = await this.read(prefix, `${prefix}\uffff`);
-    return entries?.filter(([key]) => !this.#unsaved.has(key));
+    return entries && present(new Map([...entries, ...before, ...this.#unsaved]), prefix);
+  }
+
+  /** Returns the entries whose key begins with `prefix` and that are not on disk yet. */
+  unsaved(prefix: string): readonly Entry[] {
+    return present(this.#unsaved, prefix);
   }
 
   /** Returns entries as `Storage.read` does; `undefined` if the disk fails or does not answer in time. */
   async read(from: string, to: string, limit?: number): Promise<readonly Entry[] | undefined> {
     try {
-      return await this.#inTime(() => this.storage.read(from, to, limit));
+      // Also throws if the storage returns something other than entries.
+      return await this.#inTime(async () => (await this.storage.read(from, to, limit)).map(([key, value]): Entry => [String(key), value]));
     } catch (cause) {
-      this.#damage = new RoomkeeperError("client_storage", "what is stored on this device cannot be read", true, { cause });
+      const unreadable = new RoomkeeperError("client_storage", "what is stored on this device cannot be read", true, { cause });
+      this.#damage = unreadable;
       this.host.changed();
       void this.write([PROBE]);
+      clearTimeout(this.#readTimer);
+      if (!this.#isClosed) this.#readTimer = background(() => this.#readAgain(unreadable), RETRY_MS);
       return undefined;
     }
   }
@@ -104,14 +117,14 @@ export class Vault {
     await this.flush();
     this.#isClosed = true;
     clearTimeout(this.#retryTimer);
-    await this.storage.close();
+    clearTimeout(this.#readTimer);
+    // Not `#inTime`, which would skip the call while an earlier one is late.
+    await within(this.storage.close(), ANSWER_MS);
   }
 
-  /** Deletes everything. */
-  async wipe(): Promise<void> {
-    this.#unsaved.clear();
-    const all = (await this.read("", "\uffff")) ?? [];
-    await this.write(all.map(([key]) => [key, undefined]));
+  /** Writes the changes that `select` returns for all entries. */
+  async rewrite(select: (all: readonly Entry[]) => readonly Entry[]): Promise<void> {
+    await this.write(select((await this.list("")) ?? this.unsaved("")));
   }
 
   /** Moves an entry that cannot be read out of the way. */
@@ -122,6 +135,13 @@ export class Vault {
     ]);
     this.#damage = new RoomkeeperError("client_storage_damaged", "a stored message was damaged and has been set aside", false);
     this.host.changed();
+  }
+
+  /** Has the client repeat its reads. The error returns if they fail again. */
+  #readAgain(error: RoomkeeperError): void {
+    if (this.#damage === error) this.#damage = undefined;
+    this.host.changed();
+    this.host.recovered();
   }
 
   #add(entries: readonly Entry[]): void {
@@ -142,7 +162,8 @@ export class Vault {
   async #trySave(): Promise<void> {
     const all = [...this.#unsaved];
     if (all.length === 0 || this.#isClosed) return;
-    const write = this.storage.write(all).catch(async (error: unknown) => {
+    const attempt = async () => this.storage.write(all);
+    const write = attempt().catch(async (error: unknown) => {
       if (!isFull(error)) throw error;
       const cached = await this.storage.read(CACHE, `${CACHE}\uffff`);
       await this.storage.write(cached.map(([key]) => [key, undefined]));
@@ -189,8 +210,12 @@ export class Vault {
     this.#failure = new RoomkeeperError(code, message, true, { cause });
     this.host.changed();
     clearTimeout(this.#retryTimer);
-    this.#retryTimer = setTimeout(() => void this.write([PROBE]), RETRY_MS);
+    if (!this.#isClosed) this.#retryTimer = setTimeout(() => void this.write([PROBE]), RETRY_MS);
   }
+}
+
+function present(entries: ReadonlyMap<string, unknown>, prefix: string): Entry[] {
+  return [...entries].filter(([key, value]) => key.startsWith(prefix) && value !== undefined);
 }
 
 function isFull(error: unknown): boolean {

@@ -7,6 +7,9 @@ import type { ViewSnapshot } from "./types.js";
 import { isUnknown, ServerError } from "./wire.js";
 import type { ViewPush, ViewRef } from "./wire.js";
 
+/** Pauses before asking again for a view that was refused. They double from the first to the second. */
+const REFUSED_MS = [250, 4_000] as const;
+
 export class View {
   /** Who watches knows the type of the value. */
   readonly store: Store<ViewSnapshot<never>>;
@@ -15,6 +18,7 @@ export class View {
   #leaveTimer: ReturnType<typeof setTimeout> | undefined;
   /** Number of the current watch; the results of earlier ones are ignored. 0: none. */
   #watch = 0;
+  #retryTimer: ReturnType<typeof setTimeout> | undefined;
   #watches = 0;
 
   constructor(
@@ -33,16 +37,30 @@ export class View {
     const watch = (this.#watch = ++this.#watches);
     const isOver = () => watch !== this.#watch || !this.connection.isOnline;
     if (this.#snapshot.status !== "live") this.#show({ status: "value" in this.#snapshot ? "stale" : "loading" });
-    for (let tries = 0; !isOver(); tries++) {
-      try {
-        // Taken at once: the next push may arrive before a promise goes on.
-        await this.connection.request("watch", this.ref, (ok) => isOver() || this.push(ok));
-        return;
-      } catch (error) {
-        if (isOver() || !(error instanceof RoomkeeperError)) return;
-        if (!isUnknown(error) && !error.retry) return this.#show({ status: "failed", error });
-        await pause(error.retryAfterMs ?? backoff(tries));
-      }
+    await this.#ask(isOver, 0);
+  }
+
+  /** Forgets the value, which was another user's. */
+  reset(): void {
+    this.#watch = 0;
+    this.#snapshot = { status: "idle" };
+    this.store.changed();
+  }
+
+  async #ask(isOver: () => boolean, tries: number): Promise<void> {
+    if (isOver()) return;
+    clearTimeout(this.#retryTimer);
+    try {
+      // Taken at once: the next push may arrive before a promise goes on.
+      await this.connection.request("watch", this.ref, (ok) => isOver() || this.push(ok));
+    } catch (error) {
+      if (isOver() || !(error instanceof RoomkeeperError)) return;
+      const isRefused = !isUnknown(error) && !error.retry;
+      const isNews = this.#snapshot.status !== "failed" || this.#snapshot.error?.message !== error.message;
+      if (isRefused && isNews) this.#show({ status: "failed", error });
+      // A refused watch has ended on the server, so no push tells when the app allows it.
+      const refusedMs = Math.min(REFUSED_MS[0] * 2 ** tries, REFUSED_MS[1]) * (1 - Math.random() / 2);
+      this.#retryTimer = setTimeout(() => void this.#ask(isOver, tries + 1), isRefused ? refusedMs : (error.retryAfterMs ?? backoff(tries)));
     }
   }
 
@@ -56,6 +74,7 @@ export class View {
 
   close(): void {
     clearTimeout(this.#leaveTimer);
+    clearTimeout(this.#retryTimer);
     this.#watch = 0;
   }
 
@@ -69,7 +88,7 @@ export class View {
     clearTimeout(this.#leaveTimer);
     this.#isUsed = true;
     if (!used) this.#leaveTimer = setTimeout(() => this.#leave(), LEAVE_MS);
-    else if (this.#watch === 0) void this.watch();
+    else if (this.#watch === 0 || this.#snapshot.status === "failed") void this.watch();
   }
 
   #leave(): void {

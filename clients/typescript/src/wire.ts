@@ -11,6 +11,8 @@ export interface Item {
   /** Missing in binary messages, in those that only the room's app sees, and in item kinds that this client does not know. */
   data?: Json;
   data_b64?: string;
+  /** Set by later servers in items that are not messages. */
+  kind?: string;
 }
 
 export interface HelloOk {

@@ -2,7 +2,7 @@
 import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
 import { drained, onDisk, Pages, shown, stored } from "./support/browser.js";
 import { Network } from "./support/network.js";
-import { allReady, logOf, url } from "./support/nodes.js";
+import { allReady, itemsOf, logOf, url } from "./support/nodes.js";
 
 let pages: Pages;
 beforeAll(async () => {
@@ -86,7 +86,7 @@ it("a frozen tab does not keep others from sending", async () => {
   // Holds the lock and does not answer.
   const frozen = await person.newPage();
   await frozen.goto(new URL("/index.js", page.url()).href);
-  await frozen.evaluate(() => new Promise((held) => void navigator.locks.request("roomkeeper-ann", () => (held(0), new Promise(() => {})))));
+  await frozen.evaluate(() => new Promise((held) => void navigator.locks.request("roomkeeper-ann/ann", () => (held(0), new Promise(() => {})))));
   await page.bringToFront();
   await page.evaluate(() => {
     room.send("a");
@@ -94,6 +94,47 @@ it("a frozen tab does not keep others from sending", async () => {
   });
   await drained(page);
   expect(await logOf(name)).toEqual(["a"]);
+});
+
+it.each<[string, () => void]>([
+  ["Web Locks are refused", () => void (LockManager.prototype.request = () => Promise.reject(new DOMException("denied", "SecurityError")))],
+  ["Web Locks do not answer", () => void (LockManager.prototype.request = () => new Promise(() => {}))],
+  ["Web Locks are missing", () => void Object.defineProperty(navigator, "locks", { value: undefined })],
+  ["BroadcastChannel is missing", () => void Object.assign(globalThis, { BroadcastChannel: undefined })],
+  [
+    "reading indexedDB throws",
+    () =>
+      void Object.defineProperty(globalThis, "indexedDB", {
+        get: () => {
+          throw new DOMException("denied", "SecurityError");
+        },
+      }),
+  ],
+])("two tabs send their messages where %s", async (_, breakPlatform) => {
+  const name = newRoom();
+  const person = await pages.person();
+  await person.addInitScript(breakPlatform);
+  for (const text of ["a", "b"]) {
+    const page = await pages.tab(person, { url: url(), user: "ann", room: name });
+    await page.evaluate((text) => room.send(text), text);
+    await drained(page);
+  }
+  expect(await logOf(name)).toEqual(["a", "b"]);
+  await person.close();
+});
+
+it("tabs of two users with one database neither show nor send each other's messages", async () => {
+  const name = newRoom();
+  const person = await pages.person();
+  const open = (user: string, connect: boolean) => pages.tab(person, { url: url(), user, profile: "ann", room: name, connect });
+  const [bob, ann] = [await open("bob", true), await open("ann", false)];
+  await ann.evaluate(() => room.send("of ann"));
+  await onDisk(ann, "of ann");
+  await bob.evaluate(() => room.send("of bob"));
+  await expect.poll(() => shown(bob)).toEqual(stored("of bob"));
+  await ann.evaluate(() => client.connect());
+  await drained(ann);
+  expect(await itemsOf(name)).toMatchObject([{ from: "bob" }, { from: "ann", data: "of ann" }]);
 });
 
 it("without IndexedDB messages are sent, and the outbox says that they would not survive", async () => {

@@ -56,7 +56,7 @@ it("an own message that was not delivered before a restart gets the server's tim
   const second = (await itemsOf(name))[1]!;
   const storage = memoryStorage();
   const row = { offset: 2, id: second.id, from: "ann", time: 1, data: 2, acked: true };
-  await storage.write([[`m/${name}/${"2".padStart(16, "0")}`, row]]);
+  await storage.write([[`m/"ann"${name}/${"2".padStart(16, "0")}`, row]]);
   const room = connect("ann", { storage }).room(name);
   room.subscribe(() => {});
   await expect.poll(() => stored(room)).toEqual([1, 2]);

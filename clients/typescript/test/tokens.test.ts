@@ -1,39 +1,17 @@
 /** A cluster that asks for tokens. */
-import { createHmac } from "node:crypto";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { WebSocket } from "ws";
 import { createClient, memoryStorage, RoomkeeperError } from "../src/index.js";
-import { startNodes } from "./support/cluster.js";
 import { newRoom, stored, until } from "./support/data.js";
+import { SECRET, startTokenNode, token } from "./support/tokens.js";
 
-const SECRET = "0123456789abcdef0123456789abcdef";
 let url: string;
 let stop: () => Promise<void>;
 
 beforeAll(async () => {
-  const folder = mkdtempSync(join(tmpdir(), "roomkeeper-key-"));
-  const key = join(folder, "key");
-  writeFileSync(key, SECRET, { mode: 0o600 });
-  const settings = { ROOMKEEPER_CLUSTER_SECRET: "f".repeat(64), ROOMKEEPER_AUTH_KEYS: `main HS256 file:${key}` };
-  const nodes = await startNodes(1, settings);
-  url = `http://127.0.0.1:${nodes.port}`;
-  stop = async () => {
-    await nodes.stop();
-    rmSync(folder, { recursive: true });
-  };
+  ({ url, stop } = await startTokenNode());
 });
 afterAll(() => stop());
-
-/** What an application's backend does. */
-function token(sub: string, seconds: number, secret = SECRET): string {
-  const part = (value: object) => Buffer.from(JSON.stringify(value)).toString("base64url");
-  const scopes = [{ rooms: "*", actions: ["create", "publish", "subscribe", "history", "presence"] }];
-  const signed = `${part({ alg: "HS256", kid: "main" })}.${part({ sub, exp: Math.floor(Date.now() / 1000) + seconds, scopes })}`;
-  return `${signed}.${createHmac("sha256", secret).update(signed).digest("base64url")}`;
-}
 
 it("a node accepts a renewed token on the same connection", async () => {
   /** When the node says that each token expires. */
@@ -85,16 +63,15 @@ it("nobody signed in is a state; a token callback that fails is tried again", as
   await Promise.all([nobody.close(), flaky.close()]);
 });
 
-it("messages of another user are not sent in this one's name", async () => {
-  let user = "ann";
-  const client = createClient({ url, WebSocket, token: () => token(user, 60) });
+it("a backend's error page is waited out, and a line end behind the token is ignored", async () => {
+  let body = "<html><body>502 Bad Gateway</body></html>";
+  const client = createClient({ url, WebSocket, token: () => body });
+  const states = new Set<string>();
+  client.connection.subscribe(() => states.add(client.connection.getSnapshot().status));
+  await expect.poll(() => client.connection.getSnapshot().error?.message).toContain("the token callback returned an HTML page");
+  body = `${token("ann", 60)}\r\n`;
   await until(client, "online");
-  client.disconnect();
-  client.room(newRoom()).send("secret");
-  user = "bob";
-  client.connect();
-  await client.outbox.drained();
-  expect(client.outbox.getSnapshot().messages).toMatchObject([{ state: "refused", from: "ann", error: { code: "forbidden" } }]);
+  expect(states).not.toContain("signed-out");
   await client.close();
 });
 

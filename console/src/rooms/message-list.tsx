@@ -111,7 +111,7 @@ function GapRow({ gap }: { readonly gap: Gap }): ReactNode {
   const why = {
     trimmed: "the room keeps no more",
     "not-loaded": "not loaded yet",
-    unreadable: "cannot be shown",
+    unreadable: gap.private ? "kept private by the room's app" : "cannot be shown",
   }[gap.reason];
   return <p className="gap">{`${which}: ${why}`}</p>;
 }

@@ -20,9 +20,9 @@ export function killNode(address: string): void {
   process.kill(Number(later ?? first), "SIGKILL");
 }
 
-/** Deploys an app of examples/apps. */
-export async function deploy(app: string): Promise<void> {
-  const source = readFileSync(new URL(`../../../../examples/apps/${app}.ts`, import.meta.url), "utf8");
+/** Deploys an app: by default the one of that name in examples/apps. */
+export async function deploy(app: string, source?: string): Promise<void> {
+  source ??= readFileSync(new URL(`../../../../examples/apps/${app}.ts`, import.meta.url), "utf8");
   const body = JSON.stringify({ entry: `${app}.ts`, files: { [`${app}.ts`]: source } });
   const answer = await fetch(`http://127.0.0.1:${inject("port") + 2}/v1/apps/${app}`, {
     method: "PUT",

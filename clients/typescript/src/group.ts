@@ -1,0 +1,55 @@
+/** The outbox's stored format. */
+import type { ErrorCode, RefusedItem } from "./errors.js";
+import type { Json } from "./types.js";
+
+/** Prefix of the groups' keys. */
+export const OUTBOX = "o/";
+
+/** The messages of one `send` or `sendAll`. The server stores all of them or none. */
+export interface Group {
+  /** Id of the first message. */
+  readonly id: string;
+  /** Groups are sent in the order of this; of `id` if it is missing. */
+  readonly order?: string;
+  readonly room: string;
+  readonly messages: readonly { readonly id: string; readonly data: Json }[];
+  /** The user who wrote it, if known. */
+  readonly user?: string;
+  /** Identifies the writer if no node had named the user yet: the token's issuer and subject, or the profile. */
+  readonly login?: string;
+  /** Set if the writer is unknown: the users who may see the group and retry it. Empty: all users. */
+  readonly candidates?: readonly string[];
+  /** The life of the room at that time, if known. */
+  readonly life?: string;
+  /** Time of writing, by this device's clock. */
+  readonly written: number;
+  /**
+   * The server's time at the first attempt; missing if there was none. Groups with the same value were published together,
+   * and are published together again.
+   */
+  readonly tried?: number;
+  /** Stored with the group before it or not at all, if neither was tried before. */
+  readonly together?: boolean;
+  /** Why the client stopped sending it. */
+  readonly ended?: Ended;
+}
+
+/** A refusal, or an unknown result that the server can no longer resolve. */
+export interface Ended {
+  readonly state: "refused" | "uncertain";
+  readonly code: ErrorCode;
+  readonly message: string;
+  readonly retry: boolean;
+  readonly items?: readonly RefusedItem[];
+}
+
+export function isGroup(value: unknown): value is Group {
+  const group = value as Partial<Group> | undefined;
+  return (
+    typeof group?.id === "string" &&
+    typeof group.room === "string" &&
+    Array.isArray(group.messages) &&
+    group.messages.length > 0 &&
+    group.messages.every((message) => typeof message?.id === "string" && "data" in message)
+  );
+}

@@ -1,0 +1,28 @@
+/** A node that asks for tokens, and the backend that signs them. */
+import { createHmac } from "node:crypto";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { startNodes } from "./cluster.js";
+
+export const SECRET = "0123456789abcdef0123456789abcdef";
+
+export async function startTokenNode(): Promise<{ url: string; stop: () => Promise<void> }> {
+  const folder = mkdtempSync(join(tmpdir(), "roomkeeper-key-"));
+  const key = join(folder, "key");
+  writeFileSync(key, SECRET, { mode: 0o600 });
+  const nodes = await startNodes(1, { ROOMKEEPER_CLUSTER_SECRET: "f".repeat(64), ROOMKEEPER_AUTH_KEYS: `main HS256 file:${key}` });
+  const stop = async () => {
+    await nodes.stop();
+    rmSync(folder, { recursive: true });
+  };
+  return { url: `http://127.0.0.1:${nodes.port}`, stop };
+}
+
+/** What an application's backend does. */
+export function token(sub: string, seconds = 600, secret = SECRET): string {
+  const part = (value: object) => Buffer.from(JSON.stringify(value)).toString("base64url");
+  const scopes = [{ rooms: "*", actions: ["create", "publish", "subscribe", "history", "presence"] }];
+  const signed = `${part({ alg: "HS256", kid: "main" })}.${part({ sub, exp: Math.floor(Date.now() / 1000) + seconds, scopes })}`;
+  return `${signed}.${createHmac("sha256", secret).update(signed).digest("base64url")}`;
+}
