@@ -1,6 +1,6 @@
 // Keeps the console's files, so that the page opens when the node that it came from does not answer, or the device is offline. A
 // node that answers always comes first.
-const FILES = ["/", "/console.js", "/console.css", "/icon.svg"];
+const FILES = ["./", "console.js", "console.css", "icon.svg"].map((file) => new URL(file, location.href).pathname);
 const open = () => caches.open("console");
 
 self.addEventListener("install", (event) => event.waitUntil(open().then((cache) => cache.addAll(FILES))));
@@ -19,7 +19,8 @@ async function load(request, path) {
     if (answer.ok) {
       await cache.put(path, answer.clone());
     }
-    return answer;
+    // A load balancer answers 502 to 504 when no node does.
+    return (answer.status >= 500 && (await cache.match(path))) || answer;
   } catch (error) {
     const kept = await cache.match(path);
     if (kept) {

@@ -88,7 +88,9 @@ async fn deploy_changes(
         match answer {
             Ok(done) => println!("{done}"),
             Err(fault) => match reserve(connect, admin, &app).await.with_context(not_yet)? {
-                Some(note) => crate::cli::print::lines(&format!("{app} is not deployed: {}\n{note}", harmless(&fault))),
+                Some(note) => {
+                    crate::cli::print::lines(&format!("{app} is not deployed: {}\n{note}", harmless(&fault)))
+                }
                 None => crate::cli::print::lines(&format!("{app} stays as it was: {}", harmless(&fault))),
             },
         }
