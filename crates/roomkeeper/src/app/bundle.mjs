@@ -50,7 +50,7 @@ async function withEsbuild({ build }) {
   const setup = ({ onLoad }) =>
     onLoad({ filter: /\.(ts|js|json)$/ }, ({ path }) => {
       // The same import, but esbuild can drop what is unused only in this form. All of zod would nearly fill an app's 512 KiB.
-      const contents = sources.get(path)?.replace(/^import *\{ *z *\} *from *(?=["']zod(\/[\w/]+)?["'])/m, "import * as z from ");
+      const contents = sources.get(path)?.replace(/\bimport *\{ *z *\} *from *(?=["']zod(\/[\w/]+)?["'])/, "import * as z from ");
       return contents === undefined ? undefined : { contents, loader: "default" };
     });
   /** @type {(error: import("esbuild").BuildFailure) => never} */
