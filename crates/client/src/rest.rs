@@ -240,6 +240,32 @@ impl Client {
         }
     }
 
+    /// The same for a node whose URL may not lead to it from here: then a seed relays the request.
+    ///
+    /// # Errors
+    /// As [`Client::local_copy`].
+    pub async fn copy_at(
+        &self,
+        node: &crate::NodeEntry,
+        room: &RoomName,
+    ) -> Result<Option<LocalCopy>, Error> {
+        let direct = self.local_copy(&node.url, room).await;
+        if matches!(&direct, Ok(Some(copy)) if copy.node == node.node) {
+            return direct;
+        }
+        let query = [("replica", "local".to_owned()), ("node", node.node.0.to_string())];
+        for seed in self.seeds.iter() {
+            let url = at(seed, &format!("/v1/rooms/{}", room.in_path()), &query);
+            match self.get(&url).await {
+                Ok(body) => return json(&url, &body).map(Some),
+                Err(error) if is_not_found(&error) => return Ok(None),
+                // Nodes of 89fa779 relay no such request.
+                Err(error) => tracing::debug!(%error, node = %node.node, "a seed did not relay to a node"),
+            }
+        }
+        direct
+    }
+
     /// Has a room's command carried out.
     async fn command(
         &self,

@@ -61,7 +61,7 @@ async fn ask_replicas(client: &Client, room: &RoomName) -> Result<Vec<Copy>, Err
     let nodes = &map.nodes;
     let asked = info.replicas.iter().map(|replica| async move {
         let copy = match nodes.iter().find(|entry| entry.node == replica.node) {
-            Some(entry) => client.local_copy(&entry.url, room).await.map_err(|error| error.to_string()),
+            Some(entry) => client.copy_at(entry, room).await.map_err(|error| error.to_string()),
             None => Err("the cluster does not name its URL".to_owned()),
         };
         (replica.node, copy)

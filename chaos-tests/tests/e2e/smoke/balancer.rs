@@ -108,6 +108,11 @@ async fn one_address_under_a_path_is_enough() {
         assert_eq!(data, ["by HTTP", "by the command line"], "{room}");
     }
     assert!(run(&["room", "list"]).unwrap().contains("~auth0|ann@example.com:notes"));
+    until("each node shows its copy", async || {
+        let shown: Value = serde_json::from_str(&run(&["room", "show", "room0", "--json"])?).unwrap();
+        if shown["copies"].as_array().unwrap().len() == 3 { Ok(()) } else { Err(shown.to_string()) }
+    })
+    .await;
     assert!(run(&["upgrade", "status"]).unwrap().contains("n3"), "the admin ports are reached");
 
     cluster.stop(2).await.unwrap();

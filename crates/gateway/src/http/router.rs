@@ -183,7 +183,7 @@ pub(crate) fn parameters(method: &Method, path: &str) -> &'static [&'static str]
         (&Method::GET, "/v1/cluster") => &["node"],
         // `shards` is sent by other nodes.
         (&Method::GET, ROOMS) => &["prefix", "after", "limit", "page", "shards"],
-        (&Method::GET, ROOM) => &["life", "replica"],
+        (&Method::GET, ROOM) => &["life", "replica", "node"],
         (&Method::GET, MESSAGES) => &["from", "to", "last", "limit", "life"],
         (&Method::GET, PRESENCE) => &["after", "life"],
         (&Method::GET, VIEW) => &["args", "life"],

@@ -26,8 +26,8 @@ use crate::identity::check;
 use crate::relay::{Answer, Forwarded};
 use crate::room::{Cursor, LocalRoom, list_rooms, merge, own_rooms};
 
-/// Longest wait for another node's map: shorter than `roomkeeper status` waits for this one.
-const MAP_TIMEOUT: Duration = Duration::from_millis(1_500);
+/// Longest wait for the node that `?node=` names: shorter than `roomkeeper status` waits for this one.
+const RELAY_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 #[derive(Serialize)]
 struct Health {
@@ -47,7 +47,7 @@ struct MapBody {
 }
 
 #[derive(Deserialize)]
-struct MapQuery {
+struct NodeQuery {
     node: Option<NodeId>,
 }
 
@@ -60,9 +60,9 @@ pub(crate) async fn map_for_clients(
     let (parts, _) = request.into_parts();
     let identity = edge.access.of_request(&parts, &edge.caller(&parts))?;
     let mut map = edge.host.map();
-    let MapQuery { node } = query(&parts.uri)?;
+    let NodeQuery { node } = query(&parts.uri)?;
     if let Some(node) = node.filter(|node| *node != map.node) {
-        return Ok(map_of(&edge, &map, node, parts.headers).await?);
+        return Ok(relay_to(&edge, node, "/v1/cluster".to_owned(), parts.headers).await?);
     }
     if edge.access.is_token_needed() && identity.role().is_none() {
         for node in &mut map.nodes {
@@ -72,16 +72,16 @@ pub(crate) async fn map_for_clients(
     Ok(json(StatusCode::OK, &MapBody { map, not_ready: readiness(&edge).err() }))
 }
 
-/// Relays the request for the map to another node.
-async fn map_of(edge: &Edge, map: &ClusterMap, node: NodeId, headers: HeaderMap) -> Result<Response, Error> {
+/// Relays a `GET` to the node that `?node=` names.
+async fn relay_to(edge: &Edge, node: NodeId, path: String, headers: HeaderMap) -> Result<Response, Error> {
+    let map = edge.host.map();
     let entry = map.nodes.iter().find(|entry| entry.node == node);
     let entry =
         entry.ok_or_else(|| Error::new(ErrorCode::NotFound, format!("{} knows no node {node}", map.node)))?;
     let to = Owner { shard: ShardId(0), node, url: entry.url.clone(), epoch: Epoch::default() };
-    let path = "/v1/cluster".to_owned();
     let request =
         Forwarded { method: Method::GET, path, headers, body: Bytes::new(), behalf: Behalf::Client };
-    let why = match edge.peers.send(&to, &request, MAP_TIMEOUT).await {
+    let why = match edge.peers.send(&to, &request, RELAY_TIMEOUT).await {
         Ok(Answer::Final(answer)) => return Ok(answer),
         Ok(Answer::Misdirected(_)) => "it refused the request".to_owned(),
         Err(error) => error.to_string(),
@@ -200,10 +200,15 @@ pub(crate) async fn show(State(edge): State<Arc<Edge>>, request: RoomRequest) ->
     request.allow_to_see(&edge)?;
     let life = life(&request.parts.uri)?;
     let Source { replica } = query(&request.parts.uri)?;
-    match replica.as_deref() {
-        None => {}
-        Some("local") => return local_copy(&edge, &request.room).await,
-        Some(_) => return Err(Error::bad_request("replica: expected local").into()),
+    let NodeQuery { node } = query(&request.parts.uri)?;
+    match (replica.as_deref(), node) {
+        (None, None) => {}
+        (Some("local"), Some(node)) if node != edge.host.identity().node => {
+            let path = format!("/v1/rooms/{}?replica=local", request.room.in_path());
+            return Ok(relay_to(&edge, node, path, request.parts.headers).await?);
+        }
+        (Some("local"), _) => return local_copy(&edge, &request.room).await,
+        _ => return Err(Error::bad_request("replica: expected local").into()),
     }
     let delivery = Delivery::new(&edge, request).await?;
     let (room, info) = delivery.run(true, |room, _| async move { room.info(life).await }).await?;

@@ -212,7 +212,7 @@ async fn show(client: &Client, room: &RoomName, json: bool) -> Result<()> {
     let map = client.cluster_map().await?;
     let copies = map.nodes.iter().map(|node| async {
         // A node that does not answer has no copy to show; `status` is about nodes.
-        let copy = match client.local_copy(&node.url, room).await {
+        let copy = match client.copy_at(node, room).await {
             // Its URL is a load balancer's.
             Ok(Some(copy)) if copy.node != node.node => Err(format!("{} answers at {}", copy.node, node.url)),
             copy => copy.map_err(|error| error.to_string()),

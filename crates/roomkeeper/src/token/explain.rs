@@ -68,7 +68,7 @@ pub(super) async fn run(args: ExplainArgs) -> Result<u8> {
             Ok(FINE)
         }
         Err(Invalid(why)) => {
-            println!("\nnot valid: {}", harmless(&verifier.describe(token, why)));
+            println!("\nnot valid: {}", verifier.describe(token, why));
             Ok(NO)
         }
     }
