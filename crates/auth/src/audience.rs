@@ -18,7 +18,8 @@ const ISSUED_TO: [&str; 4] = ["azp", "client_id", "cid", "appid"];
 /// It is for somebody else. The text names the claim, for operators.
 pub(crate) fn check(config: &ProviderConfig, said: &Map<String, Value>) -> Result<(), String> {
     let among = |names: &[&str], name: &str| names.contains(&name);
-    let clients = [&config.client_id, &config.device_client_id].into_iter().flatten();
+    let clients =
+        [&config.client_id, &config.device_client_id].into_iter().flatten().chain(&config.clients.0);
     let clients: Vec<&str> = clients.map(String::as_str).collect();
     let configured: Vec<&str> = config.audience.0.iter().map(String::as_str).collect();
     let accepted = if configured.is_empty() { &clients } else { &configured };
@@ -35,7 +36,7 @@ pub(crate) fn check(config: &ProviderConfig, said: &Map<String, Value>) -> Resul
     let names_api = audience.iter().any(|name| among(&configured, name) && !among(&clients, name));
     // Entra calls an app's API by the app's client id. Only its access tokens have these claims.
     let is_for_entra_api =
-        !configured.is_empty() && ["scp", "azpacr"].iter().any(|claim| said.contains_key(*claim));
+        !configured.is_empty() && ["azpacr", "appidacr"].iter().any(|claim| said.contains_key(*claim));
     if names_api || is_for_entra_api {
         return Ok(());
     }
@@ -43,7 +44,7 @@ pub(crate) fn check(config: &ProviderConfig, said: &Map<String, Value>) -> Resul
     let issued_to = ISSUED_TO.iter().find_map(|claim| Some((claim, said.get(*claim)?.as_str()?)));
     match (issued_to, audience.iter().find(|name| !is_ours(name))) {
         (Some((claim, client)), _) if !is_ours(client) => Err(format!(
-            "it was issued to the client {client:?} ({claim}): if that application is yours, list it in audience, beside client_id"
+            "it was issued to the client {client:?} ({claim}): if that application is yours, list it in clients"
         )),
         (Some(_), Some(other)) if configured.is_empty() => Err(format!(
             "aud also names {other:?}: to accept further audiences in tokens of your clients, set audience to {clients:?}"

@@ -26,6 +26,9 @@ pub struct ProviderConfig {
     /// What tokens must name as their audience (`aud`), one of these. Without any: the clients below, as ID tokens do.
     #[serde(default)]
     pub audience: Texts,
+    /// The clients of the operator's other applications. Unlike a name in `audience`, none of them is taken for an API.
+    #[serde(default)]
+    pub clients: Texts,
     /// The client of the console, and of `roomkeeper login` unless that has its own.
     pub client_id: Option<String>,
     /// Where that client's secret is, if it has one. [`Provider::with_secrets`] reads it.
@@ -109,7 +112,7 @@ impl Provider {
                 config.url
             )));
         }
-        if config.audience.0.is_empty() && config.client_id.is_none() {
+        if config.audience.0.is_empty() && config.clients.0.is_empty() && config.client_id.is_none() {
             let why = "expected audience or client_id: tokens for other services are not for this cluster";
             return Err(wrong(why.to_owned()));
         }

@@ -275,6 +275,7 @@ fn outcome(settings: &Value, mut claims: Value) -> Result<String, String> {
 fn token_that_was_issued_to_another_client_is_refused() {
     let (unset, client) = (json!({}), json!({ "audience": "web" }));
     let (both, api) = (json!({ "audience": ["web", "rooms"] }), json!({ "audience": "rooms" }));
+    let apps = json!({ "clients": ["app"] });
     let keycloak = json!({ "aud": ["web", "account"], "azp": "wiki", "typ": "Bearer", "scope": "openid" });
     let cognito = |client: &str| json!({ "token_use": "access", "client_id": client });
     let entra = json!({ "aud": "web", "azp": "page", "azpacr": "0", "scp": "chat" });
@@ -282,6 +283,8 @@ fn token_that_was_issued_to_another_client_is_refused() {
         (&unset, keycloak.clone(), r#"issued to the client "wiki" (azp)"#),
         (&client, keycloak.clone(), r#"issued to the client "wiki" (azp)"#),
         (&both, keycloak, r#"issued to the client "wiki" (azp)"#),
+        (&apps, json!({ "aud": ["app", "account"], "azp": "wiki" }), "(azp)"),
+        (&client, json!({ "aud": "web", "client_id": "wiki", "scp": ["chat"] }), "(client_id)"),
         (&unset, json!({ "aud": "web", "azp": "wiki" }), "(azp)"),
         (&unset, json!({ "aud": "web", "client_id": "wiki" }), "(client_id)"),
         (&unset, json!({ "aud": "web", "cid": "wiki" }), "(cid)"),
@@ -300,6 +303,7 @@ fn token_that_was_issued_to_another_client_is_refused() {
     for (settings, claims) in [
         (&unset, json!({ "aud": ["web", "tv"], "azp": "tv" })),
         (&unset, cognito("web")),
+        (&apps, json!({ "aud": "app", "azp": "app" })),
         (&platforms, cognito("android")),
         (&platforms, json!({ "aud": "web", "azp": "android" })),
         (&client, json!({ "aud": ["web", "project"], "azp": "web" })),
