@@ -138,7 +138,8 @@ export const methods = [
     "localeCompare",
     /** @this {string} @param {string} other @param {unknown} [locales] @param {object} [options] */
     function (other, locales, options) {
-      check("localeCompare", locales, options);
+      // All variants of English sort alike.
+      check("localeCompare", [locales ?? []].flat().map((locale) => `${locale}`.replace(/^en-[a-z]{2}$/i, "en")), options);
       return collate(`${this}`, `${other}`);
     },
   ],

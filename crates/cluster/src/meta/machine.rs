@@ -7,13 +7,14 @@ use roomkeeper_auth::Revocations;
 use roomkeeper_consensus::{Committed, Machine, Reply, Run};
 use roomkeeper_room::{Rows, RowsError, Write};
 use roomkeeper_storage::ReplicaStore;
-use roomkeeper_types::{Apps, LogPosition, RemovedApps};
+use roomkeeper_types::{AppVersion, Apps, LogPosition, RemovedApps};
 use tokio::sync::watch;
 
 use super::{
-    Certificates, Deployments, MetaCommand, MetaReply, MetaState, ProofKey, Refusal, SessionSecret,
-    proof_keys, revocations, secrets,
+    AppChange, AppRefusal, Certificates, Deployments, MetaCommand, MetaReply, MetaState, ProofKey, Refusal,
+    SessionSecret, proof_keys, revocations, secrets,
 };
+use crate::format::Format;
 use crate::versioned::DecodeError;
 
 /// Key of the state's row. Table 0x00 is the consensus adapter's, 0x02 and 0x03 are those of apps, 0x04 of secrets, 0x05 of
@@ -126,6 +127,13 @@ impl Machine for MetaMachine {
                 Err(source) => return Err(RowsError::Io(Box::new(UnreadableEntry { at: *at, source }))),
             };
             let reply = match command {
+                // Format 2 has no reserved names, and its nodes refuse this order.
+                MetaCommand::App(order)
+                    if order.change == AppChange::Restore(AppVersion(0))
+                        && self.state.format() == Format::UNMARKED =>
+                {
+                    MetaReply::Refused(Refusal::App(AppRefusal::UnknownApp(order.app)))
+                }
                 MetaCommand::App(order) => Arc::make_mut(&mut self.apps).apply(order),
                 MetaCommand::RotateSecret(order) => match self.state.founded {
                     Some(founded) => {

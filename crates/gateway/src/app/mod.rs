@@ -29,7 +29,7 @@ use roomkeeper_cluster::Reads;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::row::TellRow;
 use roomkeeper_room::{Publish, read};
-use roomkeeper_types::{AppName, AppVersion, Apps, Offset, RemovedApps, RoomName, ShardId, UserId};
+use roomkeeper_types::{AppName, AppVersion, Apps, Offset, RemovedApps, RoomName, ShardId};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 
@@ -181,17 +181,15 @@ impl RoomApps {
         }
     }
 
-    /// Whether what this room tells is private, because the app that it is named after keeps its inputs private. An app that this node
+    /// Whether what the rooms of this app tell is private, because it keeps its inputs private. An app that this node
     /// cannot load counts as private.
-    async fn tells_privately(&self, sender: &UserId) -> bool {
-        let Some(app) = sender.as_str().parse::<RoomName>().ok().and_then(|room| room.app()) else {
-            return false;
-        };
+    async fn tells_privately(&self, app: AppName) -> bool {
         let is_known = || self.privacy.lock().get(&app).copied();
-        if !self.deployed.borrow().contains_key(&app) {
+        let Some(version) = self.deployed.borrow().get(&app).map(|release| release.version) else {
             return is_known().unwrap_or_else(|| self.removed.borrow().contains_key(&app));
-        }
-        self.wait_for(&app, AppVersion::default()).await.is_err() || is_known().unwrap_or(true)
+        };
+        // An earlier version may have had public inputs.
+        self.wait_for(&app, version).await.is_err() || is_known().unwrap_or(true)
     }
 
     /// Resolves when an app is deployed, or was.

@@ -206,7 +206,10 @@ async fn deploy(connect: &ConnectArgs, admin: &AdminArgs, path: &Path) -> Result
     for (app, source) in &apps {
         match put(connect, admin, app, source).await? {
             Ok(done) => println!("{done}"),
-            Err(why) => code = refused(&format!("{app}: {}", harmless(&why))),
+            Err(why) => {
+                print::error_lines(&format!("refused: {app}: {}", harmless(&why)));
+                code = NO;
+            }
         }
     }
     Ok(code)

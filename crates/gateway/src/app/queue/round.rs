@@ -10,7 +10,7 @@
 //! message is refused that an earlier attempt has stored, or may still store. Neither is one accepted later on: the queue remembers
 //! its last refusals for copies that are still on their way.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,7 +20,9 @@ use roomkeeper_app::{
 use roomkeeper_room::read::{self, RoomInfo};
 use roomkeeper_room::{Command, NewMessage, Outcome, PayloadKind, Publish, Ran, Refusal, RowsError};
 use roomkeeper_sabotage::{self as sabotage, Bug};
-use roomkeeper_types::{AppName, AppVersion, Handled, LifeId, MessageId, Offset, ShardId, Timestamp, Via};
+use roomkeeper_types::{
+    AppName, AppVersion, Handled, LifeId, MessageId, Offset, RoomName, ShardId, Timestamp, Via,
+};
 use tokio::sync::oneshot;
 use tokio::task::unconstrained;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -246,12 +248,15 @@ impl Queue {
             })
         };
         let mut verdicts: Vec<_> = decided.into_iter().map_while(verdict).collect();
+        // Asked once for each app: the answer may take until that app has loaded.
+        let mut private = BTreeMap::new();
         for (verdict, from) in verdicts.iter_mut().zip(senders) {
-            if let (Verdict::Accepted(accepted), Some(from)) = (verdict, from)
-                && self.apps.tells_privately(&from).await
-            {
-                accepted.events.iter_mut().for_each(|event| event.is_private = true);
+            let app = from.and_then(|from| from.as_str().parse::<RoomName>().ok()?.app());
+            let (Verdict::Accepted(accepted), Some(app)) = (verdict, app) else { continue };
+            if !private.contains_key(&app) {
+                private.insert(app.clone(), self.apps.tells_privately(app.clone()).await);
             }
+            accepted.events.iter_mut().for_each(|event| event.is_private |= private[&app]);
         }
         if verdicts.is_empty() { Err(unreadable()) } else { Ok(verdicts) }
     }
