@@ -133,8 +133,11 @@ export class Account {
 
   /** A node has named the user. */
   greeted(user: string, token: string | undefined): void {
-    // A later user of this client is not the profile's.
-    for (const login of [claimOf(token)?.login, this.#hasGreeted ? undefined : this.#profile]) {
+    const claim = claimOf(token);
+    // A profile stays with its first user, who must not contradict the option `user`.
+    const isFree = this.#profile !== undefined && !this.#hasGreeted && !this.#names.has(this.#profile);
+    const isProfiles = isFree && [undefined, user, claim?.user].includes(this.options.user);
+    for (const login of [claim?.login, isProfiles ? this.#profile : undefined]) {
       if (login === undefined || this.#names.get(login) === user) continue;
       this.#names.set(login, user);
       void this.vault.write([[NAMES + login, user]]);
@@ -165,7 +168,8 @@ export class Account {
       return mayBeOwn ? { ...group, ended: UNKNOWN_WRITER } : undefined;
     }
     const named = group.login === undefined ? undefined : this.#names.get(group.login);
-    if (group.login !== undefined && named === undefined && [login, this.#profile].includes(group.login)) return group;
+    const isProfiles = group.login === this.#profile && [undefined, user].includes(group.user);
+    if (group.login !== undefined && named === undefined && (group.login === login || isProfiles)) return group;
     // Of release 89fa779, in a storage without a trace of any user.
     if (group.login === undefined && group.user === undefined) return this.#hasGreeted ? { ...group, user: user! } : group;
     if (user === undefined || (named ?? group.user) !== user) return undefined;
@@ -211,7 +215,8 @@ export class Account {
     if (!this.isAnonymous && !this.#isSigningIn) {
       return { ...(user !== undefined && { user }), ...(login !== undefined && { login }) };
     }
-    return { candidates: this.#last?.user === undefined ? [] : [this.#last.user] };
+    // After signing out, the last user is no likelier than any other.
+    return { candidates: this.#last?.user === undefined || this.#last.signedOut ? [] : [this.#last.user] };
   }
 
   #confirm(author: Author): void {
@@ -232,8 +237,9 @@ export class Account {
   /** Takes the profile's user or the last one, as long as no token has named a user. */
   #guess(): void {
     if (!this.#isSure && this.#profile !== undefined && this.#author.login === this.#profile) {
-      // The default storage is the profile's alone.
-      const named = this.#names.get(this.#profile) ?? (this.options.storage || this.#last?.login ? undefined : this.#last?.user);
+      // Release 89fa779 stored no logins, and its default storage is the profile's alone.
+      const isReleased = !this.options.storage && this.#names.size === 0 && !this.#last?.login;
+      const named = this.#names.get(this.#profile) ?? (isReleased ? this.#last?.user : undefined);
       if (named !== undefined) this.#author = { user: named };
     } else if (this.isAnonymous && this.#mayGuess && this.#last && !this.#last.signedOut) {
       this.#author = this.#last;

@@ -33,10 +33,10 @@ it.each<[string, unknown]>([
   expect(client.outbox.getSnapshot().messages).toEqual([]);
 });
 
-it("dates become strings, instances become plain objects, and undefined fields are dropped", () => {
+it("dates become strings, `toJSON` is used, instances become plain objects, and undefined fields are dropped", () => {
   class Point {
     readonly x = 1;
   }
-  room.send({ at: new Date(0), point: new Point(), none: undefined, empty: null });
-  expect(room.getSnapshot().messages[0]!.data).toStrictEqual({ at: "1970-01-01T00:00:00.000Z", point: { x: 1 }, empty: null });
+  room.send({ at: new Date(0), point: new Point(), price: { toJSON: () => 5 }, none: undefined, empty: null });
+  expect(room.getSnapshot().messages[0]!.data).toStrictEqual({ at: "1970-01-01T00:00:00.000Z", point: { x: 1 }, price: 5, empty: null });
 });

@@ -92,6 +92,34 @@ it("a profile names the user without a token", async () => {
   expect(node.log).toEqual(["ann: old", "bob: of bob"]);
 });
 
+it("what Ann wrote under the option `user` before her first hello is not Bob's, though he has the same option", async () => {
+  await visit({ ...offline, user: "ann" }, "of ann");
+  for (const bob of [{ ...as("bob"), ...noNode }, as("bob")]) {
+    const client = await page({ ...bob, user: "ann" });
+    expect([unsent(client), node.log]).toEqual([[], []]);
+    await close(client);
+  }
+  await visit({ ...as("ann"), user: "ann" });
+  expect(node.log).toEqual(["ann: of ann"]);
+});
+
+it("a profile stays its first user's when another one signs in with it", async () => {
+  await visit({ ...as("ann"), profile: "1" }, "of ann");
+  await visit({ ...as("bob"), profile: "1" }, "of bob");
+  expect(shown(await page({ ...offline, profile: "1" }))).toEqual(["of ann"]);
+});
+
+it("after Ann has signed out, a message of a page that never learned its user is not lost to Bob", async () => {
+  let options = as("ann");
+  const ann = await page({ token: () => options.token!() });
+  options = { token: () => Promise.reject(RoomkeeperError.signedOut()) };
+  await pass(90_000);
+  await close(ann);
+  await visit(hanging, "whose");
+  const bob = await page(as("bob"));
+  expect([unsent(bob), node.log]).toEqual([["whose refused"], []]);
+});
+
 it("a message of a page that never learned its user is only sent if the last user retries it", async () => {
   await visit(as("ann"));
   await visit(hanging, "whose");

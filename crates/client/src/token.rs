@@ -143,11 +143,21 @@ pub(crate) fn subject(token: &str) -> Option<String> {
     let whom = if token.starts_with(SESSION_PREFIX) {
         token.to_owned()
     } else {
-        let claims = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?.trim_end_matches('=')).ok()?;
-        let claims: Value = serde_json::from_slice(&claims).ok().filter(Value::is_object)?;
+        let claims = claims(token)?;
         format!("{} {}", claims["iss"], claims["sub"])
     };
     Some(format!("{:032x}", xxh3_128(whom.as_bytes())))
+}
+
+/// Whether a token's `sub` is this name. It is the user's name, unless the token is an identity provider's.
+pub(crate) fn names(token: &str, user: &str) -> bool {
+    claims(token).is_some_and(|claims| claims["sub"] == user)
+}
+
+/// The unverified claims of a JWT.
+fn claims(token: &str) -> Option<Value> {
+    let claims = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?.trim_end_matches('=')).ok()?;
+    serde_json::from_slice(&claims).ok().filter(Value::is_object)
 }
 
 /// The server has refused `token`. If a source returned it and it is no token at all, that is a failure of the source, which may pass.

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 use super::queue::Ended;
 use super::{Shared, State};
-use crate::token::subject;
+use crate::token::{names, subject};
 use crate::{ClientConfig, Connection, Error, Room};
 
 /// How long opening an outbox waits for a token.
@@ -28,15 +28,22 @@ pub(crate) struct Identity {
     /// The [`subject`] of the user's tokens.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) subject: Option<String>,
+    /// Marks the author of a group that was written before the token source had named anybody.
+    #[serde(skip)]
+    pub(crate) is_unknown: bool,
 }
 
 impl Identity {
-    /// Whether something stored for `author` is this user's. It is, unless something speaks against it.
+    pub(super) fn new(user: Option<UserId>, subject: Option<String>) -> Self {
+        Self { user, subject, is_unknown: false }
+    }
+
+    /// Whether something stored for `author` is this user's. A token alone is no claim to what was stored under a name.
     pub(crate) fn owns(&self, author: &Self) -> bool {
         match (&self.user, &author.user) {
             _ if self.subject.is_some() && self.subject == author.subject => true,
             (Some(user), Some(other)) => user == other,
-            _ => author.subject.is_none(),
+            _ => author.subject.is_none() && (author.user.is_none() || self.subject.is_none()),
         }
     }
 }
@@ -51,23 +58,60 @@ pub(super) struct Users {
 }
 
 impl Users {
-    /// Who opens the folder, and whether that is only assumed.
-    pub(super) async fn identify(&self, config: &ClientConfig) -> (Identity, bool) {
+    /// Who opens the folder, and whether that is only assumed. `named`: the users whose groups have no subject.
+    async fn identify(&self, config: &ClientConfig, named: &[UserId]) -> (Identity, bool) {
         let user = config.user.clone();
-        let Some(source) = &config.token else { return (Identity { user, subject: None }, false) };
+        let Some(source) = &config.token else { return (Identity::new(user, None), false) };
         // Connections ask again, and report why there is none.
         let token = timeout(TOKEN_WAIT, source.get()).await.ok().and_then(Result::ok);
-        match token.as_deref().and_then(subject) {
+        let (mut identity, is_assumed) = match token.as_deref().and_then(subject) {
             None if user.is_none() || user == self.last.user => (self.last.clone(), user.is_none()),
             subject if subject.is_some() && subject == self.last.subject => (self.last.clone(), false),
-            subject => (Identity { user, subject }, false),
+            subject => (Identity::new(user, subject), false),
+        };
+        if let (None, Some(token)) = (&identity.user, &token) {
+            identity.user = named.iter().find(|user| names(token, user.as_str())).cloned();
         }
+        (identity, is_assumed)
     }
 }
 
 impl State {
+    /// Decides who opens the folder, and whose the groups of earlier processes are.
+    pub(super) async fn identify(&mut self, config: &ClientConfig) {
+        let unknown: Vec<_> = self
+            .queue
+            .all()
+            .filter(|group| group.author.is_unknown && group.ended.is_none())
+            .cloned()
+            .collect();
+        let text = "it was written before the client knew who was signed in; retry it if it is yours";
+        self.queue
+            .end(&unknown, &Ended::Refused(roomkeeper_protocol::Error::new(ErrorCode::Forbidden, text)));
+
+        let authors = self.queue.all().map(|group| &group.author).filter(|author| author.subject.is_none());
+        let mut named: Vec<_> = authors.filter_map(|author| author.user.clone()).collect();
+        named.sort();
+        named.dedup();
+        // What an earlier release stored without a user belongs to the only user whom it has named.
+        let has_users = config.token.is_some() || config.user.is_some();
+        if let ([only], true) = (&named[..], has_users && self.users == Users::default()) {
+            self.users.first = Identity::new(Some(only.clone()), None);
+            self.queue.sign_unsigned(&self.users.first);
+        }
+        let (identity, is_assumed) = self.users.identify(config, &named).await;
+        self.is_assumed = is_assumed;
+        self.belong_to(identity);
+    }
+
+    /// The author of a new group.
+    pub(super) fn author(&self, config: &ClientConfig) -> Identity {
+        let is_unknown = config.token.is_some() && self.identity == Identity::default();
+        Identity { is_unknown, ..self.identity.clone() }
+    }
+
     /// Shows and sends only the messages of this user from now on.
-    pub(super) fn belong_to(&mut self, identity: Identity) {
+    fn belong_to(&mut self, identity: Identity) {
         if identity != Identity::default() {
             if identity.owns(&self.users.first) {
                 self.users.first = identity.clone();
@@ -113,7 +157,7 @@ impl Shared {
     ) -> Room {
         let shared = Arc::downgrade(self);
         let check = move |token: &str| match (shared.upgrade(), subject(token)) {
-            (Some(shared), subject) => shared.learn(generation, Identity { user: None, subject }),
+            (Some(shared), subject) => shared.learn(generation, Identity::new(None, subject)),
             (None, _) => Err(Error::Stopped),
         };
         let source = self.client.config().token.as_ref().map(|source| source.checked(check));
@@ -125,7 +169,7 @@ impl Shared {
     /// # Errors
     /// The connection is not that of the current user.
     pub(crate) fn greeted(self: &Arc<Self>, generation: u64, user: &UserId) -> Result<(), Error> {
-        self.learn(generation, Identity { user: Some(user.clone()), subject: None })
+        self.learn(generation, Identity::new(Some(user.clone()), None))
     }
 
     /// Takes in what a token or a `hello` says about the user.
@@ -146,7 +190,7 @@ impl Shared {
         let identity = if is_other {
             news
         } else {
-            Identity { user: news.user.or(known.user), subject: news.subject.or(known.subject) }
+            Identity::new(news.user.or(known.user), news.subject.or(known.subject))
         };
         if identity == state.identity {
             return Ok(());

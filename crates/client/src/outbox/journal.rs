@@ -7,7 +7,8 @@
 //!
 //! line  = checksum of what follows (xxh3, 16 hex digits), space, JSON, line feed
 //! JSON  = {"format": 1, "users"?: {"first", "last"}} in the first line, then [change, …]
-//! change = {"put": {"publish": {"room", "life"?, "messages"}, "user"?, "subject"?, "written", "tried"?, "together"?, "ended"?}} | {"drop": id}
+//! change = {"put": {"publish": {"room", "life"?, "messages"}, "user"?, "subject"?, "unknown_author"?, "written", "tried"?, "together"?,
+//!          "ended"?}} | {"drop": id}
 //! ```
 //!
 //! A write is reported when it is synced. What a crash leaves of an unreported one is an incomplete last line, which is ignored.
@@ -106,6 +107,8 @@ struct Saved {
     user: Option<UserId>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     subject: Option<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    unknown_author: bool,
     written: Timestamp,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     tried: Option<Timestamp>,
@@ -263,8 +266,9 @@ impl Change {
         let text = encode_command_json(&Command::Publish(publish));
         let text = String::from_utf8(text.into()).expect("JSON is text: data was checked when it was sent");
         let publish = RawValue::from_string(text).expect("the codec writes JSON");
-        let Group { author: Identity { user, subject }, written, tried, together, ended, .. } = group.clone();
-        Self::Put(Saved { publish, user, subject, written, tried, together, ended })
+        let Group { author, written, tried, together, ended, .. } = group.clone();
+        let Identity { user, subject, is_unknown: unknown_author } = author;
+        Self::Put(Saved { publish, user, subject, unknown_author, written, tried, together, ended })
     }
 }
 
@@ -272,13 +276,13 @@ impl Saved {
     fn read(self) -> Option<Group> {
         let publish: Publish = serde_json::from_str(self.publish.get()).ok()?;
         let RoomRef { room, life } = publish.room;
-        let Self { user, subject, written, tried, together, ended, .. } = self;
+        let Self { user, subject, unknown_author, written, tried, together, ended, .. } = self;
         let (room, messages) = (room?, publish.messages);
         let group = Group {
             room,
             life,
             messages,
-            author: Identity { user, subject },
+            author: Identity { user, subject, is_unknown: unknown_author },
             written,
             tried,
             together,

@@ -81,17 +81,14 @@ impl Outbox {
         let path = folder.clone();
         let found = tokio::task::spawn_blocking(move || journal::Journal::open(&path)).await;
         let found = found.expect("opening an outbox does not panic")?;
-        let users = found.journal.users().clone();
-        let (identity, is_assumed) = users.identify(client.config()).await;
         let mut state = State {
-            users,
-            is_assumed,
+            users: found.journal.users().clone(),
             queue: Queue::new(found.groups),
             failure: found.failure,
             damage: found.damage,
             ..State::default()
         };
-        state.belong_to(identity);
+        state.identify(client.config()).await;
         let shared = Arc::new(Shared {
             client,
             folder,
@@ -449,7 +446,7 @@ impl Shared {
         if state.queue.bytes() + data.iter().map(|data| data.bytes().len()).sum::<usize>() > BYTES_MAX {
             return Err(Error::OutboxFull { limit: BYTES_MAX });
         }
-        let author = state.identity.clone();
+        let author = state.author(self.client.config());
         let live = state.timelines.get(room).and_then(Weak::upgrade).filter(|_| kind != Kind::Again);
         let life = live.and_then(|live| live.life());
         let group = state.queue.add(room.clone(), data, author, life, kind == Kind::Together, now());

@@ -81,6 +81,8 @@ pub(super) struct Queue {
     groups: BTreeMap<MessageId, Arc<Group>>,
     /// The groups of other users, which wait for their return.
     hidden: BTreeMap<MessageId, Arc<Group>>,
+    /// Rooms with hidden groups that may be the current user's. They count as waiting, since only a `hello` can tell.
+    undecided: BTreeSet<RoomName>,
     /// The ids of `groups` by room.
     rooms: HashMap<RoomName, BTreeSet<MessageId>>,
     /// Groups that are being published.
@@ -115,15 +117,35 @@ impl Queue {
         for (_, group) in own {
             self.put(group);
         }
-        let is_known_better = |Identity { user, subject }: &Identity| {
+        let is_undecided = |group: &&Arc<Group>| {
+            identity.user.is_none() && group.author.subject.is_none() && group.ended.is_none()
+        };
+        self.undecided = self.hidden.values().filter(is_undecided).map(|group| group.room.clone()).collect();
+        let is_known_better = |Identity { user, subject, .. }: &Identity| {
             (user.is_none() || *user == identity.user) && (subject.is_none() || *subject == identity.subject)
         };
         let vague = self.all().filter(|group| group.author != *identity && is_known_better(&group.author));
+        // An unknown author must still find the group after another user has opened the folder.
+        let vague = vague.filter(|group| !(group.author.is_unknown && group.ended.is_some()));
         for group in vague.cloned().collect::<Vec<_>>() {
             changed.insert(group.id());
             self.put(Arc::new(Group { author: identity.clone(), ..group.as_ref().clone() }));
         }
         self.changed = changed;
+    }
+
+    /// Gives the groups that were stored without any author to this one.
+    pub(super) fn sign_unsigned(&mut self, author: &Identity) {
+        for group in
+            self.all().filter(|group| group.author == Identity::default()).cloned().collect::<Vec<_>>()
+        {
+            self.put(Arc::new(Group { author: author.clone(), ..group.as_ref().clone() }));
+        }
+    }
+
+    /// The room refuses the current user, so no `hello` comes from there. Its hidden groups stay hidden.
+    pub(super) fn expect_no_hello(&mut self, room: &RoomName) {
+        self.undecided.remove(room);
     }
 
     /// A new group, behind all others.
@@ -224,12 +246,13 @@ impl Queue {
 
     /// The rooms that have groups to send.
     pub(super) fn waiting_rooms(&self) -> Vec<RoomName> {
-        self.rooms.keys().filter(|room| self.has_waiting(room)).cloned().collect()
+        let decided = self.rooms.keys().filter(|room| !self.undecided.contains(*room));
+        decided.filter(|room| self.has_waiting(room)).chain(&self.undecided).cloned().collect()
     }
 
     /// Whether a room has groups to send.
     pub(super) fn has_waiting(&self, room: &RoomName) -> bool {
-        self.of(room).any(|group| group.ended.is_none())
+        self.undecided.contains(room) || self.of(room).any(|group| group.ended.is_none())
     }
 
     pub(super) fn is_sending(&self, id: MessageId) -> bool {
@@ -317,7 +340,7 @@ mod tests {
     fn add_to(queue: &mut Queue, size: usize, user: Option<&str>, together: bool, now: u64) -> MessageId {
         let (room, data) = (ROOM.parse().unwrap(), vec![Data::json_string(&"x".repeat(size))]);
         let user = user.map(|user| user.parse().unwrap());
-        queue.add(room, data, Identity { user, subject: None }, None, together, Timestamp(now)).id()
+        queue.add(room, data, Identity::new(user, None), None, together, Timestamp(now)).id()
     }
 
     fn batch(queue: &mut Queue, now: u64) -> (Vec<MessageId>, u64) {

@@ -177,7 +177,8 @@ impl Sender<'_> {
             return Err(error);
         }
         let groups: Vec<_> = {
-            let state = self.shared.state.lock();
+            let mut state = self.shared.state.lock();
+            state.queue.expect_no_hello(self.room);
             state.queue.of(self.room).filter(|group| group.ended.is_none()).cloned().collect()
         };
         self.end(&groups, &Ended::Refused(refusal));

@@ -127,6 +127,33 @@ async fn open_outbox_forgets_the_assumed_user_when_a_token_names_another_one() {
     assert_eq!(nowhere.stored().len(), 1);
 }
 
+#[tokio::test]
+async fn message_of_an_unknown_author_is_sent_only_by_a_retry() {
+    let folder = tempfile::tempdir().unwrap();
+    let ann = Login::new(None).open(&unreachable().await, folder.path()).await;
+    let id = ann.send(&room(), Data::json_string("whose?")).unwrap().ids()[0];
+    ann.close().await;
+    let cluster = FakeCluster::start(1).await;
+    let bob = Login::new(Some("bob")).open(&cluster, folder.path()).await;
+    bob.send(&room(), Data::json_string("his")).unwrap().await.unwrap();
+    assert_eq!(cluster.stored().len(), 1);
+    bob.close().await;
+    let ann = Login::new(Some("ann")).open(&cluster, folder.path()).await;
+    ann.retry(id).unwrap().expect("a refused message").await.unwrap();
+    assert_eq!(cluster.stored().len(), 2);
+}
+
+#[tokio::test]
+async fn message_written_without_a_token_belongs_to_the_user_whom_this_process_learns() {
+    let folder = tempfile::tempdir().unwrap();
+    let (login, cluster) = (Login::new(None), FakeCluster::start(1).await);
+    let outbox = login.open(&cluster, folder.path()).await;
+    let receipt = outbox.send(&room(), Data::json_string("hers")).unwrap();
+    *login.0.lock() = Some("ann");
+    timeout(PATIENCE, receipt).await.expect("a result").unwrap();
+    assert_eq!(cluster.stored().len(), 1);
+}
+
 /// A folder as release 89fa779 wrote it: one message whose user was known, one written before the first hello, and a copy of the room.
 fn write_released_folder(folder: &Path) {
     let id = |n: u32| format!("0192f0c1-2345-7abc-8def-{n:012}");
@@ -146,14 +173,30 @@ fn write_released_folder(folder: &Path) {
 }
 
 #[tokio::test]
-async fn folder_of_a_release_opens_whole_and_belongs_to_its_first_user() {
+async fn folder_of_a_release_opens_whole_offline_for_its_user() {
+    // The token's `sub` is the user's name, or there is no token.
+    for login in [Some("corp.ann"), None] {
+        let folder = tempfile::tempdir().unwrap();
+        write_released_folder(folder.path());
+        let ann = Login::new(login).open(&unreachable().await, folder.path()).await;
+        assert_eq!(texts(&ann.view()), ["unsent 2", "unsent 3"]);
+        assert_eq!(lines(&loaded(&ann).await.view()), ["note", "unsent 2", "unsent 3"]);
+    }
+}
+
+#[tokio::test]
+async fn folder_of_a_release_is_hidden_from_bob_and_sent_when_a_hello_names_its_user() {
     let folder = tempfile::tempdir().unwrap();
     write_released_folder(folder.path());
     let (cluster, nowhere) = (FakeCluster::start(1).await, unreachable().await);
-    let ann = Login::new(Some("ann")).open(&nowhere, folder.path()).await;
-    assert_eq!(texts(&ann.view()), ["unsent 2", "unsent 3"]);
-    assert_eq!(lines(&loaded(&ann).await.view()), ["note", "unsent 2", "unsent 3"]);
-    ann.close().await;
+    let bob = Login::new(Some("bob")).open(&nowhere, folder.path()).await;
+    assert_eq!(texts(&bob.view()), [""; 0]);
+    assert_eq!(lines(&loaded(&bob).await.view()), [""; 0]);
+    bob.close().await;
+    let bob = Login::new(Some("bob")).open(&cluster, folder.path()).await;
+    timeout(PATIENCE, bob.drained()).await.expect("a hello");
+    assert_eq!(cluster.stored(), []);
+    bob.close().await;
     let ann = Login::new(Some("ann")).open(&cluster, folder.path()).await;
     ann.drained().await;
     assert_eq!(cluster.stored().len(), 2);
