@@ -469,6 +469,7 @@ fn words(body: &Bytes) -> String {
     }
     match serde_json::from_slice(body) {
         Ok(Reason { reason }) => reason,
+        Err(_) if body.trim_ascii_start().starts_with(b"<") => "a web page, as a proxy sends".to_owned(),
         Err(_) => String::from_utf8_lossy(body).trim().to_owned(),
     }
 }

@@ -74,7 +74,14 @@ impl Contacts {
             // A leader without a majority still calls itself the leader, so both must be heard.
             _ => {
                 let heard = status.voters.iter().filter(|voter| self.pings.is_alive(voter.node)).count();
-                self.pings.is_alive(leader.node) && heard * 2 > status.voters.len()
+                let hears_majority = heard * 2 > status.voters.len();
+                if hears_majority && !self.pings.is_alive(leader.node) {
+                    return Err(format!(
+                        "meta elects a leader: the last one, {}, does not answer",
+                        leader.node
+                    ));
+                }
+                hears_majority
             }
         };
         match self.pings.silent(&status.voters).as_str() {

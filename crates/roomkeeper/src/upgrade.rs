@@ -72,7 +72,11 @@ pub(crate) async fn run(UpgradeArgs { command, connect }: UpgradeArgs) -> Result
 
 async fn ask(admin: &AdminArgs, connect: &ConnectArgs) -> Result<Upgrade> {
     admin.get(connect, PATH).await.map_err(|error| {
-        anyhow::anyhow!("{error:#}. This command needs the admin port of a node that is newer than 89fa779.")
+        let hint = ". If that node runs 89fa779, ask one that is upgraded";
+        anyhow::anyhow!(
+            "{error:#}{}",
+            if error.to_string().contains("nothing under this path") { hint } else { "" }
+        )
     })
 }
 

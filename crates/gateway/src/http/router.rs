@@ -337,10 +337,13 @@ impl AdminPort {
     }
 
     fn operator(&self, parts: &request::Parts) -> Operator {
+        let text = "expected a token with a cluster_role, as `Authorization: Bearer …`, or a client certificate with a role";
         let near = if self.is_on_loopback {
-            check_near(&parts.headers, &[&self.edge.host.identity().client_url])
+            // With keys, the advice to make one would mislead.
+            check_near(&parts.headers, &[&self.edge.host.identity().client_url]).map_err(|error| {
+                if self.edge.access.is_token_needed() { Error::new(error.code, text) } else { error }
+            })
         } else {
-            let text = "expected a token with a cluster_role, as `Authorization: Bearer …`, or a client certificate with a role";
             Err(Error::new(ErrorCode::Unauthorized, text))
         };
         match near {

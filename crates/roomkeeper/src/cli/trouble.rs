@@ -82,9 +82,9 @@ fn next_step(error: &Error) -> Option<&'static str> {
         Error::Deadline { .. } | Error::Refused { status: 503, .. } => {
             Some("`roomkeeper status` tells which nodes and shards are missing.")
         }
-        Error::Refused { .. } | Error::Unreadable { .. } => {
-            Some("Is this a Roomkeeper node's client port (7700 by default)?")
-        }
+        Error::Refused { .. } | Error::Unreadable { .. } => Some(
+            "Is this a Roomkeeper node's client port (7700 by default)? Behind a proxy, the URL may need a path.",
+        ),
         Error::Server(error) => match error.code {
             ErrorCode::Unauthorized => Some(
                 "Give a token with ROOMKEEPER_TOKEN or --token; `roomkeeper token create` makes one, `roomkeeper login` gets one \

@@ -255,7 +255,7 @@ const PATIENCE: Duration = Duration::from_secs(15);
 pub(crate) struct AdminArgs {
     /// Admin addresses of some nodes, comma-separated, with https:// before those that need TLS; without it those that the nodes
     /// advertise are tried
-    #[arg(long, value_delimiter = ',', value_name = "HOST:PORT,…", value_parser = crate::cli::input::value::<String>)]
+    #[arg(long, value_delimiter = ',', value_name = "HOST:PORT|URL,…", value_parser = crate::cli::input::value::<String>)]
     admin: Vec<String>,
 }
 
@@ -333,7 +333,7 @@ impl AdminArgs {
         // With loopback addresses, which is the default, all nodes advertise the same one.
         let addresses: BTreeSet<String> = addresses.into_iter().collect();
         let http = connect.operator(PATIENCE).await?;
-        let mut troubles = Vec::new();
+        let (mut troubles, mut is_reached) = (Vec::new(), false);
         // A load balancer may serve the admin ports below the clients' URL (`docs/operations.md`).
         let below = connect.urls.iter().filter(|url| self.admin.is_empty() && url.starts_with("http"));
         let below = below.map(|url| format!("{}/admin", url.trim_end_matches('/')));
@@ -356,6 +356,10 @@ impl AdminArgs {
             match (status, admin_answer(answer).await) {
                 (_, Ok(answer)) => return Ok(Ok(answer.bytes().await?)),
                 (StatusCode::CONFLICT, Err(why)) => return Ok(Err(why)),
+                (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN, Err(why)) => {
+                    is_reached = true;
+                    troubles.push(format!("{address}: {why}"));
+                }
                 (StatusCode::NOT_FOUND, Err(_)) if is_guess => {}
                 (_, Err(why)) => troubles.push(format!("{address}: {why}")),
             }
@@ -366,11 +370,13 @@ impl AdminArgs {
                  only those with a cluster_role are told (`roomkeeper token create --role operator`)"
             );
         }
-        bail!(
-            "no admin listener did it (they are on loopback unless you say otherwise: run this on a node's machine, or \
-             name an address with --admin): {}",
-            troubles.join("; ")
-        );
+        let hint = match is_reached || !self.admin.is_empty() {
+            true => "",
+            false => {
+                ". Admin ports are on loopback by default: run this on a node's machine, or name an address with --admin"
+            }
+        };
+        bail!("{}{hint}", troubles.join("; "));
     }
 }
 

@@ -433,7 +433,7 @@ fn of_shards(shards: &[ShardState]) -> String {
     }
     let away = count(&|shard| shard.away);
     if away > 0 {
-        text += &format!("; {away} are owned by another node than the ring prefers");
+        text += &format!("; {} not yet back at the preferred node", print::count(away as u64, "shard"));
     }
     text
 }
