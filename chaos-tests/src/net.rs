@@ -18,6 +18,7 @@ use crate::scratch::Scratch;
 
 /// The network of a cluster.
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "a cluster has one")]
 pub enum Net {
     /// All nodes on 127.0.0.1. Needs no root; nothing can be cut.
     Loopback,

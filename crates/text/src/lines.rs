@@ -102,8 +102,9 @@ impl<R: BufRead> Lines<R> {
         self.encoding = Some(encoding);
         // In UTF-16 the byte 0x0a may be half of any character.
         let line_feed = encoding.line_feed();
-        while encoding != Encoding::Utf8 {
+        loop {
             let read = match bytes.len().is_multiple_of(2) {
+                _ if encoding == Encoding::Utf8 => break,
                 true if bytes.is_empty() || bytes.ends_with(line_feed) => break,
                 true => self.input.read_until(b'\n', &mut bytes)?,
                 false => self.input.by_ref().take(1).read_to_end(&mut bytes)?,

@@ -67,18 +67,18 @@ async fn until(what: &str, mut is_done: impl AsyncFnMut() -> Result<(), String>)
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_address_under_a_path_is_enough() {
     let (reserved, folder) = (Reserved::new().unwrap(), Scratch::new().unwrap());
-    let (listen, nowhere) =
-        (reserved.addresses.client.to_string(), format!("http://{}", reserved.addresses.peer));
+    let (listen, nowhere) = (reserved.addresses.client.to_string(), "http://127.0.0.1:1");
     let settings = [
         ("ROOMKEEPER_AUTH_KEYS", "k HS256 env:ACCESS_KEY"),
         ("ACCESS_KEY", KEY),
-        ("ROOMKEEPER_ADVERTISE_CLIENT", &nowhere),
+        ("ROOMKEEPER_ADVERTISE_CLIENT", nowhere),
         ("ROOMKEEPER_ADVERTISE_ADMIN", &nowhere["http://".len()..]),
         ("ROOMKEEPER_ADVERTISE_CHECK_CLIENT", "false"),
     ];
     let mut cluster = Cluster::not_started(Setup::plain(3)).unwrap();
     cluster.change_settings(&settings, true);
     (0..3).for_each(|k| cluster.start_unready(k).unwrap());
+    drop(reserved);
     let _nginx = start_nginx(&cluster, &listen, &folder);
     let (url, token) = (format!("http://{listen}/rk"), token());
     let run = |args: &[&str]| {

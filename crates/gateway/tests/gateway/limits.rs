@@ -135,21 +135,24 @@ async fn size_above_its_limit_is_refused_and_counted_by_which_it_was() {
 /// A load balancer keeps its connections for 60 to 90 s.
 #[tokio::test(start_paused = true)]
 async fn connection_waits_long_for_its_next_request_but_not_for_the_rest_of_a_head() {
-    let (_cluster, node) = one_node_with(|_| {}).await;
-    for (then, closed_after) in [("", 120), ("GET /he", 10)] {
+    assert!(roomkeeper_gateway::GatewayConfig::default().keep_alive > Duration::from_secs(90));
+    let ms = Duration::from_millis;
+    let (_cluster, node) =
+        one_node_with(|config| (config.head_timeout, config.keep_alive) = (ms(200), ms(600))).await;
+    for (then, closed_after) in [("", 600), ("GET /he", 200)] {
         let mut tcp = TcpStream::connect(node.url.strip_prefix("http://").unwrap()).await.unwrap();
-        for pause in [0, 100] {
-            tokio::time::sleep(Duration::from_secs(pause)).await;
+        for pause in [0, 400] {
+            tokio::time::sleep(ms(pause)).await;
             tcp.write_all(b"GET /healthz HTTP/1.1\r\nhost: localhost\r\n\r\n").await.unwrap();
             let mut answer = Vec::new();
             while !answer.ends_with(b"}") {
-                assert_ne!(tcp.read_buf(&mut answer).await.unwrap(), 0, "closed after {pause} s");
+                assert_ne!(tcp.read_buf(&mut answer).await.unwrap(), 0, "closed after {pause} ms");
             }
         }
         tcp.write_all(then.as_bytes()).await.unwrap();
         let begun = tokio::time::Instant::now();
         tcp.read_to_end(&mut Vec::new()).await.unwrap();
-        assert_eq!(begun.elapsed().as_secs_f64().round(), f64::from(closed_after));
+        assert!(begun.elapsed().abs_diff(ms(closed_after)) < ms(50), "{:?}", begun.elapsed());
     }
     assert_eq!(
         node.scrape().value("limited_total{limit=\"head_time\"}"),
