@@ -38,15 +38,15 @@ test("links follow the connection to another node", async () => {
 });
 
 test("a JSON object is sent as an event, and the app's answer or refusal is shown", async () => {
-  await Promise.all([deploy("user"), deploy("shop")]);
-  const ann = await open(`${url(1)}/?user=ann#/rooms/user:ann`);
+  await Promise.all([deploy("poll"), deploy("shop")]);
+  const ann = await open(`${url(1)}/?user=ann#/rooms/poll:events`);
   await ann.getByRole("textbox", { name: /Message to/ }).fill("{type: 1}");
   await ann.getByText("it is not JSON").waitFor();
   await picture(ann, "12-not-json");
-  await say(ann, '{"type":"tweet","text":""}');
-  await ann.locator(".message[data-state=refused]").getByText("1 to 280 characters").waitFor();
-  await say(ann, '{"type":"tweet","text":"x"}');
-  await ann.locator(".message[data-state=stored]").getByText('"type": "tweet"').waitFor();
+  await say(ann, '{"type":"vote","choice":1}');
+  await ann.locator(".message[data-state=refused]").getByText("a choice is a short text").waitFor();
+  await say(ann, '{"type":"vote","choice":"x"}');
+  await ann.locator(".message[data-state=stored]").getByText('"type": "vote"').waitFor();
   await picture(ann, "13-event");
 
   await ann.goto(`${url(1)}/#/rooms/shop:7`);

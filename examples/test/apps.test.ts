@@ -5,7 +5,7 @@ import { afterAll, afterEach, beforeAll, expect, inject, test, vi } from "vitest
 
 import { onDisk } from "../../clients/typescript/test/support/browser.js";
 import { Network } from "../../clients/typescript/test/support/network.js";
-import { allReady, killNode, killOwner, logOf, ownerOf, url } from "../../clients/typescript/test/support/nodes.js";
+import { allReady, itemsOf, killNode, killOwner, logOf, ownerOf, url } from "../../clients/typescript/test/support/nodes.js";
 import { launch, picture } from "../../console/test/chromium.js";
 import { PATIENCE_MS } from "./support/program.js";
 
@@ -210,8 +210,9 @@ test("people follow each other, tweet and like, and their feeds update themselve
   await expect.poll(isListed).toBe(true);
   await follow.press("Enter");
   await bobsPage.getByRole("button", { name: `Unfollow ${ann}` }).waitFor();
-  // Her room is told a moment later.
-  await expect.poll(() => logOf(`user:${ann}`)).toContainEqual({ type: "followed" });
+  // Her room is told a moment later. Its log shows who told it, and keeps the event private.
+  const told = async (by: string, to: string) => (await itemsOf(`user:${to}`)).filter(({ from }) => from === `user:${by}`).map(({ data }) => data);
+  await expect.poll(() => told(bob, ann)).toEqual([undefined]);
 
   const tweet = async (text: string) => {
     await annsPage.getByLabel("What is happening?").fill(text);
@@ -233,15 +234,14 @@ test("people follow each other, tweet and like, and their feeds update themselve
   await picture(bobsPage, "user");
 
   await bobsPage.getByRole("button", { name: `Unfollow ${ann}` }).press("Enter");
-  await expect.poll(() => logOf(`user:${ann}`)).toContainEqual({ type: "unfollowed" });
+  await expect.poll(() => told(bob, ann)).toHaveLength(2);
   await tweet("Third");
   await expect.poll(() => feed(annsPage)).toEqual(["Third", "Second", "Hello <b>world</b>"]);
   // Her newest tweets arrive behind whatever she has sent him before.
   await follow.press("Enter");
-  const arrived = async () => ((await logOf(`user:${bob}`)) as { tweet?: { text: string } }[]).flatMap(({ tweet }) => tweet?.text ?? []);
-  const [first, ...later] = ["Hello <b>world</b>", "Second", "Third"];
-  // The first one also came when it was liked.
-  await expect.poll(arrived).toEqual([first, first, "Second", first, ...later]);
+  await expect.poll(() => feed(bobsPage)).toEqual(["Third", "Second", "Hello <b>world</b>"]);
+  // Two tweets and a like while he followed her, and three tweets when he followed her again.
+  await expect.poll(() => told(ann, bob)).toHaveLength(6);
 });
 
 test("tweets that are written without a connection are sent later, and a refusal says which", async () => {

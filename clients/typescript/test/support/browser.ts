@@ -39,7 +39,11 @@ export const onDisk = (page: Page, text: string) =>
 /** Content and state of everything that a page shows. */
 export const shown = (page: Page) => page.evaluate(() => room.getSnapshot().messages.map(({ data, state }) => `${String(data)} ${state}`));
 export const stored = (...data: unknown[]) => data.map((one) => `${String(one)} stored`);
-export const drained = (page: Page) => page.evaluate(() => client.outbox.drained());
+export async function drained(page: Page): Promise<void> {
+  // The page imports its SDK after it has loaded.
+  await page.waitForFunction(() => globalThis.room !== undefined);
+  await page.evaluate(() => client.outbox.drained());
+}
 
 export class Pages {
   private constructor(
