@@ -139,7 +139,11 @@ export const methods = [
     /** @this {string} @param {string} other @param {unknown} [locales] @param {object} [options] */
     function (other, locales, options) {
       // All variants of English sort alike.
-      check("localeCompare", [locales ?? []].flat().map((locale) => `${locale}`.replace(/^en-[a-z]{2}$/i, "en")), options);
+      check(
+        "localeCompare",
+        [locales ?? []].flat().map((locale) => `${locale}`.replace(/^en-[a-z]{2}$/i, "en")),
+        options,
+      );
       return collate(`${this}`, `${other}`);
     },
   ],
