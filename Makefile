@@ -52,9 +52,11 @@ prepare:
 format:
 	$(CARGO) fmt --all --check
 
-lint: format
+# Needs the binary, from which docs/reference is generated.
+lint: format programs
 	$(CARGO) clippy --locked --workspace --all-targets -- -D warnings
 	scripts/lint.sh
+	scripts/reference.py --check
 
 # Compiles all tests, with `roomkeeper` and `chaos-tests` as they use them.
 programs:
@@ -122,3 +124,5 @@ fix:
 	$(CARGO) fmt --all
 	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty
 	scripts/lint.sh --fix
+	$(MAKE) programs
+	scripts/reference.py

@@ -1,4 +1,4 @@
-# Alerts of a cluster. What each means and what to do: docs/operations.md, "Alerts". `page` wakes somebody,
+# Alerts of a cluster. What each means and what to do: docs/operations.md, "Respond to an alert". `page` wakes somebody,
 # `ticket` can wait for the morning.
 groups:
   - name: roomkeeper-nodes
@@ -183,7 +183,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} refuses or disconnects clients: {{ $labels.limit }}"
-          description: Too many connections, or clients that send or read nothing. docs/operations.md, "Limits", names the setting for this label.
+          description: Too many connections, or clients that send or read nothing. docs/operations.md, "Adjust limits", names the setting for this label.
 
       - alert: RoomkeeperConnectionsNearlyAll
         expr: |

@@ -1,6 +1,6 @@
 //! What a Prometheus server gets from the admin listener of a running node. The claims: every metric of
-//! docs/operations.md is there, with a type and a help, and follows what happens; and what stands in `deploy/` asks for
-//! nothing that is not there.
+//! docs/reference/metrics.md is there, with a type and a help, and follows what happens; and what stands in `deploy/`
+//! asks for nothing that is not there.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -52,9 +52,8 @@ async fn scrape_of_a_node_has_every_documented_metric_and_follows_what_happens()
         .filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next())
         .map(str::to_owned)
         .collect();
-    let operations = std::fs::read_to_string("../docs/operations.md").unwrap();
-    let table = operations.split_once("## Metrics").unwrap().1.split("\n## ").next().unwrap();
-    assert_eq!(names(table), shown, "what is documented, and what is shown");
+    let reference = std::fs::read_to_string("../docs/reference/metrics.md").unwrap();
+    assert_eq!(names(&reference), shown, "what is documented, and what is shown");
 
     assert_eq!(value(&before, "roomkeeper_ready"), 1.0);
     assert_eq!(value(&before, "roomkeeper_nodes_alive"), 1.0);
@@ -138,17 +137,18 @@ async fn rules_and_dashboard_ask_for_what_a_node_shows() {
         let is_asked = name == "roomkeeper_nodes" || dashboard.contains(name);
         assert!(is_asked, "{name} is on no panel");
     }
-    let operations = std::fs::read_to_string("../docs/operations.md").unwrap();
+    let deployment = std::fs::read_to_string("../docs/deployment.md").unwrap();
     for file in [
         "deploy/prometheus/prometheus.yml",
         "deploy/prometheus/roomkeeper.rules.yml",
         "deploy/grafana/roomkeeper.json",
     ] {
         assert!(
-            std::fs::exists(format!("../{file}")).unwrap() && operations.contains(file),
+            std::fs::exists(format!("../{file}")).unwrap() && deployment.contains(file),
             "{file} is documented"
         );
     }
+    let operations = std::fs::read_to_string("../docs/operations.md").unwrap();
     for alert in queries[0].1.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")) {
         assert!(operations.contains(alert), "{alert} is documented");
     }

@@ -1,5 +1,5 @@
 //! The claim: **one address in front of the cluster is enough**, also under a path. A real nginx runs with the configuration of
-//! `docs/operations.md`. The nodes know each other by a secret, and advertise a URL at which nobody listens.
+//! `docs/deployment.md`. The nodes know each other by a secret, and advertise a URL at which nobody listens.
 
 use std::fs;
 use std::process::{Child, Command};
@@ -35,7 +35,7 @@ impl Drop for Nginx {
 
 /// Starts nginx with the documented configuration, at these addresses and without TLS.
 fn start_nginx(cluster: &Cluster, listen: &str, folder: &Scratch) -> Nginx {
-    let page = fs::read_to_string("../docs/operations.md").unwrap();
+    let page = fs::read_to_string("../docs/deployment.md").unwrap();
     let documented = page.split_once("```nginx\n").unwrap().1.split_once("```").unwrap().0;
     let lines: Vec<_> = documented.lines().filter(|line| !line.contains("ssl_certificate")).collect();
     let mut config = lines.join("\n").replace("443 ssl", listen);
