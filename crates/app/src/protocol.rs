@@ -40,8 +40,6 @@ pub(crate) enum Task {
         one_by_one: bool,
     },
     View(View),
-    /// The node's rows of this room are no longer those that the worker knows.
-    Forget(RoomName),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -132,6 +130,9 @@ pub struct Run {
     pub app: AppName,
     /// The room.
     pub room: RoomName,
+    /// The worker reuses the rows that it cached for the room only in the same generation. The node starts a new generation whenever
+    /// the result of an earlier run may not have been stored.
+    pub generation: u64,
     /// The offset that the first event will get.
     pub next: Offset,
     /// Whether everything before `next` is applied at this node. If not, only a worker that ran it knows the rows.

@@ -29,10 +29,18 @@ impl Rooms {
     }
 
     /// Takes out the rows of a room at `next`. `None`: they are not known, and what the node has applied is older.
-    pub(crate) fn take(&mut self, room: &RoomName, next: Offset, is_settled: bool) -> Option<KnownRows> {
-        let known =
-            self.rooms.pop(room).inspect(|rows| self.bytes -= rows.bytes).filter(|rows| rows.next == next);
-        known.or_else(|| is_settled.then(|| KnownRows { next, ..KnownRows::default() }))
+    pub(crate) fn take(
+        &mut self,
+        room: &RoomName,
+        (generation, next): (u64, Offset),
+        is_settled: bool,
+    ) -> Option<KnownRows> {
+        let known = self
+            .rooms
+            .pop(room)
+            .inspect(|rows| self.bytes -= rows.bytes)
+            .filter(|rows| (rows.generation, rows.next) == (generation, next));
+        known.or_else(|| is_settled.then(|| KnownRows { generation, next, ..KnownRows::default() }))
     }
 
     /// Puts them back.
@@ -46,15 +54,13 @@ impl Rooms {
             self.bytes -= rows.bytes;
         }
     }
-
-    pub(crate) fn forget(&mut self, room: &RoomName) {
-        self.bytes -= self.rooms.pop(room).map_or(0, |rows| rows.bytes);
-    }
 }
 
 /// What is known of one room's rows.
 #[derive(Default)]
 pub(crate) struct KnownRows {
+    /// See [`Run::generation`](crate::Run::generation).
+    generation: u64,
     /// The offset that the room's next message gets: the version of its rows.
     pub(crate) next: Offset,
     /// `None`: there is no such row.
@@ -320,13 +326,13 @@ mod tests {
         let mut rooms = Rooms::new();
         let (first, second): (RoomName, RoomName) = ("first".parse().unwrap(), "second".parse().unwrap());
         for room in [&first, &second] {
-            let mut rows = rooms.take(room, Offset(1), true).unwrap();
+            let mut rows = rooms.take(room, (0, Offset(1)), true).unwrap();
             rows.set(key(1), Some(vec![b'1'; KEPT_MAX / 2].into()));
             rows.next = Offset(2);
             rooms.keep(room.clone(), rows);
         }
-        assert!(rooms.take(&first, Offset(2), false).is_none());
-        assert!(rooms.take(&second, Offset(2), false).is_some());
+        assert!(rooms.take(&first, (0, Offset(2)), false).is_none());
+        assert!(rooms.take(&second, (0, Offset(2)), false).is_some());
         assert_eq!(rooms.bytes, 0);
     }
 
@@ -335,10 +341,10 @@ mod tests {
         let mut rooms = Rooms::new();
         let room = |number: usize| -> RoomName { format!("room-{number}").parse().unwrap() };
         for number in 0..=ROOMS_MAX.get() {
-            let rows = rooms.take(&room(number), Offset(1), true).unwrap();
+            let rows = rooms.take(&room(number), (0, Offset(1)), true).unwrap();
             rooms.keep(room(number), rows);
         }
-        assert!(rooms.take(&room(0), Offset(1), false).is_none());
-        assert!(rooms.take(&room(1), Offset(1), false).is_some());
+        assert!(rooms.take(&room(0), (0, Offset(1)), false).is_none());
+        assert!(rooms.take(&room(1), (0, Offset(1)), false).is_some());
     }
 }

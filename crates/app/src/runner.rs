@@ -145,13 +145,6 @@ impl Runner {
         self.ask(|reply| Job::View { view, rows, reply }).await
     }
 
-    /// Forgets a room's rows: what the worker ran upon them was not applied, or another node owns the room now. Later runs of
-    /// `app` do not overtake this.
-    pub async fn forget(&self, app: AppName, room: RoomName) {
-        // A keeper that is gone knows no rows.
-        let _ = self.jobs.send(Job::Forget(app, room)).await;
-    }
-
     async fn ask<T>(&self, job: impl FnOnce(Reply<T>) -> Job) -> Result<T, Error> {
         let ended = || Error::Worker("the node is stopping".into());
         let (reply, answer) = oneshot::channel();
@@ -163,7 +156,7 @@ impl Runner {
 struct Keeper {
     options: Options,
     apps: BTreeMap<AppName, Load>,
-    /// By [`Job::party`].
+    /// By [`Job::needs`].
     waiting: Rota<Option<AppName>, Job>,
     process: Option<Process>,
     /// Publishes, views and loads that may have ended a worker, by [`Job::suspects`].
@@ -193,7 +186,7 @@ impl Keeper {
     }
 
     fn enqueue(&mut self, job: Job) {
-        let queue = self.waiting.queue(job.party().cloned());
+        let queue = self.waiting.queue(job.needs().cloned());
         let most = if matches!(job, Job::View { .. }) { WAITING_MAX / 2 } else { WAITING_MAX };
         if queue.len() >= most && job.needs().is_some() {
             return job.fail(&Error::Worker("too many rooms of this app wait for it".into()));
@@ -302,7 +295,6 @@ impl Keeper {
         process.write(&ToWorker::Work(jobs.iter().map(Job::task).collect())).await?;
         while let Some(job) = jobs.front_mut() {
             match job {
-                Job::Forget(..) => {}
                 Job::Load { .. } => {
                     let FromWorker::Loaded(loaded) = self.report(process, LOAD_MAX, None).await? else {
                         return Err(out_of_turn());

@@ -105,10 +105,6 @@ impl Worker {
                 let seen = self.see(&view)?;
                 self.say(&FromWorker::Seen(seen, stopwatch.used()))
             }
-            Task::Forget(room) => {
-                self.rooms.forget(&room);
-                Ok(())
-            }
         }
     }
 
@@ -168,7 +164,7 @@ impl Worker {
     }
 
     fn run(&mut self, run: Run, one_by_one: bool) -> io::Result<()> {
-        let Run { app, room, mut next, mut is_settled, mut ran_last, now, publishes } = run;
+        let Run { app, room, generation, mut next, mut is_settled, mut ran_last, now, publishes } = run;
         let (version, limits) = self.apps.get(&app).map(|app| (app.version, app.limits)).unwrap_or_default();
         self.stand_in(&app, Some(&room), limits);
         // Publishes keep their order: behind one that did not run, none does.
@@ -178,7 +174,8 @@ impl Worker {
             if stopwatch.used() > TURN_MAX {
                 not_run.get_or_insert(Outcome::Unsettled);
             }
-            let rows = if not_run.is_none() { self.rooms.take(&room, next, is_settled) } else { None };
+            let rows =
+                if not_run.is_none() { self.rooms.take(&room, (generation, next), is_settled) } else { None };
             let Some(rows) = rows else {
                 let outcome = not_run.get_or_insert(Outcome::Unsettled).clone();
                 self.say_soon(&FromWorker::Done(outcome))?;

@@ -37,6 +37,7 @@ async fn program_runs_apps_also_after_one_took_all_memory_that_it_may_have() {
     {
         let event = Event { id: MessageId([number; 16]), data: format!(r#"{{"type":"{kind}"}}"#).into() };
         let run = Run {
+            generation: 0,
             app: "a".parse().unwrap(),
             room: format!("a:{number}").parse().unwrap(),
             next: Offset::FIRST,

@@ -95,6 +95,7 @@ async fn publish(runner: &Runner, app: &AppName, room: String, events: usize) ->
         });
         let publishes = publishes.collect::<Result<_>>()?;
         let run = Run {
+            generation: 0,
             app: app.clone(),
             room: room.parse()?,
             next,

@@ -32,7 +32,6 @@ pub(super) enum Job {
         rows: Arc<dyn Rows>,
         reply: Reply<(Seen, Duration)>,
     },
-    Forget(AppName, RoomName),
 }
 
 /// Names a publish; again, it has the same number.
@@ -50,25 +49,16 @@ impl Job {
                 Task::Run { run, one_by_one: *one_by_one }
             }
             Self::View { view, .. } => Task::View(view.clone()),
-            Self::Forget(_, room) => Task::Forget(room.clone()),
         }
     }
 
-    /// The app that must be loaded before.
+    /// The app that must be loaded before, and in whose turn the job runs. New versions have a turn of their own: a fix does not wait
+    /// behind the events of the app that it fixes.
     pub(super) fn needs(&self) -> Option<&AppName> {
         match self {
             Self::Run { run, .. } => Some(&run.app),
             Self::View { view, .. } => Some(&view.app),
-            Self::Load { .. } | Self::Forget(..) => None,
-        }
-    }
-
-    /// The app in whose turn it runs. New versions have a turn of their own: a fix does not wait behind the events of the app that it
-    /// fixes.
-    pub(super) fn party(&self) -> Option<&AppName> {
-        match self {
-            Self::Forget(app, _) => Some(app),
-            _ => self.needs(),
+            Self::Load { .. } => None,
         }
     }
 
@@ -77,7 +67,6 @@ impl Job {
         match self {
             Self::Run { run, .. } => Some(&run.room),
             Self::View { view, .. } => Some(&view.room),
-            Self::Forget(_, room) => Some(room),
             Self::Load { .. } => None,
         }
     }
@@ -93,7 +82,7 @@ impl Job {
         match self {
             Self::Run { reply, .. } => reply.is_closed(),
             Self::View { reply, .. } => reply.is_closed(),
-            Self::Load { .. } | Self::Forget(..) => false,
+            Self::Load { .. } => false,
         }
     }
 
@@ -105,7 +94,6 @@ impl Job {
                 run.publishes.iter().flat_map(|publish| &publish.events).map(|event| event.data.len()).sum()
             }
             Self::View { view, .. } => view.args.len(),
-            Self::Forget(..) => 0,
         }
     }
 
@@ -124,7 +112,6 @@ impl Job {
                 let View { app, room, name, args, from, .. } = view;
                 vec![xxh3_64(format!("view {app} {room} {name} {args:?} {from}").as_bytes())]
             }
-            Self::Forget(..) => Vec::new(),
         }
     }
 
@@ -144,7 +131,6 @@ impl Job {
                 }
                 drop(reply.send(Ok(done)));
             }
-            Self::Forget(..) => {}
         }
         None
     }
@@ -162,7 +148,6 @@ impl Job {
                 }
             },
             Self::View { reply, .. } => drop(reply.send(Err(error.clone()))),
-            Self::Forget(..) => {}
         }
     }
 }

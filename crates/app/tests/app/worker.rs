@@ -256,8 +256,7 @@ async fn room_that_the_worker_does_not_know_waits_until_it_is_settled() {
     assert_eq!(answer(&world.runner.run(second, rows.clone()).await.unwrap()[0]), 2);
 
     // None of it was applied after all.
-    world.runner.forget("counter".parse().unwrap(), "counter:1".parse().unwrap()).await;
-    let third = Run { next: next.next(), ..unsettled };
+    let third = Run { generation: 1, next: next.next(), ..unsettled };
     assert_eq!(world.runner.run(third, rows.clone()).await.unwrap()[0], Outcome::Unsettled);
     let again = run(&mut world, &["add"]);
     assert_eq!(answer(&world.runner.run(again, rows).await.unwrap()[0]), 1);

@@ -67,6 +67,8 @@ pub(crate) struct RoomApps {
     /// Whether each app that this node has loaded keeps its inputs private.
     privacy: Mutex<BTreeMap<AppName, bool>>,
     queues: Mutex<HashMap<(Tenure, RoomName), Entrance>>,
+    /// The next [`Run::generation`](roomkeeper_app::Run::generation).
+    generations: AtomicU64,
     /// The rooms whose views are watched.
     views: AllViews,
     hub: Arc<Hub>,
@@ -97,6 +99,7 @@ impl RoomApps {
             sessions: Mutex::default(),
             privacy: Mutex::default(),
             queues: Mutex::default(),
+            generations: AtomicU64::default(),
             views: Mutex::default(),
             hub,
             budget: Budget::new(),

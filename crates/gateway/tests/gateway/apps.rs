@@ -189,6 +189,34 @@ async fn event_with_an_unknown_outcome_is_answered_when_it_is_sent_again() {
     assert_eq!(answer(&mut client, "sum:a", add(100)).await, 111);
 }
 
+/// An entry of unknown outcome is applied after the owner has read the room. The second of the next two events then expects the
+/// very offset that the room has, although the first one was not stored.
+#[tokio::test(start_paused = true)]
+async fn entry_that_is_applied_late_does_not_take_the_place_of_an_event() {
+    let (cluster, node, mut client) = with_sum().await;
+    let (room, shard) = ("sum:a", cluster.shard_of("sum:a"));
+    assert_eq!(answer(&mut client, room, add(0)).await, 0);
+    let unknown = publish(room, &[add(1)]);
+    cluster.set_log(shard, Log::LosesAnswers);
+    assert_eq!(client.code("publish", unknown.clone()).await, "unavailable");
+
+    cluster.set_log(shard, Log::Stalls);
+    let before = cluster.submissions(shard);
+    let mut client = node.client("/v1/ws").await;
+    client.send("publish", unknown).await;
+    cluster.submitted(shard, before + 1).await;
+    cluster.append_row(shard, room, "late", json!(true));
+    client.send("publish", publish(room, &[add(10)])).await;
+    client.send("publish", publish(room, &[add(100)])).await;
+    // Answered at once, so both events have been read.
+    client.ok("hello", json!({})).await;
+    cluster.set_log(shard, Log::Works);
+    for sum in [1, 11, 111] {
+        assert_eq!(client.reply().await["ok"]["answers"], json!([sum]));
+    }
+    assert_eq!(history(&node, room).await, [add(0), add(1), json!({}), add(10), add(100)]);
+}
+
 /// The owner goes by what its last event left, and is wrong.
 #[tokio::test(start_paused = true)]
 async fn room_that_is_not_what_its_last_event_left_gets_the_next_one_right() {

@@ -103,6 +103,7 @@ impl World {
 
     pub(crate) fn run_of(&mut self, room: &str, publishes: Vec<Publish>) -> Run {
         Run {
+            generation: 0,
             app: room.split(':').next().unwrap().parse().unwrap(),
             room: room.parse().unwrap(),
             next: *self.room(room).next.lock().unwrap(),

@@ -87,6 +87,7 @@ pub(super) fn open(apps: Arc<RoomApps>, owned: Owned, room: RoomName) -> Entranc
         left: None,
         app: None,
         life: None,
+        generation: 0,
         is_certain: false,
     };
     tokio::spawn(queue.run());
@@ -110,6 +111,8 @@ struct Queue {
     app: Option<AppName>,
     /// The life whose rows the worker may know. `None`: it may know others.
     life: Option<Option<LifeId>>,
+    /// Names the rows that the worker caches for this queue. The queue of an earlier ownership may still run, and has another.
+    generation: u64,
     /// Whether no earlier publish can be applied any more that this queue does not know of. If one can, it may take the place
     /// of the first one of a round, and the second would be taken for one that ran upon it.
     is_certain: bool,
@@ -121,10 +124,6 @@ impl Queue {
             if let Err(error) = self.round().await {
                 self.fail(&error);
             }
-        }
-        // The next queue begins with the rows that are applied.
-        if let Some(app) = self.app {
-            self.apps.runner.forget(app, self.room).await;
         }
     }
 

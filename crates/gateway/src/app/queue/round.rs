@@ -12,6 +12,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use roomkeeper_app::{
@@ -121,7 +122,7 @@ impl Queue {
             self.apps.wait_for(&app, ran_last.unwrap_or_default()).await?;
         }
         if self.life != Some(found.life()) || self.app.as_ref() != Some(&app) {
-            self.apps.runner.forget(app.clone(), self.room.clone()).await;
+            self.generation = self.apps.generations.fetch_add(1, Ordering::Relaxed);
             (self.app, self.life) = (Some(app.clone()), Some(found.life()));
         }
 
@@ -135,7 +136,13 @@ impl Queue {
         // Without a pause that tokio makes after some dozens: the shard would take what it has by then, and the rest would wait until
         // that is committed.
         let (proposed, left) = unconstrained(self.propose(&app, found, now, verdicts)).await;
-        let is_as_expected = self.answer(&app, proposed).await?;
+        // An entry of unknown outcome may have been applied since the room was read. Only a publish that the log stores as new
+        // proves that none was.
+        let is_confirmed = self.is_certain || proposed.iter().all(|publish| publish.is_accepted);
+        let is_as_expected = self.answer(&app, proposed).await? && is_confirmed;
+        if !is_confirmed {
+            self.life = None;
+        }
         // Of a room that was created by now, the queue does not know the life.
         self.left = Some(Found { is_read: false, ..left }).filter(|left| is_as_expected && left.at.is_some());
         Ok(())
@@ -207,6 +214,7 @@ impl Queue {
             let run = Run {
                 app: app.clone(),
                 room: self.room.clone(),
+                generation: self.generation,
                 next: found.at.map_or(Offset::FIRST, |(_, next)| next),
                 is_settled: true,
                 ran_last: found.ran_last(),
