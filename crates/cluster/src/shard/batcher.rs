@@ -57,7 +57,8 @@ pub(crate) struct Queue {
     turn: Turn,
 }
 
-/// Held while a batch is in flight: the holder knows that none is, and that none will start.
+/// Held while a batch is in flight: the holder knows that none is, and that none will start. All ownerships of a replica share it,
+/// so that no batch of an earlier one enters the log behind a batch of a later one.
 pub(crate) type Turn = Arc<tokio::sync::Mutex<()>>;
 
 /// One command on its way.
@@ -168,7 +169,7 @@ impl Batcher {
     pub(crate) fn new(
         epoch: Epoch,
         group: Arc<dyn ShardGroup>,
-        stamps: Arc<Stamps>,
+        (stamps, turn): (Arc<Stamps>, Turn),
         tuning: &Tuning,
         space: Arc<Space>,
         ended: CancellationToken,
@@ -181,9 +182,8 @@ impl Batcher {
             bytes: bytes.clone(),
             bytes_max: tuning.queue_bytes_max,
             verdicts: verdicts.clone(),
-            turn: Turn::default(),
+            turn: turn.clone(),
         };
-        let turn = queue.turn.clone();
         let batcher = Self {
             epoch,
             group,
@@ -209,7 +209,9 @@ impl Batcher {
         while let Some(first) = self.first(&ended).await {
             // Behind a hand-over that is under way. When it succeeds the batch is refused as not proposed.
             let _turn = self.turn.clone().lock_owned().await;
-            if let Some(first) = self.still_wanted(first) {
+            if ended.is_cancelled() {
+                self.refuse(first);
+            } else if let Some(first) = self.still_wanted(first) {
                 let (commands, waiting) = self.collect(first);
                 self.propose(commands, waiting).await;
             }

@@ -45,12 +45,16 @@ struct Bench {
 
 impl Bench {
     fn new(change: impl FnOnce(&mut Tuning)) -> Self {
+        Self::with_turn(Turn::default(), change)
+    }
+
+    fn with_turn(turn: Turn, change: impl FnOnce(&mut Tuning)) -> Self {
         let mut tuning = Tuning::default();
         change(&mut tuning);
         let (group, ended) = (Arc::new(FakeGroup::default()), CancellationToken::new());
         let (stamps, space) = (Arc::<Stamps>::default(), Arc::<Space>::default());
         let (queue, batcher) =
-            Batcher::new(Epoch(7), group.clone(), stamps, &tuning, space.clone(), ended.clone());
+            Batcher::new(Epoch(7), group.clone(), (stamps, turn), &tuning, space.clone(), ended.clone());
         tokio::spawn(batcher.run());
         Self { group, queue, ended, space, said: Arc::default() }
     }
@@ -307,6 +311,20 @@ async fn batch_in_flight_at_the_end_of_ownership_is_not_waited_for_long() {
     assert_eq!(bench.said(), "a:unknown b:unknown c:unknown");
 }
 
+/// A node may own a shard again in the same epoch while its earlier batch is still being proposed.
+#[tokio::test(start_paused = true)]
+async fn next_ownership_proposes_after_the_last_batch_of_the_earlier_one() {
+    let first = Bench::new(|_| {});
+    first.submit("a").await;
+    first.ended.cancel();
+    let second = Bench::with_turn(first.queue.turn.clone(), |_| {});
+    second.submit("b").await;
+    assert!(second.group.proposed.lock().is_empty());
+    tokio::time::sleep(GRACE + Duration::from_millis(10)).await;
+    assert_eq!(first.said(), "a:unknown");
+    assert_eq!(second.group.proposed.lock().len(), 1);
+}
+
 #[tokio::test(start_paused = true)]
 async fn command_dropped_with_its_batcher_ends_unknown() {
     let tuning = Tuning::default();
@@ -314,7 +332,7 @@ async fn command_dropped_with_its_batcher_ends_unknown() {
     let (queue, batcher) = Batcher::new(
         Epoch(7),
         group.clone(),
-        Arc::default(),
+        Default::default(),
         &tuning,
         Arc::default(),
         CancellationToken::new(),

@@ -12,6 +12,7 @@ use roomkeeper_types::{LogPosition, ReplicaId, ShardCount, ShardId};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::batcher::Turn;
 use super::machine::ShardMachine;
 use super::stamps::Stamps;
 use super::watch_ownership;
@@ -45,6 +46,7 @@ pub(crate) struct LocalShard {
     pub(crate) shard: ShardId,
     pub(crate) group: Group,
     pub(crate) stamps: Arc<Stamps>,
+    pub(super) turn: Turn,
     pub(crate) traffic: Arc<Traffic>,
     /// The replica is about to be removed: that it stops is no failure.
     pub(crate) leaving: CancellationToken,
@@ -232,8 +234,14 @@ async fn open(shared: Arc<Shared>, shard: ShardId, member: Member, first_voters:
     let opened = shared.consensus.open(GroupId::Shard(shard), member.replica, timing, machine, first_voters);
     match opened.await {
         Ok(group) => {
-            let local =
-                Arc::new(LocalShard { shard, group, stamps, traffic, leaving: CancellationToken::new() });
+            let local = Arc::new(LocalShard {
+                shard,
+                group,
+                stamps,
+                turn: Turn::default(),
+                traffic,
+                leaving: CancellationToken::new(),
+            });
             shared.shards.put(local.clone());
             shared.tasks.spawn(watch_ownership(shared.clone(), local));
         }

@@ -158,7 +158,7 @@ fn take(
         claim,
         group,
         store,
-        local.stamps.clone(),
+        (local.stamps.clone(), local.turn.clone()),
         &shared.tuning,
         (shared.space.clone(), shared.meta.states()),
     );

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::Completion;
-use super::batcher::{Batcher, Queue, ShardGroup};
+use super::batcher::{Batcher, Queue, ShardGroup, Turn};
 use super::stamps::Stamps;
 use crate::config::Tuning;
 use crate::format::Format;
@@ -77,13 +77,13 @@ impl Ownership {
         (epoch, until): (Epoch, Instant),
         group: Arc<dyn ShardGroup>,
         store: ReplicaStore,
-        stamps: Arc<Stamps>,
+        (stamps, turn): (Arc<Stamps>, Turn),
         tuning: &Tuning,
         (space, meta): (Arc<Space>, watch::Receiver<Arc<MetaState>>),
     ) -> (Self, Batcher) {
         let ended = CancellationToken::new();
         let (queue, batcher) =
-            Batcher::new(epoch, group.clone(), stamps.clone(), tuning, space, ended.clone());
+            Batcher::new(epoch, group.clone(), (stamps.clone(), turn), tuning, space, ended.clone());
         let until = Until::new(until);
         let read_timeout = tuning.answer_timeout;
         let begun = Instant::now();

@@ -79,7 +79,7 @@ impl Ownerships {
             claim,
             Arc::new(NoGroup),
             store,
-            Arc::default(),
+            Default::default(),
             &tuning,
             (Arc::default(), tokio::sync::watch::channel(Arc::default()).1),
         )
