@@ -17,7 +17,10 @@ async fn replace_and_crash(is_node_2_absent: bool) {
     for k in 0..3 {
         cluster.wait_whole().await.unwrap();
         cluster.stop(k).await.unwrap();
-        cluster.start_node(k).await.unwrap();
+        // With this weight node 2 keeps a replica of every shard. Otherwise the new node may take one over, and the drain of that
+        // shard then waits until node 2 is back.
+        cluster.start_unready_with(k, &[("ROOMKEEPER_WEIGHT", if k == 2 { "10" } else { "1" })]).unwrap();
+        cluster.wait_ready().await.unwrap();
     }
     cluster.wait_whole().await.unwrap();
     let leaving = cluster.node_id(1).await.unwrap();
