@@ -1,5 +1,5 @@
 //! Judges a history: one file per invariant, each a function over the history alone, in O(n log n), with its own
-//! tests that feed it what would break it. `docs/chaos.md` says what each promises. There is no I24.
+//! tests that feed it what would break it. Each file begins with its promise. There is no I24.
 
 mod acked_before;
 mod apps;
@@ -55,7 +55,7 @@ use crate::history::History;
 /// An invariant and its checker.
 #[derive(Debug, Clone, Copy)]
 pub struct Invariant {
-    /// Its id, which reports and `docs/chaos.md` use.
+    /// Its id, which reports and `docs/testing.md` use.
     pub id: &'static str,
     /// What it says, in a few words.
     pub name: &'static str,

@@ -3,6 +3,9 @@
 //!
 //! Every run is a process of its own, `chaos-tests run`, told the program and the bug by its environment. A run
 //! of each scenario without a bug has to be fine, or catching means nothing.
+//!
+//! Several mechanisms guard against a log that comes back shorter. Bugs of that kind disable all of them, because any one
+//! would hide the loss of the others.
 
 mod drills;
 
@@ -273,7 +276,7 @@ impl fmt::Display for Line {
     }
 }
 
-/// The table of `docs/chaos.md`.
+/// The results as a Markdown table.
 #[must_use]
 pub fn table(lines: &[Line]) -> String {
     let mut text =

@@ -1,4 +1,8 @@
 //! An earlier release and today's code side by side: upgraded, rolled back, upgraded again and finished.
+//!
+//! Nodes restart one at a time, and every room needs new acks after each step. Apps are deployed and a fourth node joins
+//! while versions are mixed. `upgrade finish` must refuse while a node is old or stopped. Afterwards the release must refuse
+//! the data without changing it, and must fail to join.
 
 use std::collections::BTreeMap;
 use std::fs;

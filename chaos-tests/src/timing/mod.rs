@@ -1,4 +1,4 @@
-//! How long clients wait: the figures that the issue asks for, as a client sees them.
+//! How long clients wait: the failure figures of `docs/benchmarks.md`, as a client sees them.
 //!
 //! Each part stands by itself: its own cluster, its own number of trials. Nothing is judged but what a client
 //! counts: acks, refusals, deliveries.

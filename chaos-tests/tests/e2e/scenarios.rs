@@ -394,7 +394,7 @@ async fn begin(
     Ok((outbox, timeline))
 }
 
-/// The words of `docs/sdk.md`.
+/// The state names of `docs/sdk.md`.
 fn name(state: &ConnectionState) -> &'static str {
     match state {
         ConnectionState::Offline => "offline",
