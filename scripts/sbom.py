@@ -82,7 +82,7 @@ def main(binary):
         part = library(crate, *about)
         components[part["purl"]] = part
         uses[crate["purl"]].add(part["purl"])
-    sucrase = re.search(r"Sucrase ([\d.]+)", (ROOT / "crates/app/src/typescript/sucrase.js").read_text())[1]
+    sucrase = re.search(r"Sucrase ([\d.]+)", (ROOT / "crates/sandbox/src/typescript/sucrase.js").read_text())[1]
     packages = json.loads((ROOT / "console/dist/licenses.json").read_text())
     for package in [*packages, {"name": "sucrase", "version": sucrase, "identifier": "MIT"}]:
         part = component("npm", package["name"], package["version"], package["identifier"])

@@ -1,5 +1,5 @@
 // What the worker needs of Sucrase: TypeScript in, JavaScript out, each line in its place. `npm run sucrase` bundles it into
-// crates/app/src/typescript/sucrase.js. Sucrase's own `transform` would bring three more packages, for source maps and options.
+// crates/sandbox/src/typescript/sucrase.js. Sucrase's own `transform` would bring three more packages, for source maps and options.
 import { HelperManager } from "sucrase/dist/esm/HelperManager.js";
 import identifyShadowedGlobals from "sucrase/dist/esm/identifyShadowedGlobals.js";
 import NameManager from "sucrase/dist/esm/NameManager.js";

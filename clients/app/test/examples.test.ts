@@ -1,4 +1,4 @@
-// The apps of examples/apps, in memory. crates/app/tests/examples.rs runs them in the worker.
+// The apps of examples/apps, in memory. crates/sandbox/tests/examples.rs runs them in the worker.
 import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
 import clock from "../../../examples/apps/clock.js";

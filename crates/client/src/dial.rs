@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::future::{Either, select};
 use rand::{Rng, RngExt};
 use reqwest::Url;
-use roomkeeper_progress::Tracked;
+use roomkeeper_net::Tracked;
 use roomkeeper_protocol::decode_error_json;
 use roomkeeper_tls::Stream;
 use roomkeeper_types::RoomName;

@@ -5,7 +5,7 @@ use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
 use futures::{FutureExt, SinkExt, StreamExt};
-use roomkeeper_progress::{Progress, Tracked};
+use roomkeeper_net::{Progress, Tracked};
 use roomkeeper_protocol::{Codec, Frame, Request};
 use roomkeeper_tls::Stream;
 use tokio_tungstenite::WebSocketStream;

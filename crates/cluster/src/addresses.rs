@@ -15,7 +15,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use parking_lot::Mutex;
-use roomkeeper_consensus::{Credentials, ask_address};
+use roomkeeper_consensus::ask_address;
+use roomkeeper_net::Credentials;
 use roomkeeper_types::{ClusterId, NodeId};
 
 use crate::backoff::Backoff;

@@ -4,12 +4,13 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use roomkeeper_consensus::{Credentials, Timing};
+use roomkeeper_consensus::Timing;
+use roomkeeper_net::Credentials;
 use roomkeeper_room::Quotas;
 use roomkeeper_types::ShardCount;
 
-use crate::connections::{Encryption, FileBudget};
 use crate::pings::Rhythm;
+use roomkeeper_net::{Encryption, FileBudget};
 
 /// What a node is started with.
 #[derive(Debug, Clone)]

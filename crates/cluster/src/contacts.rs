@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use roomkeeper_consensus::{Consensus, Credentials, Role, ask_address};
+use roomkeeper_consensus::{Consensus, Role, ask_address};
+use roomkeeper_net::Credentials;
 use roomkeeper_tls::Roots;
 use roomkeeper_types::{ClusterId, NodeId};
 

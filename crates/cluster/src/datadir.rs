@@ -21,11 +21,11 @@ use parking_lot::Mutex;
 use roomkeeper_storage::{DataOptions, DataStore, Error as StorageError, LogEngine, LogOptions};
 use tokio::time::Instant;
 
-use crate::connections::FileBudget;
 use crate::error::StartError;
 use crate::format::Format;
 use crate::identity::{IDENTITY_FILE, NONCE_FILE};
 use crate::quarantine::Memory;
+use roomkeeper_net::FileBudget;
 
 const LOCK: &str = "LOCK";
 const LOG: &str = "log";

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use roomkeeper_consensus::{Credentials, PeerHandler, answer_strangers};
+use roomkeeper_consensus::{PeerHandler, answer_strangers};
+use roomkeeper_net::Credentials;
 use roomkeeper_types::NodeId;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;

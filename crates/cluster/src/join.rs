@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use roomkeeper_consensus::{Credentials, PeerError, ask_address};
+use roomkeeper_consensus::{PeerError, ask_address};
+use roomkeeper_net::Credentials;
 use roomkeeper_types::{ClusterId, NodeId, ReplicaId};
 use tokio::time::Instant;
 

@@ -28,9 +28,6 @@ mod salvage;
 mod shard;
 mod signs_of_life;
 
-// Who may have a connection.
-mod connections;
-
 // Where nodes are, and whose certificates are refused.
 mod addresses;
 mod certificates;
@@ -70,16 +67,12 @@ mod tasks;
 mod versioned;
 
 #[cfg(test)]
-#[path = "../../progress/tests/support/stepped_clock.rs"]
+#[path = "../../net/tests/support/stepped_clock.rs"]
 mod stepped_clock;
 
 pub use app_log::AppLog;
 pub use clock::Clock;
 pub use config::{Advertise, ConfigError, NodeConfig, Start, Tuning};
-pub use connections::{
-    AddressLimits, Connection, ConnectionLimits, Connections, Door, Encryption, FileBudget, NoPlace, Party,
-    Place, Port, Taken, TooFewFiles, Usage, look_up, raise_file_limit,
-};
 pub use counts::Counts;
 pub use drain::Drained;
 pub use error::StartError;
@@ -97,7 +90,7 @@ pub use peer::{EnrolError, Enrolled, Invitation, Relayed, accept_invitation};
 pub use reads::Reads;
 pub use rescue::{MetaCopy, RescueError, read_meta, recover_meta};
 pub use ring::{Recorded, Told};
-pub use roomkeeper_consensus::{Credentials, Timing};
+pub use roomkeeper_consensus::Timing;
 pub use roomkeeper_room::Quotas;
 pub use roomkeeper_storage::{ReplicaStore, SyncTimes, from_memory, wait_until_closed};
 pub use router::{Owner, Route, Tenure};

@@ -13,7 +13,6 @@ use tokio::time::Instant;
 use crate::app_log::AppLog;
 use crate::apps::DeployedApps;
 use crate::config::Tuning;
-use crate::connections::Connections;
 use crate::contacts::Contacts;
 use crate::datadir::DataDir;
 use crate::events::Events;
@@ -34,6 +33,7 @@ use crate::shard::{LocalCopy, Shards};
 use crate::space::Space;
 use crate::tasks::{Failure, Tasks};
 use crate::{Clock, Observer};
+use roomkeeper_net::Connections;
 
 /// How long the peer service may take to end once all groups have stopped: peers may hold streams open.
 const SERVE_GRACE: Duration = Duration::from_secs(1);

@@ -4,16 +4,17 @@
 use std::path::Path;
 use std::time::Duration;
 
-use roomkeeper_consensus::{Credentials, commands_behind_rows};
+use roomkeeper_consensus::commands_behind_rows;
+use roomkeeper_net::Credentials;
 use roomkeeper_types::{ClusterId, NodeId, ReplicaId};
 
-use crate::connections::FileBudget;
 use crate::datadir::DataDir;
 use crate::error::StartError;
 use crate::identity::{StoredIdentity, Surviving};
 use crate::meta::MetaState;
 use crate::meta::machine::read_state;
 use crate::signs_of_life::{Whereabouts, look_for_life};
+use roomkeeper_net::FileBudget;
 
 /// Longest wait for one node's sign of life.
 const PATIENCE: Duration = Duration::from_secs(3);

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use roomkeeper_consensus::{Credentials, PeerHandler, answer_strangers};
+use roomkeeper_consensus::{PeerHandler, answer_strangers};
+use roomkeeper_net::Credentials;
 use roomkeeper_types::{ClusterId, NodeId};
 use tokio::net::TcpListener;
 

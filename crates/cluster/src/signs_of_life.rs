@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::{join_all, join3};
-use roomkeeper_consensus::{Credentials, PeerError, ask_address};
+use roomkeeper_consensus::{PeerError, ask_address};
+use roomkeeper_net::Credentials;
 use roomkeeper_tls::Roots;
 use roomkeeper_types::{ClusterId, NodeId};
 use tokio::net::TcpStream;

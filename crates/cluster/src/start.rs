@@ -22,7 +22,6 @@ use crate::apps::DeployedApps;
 use crate::backoff::Backoff;
 use crate::certificates::{refuse_removed, renew_in_time, show_key};
 use crate::config::NodeConfig;
-use crate::connections::{Connections, Door, Port};
 use crate::contacts::Contacts;
 use crate::datadir::DataDir;
 use crate::error::StartError;
@@ -51,6 +50,7 @@ use crate::shard::{Shards, open_shards};
 use crate::space::{Space, SpaceWatch, offer_shards, watch_space};
 use crate::tasks::{Failure, Tasks};
 use crate::upgrade::follow_format;
+use roomkeeper_net::{Connections, Listener, Port};
 
 /// How long a start waits for other nodes before it returns all the same.
 const START_PATIENCE: Duration = Duration::from_secs(5);
@@ -298,8 +298,8 @@ impl Shared {
     fn serve(self: &Arc<Self>, listener: TcpListener) {
         let shared = self.clone();
         let serving = tokio::spawn(async move {
-            let door = Door::new(listener, Port::Peer, shared.connections.clone(), None);
-            let (incoming, accepting) = split_incoming(door, &shared);
+            let listener = Listener::new(listener, Port::Peer, shared.connections.clone(), None);
+            let (incoming, accepting) = split_incoming(listener, &shared);
             let served = tokio::select! {
                 served = shared.consensus.serve(incoming) => served,
                 () = accepting => return,

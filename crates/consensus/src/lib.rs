@@ -33,7 +33,7 @@ pub use machine::{Committed, Machine, Reply, Run};
 pub use membership::{Change, Members};
 pub use node::{Consensus, OpenError, Settings, Timing};
 pub use peer::{
-    Credentials, Incarnation, Incarnations, OnAuthenticated, PeerConnection, PeerError, PeerHandler,
-    PeerIdentity, answer_strangers, ask_address, connect_to_any,
+    Incarnation, Incarnations, OnAuthenticated, PeerConnection, PeerError, PeerHandler, PeerIdentity,
+    answer_strangers, ask_address,
 };
 pub use standing::{Inspection, Running, Standing};

@@ -4,10 +4,11 @@ use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use roomkeeper_app::Options;
-use roomkeeper_cluster::{ConnectionLimits, Connections, Party, Reads};
+use roomkeeper_cluster::Reads;
+use roomkeeper_net::{ConnectionLimits, Connections, Party};
 use roomkeeper_protocol::{Error, Limits, OwnerHint};
 use roomkeeper_room::RowsError;
+use roomkeeper_sandbox::Options;
 use roomkeeper_types::RoomName;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;

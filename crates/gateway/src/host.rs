@@ -7,11 +7,12 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cluster::{Clock, Connections, ProofKey, Relayed, SessionSecret};
+use cluster::{Clock, ProofKey, Relayed, SessionSecret};
 pub use cluster::{ClusterMap, Completion, Identity, LocateError, Owner, Sequence, SubmitError, Tenure};
 use futures::future::BoxFuture;
 use roomkeeper_auth::Revocations;
 use roomkeeper_cluster as cluster;
+use roomkeeper_net::Connections;
 use roomkeeper_room::{Command, Rows, RowsError};
 use roomkeeper_types::{
     Apps, Epoch, LogPosition, NodeId, RemovedApps, ReplicaId, RoomName, ShardCount, ShardId, Timestamp,

@@ -14,7 +14,7 @@
 //! - `identity`: who a client is, and what it may do. `limits`: how much it may ask for. `audit`: what operators did.
 //! - `metrics`, `config`, `host`: the cluster as the gateway sees it.
 //!
-//! Connections come encrypted or not from `roomkeeper_cluster::Door`; nothing here knows which.
+//! Connections come encrypted or not from `roomkeeper_cluster::Listener`; nothing here knows which.
 
 mod app;
 mod audit;

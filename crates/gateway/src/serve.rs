@@ -16,8 +16,9 @@ use hyper::service::{Service, service_fn};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use prometheus_client::registry::Registry;
-use roomkeeper_app::Options as AppOptions;
-use roomkeeper_cluster::{Connection, Door, Port, Relayed};
+use roomkeeper_cluster::Relayed;
+use roomkeeper_net::{Connection, Listener, Port};
+use roomkeeper_sandbox::Options as AppOptions;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -206,12 +207,12 @@ async fn accept_until(
 ) {
     let router = router.layer(map_response(http::word_refusal));
     let write_stall = edge.config.write_stall;
-    let mut door = Door::new(listener, port, edge.connections.clone(), Some(write_stall));
+    let mut listener = Listener::new(listener, port, edge.connections.clone(), Some(write_stall));
     // Without a sender it has nothing.
     let mut relays = relays.unwrap_or_else(|| mpsc::channel(1).1);
     loop {
         let (connection, address) = tokio::select! {
-            accepted = door.accept() => accepted,
+            accepted = listener.accept() => accepted,
             Some((connection, address)) = relays.recv() => (connection.with_write_stall(write_stall), address),
             () = shutdown.cancelled() => return,
         };

@@ -103,7 +103,7 @@ fn main() -> ExitCode {
     };
     if let Command::AppWorker = command {
         return serve::exit(
-            roomkeeper_app::run_worker().map_err(|error| ServeError::System("no apps run", error)),
+            roomkeeper_sandbox::run_worker().map_err(|error| ServeError::System("no apps run", error)),
         );
     }
     let mut runtime = Builder::new_multi_thread();

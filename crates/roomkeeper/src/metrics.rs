@@ -17,7 +17,8 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, prometheus_text};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::{Registry, Unit};
-use roomkeeper_cluster::{Connections, Counts, Node, Port, SyncTimes, Usage};
+use roomkeeper_cluster::{Counts, Node, SyncTimes};
+use roomkeeper_net::{Connections, Port, Usage};
 
 /// The metrics of a node; the gateway's are to be added by itself.
 pub(crate) fn registry(node: Node) -> Registry {

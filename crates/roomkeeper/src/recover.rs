@@ -10,7 +10,8 @@ use clap::{Args, Subcommand};
 use reqwest::Method;
 use roomkeeper_client::types::{LogPosition, NodeId, ReplicaId, ShardId};
 use roomkeeper_client::{ClusterMap, ShardEntry};
-use roomkeeper_cluster::{Credentials, LostShard, ShardCopy, Whereabouts, read_meta, recover_meta};
+use roomkeeper_cluster::{LostShard, ShardCopy, Whereabouts, read_meta, recover_meta};
+use roomkeeper_net::Credentials;
 use tokio::time::Instant;
 
 use crate::cli::trouble::{FINE, NO};

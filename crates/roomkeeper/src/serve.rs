@@ -9,12 +9,11 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use futures::future::OptionFuture;
 use nix::sys::stat::{Mode, umask};
-use roomkeeper_app::Program;
 use roomkeeper_auth::Vouching;
-use roomkeeper_cluster::{
-    Connections, FileBudget, Node, Party, StartError, TooFewFiles, has_identity, raise_file_limit,
-};
+use roomkeeper_cluster::{Node, StartError, has_identity};
 use roomkeeper_gateway::{Drain, Gateway, Hub};
+use roomkeeper_net::{Connections, FileBudget, Party, TooFewFiles, raise_file_limit};
+use roomkeeper_sandbox::Program;
 use roomkeeper_types::{AppLimits, AppLine};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
@@ -326,9 +325,12 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
 pub(crate) const APP_WORKER: &str = "app-worker";
 
 /// How this process runs apps: this program is the worker too, also after its file was replaced.
-pub(crate) fn apps(is_fresh: bool, log: impl Fn(AppLine) + Send + Sync + 'static) -> roomkeeper_app::Options {
+pub(crate) fn apps(
+    is_fresh: bool,
+    log: impl Fn(AppLine) + Send + Sync + 'static,
+) -> roomkeeper_sandbox::Options {
     let program = Program::Process("/proc/self/exe".into(), vec![APP_WORKER.to_owned()]);
-    roomkeeper_app::Options { program, limits: AppLimits::default(), is_fresh, log: Arc::new(log) }
+    roomkeeper_sandbox::Options { program, limits: AppLimits::default(), is_fresh, log: Arc::new(log) }
 }
 
 /// Sees to it that connections leave the databases the files that they need.

@@ -9,9 +9,10 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use axum::routing::get;
-use axum::serve::Listener;
+
 use axum::{Json, Router};
-use roomkeeper_cluster::{Connection, Connections, Door, Node, Port, RelayKey, process_id};
+use roomkeeper_cluster::{Node, RelayKey, process_id};
+use roomkeeper_net::{Connection, Connections, Listener, Port};
 use roomkeeper_protocol::{Error, ErrorCode, encode_error_json};
 use serde_json::json;
 use tokio::net::TcpListener;
@@ -28,7 +29,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(1);
 /// The listener cannot be used.
 pub(crate) fn answer_clients(listener: &TcpListener, connections: Connections) -> io::Result<DropGuard> {
     let same = std::net::TcpListener::from(listener.as_fd().try_clone_to_owned()?);
-    let door = Door::new(TcpListener::from_std(same)?, Port::Client, connections, None);
+    let listener = Listener::new(TcpListener::from_std(same)?, Port::Client, connections, None);
     let healthz = || async { Json(json!({ "status": "starting", "process": process_id() })) };
     let readyz = || async {
         (StatusCode::SERVICE_UNAVAILABLE, Json(json!({ "status": "not ready", "reason": REASON })))
@@ -39,7 +40,7 @@ pub(crate) fn answer_clients(listener: &TcpListener, connections: Connections) -
     };
     let router = Router::new().route("/healthz", get(healthz)).route("/readyz", get(readyz)).fallback(other);
     let stop = CancellationToken::new();
-    let serving = axum::serve(Entrance { door, address: listener.local_addr()? }, router)
+    let serving = axum::serve(Entrance { listener, address: listener.local_addr()? }, router)
         .with_graceful_shutdown(stop.clone().cancelled_owned());
     tokio::spawn(async move { serving.await });
     Ok(stop.drop_guard())
@@ -65,16 +66,16 @@ pub(crate) async fn await_relay_key(
 }
 
 struct Entrance {
-    door: Door,
+    listener: Listener,
     address: SocketAddr,
 }
 
-impl Listener for Entrance {
+impl axum::serve::Listener for Entrance {
     type Io = Connection;
     type Addr = SocketAddr;
 
     async fn accept(&mut self) -> (Connection, SocketAddr) {
-        self.door.accept().await
+        self.listener.accept().await
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use roomkeeper_app::{Event, Options, Outcome, Page, Program, Publish, Range, Rows, Run, Runner};
+use roomkeeper_sandbox::{Event, Options, Outcome, Page, Program, Publish, Range, Rows, Run, Runner};
 use roomkeeper_types::{AppCode, AppLimits, AppVersion, MessageId, Offset, Timestamp, Via};
 
 const APP: &str = "

@@ -33,11 +33,11 @@ use tokio::time::{Instant, timeout};
 
 use crate::backoff::Backoff;
 use crate::certificates::timestamp;
-use crate::connections::Connection;
 use crate::events::{Event, EventKind};
 use crate::meta::{CertificateOrder, MetaReply};
 use crate::node::Shared;
 use crate::versioned;
+use roomkeeper_net::Connection;
 
 const VERSION: u8 = 1;
 const SEAL_BYTES: usize = 32;

@@ -11,16 +11,16 @@ use std::time::Duration;
 
 use futures::Stream;
 use parking_lot::Mutex;
-use roomkeeper_consensus::{OnAuthenticated, PeerConnection};
-use roomkeeper_tls::{KeyId, Protocol, explain};
+use roomkeeper_consensus::PeerConnection;
+use roomkeeper_tls::{Protocol, explain};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::enrol::issue;
-use crate::connections::{Connection, Connections, Door, Party, RELAY_MAGIC};
 use crate::events::{Event, EventKind, Events};
 use crate::node::Shared;
 use crate::pings::{PING_MAGIC, Pings};
+use roomkeeper_net::{Connection, Connections, Listener, Party, RELAY_MAGIC};
 
 /// A connection that said a part of what it is is looked at again after so long.
 const PEEK_PAUSE: Duration = Duration::from_millis(5);
@@ -69,7 +69,7 @@ struct PeerPort {
 /// The connections that are for Raft's service, and what accepts all: it holds the listener, and is to be run beside the
 /// service that takes the connections and dropped with it, so that the port is free when the service has ended.
 pub(crate) fn split_incoming(
-    door: Door,
+    listener: Listener,
     node: &Arc<Shared>,
 ) -> (
     impl Stream<Item = io::Result<Connection>> + Send + Unpin + use<>,
@@ -86,15 +86,15 @@ pub(crate) fn split_incoming(
         others,
         told: Mutex::default(),
     };
-    (incoming, Arc::new(port).accept(door))
+    (incoming, Arc::new(port).accept(listener))
 }
 
 impl PeerPort {
-    /// Until nobody takes connections any more. A connection that does not say in time who it is ends: see [`Door`].
-    async fn accept(self: Arc<Self>, mut door: Door) {
+    /// Until nobody takes connections any more. A connection that does not say in time who it is ends: see [`Listener`].
+    async fn accept(self: Arc<Self>, mut listener: Listener) {
         loop {
             let (connection, from) = tokio::select! {
-                accepted = door.accept() => accepted,
+                accepted = listener.accept() => accepted,
                 () = self.others.closed() => return,
             };
             let port = self.clone();
@@ -139,7 +139,7 @@ impl PeerPort {
     }
 
     fn pass_relay(&self, connection: Connection, from: SocketAddr) -> io::Result<()> {
-        connection.place().authenticated(Party::Relay).map_err(io::Error::other)?;
+        connection.slot().authenticated(Party::Relay).map_err(io::Error::other)?;
         connection.limit_unsent()?;
         if self.relays.try_send((connection, from)).is_err() {
             tracing::debug!(%from, "a relay was turned away: too many wait, or clients are not served yet");
@@ -197,16 +197,5 @@ impl PeerPort {
         let reason = format!("a caller from {address} is not taken for a node: {why}");
         tracing::warn!(%from, why, "a caller is not taken for a node");
         self.events.record(Event::new(EventKind::Membership, reason));
-    }
-}
-
-impl PeerConnection for Connection {
-    fn on_authenticated(&self) -> OnAuthenticated {
-        let place = self.place().clone();
-        Arc::new(move || place.authenticated(Party::Node).map_err(|error| error.to_string()))
-    }
-
-    fn key(&self) -> Option<KeyId> {
-        Self::key(self)
     }
 }

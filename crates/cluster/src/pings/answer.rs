@@ -9,7 +9,7 @@ use tokio::time::timeout;
 
 use super::frame::{Frame, Hello, Kind};
 use super::{Greeted, Inner, Pings};
-use crate::connections::{Connection, Party};
+use roomkeeper_net::{Connection, Party};
 
 /// A connection that says nothing for so long is closed: its node has dialled another one, or is gone.
 const IDLE_MAX: Duration = Duration::from_secs(5);
@@ -38,7 +38,7 @@ impl Inner {
         if hello.cluster != self.cluster || hello.to != self.incarnations.node() {
             return Err(refused(format!("meant for {} of cluster {}", hello.to, hello.cluster)));
         }
-        connection.place().authenticated(Party::Node).map_err(|error| refused(error.to_string()))?;
+        connection.slot().authenticated(Party::Node).map_err(|error| refused(error.to_string()))?;
         self.hello(hello.from, None).write(connection).await?;
         Ok(hello)
     }

@@ -19,7 +19,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use roomkeeper_consensus::{Credentials, Incarnations, Member};
+use roomkeeper_consensus::{Incarnations, Member};
+use roomkeeper_net::Credentials;
 use roomkeeper_types::{ClusterId, NodeId};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -31,9 +32,9 @@ pub(crate) use thread::{PingThread, Surroundings};
 
 use crate::Clock;
 use crate::clock::Reading;
-use crate::connections::Connection;
 use detector::{Detector, Health, Tick};
 use frame::{Frame, Hello, Kind};
+use roomkeeper_net::Connection;
 use slow_links::SlowLinks;
 
 /// A node that was not heard of for longer than this is shown as not alive. For people to read, and for planned

@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use crate::common::*;
-use roomkeeper_cluster::{Credentials, EnrolError, Invitation, Operation, StartError, accept_invitation};
+use roomkeeper_cluster::{EnrolError, Invitation, Operation, StartError, accept_invitation};
 use roomkeeper_consensus::{PeerError, ask_address};
+use roomkeeper_net::Credentials;
 use roomkeeper_tls::{Authority, Issued, NodeCertificate, NodeFiles, Protocol, Stream};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -12,10 +12,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use roomkeeper_cluster::{
-    Advertise, Completion, Encryption, Identity, Node, NodeConfig, Observer, Ownership, Route, Start,
-    StartError, SubmitError, Tuning,
+    Advertise, Completion, Identity, Node, NodeConfig, Observer, Ownership, Route, Start, StartError,
+    SubmitError, Tuning,
 };
 use roomkeeper_consensus::Timing;
+use roomkeeper_net::Encryption;
 use roomkeeper_room::{
     Command, Effect, NewMessage, Outcome, Payload, PayloadKind, Publish, RoomOptions, read,
 };

@@ -7,9 +7,10 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Code;
 
 use super::link::connect_to;
-use super::{Credentials, PeerError, header};
+use super::{PeerError, header};
 use crate::wire::Body;
 use crate::wire::pb::Envelope;
+use roomkeeper_net::Credentials;
 
 /// Asks the node that listens at a peer address (`host:port`). Only messages of the layer above can be asked so.
 ///

@@ -18,12 +18,13 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::incarnations::Met;
 use super::{
-    Credentials, Incarnations, MAX_MESSAGE, PIPE_QUEUE, PeerError, PeerHandler, PeerIdentity, SECOND_PROCESS,
-    header, incarnation_in,
+    Incarnations, MAX_MESSAGE, PIPE_QUEUE, PeerError, PeerHandler, PeerIdentity, SECOND_PROCESS, header,
+    incarnation_in,
 };
 use crate::GroupId;
 use crate::wire::pb::{Envelope, peer_client::PeerClient};
 use crate::wire::{Body, group_number};
+use roomkeeper_net::Credentials;
 
 /// Shortest time between two attempts to connect.
 const RECONNECT_MIN: Duration = Duration::from_millis(20);

@@ -4,7 +4,6 @@
 //! Nothing is retried here: a request whose stream breaks fails at once, and Raft tries again.
 
 mod caller;
-mod credentials;
 mod incarnations;
 mod link;
 mod server;
@@ -13,6 +12,7 @@ mod server_test;
 pub(crate) mod snapshots;
 mod stream;
 
+use roomkeeper_net::Credentials;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -22,7 +22,6 @@ use tonic::Code;
 use tonic::metadata::MetadataMap;
 
 pub use caller::ask_address;
-pub use credentials::{Credentials, connect_to_any};
 pub use incarnations::{Incarnation, Incarnations};
 pub(crate) use link::{Lane, Link, Links};
 pub(crate) use server::PeerServer;

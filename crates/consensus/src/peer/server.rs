@@ -22,12 +22,12 @@ use super::incarnations::Met;
 use super::snapshots::Incoming;
 use super::stream::Caller;
 use super::{
-    Credentials, Incarnations, PIPE_QUEUE, PeerError, PeerHandler, PeerIdentity, SECOND_PROCESS, header,
-    incarnation_in,
+    Incarnations, PIPE_QUEUE, PeerError, PeerHandler, PeerIdentity, SECOND_PROCESS, header, incarnation_in,
 };
 use crate::registry::{Local, Registry};
 use crate::wire::pb::{self, Envelope, peer_server};
 use crate::wire::{self, Body};
+use roomkeeper_net::Credentials;
 
 /// Maximum number of requests of one pipe in progress, not counting append streams. At the limit the pipe is not read,
 /// and its caller waits.

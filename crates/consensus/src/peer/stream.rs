@@ -22,6 +22,17 @@ pub trait PeerConnection: AsyncRead + AsyncWrite + Unpin + Send + 'static {
     fn key(&self) -> Option<KeyId>;
 }
 
+impl PeerConnection for roomkeeper_net::Connection {
+    fn on_authenticated(&self) -> OnAuthenticated {
+        let slot = self.slot().clone();
+        Arc::new(move || slot.authenticated(roomkeeper_net::Party::Node).map_err(|error| error.to_string()))
+    }
+
+    fn key(&self) -> Option<KeyId> {
+        Self::key(self)
+    }
+}
+
 impl PeerConnection for Stream<TcpStream> {
     fn on_authenticated(&self) -> OnAuthenticated {
         Arc::new(|| Ok(()))

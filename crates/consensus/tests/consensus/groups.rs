@@ -4,9 +4,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use roomkeeper_consensus::{
-    Change, Credentials, Group, GroupError, LogRoom, Member, ProposeError, Role, ask_address,
-};
+use roomkeeper_consensus::{Change, Group, GroupError, LogRoom, Member, ProposeError, Role, ask_address};
+use roomkeeper_net::Credentials;
 use roomkeeper_types::{Epoch, NodeId, ReplicaId};
 
 use crate::support::{self, Cluster, PATIENCE, QUICK_ELECTIONS, commit, counted, elect, eventually, leader};

@@ -24,11 +24,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use roomkeeper_app::{Line, Options, Refusal, Runner, Session};
 use roomkeeper_cluster::Reads;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::row::TellRow;
 use roomkeeper_room::{Publish, read};
+use roomkeeper_sandbox::{Line, Options, Refusal, Runner, Session};
 use roomkeeper_types::{AppName, AppVersion, Apps, Offset, RemovedApps, RoomName, ShardId};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
@@ -67,7 +67,7 @@ pub(crate) struct RoomApps {
     /// Whether each app that this node has loaded keeps its inputs private.
     privacy: Mutex<BTreeMap<AppName, bool>>,
     queues: Mutex<HashMap<(Tenure, RoomName), Entrance>>,
-    /// The next [`Run::generation`](roomkeeper_app::Run::generation).
+    /// The next [`Run::generation`](roomkeeper_sandbox::Run::generation).
     generations: AtomicU64,
     /// The rooms whose views are watched.
     views: AllViews,

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use roomkeeper_app::{Page, Range, Rows};
 use roomkeeper_cluster::Reads;
 use roomkeeper_room::RowsError;
 use roomkeeper_room::read::{self, AppRange};
+use roomkeeper_sandbox::{Page, Range, Rows};
 use roomkeeper_types::LifeId;
 use tokio::time::timeout;
 

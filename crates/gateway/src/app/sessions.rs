@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use roomkeeper_app::{Page, Range, Rows, Seen, Session, SessionPlace, View as Task};
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::read;
+use roomkeeper_sandbox::{Page, Range, Rows, Seen, Session, SessionPlace, View as Task};
 use roomkeeper_types::{AppLimits, AppName, AppVersion, NodeId, RoomName, UserId};
 use serde::Serialize;
 use serde_json::value::RawValue;

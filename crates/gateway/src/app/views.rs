@@ -13,9 +13,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
-use roomkeeper_app::{Reads, Seen, SessionPlace, TURN_MAX, View as Task};
 use roomkeeper_protocol::{Error, ErrorCode, Push, ViewPush, Watch};
 use roomkeeper_room::read;
+use roomkeeper_sandbox::{Reads, Seen, SessionPlace, TURN_MAX, View as Task};
 use roomkeeper_types::{AppName, AppVersion, LifeId, RoomName, UserId};
 use tokio::time::{sleep, timeout};
 

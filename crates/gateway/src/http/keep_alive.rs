@@ -10,7 +10,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use hyper::rt::{Sleep, Timer};
-use roomkeeper_progress::Traffic;
+use roomkeeper_net::Traffic;
 use tokio::time::{Instant, sleep};
 
 /// Hyper's timer for one connection. It waits `keep_alive` for the first byte of every request but the first, and `head_timeout`

@@ -7,7 +7,7 @@ use axum::extract::Query;
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, request};
 use roomkeeper_auth::{Behalf, Identity, Role, TokenRef, UnknownVoucher, is_session_token};
-use roomkeeper_cluster::Party;
+use roomkeeper_net::Party;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_tls::Person;
 use roomkeeper_types::{NodeId, Timestamp, UserId};

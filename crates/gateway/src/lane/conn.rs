@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures::future::OptionFuture;
 use parking_lot::Mutex;
 use roomkeeper_auth::{Action, Identity};
-use roomkeeper_cluster::Party;
+use roomkeeper_net::Party;
 use roomkeeper_protocol::{
     CloseCode, Codec, Command, CommandId, Error, ErrorCode, Heartbeat, Hello, HelloOk, Push, Reply, Seen,
 };

@@ -7,7 +7,7 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use roomkeeper_cluster::{Connection, Connections, Party, Place};
+use roomkeeper_net::{Connection, Connections, Party, Slot};
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_tls::Person;
 use roomkeeper_types::UserId;
@@ -28,7 +28,7 @@ pub(crate) struct Peer {
     pub(crate) meter: Arc<Meter>,
     /// Whom its certificate is for, if it has shown one.
     pub(crate) person: Option<Arc<Person>>,
-    place: Arc<Place>,
+    slot: Arc<Slot>,
     /// `None`: users may have any number.
     users: Option<Arc<UserConnections>>,
     /// Counts the connection among those of the user who spoke last over it.
@@ -49,7 +49,7 @@ impl Peer {
             may_relay: connections.may_relay(connection),
             meter: Arc::default(),
             person: connection.person().map(Arc::new),
-            place: connection.place().clone(),
+            slot: connection.slot().clone(),
             users: limiter.connections.clone(),
             counted: Arc::default(),
             limited: limiter.limited.clone(),
@@ -72,7 +72,7 @@ impl Peer {
             })?),
             _ => None,
         };
-        self.place.authenticated(party).map_err(|error| {
+        self.slot.authenticated(party).map_err(|error| {
             self.limited.of(Limit::Connections).inc();
             let retry_after_ms = Some(NO_PLACE_PAUSE_MS);
             Error { retry_after_ms, ..Error::new(ErrorCode::Unavailable, error.to_string()) }

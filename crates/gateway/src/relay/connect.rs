@@ -13,7 +13,8 @@ use http::uri::Scheme;
 use hyper::rt::{Read, ReadBufCursor, Write};
 use hyper_util::client::legacy::connect::{Connected, Connection};
 use hyper_util::rt::TokioIo;
-use roomkeeper_cluster::{self as cluster, Connections};
+
+use roomkeeper_net::Connections;
 use roomkeeper_types::NodeId;
 use tower_service::Service;
 
@@ -34,7 +35,7 @@ impl Connector {
     ///
     /// # Errors
     /// There is no place or no connection, or the node is not who it should be: [`roomkeeper_tls::explain`] tells.
-    pub(super) async fn connect(&self, node: NodeId, url: &Uri) -> io::Result<cluster::Connection> {
+    pub(super) async fn connect(&self, node: NodeId, url: &Uri) -> io::Result<roomkeeper_net::Connection> {
         if let Some(address) = self.host.peer_address(node) {
             match self.connections.connect_to_node(&address).await? {
                 Some(connection) => return Ok(connection),
@@ -81,7 +82,7 @@ impl Service<Uri> for Connector {
 }
 
 /// A connection that hyper keeps for further requests.
-pub(super) struct Pooled(TokioIo<cluster::Connection>);
+pub(super) struct Pooled(TokioIo<roomkeeper_net::Connection>);
 
 impl Connection for Pooled {
     fn connected(&self) -> Connected {

@@ -12,7 +12,7 @@ use hyper::body::Incoming;
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use roomkeeper_auth::Behalf;
-use roomkeeper_cluster::{Connections, Party};
+use roomkeeper_net::{Connections, Party};
 use roomkeeper_protocol::Error;
 use roomkeeper_tls::explain;
 use roomkeeper_types::{Epoch, NodeId, RoomName, ShardId};

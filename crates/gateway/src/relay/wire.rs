@@ -14,8 +14,8 @@ use http::header::SEC_WEBSOCKET_PROTOCOL;
 use http::{HeaderValue, StatusCode};
 use parking_lot::Mutex;
 use roomkeeper_auth::Behalf;
-use roomkeeper_cluster::Connection;
-use roomkeeper_progress::Progress;
+use roomkeeper_net::Connection;
+use roomkeeper_net::Progress;
 use roomkeeper_protocol::{
     Codec, Command, CommandId, CommandKind, Error, ErrorCode, Frame, Hello, Push, Reply, Request, ServerFrame,
 };

@@ -22,8 +22,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
-use roomkeeper_cluster::Connection;
-use roomkeeper_progress::Progress;
+use roomkeeper_net::Connection;
+use roomkeeper_net::Progress;
 use roomkeeper_protocol::{CloseCode, Error, Limits, OwnerHint, Push};
 use roomkeeper_types::RoomName;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{FutureExt, Sink, SinkExt};
-use roomkeeper_progress::Progress;
+use roomkeeper_net::Progress;
 use roomkeeper_protocol::{CloseCode, OwnerHint, Push};
 use roomkeeper_types::RoomName;
 use tokio::sync::mpsc::UnboundedReceiver;

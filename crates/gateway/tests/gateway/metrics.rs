@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::common::{Client, Cluster, Log, Served, config, one_node, two_nodes, uuid};
 
-/// Every metric of docs/operations.md, with its type.
+/// Every metric of docs/reference/metrics.md, with its type.
 const DOCUMENTED: [(&str, &str); 20] = [
     ("app_events_total", "counter"),
     ("app_run_duration_seconds", "histogram"),
@@ -52,7 +52,7 @@ async fn every_documented_metric_is_there_before_anything_happens() {
     let scrape = node.scrape();
     assert_eq!(scrape.types(), BTreeMap::from(DOCUMENTED));
     assert_eq!(scrape.value("connections_max"), 65_536.0);
-    let operations = include_str!("../../../../docs/operations.md");
+    let operations = include_str!("../../../../docs/reference/metrics.md");
     for (name, _) in DOCUMENTED {
         assert!(operations.contains(&format!("`roomkeeper_gateway_{name}")), "{name} is documented");
     }

@@ -103,7 +103,7 @@ async function bundle() {
 }
 
 /**
- * Where each stretch of the bundle comes from, in the form of crates/app/src/origins.rs. A source map would be larger than the code.
+ * Where each stretch of the bundle comes from, in the form of crates/sandbox/src/origins.rs. A source map would be larger than the code.
  *
  * @type {(bundle: Bundle) => [number, number, string | null][]}
  */

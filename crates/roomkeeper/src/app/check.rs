@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use roomkeeper_app::{About, Error, Runner, needs_bundle};
+use roomkeeper_sandbox::{About, Error, Runner, needs_bundle};
 use roomkeeper_types::{AppCode, AppName, AppVersion};
 
 use super::bundle::bundle;

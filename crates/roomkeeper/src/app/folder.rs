@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use roomkeeper_app::find_import;
+use roomkeeper_sandbox::find_import;
 use roomkeeper_types::{AppCode, AppName};
 
 /// The apps of a folder, or the one in a file.

@@ -1,4 +1,4 @@
-//! The file of `roomkeeper audit export`. docs/operations.md explains it for those who check it with programs of their own.
+//! The file of `roomkeeper audit export`. docs/reference/admin-api.md explains it for those who check it with programs of their own.
 //!
 //! ```text
 //! {"checkpoint":"…"}                    a signed note: what the room's log was

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use roomkeeper_cluster::{Encryption, Port};
+use roomkeeper_net::{Encryption, Port};
 use roomkeeper_tls::{Certificate, FileError, NodeCertificate, NodeFiles, Reception, Roots};
 use serde::{Deserialize, Serialize};
 

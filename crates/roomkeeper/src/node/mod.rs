@@ -334,7 +334,7 @@ impl AdminArgs {
         let addresses: BTreeSet<String> = addresses.into_iter().collect();
         let http = connect.operator(PATIENCE).await?;
         let (mut troubles, mut is_reached) = (Vec::new(), false);
-        // A load balancer may serve the admin ports below the clients' URL (`docs/operations.md`).
+        // A load balancer may serve the admin ports below the clients' URL (`docs/deployment.md`).
         let below = connect.urls.iter().filter(|url| self.admin.is_empty() && url.starts_with("http"));
         let below = below.map(|url| format!("{}/admin", url.trim_end_matches('/')));
         for address in addresses.iter().cloned().chain(below) {

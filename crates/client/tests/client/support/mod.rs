@@ -5,7 +5,7 @@
 
 mod connection;
 mod room;
-#[path = "../../../../progress/tests/support/stepped_clock.rs"]
+#[path = "../../../../net/tests/support/stepped_clock.rs"]
 pub(crate) mod stepped_clock;
 
 use std::net::SocketAddr;

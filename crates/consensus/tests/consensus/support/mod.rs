@@ -14,9 +14,10 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use parking_lot::RwLock;
 use roomkeeper_consensus::{
-    Committed, Consensus, Credentials, Group, GroupId, Machine, Member, OpenError, PeerHandler, PeerIdentity,
+    Committed, Consensus, Group, GroupId, Machine, Member, OpenError, PeerHandler, PeerIdentity,
     ProposeError, Reply, Role, Run, Settings, Timing,
 };
+use roomkeeper_net::Credentials;
 use roomkeeper_room::{RowsError, Write};
 use roomkeeper_storage::{DataStore, LogEngine, ReplicaStore};
 use roomkeeper_tls::Stream;

@@ -15,12 +15,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use roomkeeper_app::{
-    Accepted, Error as RunError, Event, Outcome as Handling, Publish as Events, Refusal as AppRefusal, Run,
-};
 use roomkeeper_room::read::{self, RoomInfo};
 use roomkeeper_room::{Command, NewMessage, Outcome, PayloadKind, Publish, Ran, Refusal, RowsError};
 use roomkeeper_sabotage::{self as sabotage, Bug};
+use roomkeeper_sandbox::{
+    Accepted, Error as RunError, Event, Outcome as Handling, Publish as Events, Refusal as AppRefusal, Run,
+};
 use roomkeeper_types::{
     AppName, AppVersion, Handled, LifeId, MessageId, Offset, RoomName, ShardId, Timestamp, Via,
 };

@@ -14,9 +14,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use prometheus_client::registry::Registry;
-use roomkeeper_app::{Line, Options, Program};
 use roomkeeper_auth::{Behalf, Vouching};
 use roomkeeper_gateway::{Access, Drain, Gateway, GatewayConfig, Hub};
+use roomkeeper_sandbox::{Line, Options, Program};
 use roomkeeper_types::{AppLimits, NodeId};
 use tokio::net::TcpListener;
 use tokio::sync::watch;

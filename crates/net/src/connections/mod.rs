@@ -1,13 +1,13 @@
-//! Every connection of a node has a place: those of its ports, and those to other nodes for its clients.
+//! Every connection of a node has a slot: those of its ports, and those to other nodes for its clients.
 //!
 //! A connection begins as a stranger's, in the waiting room of its port. A full waiting room closes its oldest
-//! stranger, so that there is always a place for a newcomer: a health check, a node, a client with a token. As soon as
-//! the other end has authenticated, its connection moves to the places of its [`Party`]. No party uses up another one's
-//! places, and all of them together leave the databases the files that they need ([`FileBudget`]).
+//! stranger, so that there is always a slot for a newcomer: a health check, a node, a client with a token. As soon as
+//! the other end has authenticated, its connection moves to the slots of its [`Party`]. No party uses up another one's
+//! slots, and all of them together leave the databases the files that they need ([`FileBudget`]).
 
-mod door;
 mod encryption;
 mod files;
+mod listener;
 mod lookup;
 mod relay;
 mod stream;
@@ -24,20 +24,20 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use crate::Tracked;
+use crate::{Credentials, connect_to_any};
 use ipnet::{IpNet, Ipv6Net};
 use nix::sys::socket::{Shutdown, shutdown};
 use parking_lot::Mutex;
-use roomkeeper_consensus::{Credentials, connect_to_any};
-use roomkeeper_progress::Tracked;
 use roomkeeper_tls::{KeyId, Protocol};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-pub use door::Door;
 pub use encryption::Encryption;
 pub use files::{FileBudget, TooFewFiles, raise_file_limit};
+pub use listener::Listener;
 pub use lookup::look_up;
-pub(crate) use relay::RELAY_MAGIC;
+pub use relay::RELAY_MAGIC;
 pub use stream::Connection;
 
 /// A listener of a node.
@@ -177,10 +177,10 @@ impl WaitingRoom {
     }
 }
 
-/// There is no place left for a connection of that kind.
+/// There is no slot left for a connection of that kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("this node has all {most} connections that it may have of this kind ({}); try another node", .party.name())]
-pub struct NoPlace {
+pub struct NoSlot {
     /// The kind.
     pub party: Party,
     /// How many there may be.
@@ -285,25 +285,25 @@ impl Connections {
         parties.chain(strangers).collect()
     }
 
-    /// A place for a connection to another node, to relay to it for a client.
+    /// A slot for a connection to another node, to relay to it for a client.
     ///
     /// # Errors
     /// There is none.
-    pub fn relay(&self) -> Result<Taken, NoPlace> {
+    pub fn relay(&self) -> Result<SlotGuard, NoSlot> {
         self.shared.take(&mut self.shared.state.lock(), Party::Relay)?;
         let (shared, party) = (self.shared.clone(), OnceLock::from(Party::Relay));
-        Ok(Taken(Arc::new(Place { shared, port: Port::Client, number: 0, party })))
+        Ok(SlotGuard(Arc::new(Slot { shared, port: Port::Client, number: 0, party })))
     }
 
     /// Connects to a port of another node, to relay to it for a client.
     ///
     /// # Errors
-    /// There is no place or no connection, or the node is not who it should be: [`roomkeeper_tls::explain`] tells.
+    /// There is no slot or no connection, or the node is not who it should be: [`roomkeeper_tls::explain`] tells.
     pub async fn connect(&self, host: &str, port: u16, is_encrypted: bool) -> io::Result<Connection> {
-        let place = self.relay().map_err(io::Error::other)?;
+        let slot = self.relay().map_err(io::Error::other)?;
         let tcp = connect_to_any(&look_up(host, port).await?).await?;
         tcp.set_nodelay(true)?;
-        let connection = Connection::new(tcp, place, None);
+        let connection = Connection::new(tcp, slot, None);
         if is_encrypted { connection.check(&self.encryption.roots, host).await } else { Ok(connection) }
     }
 
@@ -338,19 +338,19 @@ impl Connections {
     ///
     /// # Errors
     /// It is no node, or this one has no certificate.
-    pub(crate) async fn prove(&self, connection: Connection) -> io::Result<Connection> {
+    pub async fn prove(&self, connection: Connection) -> io::Result<Connection> {
         let certificate = self.credentials.certificate.as_ref();
         let certificate = certificate.ok_or_else(|| io::Error::other("this node has no certificate"))?;
         let connection = connection.prove(certificate).await?;
         if let Some(key) = connection.key() {
-            let (number, file) = (connection.place().number, connection.tcp().as_raw_fd());
+            let (number, file) = (connection.slot().number, connection.tcp().as_raw_fd());
             self.shared.state.lock().nodes.insert(number, (key, file));
         }
         Ok(connection)
     }
 
     /// From now on refuses nodes whose certificates have these keys, and no others, and closes their connections.
-    pub(crate) fn refuse(&self, removed: BTreeMap<KeyId, String>) {
+    pub fn refuse(&self, removed: BTreeMap<KeyId, String>) {
         let Some(certificate) = &self.credentials.certificate else { return };
         certificate.refuse(removed);
         let state = self.shared.state.lock();
@@ -361,8 +361,8 @@ impl Connections {
         }
     }
 
-    /// A place for a new connection.
-    fn admit(&self, port: Port, from: IpAddr, file: RawFd) -> Taken {
+    /// A slot for a new connection.
+    fn admit(&self, port: Port, from: IpAddr, file: RawFd) -> SlotGuard {
         let limits = &self.shared.limits;
         let most = limits.strangers[port as usize].max(1);
         let network = network(from);
@@ -388,7 +388,7 @@ impl Connections {
             waiting.displace(leaves);
         }
         waiting.strangers.insert(number, Stranger { file, network, since: Instant::now() });
-        Taken(Arc::new(Place { shared: self.shared.clone(), port, number, party: OnceLock::new() }))
+        SlotGuard(Arc::new(Slot { shared: self.shared.clone(), port, number, party: OnceLock::new() }))
     }
 
     /// Closes the oldest stranger at the port, if there is one.
@@ -431,10 +431,10 @@ impl Connections {
 }
 
 impl Shared {
-    fn take(&self, state: &mut State, party: Party) -> Result<(), NoPlace> {
+    fn take(&self, state: &mut State, party: Party) -> Result<(), NoSlot> {
         let most = self.limits.parties[party as usize];
         if state.parties[party as usize] >= most {
-            return Err(NoPlace { party, most });
+            return Err(NoSlot { party, most });
         }
         state.parties[party as usize] += 1;
         Ok(())
@@ -479,30 +479,30 @@ fn network(address: IpAddr) -> IpNet {
     }
 }
 
-/// The place of a connection.
-pub struct Place {
+/// The slot of a connection.
+pub struct Slot {
     shared: Arc<Shared>,
     port: Port,
     number: u64,
     party: OnceLock<Party>,
 }
 
-impl fmt::Debug for Place {
+impl fmt::Debug for Slot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Place")
+        f.debug_struct("Slot")
             .field("port", &self.port)
             .field("party", &self.party.get())
             .finish_non_exhaustive()
     }
 }
 
-impl Place {
+impl Slot {
     /// The other end has authenticated, and stops being a stranger. Its first [`Party`] stays. Costs an atomic read
     /// when it was called before.
     ///
     /// # Errors
-    /// There is no place for it, or its connection was just closed to make way for others.
-    pub fn authenticated(&self, party: Party) -> Result<(), NoPlace> {
+    /// There is no slot for it, or its connection was just closed to make way for others.
+    pub fn authenticated(&self, party: Party) -> Result<(), NoSlot> {
         if self.party.get().is_some() {
             return Ok(());
         }
@@ -511,7 +511,7 @@ impl Place {
             return Ok(());
         }
         if !state.waiting[self.port as usize].strangers.contains_key(&self.number) {
-            return Err(NoPlace { party, most: self.shared.limits.parties[party as usize] });
+            return Err(NoSlot { party, most: self.shared.limits.parties[party as usize] });
         }
         self.shared.take(&mut state, party)?;
         state.waiting[self.port as usize].strangers.remove(&self.number);
@@ -550,11 +550,11 @@ impl Place {
     }
 }
 
-/// A place that is taken until this is dropped.
+/// A slot that is taken until this is dropped.
 #[derive(Debug)]
-pub struct Taken(Arc<Place>);
+pub struct SlotGuard(Arc<Slot>);
 
-impl Drop for Taken {
+impl Drop for SlotGuard {
     fn drop(&mut self) {
         self.0.leave();
     }

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use roomkeeper_app::{
+use roomkeeper_sandbox::{
     About, Accepted, Error, Event, Line, Options, Outcome, Page, Program, Publish, Range, Rows, Run, Runner,
     Seen, View,
 };

@@ -104,7 +104,7 @@ impl Credentials {
     }
 
     /// The node at this peer address has told the secret, so it may be told it: the cluster goes back from certificates.
-    pub(super) fn forget_certificate(&self, address: &str) {
+    pub fn forget_certificate(&self, address: &str) {
         if let Some(own) = &self.certificate {
             own.forget(address);
         }
@@ -114,7 +114,7 @@ impl Credentials {
     ///
     /// # Errors
     /// It is gone, or has a certificate of another cluster.
-    pub(super) async fn welcome(&self, tcp: TcpStream) -> io::Result<Stream<TcpStream>> {
+    pub async fn welcome(&self, tcp: TcpStream) -> io::Result<Stream<TcpStream>> {
         let welcoming = async {
             let mut first = [0];
             tcp.peek(&mut first).await?;

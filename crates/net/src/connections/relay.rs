@@ -7,13 +7,13 @@
 
 use std::io;
 
-use roomkeeper_consensus::Credentials;
+use crate::Credentials;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::Connection;
 
 /// How such a connection begins. As long as that of pings.
-pub(crate) const RELAY_MAGIC: &[u8; 4] = b"RKRL";
+pub const RELAY_MAGIC: &[u8; 4] = b"RKRL";
 const ADMITTED: u8 = 1;
 
 impl Connection {
@@ -25,7 +25,7 @@ impl Connection {
     }
 
     /// Reads that request, and admits a caller that knows the secret.
-    pub(crate) async fn admit_relay(&mut self, credentials: &Credentials) -> io::Result<()> {
+    pub async fn admit_relay(&mut self, credentials: &Credentials) -> io::Result<()> {
         self.read_exact(&mut [0; RELAY_MAGIC.len()]).await?;
         let mut secret = vec![0; self.read_u16().await?.into()];
         self.read_exact(&mut secret).await?;

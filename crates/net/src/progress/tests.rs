@@ -1,6 +1,3 @@
-#[path = "../tests/support/stepped_clock.rs"]
-mod stepped_clock;
-
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -68,7 +65,7 @@ async fn bytes_behind_a_question_that_has_arrived_are_no_sign_of_life() {
 
 #[tokio::test]
 async fn wait_lasts_as_long_as_something_moves() {
-    stepped_clock::start();
+    crate::stepped_clock::start();
     let (mut here, mut there) = connection().await;
     let patience = Duration::from_millis(90);
     let sending = tokio::spawn(async move {

@@ -2,7 +2,7 @@
 //! room unharmed.
 
 use futures::stream::{FuturesUnordered, StreamExt};
-use roomkeeper_app::Program;
+use roomkeeper_sandbox::Program;
 use roomkeeper_types::Via;
 use serde_json::{Value, json};
 
@@ -288,7 +288,7 @@ async fn hostile_clients_are_refused_and_the_app_is_not_blamed() {
         let run = world.run_of("good:1", vec![publish]);
         let rows = world.room("good:1");
         let outcomes = world.runner.run(run, rows).await.unwrap();
-        let roomkeeper_app::Outcome::Refused(refusal) = &outcomes[0] else {
+        let roomkeeper_sandbox::Outcome::Refused(refusal) = &outcomes[0] else {
             panic!("{data:.80}: {outcomes:?}")
         };
         assert_eq!(refusal.fault, None, "{data:.80}");

@@ -1,6 +1,6 @@
 //! The apps of examples/apps in a worker. clients/app/test/examples.test.ts runs them in memory.
 
-use roomkeeper_app::{Program, Seen};
+use roomkeeper_sandbox::{Program, Seen};
 use serde_json::{Value, json};
 
 use crate::world::{Answer, World};
@@ -93,7 +93,7 @@ async fn session_answers_its_sender_and_tells_of_its_end() {
         world.publishes("shop:1", roomkeeper_types::Via::Timer, &[json!({"type": "end", "why": "idle"})]);
     let run = world.run_of("shop:1", vec![end]);
     let outcomes = world.runner.run(run, world.rooms["shop:1"].clone()).await.unwrap();
-    let roomkeeper_app::Outcome::Accepted(accepted) = &outcomes[0] else { panic!("{outcomes:?}") };
+    let roomkeeper_sandbox::Outcome::Accepted(accepted) = &outcomes[0] else { panic!("{outcomes:?}") };
     let tell = &accepted.events[0].tells[0];
     assert_eq!(tell.room.as_str(), "orders:today");
     let event: Value = serde_json::from_slice(&tell.event).unwrap();

@@ -5,15 +5,15 @@
 //! connection reads and writes; [`Progress`] tells from that, and from what the other end has not acknowledged yet,
 //! whether something moves.
 
-mod stream;
 #[cfg(test)]
 mod tests;
+mod tracked;
 
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use stream::{Tracked, Traffic};
+pub use tracked::{Tracked, Traffic};
 
 /// Checks a connection for signs of life.
 ///

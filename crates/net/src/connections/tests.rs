@@ -70,7 +70,7 @@ fn role_has_its_own_places_and_gives_them_back() {
     first.0.authenticated(Party::Client).unwrap();
     second.0.authenticated(Party::Client).unwrap();
     let refused = third.0.authenticated(Party::Client).unwrap_err();
-    assert_eq!(refused, NoPlace { party: Party::Client, most: 2 });
+    assert_eq!(refused, NoSlot { party: Party::Client, most: 2 });
     first.0.authenticated(Party::Client).unwrap();
     let relay = connections.relay().unwrap();
     assert!(connections.relay().is_err());
@@ -87,13 +87,13 @@ async fn stranger_that_has_to_go_finds_its_connection_closed() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let connections = Connections::new(limits(1));
-    let mut door = Door::new(listener, Port::Client, connections.clone(), None);
+    let mut listener = Listener::new(listener, Port::Client, connections.clone(), None);
     let mut first = TcpStream::connect(address).await.unwrap();
-    let (mut served, _) = door.accept().await;
+    let (mut served, _) = listener.accept().await;
     let mut second = TcpStream::connect(address).await.unwrap();
-    let (mut newcomer, _) = door.accept().await;
+    let (mut newcomer, _) = listener.accept().await;
     assert_eq!(served.read(&mut [0; 8]).await.unwrap(), 0, "its server is told");
-    let late = served.place().authenticated(Party::Client);
+    let late = served.slot().authenticated(Party::Client);
     assert!(late.is_err(), "its request is not carried out any more");
     drop(served);
     assert_eq!(first.read(&mut [0; 8]).await.unwrap(), 0);
@@ -108,9 +108,9 @@ async fn write_fails_when_nothing_is_taken_for_too_long_and_not_before() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let stall = Duration::from_millis(300);
-    let mut door = Door::new(listener, Port::Client, Connections::new(limits(1)), Some(stall));
+    let mut listener = Listener::new(listener, Port::Client, Connections::new(limits(1)), Some(stall));
     let mut client = TcpStream::connect(address).await.unwrap();
-    let (mut served, _) = door.accept().await;
+    let (mut served, _) = listener.accept().await;
     let writing = tokio::spawn(async move {
         let chunk = vec![0; 1 << 20];
         loop {
@@ -139,15 +139,15 @@ fn files_are_enough_for_all_that_may_be_open() {
         let connections = parties.iter().chain(strangers).sum::<usize>() + parties[Party::Node as usize];
         let tables = (files.log_tables + files.data_tables) as usize;
         assert!((tables + connections) as u64 + 96 <= limit, "{files:?}");
-        assert!(parties.iter().chain(strangers).all(|places| *places >= 16), "{files:?}");
+        assert!(parties.iter().chain(strangers).all(|slots| *slots >= 16), "{files:?}");
     }
     assert_eq!(FileBudget::new(256, 10, AddressLimits::default()), Err(TooFewFiles(256)));
     let many = FileBudget::new(1 << 20, 65_536, AddressLimits::default()).unwrap();
     assert_eq!(many.connections.parties[Party::Client as usize], 65_536);
 }
 
-/// A door with TLS, whose clients know its authority by the roots.
-async fn encrypted_door(folder: &Path) -> (Door, Connections, SocketAddr) {
+/// A listener with TLS, whose clients know its authority by the roots.
+async fn encrypted_door(folder: &Path) -> (Listener, Connections, SocketAddr) {
     let until = SystemTime::now() + Duration::from_secs(3600);
     let (authority, own) = Authority::found("tests", until).unwrap();
     let issued = authority.issue(&["127.0.0.1".to_owned()], until).unwrap();
@@ -162,16 +162,16 @@ async fn encrypted_door(folder: &Path) -> (Door, Connections, SocketAddr) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let connections = Connections::new(limits(8)).with_encryption(encryption);
-    (Door::new(listener, Port::Client, connections.clone(), None), connections, address)
+    (Listener::new(listener, Port::Client, connections.clone(), None), connections, address)
 }
 
 #[tokio::test]
 async fn silent_stranger_keeps_nobody_from_an_encrypted_port() {
     let folder = tempfile::tempdir().unwrap();
-    let (mut door, connections, address) = encrypted_door(folder.path()).await;
+    let (mut listener, connections, address) = encrypted_door(folder.path()).await;
     let _silent = TcpStream::connect(address).await.unwrap();
     let (served, client) =
-        tokio::join!(door.accept(), connections.connect("127.0.0.1", address.port(), true));
+        tokio::join!(listener.accept(), connections.connect("127.0.0.1", address.port(), true));
     let ((mut served, _), mut client) = (served, client.unwrap());
     client.write_all(b"hello").await.unwrap();
     client.flush().await.unwrap();
@@ -183,18 +183,18 @@ async fn silent_stranger_keeps_nobody_from_an_encrypted_port() {
         plain.write_all(b"GET / HTTP/1.1\r\n\r\n").await.unwrap();
         plain
     };
-    let ((mut served, _), _client) = tokio::join!(door.accept(), plain);
+    let ((mut served, _), _client) = tokio::join!(listener.accept(), plain);
     served.read_exact(&mut [0; 3]).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
 async fn client_that_begins_no_handshake_is_disconnected() {
     let folder = tempfile::tempdir().unwrap();
-    let (mut door, connections, address) = encrypted_door(folder.path()).await;
+    let (mut listener, connections, address) = encrypted_door(folder.path()).await;
     let mut silent = TcpStream::connect(address).await.unwrap();
     let mut heard = [0; 1];
     tokio::select! {
-        _ = door.accept() => panic!("it has said nothing"),
+        _ = listener.accept() => panic!("it has said nothing"),
         read = silent.read(&mut heard) => assert_eq!(read.unwrap(), 0),
     }
     assert_eq!(connections.handshakes_failed(), 1);
@@ -203,8 +203,8 @@ async fn client_that_begins_no_handshake_is_disconnected() {
 #[tokio::test]
 async fn plain_http_of_other_machines_is_refused_with_the_reason_unless_the_port_takes_it() {
     let folder = tempfile::tempdir().unwrap();
-    let (door, connections, address) = encrypted_door(folder.path()).await;
-    drop(door);
+    let (listener, connections, address) = encrypted_door(folder.path()).await;
+    drop(listener);
     let from = Ipv4Addr::new(10, 0, 0, 7).into();
     let listener = TcpListener::bind(address).await.unwrap();
     let greeted = async |plain: Vec<Port>| {
@@ -212,9 +212,9 @@ async fn plain_http_of_other_machines_is_refused_with_the_reason_unless_the_port
         let mut client = TcpStream::connect(address).await.unwrap();
         client.write_all(b"GET /healthz HTTP/1.1\r\n\r\n").await.unwrap();
         let (tcp, _) = listener.accept().await.unwrap();
-        let place = connections.admit(Port::Client, from, tcp.as_raw_fd());
+        let slot = connections.admit(Port::Client, from, tcp.as_raw_fd());
         let certificate = encryption.certificate.clone().unwrap();
-        let connection = Connection::new(tcp, place, None);
+        let connection = Connection::new(tcp, slot, None);
         let answer = async {
             let mut answer = String::new();
             client.read_to_string(&mut answer).await.unwrap();

@@ -1,4 +1,4 @@
-//! A connection that has a place.
+//! A connection that has a slot.
 
 use std::io::{self, IoSlice};
 use std::os::fd::{AsFd, AsRawFd};
@@ -7,19 +7,19 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use roomkeeper_progress::{Tracked, Traffic};
+use crate::{Tracked, Traffic};
 use roomkeeper_tls::{Certificate, KeyId, NodeCertificate, Person, Protocol, Reception, Roots, Stream};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Sleep, sleep};
 
-use super::{Place, Taken};
+use super::{Slot, SlotGuard};
 
 /// Bytes that a socket takes before its client has authenticated: a `hello` with a long token, and some commands that
 /// follow at once.
 const STRANGER_BYTES: usize = 64 << 10;
 
-/// A connection and its place, which is free again when the connection is closed.
+/// A connection and its slot, which is free again when the connection is closed.
 #[derive(Debug)]
 pub struct Connection {
     stream: Stream<Socket>,
@@ -30,9 +30,9 @@ pub struct Connection {
 /// What carries a connection, with or without TLS.
 #[derive(Debug)]
 struct Socket {
-    // First, as fields are dropped in their order: a place knows the number of the file, and the system gives it to
+    // First, as fields are dropped in their order: a slot knows the number of the file, and the system gives it to
     // another file as soon as this one is closed.
-    place: Taken,
+    slot: SlotGuard,
     tcp: Tracked,
     /// A write fails when the other end has taken nothing for this long.
     write_stall: Option<Duration>,
@@ -41,15 +41,15 @@ struct Socket {
 }
 
 impl Connection {
-    pub(super) fn new(tcp: TcpStream, place: Taken, write_stall: Option<Duration>) -> Self {
-        let socket = Socket { place, tcp: Tracked::new(tcp), write_stall, stalled: None };
+    pub(super) fn new(tcp: TcpStream, slot: SlotGuard, write_stall: Option<Duration>) -> Self {
+        let socket = Socket { slot, tcp: Tracked::new(tcp), write_stall, stalled: None };
         Self { stream: Stream::Plain(socket), stranger_bytes: None }
     }
 
-    /// Its place, to be told who the other end is.
+    /// Its slot, to be told who the other end is.
     #[must_use]
-    pub fn place(&self) -> &Arc<Place> {
-        &self.stream.get_ref().place.0
+    pub fn slot(&self) -> &Arc<Slot> {
+        &self.stream.get_ref().slot.0
     }
 
     /// What it has read and written, with what TLS adds.
@@ -68,7 +68,7 @@ impl Connection {
     }
 
     /// The connection itself, to look at.
-    pub(crate) fn tcp(&self) -> &TcpStream {
+    pub fn tcp(&self) -> &TcpStream {
         self.stream.get_ref().tcp.get_ref()
     }
 
@@ -105,21 +105,21 @@ impl Connection {
     }
 
     /// What it is for, if it is one of a peer port with certificates.
-    pub(crate) fn protocol(&self) -> Option<Protocol> {
+    pub fn protocol(&self) -> Option<Protocol> {
         self.stream.protocol()
     }
 
     /// The node's certificate that the other end has shown, in DER format.
-    pub(crate) fn certificate(&self) -> Option<&[u8]> {
+    pub fn certificate(&self) -> Option<&[u8]> {
         self.stream.certificate()
     }
 
     /// The key of that certificate.
-    pub(crate) fn key(&self) -> Option<KeyId> {
+    pub fn key(&self) -> Option<KeyId> {
         self.stream.key()
     }
 
-    /// The same; writes fail as in a connection of a [`Door`](super::Door) with this `write_stall`.
+    /// The same; writes fail as in a connection of a [`Listener`](super::Listener) with this `write_stall`.
     #[must_use]
     pub fn with_write_stall(mut self, write_stall: Duration) -> Self {
         self.stream.get_mut().write_stall = Some(write_stall);
@@ -142,13 +142,13 @@ impl Connection {
     ///
     /// # Errors
     /// The connection is lost.
-    pub(crate) fn into_this_runtime(mut self) -> io::Result<Self> {
+    pub fn into_this_runtime(mut self) -> io::Result<Self> {
         let socket = self.stream.get_mut();
         // Below TLS, whose state stays. The former one leaves its runtime when it is dropped.
         let same = TcpStream::from_std(socket.tcp.get_ref().as_fd().try_clone_to_owned()?.into())?;
         let file = same.as_raw_fd();
         let former = std::mem::replace(&mut socket.tcp, Tracked::new(same));
-        socket.place.0.moves_to(file, former);
+        socket.slot.0.moves_to(file, former);
         Ok(self)
     }
 }
@@ -165,7 +165,7 @@ impl AsyncRead for Connection {
             let left = left.checked_sub(buffer.filled().len() - before);
             let too_much = || io::Error::other("the client said too much before it authenticated");
             self.stranger_bytes =
-                if self.place().is_strangers() { Some(left.ok_or_else(too_much)?) } else { None };
+                if self.slot().is_strangers() { Some(left.ok_or_else(too_much)?) } else { None };
         }
         Poll::Ready(Ok(()))
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
-use roomkeeper_app::{
+use roomkeeper_sandbox::{
     Event, Options, Outcome, Page, Program, Publish, Range, Rows, Run, Runner, Seen, View, run_worker,
 };
 use roomkeeper_types::{AppCode, AppLimits, AppName, AppVersion, MessageId, Offset, Timestamp, Via};

@@ -26,16 +26,16 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// to the other end comes on top of that, so fast links are kept busy.
 const UNSENT_BYTES: u32 = 128 << 10;
 
-/// A listener whose connections each have a place, and are encrypted where that port is.
+/// A listener whose connections each have a slot, and are encrypted where that port is.
 #[derive(Debug)]
-pub struct Door {
-    entrance: Entrance,
+pub struct Listener {
+    acceptor: Acceptor,
     /// Connections that are not ready to be served; each ends by itself.
     handshakes: JoinSet<io::Result<(Connection, SocketAddr)>>,
 }
 
 #[derive(Debug)]
-struct Entrance {
+struct Acceptor {
     listener: TcpListener,
     port: Port,
     connections: Connections,
@@ -46,8 +46,8 @@ struct Entrance {
     not_before: Instant,
 }
 
-impl Door {
-    /// The door to the places of that port. With `write_stall`, a connection whose other end takes nothing for this
+impl Listener {
+    /// The listener to the slots of that port. With `write_stall`, a connection whose other end takes nothing for this
     /// long while there is something for it fails.
     #[must_use]
     pub fn new(
@@ -57,20 +57,20 @@ impl Door {
         write_stall: Option<Duration>,
     ) -> Self {
         let (pause, not_before) = (PAUSE_MIN, Instant::now());
-        let entrance = Entrance { listener, port, connections, write_stall, pause, not_before };
-        Self { entrance, handshakes: JoinSet::new() }
+        let acceptor = Acceptor { listener, port, connections, write_stall, pause, not_before };
+        Self { acceptor, handshakes: JoinSet::new() }
     }
 
     /// The next connection that can be served. May be cancelled.
     pub async fn accept(&mut self) -> (Connection, SocketAddr) {
-        let Self { entrance, handshakes } = self;
-        let (port, connections) = (entrance.port, entrance.connections.clone());
+        let Self { acceptor, handshakes } = self;
+        let (port, connections) = (acceptor.port, acceptor.connections.clone());
         let Some(certificate) = connections.encryption().certificate_at(port) else {
-            return entrance.accept().await;
+            return acceptor.accept().await;
         };
         loop {
             tokio::select! {
-                (connection, from) = entrance.accept() => {
+                (connection, from) = acceptor.accept() => {
                     let (connections, certificate) = (connections.clone(), certificate.clone());
                     handshakes.spawn(async move {
                         let welcome = connections.encryption().welcome(&certificate, connection, port, from.ip());
@@ -93,7 +93,7 @@ impl Door {
     }
 }
 
-impl Entrance {
+impl Acceptor {
     /// The next connection, as it is. May be cancelled.
     async fn accept(&mut self) -> (Connection, SocketAddr) {
         loop {
@@ -107,8 +107,8 @@ impl Entrance {
             match accepted {
                 Ok((tcp, from)) => {
                     self.pause = PAUSE_MIN;
-                    let place = self.connections.admit(self.port, from.ip(), tcp.as_raw_fd());
-                    return (Connection::new(tcp, place, self.write_stall), from);
+                    let slot = self.connections.admit(self.port, from.ip(), tcp.as_raw_fd());
+                    return (Connection::new(tcp, slot, self.write_stall), from);
                 }
                 Err(error) => {
                     tracing::warn!(port = self.port.name(), %error, "cannot accept a connection");
@@ -134,7 +134,7 @@ fn limit_unsent(tcp: &TcpStream) -> io::Result<()> {
 impl Connection {
     /// The kernel takes little more of what is written than it can send, as at the ports of clients: for a node that relays for
     /// them.
-    pub(crate) fn limit_unsent(&self) -> io::Result<()> {
+    pub fn limit_unsent(&self) -> io::Result<()> {
         limit_unsent(self.tcp())
     }
 }

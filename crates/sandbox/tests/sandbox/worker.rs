@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use roomkeeper_app::{Error, Outcome, Page, Program, Range, Refusal, Rows, Run, Seen};
+use roomkeeper_sandbox::{Error, Outcome, Page, Program, Range, Refusal, Rows, Run, Seen};
 use roomkeeper_types::{AppVersion, Offset, RowWrite, Via};
 use serde_json::{Value, json};
 
