@@ -28,6 +28,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(1);
 /// # Errors
 /// The listener cannot be used.
 pub(crate) fn answer_clients(listener: &TcpListener, connections: Connections) -> io::Result<DropGuard> {
+    let address = listener.local_addr()?;
     let same = std::net::TcpListener::from(listener.as_fd().try_clone_to_owned()?);
     let listener = Listener::new(TcpListener::from_std(same)?, Port::Client, connections, None);
     let healthz = || async { Json(json!({ "status": "starting", "process": process_id() })) };
@@ -40,7 +41,7 @@ pub(crate) fn answer_clients(listener: &TcpListener, connections: Connections) -
     };
     let router = Router::new().route("/healthz", get(healthz)).route("/readyz", get(readyz)).fallback(other);
     let stop = CancellationToken::new();
-    let serving = axum::serve(Entrance { listener, address: listener.local_addr()? }, router)
+    let serving = axum::serve(Entrance { listener, address }, router)
         .with_graceful_shutdown(stop.clone().cancelled_owned());
     tokio::spawn(async move { serving.await });
     Ok(stop.drop_guard())
