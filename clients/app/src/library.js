@@ -164,7 +164,7 @@ const EVENTS_MAX = 100_000;
 const CLOCK = ["", "session"];
 /** What a session's room tells itself when its time may be up. */
 const EXPIRE = '{"type":"expire"}';
-/** The answer to the event that ended a session: the node deletes its room then. Same text in crates/gateway/src/room/session.rs. */
+/** The answer to the event that ended a session: the node deletes its room then. Same text in crates/apps/src/sessions.rs. */
 const OVER = '"over"';
 
 let room = {};
@@ -185,16 +185,16 @@ const KNOWN = [...GROUPS, "inputs", "session", "ended", "upgrade"];
  *
  *     get(table, key) → JSON text or undefined          set(table, key, JSON text or undefined)
  *     list(table, after, before, limit, last) → text of [[key, row], …]
- *     tell(room, JSON text, after_ms)      send(JSON text)      refuse(reason)      looked(): a view read `from`
+ *     tell(room, JSON text, after_ms)      send(JSON text)      refuse(reason, is the session over)      looked(): a view read `from`
  */
 export function library(host) {
   const apps = new WeakSet();
 
-  const refuse = (reason) => {
-    const why = String(reason).toWellFormed();
-    host.refuse(why);
+  const reject = (why, isSessionOver) => {
+    host.refuse(why, isSessionOver);
     throw new Refused(why);
   };
+  const refuse = (reason) => reject(String(reason).toWellFormed(), false);
 
   /** What a client sent. */
   const read = (json, what) => {
@@ -298,7 +298,7 @@ export function library(host) {
         const { began, last = now, events = 0, over } = clock();
         // Its timer may be late. And another room cannot begin a session: it means one that has ended.
         const isLate = via === "client" && timeLeft(began ?? now, last, now) <= 0;
-        if (over || isLate || (via === "room" && began === undefined)) refuse("the session is over");
+        if (over || isLate || (via === "room" && began === undefined)) reject("the session is over", true);
         if (events === EVENTS_MAX) refuse(`a session takes at most ${EVENTS_MAX} events: begin a new one`);
         if (began === undefined) host.tell(room, EXPIRE, Math.min(session.idle_ms, session.lifetime_ms));
         host.set(...CLOCK, stringify({ began: began ?? now, last: via === "client" ? now : last, events: events + 1 }));

@@ -18,8 +18,6 @@ use roomkeeper_protocol::{Error, ErrorCode};
 
 /// Stands for the pages of all sites.
 const ANY: &str = "*";
-/// What a page of a local file, or in a sandbox, names as its origin.
-const NONE: &str = "null";
 
 /// Which web pages may use a node.
 #[derive(Debug, Clone)]
@@ -97,12 +95,6 @@ pub(crate) fn check_near(headers: &HeaderMap, own: &[&str]) -> Result<(), Error>
     )))
 }
 
-/// Whether a setting is an origin as browsers write it, or stands for all.
-pub(crate) fn is_origin(text: &str) -> bool {
-    let is_site = |uri: Uri| uri.scheme().is_some() && uri.authority().is_some() && uri.path() == "/";
-    text == ANY || text == NONE || (!text.ends_with('/') && text.parse().is_ok_and(is_site))
-}
-
 fn forbidden(text: String) -> Error {
     Error::new(ErrorCode::Forbidden, text)
 }
@@ -167,19 +159,6 @@ mod tests {
         for name in ["forwarded", "via", "x-forwarded-for", "x-forwarded-proto", "x-real-ip"] {
             let error = check_near(&headers(&[("host", "localhost"), (name, "x")]), &[]).unwrap_err();
             assert!(error.message.contains(name) && error.message.contains("auth.keys"), "{error}");
-        }
-    }
-
-    #[test]
-    fn origin_has_a_scheme_and_no_path() {
-        for origin in ["*", "null", "https://app.example", "http://localhost:5173", "chrome-extension://abc"]
-        {
-            assert!(is_origin(origin), "{origin}");
-        }
-        for wrong in
-            ["", "app.example", "app.example:80", "https://app.example/", "https://a/b", "https://", "a b"]
-        {
-            assert!(!is_origin(wrong), "{wrong}");
         }
     }
 

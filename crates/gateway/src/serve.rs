@@ -24,16 +24,21 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use crate::config::GatewayConfig;
-use crate::courier;
-use crate::edge::Edge;
-use crate::host::Host;
-use crate::http::{self, HeadTimer, Parameters};
-use crate::hub::Hub;
-use crate::identity::Access;
-use crate::limits::Peer;
-use crate::metrics::{ConnectionKind, Limit};
-use crate::route::spread;
+use roomkeeper_apps::{Executor, Outbox, Sessions};
+use roomkeeper_cluster::Reads;
+use roomkeeper_identity::Access;
+use roomkeeper_net::Party;
+use roomkeeper_rooms::host::Host;
+use roomkeeper_rooms::limits::Peer;
+use roomkeeper_rooms::metrics::Limit;
+use roomkeeper_rooms::{GatewayConfig, Hub, Rooms, spread};
+
+use crate::admin::Parameters;
+use crate::edge::{Draining, Edge};
+use crate::http::HeadTimer;
+use crate::metrics::{ConnectionKind, Metrics};
+use crate::origins::Origins;
+use crate::routes;
 
 /// Read buffer of a connection before it is a socket; also the longest head of a request.
 const HTTP_BUFFER: usize = 64 << 10;
@@ -65,7 +70,15 @@ impl Gateway {
         access: Access,
         apps: AppOptions,
     ) -> Self {
-        let edge = Edge::new(Arc::new(host), hub, config, access, apps);
+        let reads = Reads::default();
+        let executor = Executor::new(&host, hub.clone(), (apps, config.removed_app_grace), reads.clone());
+        let origins = Origins::new(&config.allowed_origins, access.is_token_needed());
+        let rooms = Rooms::new((Arc::new(host), hub), config, access, executor.clone(), reads);
+        let metrics = Metrics::default();
+        let clients_max = rooms.connections.limits().parties[Party::Client as usize];
+        metrics.connections_max.set(i64::try_from(clients_max).unwrap_or(i64::MAX));
+        let sessions = Sessions::new(rooms.clone(), executor.clone());
+        let edge = Edge { rooms, executor, sessions, metrics, origins, draining: Draining::default() };
         Self { edge: Arc::new(edge), pages: Pages::default() }
     }
 
@@ -76,6 +89,12 @@ impl Gateway {
         Self { pages: Pages { for_clients, for_operators }, ..self }
     }
 
+    /// The rooms behind this gateway, for other transports.
+    #[must_use]
+    pub fn rooms(&self) -> Arc<Rooms> {
+        self.edge.rooms.clone()
+    }
+
     /// Leads a planned stop.
     #[must_use]
     pub fn drain(&self) -> Drain {
@@ -84,7 +103,10 @@ impl Gateway {
 
     /// Registers the gateway's metrics, named `roomkeeper_gateway_…`.
     pub fn register_metrics(&self, registry: &mut Registry) {
-        self.edge.metrics.register(&self.edge.hub.counts, self.edge.apps.workers_lost(), registry);
+        let registry = registry.sub_registry_with_prefix("roomkeeper_gateway");
+        self.edge.metrics.register(registry);
+        self.edge.rooms.metrics.register(registry);
+        self.edge.executor.register_metrics(registry);
     }
 
     /// Serves operators until `shutdown`: `/healthz`, `/readyz`, `/v1/cluster` and what the binary adds. Off loopback
@@ -105,7 +127,7 @@ impl Gateway {
         let (edge, pages) = (self.edge.clone(), self.pages.for_operators.clone());
         Box::pin(async move {
             let is_on_loopback = listener.local_addr()?.ip().is_loopback();
-            let router = http::admin(edge.clone(), (added, parameters), is_on_loopback).merge(pages);
+            let router = routes::admin(edge.clone(), (added, parameters), is_on_loopback).merge(pages);
             accept_until(&edge, (listener, Port::Admin), None, router, shutdown).await;
             Ok(())
         })
@@ -124,7 +146,7 @@ impl Gateway {
         let edge = self.edge.clone();
         Box::pin(async move {
             listener.local_addr()?;
-            let router = http::health(edge.clone()).merge(added);
+            let router = routes::health(edge.clone()).merge(added);
             accept_until(&edge, (listener, Port::Monitoring), None, router, shutdown).await;
             Ok(())
         })
@@ -145,12 +167,13 @@ impl Gateway {
         Box::pin(async move {
             listener.local_addr()?;
             let _background = spawn_background(&edge);
-            let router = http::client(edge.clone()).merge(pages.for_clients);
-            accept_until(&edge, (listener, Port::Client), edge.host.take_relays(), router, shutdown).await;
-            edge.stop.cancel();
-            edge.tasks.close();
-            if tokio::time::timeout(edge.config.drain_timeout, edge.tasks.wait()).await.is_err() {
-                tracing::warn!(connections = edge.tasks.len(), "connections are cut off");
+            let router = routes::client(edge.clone()).merge(pages.for_clients);
+            accept_until(&edge, (listener, Port::Client), edge.rooms.host.take_relays(), router, shutdown)
+                .await;
+            edge.rooms.stop.cancel();
+            edge.rooms.tasks.close();
+            if tokio::time::timeout(edge.rooms.config.drain_timeout, edge.rooms.tasks.wait()).await.is_err() {
+                tracing::warn!(connections = edge.rooms.tasks.len(), "connections are cut off");
             }
             Ok(())
         })
@@ -160,12 +183,12 @@ impl Gateway {
 /// Starts the gateway's background work, which ends when the set is dropped. Each job has its own task, so that none delays fan-out.
 fn spawn_background(edge: &Arc<Edge>) -> JoinSet<()> {
     let jobs: [fn(Arc<Edge>) -> BoxFuture<'static, ()>; 6] = [
-        |edge| Box::pin(async move { edge.hub.run(edge.host.clock()).await }),
-        |edge| Box::pin(async move { edge.limiter.sweep().await }),
-        |edge| Box::pin(async move { edge.access.follow_providers().await }),
-        |edge| Box::pin(async move { match edge.apps.load().await {} }),
-        |edge| Box::pin(async move { courier::run(&edge).await }),
-        |edge| Box::pin(async move { courier::record_acts(&edge).await }),
+        |edge| Box::pin(async move { edge.rooms.hub.run(edge.rooms.host.clock()).await }),
+        |edge| Box::pin(async move { edge.rooms.limiter.sweep().await }),
+        |edge| Box::pin(async move { edge.rooms.access.follow_providers().await }),
+        |edge| Box::pin(async move { match edge.executor.load().await {} }),
+        |edge| Box::pin(async move { Outbox::run(edge.rooms.clone(), edge.executor.clone()).await }),
+        |edge| Box::pin(async move { edge.rooms.write_audit_log().await }),
     ];
     jobs.into_iter().map(|job| job(edge.clone())).collect()
 }
@@ -190,7 +213,7 @@ impl Drain {
     /// Closes the remaining sockets with 4301, spread over a time that grows with their number, up to `longest`.
     /// Returns when that time is over.
     pub async fn dismiss(&self, longest: Duration) {
-        let within = spread(self.edge.tasks.len()).min(longest);
+        let within = spread(self.edge.rooms.tasks.len()).min(longest);
         let within = *self.edge.draining.within.get_or_init(|| within);
         self.edge.draining.dismissed.cancel();
         tokio::time::sleep(within).await;
@@ -205,9 +228,9 @@ async fn accept_until(
     router: Router,
     shutdown: CancellationToken,
 ) {
-    let router = router.layer(map_response(http::word_refusal));
-    let write_stall = edge.config.write_stall;
-    let mut listener = Listener::new(listener, port, edge.connections.clone(), Some(write_stall));
+    let router = router.layer(map_response(routes::word_refusal));
+    let write_stall = edge.rooms.config.write_stall;
+    let mut listener = Listener::new(listener, port, edge.rooms.connections.clone(), Some(write_stall));
     // Without a sender it has nothing.
     let mut relays = relays.unwrap_or_else(|| mpsc::channel(1).1);
     loop {
@@ -216,10 +239,10 @@ async fn accept_until(
             Some((connection, address)) = relays.recv() => (connection.with_write_stall(write_stall), address),
             () = shutdown.cancelled() => return,
         };
-        let peer = Peer::new(address, &connection, &edge.connections, &edge.limiter);
+        let peer = Peer::new(address, &connection, &edge.rooms.connections, &edge.rooms.limiter);
         let open = (port == Port::Client).then(|| edge.metrics.open(ConnectionKind::Http));
         let serving = serve_connection(edge.clone(), connection, peer, router.clone());
-        edge.spawn_for_client(async move {
+        edge.rooms.spawn_for_client(async move {
             serving.await;
             drop(open);
         });
@@ -251,26 +274,27 @@ async fn serve_connection(edge: Arc<Edge>, connection: Connection, peer: Peer, r
             Ok::<_, Infallible>(answer)
         }
     });
-    let timer = HeadTimer::new(connection.traffic(), edge.config.head_timeout, edge.config.keep_alive);
+    let timer =
+        HeadTimer::new(connection.traffic(), edge.rooms.config.head_timeout, edge.rooms.config.keep_alive);
     let connection = http1::Builder::new()
         .timer(timer.clone())
-        .header_read_timeout(edge.config.head_timeout)
+        .header_read_timeout(edge.rooms.config.head_timeout)
         .max_buf_size(HTTP_BUFFER)
         .serve_connection(TokioIo::new(connection), service)
         .with_upgrades();
     tokio::pin!(connection);
     let ended = tokio::select! {
         ended = &mut connection => ended,
-        () = edge.stop.cancelled() => {
+        () = edge.rooms.stop.cancelled() => {
             connection.as_mut().graceful_shutdown();
             connection.await
         }
     };
     if let Err(error) = ended {
         if error.is_timeout() && !timer.is_idle() {
-            edge.metrics.limited(Limit::HeadTime);
+            edge.rooms.metrics.limited(Limit::HeadTime);
         } else if is_stalled(&error) {
-            edge.metrics.limited(Limit::WriteTime);
+            edge.rooms.metrics.limited(Limit::WriteTime);
         }
         tracing::debug!(%error, "a connection ended");
     }

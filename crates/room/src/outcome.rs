@@ -152,6 +152,8 @@ pub enum Refusal {
         id: MessageId,
         /// Why, for its sender.
         reason: String,
+        /// Why, for nodes.
+        cause: roomkeeper_types::RefusalCause,
     },
     /// Events of the room or of its app have failed for too long in all (rate limited). Apply never says so, but the owner that
     /// runs the app.

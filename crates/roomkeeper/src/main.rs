@@ -4,7 +4,6 @@
 #[macro_use]
 mod cli;
 
-mod admin;
 mod app;
 mod audit;
 mod bench;

@@ -7,7 +7,7 @@ use reqwest::header::{AUTHORIZATION, HeaderValue};
 use reqwest::redirect::Policy;
 use reqwest::{Client, RequestBuilder, Response};
 use roomkeeper_client::Roots;
-use roomkeeper_gateway::{AUTHORIZATION_FIELD, Fetch};
+use roomkeeper_identity::{AUTHORIZATION_FIELD, Fetch};
 use roomkeeper_tls::explain;
 use serde_json::{Map, Value};
 

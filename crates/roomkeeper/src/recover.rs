@@ -16,8 +16,9 @@ use tokio::time::Instant;
 
 use crate::cli::trouble::{FINE, NO};
 use crate::cli::{ConnectArgs, input, print};
-use crate::node::{AdminArgs, Answer, parse_node};
+use crate::node::{AdminArgs, Answer};
 use crate::serve::load_with_environment;
+use roomkeeper_gateway::admin::parse_node;
 
 /// `roomkeeper recover`.
 #[derive(Debug, Args)]

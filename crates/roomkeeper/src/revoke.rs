@@ -8,10 +8,10 @@ use reqwest::Method;
 use roomkeeper_auth::{Revocation, Subject};
 use roomkeeper_client::types::Timestamp;
 
-use crate::admin::revocations::{Revoke, Told};
 use crate::cli::trouble::{FINE, NO};
 use crate::cli::{ConnectArgs, print};
 use crate::node::AdminArgs;
+use roomkeeper_gateway::admin::{Revoke, Revoked};
 
 const PATH: &str = "/v1/revocations";
 
@@ -131,7 +131,7 @@ fn tell(answer: Result<impl AsRef<[u8]>, String>, done: &str) -> Result<u8> {
         }
     };
     println!("{done}");
-    let Told { unconfirmed } = serde_json::from_slice(answer.as_ref())?;
+    let Revoked { unconfirmed } = serde_json::from_slice(answer.as_ref())?;
     if !unconfirmed.is_empty() {
         let nodes = unconfirmed.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
         eprintln!(

@@ -11,8 +11,9 @@ use futures::future::OptionFuture;
 use nix::sys::stat::{Mode, umask};
 use roomkeeper_auth::Vouching;
 use roomkeeper_cluster::{Node, StartError, has_identity};
-use roomkeeper_gateway::{Drain, Gateway, Hub};
+use roomkeeper_gateway::{Drain, Gateway};
 use roomkeeper_net::{Connections, FileBudget, Party, TooFewFiles, raise_file_limit};
+use roomkeeper_rooms::Hub;
 use roomkeeper_sandbox::Program;
 use roomkeeper_types::{AppLimits, AppLine};
 use tokio::io::AsyncReadExt;
@@ -277,8 +278,10 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     let mut registry = metrics::registry(node.clone());
     gateway.register_metrics(&mut registry);
     let figures = metrics::router(registry);
-    let for_operators = crate::admin::router(node.clone()).merge(figures.clone());
-    let serving_admin = gateway.serve_admin(admin, for_operators, crate::admin::parameters, stop.clone());
+    let for_operators =
+        roomkeeper_gateway::admin::router(node.clone(), self::apps(false, |_| {})).merge(figures.clone());
+    let serving_admin =
+        gateway.serve_admin(admin, for_operators, roomkeeper_gateway::admin::parameters, stop.clone());
     let serving_monitoring =
         monitoring.map(|listener| gateway.serve_monitoring(listener, figures, stop.clone()));
     let drain = gateway.drain();

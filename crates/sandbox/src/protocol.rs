@@ -15,8 +15,8 @@ use std::time::Duration;
 use bytes::Bytes;
 pub use roomkeeper_types::AppLine as Line;
 use roomkeeper_types::{
-    AppCode, AppLimits, AppName, AppVersion, Handled, MessageId, Offset, RoomName, RowWrite, Timestamp,
-    UserId, Via,
+    AppCode, AppLimits, AppName, AppVersion, Handled, MessageId, Offset, RefusalCause, RoomName, RowWrite,
+    Timestamp, UserId, Via,
 };
 use serde::{Deserialize, Serialize};
 
@@ -206,16 +206,20 @@ pub struct Refusal {
     pub index: u32,
     /// For the event's sender.
     pub reason: String,
+    /// For the node.
+    pub cause: RefusalCause,
     /// For the app's author, if the app failed: what happened, with file and line.
     pub fault: Option<String>,
 }
 
 impl Refusal {
-    /// The reason that the sender reads if the app failed.
-    pub const FAILED: &'static str = "the app failed at this, and its log says why";
-
     pub(crate) fn failed(index: u32, fault: String) -> Self {
-        Self { index, reason: Self::FAILED.to_owned(), fault: Some(fault) }
+        Self {
+            index,
+            reason: RefusalCause::APP_FAILED_REASON.to_owned(),
+            cause: RefusalCause::AppFailed,
+            fault: Some(fault),
+        }
     }
 }
 

@@ -30,6 +30,8 @@ pub(crate) const LOAD_MAX: Duration = Duration::from_millis(100);
 pub(crate) enum Failure {
     /// The app refused, for this reason.
     Refused(String),
+    /// The room's session has ended; with the reason for the sender.
+    SessionOver(String),
     /// The app failed: for its author.
     Fault(String),
     /// The code was stopped at a time limit: for its author.
@@ -226,8 +228,12 @@ impl Sandbox {
             let place = place.map_or_else(String::new, |place| format!("{place}: "));
             return Err(Failure::TooSlow(format!("{place}it ran longer than {EVENT_MAX:?} and was stopped")));
         }
-        if let Some(reason) = turn.refused.take() {
-            return Err(Failure::Refused(reason));
+        if let Some((reason, is_session_over)) = turn.refused.take() {
+            return Err(if is_session_over {
+                Failure::SessionOver(reason)
+            } else {
+                Failure::Refused(reason)
+            });
         }
         match result {
             Err((what, true)) => Err(Failure::OutOfMemory(what)),
@@ -295,8 +301,8 @@ fn host<'js>(ctx: &Ctx<'js>, turn: &Rc<RefCell<Turn>>, watch: &Rc<Watch>) -> rqu
         after_ms as u64
     ));
     function!("send", |turn, data: String| turn.send(data));
-    function!("refuse", |turn, reason: String| {
-        turn.refuse(reason);
+    function!("refuse", |turn, reason: String, is_session_over: bool| {
+        turn.refuse(reason, is_session_over);
         Ok(())
     });
     function!("looked", |turn| {

@@ -48,8 +48,8 @@ pub(crate) struct Turn {
     pub(crate) limits: AppLimits,
     pub(crate) rows: KnownRows,
     pub(crate) halt: Option<Halt>,
-    /// What the app refused the event for. Also stands if the app's code caught the exception.
-    pub(crate) refused: Option<String>,
+    /// Why the event was refused, and whether its session is over. Stands even if the app's code caught the exception.
+    pub(crate) refused: Option<(String, bool)>,
     pub(crate) reads: Reads,
     phase: Phase,
     writes: BTreeMap<Bytes, Option<Bytes>>,
@@ -196,9 +196,9 @@ impl Turn {
         self.count(self.sends.len())
     }
 
-    pub(crate) fn refuse(&mut self, mut reason: String) {
+    pub(crate) fn refuse(&mut self, mut reason: String, is_session_over: bool) {
         shorten(&mut reason, REASON_MAX);
-        self.refused.get_or_insert(reason);
+        self.refused.get_or_insert((reason, is_session_over));
     }
 
     pub(crate) fn now(&self) -> Result<u64, String> {

@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use lru::LruCache;
-use roomkeeper_types::{AppLimitError, AppLimits, AppName, AppVersion, RoomName, Timestamp, Via};
+use roomkeeper_types::{
+    AppLimitError, AppLimits, AppName, AppVersion, RefusalCause, RoomName, Timestamp, Via,
+};
 
 use crate::files::Files;
 use crate::link::Link;
@@ -378,7 +380,10 @@ fn over(error: AppLimitError) -> Failure {
 
 fn refusal(index: u32, failure: Failure) -> Refusal {
     match failure {
-        Failure::Refused(reason) => Refusal { index, reason, fault: None },
+        Failure::Refused(reason) => Refusal { index, reason, cause: RefusalCause::Refused, fault: None },
+        Failure::SessionOver(reason) => {
+            Refusal { index, reason, cause: RefusalCause::SessionOver, fault: None }
+        }
         Failure::Fault(fault) | Failure::TooSlow(fault) | Failure::OutOfMemory(fault) => {
             Refusal::failed(index, fault)
         }

@@ -19,6 +19,24 @@ pub struct AppNameError;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AppName(Arc<str>);
 
+/// Why an event was refused. Nodes act on the cause; the reason beside it is text for the sender.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RefusalCause {
+    /// The app, or a check before it, refused the event.
+    Refused,
+    /// The app threw an error, took too long or exceeded a limit.
+    AppFailed,
+    /// The room is a session that has ended.
+    SessionOver,
+    /// The app was removed from the cluster.
+    AppRemoved,
+}
+
+impl RefusalCause {
+    /// The reason that a sender reads with [`RefusalCause::AppFailed`].
+    pub const APP_FAILED_REASON: &'static str = "the app failed at this, and its log says why";
+}
+
 impl RoomName {
     /// The app that the name stands for, deployed or not: `clock` for `clock:ann`.
     #[must_use]

@@ -13,7 +13,7 @@ mod token;
 
 pub use app::{
     AppCode, AppLimitError, AppLimits, AppLine, AppName, AppNameError, AppRelease, AppVersion, Apps, Handled,
-    RemovedApps, RowWrite, Tell, Via,
+    RefusalCause, RemovedApps, RowWrite, Tell, Via,
 };
 pub use ids::{ClusterId, LifeId, MessageId, NodeId, ParseIdError, ReplicaId, ShardCount, ShardId};
 pub use name::{ConsumerId, NameError, RoomName, UserId};

@@ -17,30 +17,30 @@ use roomkeeper_types::{LifeId, Offset, RoomName};
 use serde::Deserialize;
 use tokio::time::Instant;
 
-use super::answer::{Failure, long_reply, reply};
-use super::deliver::Delivery;
+use super::forward::HttpCall;
 use super::request::{RoomRequest, life, param, query};
+use super::response::{Rejection, long_reply, reply};
 use crate::edge::Edge;
-use crate::identity::check;
-use crate::limits::Publisher;
-use crate::room::{LocalRoom, is_repeatable};
+use roomkeeper_identity::check;
+use roomkeeper_rooms::limits::Publisher;
+use roomkeeper_rooms::{Attempt, LocalRoom, is_repeatable};
 
-type Answered = Result<Response, Failure>;
+type Handled = Result<Response, Rejection>;
 
 /// `POST /v1/rooms/{room}/messages`.
-pub(crate) async fn publish(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Answered {
+pub(crate) async fn publish(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Handled {
     let read = |_: &_, body: &_, limits: &_| decode_publish_json(body, limits).map(Command::Publish);
-    carry_out(edge, request, &[Action::Publish], read).await
+    execute(edge, request, &[Action::Publish], read).await
 }
 
 /// `GET /v1/rooms/{room}/messages`.
-pub(crate) async fn history(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Answered {
+pub(crate) async fn history(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Handled {
     let read = |uri: &_, _: &_, _: &_| read_history(uri).map(Command::History);
-    carry_out(edge, request, &[Action::History], read).await
+    execute(edge, request, &[Action::History], read).await
 }
 
 /// `GET /v1/rooms/{room}/presence`.
-pub(crate) async fn presence(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Answered {
+pub(crate) async fn presence(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Handled {
     #[derive(Deserialize)]
     struct PresenceQuery {
         after: Option<String>,
@@ -49,11 +49,11 @@ pub(crate) async fn presence(State(edge): State<Arc<Edge>>, request: RoomRequest
         let PresenceQuery { after } = query(uri)?;
         Ok(Command::Presence(Presence { room: RoomRef::default(), after }))
     };
-    carry_out(edge, request, &[Action::Presence], read).await
+    execute(edge, request, &[Action::Presence], read).await
 }
 
 /// `GET /v1/rooms/{room}/views/{view}`.
-pub(crate) async fn view(State(edge): State<Arc<Edge>>, mut request: RoomRequest) -> Answered {
+pub(crate) async fn view(State(edge): State<Arc<Edge>>, mut request: RoomRequest) -> Handled {
     #[derive(Deserialize)]
     struct ViewQuery {
         args: Option<String>,
@@ -63,78 +63,82 @@ pub(crate) async fn view(State(edge): State<Arc<Edge>>, mut request: RoomRequest
         let ViewQuery { args } = query(uri)?;
         Ok(Command::Watch(Watch { room: RoomRef::default(), view, args: args.map(Bytes::from) }))
     };
-    carry_out(edge, request, &[Action::Subscribe], read).await
+    execute(edge, request, &[Action::Subscribe], read).await
 }
 
 /// `PUT /v1/rooms/{room}`.
-pub(crate) async fn create(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Answered {
+pub(crate) async fn create(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Handled {
     let read = |_: &_, body: &_, _: &_| decode_create_json(body).map(Command::Create);
-    carry_out(edge, request, &[Action::Create], read).await
+    execute(edge, request, &[Action::Create], read).await
 }
 
 /// `DELETE /v1/rooms/{room}`.
-pub(crate) async fn delete(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Answered {
+pub(crate) async fn delete(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Handled {
     let read = |_: &_, _: &_, _: &_| Ok(Command::Delete(RoomRef::default()));
-    carry_out(edge, request, &[Action::Delete], read).await
+    execute(edge, request, &[Action::Delete], read).await
 }
 
 /// `POST /v1/rooms/{room}/cursors`.
-pub(crate) async fn commit(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Answered {
+pub(crate) async fn commit(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Handled {
     let read = |_: &_, body: &_, _: &_| decode_commit_json(body).map(Command::Commit);
-    carry_out(edge, request, &[Action::Subscribe, Action::Manage], read).await
+    execute(edge, request, &[Action::Subscribe, Action::Manage], read).await
 }
 
 /// `POST /v1/rooms/{room}/confirm`.
-pub(crate) async fn confirm(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Answered {
+pub(crate) async fn confirm(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Handled {
     let read = |_: &_, body: &_, limits: &_| decode_hold_json(body, limits).map(Command::Confirm);
-    carry_out(edge, request, &[Action::Publish], read).await
+    execute(edge, request, &[Action::Publish], read).await
 }
 
 /// `POST /v1/rooms/{room}/rollback`.
-pub(crate) async fn rollback(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Answered {
+pub(crate) async fn rollback(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Handled {
     let read = |_: &_, body: &_, limits: &_| decode_hold_json(body, limits).map(Command::Rollback);
-    carry_out(edge, request, &[Action::Publish], read).await
+    execute(edge, request, &[Action::Publish], read).await
 }
 
 /// `POST /v1/rooms/{room}/signal`.
-pub(crate) async fn signal(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Answered {
+pub(crate) async fn signal(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Handled {
     let read = |_: &_, body: &_, limits: &_| decode_signal_json(body, limits).map(Command::Signal);
-    carry_out(edge, request, &[Action::Publish], read).await
+    execute(edge, request, &[Action::Publish], read).await
 }
 
 /// Reads a request's command, and has the room's owner carry it out. Clients that are allowed none of `actions` are
 /// refused before the body is read.
-async fn carry_out(
+async fn execute(
     edge: Arc<Edge>,
     request: RoomRequest,
     actions: &[Action],
     read: impl FnOnce(&Uri, &Bytes, &Limits) -> Result<Command, Error>,
-) -> Answered {
+) -> Handled {
     let identity = request.allow_any(&edge, actions)?;
-    let delivery = Delivery::new(&edge, request).await?;
-    let mut command = read(&delivery.parts.uri, &delivery.body, &edge.config.limits)?;
-    bind(&mut command, &delivery.room, life(&delivery.parts.uri)?)?;
-    check(&identity, &command, Some(&delivery.room))?;
-    validate(&command, &edge.config.limits)?;
+    let mut call = HttpCall::new(&edge, request).await?;
+    let mut command = read(&call.parts.uri, &call.body, &edge.rooms.config.limits)?;
+    bind(&mut command, &call.room, life(&call.parts.uri)?)?;
+    check(&identity, &command, Some(&call.room))?;
+    validate(&command, &edge.rooms.config.limits)?;
     let is_long = matches!(command, Command::History(_) | Command::Presence(_));
-    let charge = if is_long { Some(edge.limiter.reply(identity.user()).map_err(Error::from)?) } else { None };
+    let charge =
+        if is_long { Some(edge.rooms.limiter.reply(identity.user()).map_err(Error::from)?) } else { None };
+    if let Command::Publish(publish) = &command {
+        call.limit_as_publish(publish.timeout_ms);
+    }
     let mut status = StatusCode::OK;
     if let Command::Create(create) = &command {
         status = StatusCode::CREATED;
         if create.placement == Some(Placement::LeastLoaded) {
-            delivery.place_room().await?;
+            call.place_room().await?;
         }
     }
-    let is_repeatable = is_repeatable(&command) || delivery.parts.method.is_safe();
-    let (command, identity, from) = (&command, &identity, delivery.address());
-    let act = |room: LocalRoom, may_be_done: bool| async move {
+    let is_repeatable = is_repeatable(&command) || call.parts.method.is_safe();
+    let (command, sender, deadline) = (&command, (&identity, call.address()), call.deadline.reply);
+    let act = |room: LocalRoom, attempt: Attempt| async move {
         // A limit is a definite no, which would be wrong if the command has been carried out.
-        if !may_be_done {
-            admit(&room, identity, command)?;
+        if !attempt.may_be_done {
+            admit(&room, sender.0, command)?;
         }
-        room.carry_out(identity, from, command.clone()).await
+        room.execute(sender, command.clone(), deadline).await
     };
-    let (_, done) = delivery.run(is_repeatable, act).await?;
+    let (_, done) = call.run(is_repeatable, act).await?;
     Ok(match charge {
         Some(charge) => long_reply(charge, &done),
         None => reply(status, &done),
@@ -170,7 +174,7 @@ pub(super) fn admit(room: &LocalRoom, identity: &Identity, command: &Command) ->
         _ => return Ok(()),
     };
     let by = Publisher { meter: None, user: Some(identity.user()), room: Some(&room.name) };
-    Ok(room.edge.limiter.publish(by, messages, Instant::now())?)
+    Ok(room.rooms.limiter.publish(by, messages, Instant::now())?)
 }
 
 fn read_history(uri: &Uri) -> Result<History, Error> {

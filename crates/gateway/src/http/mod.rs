@@ -1,18 +1,15 @@
-//! Plain HTTP: the REST forms of the commands, and the handshakes of the sockets.
+//! Plain HTTP: the REST forms of commands, and what all requests need: credentials, responses, redirects.
 
-mod answer;
-mod commands;
-mod deliver;
+pub(crate) mod commands;
+pub(crate) mod credentials;
+mod forward;
 mod keep_alive;
-mod proofs;
-mod redirect;
-mod request;
-mod router;
-mod sessions;
-mod show;
-mod sign_in;
-mod sockets;
+pub(crate) mod proofs;
+pub(crate) mod redirect;
+pub(crate) mod request;
+pub(crate) mod response;
+pub(crate) mod sessions;
+pub(crate) mod show;
+pub(crate) mod sign_in;
 
 pub(crate) use keep_alive::HeadTimer;
-pub use router::Parameters;
-pub(crate) use router::{admin, client, health, word_refusal};

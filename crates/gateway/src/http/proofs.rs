@@ -13,28 +13,29 @@ use roomkeeper_room::TreeHash;
 use roomkeeper_types::Offset;
 use serde::{Deserialize, Serialize};
 
-use super::answer::{Failure, json, long_json, text};
-use super::deliver::Delivery;
+use super::credentials::{self, Caller};
+use super::forward::HttpCall;
 use super::request::{RoomRequest, life, query};
+use super::response::{Rejection, json, long_json, text};
 use crate::edge::Edge;
-use crate::room::{LocalRoom, Proven, Wanted, signers};
+use roomkeeper_rooms::{LocalRoom, Proven, Wanted};
 
 /// `GET /v1/rooms/{room}/checkpoint`: the size and root hash of the room's log, signed (C2SP tlog-checkpoint).
 pub(crate) async fn checkpoint(
     State(edge): State<Arc<Edge>>,
     request: RoomRequest,
-) -> Result<Response, Failure> {
+) -> Result<Response, Rejection> {
     request.allow_any(&edge, &[Action::History])?;
     let life = life(&request.parts.uri)?;
-    let delivery = Delivery::new(&edge, request).await?;
+    let call = HttpCall::new(&edge, request).await?;
     // It returns only if this node has owned the room all the time: nothing else is signed.
     let read = |room: LocalRoom, _| async move {
         // Before the last look at the ownership: an old tree has an old time.
         let now = room.owned.now();
-        Ok((room.checkpoint(life).await?, now))
+        Ok::<_, Error>((room.checkpoint(life).await?, now))
     };
-    let (_, (checkpoint, now)) = delivery.run(true, read).await?;
-    let signers = signers(&edge);
+    let (_, (checkpoint, now)) = call.run(true, read).await?;
+    let signers = edge.rooms.signers();
     if signers.is_empty() {
         return Err(Error::new(ErrorCode::Unavailable, "this node has no key for checkpoints yet").into());
     }
@@ -64,16 +65,19 @@ struct ProofBody {
 }
 
 /// `GET /v1/rooms/{room}/proofs?from=&limit=&size=`: messages, each with its proof (RFC 6962, 2.1.1).
-pub(crate) async fn proofs(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Result<Response, Failure> {
+pub(crate) async fn proofs(
+    State(edge): State<Arc<Edge>>,
+    request: RoomRequest,
+) -> Result<Response, Rejection> {
     let identity = request.allow_any(&edge, &[Action::History])?;
     let life = life(&request.parts.uri)?;
     let ProofsQuery { from, limit, size } = query(&request.parts.uri)?;
-    let charge = edge.limiter.reply(identity.user()).map_err(Error::from)?;
-    let delivery = Delivery::new(&edge, request).await?;
-    let read = |room: crate::room::LocalRoom, _| async move {
+    let charge = edge.rooms.limiter.reply(identity.user()).map_err(Error::from)?;
+    let call = HttpCall::new(&edge, request).await?;
+    let read = |room: LocalRoom, _| async move {
         room.proofs(life, Wanted { from: from.map(Offset), limit, size }).await
     };
-    let (_, proven) = delivery.run(true, read).await?;
+    let (_, proven) = call.run(true, read).await?;
     let body = |Proven { offset, message, proof }| ProofBody { offset, message, proof: hashes(&proof) };
     Ok(long_json(charge, &ProofsBody { items: proven.into_iter().map(body).collect() }))
 }
@@ -94,13 +98,12 @@ struct ConsistencyBody {
 pub(crate) async fn consistency(
     State(edge): State<Arc<Edge>>,
     request: RoomRequest,
-) -> Result<Response, Failure> {
+) -> Result<Response, Rejection> {
     request.allow_any(&edge, &[Action::History])?;
     let life = life(&request.parts.uri)?;
     let ConsistencyQuery { from, to } = query(&request.parts.uri)?;
-    let delivery = Delivery::new(&edge, request).await?;
-    let (_, proof) =
-        delivery.run(true, |room, _| async move { room.consistency(life, from, to).await }).await?;
+    let call = HttpCall::new(&edge, request).await?;
+    let (_, proof) = call.run(true, |room, _| async move { room.consistency(life, from, to).await }).await?;
     Ok(json(StatusCode::OK, &ConsistencyBody { proof: hashes(&proof) }))
 }
 
@@ -114,9 +117,9 @@ struct KeysBody {
 }
 
 /// `GET /v1/proof-keys`: what checkpoints are signed with, the present key last.
-pub(crate) async fn keys(State(edge): State<Arc<Edge>>, request: Request) -> Result<Response, Failure> {
+pub(crate) async fn keys(State(edge): State<Arc<Edge>>, request: Request) -> Result<Response, Rejection> {
     let (parts, _) = request.into_parts();
-    edge.access.of_request(&parts, &edge.caller(&parts))?;
-    let keys = signers(&edge).iter().map(|signer| signer.key().to_string()).collect();
+    credentials::of_request(&edge.rooms.access, &parts, &Caller::of(&edge.rooms, &parts))?;
+    let keys = edge.rooms.signers().iter().map(|signer| signer.key().to_string()).collect();
     Ok(json(StatusCode::OK, &KeysBody { keys }))
 }

@@ -4,11 +4,8 @@ use std::fmt::Write;
 
 use http::Uri;
 use roomkeeper_protocol::Error;
-use roomkeeper_types::RoomName;
-use tokio::time::Instant;
-
-use crate::edge::Edge;
-use crate::host::{Owned, Owner, Route, Tenure};
+use roomkeeper_rooms::Rooms;
+use roomkeeper_rooms::host::Owner;
 
 /// What the client asked for with `?route=`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,7 +56,7 @@ pub(crate) enum Way {
 const HOPS_MAX: u32 = 3;
 
 /// Decides how a client's request for a room of another node is answered.
-pub(crate) fn decide(ask: Ask) -> Way {
+fn decide(ask: Ask) -> Way {
     if ask.unproven {
         return Way::Redirect;
     }
@@ -79,37 +76,10 @@ pub(crate) fn decide(ask: Ask) -> Way {
     }
 }
 
-/// What to do with a request for a room.
-pub(crate) enum Place {
-    /// Serve it.
-    Here(Owned),
-    /// Another node owns the room.
-    There(Owner, Way),
-    /// The request was relayed to this node, which does not own the room. What it knows about the owner.
-    Misdirected(Route),
-    /// There was no owner in time.
-    Nowhere,
-}
-
-/// Decides what to do with a request for a room. Waits until `deadline` while the room has no owner newer than
-/// `stale`, which has already failed to answer.
-pub(crate) async fn place(
-    edge: &Edge,
-    room: &RoomName,
-    ask: Ask,
-    stale: Option<Tenure>,
-    deadline: Instant,
-) -> Place {
-    match edge.whereabouts.route(room, ask.relayed, stale, deadline).await {
-        Route::Owned(owned) => Place::Here(owned),
-        elsewhere if ask.relayed => Place::Misdirected(elsewhere),
-        // Both advertise a load balancer, so a redirect would lead back there.
-        Route::Elsewhere(owner) if !ask.unproven && owner.url == edge.host.identity().client_url => {
-            Place::There(owner, Way::Proxy)
-        }
-        Route::Elsewhere(owner) => Place::There(owner, decide(ask)),
-        Route::Electing(_) => Place::Nowhere,
-    }
+/// The same, for this owner.
+pub(crate) fn way_to(rooms: &Rooms, owner: &Owner, ask: Ask) -> Way {
+    // If both nodes advertise a load balancer, a redirect would lead back there.
+    if !ask.unproven && owner.url == rooms.host.identity().client_url { Way::Proxy } else { decide(ask) }
 }
 
 /// The query parameters that concern a request's way.
@@ -296,8 +266,8 @@ mod tests {
             location(base, &uri("/v1/rooms/a/messages?from=3&hops=1&to=9"), 1),
             "http://b:7700/v1/rooms/a/messages?from=3&to=9&hops=2"
         );
-        assert_eq!(crate::relay::socket_url("http://b:7700/x"), "ws://b:7700/x");
-        assert_eq!(crate::relay::socket_url("https://b"), "wss://b");
+        assert_eq!(roomkeeper_relay::socket_url("http://b:7700/x"), "ws://b:7700/x");
+        assert_eq!(roomkeeper_relay::socket_url("https://b"), "wss://b");
     }
 
     #[test]

@@ -14,10 +14,11 @@ use roomkeeper_types::{LifeId, RoomName};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use super::answer::Failure;
+use super::credentials::{self, Caller};
 use super::redirect::{Ask, Query};
+use super::response::Rejection;
 use crate::edge::Edge;
-use crate::identity::{Caller, forbidden};
+use roomkeeper_identity::forbidden;
 
 /// A request that names a room.
 pub(crate) struct RoomRequest {
@@ -46,18 +47,18 @@ impl RoomRequest {
     }
 
     fn allow_if(&self, edge: &Edge, may: impl FnOnce(&Identity) -> bool) -> Result<Identity, Error> {
-        let identity = edge.access.of_request(&self.parts, &self.caller)?;
+        let identity = credentials::of_request(&edge.rooms.access, &self.parts, &self.caller)?;
         if may(&identity) { Ok(identity) } else { Err(forbidden(&self.room)) }
     }
 }
 
 impl FromRequest<Arc<Edge>> for RoomRequest {
-    type Rejection = Failure;
+    type Rejection = Rejection;
 
-    async fn from_request(request: Request<Body>, edge: &Arc<Edge>) -> Result<Self, Failure> {
+    async fn from_request(request: Request<Body>, edge: &Arc<Edge>) -> Result<Self, Rejection> {
         let (mut parts, body) = request.into_parts();
         let room = room(&mut parts, edge).await?;
-        let caller = edge.caller(&parts);
+        let caller = Caller::of(&edge.rooms, &parts);
         let ask = ask(&parts, &caller)?;
         Ok(Self { room, ask, caller, parts, body })
     }
@@ -147,7 +148,7 @@ pub(crate) async fn body(edge: &Edge, limit: u32, body: Body) -> Result<Bytes, E
     let mut body = Limited::new(body, limit as usize);
     let (mut first, mut rest) = (Bytes::new(), BytesMut::new());
     loop {
-        let frame = match tokio::time::timeout(edge.config.head_timeout, body.frame()).await {
+        let frame = match tokio::time::timeout(edge.rooms.config.head_timeout, body.frame()).await {
             Ok(Some(Ok(frame))) => frame,
             Ok(None) => break,
             Ok(Some(Err(error))) if error.is::<LengthLimitError>() => {

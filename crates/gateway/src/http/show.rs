@@ -16,15 +16,16 @@ use roomkeeper_types::{ClusterId, Epoch, NodeId, Offset, ReplicaId, RoomName, Sh
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::answer::{Failure, json, long_reply, misdirected};
-use super::deliver::Delivery;
+use super::credentials::{self, Caller};
+use super::forward::HttpCall;
 use super::request::{RoomRequest, ask, life, param, query};
+use super::response::{Rejection, json, long_reply, misdirected, passed_on};
 use crate::edge::Edge;
-use crate::failure;
-use crate::host::{Owner, Route};
-use crate::identity::check;
-use crate::relay::{Answer, Forwarded};
-use crate::room::{Cursor, LocalRoom, list_rooms, merge, own_rooms};
+use roomkeeper_identity::check;
+use roomkeeper_relay::Forwarded;
+use roomkeeper_rooms::errors;
+use roomkeeper_rooms::host::{Owner, Route};
+use roomkeeper_rooms::{Cursor, LocalRoom};
 
 /// Longest wait for the node that `?node=` names: shorter than `roomkeeper status` waits for this one.
 const RELAY_TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -56,15 +57,15 @@ struct NodeQuery {
 pub(crate) async fn map_for_clients(
     State(edge): State<Arc<Edge>>,
     request: Request,
-) -> Result<Response, Failure> {
+) -> Result<Response, Rejection> {
     let (parts, _) = request.into_parts();
-    let identity = edge.access.of_request(&parts, &edge.caller(&parts))?;
-    let mut map = edge.host.map();
+    let identity = credentials::of_request(&edge.rooms.access, &parts, &Caller::of(&edge.rooms, &parts))?;
+    let mut map = edge.rooms.host.map();
     let NodeQuery { node } = query(&parts.uri)?;
     if let Some(node) = node.filter(|node| *node != map.node) {
         return Ok(relay_to(&edge, node, "/v1/cluster".to_owned(), parts.headers).await?);
     }
-    if edge.access.is_token_needed() && identity.role().is_none() {
+    if edge.rooms.access.is_token_needed() && identity.role().is_none() {
         for node in &mut map.nodes {
             (node.peer, node.admin) = (None, None);
         }
@@ -74,29 +75,28 @@ pub(crate) async fn map_for_clients(
 
 /// Relays a `GET` to the node that `?node=` names.
 async fn relay_to(edge: &Edge, node: NodeId, path: String, headers: HeaderMap) -> Result<Response, Error> {
-    let map = edge.host.map();
+    let map = edge.rooms.host.map();
     let entry = map.nodes.iter().find(|entry| entry.node == node);
     let entry =
         entry.ok_or_else(|| Error::new(ErrorCode::NotFound, format!("{} knows no node {node}", map.node)))?;
     let to = Owner { shard: ShardId(0), node, url: entry.url.clone(), epoch: Epoch::default() };
     let request =
         Forwarded { method: Method::GET, path, headers, body: Bytes::new(), behalf: Behalf::Client };
-    let why = match edge.peers.send(&to, &request, RELAY_TIMEOUT).await {
-        Ok(Answer::Final(answer)) => return Ok(answer),
-        Ok(Answer::Misdirected(_)) => "it refused the request".to_owned(),
-        Err(error) => error.to_string(),
+    let why = match edge.rooms.peers.send(&to, &request, Instant::now() + RELAY_TIMEOUT).await {
+        Ok(response) => return Ok(passed_on(response)),
+        Err(error) => error,
     };
     Err(Error::new(ErrorCode::Unavailable, format!("{} does not reach {node}: {why}", map.node)))
 }
 
 fn readiness(edge: &Edge) -> Result<(), String> {
-    let stops = edge.draining.has_begun() || edge.stop.is_cancelled();
-    if stops { Err("draining".to_owned()) } else { edge.host.ready() }
+    let stops = edge.draining.has_begun() || edge.rooms.stop.is_cancelled();
+    if stops { Err("draining".to_owned()) } else { edge.rooms.host.ready() }
 }
 
 /// `GET /v1/cluster`: nodes and shards, enough for a client to find rooms by itself.
 pub(crate) async fn map(State(edge): State<Arc<Edge>>) -> Response {
-    json(StatusCode::OK, &edge.host.map())
+    json(StatusCode::OK, &edge.rooms.host.map())
 }
 
 /// Which process runs: other nodes look here whether they meet the one that they expect.
@@ -110,7 +110,7 @@ struct Alive<'a> {
 
 /// `GET /healthz`: the process runs.
 pub(crate) async fn alive(State(edge): State<Arc<Edge>>) -> Response {
-    let (identity, process) = (edge.host.identity(), process_id());
+    let (identity, process) = (edge.rooms.host.identity(), process_id());
     json(StatusCode::OK, &Alive { status: "ok", cluster: identity.cluster, node: identity.node, process })
 }
 
@@ -196,27 +196,27 @@ struct Source {
 }
 
 /// `GET /v1/rooms/{room}`.
-pub(crate) async fn show(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Result<Response, Failure> {
+pub(crate) async fn show(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Result<Response, Rejection> {
     request.allow_to_see(&edge)?;
     let life = life(&request.parts.uri)?;
     let Source { replica } = query(&request.parts.uri)?;
     let NodeQuery { node } = query(&request.parts.uri)?;
     match (replica.as_deref(), node) {
         (None, None) => {}
-        (Some("local"), Some(node)) if node != edge.host.identity().node => {
+        (Some("local"), Some(node)) if node != edge.rooms.host.identity().node => {
             let path = format!("/v1/rooms/{}?replica=local", request.room.in_path());
             return Ok(relay_to(&edge, node, path, request.parts.headers).await?);
         }
         (Some("local"), _) => return local_copy(&edge, &request.room).await,
         _ => return Err(Error::bad_request("replica: expected local").into()),
     }
-    let delivery = Delivery::new(&edge, request).await?;
-    let (room, info) = delivery.run(true, |room, _| async move { room.info(life).await }).await?;
+    let call = HttpCall::new(&edge, request).await?;
+    let (room, info) = call.run(true, |room, _| async move { room.info(life).await }).await?;
     let members = room.member_count(&info);
     let body = RoomBody {
         room: info.room,
         life: info.life.to_string(),
-        owner: edge.host.identity().node,
+        owner: edge.rooms.host.identity().node,
         epoch: room.owned.epoch(),
         shard: room.owned.shard(),
         placed: room.is_placed(),
@@ -233,23 +233,23 @@ pub(crate) async fn show(State(edge): State<Arc<Edge>>, request: RoomRequest) ->
 
 fn replicas(edge: &Edge, room: &LocalRoom) -> Vec<ReplicaBody> {
     let shard = room.owned.shard();
-    let entry = edge.host.map().shards.into_iter().find(|entry| entry.shard == shard);
+    let entry = edge.rooms.host.map().shards.into_iter().find(|entry| entry.shard == shard);
     let replicas = entry.map(|entry| entry.replicas).unwrap_or_default();
     replicas.into_iter().map(|replica| ReplicaBody { node: replica.node, lag: replica.lag }).collect()
 }
 
 /// This node's own copy, regardless of the room's owner.
-async fn local_copy(edge: &Edge, room: &RoomName) -> Result<Response, Failure> {
+async fn local_copy(edge: &Edge, room: &RoomName) -> Result<Response, Rejection> {
     let missing =
-        |what| Error::new(ErrorCode::NotFound, format!("node {} {what}", edge.host.identity().node.0));
-    let shard = edge.whereabouts.locate(room, Instant::now() + edge.config.hold).await;
-    let copy = edge.host.local(shard).ok_or_else(|| missing("has no replica of the room"))?;
+        |what| Error::new(ErrorCode::NotFound, format!("node {} {what}", edge.rooms.host.identity().node.0));
+    let shard = edge.rooms.router.locate(room, Instant::now() + edge.rooms.config.hold).await;
+    let copy = edge.rooms.host.local(shard).ok_or_else(|| missing("has no replica of the room"))?;
     let name = room.clone();
-    let info = edge.reads.read(&copy.view, move |view| read::room(view, &name)).await;
-    let info = info.map_err(|error| failure::unreadable(&error))?;
+    let info = edge.rooms.reads.read(&copy.view, move |view| read::room(view, &name)).await;
+    let info = info.map_err(|error| errors::unreadable(&error))?;
     let info = info.ok_or_else(|| missing("does not have the room in its replica"))?;
     let body = LocalCopyBody {
-        node: edge.host.identity().node,
+        node: edge.rooms.host.identity().node,
         replica: copy.replica,
         applied: copy.applied.map_or(0, |applied| applied.index.get()),
         next: info.next,
@@ -275,7 +275,7 @@ struct Whose {
 pub(crate) async fn cursor(
     State(edge): State<Arc<Edge>>,
     mut request: RoomRequest,
-) -> Result<Response, Failure> {
+) -> Result<Response, Rejection> {
     let identity = request.allow_any(&edge, &[Action::Subscribe, Action::Manage])?;
     let life = life(&request.parts.uri)?;
     let consumer = param(&mut request.parts, &edge, "consumer").await?;
@@ -291,9 +291,9 @@ pub(crate) async fn cursor(
         consumer: commit.consumer.clone(),
     };
     check(&identity, &Command::Commit(commit), Some(&request.room))?;
-    let (delivery, id) = (Delivery::new(&edge, request).await?, &id);
+    let (call, id) = (HttpCall::new(&edge, request).await?, &id);
     let read = |room: LocalRoom, _| async move { room.cursor(life, id).await };
-    let (_, Cursor { committed, unread }) = delivery.run(true, read).await?;
+    let (_, Cursor { committed, unread }) = call.run(true, read).await?;
     Ok(json(StatusCode::OK, &CursorBody { committed, unread }))
 }
 
@@ -308,39 +308,41 @@ struct ListQuery {
 }
 
 /// `GET /v1/rooms`.
-pub(crate) async fn list(State(edge): State<Arc<Edge>>, request: Request<Body>) -> Result<Response, Failure> {
+pub(crate) async fn list(
+    State(edge): State<Arc<Edge>>,
+    request: Request<Body>,
+) -> Result<Response, Rejection> {
     let (parts, _) = request.into_parts();
-    let caller = edge.caller(&parts);
+    let caller = Caller::of(&edge.rooms, &parts);
     let ask = ask(&parts, &caller)?;
-    let identity = edge.access.of_request(&parts, &caller)?;
+    let identity = credentials::of_request(&edge.rooms.access, &parts, &caller)?;
     let query: ListQuery = query(&parts.uri)?;
     let rooms = Rooms { prefix: query.prefix, after: query.after, limit: query.limit, page: query.page };
     let command = Command::Rooms(rooms.clone());
-    validate(&command, &edge.config.limits)?;
-    let charge = edge.limiter.reply(identity.user()).map_err(Error::from)?;
+    validate(&command, &edge.rooms.config.limits)?;
+    let charge = edge.rooms.limiter.reply(identity.user()).map_err(Error::from)?;
     if !ask.relayed {
-        let listed = list_rooms(&edge, &identity, &rooms).await?;
+        let listed = edge.rooms.list(&identity, &rooms).await?;
         return Ok(long_reply(charge, &Reply::Rooms(listed)));
     }
     let mut owned = Vec::new();
     for shard in shards(&edge, query.shards.as_deref().unwrap_or_default())? {
-        match edge.host.route(shard) {
+        match edge.rooms.host.route(shard) {
             Route::Owned(ownership) => owned.push(ownership),
-            route => return Ok(misdirected(edge.host.as_ref(), &route)),
+            route => return Ok(misdirected(edge.rooms.host.as_ref(), &route)),
         }
     }
-    let page = own_rooms(&edge, &identity, &owned, &rooms).await?;
-    Ok(long_reply(charge, &Reply::Rooms(merge(vec![page], rooms.limit))))
+    Ok(long_reply(charge, &Reply::Rooms(edge.rooms.list_owned(&identity, &owned, &rooms).await?)))
 }
 
 fn shards(edge: &Edge, numbers: &str) -> Result<Vec<ShardId>, Error> {
     let expected = || Error::bad_request("shards: expected numbers of shards, separated by commas");
-    let count = edge.host.shards().get();
+    let count = edge.rooms.host.shards().get();
     let numbers = numbers.split(',').map(|number| number.parse().ok().filter(|number| *number < count));
     numbers.map(|number| number.map(ShardId).ok_or_else(expected)).collect()
 }
 
 /// Any other path.
-pub(crate) async fn unknown_path() -> Failure {
+pub(crate) async fn unknown_path() -> Rejection {
     Error::new(ErrorCode::NotFound, "there is nothing under this path").into()
 }

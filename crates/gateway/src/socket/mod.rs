@@ -3,18 +3,17 @@
 //! One task per socket, in which a reader and a writer take turns:
 //!
 //! ```text
-//! frames → inbox → desk → lane (one room) → seat (its owner: here, or at another node)
-//!                                             │ outcomes, subscriptions
-//! frames ←──────── writer ←── outgoing ───────┘
-//!                    └─── hub (what subscriptions pull: of this node's rooms, or of those that it follows)
+//! frames → reader → dispatch → pipelines ─┐
+//!                                         │ the crate `rooms`
+//! frames ←──────── writer ←── deliveries ─┘
 //! ```
 //!
-//! Everything is bounded. Commands under way take units; if none are left, the socket is not read. A slow subscriber
-//! has no queue but a position, and continues from the log. Pushes of another owner to this client alone take
-//! permits; if none are left, that owner's socket is not read.
+//! The socket is not read while the client has too many commands in flight.
 
-mod desk;
-mod inbox;
+mod conn;
+mod dispatch;
+pub(crate) mod handshake;
+mod reader;
 mod settled;
 mod writer;
 
@@ -22,29 +21,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
-use roomkeeper_net::Connection;
-use roomkeeper_net::Progress;
+use roomkeeper_net::{Connection, Progress};
 use roomkeeper_protocol::{CloseCode, Error, Limits, OwnerHint, Push};
+use roomkeeper_rooms::{Deliveries, LocalRoom, Pipeline};
 use roomkeeper_types::RoomName;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::sync::mpsc::UnboundedReceiver;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 
-use crate::lane::{Conn, Lane, Outgoing, Upstreams};
 use crate::metrics::Closed;
-use crate::room::LocalRoom;
-use desk::{ReadEnd, serve_room, serve_session};
-use inbox::Inbox;
+use conn::Conn;
+use dispatch::{ReadEnd, serve_multiplexed, serve_room};
+use reader::Reader;
 use writer::{WriteError, Writer};
-
-pub(crate) use settled::settled;
 
 /// A client's socket.
 pub(crate) type Socket = WebSocketStream<Connection>;
 
 /// A socket that is being closed is cut off after this long without any progress.
-const CLOSE_PATIENCE: Duration = Duration::from_secs(2);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Bytes that a closed client may still send before it is cut off.
 const LINGER_BYTES: usize = 16 << 20;
 /// Small messages share a write of up to this many bytes.
@@ -57,12 +52,10 @@ const REASON_BYTES_MAX: usize = 123;
 
 /// What a socket is for.
 pub(crate) enum Purpose {
-    /// A room that this node owns.
-    Room(LocalRoom),
-    /// A room that another node owns; this one relays.
-    FarRoom(RoomName),
+    /// One room, with its state if this node owns it. Otherwise this node relays.
+    Room(RoomName, Option<LocalRoom>),
     /// Any rooms.
-    Session,
+    Multiplexed,
     /// Tells the client where the owner is.
     Redirect(OwnerHint),
     /// Tells the client why its handshake is refused: browsers show no other refusal to a page.
@@ -70,48 +63,40 @@ pub(crate) enum Purpose {
 }
 
 /// Serves a client's socket to its end. One task: reading and writing take turns in it.
-pub(crate) async fn serve(
-    socket: Socket,
-    conn: Arc<Conn>,
-    queue: UnboundedReceiver<Outgoing>,
-    purpose: Purpose,
-) {
+async fn serve(socket: Socket, conn: Arc<Conn>, deliveries: Deliveries, purpose: Purpose) {
     let traffic = socket.get_ref().traffic();
     let (sink, stream) = socket.split();
-    let mut inbox = Inbox::new(stream, conn.clone());
-    let mut writer = Writer::new(sink, Progress::new(traffic.clone()), conn.clone(), queue);
+    let mut reader = Reader::new(stream, conn.clone());
+    let mut writer = Writer::new(sink, Progress::new(traffic.clone()), conn.clone());
     let written = {
-        let writing = writer.run();
+        let writing = writer.run(deliveries);
         tokio::pin!(writing);
         let reading = async {
             match purpose {
-                Purpose::Room(room) => {
-                    serve_room(&conn, &mut inbox, &mut Lane::of_room(conn.clone(), room)).await
+                Purpose::Room(room, here) => {
+                    serve_room(&conn, &mut reader, &mut Pipeline::bound(conn.client.clone(), room, here))
+                        .await
                 }
-                Purpose::FarRoom(room) => {
-                    let upstreams = Upstreams::new(conn.clone());
-                    serve_room(&conn, &mut inbox, &mut Lane::of_session(conn.clone(), room, upstreams)).await
-                }
-                Purpose::Session => serve_session(&conn, &mut inbox).await,
+                Purpose::Multiplexed => serve_multiplexed(&conn, &mut reader).await,
                 Purpose::Redirect(hint) => {
-                    conn.push(Push::Redirect(hint));
-                    conn.send(Outgoing::Close(CloseCode::Moved, "the room has another owner".into()));
+                    conn.client.push(Push::Redirect(hint));
+                    conn.client.close_with(CloseCode::Moved, "the room has another owner");
                     ReadEnd::Closing
                 }
                 Purpose::Refusal(error, code) => {
                     let reason =
                         error.message[..error.message.floor_char_boundary(REASON_BYTES_MAX)].to_owned();
-                    conn.refuse(error);
-                    conn.send(Outgoing::Close(code, reason.into()));
+                    conn.client.refuse(error);
+                    conn.client.close_with(code, reason);
                     ReadEnd::Closing
                 }
             }
         };
         let dismissal = async {
             tokio::select! {
-                () = conn.edge.draining.dismissed() => conn.stop.cancel(),
+                () = conn.edge.draining.dismissed() => conn.client.stop.cancel(),
                 // Boxed: a socket's task is as large as its largest future.
-                reason = Box::pin(conn.unproven()) => conn.end(CloseCode::Unauthorized, reason),
+                reason = Box::pin(conn.client.expired()) => conn.client.end(CloseCode::Unauthorized, reason),
             }
             std::future::pending().await
         };
@@ -122,7 +107,7 @@ pub(crate) async fn serve(
                 ReadEnd::Gone => None,
                 // Everything queued is still written, up to the close frame.
                 ReadEnd::Closing => {
-                    let written = Progress::new(traffic.clone()).wait(CLOSE_PATIENCE, &mut writing).await;
+                    let written = Progress::new(traffic.clone()).wait(CLOSE_TIMEOUT, &mut writing).await;
                     Some(written.unwrap_or(Err(WriteError::Stalled)))
                 }
             },
@@ -140,18 +125,18 @@ pub(crate) async fn serve(
             return tracing::debug!(%error, "a socket ended");
         }
     }
-    let longest = conn.edge.config.write_stall;
+    let longest = conn.edge.rooms.config.write_stall;
     // Frees the client's place and ends its presence now, however long its connection takes to end.
     drop(conn);
-    if let Ok(socket) = writer.into_sink().reunite(inbox.into_stream()) {
-        Box::pin(see_off(socket, longest)).await;
+    if let Ok(socket) = writer.into_sink().reunite(reader.into_stream()) {
+        Box::pin(close_gracefully(socket, longest)).await;
     }
 }
 
 /// Completes the closing handshake, whichever side began it, within `longest`. Reads what the client has already
 /// sent: closing a connection with unread bytes resets it, and the client would lose the last replies and the close
 /// frame.
-pub(crate) async fn see_off(mut socket: Socket, longest: Duration) {
+pub(crate) async fn close_gracefully(mut socket: Socket, longest: Duration) {
     let mut progress = Progress::new(socket.get_ref().traffic());
     let closing = async {
         let mut left = LINGER_BYTES;
@@ -176,7 +161,7 @@ pub(crate) async fn see_off(mut socket: Socket, longest: Duration) {
         }
     };
     // A client that does not close is cut off.
-    drop(tokio::time::timeout(longest, progress.wait(CLOSE_PATIENCE, closing)).await);
+    drop(tokio::time::timeout(longest, progress.wait(CLOSE_TIMEOUT, closing)).await);
 }
 
 /// The settings of clients' sockets: small buffers, as most sockets are idle.

@@ -6,8 +6,8 @@ use http::{Method, StatusCode};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use roomkeeper_gateway::RateLimits;
 use roomkeeper_room::RoomOptions;
+use roomkeeper_rooms::RateLimits;
 
 use crate::common::{Client, Cluster, Log, PATIENCE, Served, Way, one_node, one_node_with, two_nodes, uuid};
 

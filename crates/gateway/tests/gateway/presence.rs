@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use roomkeeper_gateway::GatewayConfig;
 use roomkeeper_room::RoomOptions;
+use roomkeeper_rooms::GatewayConfig;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use roomkeeper_gateway::RateLimits;
 use roomkeeper_room::RoomOptions;
+use roomkeeper_rooms::RateLimits;
 
 use crate::apps::{add, history, publish, with_sum};
 use crate::auth::asking;

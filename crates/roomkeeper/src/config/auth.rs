@@ -8,7 +8,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use roomkeeper_auth::{Algorithm, KeyId, Provider, ProviderConfig, Verifier, VerifyingKey, Vouching};
-use roomkeeper_gateway::Access;
+use roomkeeper_identity::Access;
 use roomkeeper_tls::Roots;
 use serde::{Deserialize, Serialize};
 

@@ -14,8 +14,8 @@ use std::time::Duration;
 use ipnet::IpNet;
 use roomkeeper_auth::ProviderConfig;
 use roomkeeper_cluster::{Advertise, NodeConfig, Start, Tuning};
-use roomkeeper_gateway::GatewayConfig;
 use roomkeeper_net::{AddressLimits, Encryption};
+use roomkeeper_rooms::GatewayConfig;
 use roomkeeper_types::ShardCount;
 use serde::{Deserialize, Serialize};
 

@@ -12,6 +12,7 @@ use clap::{Args, Subcommand};
 use reqwest::{Method, StatusCode};
 use roomkeeper_client::types::NodeId;
 use roomkeeper_client::{ClusterMap, NodeState};
+use roomkeeper_gateway::admin::parse_node;
 use roomkeeper_tls::explain;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -86,11 +87,6 @@ pub(crate) async fn run(args: NodeArgs) -> Result<u8> {
             remove(connect, &admin, node, (force, fewer_copies)).await
         }
     }
-}
-
-pub(crate) fn parse_node(text: &str) -> Result<NodeId, String> {
-    let number = text.strip_prefix('n').unwrap_or(text);
-    number.parse().map(NodeId).map_err(|_| "a node is a number, such as 3 or n3".to_owned())
 }
 
 /// Prints the nodes. Exit code 1: not all of them are ready.

@@ -6,7 +6,7 @@ use anyhow::Result;
 use clap::Args;
 use roomkeeper_auth::{Invalid, Peek, Provider};
 use roomkeeper_client::types::Token;
-use roomkeeper_gateway::ask_provider;
+use roomkeeper_identity::ask_provider;
 
 use super::{granted, now, tell};
 use crate::cli::input;

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::routing::post;
-use roomkeeper_gateway::{Gateway, Hub};
+use roomkeeper_gateway::Gateway;
+use roomkeeper_rooms::Hub;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::time::sleep;

@@ -16,7 +16,8 @@ mod sockets;
 use std::time::Duration;
 
 use roomkeeper_auth::{Algorithm, SigningKey, Verifier, VerifyingKey, Vouching};
-use roomkeeper_gateway::{Access, GatewayConfig};
+use roomkeeper_identity::Access;
+use roomkeeper_rooms::GatewayConfig;
 use serde_json::{Value, json};
 
 use crate::common::{Client, Cluster, Rest, Served, config};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use roomkeeper_auth::{KeyPair, Provider, SigningKey, Verifier, Vouching};
-use roomkeeper_gateway::{Access, Fetch};
+use roomkeeper_identity::{Access, Fetch};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD as BASE64};
 use roomkeeper_auth::{Provider, Verifier, Vouching};
-use roomkeeper_gateway::{AUTHORIZATION_FIELD, Access, Fetch};
+use roomkeeper_identity::{AUTHORIZATION_FIELD, Access, Fetch};
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
 

@@ -15,7 +15,9 @@ use std::time::Duration;
 
 use prometheus_client::registry::Registry;
 use roomkeeper_auth::{Behalf, Vouching};
-use roomkeeper_gateway::{Access, Drain, Gateway, GatewayConfig, Hub};
+use roomkeeper_gateway::{Drain, Gateway};
+use roomkeeper_identity::Access;
+use roomkeeper_rooms::{GatewayConfig, Hub, Rooms};
 use roomkeeper_sandbox::{Line, Options, Program};
 use roomkeeper_types::{AppLimits, NodeId};
 use tokio::net::TcpListener;
@@ -37,6 +39,7 @@ pub(crate) struct Served {
     /// `http://127.0.0.1:port`.
     pub(crate) url: String,
     pub(crate) drain: Drain,
+    pub(crate) rooms: Arc<Rooms>,
     registry: Registry,
     /// What apps have logged here.
     app_log: watch::Receiver<Vec<Line>>,
@@ -79,11 +82,11 @@ impl Served {
         });
         let gateway = Gateway::new(node.clone(), hub, config, access, Options { log, ..apps() });
         let stop = CancellationToken::new();
-        let drain = gateway.drain();
+        let (drain, rooms) = (gateway.drain(), gateway.rooms());
         let mut registry = Registry::default();
         gateway.register_metrics(&mut registry);
         let task = tokio::spawn(gateway.serve(listener, stop.clone()));
-        Self { node, url, drain, registry, app_log, stop: stop.drop_guard(), task }
+        Self { node, url, drain, rooms, registry, app_log, stop: stop.drop_guard(), task }
     }
 
     /// What apps have logged so far.

@@ -9,12 +9,12 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use roomkeeper_auth::Revocations;
 use roomkeeper_cluster::{Clock, NodeEntry, NodeState, ProofKey, ReplicaEntry, SessionSecret, ShardEntry};
-use roomkeeper_gateway::Hub;
-use roomkeeper_gateway::host::{
+use roomkeeper_room::{Command, MemRows, Rows, RowsError, Visitor};
+use roomkeeper_rooms::Hub;
+use roomkeeper_rooms::host::{
     ClusterMap, Completion, Host, Identity, LocalCopy, LocateError, Located, Owner, Ownership, Route,
     SubmitError, Tenure, View,
 };
-use roomkeeper_room::{Command, MemRows, Rows, RowsError, Visitor};
 use roomkeeper_types::{
     Apps, Epoch, LogIndex, LogPosition, NodeId, RemovedApps, ReplicaId, RoomName, ShardCount, ShardId,
     Timestamp,

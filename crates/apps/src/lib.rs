@@ -1,0 +1,16 @@
+//! Runs the apps of the rooms that this node owns.
+//!
+//! - `executor`: gives each room's events to the sandbox in rounds, proposes the results, and computes views.
+//! - `sessions`: rooms that belong to one visitor: where they are placed, and how they end.
+//! - `outbox`: delivers the events that apps tell, and their timers.
+//!
+//! Absent here: JavaScript (the crate `sandbox`), and what an app's result does to a room's rows (the crate `room`).
+
+mod executor;
+mod metrics;
+mod outbox;
+mod sessions;
+
+pub use executor::Executor;
+pub use outbox::Outbox;
+pub use sessions::Sessions;

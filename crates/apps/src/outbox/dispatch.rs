@@ -1,0 +1,237 @@
+//! Finds the events that are due in a shard, and starts a pass for each app that has rooms to receive some.
+//!
+//! A pass delivers page by page, in order, and waits for its receivers. The passes of different apps run side by side, so that none
+//! waits for a slow app's handlers. They share one table, so a large backlog delays the others by up to [`SCAN_EVERY`].
+
+use std::collections::{HashMap, HashSet};
+use std::panic::resume_unwind;
+use std::sync::Arc;
+use std::time::Duration;
+
+use roomkeeper_room::row::TellRow;
+use roomkeeper_room::{Due, RowsError, read};
+use roomkeeper_sabotage::{self as sabotage, Bug};
+use roomkeeper_types::{AppName, Apps, ShardId, Timestamp};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+use super::backoff::Backoff;
+use super::{Outbox, RETRY, between, sweep, waits};
+use roomkeeper_rooms::host::{Owned, Route, View};
+
+/// Longest pause between two scans of a shard: it may have a new owner.
+const SCAN_EVERY: Duration = Duration::from_secs(1);
+/// Bytes of events that are read at a time.
+const PAGE_BYTES: usize = 256 << 10;
+/// An entry with a stamp this old, in milliseconds, is applied, or the shard has another owner by now.
+const IN_FLIGHT_MAX: u64 = 10 * 60_000;
+/// Each scan reads all events that wait. The next one is put off by this much for each event and each KiB: some 20 times what reading takes.
+const DELAY_PER_WAITING: Duration = Duration::from_micros(20);
+/// Timers cannot wait for less.
+const DELAY_MIN: Duration = Duration::from_millis(1);
+
+/// The receivers of one pass: the rooms that are named after this app. `None`: all other rooms.
+type Group = Option<AppName>;
+
+fn group_of(tell: &TellRow, deployed: &Apps) -> Group {
+    tell.to.app().filter(|app| deployed.contains_key(app))
+}
+
+/// Delivers a shard's events whenever this node owns it.
+pub(super) async fn serve(outbox: &Arc<Outbox>, shard: ShardId) {
+    let (mut dispatcher, mut versions) = (Dispatcher::new(None), outbox.executor.versions());
+    loop {
+        let pause = match outbox.rooms.host.route(shard) {
+            Route::Owned(owned) => {
+                if dispatcher.begun != Some(owned.begun()) {
+                    dispatcher = Dispatcher::new(Some(&owned));
+                }
+                dispatcher.dispatch(outbox, &owned).await.unwrap_or_else(|error| unreadable(shard, &error))
+            }
+            Route::Elsewhere(_) | Route::Electing(_) => {
+                outbox.executor.metrics.overdue.set(shard, None);
+                SCAN_EVERY
+            }
+        };
+        tokio::select! {
+            () = outbox.executor.told(shard) => {}
+            Some(ended) = dispatcher.passes.join_next() => match ended {
+                Ok((group, backoff)) => dispatcher.end_pass(group, backoff),
+                Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
+                // The node is stopping.
+                Err(_) => return,
+            },
+            // The new version may take what the old one failed at.
+            Ok(()) = versions.changed() => dispatcher.forget_pauses(),
+            () = sleep(pause) => {}
+        }
+    }
+}
+
+/// Logs the error. Returns the pause before the next attempt.
+fn unreadable(shard: ShardId, error: &RowsError) -> Duration {
+    tracing::error!(%shard, %error, "the outbox is unreadable");
+    SCAN_EVERY
+}
+
+/// The deliveries of one ownership. Dropping it ends them.
+struct Dispatcher {
+    /// When the ownership began.
+    begun: Option<Instant>,
+    /// Nothing is due before this time: a store may be slow to pass what was deleted there.
+    earliest: Timestamp,
+    /// The last deploy or change of owner.
+    changed: Instant,
+    passes: JoinSet<(Group, Backoff)>,
+    /// The groups whose pass is running.
+    busy: HashSet<Group>,
+    /// The backoffs of idle groups.
+    backoffs: HashMap<Group, Backoff>,
+    /// When the last scan ended.
+    scanned: Instant,
+    /// By how much each group's waiting events put off the next scan, until its pass ends.
+    delays: HashMap<Group, Duration>,
+}
+
+impl Dispatcher {
+    fn new(owned: Option<&Owned>) -> Self {
+        let forgets = owned.filter(|_| sabotage::is(Bug::TellDropped));
+        Self {
+            begun: owned.map(|owned| owned.begun()),
+            earliest: forgets.map_or(Timestamp(0), |owned| owned.now()),
+            changed: Instant::now(),
+            passes: JoinSet::new(),
+            busy: HashSet::new(),
+            backoffs: HashMap::new(),
+            scanned: Instant::now(),
+            delays: HashMap::new(),
+        }
+    }
+
+    /// Starts a pass for each group that has an event to receive now. Returns when there may be more.
+    async fn dispatch(&mut self, outbox: &Arc<Outbox>, owned: &Owned) -> Result<Duration, RowsError> {
+        let delay = SCAN_EVERY.min(self.delays.values().sum()).saturating_sub(self.scanned.elapsed());
+        if delay >= DELAY_MIN {
+            return Ok(delay);
+        }
+        self.delays.clear();
+        let (mut pages, started, mut oldest) = (Pages::new(owned, self.earliest), Instant::now(), None);
+        let (apps, mut starting) = (outbox.rooms.host.apps().borrow().clone(), HashSet::new());
+        while let Some(page) = pages.next(outbox).await? {
+            for (due, tell) in page {
+                oldest.get_or_insert(due.time);
+                let group = group_of(&tell, &apps);
+                let backoff = self.backoffs.get(&group);
+                if starting.contains(&group) {
+                    continue;
+                }
+                if self.busy.contains(&group) || backoff.is_some_and(|it| waits(it, &tell, started)) {
+                    let kib = u32::try_from(tell.event.len() / 1_024).unwrap_or(u32::MAX);
+                    *self.delays.entry(group).or_default() += DELAY_PER_WAITING + kib * DELAY_PER_WAITING;
+                    continue;
+                }
+                self.start_pass(outbox, owned, group.clone());
+                starting.insert(group);
+            }
+        }
+        let now = pages.now;
+        outbox.executor.metrics.overdue.set(owned.shard(), oldest.map(|oldest| between(oldest, now)));
+        let settled = Timestamp(now.millis().saturating_sub(IN_FLIGHT_MAX));
+        self.earliest = self.earliest.max(settled.min(oldest.unwrap_or(now)));
+        self.scanned = Instant::now();
+        let retries = self.backoffs.values_mut().filter_map(|backoff| backoff.forget_before(started));
+        let retries = retries.map(|at| at.saturating_duration_since(Instant::now()).max(RETRY));
+        Ok(retries
+            .chain(pages.next_due.map(|next| between(owned.now(), next)))
+            .fold(SCAN_EVERY, Duration::min))
+    }
+
+    fn start_pass(&mut self, outbox: &Arc<Outbox>, owned: &Owned, group: Group) {
+        let mut backoff = self.backoffs.remove(&group).unwrap_or_else(|| Backoff::new(self.changed));
+        self.busy.insert(group.clone());
+        let (outbox, owned, earliest) = (outbox.clone(), owned.clone(), self.earliest);
+        self.passes.spawn(async move {
+            if let Err(pause) = pass(&outbox, &owned, earliest, &group, &mut backoff).await {
+                sleep(pause).await;
+            }
+            (group, backoff)
+        });
+    }
+
+    fn end_pass(&mut self, group: Group, backoff: Backoff) {
+        self.busy.remove(&group);
+        self.delays.remove(&group);
+        if backoff.since == self.changed {
+            self.backoffs.insert(group, backoff);
+        }
+    }
+
+    fn forget_pauses(&mut self) {
+        self.changed = Instant::now();
+        self.backoffs.clear();
+    }
+}
+
+/// Delivers and sweeps the events that are due for one group, as far as they do not have to wait.
+///
+/// # Errors
+/// The pause before the next pass, if this one could not go on.
+async fn pass(
+    outbox: &Arc<Outbox>,
+    owned: &Owned,
+    earliest: Timestamp,
+    group: &Group,
+    backoff: &mut Backoff,
+) -> Result<(), Duration> {
+    // All of a pass goes by one moment, so that no pause ends and no room changes its group between an event and those that must not
+    // overtake it.
+    let (mut pages, started) = (Pages::new(owned, earliest), Instant::now());
+    let apps = outbox.rooms.host.apps().borrow().clone();
+    while let Some(mut page) = pages.next(outbox).await.map_err(|error| unreadable(owned.shard(), &error))? {
+        page.retain(|(_, tell)| group_of(tell, &apps) == *group);
+        let count = page.len();
+        let done = outbox.deliver_page(page, (pages.now, started), backoff).await;
+        if !sweep(owned, &done).await {
+            return Err(RETRY);
+        }
+        if done.len() < count && backoff.is_full() {
+            backoff.forget_before(started);
+            return Err(SCAN_EVERY);
+        }
+    }
+    backoff.forget_before(started);
+    Ok(())
+}
+
+/// Reads the events that are due at one moment, oldest first.
+struct Pages {
+    view: View,
+    earliest: Timestamp,
+    now: Timestamp,
+    last: Option<Due>,
+    /// When the first of the other events is due. Known after the last page.
+    next_due: Option<Timestamp>,
+}
+
+impl Pages {
+    fn new(owned: &Owned, earliest: Timestamp) -> Self {
+        Self { view: owned.view(), earliest, now: owned.now(), last: None, next_due: None }
+    }
+
+    async fn next(&mut self, outbox: &Outbox) -> Result<Option<Vec<(Due, TellRow)>>, RowsError> {
+        let (earliest, now, after) = (self.earliest, self.now, self.last.clone());
+        let read = move |view: &View| {
+            let page = read::tells(view, earliest..=now, after.as_ref(), PAGE_BYTES)?;
+            let later = Timestamp(now.millis() + 1)..=Timestamp(u64::MAX);
+            let next = if page.is_empty() { read::tells(view, later, None, 1)? } else { Vec::new() };
+            Ok((page, next.first().map(|(due, _)| due.time)))
+        };
+        if self.last.is_some() {
+            // Reads from memory never wait, and a backlog may have thousands of pages.
+            tokio::task::yield_now().await;
+        }
+        let (page, next_due) = outbox.rooms.reads.read(&self.view, read).await?;
+        (self.last, self.next_due) = (page.last().map(|(due, _)| due.clone()), next_due);
+        Ok(self.last.is_some().then_some(page))
+    }
+}

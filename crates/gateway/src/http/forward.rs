@@ -1,0 +1,134 @@
+//! An HTTP request as a call: the room's owner serves it, or the client is redirected there, or the request is relayed as it is.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::response::Response;
+use bytes::Bytes;
+use http::{StatusCode, request};
+use parking_lot::Mutex;
+use roomkeeper_auth::Behalf;
+use roomkeeper_protocol::Error;
+use roomkeeper_relay::{Forwarded, Relayed, TIMEOUT_HEADER};
+use roomkeeper_rooms::host::{Owner, Route};
+use roomkeeper_rooms::metrics::{RelayKind, ServedBy};
+use roomkeeper_rooms::{Attempt, Call, CallError, Deadline, Failure, LocalRoom, errors};
+use roomkeeper_types::RoomName;
+use tokio::time::Instant;
+
+use super::credentials;
+use super::redirect::{Ask, Way, relay_path, way_to};
+use super::request::{RoomRequest, body};
+use super::response::{Rejection, failed, misdirected, passed_on, redirect, refused};
+use crate::edge::Edge;
+use crate::metrics::RedirectKind;
+
+/// A request for a room, with its whole body.
+pub(crate) struct HttpCall {
+    edge: Arc<Edge>,
+    pub(crate) room: RoomName,
+    ask: Ask,
+    pub(crate) parts: request::Parts,
+    pub(crate) body: Bytes,
+    pub(crate) deadline: Deadline,
+}
+
+impl HttpCall {
+    /// Reads the request's body.
+    ///
+    /// # Errors
+    /// `too_large`, `bad_request`.
+    pub(crate) async fn new(edge: &Arc<Edge>, request: RoomRequest) -> Result<Self, Error> {
+        let RoomRequest { room, ask, parts, body: unread, .. } = request;
+        let body = body(edge, edge.limits(ask.relayed).max_frame, unread).await?;
+        let deadline = Deadline::of_command(&edge.rooms.config, Instant::now());
+        Ok(Self { edge: edge.clone(), room, ask, parts, body, deadline })
+    }
+
+    /// Gives the call the deadline of a publish. A relayed one gets no more time than the relaying node has left.
+    pub(crate) fn limit_as_publish(&mut self, timeout_ms: Option<u64>) {
+        let now = Instant::now();
+        self.deadline = Deadline::of_publish(&self.edge.rooms.config, now, timeout_ms);
+        let left = self.parts.headers.get(TIMEOUT_HEADER).filter(|_| self.ask.relayed);
+        let left = left.and_then(|ms| ms.to_str().ok()?.parse().ok()).map(Duration::from_millis);
+        if let Some(end) = left.and_then(|left| now.checked_add(left)) {
+            self.deadline = self.deadline.capped(end);
+        }
+    }
+
+    /// The client's address, unless another node relays for it.
+    pub(crate) fn address(&self) -> Option<IpAddr> {
+        credentials::address(&self.parts).filter(|_| !self.ask.relayed)
+    }
+
+    /// Puts the room on a shard with little load, unless the room has a shard already.
+    ///
+    /// # Errors
+    /// `unavailable`: the owner of the name's hash shard did not answer.
+    pub(crate) async fn place_room(&self) -> Result<(), Error> {
+        // The node that relays the request has done so.
+        if !self.ask.relayed {
+            self.edge.rooms.router.place(&self.room, self.deadline.owner).await?;
+        }
+        Ok(())
+    }
+
+    /// Runs `local` if this node owns the room, as [`Rooms::call`](roomkeeper_rooms::Rooms::call) does.
+    ///
+    /// # Errors
+    /// The response, if `local` failed or another node is the owner: a redirect, that node's own response, `421`, `503`.
+    pub(crate) async fn run<T, E, F>(
+        &self,
+        is_repeatable: bool,
+        local: impl Fn(LocalRoom, Attempt) -> F,
+    ) -> Result<(LocalRoom, T), Rejection>
+    where
+        E: Into<Failure>,
+        F: Future<Output = Result<T, E>>,
+    {
+        let served_by = &Mutex::new(ServedBy::Nobody);
+        let local = |room: LocalRoom, attempt| {
+            *served_by.lock() = ServedBy::Here;
+            let running = local(room.clone(), attempt);
+            async move { Ok::<_, E>(Ok((room, running.await?))) }
+        };
+        let remote = |owner: Owner, attempt| async move {
+            *served_by.lock() = ServedBy::Other(owner.node);
+            self.serve_elsewhere(owner, attempt).await.map(Err)
+        };
+        let (is_relayed, is_read) = (self.ask.relayed, self.parts.method.is_safe());
+        let call = Call { is_relayed, is_repeatable, is_read, ..Call::new(&self.room, self.deadline) };
+        let mut response = match self.edge.rooms.call(call, local, remote).await {
+            Ok(Ok(output)) => return Ok(output),
+            Ok(Err(response)) => response,
+            Err(CallError::Failed(failure)) => failed(&failure, is_relayed),
+            Err(CallError::Misdirected(route)) => {
+                return Err(misdirected(self.edge.rooms.host.as_ref(), &route).into());
+            }
+        };
+        response.extensions_mut().insert(*served_by.lock());
+        Err(response.into())
+    }
+
+    async fn serve_elsewhere(&self, owner: Owner, attempt: Attempt) -> Relayed<Response> {
+        let rooms = &self.edge.rooms;
+        if way_to(rooms, &owner, self.ask) != Way::Proxy {
+            self.edge.metrics.redirected(RedirectKind::Http);
+            let hint = rooms.owner_hint(&self.room, &Route::Elsewhere(owner));
+            return Ok(redirect(&hint, &self.parts.uri, self.ask.hops, false));
+        }
+        rooms.metrics.relayed(RelayKind::Http);
+        let forwarded = Forwarded {
+            method: self.parts.method.clone(),
+            path: relay_path(&self.parts.uri),
+            headers: self.parts.headers.clone(),
+            body: self.body.clone(),
+            behalf: Behalf::Client,
+        };
+        let response = rooms.peers.send(&owner, &forwarded, self.deadline.reply).await?;
+        // This owner's limit says nothing about what the one before did with the request.
+        let is_unknown = attempt.may_be_done && response.status() == StatusCode::TOO_MANY_REQUESTS;
+        Ok(if is_unknown { refused(&errors::no_owner()) } else { passed_on(response) })
+    }
+}

@@ -1,0 +1,256 @@
+//! The paths, and what happens to every request before it is served: checks of where it comes from, limits, counts.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::body::to_bytes;
+use axum::extract::{MatchedPath, Request, State};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
+use http::header::{ALLOW, AUTHORIZATION, CONTENT_TYPE, LOCATION, RETRY_AFTER, WWW_AUTHENTICATE};
+use http::{HeaderName, Method, StatusCode, request};
+use roomkeeper_protocol::{CommandKind, Error};
+use roomkeeper_relay::USER_HEADER;
+use roomkeeper_rooms::limits::Peer;
+use roomkeeper_rooms::metrics::{Asked, Outcome, ServedBy};
+use tokio::time::Instant;
+use tower_http::cors::{AllowOrigin, CorsLayer};
+
+use crate::admin::{AdminPort, Parameters, check_operator};
+use crate::edge::Edge;
+use crate::http::credentials::{Caller, find_key};
+use crate::http::redirect::{OF_CLIENTS, check_parameters};
+use crate::http::response::{error_with, refused};
+use crate::http::{commands, proofs, sessions, show, sign_in};
+use crate::origins::check_near;
+use crate::socket::handshake;
+
+const ROOMS: &str = "/v1/rooms";
+const ROOM: &str = "/v1/rooms/{room}";
+const MESSAGES: &str = "/v1/rooms/{room}/messages";
+const PRESENCE: &str = "/v1/rooms/{room}/presence";
+const CURSORS: &str = "/v1/rooms/{room}/cursors";
+const CURSOR: &str = "/v1/rooms/{room}/cursors/{consumer}";
+const CONFIRM: &str = "/v1/rooms/{room}/confirm";
+const ROLLBACK: &str = "/v1/rooms/{room}/rollback";
+const VIEW: &str = "/v1/rooms/{room}/views/{view}";
+const SIGNAL: &str = "/v1/rooms/{room}/signal";
+const CHECKPOINT: &str = "/v1/rooms/{room}/checkpoint";
+const PROOFS: &str = "/v1/rooms/{room}/proofs";
+const CONSISTENCY: &str = "/v1/rooms/{room}/consistency";
+const SESSIONS: &str = "/v1/sessions/{kind}";
+const SESSION: &str = "/v1/session";
+
+/// The client listener's paths.
+pub(crate) fn client(edge: Arc<Edge>) -> Router {
+    Router::new()
+        .route("/v1/cluster", get(show::map_for_clients))
+        .merge(sign_in_paths())
+        .route("/v1/ws", get(handshake::multiplexed))
+        .route(ROOMS, get(show::list))
+        .route(ROOM, get(show::show).put(commands::create).delete(commands::delete))
+        .route(MESSAGES, get(commands::history).post(commands::publish))
+        .route(PRESENCE, get(commands::presence))
+        .route(CURSORS, post(commands::commit))
+        .route(CURSOR, get(show::cursor))
+        .route(CONFIRM, post(commands::confirm))
+        .route(ROLLBACK, post(commands::rollback))
+        .route(SIGNAL, post(commands::signal))
+        .route(VIEW, get(commands::view))
+        .route(CHECKPOINT, get(proofs::checkpoint))
+        .route(PROOFS, get(proofs::proofs))
+        .route(CONSISTENCY, get(proofs::consistency))
+        .route("/v1/proof-keys", get(proofs::keys))
+        .route("/v1/rooms/{room}/ws", get(handshake::room))
+        .route(SESSIONS, post(sessions::begin))
+        .route(SESSION, post(sessions::publish).delete(sessions::end))
+        .layer(from_fn_with_state(edge.clone(), check_client))
+        .layer(from_fn_with_state(edge.clone(), count))
+        .merge(health_paths())
+        .fallback(show::unknown_path)
+        .method_not_allowed_fallback(wrong_method)
+        .layer(from_fn_with_state(edge.clone(), handshake::tell_pages))
+        .layer(cors(edge.clone()))
+        .with_state(edge)
+}
+
+/// The admin port's paths, with those that the binary adds.
+pub(crate) fn admin(
+    edge: Arc<Edge>,
+    (added, parameters): (Router, Parameters),
+    is_on_loopback: bool,
+) -> Router {
+    let port = AdminPort { edge: edge.clone(), is_on_loopback, parameters };
+    Router::new()
+        .route("/v1/cluster", get(show::map))
+        .with_state(edge.clone())
+        .merge(added)
+        .layer(from_fn_with_state(port, check_operator))
+        .merge(sign_in_paths().with_state(edge.clone()))
+        .merge(health(edge))
+}
+
+/// Where people get tokens: for everybody, as it is for those who have none.
+fn sign_in_paths() -> Router<Arc<Edge>> {
+    Router::new()
+        .route("/v1/sign-in", get(sign_in::list))
+        .route("/v1/sign-in/{provider}/token", post(sign_in::token))
+        .route("/v1/sign-in/{provider}/device", post(sign_in::device))
+        .route("/v1/sign-in/{provider}/device/token", post(sign_in::device_token))
+}
+
+/// The health checks, without authentication.
+pub(crate) fn health(edge: Arc<Edge>) -> Router {
+    health_paths().with_state(edge)
+}
+
+fn health_paths() -> Router<Arc<Edge>> {
+    Router::new().route("/healthz", get(show::alive)).route("/readyz", get(show::ready))
+}
+
+async fn wrong_method() -> Response {
+    let error = Error::bad_request("this path does not take this method");
+    error_with(StatusCode::METHOD_NOT_ALLOWED, &error)
+}
+
+/// Longest text of a refusal that is shown.
+const REFUSAL_MAX: usize = 4 << 10;
+
+/// Words refusals as the protocol does that come from the router or from a handler's arguments: those are plain text.
+pub(crate) async fn word_refusal(answer: Response) -> Response {
+    let status = answer.status();
+    let is_json = answer.headers().get(CONTENT_TYPE).is_some_and(|kind| kind == "application/json");
+    if is_json || !(status.is_client_error() || status.is_server_error()) {
+        return answer;
+    }
+    let (head, body) = answer.into_parts();
+    let mut worded = match status {
+        StatusCode::NOT_FOUND => show::unknown_path().await.into_response(),
+        StatusCode::METHOD_NOT_ALLOWED => wrong_method().await,
+        _ => {
+            let text = to_bytes(body, REFUSAL_MAX).await.unwrap_or_default();
+            error_with(status, &Error::bad_request(String::from_utf8_lossy(&text)))
+        }
+    };
+    worded.headers_mut().extend(head.headers.get(ALLOW).map(|allowed| (ALLOW, allowed.clone())));
+    worded
+}
+
+/// Limits and counts commands. Handshakes and health checks are not commands.
+async fn count(State(edge): State<Arc<Edge>>, request: Request, next: Next) -> Response {
+    let path = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
+    let Some(asked) = path.and_then(|path| asked(request.method(), path)) else {
+        return next.run(request).await;
+    };
+    let taken = Instant::now();
+    let (parts, body) = request.into_parts();
+    let response = match admit(&edge, &parts, taken) {
+        Ok(()) => next.run(Request::from_parts(parts, body)).await,
+        Err(error) => refused(&error),
+    };
+    match (response.extensions().get::<Error>(), response.status()) {
+        (Some(error), _) => edge.rooms.metrics.answered(asked, Some(error)),
+        (None, StatusCode::TEMPORARY_REDIRECT) => {
+            edge.rooms.metrics.answered_as(asked, Outcome::Redirected);
+            return response;
+        }
+        (None, status) if status.is_success() => edge.rooms.metrics.answered(asked, None),
+        (None, _) => edge.rooms.metrics.answered_as(asked, Outcome::RefusedThere),
+    }
+    if asked == Asked::Command(CommandKind::Publish) {
+        let served_by = response.extensions().get().copied().unwrap_or(ServedBy::Here);
+        edge.rooms.metrics.publish_took(served_by, taken.elapsed());
+    }
+    response
+}
+
+/// Counts a request against the rates of its connection, unless another node relays it.
+fn admit(edge: &Edge, parts: &request::Parts, now: Instant) -> Result<(), Error> {
+    match parts.extensions.get::<Peer>() {
+        Some(peer) if edge.rooms.limiter.limits_commands() && !Caller::of(&edge.rooms, parts).is_relay() => {
+            Ok(edge.rooms.limiter.command(&peer.meter, 0, now)?)
+        }
+        _ => Ok(()),
+    }
+}
+
+/// The query parameters that a path takes, besides those of every path.
+fn parameters(method: &Method, path: &str) -> &'static [&'static str] {
+    let method = if *method == Method::HEAD { &Method::GET } else { method };
+    match (method, path) {
+        (&Method::GET, "/v1/cluster") => &["node"],
+        // `shards` is sent by other nodes.
+        (&Method::GET, ROOMS) => &["prefix", "after", "limit", "page", "shards"],
+        (&Method::GET, ROOM) => &["life", "replica", "node"],
+        (&Method::GET, MESSAGES) => &["from", "to", "last", "limit", "life"],
+        (&Method::GET, PRESENCE) => &["after", "life"],
+        (&Method::GET, VIEW) => &["args", "life"],
+        (&Method::GET, PROOFS) => &["from", "limit", "size", "life"],
+        (&Method::GET, CONSISTENCY) => &["from", "to", "life"],
+        (_, SESSIONS) => &["id", "timeout_ms"],
+        (&Method::POST, SESSION) => &["id", "timeout_ms", "else"],
+        (_, SESSION) => &["id", "timeout_ms"],
+        (_, ROOM | MESSAGES | PRESENCE | CURSORS | CURSOR | CONFIRM | ROLLBACK | SIGNAL | CHECKPOINT) => {
+            &["life"]
+        }
+        _ => &[],
+    }
+}
+
+fn asked(method: &Method, path: &str) -> Option<Asked> {
+    let command = match (method, path) {
+        (&Method::GET, ROOM | CHECKPOINT | CONSISTENCY) => return Some(Asked::Room),
+        (&Method::GET, CURSOR) => return Some(Asked::Cursor),
+        (&Method::GET, ROOMS) => CommandKind::Rooms,
+        (&Method::PUT, ROOM) => CommandKind::Create,
+        (&Method::DELETE, ROOM) => CommandKind::Delete,
+        (&Method::GET, MESSAGES | PROOFS) => CommandKind::History,
+        (&Method::POST, MESSAGES | SESSIONS | SESSION) => CommandKind::Publish,
+        (&Method::DELETE, SESSION) => CommandKind::Delete,
+        (&Method::GET, PRESENCE) => CommandKind::Presence,
+        (&Method::POST, CURSORS) => CommandKind::Commit,
+        (&Method::POST, CONFIRM) => CommandKind::Confirm,
+        (&Method::POST, ROLLBACK) => CommandKind::Rollback,
+        (&Method::POST, SIGNAL) => CommandKind::Signal,
+        (&Method::GET, VIEW) => CommandKind::Watch,
+        _ => return None,
+    };
+    Some(Asked::Command(command))
+}
+
+/// How long a browser remembers what it may send.
+const PREFLIGHT_AGE: Duration = Duration::from_secs(600);
+
+/// Lets pages that may use the node read its answers, errors and redirects.
+fn cors(edge: Arc<Edge>) -> CorsLayer {
+    let allow = move |origin: &http::HeaderValue, parts: &request::Parts| {
+        edge.origins.allow(origin.as_bytes(), &parts.headers)
+    };
+    CorsLayer::new()
+        .allow_origin(AllowOrigin::predicate(allow))
+        .allow_methods([Method::GET, Method::POST, Method::PUT, Method::DELETE])
+        .allow_headers([AUTHORIZATION, CONTENT_TYPE, HeaderName::from_static(USER_HEADER)])
+        .expose_headers([LOCATION, RETRY_AFTER, WWW_AUTHENTICATE])
+        .allow_private_network(true)
+        .max_age(PREFLIGHT_AGE)
+}
+
+/// Refuses web pages that may not use the node, clients on other machines if there are no tokens, and unknown query
+/// parameters.
+async fn check_client(State(edge): State<Arc<Edge>>, request: Request, next: Next) -> Response {
+    let headers = request.headers();
+    let own = [edge.rooms.host.identity().client_url.as_str()];
+    let near = if edge.rooms.access.is_token_needed() { Ok(()) } else { check_near(headers, &own) };
+    let path = request.extensions().get::<MatchedPath>().map_or("", MatchedPath::as_str);
+    let known = parameters(request.method(), path);
+    let allowed = near.and_then(|()| edge.origins.check(headers));
+    match allowed.and_then(|()| check_parameters(request.uri(), &[known, OF_CLIENTS])) {
+        Ok(()) => {
+            find_key(&edge.rooms.access, headers).await;
+            next.run(request).await
+        }
+        Err(error) => refused(&error),
+    }
+}

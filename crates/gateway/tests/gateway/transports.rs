@@ -1,0 +1,110 @@
+//! What every transport gets from the crate `rooms`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use roomkeeper_identity::Principal;
+use roomkeeper_protocol::{Codec, Command, From, Join, Push, RoomRef};
+use roomkeeper_rooms::{Claim, ClientSetup, Delivery, Multiplexer, Responder, Rooms};
+use roomkeeper_types::RoomName;
+use serde_json::json;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep};
+
+use crate::common::{Log, two_nodes, uuid};
+
+/// A push as a server-sent event.
+struct Sse(String);
+
+/// A whole read-only transport. It joins again behind its last message when the room moves.
+async fn serve_sse(rooms: Arc<Rooms>, room: RoomName, body: mpsc::Sender<String>) {
+    let principal = Principal::unverified("ann".parse().unwrap());
+    let (client, mut deliveries) =
+        rooms.subscribe(ClientSetup { principal, peer: None, is_bound: false, is_relay: false });
+    let mut pipelines = Multiplexer::new(client.clone());
+    let mut join = |from| {
+        let join = Command::Join(Join {
+            room: RoomRef { room: Some(room.clone()), life: None },
+            from,
+            ..Join::default()
+        });
+        client.check(&join, None).unwrap();
+        let responder =
+            Responder::new(1, (Some(join.kind()), Instant::now()), client.clone(), Claim::default());
+        pipelines.send(room.clone(), join, responder);
+    };
+    let mut from = From::Beginning;
+    join(from);
+    loop {
+        let Some(delivery) = deliveries.next().await else {
+            deliveries.ready().await;
+            continue;
+        };
+        match delivery {
+            Delivery::Reply(_, joined, _) => drop(joined.unwrap()),
+            Delivery::Close(..) => return,
+            Delivery::Push(push) => match push.push() {
+                Push::Moved(_) => join(from),
+                Push::Messages { items, .. } => {
+                    from = From::Offset(items.last().unwrap().offset.next());
+                    let json = |push: &Push| {
+                        String::from_utf8(Codec::Json.encode_push(push).bytes().to_vec()).unwrap()
+                    };
+                    let Sse(event) = push.encoded(|push| Sse(format!("data: {}\n\n", json(push))));
+                    body.send(event.clone()).await.unwrap();
+                }
+                _ => {}
+            },
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_transport_follows_a_room_with_the_public_interface_alone() {
+    let (cluster, first, second) = two_nodes().await;
+    let mut publisher = first.client("/v1/ws").await;
+    let (body, mut events) = mpsc::channel(1);
+    tokio::spawn(serve_sse(second.rooms.clone(), "news".parse().unwrap(), body));
+    for (text, next_owner) in [("from afar", &second), ("from here", &first), ("from afar again", &first)] {
+        publisher.publish(Some("news"), json!(text)).await;
+        let event = events.recv().await.unwrap();
+        assert!(
+            event.starts_with("data: {") && event.matches("\"offset\"").count() == 1 && event.contains(text),
+            "{event}"
+        );
+        cluster.set_owner_of_all(next_owner.id());
+    }
+}
+
+/// The publish waits 600 ms for an owner, whose log then stalls.
+#[tokio::test(start_paused = true)]
+async fn owner_gets_only_the_rest_of_a_publishs_timeout() {
+    for (is_socket, is_relayed) in [(true, true), (false, true), (false, false)] {
+        let (cluster, owner, other) = two_nodes().await;
+        let (shard, node) = (cluster.shard_of("a"), if is_relayed { &other } else { &owner });
+        let mut socket = node.client("/v1/ws").await;
+        cluster.set_owner(shard, None);
+        cluster.set_log(shard, Log::Stalls);
+        let publish = json!({ "room": "a", "messages": [{ "id": uuid(), "data": 1 }], "timeout_ms": 1_000 });
+        let begun = Instant::now();
+        let publishing = async {
+            match is_socket {
+                true => socket.code("publish", publish).await,
+                false => {
+                    node.rest().post("/v1/rooms/a/messages?route=proxy", publish).await.code().to_owned()
+                }
+            }
+        };
+        let electing = async {
+            sleep(Duration::from_millis(600)).await;
+            cluster.set_owner(shard, Some(owner.id()));
+        };
+        assert_eq!(tokio::join!(publishing, electing).0, "timeout");
+        // A relay closes its HTTP connection when it gives up, so the owner counts nothing then.
+        while is_socket && owner.scrape().value(r#"commands_total{command="publish",code="timeout"}"#) == 0.0
+        {
+            sleep(Duration::from_millis(10)).await;
+        }
+        assert!(begun.elapsed() < Duration::from_millis(1_300), "socket: {is_socket}, relayed: {is_relayed}");
+    }
+}

@@ -1,0 +1,157 @@
+//! The action that each command needs.
+
+use roomkeeper_auth::{Action, Identity};
+use roomkeeper_protocol::{Command, Commit, Error, ErrorCode};
+use roomkeeper_types::{AppName, RoomName, UserId};
+
+use super::forbidden;
+
+/// Whether a client is allowed to send this command, on a socket that is bound to `bound`. Does not tell whether the
+/// room exists.
+///
+/// # Errors
+/// `forbidden`.
+pub fn check(identity: &Identity, command: &Command, bound: Option<&RoomName>) -> Result<(), Error> {
+    let allowed = |action: Action, room: &Option<RoomName>| match room.as_ref().or(bound) {
+        Some(room) if !identity.allows(action, room) => Err(forbidden(room)),
+        // A command without a room is refused later.
+        _ => Ok(()),
+    };
+    match command {
+        // These need no action: a list has only what its client may see.
+        Command::Hello(_) | Command::Leave(_) | Command::Unwatch(_) | Command::Rooms(_) => Ok(()),
+        // A visitor's cursors would take room on the disks, and its session needs none.
+        Command::Commit(_) if identity.is_of_session() => {
+            Err(Error::new(ErrorCode::Forbidden, "a session has no cursors"))
+        }
+        Command::Join(join) => allowed(Action::Subscribe, &join.room.room),
+        Command::Commit(commit) if commit.reset || is_of_another(commit, identity.user()) => {
+            allowed(Action::Manage, &commit.room.room)
+        }
+        Command::Commit(commit) => allowed(Action::Subscribe, &commit.room.room),
+        Command::Credit(credit) => allowed(Action::Subscribe, &credit.room.room),
+        Command::Watch(watch) => allowed(Action::Subscribe, &watch.room.room),
+        Command::Heartbeat(heartbeat) => {
+            heartbeat.rooms.iter().try_for_each(|(room, _)| allowed(Action::Subscribe, room))
+        }
+        Command::Publish(publish) => allowed(Action::Publish, &publish.room.room),
+        Command::Signal(signal) => allowed(Action::Publish, &signal.room.room),
+        Command::Confirm(hold) | Command::Rollback(hold) => allowed(Action::Publish, &hold.room.room),
+        Command::History(history) => allowed(Action::History, &history.room.room),
+        Command::Presence(presence) => allowed(Action::Presence, &presence.room.room),
+        Command::Create(create) => {
+            allowed(Action::Create, &create.room)?;
+            let named = create.room.as_ref().or(bound).and_then(RoomName::app);
+            let other = create.app.as_ref().filter(|app| Some(*app) != named.as_ref());
+            other.map_or(Ok(()), |app| may_run_anywhere(identity, app))
+        }
+        Command::Delete(room) => allowed(Action::Delete, &room.room),
+    }
+}
+
+/// An app may tell any room, so scopes protect its rooms. A room of another name must be no way around them.
+fn may_run_anywhere(identity: &Identity, app: &AppName) -> Result<(), Error> {
+    // A scope for some of the app's rooms does not match this name; one for all of them does.
+    if format!("{app}:").parse().is_ok_and(|any| identity.allows(Action::Create, &any)) {
+        return Ok(());
+    }
+    Err(Error::new(
+        ErrorCode::Forbidden,
+        format!("app: this needs a token that may create the rooms {app}:*"),
+    ))
+}
+
+/// Whether a commit is about the cursor of another user than this one.
+pub fn is_of_another(commit: &Commit, user: &UserId) -> bool {
+    commit.user.as_ref().is_some_and(|named| named != user)
+}
+
+#[cfg(test)]
+mod tests {
+    use roomkeeper_auth::Scope;
+    use roomkeeper_protocol::{
+        Create, Credit, ErrorCode, From, Heartbeat, Hello, History, HoldRef, Isolation, Join, Presence,
+        Publish, RoomRef, Rooms, Seen, Signal, Watch,
+    };
+    use roomkeeper_types::Offset;
+
+    use super::*;
+
+    fn commands(room: Option<&str>) -> Vec<(Command, Option<Action>)> {
+        let name: Option<RoomName> = room.map(|room| room.parse().unwrap());
+        let room = RoomRef { room: name.clone(), life: None };
+        let hold = HoldRef { room: room.clone(), ids: Vec::new() };
+        let watch = Watch { room: room.clone(), view: "v".to_owned(), args: None };
+        let seen = Seen { here: true, seen: Vec::new(), upto: None };
+        let data = roomkeeper_protocol::Data::Json("1".into());
+        let commit = |reset, user: Option<&str>| {
+            let (room, consumer) = (room.clone(), "c".parse().unwrap());
+            let user = user.map(|user| user.parse().unwrap());
+            Command::Commit(Commit { room, consumer, offset: Offset(1), reset, user })
+        };
+        vec![
+            (Command::Hello(Hello::default()), None),
+            (Command::Rooms(Rooms::default()), None),
+            (Command::Leave(room.clone()), None),
+            (Command::Watch(watch.clone()), Some(Action::Subscribe)),
+            (Command::Unwatch(watch), None),
+            (Command::Join(Join { room: room.clone(), ..Join::default() }), Some(Action::Subscribe)),
+            (commit(false, None), Some(Action::Subscribe)),
+            (commit(false, Some("ann")), Some(Action::Subscribe)),
+            (commit(false, Some("bob")), Some(Action::Manage)),
+            (commit(true, None), Some(Action::Manage)),
+            (Command::Credit(Credit { room: room.clone(), more: 1 }), Some(Action::Subscribe)),
+            (Command::Heartbeat(Heartbeat { rooms: vec![(name.clone(), seen)] }), Some(Action::Subscribe)),
+            (
+                Command::Publish(Publish {
+                    room: room.clone(),
+                    messages: Vec::new(),
+                    expect: None,
+                    hold_ms: None,
+                    timeout_ms: None,
+                }),
+                Some(Action::Publish),
+            ),
+            (Command::Signal(Signal { room: room.clone(), data }), Some(Action::Publish)),
+            (Command::Confirm(hold.clone()), Some(Action::Publish)),
+            (Command::Rollback(hold), Some(Action::Publish)),
+            (
+                Command::History(History {
+                    room: room.clone(),
+                    from: From::Beginning,
+                    limit: None,
+                    isolation: Isolation::Committed,
+                }),
+                Some(Action::History),
+            ),
+            (Command::Presence(Presence { room: room.clone(), after: None }), Some(Action::Presence)),
+            (Command::Create(Create { room: name, ..Create::default() }), Some(Action::Create)),
+            (Command::Delete(room), Some(Action::Delete)),
+        ]
+    }
+
+    #[test]
+    fn command_needs_its_action_in_the_room_it_names_or_the_socket_is_bound_to() {
+        let bound: RoomName = "chat".parse().unwrap();
+        for granted in Action::ALL {
+            let scope = Scope { rooms: "chat".parse().unwrap(), actions: [granted].into_iter().collect() };
+            let ann = Identity::new("ann".parse().unwrap(), vec![scope], None);
+            for (room, bound) in [(Some("chat"), None), (None, Some(&bound))] {
+                for (command, needed) in commands(room) {
+                    let checked = check(&ann, &command, bound);
+                    let expected = needed.is_none_or(|needed| needed == granted);
+                    assert_eq!(checked.is_ok(), expected, "{} with {granted}", command.name());
+                    assert!(checked.is_ok() || checked.unwrap_err().code == ErrorCode::Forbidden);
+                }
+            }
+            for (command, needed) in commands(Some("~bob:notes")) {
+                assert_eq!(
+                    check(&ann, &command, Some(&bound)).is_ok(),
+                    needed.is_none(),
+                    "{}",
+                    command.name()
+                );
+            }
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! Commands that a node sends by itself, in their HTTP form.
+
+use bytes::Bytes;
+use http::{HeaderMap, HeaderValue, Method, StatusCode};
+use roomkeeper_auth::{Behalf, Identity};
+use roomkeeper_cluster::Owner;
+use roomkeeper_protocol::{
+    Command, CommandKind, Error, ErrorCode, Publish, Reply, Rooms, decode_error_json, decode_reply_json,
+    encode_command_json,
+};
+use roomkeeper_types::{RefusalCause, RoomName, ShardId};
+use tokio::time::Instant;
+
+use crate::http::{CAUSE_HEADER, Forwarded, Peers, Relayed, USER_HEADER, read, unanswered};
+
+/// The value of [`CAUSE_HEADER`] for [`RefusalCause::AppFailed`], the only cause that another node acts on.
+pub const APP_FAILED: &str = "app-failed";
+/// Longest reply: a list of rooms, in base64 and with escapes.
+const REPLY_BYTES: usize = 16 << 20;
+
+/// A command's error, with the cause if an app's room refused the command.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{error}")]
+pub struct Failure {
+    /// For the client.
+    pub error: Error,
+    /// For this node.
+    pub cause: Option<RefusalCause>,
+}
+
+impl Failure {
+    /// Whether a publish ended in a fault of the app or at one of its limits, and not because the app refused it.
+    #[must_use]
+    pub fn has_app_failed(&self) -> bool {
+        self.cause == Some(RefusalCause::AppFailed) || self.error.code == ErrorCode::TooLarge
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        Self { error, cause: None }
+    }
+}
+
+impl Peers {
+    /// Has the room's owner publish as `identity`.
+    ///
+    /// # Errors
+    /// As [`Peers::send`].
+    pub async fn publish(
+        &self,
+        to: &Owner,
+        (room, identity): (&RoomName, &Identity),
+        publish: Publish,
+        deadline: Instant,
+    ) -> Relayed<Result<Reply, Failure>> {
+        let request = Forwarded {
+            method: Method::POST,
+            path: format!("/v1/rooms/{}/messages", room.in_path()),
+            headers: HeaderMap::new(),
+            body: encode_command_json(&Command::Publish(publish)),
+            behalf: Behalf::Of(identity.clone()),
+        };
+        self.reply(to, CommandKind::Publish, &request, deadline).await
+    }
+
+    /// Has the owner of `shards` list their rooms for `reader`.
+    ///
+    /// # Errors
+    /// As [`Peers::send`].
+    pub async fn list(
+        &self,
+        to: &Owner,
+        (shards, reader): (&[ShardId], &Identity),
+        query: &Rooms,
+        deadline: Instant,
+    ) -> Relayed<Result<Reply, Failure>> {
+        let mut headers = HeaderMap::new();
+        // Used if the other node cannot verify the relay header.
+        if let Ok(user) = HeaderValue::from_str(reader.user().as_str()) {
+            headers.insert(USER_HEADER, user);
+        }
+        let (path, behalf) = (list_path(shards, query), Behalf::Of(reader.clone().without_end()));
+        let request = Forwarded { method: Method::GET, path, headers, body: Bytes::new(), behalf };
+        self.reply(to, CommandKind::Rooms, &request, deadline).await
+    }
+
+    async fn reply(
+        &self,
+        to: &Owner,
+        kind: CommandKind,
+        request: &Forwarded,
+        deadline: Instant,
+    ) -> Relayed<Result<Reply, Failure>> {
+        let (head, body) = self.send(to, request, deadline).await?.into_parts();
+        let body = read(body, REPLY_BYTES).await?;
+        if head.status == StatusCode::OK {
+            return decode_reply_json(kind, &body).map(Ok).map_err(unanswered);
+        }
+        let error = decode_error_json(&body).map_err(unanswered)?;
+        let has_app_failed = match head.headers.get(CAUSE_HEADER) {
+            Some(cause) => cause == APP_FAILED,
+            // Nodes of format 2 send only the reason.
+            None => {
+                (self.connector.directory)(to.node).is_some_and(|peer| peer.may_be_format_2)
+                    && error.items.iter().any(|item| item.reason == RefusalCause::APP_FAILED_REASON)
+            }
+        };
+        Ok(Err(Failure { error, cause: has_app_failed.then_some(RefusalCause::AppFailed) }))
+    }
+}
+
+fn list_path(shards: &[ShardId], query: &Rooms) -> String {
+    let shards: Vec<_> = shards.iter().map(|shard| shard.0.to_string()).collect();
+    let number = |number: Option<u32>| number.map(|number| number.to_string());
+    let parameters = [
+        ("shards", Some(shards.join(","))),
+        ("prefix", query.prefix.clone()),
+        ("after", query.after.clone()),
+        ("limit", number(query.limit)),
+        ("page", number(query.page)),
+    ];
+    let given = parameters.into_iter().filter_map(|(name, value)| Some((name, value?)));
+    format!("/v1/rooms?{}", form_urlencoded::Serializer::new(String::new()).extend_pairs(given).finish())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn path_of_a_list_names_shards_and_encodes_texts() {
+        let query = Rooms { prefix: Some("a+b:&".into()), after: None, limit: Some(7), page: Some(0) };
+        let path = list_path(&[ShardId(1), ShardId(12)], &query);
+        assert_eq!(path, "/v1/rooms?shards=1%2C12&prefix=a%2Bb%3A%26&limit=7&page=0");
+    }
+}

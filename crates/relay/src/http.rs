@@ -1,0 +1,189 @@
+//! Single requests to another node, over pooled HTTP connections.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Uri};
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::body::Incoming;
+use hyper_util::client::legacy::Client;
+use hyper_util::rt::{TokioExecutor, TokioTimer};
+use roomkeeper_auth::Behalf;
+use roomkeeper_cluster::Owner;
+use roomkeeper_identity::{Access, Hop};
+use roomkeeper_net::{Connections, Party};
+use roomkeeper_protocol::Error;
+use roomkeeper_tls::explain;
+use roomkeeper_types::{Epoch, NodeId, ShardId};
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, timeout_at};
+use tokio_util::task::TaskTracker;
+
+use super::connect::{Connector, Directory, pooled};
+
+/// Marks a request as relayed, and says on whose behalf.
+pub const RELAY_HEADER: &str = "roomkeeper-relay";
+/// Names the user of an HTTP request where no tokens are required.
+pub const USER_HEADER: &str = "roomkeeper-user";
+/// The milliseconds that the relaying node still waits for the response.
+pub const TIMEOUT_HEADER: &str = "roomkeeper-relay-timeout";
+/// In a response to a relayed request: the cause of a refusal.
+pub const CAUSE_HEADER: &str = "roomkeeper-relay-cause";
+
+/// Idle connections kept to each node, or fewer if there are few slots for relays.
+const IDLE_MAX: usize = 32;
+const IDLE_SHARE: usize = 64;
+/// Longest body of a `421`.
+const MISDIRECTED_BYTES: usize = 16 << 10;
+/// Headers of a client that are passed on to the room's owner.
+const REQUEST_HEADERS: [HeaderName; 4] =
+    [ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderName::from_static(USER_HEADER)];
+
+/// The client for all other nodes.
+pub struct Peers {
+    client: Client<Connector, Full<Bytes>>,
+    node: NodeId,
+    access: Arc<Access>,
+    pub(super) connector: Connector,
+    /// Runs the tasks of sockets to other nodes.
+    pub(super) tasks: TaskTracker,
+}
+
+/// A request to relay. Its body is in memory, so that it can be sent again to another owner.
+#[derive(Debug, Clone)]
+pub struct Forwarded {
+    /// The HTTP method.
+    pub method: Method,
+    /// Path and query.
+    pub path: String,
+    /// The client's headers, of which only a few are passed on.
+    pub headers: HeaderMap,
+    /// The whole body.
+    pub body: Bytes,
+    /// For whom it is relayed.
+    pub behalf: Behalf,
+}
+
+/// Why another node did not serve a request.
+#[derive(Debug, thiserror::Error)]
+pub enum RelayError {
+    /// The node did not get the request.
+    #[error("cannot connect: {0}")]
+    Unsent(String),
+    /// The node may have carried out the request.
+    #[error("no answer: {0}")]
+    Unanswered(String),
+    /// The node does not own the room.
+    #[error("it does not own the room")]
+    Misdirected(OwnerElsewhere),
+}
+
+/// The result of relaying.
+pub type Relayed<T> = Result<T, RelayError>;
+
+/// The body of a `421`, which answers a relayed request for a room that the node does not own.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Misdirected {
+    /// The refusal.
+    pub error: Error,
+    /// The owner, as far as the node knows.
+    pub owner: OwnerElsewhere,
+}
+
+/// The node that owns a room instead.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OwnerElsewhere {
+    /// The shard that holds the room.
+    #[serde(default)]
+    pub shard: Option<ShardId>,
+    /// `None` during an election.
+    pub node: Option<NodeId>,
+    /// Its client URL.
+    pub url: Option<String>,
+    /// Its epoch, or the last known.
+    pub epoch: Epoch,
+}
+
+impl Peers {
+    /// The client of `node`. `tasks` runs the sockets.
+    #[must_use]
+    pub fn new(
+        node: NodeId,
+        directory: Directory,
+        access: Arc<Access>,
+        connections: Connections,
+        tasks: TaskTracker,
+    ) -> Self {
+        let idle_max = connections.limits().parties[Party::Relay as usize] / IDLE_SHARE;
+        let connector = Connector { directory, connections };
+        let client = Client::builder(TokioExecutor::new())
+            .pool_timer(TokioTimer::new())
+            .pool_idle_timeout(Duration::from_secs(30))
+            .pool_max_idle_per_host(idle_max.clamp(1, IDLE_MAX))
+            .build(connector.clone());
+        Self { client, node, access, connector, tasks }
+    }
+
+    /// Signs a request, which is otherwise complete, as relayed by this node.
+    pub(super) fn mark<B>(&self, to: NodeId, request: &mut Request<B>, behalf: &Behalf) {
+        let path = request.uri().path_and_query().map_or("/", |path| path.as_str());
+        let mark =
+            self.access.vouch(Hop { from: self.node, to }, &format!("{} {path}", request.method()), behalf);
+        // Base64url and dots are always a valid header. Without a signature the request counts as a client's.
+        let mark = mark.and_then(|mark| HeaderValue::from_str(&mark).ok());
+        request.headers_mut().insert(RELAY_HEADER, mark.unwrap_or_else(|| self.node.0.into()));
+    }
+
+    /// Sends a request to another node. The response's body is streamed.
+    ///
+    /// # Errors
+    /// The node did not respond by `deadline`, or does not own the room.
+    pub async fn send(
+        &self,
+        to: &Owner,
+        forwarded: &Forwarded,
+        deadline: Instant,
+    ) -> Relayed<Response<Incoming>> {
+        let uri = pooled(to, &forwarded.path).parse::<Uri>();
+        let mut request = Request::new(Full::new(forwarded.body.clone()));
+        *request.method_mut() = forwarded.method.clone();
+        *request.uri_mut() = uri.map_err(|error| RelayError::Unsent(error.to_string()))?;
+        let passed = REQUEST_HEADERS
+            .into_iter()
+            .filter_map(|name| Some((name.clone(), forwarded.headers.get(name)?.clone())));
+        request.headers_mut().extend(passed);
+        let left_ms = deadline.saturating_duration_since(Instant::now()).as_millis() + 1;
+        request.headers_mut().insert(TIMEOUT_HEADER, u64::try_from(left_ms).unwrap_or(u64::MAX).into());
+        self.mark(to.node, &mut request, &forwarded.behalf);
+        match timeout_at(deadline, self.client.request(request)).await {
+            Err(_) => Err(unanswered("it took too long")),
+            Ok(Err(error)) if error.is_connect() => Err(RelayError::Unsent(reason(&error))),
+            Ok(Err(error)) => Err(unanswered(error)),
+            Ok(Ok(response)) if response.status() == StatusCode::MISDIRECTED_REQUEST => {
+                let body = read(response.into_body(), MISDIRECTED_BYTES).await?;
+                let Misdirected { owner, .. } = serde_json::from_slice(&body).map_err(unanswered)?;
+                Err(RelayError::Misdirected(owner))
+            }
+            Ok(Ok(response)) => Ok(response),
+        }
+    }
+}
+
+pub(super) fn unanswered(why: impl ToString) -> RelayError {
+    RelayError::Unanswered(why.to_string())
+}
+
+/// Why there is no connection to another node: the fault of its certificate, or the innermost error.
+pub(super) fn reason(error: &(dyn std::error::Error + 'static)) -> String {
+    explain(error, "those that this node trusts (cluster.ca, tls.ca)").unwrap_or_else(|| {
+        let behind = std::iter::successors(Some(error), |error| error.source()).last();
+        behind.unwrap_or(error).to_string()
+    })
+}
+
+/// Reads a whole body of at most `limit` bytes.
+pub(super) async fn read(body: Incoming, limit: usize) -> Relayed<Bytes> {
+    Ok(Limited::new(body, limit).collect().await.map_err(unanswered)?.to_bytes())
+}

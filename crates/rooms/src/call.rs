@@ -1,0 +1,243 @@
+//! The forwarding path: brings one operation to its room's owner, and follows the room when it moves.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use roomkeeper_auth::{Action, Identity};
+use roomkeeper_identity::forbidden;
+use roomkeeper_protocol::{Command, Error, ErrorCode, Publish};
+use roomkeeper_relay::{Failure, OwnerElsewhere, RelayError, Relayed};
+use roomkeeper_types::RoomName;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use crate::config::GatewayConfig;
+use crate::errors;
+use crate::host::{Owner, Route, Tenure};
+use crate::local::LocalRoom;
+use crate::rooms::Rooms;
+use crate::router::route_after;
+
+/// How long an owner that has a successor may still take to answer. It may be stopped, or dead.
+const FORMER_OWNER_GRACE: Duration = Duration::from_millis(400);
+/// An owner that has not answered after this time is probed for signs of life.
+const PROBE_AFTER: Duration = Duration::from_secs(1);
+
+/// When an operation is given up. It is set once, when the operation arrives; retries and relays get the time that is left.
+#[derive(Debug, Clone, Copy)]
+pub struct Deadline {
+    /// The end of the wait for a room's owner. Never after `reply`.
+    pub owner: Instant,
+    /// When the client is told `timeout`.
+    pub reply: Instant,
+}
+
+impl Deadline {
+    /// For a publish that arrived with this `timeout_ms`.
+    #[must_use]
+    pub fn of_publish(config: &GatewayConfig, arrived: Instant, timeout_ms: Option<u64>) -> Self {
+        let reply = arrived + timeout_ms.map_or(config.command_timeout, Duration::from_millis);
+        Self { owner: reply.min(arrived + config.hold), reply }
+    }
+
+    /// For any other command.
+    #[must_use]
+    pub fn of_command(config: &GatewayConfig, arrived: Instant) -> Self {
+        let owner = arrived + config.hold;
+        Self { owner, reply: owner + config.command_timeout }
+    }
+
+    /// The same, but not after `end`.
+    #[must_use]
+    pub fn capped(self, end: Instant) -> Self {
+        Self { owner: self.owner.min(end), reply: self.reply.min(end) }
+    }
+
+    /// Whether there is time to look for another owner.
+    pub(crate) fn allows_retry(self) -> bool {
+        Instant::now() < self.owner
+    }
+
+    /// The error when no owner has served the operation in time.
+    fn missed(self) -> Error {
+        if Instant::now() >= self.reply { errors::timed_out() } else { errors::no_owner() }
+    }
+}
+
+/// Whether the outcome is the same if the command is carried out twice.
+#[must_use]
+pub fn is_repeatable(command: &Command) -> bool {
+    match command {
+        // A reset might undo a commit that came in between.
+        Command::Commit(commit) => !commit.reset,
+        Command::Publish(_) | Command::Confirm(_) | Command::Rollback(_) => true,
+        Command::History(_) | Command::Watch(_) => true,
+        _ => false,
+    }
+}
+
+/// How an operation is brought to a room's owner.
+#[derive(Debug, Clone, Copy)]
+pub struct Call<'a> {
+    /// The room.
+    pub room: &'a RoomName,
+    /// When to give up.
+    pub deadline: Deadline,
+    /// Whether another node relays the operation. Nothing is relayed twice.
+    pub is_relayed: bool,
+    /// Whether the next owner may run the operation although a former one may have run it.
+    pub is_repeatable: bool,
+    /// Whether the operation only reads. Its result counts only if this node still owns the room afterwards.
+    pub is_read: bool,
+    /// An ownership that has failed already, so that a newer one is preferred.
+    pub stale: Option<Tenure>,
+}
+
+impl<'a> Call<'a> {
+    /// A call that begins on this node, and is not repeated after an unknown outcome.
+    #[must_use]
+    pub fn new(room: &'a RoomName, deadline: Deadline) -> Self {
+        Self { room, deadline, is_relayed: false, is_repeatable: false, is_read: false, stale: None }
+    }
+}
+
+/// What an operation knows of earlier attempts.
+#[derive(Debug, Clone, Copy)]
+pub struct Attempt {
+    /// A former owner may have run the operation, so a definite refusal such as `rate_limited` would be wrong.
+    pub may_be_done: bool,
+}
+
+/// Why a call has no result.
+pub enum CallError {
+    /// The operation failed, or no owner served it in time.
+    Failed(Failure),
+    /// The call is relayed, and this node does not own the room. With what it knows of the owner.
+    Misdirected(Route),
+}
+
+impl From<Error> for CallError {
+    fn from(error: Error) -> Self {
+        Self::Failed(error.into())
+    }
+}
+
+impl From<CallError> for Failure {
+    fn from(error: CallError) -> Self {
+        match error {
+            CallError::Failed(failure) => failure,
+            CallError::Misdirected(_) => errors::no_owner().into(),
+        }
+    }
+}
+
+impl Rooms {
+    /// Runs an operation at the room's owner: `local` if that is this node, and `remote` if it is another. If the room moves
+    /// meanwhile, the next owner gets the operation, provided that it is repeatable or was not run.
+    ///
+    /// # Errors
+    /// The error of `local`; `unavailable` or `timeout` if the outcome is unknown.
+    pub async fn call<T, E, L, R>(
+        self: &Arc<Self>,
+        call: Call<'_>,
+        local: impl Fn(LocalRoom, Attempt) -> L,
+        remote: impl Fn(Owner, Attempt) -> R,
+    ) -> Result<T, CallError>
+    where
+        E: Into<Failure>,
+        L: Future<Output = Result<T, E>>,
+        R: Future<Output = Relayed<T>>,
+    {
+        let Call { room: name, deadline, is_relayed, is_repeatable, is_read, mut stale } = call;
+        let attempts = async {
+            let mut attempt = Attempt { may_be_done: false };
+            loop {
+                let route = self.router.route(name, is_relayed, stale, deadline.owner).await;
+                stale = Some(route.tenure());
+                match route {
+                    Route::Owned(owned) => {
+                        let room = LocalRoom::new(self.clone(), owned, name.clone());
+                        let failure = match local(room.clone(), attempt).await.map_err(E::into) {
+                            // This node may have been paused since it read.
+                            Ok(_) if is_read && !room.owned.is_current() => errors::no_owner().into(),
+                            Ok(output) => return Ok(output),
+                            Err(failure) => failure,
+                        };
+                        if !deadline.allows_retry() || !room.has_moved(&failure.error, is_repeatable).await {
+                            return Err(CallError::Failed(failure));
+                        }
+                        attempt.may_be_done |= !room.is_elsewhere();
+                        continue;
+                    }
+                    elsewhere if is_relayed => return Err(CallError::Misdirected(elsewhere)),
+                    Route::Electing(_) => return Err(deadline.missed().into()),
+                    Route::Elsewhere(owner) => match self.relay(&owner, remote(owner.clone(), attempt)).await
+                    {
+                        Ok(output) => return Ok(output),
+                        Err(RelayError::Misdirected(OwnerElsewhere { shard, node, epoch, .. })) => {
+                            self.router.learn_owner(name, shard, (node, epoch));
+                            // It may have lost the room, and the outcome, a moment ago.
+                            attempt.may_be_done = true;
+                        }
+                        Err(RelayError::Unsent(_)) => {}
+                        Err(RelayError::Unanswered(_)) if is_repeatable => attempt.may_be_done = true,
+                        Err(RelayError::Unanswered(_)) => return Err(deadline.missed().into()),
+                    },
+                }
+                if !deadline.allows_retry() {
+                    return Err(deadline.missed().into());
+                }
+            }
+        };
+        timeout_at(deadline.reply, attempts).await.unwrap_or_else(|_| Err(errors::timed_out().into()))
+    }
+
+    /// Waits for another node, unless it is silent or the room has had a newer owner for a while.
+    async fn relay<T>(&self, owner: &Owner, relaying: impl Future<Output = Relayed<T>>) -> Relayed<T> {
+        let replaced = async {
+            route_after(self.host.as_ref(), owner.shard, owner.epoch).await;
+            sleep(FORMER_OWNER_GRACE).await;
+        };
+        let silent = async {
+            sleep(PROBE_AFTER).await;
+            self.links.lost(owner).await;
+        };
+        let relayed = tokio::select! {
+            biased;
+            relayed = relaying => relayed,
+            () = replaced => Err(RelayError::Unanswered("the room has another owner".to_owned())),
+            () = silent => Err(RelayError::Unanswered("it gives no sign of life".to_owned())),
+        };
+        if let Err(error @ (RelayError::Unsent(_) | RelayError::Unanswered(_))) = &relayed {
+            tracing::info!(node = owner.node.0, %error, "cannot relay");
+        }
+        relayed
+    }
+
+    /// Publishes as `identity`, for which this node vouches.
+    ///
+    /// # Errors
+    /// As the command `publish`.
+    pub async fn publish(
+        self: &Arc<Self>,
+        call: Call<'_>,
+        identity: &Identity,
+        publish: &Publish,
+    ) -> Result<(), Failure> {
+        let (room, deadline) = (call.room, call.deadline.reply);
+        if !identity.allows(Action::Publish, room) {
+            return Err(forbidden(room).into());
+        }
+        let local = |room: LocalRoom, _| async move {
+            room.publish(identity, publish.clone(), deadline).await.map(|_| Ok(()))
+        };
+        let remote = |owner, Attempt { may_be_done }| async move {
+            Ok(match self.peers.publish(&owner, (room, identity), publish.clone(), deadline).await? {
+                Err(failure) if may_be_done && failure.error.code == ErrorCode::RateLimited => {
+                    Err(errors::no_owner().into())
+                }
+                published => published.map(drop),
+            })
+        };
+        self.call(call, local, remote).await?
+    }
+}

@@ -1,0 +1,205 @@
+//! The protocol's errors for refused commands.
+
+use roomkeeper_protocol::{Error, ErrorCode, RefusedItem};
+use roomkeeper_room::{Refusal, RowsError};
+use roomkeeper_types::{AppName, LifeId, NodeId, Offset, RoomName};
+
+use crate::fanout::Full;
+use crate::host::SubmitError;
+
+/// The error for a command that the room's state machine refused.
+pub(crate) fn refused(refusal: &Refusal) -> Error {
+    let items = match (refusal, refusal.items()) {
+        (Refusal::Invalid { index, id, reason, .. }, _) => {
+            vec![RefusedItem { id: *id, index: *index, reason: reason.clone() }]
+        }
+        (_, Some((ids, reason))) => {
+            let item = |&(index, id)| RefusedItem { id, index, reason: reason.to_owned() };
+            ids.0.iter().map(item).collect()
+        }
+        (_, None) => Vec::new(),
+    };
+    Error { items, ..refused_as_a_whole(refusal) }
+}
+
+fn refused_as_a_whole(refusal: &Refusal) -> Error {
+    let text = refusal.to_string();
+    match refusal {
+        Refusal::NotFound | Refusal::UnknownId(_) => Error::new(ErrorCode::NotFound, text),
+        Refusal::AlreadyExists => Error::new(ErrorCode::AlreadyExists, text),
+        Refusal::Recreated { .. } => Error::new(ErrorCode::Recreated, text),
+        Refusal::Expected { next, .. } => {
+            Error { next: Some(next.get()), ..Error::new(ErrorCode::Conflict, text) }
+        }
+        Refusal::IdReused(_) | Refusal::PartlyKnown(_) | Refusal::NotOneHold(_) | Refusal::Held(_) => {
+            Error::new(ErrorCode::Conflict, text)
+        }
+        Refusal::NotSender => Error::new(ErrorCode::Forbidden, text),
+        Refusal::Quota(_) => Error::new(ErrorCode::RateLimited, text),
+        Refusal::Invalid { .. } => Error::new(ErrorCode::Invalid, text),
+        Refusal::AppRests(ms) => {
+            Error { retry_after_ms: Some(*ms), ..Error::new(ErrorCode::RateLimited, text) }
+        }
+        Refusal::AppLimit(_) => Error::new(ErrorCode::TooLarge, text),
+        // The owner knows less of the app than the room does, for a moment.
+        Refusal::Stale { .. } | Refusal::NeedsApp(_) => Error::new(ErrorCode::Unavailable, text),
+        Refusal::TooLate => Error::new(ErrorCode::TooLate, text),
+        Refusal::Gone(_) => Error::new(ErrorCode::Gone, text),
+        Refusal::BeyondHead { next } => Error { next: Some(next.get()), ..Error::bad_request(text) },
+        Refusal::Malformed(_) => Error::bad_request(text),
+        // The gateway asked a shard that the room does not belong to.
+        Refusal::WrongShard(_) => Error::new(ErrorCode::Internal, text),
+    }
+}
+
+/// The error for a command without an outcome. Always unknown to the client, which sends it again with the same ids.
+pub fn unsubmitted(error: &SubmitError) -> Error {
+    Error::new(ErrorCode::Unavailable, error.to_string())
+}
+
+/// The rows could not be read. The reason is for the operator's log, not for clients.
+pub fn unreadable(error: &RowsError) -> Error {
+    tracing::error!(%error, "rows are unreadable");
+    Error::new(ErrorCode::Internal, "the server could not read its rows")
+}
+
+/// The room does not exist.
+pub fn not_found(room: &RoomName) -> Error {
+    Error::new(ErrorCode::NotFound, format!("room {room} does not exist"))
+}
+
+/// The app is not deployed.
+pub fn no_app(app: &AppName) -> Error {
+    Error::new(ErrorCode::NotFound, format!("app {app} is not deployed here: check its name"))
+}
+
+/// The room was deleted since the client joined it; another one may have its name by now.
+pub(crate) fn deleted(room: &RoomName) -> Error {
+    let text = format!("room {room} was deleted after this socket joined it: leave it, or join it again");
+    Error::new(ErrorCode::NotFound, text)
+}
+
+pub(crate) fn recreated(now: LifeId) -> Error {
+    refused(&Refusal::Recreated { now })
+}
+
+/// `from` is below the first offset kept.
+pub(crate) fn trimmed(from: Offset, first: Offset) -> Error {
+    let text = format!("offset {} is trimmed, the first that is kept is {}", from.get(), first.get());
+    Error { first: Some(first.get()), ..Error::new(ErrorCode::Trimmed, text) }
+}
+
+/// `from` is above the next offset.
+pub(crate) fn beyond(from: Offset, next: Offset) -> Error {
+    let text = format!("from: offset {} is beyond the next one, {}", from.get(), next.get());
+    Error { next: Some(next.get()), ..Error::bad_request(text) }
+}
+
+/// The room takes no further member for now.
+pub(crate) fn room_full(full: &Full) -> Error {
+    Error::new(ErrorCode::RateLimited, format!("{full}; try again when a member has left"))
+}
+
+/// The deadline has passed, and the outcome is unknown.
+pub fn timed_out() -> Error {
+    Error::new(ErrorCode::Timeout, "no outcome in time; send it again with the same ids")
+}
+
+/// A command of the protocol that this server does not support.
+pub fn not_yet(what: &str) -> Error {
+    Error::bad_request(format!("{what}: not available yet on this server"))
+}
+
+/// The shard has no owner, and did not get one in time.
+pub fn no_owner() -> Error {
+    Error::new(ErrorCode::Unavailable, "the room has no owner at the moment; try again")
+}
+
+/// Another node took this one for the owner.
+pub fn not_owner(node: NodeId) -> Error {
+    Error::new(ErrorCode::Unavailable, format!("node {} does not own the room", node.0))
+}
+
+/// An earlier publish to the room has an unknown outcome.
+pub(crate) fn fenced() -> Error {
+    fenced_by("an earlier publish to this room has no known outcome".to_owned())
+}
+
+/// A socket takes no more publishes to the room, for this reason.
+pub(crate) fn fenced_by(mut cause: String) -> Error {
+    const ADVICE: &str = ": join the room again, then publish again with the same ids, in order";
+    // The owner behind a relay has added it already.
+    if !cause.ends_with(ADVICE) {
+        cause.push_str(ADVICE);
+    }
+    Error::new(ErrorCode::Unavailable, cause)
+}
+
+#[cfg(test)]
+mod tests {
+    use roomkeeper_room::{QuotaError, RefusedIds};
+    use roomkeeper_types::{AppLimitError, AppVersion, MessageId, RefusalCause, ShardId};
+
+    use super::*;
+
+    #[test]
+    fn refusal_of_any_kind_has_its_code() {
+        let life = LifeId { shard: ShardId(1), index: 2, ordinal: 3 };
+        let id = MessageId([7; 16]);
+        let ids = RefusedIds(vec![(2, id), (5, MessageId([8; 16]))]);
+        let expected = Refusal::Expected { expected: Offset(3), next: Offset(9) };
+        let table = [
+            (Refusal::NotFound, ErrorCode::NotFound),
+            (Refusal::AlreadyExists, ErrorCode::AlreadyExists),
+            (Refusal::Recreated { now: life }, ErrorCode::Recreated),
+            (expected.clone(), ErrorCode::Conflict),
+            (Refusal::IdReused(ids.clone()), ErrorCode::Conflict),
+            (Refusal::PartlyKnown(ids.clone()), ErrorCode::Conflict),
+            (Refusal::UnknownId(id), ErrorCode::NotFound),
+            (Refusal::NotOneHold(id), ErrorCode::Conflict),
+            (Refusal::NotSender, ErrorCode::Forbidden),
+            (Refusal::Quota(QuotaError::Rooms("ann".parse().unwrap(), 7)), ErrorCode::RateLimited),
+            (
+                Refusal::Invalid { index: 0, id, reason: "why".into(), cause: RefusalCause::Refused },
+                ErrorCode::Invalid,
+            ),
+            (Refusal::AppRests(7), ErrorCode::RateLimited),
+            (Refusal::AppLimit(AppLimitError::Key(0)), ErrorCode::TooLarge),
+            (Refusal::Stale { now: None, version: AppVersion(1) }, ErrorCode::Unavailable),
+            (Refusal::NeedsApp("clock".parse().unwrap()), ErrorCode::Unavailable),
+            (Refusal::TooLate, ErrorCode::TooLate),
+            (Refusal::Gone(ids.clone()), ErrorCode::Gone),
+            (Refusal::Held(ids.clone()), ErrorCode::Conflict),
+            (Refusal::BeyondHead { next: Offset(9) }, ErrorCode::BadRequest),
+            (Refusal::Malformed("why"), ErrorCode::BadRequest),
+            (Refusal::WrongShard(ShardId(4)), ErrorCode::Internal),
+        ];
+        for (refusal, code) in table {
+            let error = refused(&refusal);
+            assert_eq!(error.code, code, "{refusal:?}");
+            assert_eq!(error.retry, code.is_retryable(), "{refusal:?}");
+        }
+        assert_eq!((refused(&expected).next, refused(&expected).items), (Some(9), vec![]));
+        let reused = refused(&Refusal::IdReused(ids));
+        let places: Vec<_> = reused.items.iter().map(|item| (item.index, item.id)).collect();
+        assert_eq!(places, [(2, id), (5, MessageId([8; 16]))]);
+        assert!(reused.items[0].reason.contains("another message"), "{reused:?}");
+        assert!(reused.message.contains("and 1 more"), "{reused}");
+    }
+
+    #[test]
+    fn submit_error_of_any_kind_is_unknown() {
+        for error in [SubmitError::NotProposed, SubmitError::DiskFull, SubmitError::Unknown("fatal".into())] {
+            let error = unsubmitted(&error);
+            assert_eq!(error.code, ErrorCode::Unavailable);
+            assert!(error.code.is_unknown() && error.retry);
+        }
+    }
+
+    #[test]
+    fn offset_outside_the_log_names_the_bound() {
+        assert_eq!(trimmed(Offset(1), Offset(5)).first, Some(5));
+        assert_eq!(beyond(Offset(12), Offset(5)).next, Some(5));
+        assert_eq!(beyond(Offset(12), Offset(5)).code, ErrorCode::BadRequest);
+    }
+}

@@ -1,0 +1,200 @@
+//! Pushes that many subscribers share: batches of messages, and events (signals, holds).
+//!
+//! Subscribers pull events from a position, as they do messages. There is no log behind events: a subscriber that lags misses
+//! signals, and learns that it has missed holds.
+
+use std::any::Any;
+use std::collections::VecDeque;
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+use roomkeeper_protocol::{Data, Item, Push};
+use roomkeeper_relay::Protobuf;
+use roomkeeper_room::{Item as Stored, PayloadKind};
+use roomkeeper_types::{Offset, RoomName};
+
+/// Most events that a ring keeps.
+const EVENTS_MAX: usize = 256;
+/// Most bytes that a ring keeps, by [`SharedPush::bytes`].
+const BYTES_MAX: usize = 1 << 20;
+
+/// A push that is encoded once for all the subscribers that use the same encoding.
+pub struct SharedPush {
+    push: Push,
+    encodings: Encodings,
+}
+
+/// A list that grows without a lock. It has at most one entry of each type.
+#[derive(Default)]
+struct Encodings(OnceLock<Box<(Box<dyn Any + Send + Sync>, Encodings)>>);
+
+impl SharedPush {
+    pub(crate) fn new(push: Push) -> Arc<Self> {
+        Arc::new(Self { push, encodings: Encodings::default() })
+    }
+
+    /// A push from another node, which need not be encoded again for binary clients.
+    pub(crate) fn relayed(push: Push, encoded: Protobuf) -> Arc<Self> {
+        let encodings = Encodings(OnceLock::from(Box::new((Box::new(encoded) as _, Encodings::default()))));
+        Arc::new(Self { push, encodings })
+    }
+
+    /// The push.
+    #[must_use]
+    pub fn push(&self) -> &Push {
+        &self.push
+    }
+
+    /// The push as a `T`. Only the first caller for each type runs `encode`.
+    pub fn encoded<T: Any + Send + Sync>(&self, encode: impl Fn(&Push) -> T) -> &T {
+        let mut list = &self.encodings;
+        loop {
+            let (encoded, rest) =
+                &**list.0.get_or_init(|| Box::new((Box::new(encode(&self.push)), Encodings::default())));
+            match encoded.downcast_ref() {
+                Some(encoded) => return encoded,
+                None => list = rest,
+            }
+        }
+    }
+
+    /// Its approximate size in memory.
+    pub(crate) fn bytes(&self) -> usize {
+        ITEM_OVERHEAD
+            + match &self.push {
+                Push::Messages { items, .. } | Push::Held { items, .. } => {
+                    items.iter().map(|item| ITEM_OVERHEAD + item.data.bytes().len()).sum()
+                }
+                Push::RolledBack { ids, .. } => ids.len() * size_of::<[u8; 16]>(),
+                Push::Signal(signal) => signal.data.bytes().len(),
+                Push::View(view) => view.value.as_ref().map_or(0, Bytes::len),
+                _ => 0,
+            }
+    }
+}
+
+/// Number of an event in its ring, from 0, for as long as the room has subscribers.
+pub(crate) type EventNumber = u64;
+
+/// The newest events of one kind.
+#[derive(Default)]
+pub(super) struct Ring {
+    events: VecDeque<Arc<SharedPush>>,
+    bytes: usize,
+    /// Number of the event that comes next.
+    next: EventNumber,
+}
+
+/// What a subscriber finds at a number.
+pub(crate) enum Found {
+    /// The event.
+    Event(Arc<SharedPush>),
+    /// Nothing yet.
+    None,
+    /// The event was dropped already. The number of the oldest one left.
+    Missed(EventNumber),
+}
+
+impl Ring {
+    pub(super) fn push(&mut self, event: Arc<SharedPush>) {
+        self.bytes += event.bytes();
+        self.events.push_back(event);
+        self.next += 1;
+        while self.events.len() > EVENTS_MAX || (self.bytes > BYTES_MAX && self.events.len() > 1) {
+            if let Some(dropped) = self.events.pop_front() {
+                self.bytes -= dropped.bytes();
+            }
+        }
+    }
+
+    /// Number of the event that comes next.
+    pub(super) fn next(&self) -> EventNumber {
+        self.next
+    }
+
+    pub(super) fn at(&self, number: EventNumber) -> Found {
+        let oldest = self.next - self.events.len() as u64;
+        if number < oldest {
+            return Found::Missed(oldest);
+        }
+        match self.events.get((number - oldest) as usize) {
+            Some(event) => Found::Event(event.clone()),
+            None => Found::None,
+        }
+    }
+}
+
+/// Approximate size of an item besides its data, in memory and on the wire.
+pub(crate) const ITEM_OVERHEAD: usize = 160;
+
+/// Consecutive messages of one life of a room; at least one. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Batch {
+    push: Arc<SharedPush>,
+    first: Offset,
+    last: Offset,
+}
+
+impl Batch {
+    /// `None` if there are no items.
+    pub(crate) fn new(room: &RoomName, items: Vec<Item>) -> Option<Self> {
+        Self::of(SharedPush::new(Push::Messages { room: room.clone(), items }))
+    }
+
+    /// `None` unless it is a `messages` push with items.
+    pub(crate) fn of(push: Arc<SharedPush>) -> Option<Self> {
+        let Push::Messages { items, .. } = push.push() else { return None };
+        let (first, last) = (items.first()?.offset, items.last()?.offset);
+        Some(Self { push, first, last })
+    }
+
+    pub(crate) fn items(&self) -> &[Item] {
+        match self.push.push() {
+            Push::Messages { items, .. } => items,
+            _ => &[],
+        }
+    }
+
+    /// The offset of its first message.
+    pub(crate) fn first(&self) -> Offset {
+        self.first
+    }
+
+    /// The offset of its last message.
+    pub(crate) fn last(&self) -> Offset {
+        self.last
+    }
+
+    /// Its approximate size in memory. Each encoding takes as much again.
+    pub(crate) fn bytes(&self) -> usize {
+        self.push.bytes() - ITEM_OVERHEAD
+    }
+
+    /// The push of the messages from `from` to `to`, both inclusive. It is shared if that is the whole batch.
+    pub(crate) fn into_push(self, room: &RoomName, from: Offset, to: Offset) -> Arc<SharedPush> {
+        if (from, to) == (self.first, self.last) {
+            return self.push;
+        }
+        let items = self.items().iter().filter(|item| (from..=to).contains(&item.offset));
+        SharedPush::new(Push::Messages { room: room.clone(), items: items.cloned().collect() })
+    }
+}
+
+/// A stored message as clients see it.
+pub(crate) fn to_protocol(item: Stored) -> Item {
+    let data = item.payload.bytes;
+    Item {
+        offset: item.offset,
+        epoch: item.epoch,
+        id: item.id,
+        from: item.from,
+        time: item.time,
+        sent: item.sent,
+        data: match item.payload.kind {
+            PayloadKind::Json => Data::Json(data),
+            PayloadKind::Binary => Data::Binary(data),
+            PayloadKind::Withheld => Data::Withheld,
+        },
+        via: item.via,
+    }
+}

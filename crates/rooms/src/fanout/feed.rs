@@ -1,0 +1,307 @@
+//! The newest batches of one room, for those of its subscribers that keep up.
+
+use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use roomkeeper_cluster::Audience;
+use roomkeeper_protocol::Push;
+use roomkeeper_types::{LifeId, Offset, RoomName, ShardId, Timestamp};
+use tokio::time::Instant;
+
+use super::Waiter;
+use super::event::{Batch, EventNumber, Found, Ring, SharedPush};
+use super::members::Members;
+use super::recent::{Entry, Recent};
+
+/// Most batches a feed keeps.
+const BATCHS_MAX: usize = 256;
+/// Most bytes a feed keeps, by [`Batch::bytes`].
+const BYTES_MAX: usize = 1 << 20;
+/// Age at which batches are dropped. Slower subscribers read the log.
+const AGE_MAX: Duration = Duration::from_secs(2);
+
+/// The newest batches of one life of a room, as long as it has subscribers.
+///
+/// Batches have contiguous offsets. The oldest are dropped when there are too many: subscribers hold only a position,
+/// and read the log if the feed does not reach back to it.
+pub(crate) struct Feed {
+    pub(crate) room: RoomName,
+    pub(crate) life: LifeId,
+    /// Whether it is in the hub's list of feeds whose subscribers must be woken.
+    pub(super) dirty: AtomicBool,
+    /// Whether there are messages that nobody was woken for.
+    fresh: AtomicU64,
+    listeners: Arc<Listeners>,
+    state: Mutex<State>,
+    /// Under a separate lock, so that the apply thread does not wait while many are woken.
+    waiters: Mutex<HashMap<u64, Arc<Waiter>>>,
+    /// Subscribers to wake for events.
+    event_waiters: Mutex<HashMap<u64, Arc<Waiter>>>,
+    /// Whether there are events that nobody was woken for.
+    has_messages: AtomicBool,
+    has_events: AtomicBool,
+    /// Whether the life is over and nobody was woken for that.
+    has_end: AtomicBool,
+    pub(super) members: Mutex<Members>,
+    /// Whether it is in the hub's list of feeds whose members have changed.
+    pub(super) changed_members: AtomicBool,
+}
+
+/// Which events.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum EventKind {
+    /// Messages were held, or dropped.
+    Hold,
+    /// A signal came.
+    Signal,
+}
+
+#[derive(Default)]
+struct State {
+    batches: VecDeque<Kept>,
+    bytes: usize,
+    /// Every message below it is committed and applied here.
+    next: Offset,
+    /// The room was deleted: nothing more comes.
+    ended: bool,
+    /// By [`EventKind`].
+    events: [Ring; 2],
+    recent: Recent,
+}
+
+struct Kept {
+    batch: Batch,
+    at: Instant,
+}
+
+/// What a subscriber finds at a position.
+pub(crate) enum Step {
+    /// The batch that contains the position.
+    Batch(Batch),
+    /// Messages that the feed no longer has: read the log from the position up to this offset, inclusive.
+    Log(Offset),
+    /// Nothing yet: it will be woken.
+    Wait,
+    /// Nothing ever again.
+    Ended,
+}
+
+impl Feed {
+    pub(super) fn new(room: RoomName, life: LifeId, listeners: Arc<Listeners>) -> Self {
+        Self {
+            room,
+            life,
+            dirty: AtomicBool::new(false),
+            fresh: AtomicU64::new(0),
+            listeners,
+            state: Mutex::default(),
+            waiters: Mutex::default(),
+            event_waiters: Mutex::default(),
+            has_messages: AtomicBool::new(false),
+            has_events: AtomicBool::new(false),
+            has_end: AtomicBool::new(false),
+            members: Mutex::default(),
+            changed_members: AtomicBool::new(false),
+        }
+    }
+
+    /// What there is at `position`.
+    pub(crate) fn at(&self, position: Offset) -> Step {
+        let state = self.state.lock();
+        let behind = state.batches.partition_point(|kept| kept.batch.first() <= position);
+        let before = behind.checked_sub(1).and_then(|index| state.batches.get(index));
+        if let Some(kept) = before.filter(|kept| position <= kept.batch.last()) {
+            return Step::Batch(kept.batch.clone());
+        }
+        if state.ended {
+            // Its rows are gone, so there is no log to read.
+            return Step::Ended;
+        }
+        if position >= state.next {
+            return Step::Wait;
+        }
+        // Before the first batch, or seen in the rows before its batch has arrived.
+        let oldest = state.batches.front().map(|kept| kept.batch.first()).filter(|first| position < *first);
+        Step::Log(Offset(oldest.unwrap_or(state.next).get() - 1))
+    }
+
+    /// Notes the room's next offset, as seen in its rows.
+    pub(crate) fn reached(&self, next: Offset) {
+        let mut state = self.state.lock();
+        state.next = state.next.max(next);
+        state.recent.begin(next);
+        drop(state);
+        self.has_messages.store(true, Ordering::Release);
+    }
+
+    pub(super) fn append(&self, batch: Batch) {
+        let mut state = self.state.lock();
+        let end = state.batches.back().map(|kept| kept.batch.last().next());
+        if end.is_some_and(|end| batch.first() < end) {
+            // Reported twice.
+            return;
+        }
+        if end.is_some_and(|end| batch.first() > end) {
+            // This replica installed a snapshot: the messages in between are only in the log.
+            state.batches.clear();
+            state.bytes = 0;
+        }
+        let messages = batch.last().next().get().saturating_sub(batch.first().get());
+        self.fresh.fetch_add(messages, Ordering::Relaxed);
+        state.recent.append(batch.items());
+        state.bytes += batch.bytes();
+        state.next = state.next.max(batch.last().next());
+        state.batches.push_back(Kept { batch, at: Instant::now() });
+        self.has_messages.store(true, Ordering::Release);
+        while state.batches.len() > BATCHS_MAX || (state.bytes > BYTES_MAX && state.batches.len() > 1) {
+            state.drop_oldest();
+        }
+    }
+
+    pub(super) fn end(&self) {
+        self.state.lock().ended = true;
+        self.has_end.store(true, Ordering::Release);
+    }
+
+    /// Whether the life is over, so that nothing follows what the feed has.
+    pub(crate) fn is_over(&self) -> bool {
+        self.state.lock().ended
+    }
+
+    /// Drops old batches.
+    pub(super) fn sweep(&self, now: Instant, time: Timestamp) {
+        let mut state = self.state.lock();
+        state.recent.sweep(time);
+        while state.batches.front().is_some_and(|kept| now.duration_since(kept.at) > AGE_MAX) {
+            state.drop_oldest();
+        }
+    }
+
+    pub(super) fn recent(&self, low: Offset, end: Offset) -> (Vec<Entry>, Option<(Offset, Offset)>) {
+        let state = self.state.lock();
+        (state.recent.range(low, end), state.recent.unknown(low, end))
+    }
+
+    pub(super) fn rebuild(&self, read: &[Entry]) {
+        self.state.lock().recent.rebuild(read);
+    }
+
+    /// The event of a kind at `number`.
+    pub(crate) fn event(&self, kind: EventKind, number: EventNumber) -> Found {
+        self.state.lock().events[kind as usize].at(number)
+    }
+
+    pub(super) fn tell(&self, event: Arc<SharedPush>) {
+        let kind = match event.push() {
+            Push::Signal(_) => EventKind::Signal,
+            _ => EventKind::Hold,
+        };
+        self.state.lock().events[kind as usize].push(event);
+        self.mark_events();
+    }
+
+    /// Marks that listeners must be woken.
+    pub(super) fn mark_events(&self) {
+        self.has_events.store(true, Ordering::Release);
+    }
+
+    pub(super) fn listen(&self, id: u64, waiter: Arc<Waiter>) -> [EventNumber; 2] {
+        self.event_waiters.lock().insert(id, waiter);
+        let state = self.state.lock();
+        [state.events[0].next(), state.events[1].next()]
+    }
+
+    pub(super) fn wake_all(&self) {
+        if self.has_events.swap(false, Ordering::AcqRel) {
+            self.event_waiters.lock().values().for_each(|waiter| waiter.wake());
+        }
+        if self.has_end.swap(false, Ordering::AcqRel) {
+            self.waiters.lock().values().for_each(|waiter| waiter.wake_anyway());
+        }
+        if !self.has_messages.swap(false, Ordering::AcqRel) {
+            return;
+        }
+        let fresh = self.fresh.swap(0, Ordering::Relaxed);
+        let waiters = self.waiters.lock();
+        waiters.values().for_each(|waiter| waiter.wake());
+        self.listeners.delivered(fresh, waiters.len() as u64);
+    }
+
+    pub(super) fn register(&self, id: u64, waiter: Arc<Waiter>) {
+        self.waiters.lock().insert(id, waiter);
+        self.listeners.came();
+    }
+
+    /// Whether it has no subscribers.
+    pub(super) fn unregister(&self, id: u64) -> bool {
+        self.event_waiters.lock().remove(&id);
+        let mut waiters = self.waiters.lock();
+        if waiters.remove(&id).is_some() {
+            self.listeners.went();
+        }
+        waiters.is_empty()
+    }
+
+    /// Whether the caller must put the feed on the hub's list.
+    pub(super) fn mark_dirty(&self) -> bool {
+        !self.dirty.swap(true, Ordering::AcqRel)
+    }
+
+    #[cfg(test)]
+    pub(super) fn batches(&self) -> usize {
+        self.state.lock().batches.len()
+    }
+}
+
+impl State {
+    fn drop_oldest(&mut self) {
+        if let Some(kept) = self.batches.pop_front() {
+            self.bytes = self.bytes.saturating_sub(kept.batch.bytes());
+        }
+    }
+}
+
+/// Who listens to the rooms of one shard.
+#[derive(Default)]
+pub(crate) struct Listeners {
+    subscribers: AtomicU64,
+    deliveries: AtomicU64,
+}
+
+impl Listeners {
+    pub(crate) fn came(&self) {
+        self.subscribers.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn went(&self) {
+        self.subscribers.fetch_sub(1, Ordering::Relaxed);
+    }
+
+    /// Adds `messages` × `subscribers` deliveries.
+    pub(crate) fn delivered(&self, messages: u64, to: u64) {
+        self.deliveries.fetch_add(messages.saturating_mul(to), Ordering::Relaxed);
+    }
+}
+
+/// Listeners by shard. Shards that had some stay: a counter never falls.
+#[derive(Default)]
+pub(crate) struct Audiences {
+    shards: Mutex<BTreeMap<ShardId, Arc<Listeners>>>,
+}
+
+impl Audiences {
+    pub(crate) fn of(&self, shard: ShardId) -> Arc<Listeners> {
+        self.shards.lock().entry(shard).or_default().clone()
+    }
+
+    pub(crate) fn all(&self) -> Vec<(ShardId, Audience)> {
+        let audience = |(shard, listeners): (&ShardId, &Arc<Listeners>)| {
+            let subscribers = listeners.subscribers.load(Ordering::Relaxed);
+            (*shard, Audience { subscribers, deliveries: listeners.deliveries.load(Ordering::Relaxed) })
+        };
+        self.shards.lock().iter().map(audience).collect()
+    }
+}

@@ -1,0 +1,374 @@
+//! Fan-out: from the apply thread to every subscriber of a room.
+//!
+//! Subscribers pull. The apply thread only appends a batch to the room's feed, if the room has subscribers. A task of
+//! the hub wakes them, and each takes what is at its position: a batch of the feed, shared and encoded once, or a
+//! page of the log if it lags too far. So a slow subscriber costs only a position, and is never dropped for being
+//! slow.
+//!
+//! A node has one hub for its own rooms, filled by the apply threads, and one for each link to another owner, filled
+//! by that link.
+//!
+//! Subscribers of a deleted room get the rest of its feed, and then `deleted`. Their further commands are answered
+//! `not_found` or `recreated`.
+
+mod event;
+mod feed;
+mod members;
+mod presence;
+mod recent;
+mod rows;
+#[cfg(test)]
+mod tests;
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use roomkeeper_cluster::{Audience, Clock, Observer};
+use roomkeeper_protocol::Push;
+use roomkeeper_room::{Effect, Item};
+use roomkeeper_types::{LifeId, Offset, RoomName, ShardId, Timestamp};
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use crate::metrics::FanOut;
+use feed::{Audiences, Feed};
+
+pub use event::SharedPush;
+pub(crate) use event::{Batch, EventNumber, Found, to_protocol};
+pub(crate) use feed::{EventKind, Step};
+pub(crate) use members::{Full, MemberId, Told};
+pub(crate) use presence::{Counting, Membership};
+pub(crate) use recent::Entry;
+pub use rows::{ChangedRows, RowWatch};
+
+/// Locks over the feeds, by shard, so that apply threads of different shards do not contend.
+const STRIPES: usize = 16;
+/// Most items of a batch. What one run of the apply thread appended to a room goes out in as few batches as
+/// this and [`BATCH_BYTES`] allow.
+const BATCH_ITEMS: usize = 256;
+/// Data bytes from which a batch takes no further item.
+const BATCH_BYTES: usize = 64 << 10;
+const SWEEP_EVERY: Duration = Duration::from_secs(2);
+
+type Feeds = HashMap<LifeId, Arc<Feed>>;
+/// What one call appends to each room; `None`: it has no subscribers.
+type Appends = HashMap<LifeId, Option<(Arc<Feed>, Vec<Item>)>>;
+
+/// The feeds of all rooms that have subscribers on this node. Rooms without subscribers cost nothing.
+#[derive(Default)]
+pub struct Hub {
+    stripes: [Mutex<Feeds>; STRIPES],
+    /// Feeds whose subscribers must be woken; each at most once.
+    dirty: Mutex<Vec<Arc<Feed>>>,
+    dirtied: Notify,
+    audiences: Audiences,
+    pub(crate) counts: FanOut,
+    subscribers: AtomicU64,
+    /// Feeds whose members have changed; each at most once.
+    changed_members: Mutex<Vec<Arc<Feed>>>,
+    /// Feeds of rooms with a new owner, and when their members are complete.
+    settling: Mutex<Vec<(Instant, Weak<Feed>)>>,
+    /// Rooms with watched views.
+    watched: rows::Watched,
+}
+
+impl Hub {
+    /// A hub without feeds.
+    #[must_use]
+    pub fn new() -> Arc<Self> {
+        Arc::new(Self::default())
+    }
+
+    /// A hub that shares its counters with another one.
+    pub(crate) fn counting_with(others: &Self) -> Arc<Self> {
+        Arc::new(Self { counts: others.counts.clone(), ..Self::default() })
+    }
+
+    /// Wakes subscribers until it is dropped. One task for all feeds, as a wake from within the runtime costs a tenth
+    /// of one from the apply thread, and batches that arrive in between share it. `clock` says how old messages are.
+    pub async fn run(&self, clock: Clock) {
+        let mut sweep = tokio::time::interval(SWEEP_EVERY);
+        sweep.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut look = tokio::time::interval(presence::LOOK_EVERY);
+        look.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                () = self.dirtied.notified() => self.wake_dirty(),
+                _ = sweep.tick() => self.sweep(Instant::now(), clock.now()),
+                _ = look.tick() => self.announce_members(Instant::now()),
+            }
+        }
+    }
+
+    /// Registers a subscriber. It misses nothing if the rows are read after this call, and [`Feed::reached`] is
+    /// called with the room's next offset.
+    pub(crate) fn subscribe(
+        self: &Arc<Self>,
+        room: &RoomName,
+        life: LifeId,
+        waiter: Arc<Waiter>,
+    ) -> Subscriber {
+        let id = self.subscribers.fetch_add(1, Ordering::Relaxed);
+        let mut feeds = self.stripe(life).lock();
+        let feed = feeds.entry(life).or_insert_with(|| {
+            self.counts.feeds.inc();
+            let listeners = self.audiences.of(life.shard);
+            Arc::new(Feed::new(room.clone(), life, listeners))
+        });
+        let feed = feed.clone();
+        feed.register(id, waiter);
+        self.counts.subscriptions.inc();
+        drop(feeds);
+        Subscriber { hub: self.clone(), feed, id }
+    }
+
+    fn unsubscribe(&self, feed: &Feed, id: u64) {
+        // Under the lock of `subscribe`, so that nobody joins a feed that is being removed.
+        let mut feeds = self.stripe(feed.life).lock();
+        self.counts.subscriptions.dec();
+        if feed.unregister(id) && feeds.remove(&feed.life).is_some() {
+            self.counts.feeds.dec();
+        }
+    }
+
+    fn stripe(&self, life: LifeId) -> &Mutex<Feeds> {
+        // The remainder is below the number of stripes.
+        &self.stripes[life.shard.0 as usize % STRIPES]
+    }
+
+    fn feed(&self, life: LifeId) -> Option<Arc<Feed>> {
+        self.stripe(life).lock().get(&life).cloned()
+    }
+
+    /// Appends a batch of a life, if it has subscribers here.
+    pub(crate) fn put(&self, life: LifeId, batch: Batch) {
+        if let Some(feed) = self.feed(life) {
+            feed.append(batch);
+            self.mark_dirty(&feed);
+        }
+    }
+
+    /// Notes how far the life's log reaches, and wakes its subscribers.
+    pub(crate) fn reached(&self, life: LifeId, next: Offset) {
+        if let Some(feed) = self.feed(life) {
+            feed.reached(next);
+            self.mark_dirty(&feed);
+        }
+    }
+
+    /// Sends an event of a life to the subscribers that listen for it.
+    pub(crate) fn tell(&self, life: LifeId, push: Push) {
+        if let Some(feed) = self.feed(life) {
+            feed.tell(SharedPush::new(push));
+            self.mark_dirty(&feed);
+        }
+    }
+
+    /// Ends a life. Nothing follows what its feed has.
+    pub(crate) fn end(&self, life: LifeId) {
+        if let Some(feed) = self.feed(life) {
+            feed.end();
+            self.mark_dirty(&feed);
+        }
+    }
+
+    fn append(&self, feed: &Arc<Feed>, items: &[Item]) {
+        let mut rest = items;
+        while !rest.is_empty() {
+            let mut bytes = 0;
+            let fits = |item: &&Item| {
+                let fits = bytes < BATCH_BYTES;
+                bytes += item.payload.bytes.len();
+                fits
+            };
+            let (now, later) = rest.split_at(rest.iter().take(BATCH_ITEMS).take_while(fits).count());
+            if let Some(batch) = Batch::new(&feed.room, now.iter().cloned().map(to_protocol).collect()) {
+                feed.append(batch);
+            }
+            rest = later;
+        }
+        self.mark_dirty(feed);
+    }
+
+    fn mark_dirty(&self, feed: &Arc<Feed>) {
+        if feed.mark_dirty() {
+            self.dirty.lock().push(feed.clone());
+            self.dirtied.notify_one();
+        }
+    }
+
+    fn wake_dirty(&self) {
+        let dirty = std::mem::take(&mut *self.dirty.lock());
+        for feed in dirty {
+            // Before the wakes, so that a later batch marks it again.
+            feed.dirty.store(false, Ordering::Release);
+            feed.wake_all();
+        }
+    }
+
+    fn sweep(&self, now: Instant, time: Timestamp) {
+        for stripe in &self.stripes {
+            let feeds: Vec<_> = stripe.lock().values().cloned().collect();
+            feeds.iter().for_each(|feed| feed.sweep(now, time));
+        }
+    }
+}
+
+impl Observer for Hub {
+    fn audiences(&self) -> Vec<(ShardId, Audience)> {
+        self.audiences.all()
+    }
+
+    fn applied(&self, _shard: ShardId, effects: Vec<Effect>) {
+        let mut runs = Appends::new();
+        for effect in effects {
+            match effect {
+                Effect::Appended { life, items, .. } => {
+                    let run = runs.entry(life).or_insert_with(|| Some((self.feed(life)?, Vec::new())));
+                    if let Some((_, gathered)) = run {
+                        gathered.extend_from_slice(&items);
+                    }
+                }
+                Effect::Deleted { room, life } => {
+                    self.note_rows(&room, None);
+                    if let Some(Some((feed, items))) = runs.remove(&life) {
+                        self.append(&feed, &items);
+                    }
+                    self.end(life);
+                }
+                Effect::Held { room, life, items, expires } => {
+                    let items = items.iter().cloned().map(to_protocol).collect();
+                    self.tell(life, Push::Held { room, items, expires });
+                }
+                Effect::RolledBack { room, life, ids } => self.tell(life, Push::RolledBack { room, ids }),
+                Effect::Changed { room, keys, .. } => self.note_rows(&room, Some(&keys)),
+                // Readers notice when they read.
+                Effect::Trimmed { .. } => {}
+            }
+        }
+        for (feed, items) in runs.values().flatten() {
+            self.append(feed, items);
+        }
+    }
+}
+
+/// A subscriber of a feed. Dropping it unsubscribes.
+pub(crate) struct Subscriber {
+    hub: Arc<Hub>,
+    feed: Arc<Feed>,
+    id: u64,
+}
+
+impl Subscriber {
+    /// The room's name.
+    pub(crate) fn room(&self) -> &RoomName {
+        &self.feed.room
+    }
+
+    /// The life subscribed to.
+    pub(crate) fn life(&self) -> LifeId {
+        self.feed.life
+    }
+
+    /// What there is at `position`.
+    pub(crate) fn at(&self, position: Offset) -> Step {
+        self.feed.at(position)
+    }
+
+    /// Whether the life is over.
+    pub(crate) fn is_over(&self) -> bool {
+        self.feed.is_over()
+    }
+
+    /// The room's next offset was seen in its rows.
+    pub(crate) fn reached(&self, next: Offset) {
+        self.feed.reached(next);
+    }
+
+    /// Wakes the subscriber for events too, by a separate waiter, so that a client without credit is not woken for
+    /// messages. Returns the number of the next event of each kind.
+    pub(crate) fn listen(&self, waiter: Arc<Waiter>) -> [EventNumber; 2] {
+        self.feed.listen(self.id, waiter)
+    }
+
+    /// What there is of a kind at `number`.
+    pub(crate) fn event(&self, kind: EventKind, number: EventNumber) -> Found {
+        self.feed.event(kind, number)
+    }
+
+    /// The messages of the last minutes between `low` and `end` (exclusive) that are known here, and the offsets for
+    /// which the log must be read.
+    pub(crate) fn recent(&self, low: Offset, end: Offset) -> (Vec<Entry>, Option<(Offset, Offset)>) {
+        self.feed.recent(low, end)
+    }
+
+    /// Adds messages from the log, right before those that are known here.
+    pub(crate) fn rebuild(&self, read: &[Entry]) {
+        self.feed.rebuild(read);
+    }
+}
+
+impl Drop for Subscriber {
+    fn drop(&mut self) {
+        self.hub.unsubscribe(&self.feed, self.id);
+    }
+}
+
+/// Names a subscription within its connection.
+pub(crate) type SubscriptionId = u64;
+
+/// The subscriptions of one connection that have something to send. Each is listed at most once, and once more when
+/// its room is deleted.
+#[derive(Default)]
+pub(crate) struct Ready {
+    ids: Mutex<Vec<SubscriptionId>>,
+    notify: Notify,
+}
+
+impl Ready {
+    /// Resolves when the list is not empty, or was not empty since the last call.
+    pub(crate) async fn notified(&self) {
+        self.notify.notified().await;
+    }
+
+    /// Moves the list's ids to the end of `into`.
+    pub(crate) fn take(&self, into: &mut Vec<SubscriptionId>) {
+        into.append(&mut self.ids.lock());
+    }
+}
+
+/// Puts one subscription on the list of [`Ready`].
+pub(crate) struct Waiter {
+    id: SubscriptionId,
+    ready: Arc<Ready>,
+    listed: AtomicBool,
+}
+
+impl Waiter {
+    pub(crate) fn new(id: SubscriptionId, ready: Arc<Ready>) -> Arc<Self> {
+        Arc::new(Self { id, ready, listed: AtomicBool::new(false) })
+    }
+
+    /// Puts the subscription on the list. Costs one atomic swap if it is there already.
+    pub(crate) fn wake(&self) {
+        if !self.listed.swap(true, Ordering::AcqRel) {
+            self.ready.ids.lock().push(self.id);
+            self.ready.notify.notify_one();
+        }
+    }
+
+    /// Wakes a subscription that stays on the list so that messages do not wake it, as it has no credit.
+    pub(crate) fn wake_anyway(&self) {
+        self.taken();
+        self.wake();
+    }
+
+    /// Notes that the subscription was taken from the list. Call it before checking what there is, so that anything
+    /// newer wakes it again.
+    pub(crate) fn taken(&self) {
+        self.listed.store(false, Ordering::Release);
+    }
+}

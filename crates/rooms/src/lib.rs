@@ -1,0 +1,46 @@
+//! One way to a room, whatever the transport.
+//!
+//! [`Rooms`] has two operations:
+//!
+//! - [`Rooms::call`] runs one operation at the room's owner, on this node or another, under one [`Deadline`].
+//! - [`Rooms::subscribe`] connects a long-lived [`Client`]. Its commands go through a [`Pipeline`] for each room, which keeps their
+//!   order across changes of owner. Replies and pushes come out of its [`Deliveries`].
+//!
+//! A pipeline finds its owner with `call`, so there is one forwarding path. Absent here: frames, HTTP, and the code of apps.
+
+// The operations.
+mod audit_writer;
+mod pipeline;
+mod subscription;
+
+mod call;
+
+// Commands on the rooms that this node owns.
+mod local;
+
+// The state that all clients of a node share, and its parts.
+mod rooms;
+
+mod app_runtime;
+pub mod audit;
+mod config;
+pub mod errors;
+mod fanout;
+pub mod host;
+pub mod limits;
+mod links;
+pub mod metrics;
+mod router;
+
+pub use app_runtime::{AppRuntime, FirstValue, NextValue, ViewId, Viewer, WatchGuard};
+pub use call::{Attempt, Call, CallError, Deadline, is_repeatable};
+pub use config::{ConfigError, GatewayConfig, RateLimits, RoomDefaults};
+pub use fanout::{ChangedRows, Hub, RowWatch, SharedPush};
+pub use local::{Cursor, LocalRoom, Proven, Wanted, publish_of};
+pub use pipeline::{
+    Claim, Client, ClientSetup, Deliveries, Delivery, Flow, Multiplexer, Pipeline, PipelineEvent, Responder,
+    units,
+};
+pub use roomkeeper_relay::Failure;
+pub use rooms::{Rooms, is_in_client_task};
+pub use router::spread;

@@ -1,0 +1,329 @@
+//! How much clients may ask for: rates of a connection, a user and a room, and the connections of a user.
+//!
+//! A command that exceeds a rate is refused with `rate_limited`, which says when to try again. The client is not
+//! disconnected. The rate of a room is kept by its owner, those of a connection and its user by the node that the
+//! client is connected to.
+
+mod bucket;
+mod connections;
+mod replies;
+mod starts;
+
+use std::num::NonZeroU32;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use roomkeeper_protocol::{Error, ErrorCode};
+use roomkeeper_types::{RoomName, UserId};
+use tokio::time::Instant;
+
+use crate::config::GatewayConfig;
+use crate::metrics::{Limit, Limited};
+use bucket::Buckets;
+use connections::UserConnections;
+use replies::Replies;
+use starts::Starts;
+
+pub(crate) use bucket::{Bucket, Rate};
+pub use connections::Peer;
+pub use replies::Charge;
+pub(crate) use replies::{REPLY_BYTES, item_size, member_size, reply_size, room_size};
+
+/// How often buckets that are full again are forgotten.
+const SWEEP_EVERY: Duration = Duration::from_secs(1);
+
+/// The limits, and what clients have used of them.
+pub struct Limiter {
+    commands: Option<Rate>,
+    bytes: Option<Rate>,
+    messages: Option<Rate>,
+    users: Option<Buckets<UserId>>,
+    rooms: Option<Buckets<RoomName>>,
+    connections: Option<Arc<UserConnections>>,
+    replies: Arc<Replies>,
+    sessions: Starts,
+    sign_ins: Starts,
+    limited: Limited,
+}
+
+/// What one connection has used.
+#[derive(Debug, Default)]
+pub struct Meter {
+    commands: Mutex<Bucket>,
+    bytes: Mutex<Bucket>,
+    messages: Mutex<Bucket>,
+}
+
+/// The limits of this node that apply to a publish.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Publisher<'p> {
+    /// Over this connection.
+    pub meter: Option<&'p Meter>,
+    /// In this user's name.
+    pub user: Option<&'p UserId>,
+    /// To this room, of which this node is the owner.
+    pub room: Option<&'p RoomName>,
+}
+
+/// A limit, in words and for the metrics.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Bound {
+    kind: Limit,
+    what: &'static str,
+}
+
+const COMMANDS: Bound =
+    Bound { kind: Limit::ConnectionCommands, what: "commands per second of one connection" };
+const BYTES: Bound = Bound { kind: Limit::ConnectionBytes, what: "bytes per second of one connection" };
+const MESSAGES: Bound =
+    Bound { kind: Limit::ConnectionMessages, what: "messages per second of one connection" };
+const USER: Bound = Bound { kind: Limit::UserMessages, what: "messages per second of one user" };
+const ROOM: Bound = Bound { kind: Limit::RoomMessages, what: "messages per second to one room" };
+const CONNECTIONS: Bound =
+    Bound { kind: Limit::UserConnections, what: "connections of one user to this node" };
+const REPLIES: Bound =
+    Bound { kind: Limit::UnreadBytes, what: "bytes of replies that clients have not read yet" };
+/// Without a setting, one user has at most this part of the places that a node has for clients.
+const USER_PART: usize = 4;
+/// When to retry a request for a long reply that was refused.
+const REPLIES_WAIT: Duration = Duration::from_secs(1);
+
+/// A limit was exceeded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Exceeded {
+    bound: Bound,
+    most: u32,
+    /// When to try again. `None`: not known.
+    wait: Option<Duration>,
+}
+
+impl Limiter {
+    /// `places`: how many clients may be connected at once.
+    pub(crate) fn new(config: &GatewayConfig, places: usize, limited: Limited) -> Self {
+        let rates = &config.rates;
+        let part = || u32::try_from((places / USER_PART).max(1)).unwrap_or(u32::MAX);
+        let connections = config.max_connections_per_user.unwrap_or_else(part);
+        Self {
+            commands: Rate::new(rates.commands_per_connection),
+            bytes: Rate::new(rates.bytes_per_connection),
+            messages: Rate::new(rates.messages_per_connection),
+            users: Rate::new(rates.messages_per_user).map(Buckets::new),
+            rooms: Rate::new(rates.messages_per_room).map(Buckets::new),
+            connections: NonZeroU32::new(connections).map(UserConnections::new),
+            replies: Replies::new(config.max_unread_bytes),
+            sessions: Starts::of_sessions(config.max_sessions_per_address, config.max_sessions_per_node),
+            sign_ins: Starts::of_sign_ins(),
+            limited,
+        }
+    }
+
+    /// Counts a command of `bytes` against the rates of its connection.
+    ///
+    /// # Errors
+    /// A rate is exceeded.
+    pub fn command(&self, meter: &Meter, bytes: usize, now: Instant) -> Result<(), Exceeded> {
+        if let Some(rate) = self.commands {
+            let taken = meter.commands.lock().take(rate, 1, now);
+            taken.map_err(|wait| self.exceeded(COMMANDS, rate, wait))?;
+        }
+        if let Some(rate) = self.bytes {
+            let taken = meter.bytes.lock().take(rate, bytes as u64, now);
+            taken.map_err(|wait| self.exceeded(BYTES, rate, wait))?;
+        }
+        Ok(())
+    }
+
+    /// Counts the messages of a publish against all its rates, or against none if one is exceeded.
+    ///
+    /// # Errors
+    /// A rate is exceeded.
+    pub fn publish(&self, by: Publisher<'_>, messages: usize, now: Instant) -> Result<(), Exceeded> {
+        let amount = messages as u64;
+        let own = by.meter.zip(self.messages);
+        let user = by.user.zip(self.users.as_ref());
+        let room = by.room.zip(self.rooms.as_ref());
+        let put_back_own = || {
+            if let Some((meter, rate)) = own {
+                meter.messages.lock().put_back(rate, amount);
+            }
+        };
+        if let Some((meter, rate)) = own {
+            let taken = meter.messages.lock().take(rate, amount, now);
+            taken.map_err(|wait| self.exceeded(MESSAGES, rate, wait))?;
+        }
+        if let Some((user, users)) = user
+            && let Err(wait) = users.take(user, amount, now)
+        {
+            put_back_own();
+            return Err(self.exceeded(USER, users.rate(), wait));
+        }
+        if let Some((room, rooms)) = room
+            && let Err(wait) = rooms.take(room, amount, now)
+        {
+            put_back_own();
+            if let Some((user, users)) = user {
+                users.put_back(user, amount);
+            }
+            return Err(self.exceeded(ROOM, rooms.rate(), wait));
+        }
+        Ok(())
+    }
+
+    /// Whether any rate limits messages.
+    pub(crate) fn limits_messages(&self) -> bool {
+        self.messages.is_some() || self.users.is_some() || self.rooms.is_some()
+    }
+
+    /// The same limit, which is still exceeded for `wait`.
+    pub(crate) fn still(&self, exceeded: Exceeded, wait: Duration) -> Exceeded {
+        self.limited.of(exceeded.bound.kind).inc();
+        Exceeded { wait: Some(wait), ..exceeded }
+    }
+
+    /// Whether any rate limits commands.
+    pub fn limits_commands(&self) -> bool {
+        self.commands.is_some() || self.bytes.is_some()
+    }
+
+    /// Charges a user for a reply that may be long, before it is made.
+    ///
+    /// # Errors
+    /// The user, or all clients together, have too many unread bytes.
+    pub fn reply(&self, user: &UserId) -> Result<Charge, Exceeded> {
+        self.replies.charge(user).ok_or_else(|| {
+            self.limited.of(REPLIES.kind).inc();
+            let most = u32::try_from(self.replies.most()).unwrap_or(u32::MAX);
+            Exceeded { bound: REPLIES, most, wait: Some(REPLIES_WAIT) }
+        })
+    }
+
+    /// Forgets idle users and rooms. Never returns.
+    pub async fn sweep(&self) {
+        loop {
+            tokio::time::sleep(SWEEP_EVERY).await;
+            let now = Instant::now();
+            self.sessions.sweep(now);
+            self.sign_ins.sweep(now);
+            if let Some(users) = &self.users {
+                users.sweep(now);
+            }
+            if let Some(rooms) = &self.rooms {
+                rooms.sweep(now);
+            }
+        }
+    }
+
+    fn exceeded(&self, bound: Bound, rate: Rate, wait: Duration) -> Exceeded {
+        self.limited.of(bound.kind).inc();
+        Exceeded { bound, most: rate.per_second(), wait: Some(wait) }
+    }
+}
+
+impl Exceeded {
+    /// When to try again.
+    pub(crate) fn until(self, now: Instant) -> Option<Instant> {
+        self.wait.map(|wait| now + wait)
+    }
+}
+
+impl From<Exceeded> for Error {
+    fn from(Exceeded { bound, most, wait }: Exceeded) -> Self {
+        // Rounded up, or the retry would come too early.
+        let ms = wait.map(|wait| u32::try_from(wait.as_nanos().div_ceil(1_000_000)).unwrap_or(u32::MAX));
+        let when = match ms {
+            Some(ms) => format!("try again in {ms} ms"),
+            None => "close another one first".to_owned(),
+        };
+        let text = format!("{}: at most {most}; {when}", bound.what);
+        Self { retry_after_ms: ms, ..Self::new(ErrorCode::RateLimited, text) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::config::RateLimits;
+
+    use super::*;
+
+    fn limiter(change: impl FnOnce(&mut GatewayConfig)) -> Limiter {
+        let mut config = GatewayConfig::default();
+        change(&mut config);
+        Limiter::new(&config, 100, Limited::default())
+    }
+
+    fn text(result: Result<(), Exceeded>) -> String {
+        let error = Error::from(result.unwrap_err());
+        assert_eq!((error.code, error.retry), (ErrorCode::RateLimited, true));
+        error.message
+    }
+
+    #[test]
+    fn default_limits_let_a_busy_client_through_and_stop_a_flood() {
+        let (limiter, meter, now) = (limiter(|_| ()), Meter::default(), Instant::now());
+        let (user, room) = ("ann".parse().unwrap(), "a".parse().unwrap());
+        let by = Publisher { meter: Some(&meter), user: Some(&user), room: Some(&room) };
+        for _ in 0..10_000 {
+            assert_eq!(limiter.command(&meter, 1 << 10, now), Ok(()));
+            assert_eq!(limiter.publish(by, 1, now), Ok(()));
+        }
+        assert!((0..100).any(|_| limiter.publish(by, 1_000, now).is_err()));
+        assert!((0..100).any(|_| limiter.command(&meter, 1 << 20, now).is_err()));
+    }
+
+    #[test]
+    fn refusal_says_which_limit_it_is_and_when_to_come_back() {
+        let limiter = limiter(|config| {
+            config.rates = RateLimits {
+                commands_per_connection: 10,
+                bytes_per_connection: 1_000,
+                messages_per_connection: 20,
+                messages_per_user: 30,
+                messages_per_room: 40,
+            };
+        });
+        let (meter, now) = (Meter::default(), Instant::now());
+        assert_eq!(limiter.command(&meter, 900, now), Ok(()));
+        let said = text(limiter.command(&meter, 200, now));
+        assert_eq!(said, "bytes per second of one connection: at most 1000; try again in 100 ms");
+        for _ in 0..8 {
+            limiter.command(&meter, 0, now).unwrap();
+        }
+        let said = text(limiter.command(&meter, 0, now));
+        assert_eq!(said, "commands per second of one connection: at most 10; try again in 100 ms");
+        let (user, room) = ("ann".parse().unwrap(), "a".parse().unwrap());
+        let cases = [
+            (Publisher { meter: Some(&meter), ..Publisher::default() }, "connection: at most 20"),
+            (Publisher { user: Some(&user), ..Publisher::default() }, "one user: at most 30"),
+            (Publisher { room: Some(&room), ..Publisher::default() }, "one room: at most 40"),
+        ];
+        for (by, words) in cases {
+            limiter.publish(by, 50, now).unwrap();
+            let said = text(limiter.publish(by, 1, now));
+            assert!(said.contains(words), "{said}");
+        }
+        let connections = limiter.connections.unwrap();
+        let _open: Vec<_> = (0..25).map(|_| connections.open(&user).unwrap()).collect();
+        let said = Error::from(connections.open(&user).unwrap_err()).message;
+        assert_eq!(said, "connections of one user to this node: at most 25; close another one first");
+    }
+
+    #[test]
+    fn publish_that_one_limit_refuses_costs_nothing_at_the_others() {
+        let limiter = limiter(|config| {
+            config.rates.messages_per_connection = 10;
+            config.rates.messages_per_user = 10;
+            config.rates.messages_per_room = 5;
+        });
+        let (meter, now) = (Meter::default(), Instant::now());
+        let user = "ann".parse().unwrap();
+        let [full, other]: [RoomName; 2] = ["full", "other"].map(|room| room.parse().unwrap());
+        let to = |room| Publisher { meter: Some(&meter), user: Some(&user), room: Some(room) };
+        limiter.publish(to(&full), 5, now).unwrap();
+        for _ in 0..10 {
+            assert_eq!(limiter.publish(to(&full), 1, now).unwrap_err().bound, ROOM);
+        }
+        limiter.publish(to(&other), 5, now).unwrap();
+        assert_eq!(limiter.publish(to(&other), 1, now).unwrap_err().bound, MESSAGES);
+    }
+}

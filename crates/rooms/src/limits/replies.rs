@@ -1,0 +1,182 @@
+//! Replies that clients have not taken yet: one budget of bytes for the node, of which each user has a part.
+//!
+//! A request for something long is charged for the longest reply before it is made, and for its real size from then
+//! on until it is written. So clients that ask and do not read use up a bounded part of the node's memory, and leave
+//! the rest to others.
+
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use roomkeeper_protocol::{Item, Member, Reply, RoomSummary};
+use roomkeeper_room::ITEM_OVERHEAD;
+use roomkeeper_types::UserId;
+
+/// Bytes of a reply from which it takes nothing more: it says where to go on.
+pub(crate) const REPLY_BYTES: usize = 512 << 10;
+/// One user has at most this part of the budget, but always two replies.
+const USER_PART: u64 = 8;
+/// What a room of a list takes beside its name and messages, about.
+const ROOM_OVERHEAD: usize = 256;
+/// What a member takes beside its names, about.
+const MEMBER_OVERHEAD: usize = 64;
+
+/// The budget.
+#[derive(Debug)]
+pub(super) struct Replies {
+    most: u64,
+    charged: Mutex<Charged>,
+}
+
+#[derive(Debug, Default)]
+struct Charged {
+    all: u64,
+    /// Those who have something.
+    users: HashMap<UserId, u64>,
+}
+
+/// What one reply takes of the budget. Dropping it gives that back.
+#[derive(Debug)]
+pub struct Charge {
+    replies: Arc<Replies>,
+    /// `None`: nobody has said who it is, so it has no part of its own.
+    user: Option<UserId>,
+    bytes: u64,
+}
+
+impl Replies {
+    pub(super) fn new(most: u64) -> Arc<Self> {
+        Arc::new(Self { most, charged: Mutex::default() })
+    }
+
+    /// The whole budget, bytes.
+    pub(super) fn most(&self) -> u64 {
+        self.most
+    }
+
+    /// What one user may have of it.
+    fn most_of_user(&self) -> u64 {
+        (self.most / USER_PART).max(2 * REPLY_BYTES as u64)
+    }
+
+    /// Charges a user for the longest reply. `None`: the budget, or the user's part of it, is used up.
+    pub(super) fn charge(self: &Arc<Self>, user: &UserId) -> Option<Charge> {
+        let bytes = REPLY_BYTES as u64;
+        let user = Some(user).filter(|user| **user != UserId::anonymous()).cloned();
+        let mut charged = self.charged.lock();
+        let of_user = user.as_ref().and_then(|user| charged.users.get(user)).copied().unwrap_or_default();
+        if charged.all + bytes > self.most || of_user + bytes > self.most_of_user() {
+            return None;
+        }
+        charged.all += bytes;
+        if let Some(user) = &user {
+            charged.users.insert(user.clone(), of_user + bytes);
+        }
+        drop(charged);
+        Some(Charge { replies: self.clone(), user, bytes })
+    }
+}
+
+impl Charge {
+    /// Corrects the charge to the reply's actual size.
+    pub(crate) fn settle(&mut self, bytes: usize) {
+        let before = std::mem::replace(&mut self.bytes, bytes as u64);
+        self.change(before, self.bytes);
+    }
+
+    /// The reply's bytes, which are charged for until the last copy of them is dropped: when they are written.
+    pub fn hold(mut self, reply: Bytes) -> Bytes {
+        struct Held(Bytes, #[expect(dead_code, reason = "it is dropped with the bytes")] Charge);
+
+        impl AsRef<[u8]> for Held {
+            fn as_ref(&self) -> &[u8] {
+                &self.0
+            }
+        }
+
+        self.settle(reply.len());
+        Bytes::from_owner(Held(reply, self))
+    }
+
+    fn change(&self, from: u64, to: u64) {
+        let mut charged = self.replies.charged.lock();
+        charged.all = charged.all + to - from;
+        if let Some(user) = &self.user
+            && let Entry::Occupied(mut of_user) = charged.users.entry(user.clone())
+        {
+            *of_user.get_mut() = *of_user.get() + to - from;
+            if *of_user.get() == 0 {
+                of_user.remove();
+            }
+        }
+    }
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        self.change(self.bytes, 0);
+    }
+}
+
+/// Bytes that a reply takes, about; 0 for those that are always short.
+pub(crate) fn reply_size(reply: &Reply) -> usize {
+    match reply {
+        Reply::History(history) => history.items.iter().map(item_size).sum(),
+        Reply::Rooms(rooms) => rooms.rooms.iter().map(room_size).sum(),
+        Reply::Presence(presence) => presence.members.iter().map(member_size).sum(),
+        _ => 0,
+    }
+}
+
+pub(crate) fn item_size(item: &Item) -> usize {
+    ITEM_OVERHEAD + item.from.as_str().len() + item.data.bytes().len()
+}
+
+pub(crate) fn room_size(room: &RoomSummary) -> usize {
+    ROOM_OVERHEAD + room.room.as_str().len() + room.items.iter().map(item_size).sum::<usize>()
+}
+
+pub(crate) fn member_size(member: &Member) -> usize {
+    MEMBER_OVERHEAD + member.user.as_str().len() + member.device.as_ref().map_or(0, String::len)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const REPLY: u64 = REPLY_BYTES as u64;
+
+    fn user(name: &str) -> UserId {
+        name.parse().unwrap()
+    }
+
+    #[test]
+    fn user_has_a_part_of_the_budget_and_the_others_the_rest() {
+        let replies = Replies::new(32 * REPLY);
+        let eve: Vec<Charge> = std::iter::from_fn(|| replies.charge(&user("eve"))).collect();
+        assert_eq!(eve.len(), 4);
+        let mut bob = replies.charge(&user("bob")).unwrap();
+        bob.settle(7);
+        assert_eq!(replies.charged.lock().all, 4 * REPLY + 7);
+        // Anonymous users have no share of their own: only the node's budget limits them.
+        let nobody: Vec<Charge> = std::iter::from_fn(|| replies.charge(&UserId::anonymous())).collect();
+        assert_eq!(nobody.len(), 27);
+        assert!(replies.charge(&user("ann")).is_none());
+        drop((eve, bob, nobody));
+        let charged = replies.charged.lock();
+        assert!(charged.all == 0 && charged.users.is_empty(), "{charged:?}");
+    }
+
+    #[test]
+    fn reply_is_charged_for_until_its_last_bytes_are_dropped() {
+        let replies = Replies::new(8 * REPLY);
+        let bytes = replies.charge(&user("ann")).unwrap().hold(Bytes::from_static(b"0123456789"));
+        let rest = bytes.slice(4..);
+        drop(bytes);
+        assert_eq!((replies.charged.lock().all, &rest[..]), (10, &b"456789"[..]));
+        drop(rest);
+        assert_eq!(replies.charged.lock().all, 0);
+    }
+}

@@ -1,0 +1,406 @@
+//! This node's socket to an owner for the messages of all rooms there that its clients are subscribed to.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use parking_lot::Mutex;
+use roomkeeper_auth::Behalf;
+use roomkeeper_protocol::{
+    Command, Error, ErrorCode, From, Heartbeat, Hello, History, HistoryOk, Isolation, Join, JoinOk, Push,
+    Reply, RoomRef,
+};
+use roomkeeper_relay::{Listener, Protobuf, RelaySocket};
+use roomkeeper_types::{LifeId, Offset, RoomName};
+use tokio::sync::{Notify, oneshot};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::pages::{PageId, PageReply, Pages};
+use super::rooms::{Ask, FollowedRooms, Following};
+use super::{Followed, Node};
+use crate::fanout::{Batch, Hub, SharedPush, Subscriber, Waiter};
+use crate::host::{Host, Owner};
+use crate::router::{Router, route_after};
+use roomkeeper_identity::node_identity;
+
+/// How long a room is followed after its last subscriber left, as clients come back.
+const LINGER: Duration = Duration::from_secs(1);
+/// How long an unused link is kept.
+const UNUSED_MAX: Duration = Duration::from_secs(10);
+/// Most items of a page of the log.
+const PAGE_ITEMS: u32 = 256;
+
+/// This node's one socket to an owner.
+pub(crate) struct Link {
+    host: Arc<dyn Host>,
+    router: Arc<Router>,
+    /// The feeds of what is followed.
+    hub: Arc<Hub>,
+    lease: Lease,
+    state: Mutex<State>,
+    /// Notified when there may be something to ask the owner for.
+    changed: Notify,
+    /// Cancelled when the link has ended.
+    ended: CancellationToken,
+}
+
+struct State {
+    rooms: FollowedRooms,
+    pages: Pages,
+    /// HTTP requests that wait for the owner's answer.
+    watches: usize,
+    /// The link has ended, or is about to.
+    is_over: bool,
+}
+
+impl State {
+    fn is_unused(&self) -> bool {
+        self.rooms.is_empty() && self.watches == 0
+    }
+}
+
+/// Keeps the owner watched for signs of life.
+pub(crate) struct Watch(Arc<Link>);
+
+impl Watch {
+    /// Resolves when the link has ended.
+    pub(crate) async fn lost(&self) {
+        self.0.ended.cancelled().await;
+    }
+}
+
+impl Drop for Watch {
+    fn drop(&mut self) {
+        self.0.state.lock().watches -= 1;
+        self.0.changed.notify_one();
+    }
+}
+
+/// What the owner is asked for next.
+enum Next {
+    Room(Ask),
+    Page(PageId, RoomName, Offset),
+}
+
+impl Link {
+    /// Opens a link. It can be used at once, and ends if the owner cannot be reached.
+    pub(crate) fn open(node: &Node, owner: Owner) -> Arc<Self> {
+        let hub = Hub::counting_with(&node.hub);
+        let state = State {
+            rooms: FollowedRooms::new(hub.clone()),
+            pages: Pages::default(),
+            watches: 0,
+            is_over: false,
+        };
+        let link = Arc::new(Self {
+            host: node.host.clone(),
+            router: node.router.clone(),
+            hub,
+            lease: Lease::default(),
+            state: Mutex::new(state),
+            changed: Notify::new(),
+            ended: CancellationToken::new(),
+        });
+        node.tasks.spawn(link.clone().run(node.clone(), owner));
+        link
+    }
+
+    /// Follows a room for one more subscriber. `None`: the link is over.
+    pub(crate) fn follow(
+        self: &Arc<Self>,
+        ok: &JoinOk,
+        waiter: Arc<Waiter>,
+    ) -> Option<(Followed, Subscriber)> {
+        let mut state = self.state.lock();
+        if state.is_over {
+            return None;
+        }
+        // Under the lock that incoming messages take: what is not in the feed is below `next`.
+        let subscriber = self.hub.subscribe(&ok.room, ok.life, waiter);
+        let (following, next) = state.rooms.follow(&ok.room, ok.life);
+        subscriber.reached(next.max(ok.next));
+        drop(state);
+        self.changed.notify_one();
+        Some((Followed::new(self.clone(), following), subscriber))
+    }
+
+    /// Watches the owner. `None`: the link is over.
+    pub(crate) fn watch(self: &Arc<Self>) -> Option<Watch> {
+        let mut state = self.state.lock();
+        if state.is_over {
+            return None;
+        }
+        state.watches += 1;
+        drop(state);
+        self.changed.notify_one();
+        Some(Watch(self.clone()))
+    }
+
+    /// A subscriber has left.
+    pub(crate) fn release(&self, following: &Following) {
+        self.state.lock().rooms.release(following, Instant::now());
+        self.changed.notify_one();
+    }
+
+    /// Asks for a page of a followed life's log.
+    pub(crate) fn page(
+        &self,
+        following: &Following,
+        from: Offset,
+        to: Offset,
+        waiter: Arc<Waiter>,
+    ) -> oneshot::Receiver<PageReply> {
+        let mut state = self.state.lock();
+        if state.is_over {
+            return oneshot::channel().1;
+        }
+        let page = state.pages.want(&following.room, (following.life, from), to, waiter);
+        drop(state);
+        self.changed.notify_one();
+        page
+    }
+
+    /// Whether the owner has answered recently enough to count as the owner.
+    pub(crate) fn is_alive(&self) -> bool {
+        self.lease.is_valid()
+    }
+
+    async fn run(self: Arc<Self>, node: Node, owner: Owner) {
+        // A relay is no member of the room.
+        let hello = Hello { client: Some("roomkeeper relay".to_owned()), ..Hello::default() };
+        let behalf = Behalf::Of(node_identity(node.host.identity().node));
+        match RelaySocket::open(&node.peers, &owner, behalf, hello, self.clone()).await {
+            Ok(socket) => tokio::select! {
+                () = self.serve(&node.stop, &socket) => {}
+                () = socket.gone() => {}
+                // Runs until the link ends.
+                () = self.hub.run(self.host.clock()) => {}
+            },
+            Err(error) => tracing::info!(node = owner.node.0, %error, "cannot follow a node's rooms"),
+        }
+        self.end();
+    }
+
+    /// Asks the owner for rooms and pages, until the link was unused for a while.
+    async fn serve(self: &Arc<Self>, stop: &CancellationToken, socket: &RelaySocket) {
+        let mut watches = FuturesUnordered::new();
+        let mut unused_since = None;
+        let mut is_watched = false;
+        loop {
+            let stopping = stop.is_cancelled();
+            let (linger, unused_max) =
+                if stopping { (Duration::ZERO, Duration::ZERO) } else { (LINGER, UNUSED_MAX) };
+            while let Some(next) = self.next(linger) {
+                self.ask(socket, next).await;
+            }
+            let (unwatched, next_idle, has_watches) = {
+                let mut state = self.state.lock();
+                if state.is_unused() {
+                    let since = *unused_since.get_or_insert_with(Instant::now);
+                    if since.elapsed() >= unused_max {
+                        state.is_over = true;
+                        return;
+                    }
+                } else {
+                    unused_since = None;
+                }
+                (state.rooms.unwatched(), state.rooms.next_idle(), state.watches > 0)
+            };
+            if has_watches && !is_watched {
+                // A command makes the socket check for signs of life.
+                socket.call(Command::Heartbeat(Heartbeat::default()), Box::new(drop)).await;
+            }
+            is_watched = has_watches;
+            for (shard, epoch) in unwatched {
+                let host = self.host.clone();
+                watches.push(async move {
+                    route_after(host.as_ref(), shard, epoch).await;
+                    (shard, epoch)
+                });
+            }
+            let unused = unused_since.map(|since| since + unused_max);
+            let idle = next_idle.map(|since| since + linger);
+            let due = unused.into_iter().chain(idle).min();
+            tokio::select! {
+                () = self.changed.notified() => {}
+                Some((shard, epoch)) = watches.next() => {
+                    self.state.lock().rooms.overtaken(shard, epoch, Instant::now());
+                }
+                () = until(due) => {}
+                () = stop.cancelled(), if !stopping => {}
+            }
+        }
+    }
+
+    fn next(&self, linger: Duration) -> Option<Next> {
+        let mut state = self.state.lock();
+        if let Some(ask) = state.rooms.next_ask(Instant::now(), linger) {
+            return Some(Next::Room(ask));
+        }
+        state.pages.next_ask().map(|(id, room, to)| Next::Page(id, room, to))
+    }
+
+    async fn ask(self: &Arc<Self>, socket: &RelaySocket, next: Next) {
+        let link = self.clone();
+        match next {
+            Next::Room(Ask::Leave(room)) => {
+                let room = RoomRef { room: Some(room), life: None };
+                // Nobody waits for the reply.
+                socket.call(Command::Leave(room), Box::new(drop)).await;
+            }
+            Next::Room(Ask::Join(room, life)) => {
+                let named = RoomRef { room: Some(room.clone()), life: Some(life) };
+                let join = Join { room: named, presence: Some(false), ..Join::default() };
+                let done = move |reply| link.joined(&room, life, reply);
+                socket.call(Command::Join(join), Box::new(done)).await;
+            }
+            Next::Page((life, from), room, to) => {
+                let history = History {
+                    room: RoomRef { room: Some(room.clone()), life: Some(life) },
+                    from: From::Range(from, to),
+                    limit: Some(PAGE_ITEMS),
+                    isolation: Isolation::Committed,
+                };
+                let done = move |reply| link.paged(&room, (life, from), reply);
+                socket.call(Command::History(history), Box::new(done)).await;
+            }
+        }
+    }
+
+    fn joined(&self, room: &RoomName, life: LifeId, reply: Result<Reply, Error>) {
+        let reply = match reply {
+            Ok(Reply::Join(ok)) => Ok(ok),
+            Ok(_) => Err(mixed_up()),
+            Err(error) => Err(error),
+        };
+        self.state.lock().rooms.joined(room, life, reply, Instant::now());
+        self.changed.notify_one();
+    }
+
+    fn paged(&self, room: &RoomName, id: PageId, reply: Result<Reply, Error>) {
+        let page = match reply {
+            Ok(Reply::History(HistoryOk { items, .. })) => Ok(Batch::new(room, items)),
+            Ok(_) => Err(mixed_up()),
+            Err(error) => Err(error),
+        };
+        self.state.lock().pages.answered(id, &page);
+        self.changed.notify_one();
+    }
+}
+
+impl Listener for Link {
+    async fn push(&self, push: Push, encoded: Protobuf) {
+        match push {
+            Push::Messages { ref room, .. } => {
+                let room = room.clone();
+                if let Some(batch) = Batch::of(SharedPush::relayed(push, encoded)) {
+                    self.state.lock().rooms.messages(&room, batch);
+                }
+            }
+            Push::Moved(hint) => {
+                self.router.learn_hint(&hint);
+                self.state.lock().rooms.moved(&hint.room, Instant::now());
+                self.changed.notify_one();
+            }
+            Push::Deleted { room, life } => {
+                self.state.lock().rooms.deleted(&room, life, Instant::now());
+                self.changed.notify_one();
+            }
+            // For single clients, which have their own sockets to the owner.
+            _ => {}
+        }
+    }
+
+    fn answered(&self, sent: Instant) {
+        self.lease.answered(sent);
+    }
+
+    fn watches(&self) -> bool {
+        !self.state.lock().is_unused()
+    }
+
+    fn end(&self) {
+        let mut state = self.state.lock();
+        state.is_over = true;
+        state.rooms.lose_all();
+        state.pages.give_up();
+        self.ended.cancel();
+    }
+}
+
+/// The owner answered another question.
+fn mixed_up() -> Error {
+    Error::new(ErrorCode::Internal, "the room's owner mixed up two replies")
+}
+
+async fn until(at: Option<Instant>) {
+    match at {
+        Some(at) => tokio::time::sleep_until(at).await,
+        None => std::future::pending().await,
+    }
+}
+
+/// How long an answer counts after its question. An owner that hears no quorum for as long loses its rooms.
+const GOOD_FOR: Duration = Duration::from_millis(1_500);
+
+/// Until when another node counts as alive: some time after the last question that it answered was asked. Messages
+/// prove nothing, and neither does the time at which an answer is read, as this process may have been stopped
+/// meanwhile.
+pub(crate) struct Lease {
+    base: Instant,
+    /// Microseconds after `base`.
+    until: AtomicU64,
+}
+
+impl Default for Lease {
+    fn default() -> Self {
+        Self { base: Instant::now(), until: AtomicU64::new(0) }
+    }
+}
+
+impl Lease {
+    /// Notes an answer to something sent at `sent`.
+    pub(crate) fn answered(&self, sent: Instant) {
+        let until = (sent + GOOD_FOR).saturating_duration_since(self.base).as_micros();
+        self.until.fetch_max(u64::try_from(until).unwrap_or(u64::MAX), Ordering::AcqRel);
+    }
+
+    /// Whether the node counts as alive now.
+    pub(crate) fn is_valid(&self) -> bool {
+        self.base.elapsed() < Duration::from_micros(self.until.load(Ordering::Acquire))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ago(millis: u64) -> Instant {
+        Instant::now() - Duration::from_millis(millis)
+    }
+
+    #[test]
+    fn unanswered_probe_does_not_extend_the_lease() {
+        assert!(!Lease::default().is_valid());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn answer_counts_from_its_question() {
+        for (sent, ahead) in [(0, true), (1_000, true), (1_500, false), (60_000, false)] {
+            let lease = Lease { base: ago(100_000), until: AtomicU64::new(0) };
+            lease.answered(ago(sent));
+            assert_eq!(lease.is_valid(), ahead, "asked {sent} ms ago");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn answer_to_an_older_question_takes_nothing_back() {
+        let lease = Lease { base: ago(100_000), until: AtomicU64::new(0) };
+        lease.answered(ago(0));
+        lease.answered(ago(50_000));
+        assert!(lease.is_valid());
+    }
+}

@@ -1,0 +1,314 @@
+//! Lists of rooms. Each owner lists the rooms of its shards; the node that was asked merges the pages.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures::future::{join, join_all, try_join_all};
+use roomkeeper_auth::Identity;
+use roomkeeper_protocol::{Error, ErrorCode, Reply, RoomSummary, Rooms as ListRooms, RoomsOk};
+use roomkeeper_relay::RelayError;
+use roomkeeper_room::read::{NameRange, Names, RoomInfo};
+use roomkeeper_room::{Rows, RowsError, read};
+use roomkeeper_types::{NodeId, Offset, RoomName, ShardId};
+use tokio::time::Instant;
+
+use super::current_view;
+use super::read::counting;
+use crate::errors;
+use crate::fanout::to_protocol;
+use crate::host::{Owned, Owner, Route};
+use crate::limits::{REPLY_BYTES, room_size};
+use crate::rooms::Rooms;
+
+/// Rooms of a list that names no limit.
+const LIMIT_DEFAULT: u32 = 100;
+/// Most names that a list examines in each shard, visible to its reader or not. Then it ends and says where to
+/// continue.
+const LOOKS_MAX: usize = 2_000;
+
+/// Some rooms in the order of their names, from one source.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Page {
+    rooms: Vec<RoomSummary>,
+    /// The last name that the source has examined, if it may have more. Not always the name of a room.
+    next: Option<RoomName>,
+}
+
+/// The rooms of these shards of this node that the reader may see.
+///
+/// # Errors
+/// `unavailable` where it does not own one any more; `timeout`, `internal`.
+async fn own_rooms(
+    rooms: &Arc<Rooms>,
+    reader: &Identity,
+    shards: &[Owned],
+    ask: &ListRooms,
+) -> Result<Page, Error> {
+    let node = rooms.host.identity().node;
+    let limit = ask.limit.unwrap_or(LIMIT_DEFAULT) as usize;
+    let views = try_join_all(shards.iter().map(|owned| current_view(rooms, owned))).await?;
+    let (reader, ask, hub) = (reader.clone(), ask.clone(), rooms.hub.clone());
+    let (shards, settling) = (shards.to_vec(), rooms.config.presence_settling);
+    let read = move || {
+        let mut found = Vec::new();
+        let mut next: Option<RoomName> = None;
+        for (index, view) in views.iter().enumerate() {
+            let names = visible_names(view, &reader, &ask, limit)?;
+            next = earlier(next, names.next);
+            found.extend(names.found.into_iter().map(|(name, _)| (name, index)));
+        }
+        found.sort_unstable();
+        let mut page = Page { rooms: Vec::new(), next };
+        let mut bytes_left = REPLY_BYTES;
+        for (name, index) in found {
+            if page.next.as_ref().is_some_and(|next| name > *next) {
+                break;
+            }
+            if page.rooms.len() == limit || bytes_left == 0 {
+                page.next = page.rooms.last().map(|room| room.room.clone());
+                break;
+            }
+            // It is in the view that its name was found in.
+            let Some(info) = read::room(&views[index], &name)? else { continue };
+            let members = || hub.member_count(info.life, counting(&shards[index], &info, settling));
+            let members = info.options.presence.then(members).flatten();
+            let first = ask.page.unwrap_or_default() as usize;
+            let room = RoomSummary { members, ..summary(&views[index], info, node, (first, bytes_left))? };
+            bytes_left = bytes_left.saturating_sub(room_size(&room));
+            page.rooms.push(room);
+        }
+        Ok(page)
+    };
+    rooms.read_rows(read).await
+}
+
+/// The first names of a shard's rooms that match and that the reader may see. Examines only names within the reader's
+/// scopes.
+fn visible_names(
+    rows: &impl Rows,
+    reader: &Identity,
+    ask: &ListRooms,
+    limit: usize,
+) -> Result<Names, RowsError> {
+    let asked = ask.prefix.as_deref().unwrap_or_default();
+    let (mut found, mut looks) = (Vec::new(), LOOKS_MAX);
+    for seen in reader.ranges() {
+        let prefix = if seen.prefix.starts_with(asked) { seen.prefix.as_str() } else { asked };
+        if !prefix.starts_with(seen.prefix.as_str()) {
+            continue;
+        }
+        let range = NameRange { prefix, below: seen.below, after: ask.after.as_deref() };
+        let names = read::names(rows, range, limit - found.len(), &mut looks, |name| reader.sees(name))?;
+        found.extend(names.found);
+        if names.next.is_some() {
+            return Ok(Names { found, next: names.next });
+        }
+    }
+    Ok(Names { found, next: None })
+}
+
+/// A room with its first messages: up to `count`, and up to `bytes` after the first one.
+fn summary(
+    rows: &impl Rows,
+    info: RoomInfo,
+    owner: NodeId,
+    (count, bytes): (usize, usize),
+) -> Result<RoomSummary, RowsError> {
+    let items = read::history(rows, info.life, info.first, Offset::MAX, count, bytes)?;
+    Ok(RoomSummary {
+        room: info.room,
+        life: info.life,
+        owner: Some(owner),
+        messages: info.messages,
+        first: info.first,
+        next: info.next,
+        members: None,
+        items: items.into_iter().map(to_protocol).collect(),
+    })
+}
+
+/// Where a list continues if its sources have examined names up to these.
+fn earlier(one: Option<RoomName>, other: Option<RoomName>) -> Option<RoomName> {
+    match (one, other) {
+        (Some(one), Some(other)) => Some(one.min(other)),
+        (one, other) => one.or(other),
+    }
+}
+
+/// Merges pages of different shards. Rooms after the last name that any source has examined are left for the next
+/// list, as that source may have rooms in between.
+fn merge(pages: Vec<Page>, limit: Option<u32>) -> RoomsOk {
+    let limit = limit.unwrap_or(LIMIT_DEFAULT) as usize;
+    let mut next = pages.iter().map(|page| page.next.clone()).fold(None, earlier);
+    let mut rooms: Vec<RoomSummary> = pages.into_iter().flat_map(|page| page.rooms).collect();
+    rooms.sort_by(|a, b| a.room.cmp(&b.room));
+    if let Some(next) = &next {
+        rooms.retain(|room| room.room <= *next);
+    }
+    let mut bytes = 0;
+    let fits = |room: &&RoomSummary| {
+        let fits = bytes < REPLY_BYTES;
+        bytes += room_size(room);
+        fits
+    };
+    let count = rooms.iter().take(limit).take_while(fits).count();
+    if count < rooms.len() {
+        rooms.truncate(count);
+        next = rooms.last().map(|room| room.room.clone());
+    }
+    RoomsOk { rooms, next }
+}
+
+/// Who owns which shards.
+#[derive(Default)]
+struct Split {
+    here: Vec<Owned>,
+    there: BTreeMap<NodeId, (Owner, Vec<ShardId>)>,
+}
+
+impl Rooms {
+    /// The rooms of all shards that the reader may see, by name.
+    ///
+    /// # Errors
+    /// `unavailable`: a shard has no owner, or the owner did not answer in time. A list must not silently leave out rooms.
+    pub async fn list(self: &Arc<Self>, reader: &Identity, ask: &ListRooms) -> Result<RoomsOk, Error> {
+        let split = split(self, Instant::now() + self.config.hold).await?;
+        let here = own_rooms(self, reader, &split.here, ask);
+        let there = split.there.values().map(|(owner, shards)| ask_owner(self, reader, owner, shards, ask));
+        let (here, there) = join(here, try_join_all(there)).await;
+        let mut pages = there?;
+        pages.push(here?);
+        Ok(merge(pages, ask.limit))
+    }
+
+    /// The same for some shards of this node, which another node asks for.
+    ///
+    /// # Errors
+    /// `unavailable`: this node has lost one of the shards; `timeout`, `internal`.
+    pub async fn list_owned(
+        self: &Arc<Self>,
+        reader: &Identity,
+        shards: &[Owned],
+        ask: &ListRooms,
+    ) -> Result<RoomsOk, Error> {
+        Ok(merge(vec![own_rooms(self, reader, shards, ask).await?], ask.limit))
+    }
+}
+
+async fn split(rooms: &Rooms, deadline: Instant) -> Result<Split, Error> {
+    let shards: Vec<ShardId> = rooms.host.shards().iter().collect();
+    let routes = join_all(shards.iter().map(|shard| rooms.host.wait_route(*shard, None, deadline))).await;
+    let mut split = Split::default();
+    for (shard, route) in shards.into_iter().zip(routes) {
+        match route {
+            Route::Owned(owned) => split.here.push(owned),
+            Route::Elsewhere(owner) => {
+                split.there.entry(owner.node).or_insert_with(|| (owner, Vec::new())).1.push(shard);
+            }
+            Route::Electing(_) => {
+                let text = format!("shard {} has no owner at the moment; try again", shard.0);
+                return Err(Error::new(ErrorCode::Unavailable, text));
+            }
+        }
+    }
+    Ok(split)
+}
+
+async fn ask_owner(
+    rooms: &Rooms,
+    reader: &Identity,
+    owner: &Owner,
+    shards: &[ShardId],
+    ask: &ListRooms,
+) -> Result<Page, Error> {
+    let deadline = Instant::now() + rooms.config.command_timeout;
+    let why = match rooms.peers.list(owner, (shards, reader), ask, deadline).await {
+        Ok(Ok(Reply::Rooms(ok))) => return Ok(Page { rooms: ok.rooms, next: ok.next }),
+        Ok(Err(failure)) => return Err(failure.error),
+        // The next list asks the new owner.
+        Err(RelayError::Misdirected(_)) => return Err(errors::no_owner()),
+        Ok(Ok(_)) => "it sent the reply of another command".to_owned(),
+        Err(error) => error.to_string(),
+    };
+    tracing::info!(node = owner.node.0, why, "cannot ask a node for its rooms");
+    Err(Error::new(ErrorCode::Unavailable, format!("node {} could not be asked for its rooms", owner.node.0)))
+}
+
+#[cfg(test)]
+mod tests {
+    use roomkeeper_types::{LifeId, ShardId, Via};
+
+    use super::*;
+
+    fn page(names: &str, next: Option<&str>) -> Page {
+        let room = |name: &str| RoomSummary {
+            room: name.parse().unwrap(),
+            life: LifeId { shard: ShardId(0), index: 1, ordinal: 0 },
+            owner: None,
+            messages: 0,
+            first: Offset(1),
+            next: Offset(1),
+            members: None,
+            items: Vec::new(),
+        };
+        Page {
+            rooms: names.split_whitespace().map(room).collect(),
+            next: next.map(|next| next.parse().unwrap()),
+        }
+    }
+
+    fn merged(pages: Vec<Page>, limit: u32) -> (String, Option<String>) {
+        let ok = merge(pages, Some(limit));
+        let names: Vec<_> = ok.rooms.iter().map(|room| room.room.as_str()).collect();
+        (names.join(" "), ok.next.map(String::from))
+    }
+
+    #[test]
+    fn merge_of_whole_pages_is_sorted_and_ends() {
+        let pages = vec![page("b d", None), page("a c", None), page("", None)];
+        assert_eq!(merged(pages, 9), ("a b c d".to_owned(), None));
+    }
+
+    #[test]
+    fn merge_beyond_the_limit_says_where_to_go_on() {
+        let pages = vec![page("b d", None), page("a c", None)];
+        assert_eq!(merged(pages, 3), ("a b c".to_owned(), Some("c".to_owned())));
+    }
+
+    #[test]
+    fn merge_with_a_cut_page_stops_at_its_end() {
+        // The first source has more behind `b`, perhaps `c`: `d` has to wait.
+        let pages = vec![page("a b", Some("b")), page("d e", None)];
+        assert_eq!(merged(pages, 9), ("a b".to_owned(), Some("b".to_owned())));
+        // One that has found nothing so far holds up the others too.
+        let pages = vec![page("", Some("c")), page("a d e", Some("e"))];
+        assert_eq!(merged(pages, 9), ("a".to_owned(), Some("c".to_owned())));
+        assert_eq!(
+            merged(vec![page("", Some("c")), page("d", None)], 9),
+            (String::new(), Some("c".to_owned()))
+        );
+    }
+
+    #[test]
+    fn merge_of_pages_that_are_long_together_is_no_longer_than_one() {
+        let long = |name: &str| {
+            let mut page = page(name, None);
+            page.rooms[0].items = vec![
+                roomkeeper_protocol::Item {
+                    offset: Offset(1),
+                    epoch: roomkeeper_types::Epoch(1),
+                    id: roomkeeper_types::MessageId([1; 16]),
+                    from: "ann".parse().unwrap(),
+                    time: roomkeeper_types::Timestamp(1),
+                    sent: None,
+                    via: Via::Client,
+                    data: roomkeeper_protocol::Data::Binary(vec![0; REPLY_BYTES / 2].into()),
+                };
+                1
+            ];
+            page
+        };
+        let pages = vec![long("a"), long("b"), long("c"), long("d")];
+        assert_eq!(merged(pages, 9), ("a b".to_owned(), Some("b".to_owned())));
+    }
+}

@@ -1,0 +1,188 @@
+//! Rooms of shards that this node owns: the commands on them, whichever way they came.
+
+mod list;
+mod proofs;
+mod read;
+mod write;
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use roomkeeper_auth::Identity;
+use roomkeeper_cluster::from_memory;
+use roomkeeper_protocol::{Command, Error, ErrorCode, Reply};
+use roomkeeper_relay::Failure;
+use roomkeeper_room::{Refusal, RowsError};
+use roomkeeper_types::{RoomName, ShardId};
+use tokio::time::{Instant, timeout};
+
+use crate::errors;
+use crate::host::{Owned, View};
+use crate::rooms::Rooms;
+use crate::router::OWNERSHIP_ENDS;
+
+pub(crate) use proofs::check_proofs_enabled;
+pub use proofs::{Proven, Wanted};
+pub(crate) use read::Span;
+pub(crate) use write::open_holds;
+pub use write::{Cursor, publish_of};
+
+/// A room, existing or not, of a shard that this node owns. Each command checks whether it still does.
+///
+/// While the room does not exist, its name may be placed on another shard. Then commands here are `unavailable` and
+/// not carried out, see [`LocalRoom::is_elsewhere`].
+#[derive(Clone)]
+pub struct LocalRoom {
+    /// The node.
+    pub rooms: Arc<Rooms>,
+    /// The ownership of the room's shard.
+    pub owned: Owned,
+    /// The room's name.
+    pub name: RoomName,
+    learned: Arc<Learned>,
+}
+
+/// What commands have learned of a room, shared by all clones.
+#[derive(Default)]
+struct Learned {
+    /// The room is in another shard.
+    is_elsewhere: AtomicBool,
+    /// The room has no app. Remembered so that its row is not read for each publish.
+    has_no_app: AtomicBool,
+}
+
+impl LocalRoom {
+    /// The room of this name. `owned` is the shard that holds it, or would.
+    pub(crate) fn new(rooms: Arc<Rooms>, owned: Owned, name: RoomName) -> Self {
+        Self { rooms, owned, name, learned: Arc::default() }
+    }
+
+    /// Whether it was placed on this shard, and does not belong there by its name's hash.
+    pub fn is_placed(&self) -> bool {
+        self.owned.shard() != self.rooms.host.hash_shard(&self.name)
+    }
+
+    /// Whether a command found the room to be in another shard, which `Router` then knows.
+    pub(crate) fn is_elsewhere(&self) -> bool {
+        self.learned.is_elsewhere.load(Ordering::Acquire)
+    }
+
+    /// The error for a command that the log refused.
+    pub(crate) fn refused(&self, refusal: &Refusal) -> Error {
+        match refusal {
+            Refusal::WrongShard(to) if *to != self.rooms.host.hash_shard(&self.name) => self.went_to(*to),
+            // It was placed here, and does not exist.
+            Refusal::WrongShard(_) => errors::not_found(&self.name),
+            refusal => {
+                match refusal {
+                    Refusal::Quota(quota) => self.rooms.metrics.limited(quota.into()),
+                    // It was deleted and created again, with an app.
+                    Refusal::NeedsApp(_) => self.learned.has_no_app.store(false, Ordering::Release),
+                    _ => {}
+                }
+                errors::refused(refusal)
+            }
+        }
+    }
+
+    /// Whether a command that failed with `error` must go to the room's next owner: this node has lost the room, and
+    /// either did nothing or the command may be repeated.
+    pub(crate) async fn has_moved(&self, error: &Error, is_repeatable: bool) -> bool {
+        self.is_elsewhere()
+            || (is_repeatable
+                && error.code == ErrorCode::Unavailable
+                // The log may learn of the loss before this node does.
+                && (!self.owned.is_current() || timeout(OWNERSHIP_ENDS, self.owned.lost()).await.is_ok()))
+    }
+
+    /// Notes that rows or log forward the name to `shard`.
+    fn went_to(&self, shard: ShardId) -> Error {
+        self.rooms.router.learn_forward(&self.name, shard);
+        self.learned.is_elsewhere.store(true, Ordering::Release);
+        errors::no_owner()
+    }
+}
+
+impl LocalRoom {
+    /// Rows that hold everything acked before the call.
+    ///
+    /// # Errors
+    /// `unavailable` without a quorum, `timeout`.
+    async fn current_view(&self) -> Result<View, Error> {
+        current_view(&self.rooms, &self.owned).await
+    }
+
+    /// Reads rows, from memory if possible.
+    ///
+    /// # Errors
+    /// As [`LocalRoom::wait_for_rows`].
+    async fn read<T: Send + 'static>(
+        &self,
+        view: &View,
+        read: impl Fn(&View) -> Result<T, RowsError> + Send + 'static,
+    ) -> Result<T, Error> {
+        match from_memory(|| read(view)) {
+            Err(RowsError::NotInMemory) => {}
+            rows => return rows.map_err(|error| errors::unreadable(&error)),
+        }
+        let view = view.clone();
+        self.wait_for_rows(move || read(&view)).await
+    }
+
+    /// Reads rows on a thread that may block. Stops when this node loses the room, as happens soon when its disk
+    /// hangs.
+    ///
+    /// # Errors
+    /// `unavailable`: the ownership has ended; `timeout`, `internal`.
+    pub(crate) async fn wait_for_rows<T: Send + 'static>(
+        &self,
+        read: impl FnOnce() -> Result<T, RowsError> + Send + 'static,
+    ) -> Result<T, Error> {
+        tokio::select! {
+            rows = self.rooms.read_rows(read) => rows,
+            () = self.owned.lost() => Err(errors::no_owner()),
+        }
+    }
+}
+
+/// Rows that hold everything acked before the call.
+///
+/// # Errors
+/// `unavailable` without a quorum, `timeout`.
+async fn current_view(rooms: &Rooms, owned: &Owned) -> Result<View, Error> {
+    match tokio::time::timeout(rooms.config.command_timeout, owned.read()).await {
+        Ok(view) => view.map_err(|error| errors::unsubmitted(&error)),
+        Err(_) => Err(errors::timed_out()),
+    }
+}
+
+impl LocalRoom {
+    /// Runs a command that needs no subscription. `from` is the client's address, unless another node relays for it.
+    ///
+    /// # Errors
+    /// As the command.
+    pub async fn execute(
+        &self,
+        (identity, from): (&Identity, Option<IpAddr>),
+        command: Command,
+        deadline: Instant,
+    ) -> Result<Reply, Failure> {
+        let user = identity.user().clone();
+        Ok(match command {
+            Command::Publish(publish) => Reply::Publish(self.publish(identity, publish, deadline).await?),
+            Command::Commit(commit) => Reply::Commit(self.commit(user, commit).await?),
+            Command::Confirm(hold) => Reply::Confirm(self.confirm(user, hold).await?),
+            Command::Rollback(hold) => self.rollback(user, hold).await.map(|()| Reply::Rollback)?,
+            Command::Presence(presence) => Reply::Presence(self.presence(&presence).await?),
+            Command::Signal(signal) => self.signal(user, signal).await.map(|()| Reply::Signal)?,
+            Command::History(history) => Reply::History(self.history(&history).await?),
+            Command::Watch(watch) => Reply::Watch(self.view(&user, &watch).await?),
+            Command::Create(create) => Reply::Create(self.create(user, &create.options, create.app).await?),
+            Command::Delete(room) => {
+                self.delete_for(identity, from, room.life).await.map(|()| Reply::Delete)?
+            }
+            other => return Err(errors::not_yet(other.name()).into()),
+        })
+    }
+}

@@ -1,0 +1,161 @@
+//! Proofs of what is in a room, for rooms that were created with them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use roomkeeper_auth::{Checkpoint, NoteSigner};
+use roomkeeper_cluster::ProofKey;
+use roomkeeper_protocol::Error;
+use roomkeeper_room::read::{self, RoomInfo};
+use roomkeeper_room::{RowsError, Tree, TreeHash, leaf};
+use roomkeeper_types::{ClusterId, LifeId, Offset};
+use tokio::time::timeout;
+
+use super::LocalRoom;
+use crate::errors;
+use crate::host::View;
+use crate::limits::REPLY_BYTES;
+use crate::rooms::Rooms;
+
+/// Messages of a page that names no limit, and the most of one. Each proof has a hash of 44 characters for every doubling of the
+/// room's messages.
+const LIMIT_DEFAULT: u64 = 100;
+const LIMIT_MAX: u64 = 250;
+
+/// A message's proof.
+pub struct Proven {
+    /// The message's offset.
+    pub offset: Offset,
+    /// The message as its proof has it; `None`: it is trimmed.
+    pub message: Option<String>,
+    /// The inclusion proof of RFC 6962.
+    pub proof: Vec<TreeHash>,
+}
+
+/// Which messages are to be proven.
+pub struct Wanted {
+    /// The first; `None`: the first that the room keeps.
+    pub from: Option<Offset>,
+    /// How many at most.
+    pub limit: Option<u64>,
+    /// Of which checkpoint; `None`: of the room as it is.
+    pub size: Option<u64>,
+}
+
+/// Longest wait until this node knows that an operator has enabled proofs.
+const SPREAD: Duration = Duration::from_secs(1);
+
+/// Checks that rooms with proofs may be created.
+///
+/// # Errors
+/// `bad_request`: no operator has enabled proofs.
+pub(crate) async fn check_proofs_enabled(rooms: &Rooms) -> Result<(), Error> {
+    let mut keys = rooms.host.proof_keys();
+    let enabled = timeout(SPREAD, keys.wait_for(|keys| !keys.is_empty())).await;
+    match enabled {
+        Ok(Ok(_)) => Ok(()),
+        _ => Err(Error::bad_request(
+            "options.proofs: not enabled in this cluster: an operator has to run `roomkeeper audit enable-proofs` first",
+        )),
+    }
+}
+
+impl LocalRoom {
+    /// What the room's log is now, including everything acked before the call. To be signed only if this node is still the
+    /// owner afterwards.
+    ///
+    /// # Errors
+    /// `not_found`, `recreated`; `bad_request`: the room has no proofs; `unavailable`, …
+    pub async fn checkpoint(&self, life: Option<LifeId>) -> Result<Checkpoint, Error> {
+        let (view, info) = self.provable(life).await?;
+        let size = info.next.get() - 1;
+        let root = self.wait_for_rows(move || Tree::new(&view, info.life, size).root()).await?;
+        let log = log_name(self.rooms.host.identity().cluster);
+        Ok(Checkpoint { origin: format!("{log}/{}/{}", self.name, info.life), size, root })
+    }
+
+    /// Messages in the order of their offsets, each with the proof that it is in the room's log. All of them are trimmed, or none.
+    ///
+    /// # Errors
+    /// As [`LocalRoom::checkpoint`]; `bad_request`: the room has not come so far.
+    pub async fn proofs(&self, life: Option<LifeId>, wanted: Wanted) -> Result<Vec<Proven>, Error> {
+        let (view, info) = self.provable(life).await?;
+        let RoomInfo { life, first, next, .. } = info;
+        let size = wanted.size.unwrap_or(next.get() - 1);
+        if wanted.size.is_some() {
+            check("size", size, next)?;
+        }
+        let from = wanted.from.unwrap_or(first);
+        let limit = wanted.limit.unwrap_or(LIMIT_DEFAULT).clamp(1, LIMIT_MAX);
+        let last = Offset(size.min(from.get().saturating_add(limit - 1)));
+        let name = self.name.clone();
+        let read = move || -> Result<Vec<Proven>, RowsError> {
+            let mut tree = Tree::new(&view, life, size);
+            let mut prove = |offset, message| -> Result<Proven, RowsError> {
+                Ok(Proven { offset, message, proof: tree.inclusion(offset)? })
+            };
+            if from < first {
+                let trimmed = from.get().max(1)..=last.get().min(first.get() - 1);
+                return trimmed.map(|offset| prove(Offset(offset), None)).collect();
+            }
+            let kept = read::history(&view, life, from, last, usize::MAX, REPLY_BYTES / 2)?;
+            let line = |item| {
+                // JSON data is checked when it is published. If it is not text after all, its proof will not fit.
+                String::from_utf8_lossy(&leaf(&name, life, item)).into_owned()
+            };
+            kept.iter().map(|item| prove(item.offset, Some(line(item)))).collect()
+        };
+        self.wait_for_rows(read).await
+    }
+
+    /// Proves that the room's log with `to` messages begins with all of the log with `from`.
+    ///
+    /// # Errors
+    /// As [`LocalRoom::proofs`].
+    pub async fn consistency(
+        &self,
+        life: Option<LifeId>,
+        from: u64,
+        to: Option<u64>,
+    ) -> Result<Vec<TreeHash>, Error> {
+        let (view, info) = self.provable(life).await?;
+        let to = to.unwrap_or(info.next.get() - 1);
+        check("to", to, info.next)?;
+        check("from", from, Offset(to + 1))?;
+        self.wait_for_rows(move || Tree::new(&view, info.life, to).consistency(from)).await
+    }
+
+    async fn provable(&self, life: Option<LifeId>) -> Result<(View, RoomInfo), Error> {
+        let view = self.current_view().await?;
+        let info = self.find_in(&view, life).await?.ok_or_else(|| errors::not_found(&self.name))?;
+        match info.options.proofs {
+            true => Ok((view, info)),
+            false => {
+                Err(Error::bad_request("the room has no proofs: it was created without the option proofs"))
+            }
+        }
+    }
+}
+
+fn check(field: &str, size: u64, next: Offset) -> Result<(), Error> {
+    let most = next.get() - 1;
+    match (1..=most).contains(&size) {
+        true => Ok(()),
+        false if most == 0 => Err(Error::bad_request("the room has no messages yet")),
+        false => Err(Error::bad_request(format!("{field}: expected 1 to {most}"))),
+    }
+}
+
+/// What the logs of all rooms of a cluster begin with, and the name that signs them.
+fn log_name(cluster: ClusterId) -> String {
+    format!("roomkeeper/{cluster}")
+}
+
+impl Rooms {
+    /// Signers of checkpoints, oldest first. None until an operator enables proofs.
+    pub fn signers(&self) -> Vec<NoteSigner> {
+        let keys: Arc<Vec<ProofKey>> = self.host.proof_keys().borrow().clone();
+        let name = log_name(self.host.identity().cluster);
+        keys.iter().map(|key| NoteSigner::new(name.clone(), &key.0)).collect()
+    }
+}

@@ -1,0 +1,425 @@
+//! Commands that change a room: they go through the shard's log. Signals, which are not stored, are here too.
+
+use std::net::IpAddr;
+
+use bytes::Bytes;
+use roomkeeper_auth::{Action, Identity};
+use roomkeeper_protocol::{
+    self as protocol, Commit, CommitOk, CreateOk, Data, Error, ErrorCode, HoldOk, HoldRef, Publish,
+    PublishOk, Push, Signal, SignalPush,
+};
+use roomkeeper_relay::Failure;
+use roomkeeper_room::read::RoomInfo;
+use roomkeeper_room::{
+    Command, Commit as CommitEntry, Create as CreateEntry, CursorId, Delete as DeleteEntry,
+    Hold as HoldEntry, HoldId, HoldRef as HoldRefEntry, NewMessage as NewEntry, Outcome, Payload,
+    PayloadKind, Publish as PublishEntry, Refusal, RoomOptions, RowsError, read,
+};
+use roomkeeper_sabotage::{self as sabotage, Bug};
+use roomkeeper_types::{AppName, LifeId, MessageId, Offset, RoomName, UserId, Via};
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::LocalRoom;
+use super::proofs::check_proofs_enabled;
+use crate::audit;
+use crate::errors;
+use crate::fanout::to_protocol;
+use crate::host::{Completion, SubmitError, View};
+
+/// A publish of these JSON events.
+pub fn publish_of(events: impl IntoIterator<Item = (MessageId, Bytes)>, life: Option<LifeId>) -> Publish {
+    let message = |(id, event)| protocol::NewMessage { id, data: Data::Json(event), sent: None };
+    let messages = events.into_iter().map(message).collect();
+    Publish {
+        room: protocol::RoomRef { room: None, life },
+        messages,
+        expect: None,
+        hold_ms: None,
+        timeout_ms: None,
+    }
+}
+
+impl LocalRoom {
+    /// Creates the room.
+    ///
+    /// # Errors
+    /// `already_exists`, `rate_limited`; `not_found`: there is no such app; `bad_request`: no operator has enabled
+    /// proofs, or the name is that of another app; `unavailable`, …
+    pub(crate) async fn create(
+        &self,
+        from: UserId,
+        options: &protocol::RoomOptions,
+        app: Option<AppName>,
+    ) -> Result<CreateOk, Error> {
+        if let Some(app) = &app {
+            if !self.rooms.apps.is_deployed(app) {
+                return Err(errors::no_app(app));
+            }
+            if let Some(named) = self.rooms.apps.named_by(&self.name).filter(|named| named != app) {
+                let text = format!(
+                    "app: the rooms {named}:… have the app {named}; choose another name for a room of {app}"
+                );
+                return Err(Error::bad_request(text));
+            }
+        }
+        let options = self.rooms.config.room_defaults.with(options);
+        if options.proofs {
+            check_proofs_enabled(&self.rooms).await?;
+        }
+        let life = self.create_entry(from, true, options, app).await?;
+        let owner = self.rooms.host.identity().node;
+        Ok(CreateOk { owner, epoch: self.owned.epoch(), life })
+    }
+
+    /// Deletes the room and all its messages.
+    ///
+    /// # Errors
+    /// `not_found`, `recreated`; `unavailable`, …
+    pub async fn delete(&self, life: Option<LifeId>) -> Result<(), Error> {
+        match self.submit(Command::Delete(DeleteEntry { room: self.name.clone(), life })).await? {
+            Outcome::Deleted { .. } => Ok(()),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    /// Deletes the room for a client, and records that in the audit log unless the deletion is known not to have happened.
+    ///
+    /// # Errors
+    /// As [`LocalRoom::delete`].
+    pub(super) async fn delete_for(
+        &self,
+        identity: &Identity,
+        from: Option<IpAddr>,
+        life: Option<LifeId>,
+    ) -> Result<(), Error> {
+        let (room, identity) = (self.clone(), identity.clone());
+        // In a task, so that a client cannot avoid the record by disconnecting.
+        let deleting = self.rooms.spawn_for_client(async move {
+            let deleted = room.delete(life).await;
+            let status = match deleted.as_ref().map_err(|error| error.code) {
+                Ok(()) => 200,
+                Err(ErrorCode::Unavailable | ErrorCode::Timeout) if !room.is_elsewhere() => 503,
+                Err(_) => return deleted,
+            };
+            room.rooms.audit.record_deletion(audit::Act::deletion(&room.name, &identity, from, status));
+            deleted
+        });
+        deleting.await.unwrap_or_else(|_| Err(Error::new(ErrorCode::Internal, "the deletion failed")))
+    }
+
+    /// Whether this client creates the room by joining or publishing to it. Apps create only rooms with an app, so that a
+    /// misspelt name is an error.
+    pub(crate) fn may_be_created_by(&self, identity: &Identity) -> bool {
+        (self.rooms.config.auto_create || self.name.is_audit())
+            && identity.allows(Action::Create, &self.name)
+            && (identity.via() == Via::Client || self.rooms.apps.named_by(&self.name).is_some())
+    }
+
+    /// The options of a room that creates itself.
+    fn own_options(&self) -> RoomOptions {
+        match self.name.is_audit() {
+            true => audit::room_options(&self.rooms.config),
+            false => self.rooms.config.room_defaults.into(),
+        }
+    }
+
+    /// Publishes, and waits for the outcome until `deadline`.
+    ///
+    /// # Errors
+    /// As the command `publish`.
+    pub async fn publish(
+        &self,
+        identity: &Identity,
+        publish: Publish,
+        deadline: Instant,
+    ) -> Result<PublishOk, Failure> {
+        let create = self.options_if_missing(identity, &publish);
+        self.publish_creating(identity, publish, create, deadline).await
+    }
+
+    /// The same, but a missing room is created if and only if there are options in `create`.
+    ///
+    /// # Errors
+    /// As the command `publish`.
+    pub async fn publish_creating(
+        &self,
+        identity: &Identity,
+        publish: Publish,
+        create: Option<RoomOptions>,
+        deadline: Instant,
+    ) -> Result<PublishOk, Failure> {
+        let count = publish.messages.len();
+        let outcome = self.submit_until(self.publish_command(identity, publish, create), deadline).await?;
+        let cause = match &outcome {
+            Outcome::Refused(Refusal::Invalid { cause, .. }) => Some(*cause),
+            _ => None,
+        };
+        self.published(outcome, count).map_err(|error| Failure { error, cause })
+    }
+
+    /// The options with which a publish creates the room, if it may. They are needed even if the room exists now, because it may be
+    /// deleted before the publish is applied.
+    pub(crate) fn options_if_missing(&self, identity: &Identity, publish: &Publish) -> Option<RoomOptions> {
+        (publish.room.life.is_none() && self.may_be_created_by(identity)).then(|| self.own_options())
+    }
+
+    /// The state of a room that a client joins. Creates the room if needed and allowed, but not if the client names a
+    /// life, as that life is over.
+    ///
+    /// # Errors
+    /// `not_found`, `recreated`; `unavailable`, …
+    pub(crate) async fn open(&self, identity: &Identity, life: Option<LifeId>) -> Result<RoomInfo, Error> {
+        if let Some(info) = self.find(life).await? {
+            return Ok(info);
+        }
+        if life.is_some() || !self.may_be_created_by(identity) {
+            return Err(errors::not_found(&self.name));
+        }
+        self.create_entry(identity.user().clone(), false, self.own_options(), None).await?;
+        // This node has applied the creation, so it sees the room unless it is deleted already.
+        self.find_in(&self.owned.view(), None).await?.ok_or_else(|| errors::not_found(&self.name))
+    }
+
+    async fn create_entry(
+        &self,
+        from: UserId,
+        exclusive: bool,
+        options: RoomOptions,
+        app: Option<AppName>,
+    ) -> Result<LifeId, Error> {
+        let (room, placed) = (self.name.clone(), self.is_placed());
+        let create = CreateEntry { room, from, exclusive, options, placed, app };
+        match self.submit(Command::Create(create)).await? {
+            Outcome::Created { life, .. } => Ok(life),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    async fn submit(&self, command: Command) -> Result<Outcome, Error> {
+        match self.submit_until(command, Instant::now() + self.rooms.config.command_timeout).await {
+            Ok(Outcome::Refused(refusal)) => Err(self.refused(&refusal)),
+            other => other,
+        }
+    }
+
+    async fn submit_until(&self, command: Command, deadline: Instant) -> Result<Outcome, Error> {
+        let (done, outcome) = oneshot::channel();
+        let ended = async {
+            // After a timeout nobody waits, and the client was told that the outcome is unknown.
+            self.propose(command, deadline, Completion::new(move |outcome| drop(done.send(outcome)))).await;
+            outcome.await
+        };
+        match tokio::time::timeout_at(deadline, ended).await {
+            Ok(Ok(outcome)) => outcome.map_err(|error| errors::unsubmitted(&error)),
+            Ok(Err(_)) => Err(errors::unsubmitted(&SubmitError::Unknown("it was dropped".to_owned()))),
+            Err(_) => Err(errors::timed_out()),
+        }
+    }
+
+    /// Hands a command to the shard's log; a publish goes through the room's app before, if there is one. Waits while too much is
+    /// waiting. After `deadline` nobody waits for the outcome.
+    pub(crate) async fn propose(&self, command: Command, deadline: Instant, done: Completion) {
+        let (apps, has_no_app) = (&self.rooms.apps, &self.learned.has_no_app);
+        if matches!(command, Command::Publish(_) | Command::Hold(_))
+            && apps.may_have_app(&self.name, has_no_app)
+        {
+            apps.clone().propose((&self.owned, &self.name, has_no_app), command, deadline, done).await;
+        } else {
+            self.owned.submit(command, done).await;
+        }
+    }
+
+    /// The log's form of a publish.
+    pub(crate) fn publish_command(
+        &self,
+        identity: &Identity,
+        publish: Publish,
+        create: Option<RoomOptions>,
+    ) -> Command {
+        let messages = publish.messages.into_iter().map(|message| {
+            let (kind, bytes) = match message.data {
+                Data::Json(bytes) => (PayloadKind::Json, bytes),
+                Data::Binary(bytes) => (PayloadKind::Binary, bytes),
+                // `validate` refuses it.
+                Data::Withheld => (PayloadKind::Json, Data::default().bytes().clone()),
+            };
+            NewEntry { id: message.id, sent: message.sent, payload: Payload { kind, bytes } }
+        });
+        let (room, from, messages) = (self.name.clone(), identity.user().clone(), messages.collect());
+        let (life, placed) = (publish.room.life, self.is_placed());
+        match publish.hold_ms {
+            Some(hold_ms) => Command::Hold(HoldEntry { room, life, from, messages, hold_ms, create, placed }),
+            None => {
+                let (expect, via, ran) = (publish.expect, identity.via(), None);
+                Command::Publish(PublishEntry {
+                    room,
+                    life,
+                    from,
+                    messages,
+                    expect,
+                    create,
+                    placed,
+                    via,
+                    ran,
+                })
+            }
+        }
+    }
+
+    /// Turns the outcome of a publish of `messages` messages into its reply, and counts it.
+    pub(crate) fn published(&self, outcome: Outcome, messages: usize) -> Result<PublishOk, Error> {
+        let ok = match outcome {
+            Outcome::Published { epoch, offsets, duplicates, answers, .. } => {
+                let answer = |answer: Option<_>| answer.unwrap_or(Bytes::from_static(b"null"));
+                let answers = answers.into_iter().map(answer).collect();
+                PublishOk { epoch, offsets, duplicates, held: false, expires: None, answers }
+            }
+            Outcome::Held { epoch, expires, duplicate, .. } => PublishOk {
+                epoch,
+                offsets: Vec::new(),
+                duplicates: vec![duplicate; messages],
+                held: true,
+                expires: Some(expires),
+                answers: Vec::new(),
+            },
+            Outcome::Refused(refusal) => return Err(self.refused(&refusal)),
+            other => return Err(unexpected(&other)),
+        };
+        self.rooms.metrics.published(&ok);
+        Ok(ok)
+    }
+}
+
+/// The error for an outcome that belongs to another command.
+pub(crate) fn unexpected(outcome: &Outcome) -> Error {
+    tracing::error!(?outcome, "a command had the outcome of another one");
+    Error::new(ErrorCode::Internal, "the server mixed up the outcomes of two commands")
+}
+
+/// How far a consumer has come.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Cursor {
+    /// The last offset it has committed; 0: none yet.
+    pub committed: Offset,
+    /// Messages above it that the room keeps.
+    pub unread: u64,
+}
+
+impl LocalRoom {
+    /// Moves a consumer's cursor: of the user who asks, unless the command names another one. The caller has checked
+    /// whether that is allowed, and a reset.
+    ///
+    /// # Errors
+    /// `not_found`, `recreated`; `rate_limited`; `bad_request` beyond the last message; `unavailable`, …
+    pub(crate) async fn commit(&self, asks: UserId, commit: Commit) -> Result<CommitOk, Error> {
+        let Commit { room, consumer, offset, reset, user } = commit;
+        if sabotage::is(Bug::CommitNotStored) && offset.get() % 3 == 1 {
+            return Ok(CommitOk { committed: offset });
+        }
+        let (name, life) = (self.name.clone(), room.life);
+        let cursor = CursorId { user: user.unwrap_or(asks), consumer };
+        let entry = CommitEntry { room: name, life, cursor, offset, reset };
+        match self.submit(Command::Commit(entry)).await? {
+            Outcome::Committed { offset, .. } => Ok(CommitOk { committed: offset }),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    /// A consumer's cursor, including everything acked before the call.
+    ///
+    /// # Errors
+    /// `not_found`, `recreated`; `unavailable`, …
+    pub async fn cursor(&self, life: Option<LifeId>, id: &CursorId) -> Result<Cursor, Error> {
+        let view = self.current_view().await?;
+        let info = self.find_in(&view, life).await?.ok_or_else(|| errors::not_found(&self.name))?;
+        self.cursor_in(&view, &info, id).await
+    }
+
+    /// The cursor in a given view. One get.
+    ///
+    /// # Errors
+    /// `unavailable`, …
+    pub(crate) async fn cursor_in(
+        &self,
+        view: &View,
+        info: &RoomInfo,
+        id: &CursorId,
+    ) -> Result<Cursor, Error> {
+        let (life, id) = (info.life, id.clone());
+        let found = self.read(view, move |view| read::cursor(view, life, &id)).await?;
+        let committed = found.unwrap_or_default();
+        let unread = info.next.get() - info.first.max(committed.next()).get().min(info.next.get());
+        Ok(Cursor { committed, unread })
+    }
+}
+
+impl LocalRoom {
+    /// Appends the messages of a hold.
+    ///
+    /// # Errors
+    /// `not_found`, `recreated`, `conflict`, `forbidden`, `gone`; `unavailable`, …
+    pub(crate) async fn confirm(&self, user: UserId, hold: HoldRef) -> Result<HoldOk, Error> {
+        match self.submit(Command::Confirm(self.hold_entry(user, hold))).await? {
+            Outcome::Confirmed { offsets, .. } => Ok(HoldOk { offsets }),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    /// Drops the messages of a hold.
+    ///
+    /// # Errors
+    /// `not_found`, `recreated`, `conflict`, `forbidden`, `too_late`; `unavailable`, …
+    pub(crate) async fn rollback(&self, user: UserId, hold: HoldRef) -> Result<(), Error> {
+        if sabotage::is(Bug::RollbackNotDone) {
+            return Ok(());
+        }
+        match self.submit(Command::Rollback(self.hold_entry(user, hold))).await? {
+            Outcome::RolledBack { .. } => Ok(()),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    fn hold_entry(&self, from: UserId, hold: HoldRef) -> HoldRefEntry {
+        HoldRefEntry { room: self.name.clone(), life: hold.room.life, from, ids: hold.ids }
+    }
+}
+
+/// Open holds of a life after `after`, as pushes, and where to continue. At least one, and then up to `max_bytes`.
+///
+/// # Errors
+/// The rows could not be read.
+pub(crate) fn open_holds(
+    view: &View,
+    (room, life): (&RoomName, LifeId),
+    after: Option<HoldId>,
+    max_bytes: usize,
+) -> Result<(Vec<Push>, Option<HoldId>), RowsError> {
+    let open = read::holds(view, life, after, max_bytes)?;
+    let last = open.last().map(|hold| hold.id);
+    let held = open.into_iter().map(|hold| Push::Held {
+        room: room.clone(),
+        items: hold.items.into_iter().map(to_protocol).collect(),
+        expires: hold.expires,
+    });
+    Ok((held.collect(), last))
+}
+
+impl LocalRoom {
+    /// Sends a signal to the room's subscribers, including the sender. At most once: clients that are away or lag
+    /// miss it.
+    ///
+    /// # Errors
+    /// `not_found`, `recreated`; `unavailable` where this node does not own the room any more.
+    pub(crate) async fn signal(&self, user: UserId, signal: Signal) -> Result<(), Error> {
+        // Without a quorum, as signals are delivered at most once anyway.
+        let info = self.find_in(&self.owned.view(), signal.room.life).await?;
+        let info = info.ok_or_else(|| errors::not_found(&self.name))?;
+        if !self.owned.is_current() {
+            return Err(errors::no_owner());
+        }
+        let push = Push::Signal(SignalPush { room: self.name.clone(), from: user, data: signal.data });
+        self.rooms.hub.tell(info.life, push);
+        Ok(())
+    }
+}

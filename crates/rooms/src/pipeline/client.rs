@@ -1,0 +1,423 @@
+//! A connected client: its identity, the bound on its commands in flight, and the queue to its [`Deliveries`](super::Deliveries).
+
+use std::borrow::Cow;
+use std::collections::HashSet;
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use futures::future::OptionFuture;
+use parking_lot::{Mutex, MutexGuard};
+use roomkeeper_auth::{Action, Identity};
+use roomkeeper_identity::{HelloError, Principal};
+use roomkeeper_net::Party;
+use roomkeeper_protocol::{
+    CloseCode, Command, CommandId, Error, ErrorCode, Heartbeat, Hello, Push, Reply, Seen,
+};
+use roomkeeper_types::{RoomName, UserId};
+use tokio::sync::mpsc::UnboundedSender;
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::watches::{NewValue, Watches};
+use crate::app_runtime::ViewId;
+use crate::errors;
+use crate::fanout::{Ready, SharedPush};
+use crate::limits::{Charge, Exceeded, Meter, Peer, REPLY_BYTES, reply_size};
+use crate::metrics::{Asked, Limit};
+use crate::rooms::Rooms;
+use crate::subscription::{Grant, Subscription};
+
+/// Units of work that one connection may have in flight; see [`Client::admit`].
+const UNITS_MAX: u32 = 1024;
+/// A command takes one unit, and one more for each of these bytes of its encoding.
+const UNIT_BYTES: usize = 4 << 10;
+/// Additional units of a command whose reply may be long, until the reply is made.
+const READ_UNITS: u32 = (REPLY_BYTES / UNIT_BYTES) as u32;
+
+/// Longest time between two checks whether a token has expired.
+const EXPIRY_CHECK_EVERY: Duration = Duration::from_secs(60);
+
+/// An entry of a client's queue. Kept small, as the queue allocates in blocks.
+pub(crate) enum Outgoing {
+    /// The reply to a command. Its claim is released when it is written.
+    Reply(CommandId, Box<Result<Reply, Error>>, Claim),
+    /// A push of this node's own.
+    Push(Arc<SharedPush>),
+    /// A push of another node to this client alone, and its room. The permit bounds how many wait.
+    Relayed(RoomName, Arc<SharedPush>, OwnedSemaphorePermit),
+    /// A view that the client watches has a new value, which [`Watches`] have.
+    View(Arc<ViewId>),
+    /// Serves a subscription, in place of an earlier one to the same room.
+    Subscribe(Box<Subscription>),
+    /// Ends the room's subscription.
+    Unsubscribe(RoomName),
+    /// The client's rights have changed: ends the subscriptions that it may not have any more.
+    Recheck,
+    /// Grants more of the room's messages.
+    Grant(RoomName, Grant),
+    /// What the client has received of the room.
+    Beat(RoomName, Box<Seen>),
+    /// Ends the connection. Nothing is delivered after it.
+    Close(CloseCode, Cow<'static, str>),
+}
+
+/// What a command takes of its client's limits until its reply is written.
+#[derive(Default)]
+pub struct Claim {
+    /// Units of its connection.
+    units: Option<OwnedSemaphorePermit>,
+    /// Whether its reply may be long.
+    is_long: bool,
+    /// Then, its part of what this node's clients may leave unread.
+    charge: Option<Box<Charge>>,
+}
+
+impl Claim {
+    /// For a command with a short reply.
+    #[must_use]
+    pub fn new(units: Option<OwnedSemaphorePermit>) -> Self {
+        Self { units, ..Self::default() }
+    }
+
+    /// For a command whose reply may be long.
+    pub fn of_long(units: Option<OwnedSemaphorePermit>, charge: Option<Charge>) -> Self {
+        Self { units, is_long: true, charge: charge.map(Box::new) }
+    }
+
+    /// The reply is made. A reply that could have been long now claims its real size.
+    pub(crate) fn settle(&mut self, reply: &Result<Reply, Error>) {
+        if !self.is_long {
+            return;
+        }
+        let bytes = reply.as_ref().map_or(0, reply_size);
+        if let Some(charge) = &mut self.charge {
+            charge.settle(bytes);
+        }
+        if let Some(units) = &mut self.units {
+            let surplus = units.num_permits().saturating_sub(1 + bytes / UNIT_BYTES);
+            drop(units.split(surplus));
+        }
+    }
+}
+
+/// One connected client, whatever its transport.
+pub struct Client {
+    pub(crate) rooms: Arc<Rooms>,
+    /// See [`ClientSetup::is_bound`].
+    pub(crate) is_bound: bool,
+    /// See [`ClientSetup::is_relay`].
+    pub is_relay: bool,
+    /// Cancelled when this node ends the connection. The transport then stops reading commands, and calls [`Client::close`].
+    pub stop: CancellationToken,
+    /// The subscriptions that have something to deliver.
+    pub(crate) ready: Arc<Ready>,
+    pub(crate) watches: Watches,
+    who: Mutex<Principal>,
+    /// The earlier connection that the client resumes, by the name that its `hello` calls `session`.
+    resumed: OnceLock<String>,
+    /// Rooms that were deleted while the client was joined, until it joins or leaves them. Replies to heartbeats name them.
+    deleted: Mutex<HashSet<RoomName>>,
+    /// Notified by each successful `hello`.
+    renewed: Notify,
+    /// Why the connection ends, unless the node stops.
+    end_reason: OnceLock<(CloseCode, &'static str)>,
+    /// Unbounded by type. `units` bounds replies, permits bound relayed pushes, and each room or reply adds only a few other entries.
+    out: UnboundedSender<Outgoing>,
+    units: Arc<Semaphore>,
+    meter: Meter,
+    peer: Option<Peer>,
+    subscriptions: AtomicU64,
+    opened: Instant,
+}
+
+/// What a transport knows of a new client.
+pub struct ClientSetup {
+    /// The client's identity so far.
+    pub principal: Principal,
+    /// Its network connection.
+    pub peer: Option<Peer>,
+    /// Whether the connection serves one room, and ends when that room moves.
+    pub is_bound: bool,
+    /// Whether the client is another node that relays for its own clients. Nothing is relayed any further.
+    pub is_relay: bool,
+}
+
+impl Client {
+    pub(super) fn new(rooms: Arc<Rooms>, setup: ClientSetup, out: UnboundedSender<Outgoing>) -> Self {
+        Self {
+            stop: rooms.stop.child_token(),
+            rooms,
+            is_bound: setup.is_bound,
+            is_relay: setup.is_relay,
+            ready: Arc::default(),
+            watches: Watches::default(),
+            who: Mutex::new(setup.principal),
+            deleted: Mutex::default(),
+            renewed: Notify::new(),
+            end_reason: OnceLock::new(),
+            resumed: OnceLock::new(),
+            out,
+            units: Arc::new(Semaphore::new(UNITS_MAX as usize)),
+            meter: Meter::default(),
+            peer: setup.peer,
+            subscriptions: AtomicU64::new(0),
+            opened: Instant::now(),
+        }
+    }
+
+    /// Waits for the units of the next command; the transport reads nothing meanwhile. This bounds what a client has under
+    /// way, including replies that it does not read, to 1,024 small commands or 4 MiB.
+    pub async fn admit(&self, units: u32) -> Option<OwnedSemaphorePermit> {
+        // It is never closed.
+        self.units.clone().acquire_many_owned(units).await.ok()
+    }
+
+    /// Waits until every command is answered and its reply written.
+    pub(crate) async fn answered(&self) {
+        drop(self.units.acquire_many(UNITS_MAX).await);
+    }
+
+    /// Applies a `hello`. The connection ends if the token is not valid, or if the user has too many connections. Calls
+    /// `rights_changed` if the client may now do more or less than before.
+    ///
+    /// # Errors
+    /// `unauthorized`, `bad_request`, `rate_limited`.
+    pub fn hello(&self, hello: &Hello, rights_changed: impl FnOnce()) -> Result<(), Error> {
+        let before = self.changes();
+        let greeted = self.who.lock().hello(hello, &self.rooms.access, self.rooms.host.identity().node);
+        greeted.map_err(|refusal| match refusal {
+            HelloError::Refused(error) => error,
+            HelloError::Invalid(error) if error.code.is_retryable() => {
+                self.end(CloseCode::Draining, "the token cannot be checked here now");
+                error
+            }
+            HelloError::Invalid(error) => {
+                self.end(CloseCode::Unauthorized, "the token is not valid");
+                error
+            }
+        })?;
+        if self.changes() != before {
+            // Nothing that the new token forbids may follow the reply.
+            self.send(Outgoing::Recheck);
+            rights_changed();
+        }
+        if let Some(earlier) = &hello.session {
+            // The first one counts.
+            self.resumed.get_or_init(|| earlier.clone());
+        }
+        self.renewed.notify_one();
+        let Some(peer) = &self.peer else { return Ok(()) };
+        let party = if self.is_relay { Party::Relay } else { Party::Client };
+        peer.authenticated(party, &self.user()).inspect_err(|error| match error.code {
+            ErrorCode::RateLimited => {
+                self.end(CloseCode::TooManySockets, "too many connections of this user")
+            }
+            _ => self.end(CloseCode::Draining, "this node has no place for more clients"),
+        })
+    }
+
+    /// The client's present identity.
+    pub fn principal(&self) -> MutexGuard<'_, Principal> {
+        self.who.lock()
+    }
+
+    /// Charges the client for a reply that may be long, if its limits are kept here.
+    ///
+    /// # Errors
+    /// Too much is unread.
+    pub fn charge(&self) -> Result<Option<Charge>, Exceeded> {
+        if !self.is_measured_here() {
+            return Ok(None);
+        }
+        self.rooms.limiter.reply(self.who.lock().identity().user()).map(Some)
+    }
+
+    /// The client's address, unless another node relays for it.
+    pub(crate) fn address(&self) -> Option<IpAddr> {
+        self.peer.as_ref().filter(|_| !self.is_relay).map(|peer| peer.address.ip())
+    }
+
+    /// What the client has asked for, if its limits are kept here.
+    pub fn meter(&self) -> Option<&Meter> {
+        self.is_measured_here().then_some(&self.meter)
+    }
+
+    /// Whether its client's limits are kept here, not by a node that relays for it.
+    pub(crate) fn is_measured_here(&self) -> bool {
+        !self.is_relay
+    }
+
+    /// The user in whose name commands are carried out.
+    pub(crate) fn user(&self) -> UserId {
+        self.who.lock().identity().user().clone()
+    }
+
+    /// Whether the client resumes an earlier connection.
+    pub(crate) fn resumed(&self) -> bool {
+        self.resumed.get().is_some()
+    }
+
+    /// The earlier connection that the client resumes.
+    pub(crate) fn resumed_connection(&self) -> Option<String> {
+        self.resumed.get().cloned()
+    }
+
+    /// The user's device, if it has a name.
+    pub(crate) fn device(&self) -> Option<String> {
+        self.who.lock().device().map(str::to_owned)
+    }
+
+    /// Who commands are carried out for.
+    pub fn identity(&self) -> Identity {
+        self.who.lock().identity().clone()
+    }
+
+    /// How often the client's rights have changed.
+    pub(crate) fn changes(&self) -> u64 {
+        self.who.lock().changes()
+    }
+
+    /// Whether the client may send this command now, on a socket that is bound to `bound`. Does not tell whether the
+    /// room exists. The command is carried out under the client's present name: a later `hello` cannot change the
+    /// name of a client that has sent a command.
+    ///
+    /// # Errors
+    /// `unauthorized`, `forbidden`.
+    pub fn check(&self, command: &Command, bound: Option<&RoomName>) -> Result<(), Error> {
+        if matches!(command, Command::Hello(_)) {
+            return Ok(());
+        }
+        let now = self.rooms.access.now();
+        let mut who = self.who.lock();
+        roomkeeper_identity::check(who.current(now)?, command, bound)?;
+        // These are carried out at once, so the name may still change.
+        if !matches!(command, Command::Rooms(_) | Command::Heartbeat(_)) {
+            who.settle();
+        }
+        Ok(())
+    }
+
+    /// Whether the client's present token allows it to receive the room's messages.
+    pub(crate) fn may_receive(&self, room: &RoomName) -> bool {
+        let who = self.who.lock();
+        // Without a change, every subscription is allowed.
+        who.changes() == 0 || who.identity().allows(Action::Subscribe, room)
+    }
+
+    /// Resolves when the client has not identified itself in time, or its token has expired, was revoked or lost its key; with the reason.
+    pub async fn expired(&self) -> &'static str {
+        let (mut revocations, mut keys) = (self.rooms.access.revocations(), self.rooms.access.key_changes());
+        loop {
+            let renewed = self.renewed.notified();
+            let left = self.who.lock().time_left(&self.rooms.access, self.opened);
+            let changed = async {
+                tokio::select! {
+                    () = renewed => {}
+                    Ok(()) = revocations.changed() => {}
+                    Some(Ok(())) = OptionFuture::from(keys.as_mut().map(watch::Receiver::changed)) => {}
+                }
+            };
+            match left {
+                None => changed.await,
+                Some(left) if left.is_zero() => {
+                    let who = self.who.lock();
+                    if who.awaits_token() {
+                        self.rooms.metrics.limited(Limit::TokenTime);
+                    }
+                    return match self.rooms.access.is_revoked(who.identity()) {
+                        true => "the token was revoked: get a new one",
+                        false => "no token that is still valid",
+                    };
+                }
+                // In steps, as timers do not run while a machine sleeps.
+                Some(left) => drop(tokio::time::timeout(left.min(EXPIRY_CHECK_EVERY), changed).await),
+            }
+        }
+    }
+
+    /// Ends the connection for this reason, once everything in flight is answered.
+    pub fn end(&self, code: CloseCode, reason: &'static str) {
+        // The first reason counts.
+        self.end_reason.get_or_init(|| (code, reason));
+        self.stop.cancel();
+    }
+
+    /// Whether the client must get nothing more but replies.
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.end_reason.get().is_some()
+    }
+
+    /// Ends the deliveries, for the reason that was given to [`Client::end`].
+    pub fn close(&self) {
+        let (code, reason) =
+            self.end_reason.get().copied().unwrap_or((CloseCode::Draining, "the node stops"));
+        self.close_with(code, reason);
+    }
+
+    /// Ends the deliveries behind everything that is queued.
+    pub fn close_with(&self, code: CloseCode, reason: impl Into<Cow<'static, str>>) {
+        self.send(Outgoing::Close(code, reason.into()));
+    }
+
+    /// A fresh id for a subscription.
+    pub(crate) fn next_subscription(&self) -> u64 {
+        self.subscriptions.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// Adds to the queue. No effect once the deliveries are dropped.
+    pub(crate) fn send(&self, outgoing: Outgoing) {
+        drop(self.out.send(outgoing));
+    }
+
+    /// Queues a view's new value in place of an older one that is not delivered yet.
+    pub(crate) fn show(&self, view: &Arc<ViewId>, value: NewValue) {
+        if self.watches.put(view, value) {
+            self.send(Outgoing::View(view.clone()));
+        }
+    }
+
+    /// Queues a push for this client alone.
+    pub fn push(&self, push: Push) {
+        self.send(Outgoing::Push(SharedPush::new(push)));
+    }
+
+    /// Replies, under the id 0, to input that is not a command.
+    pub fn refuse(&self, error: Error) {
+        self.rooms.metrics.answered(Asked::Unreadable, Some(&error));
+        self.send(Outgoing::Reply(0, Box::new(Err(error)), Claim::default()));
+    }
+
+    /// Notes that a room was deleted while the client was joined, or that this does not matter any more.
+    pub(crate) fn note_deleted(&self, room: &RoomName, deleted: bool) {
+        let mut rooms = self.deleted.lock();
+        if deleted {
+            rooms.insert(room.clone());
+        } else if !rooms.is_empty() {
+            rooms.remove(room);
+        }
+    }
+
+    /// The answer to a heartbeat.
+    ///
+    /// # Errors
+    /// `not_found`: a room of it was deleted since the client joined it.
+    pub fn answer_beat(&self, heartbeat: &Heartbeat) -> Result<Reply, Error> {
+        let deleted = self.deleted.lock();
+        let named = heartbeat.rooms.iter().filter_map(|(room, _)| room.as_ref());
+        match named.filter(|_| !deleted.is_empty()).find(|room| deleted.contains(*room)) {
+            Some(room) => Err(errors::deleted(room)),
+            None => Ok(Reply::Heartbeat),
+        }
+    }
+}
+
+/// The units that a command takes; see [`Client::admit`]. `reads`: its reply may be long.
+#[must_use]
+pub fn units(command_bytes: usize, reads: bool) -> u32 {
+    let bytes = u32::try_from(command_bytes / UNIT_BYTES).unwrap_or(UNITS_MAX);
+    let units = 1 + bytes + if reads { READ_UNITS } else { 0 };
+    units.min(UNITS_MAX)
+}

@@ -1,0 +1,222 @@
+//! Everything that a client receives, in order: replies, pushes, and the messages of its subscriptions.
+//!
+//! Subscriptions are pulled, so a slow client costs a position and no queue. They take turns, and the client's queue is emptied
+//! between any two turns. A reply therefore waits for one batch at most, however far the client lags.
+
+use std::borrow::Cow;
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use roomkeeper_protocol::{CloseCode, CommandId, Error, OwnerHint, Push, Reply};
+use roomkeeper_types::RoomName;
+use tokio::sync::mpsc::{self, UnboundedReceiver};
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::client::{Claim, Client, ClientSetup, Outgoing};
+use super::watches::Unwritten;
+use crate::fanout::{SharedPush, SubscriptionId};
+use crate::rooms::Rooms;
+use crate::subscription::{Subscription, Turn};
+
+/// Pause before a subscription whose ownership is in doubt is checked again. Usually that ownership is over.
+const SUSPENDED_CHECK: Duration = Duration::from_millis(100);
+
+/// One thing for a transport to send.
+pub enum Delivery {
+    /// The reply to a command. Drop the claim once the reply is written.
+    Reply(CommandId, Box<Result<Reply, Error>>, Claim),
+    /// Messages, or any other push.
+    Push(Arc<SharedPush>),
+    /// The connection has to end, for this reason.
+    Close(CloseCode, Cow<'static, str>),
+}
+
+/// The receiving side of a [`Client`]. Call [`Deliveries::next`] until it returns `None`, flush, and wait for [`Deliveries::ready`].
+pub struct Deliveries {
+    client: Arc<Client>,
+    queue: UnboundedReceiver<Outgoing>,
+    /// Taken from the queue by `ready`.
+    received: Option<Outgoing>,
+    subscriptions: HashMap<SubscriptionId, Subscription>,
+    rooms: HashMap<RoomName, SubscriptionId>,
+    /// Subscriptions that have something to send, in order. Each is here or in `suspended`, at most once.
+    due: VecDeque<SubscriptionId>,
+    /// Turns until newly woken subscriptions are added to `due`.
+    turns_left: usize,
+    woken: Vec<SubscriptionId>,
+    /// Subscriptions whose ownership is in doubt, and when they are checked again.
+    suspended: Vec<SubscriptionId>,
+    suspended_until: Instant,
+}
+
+impl Rooms {
+    /// Connects a client. It joins rooms, and sends all other commands, through a [`Multiplexer`](super::Multiplexer) or a single
+    /// [`Pipeline`](super::Pipeline).
+    pub fn subscribe(self: &Arc<Self>, setup: ClientSetup) -> (Arc<Client>, Deliveries) {
+        let (out, queue) = mpsc::unbounded_channel();
+        let client = Arc::new(Client::new(self.clone(), setup, out));
+        let deliveries = Deliveries {
+            client: client.clone(),
+            queue,
+            received: None,
+            subscriptions: HashMap::new(),
+            rooms: HashMap::new(),
+            due: VecDeque::new(),
+            turns_left: 0,
+            woken: Vec::new(),
+            suspended: Vec::new(),
+            suspended_until: Instant::now(),
+        };
+        (client, deliveries)
+    }
+}
+
+impl Deliveries {
+    /// Resolves when [`Deliveries::next`] may have something again. Cancel-safe.
+    pub async fn ready(&mut self) {
+        tokio::select! {
+            biased;
+            received = self.queue.recv(), if self.received.is_none() => self.received = received,
+            () = self.client.ready.notified() => {}
+            () = sleep_until(self.suspended_until), if !self.suspended.is_empty() => {}
+        }
+    }
+
+    /// The next delivery, or `None` if there is nothing now. May read the log, and is not cancel-safe.
+    pub async fn next(&mut self) -> Option<Delivery> {
+        loop {
+            let delivery = match self.received.take().or_else(|| self.queue.try_recv().ok()) {
+                Some(outgoing) => self.apply(outgoing),
+                None => {
+                    let id = self.next_due()?;
+                    self.turn(id).await
+                }
+            };
+            if delivery.is_some() {
+                return delivery;
+            }
+        }
+    }
+
+    fn next_due(&mut self) -> Option<SubscriptionId> {
+        if self.turns_left == 0 {
+            self.client.ready.take(&mut self.woken);
+            for at in 0..self.woken.len() {
+                self.update(self.woken[at], |_| {});
+            }
+            self.woken.clear();
+            if !self.suspended.is_empty() && Instant::now() >= self.suspended_until {
+                self.due.extend(self.suspended.drain(..));
+            }
+            self.turns_left = self.due.len();
+        }
+        self.turns_left = self.turns_left.saturating_sub(1);
+        self.due.pop_front()
+    }
+
+    fn apply(&mut self, outgoing: Outgoing) -> Option<Delivery> {
+        let client = &self.client;
+        let may_receive = |room| !client.is_cut_off() && client.may_receive(room);
+        match outgoing {
+            Outgoing::Reply(id, result, claim) => return Some(Delivery::Reply(id, result, claim)),
+            Outgoing::Close(code, reason) => return Some(Delivery::Close(code, reason)),
+            Outgoing::Push(push) => return (!client.is_cut_off()).then_some(Delivery::Push(push)),
+            Outgoing::Relayed(room, push, _permit) => {
+                return may_receive(&room).then_some(Delivery::Push(push));
+            }
+            Outgoing::View(view) => match client.watches.take(&view) {
+                Unwritten::Value(push) => return may_receive(&view.room).then_some(Delivery::Push(push)),
+                Unwritten::Nothing => {}
+                Unwritten::Doubtful => {
+                    let client = Arc::downgrade(client);
+                    tokio::spawn(async move {
+                        sleep(SUSPENDED_CHECK).await;
+                        if let Some(client) = client.upgrade() {
+                            client.send(Outgoing::View(view));
+                        }
+                    });
+                }
+            },
+            // A new token forbade this join while it was in flight. Its pipeline is about to learn that.
+            Outgoing::Subscribe(it) if !client.may_receive(it.room()) => self.unsubscribe(it.room()),
+            Outgoing::Subscribe(subscription) => {
+                let (id, room) = (subscription.id, subscription.room().clone());
+                self.unsubscribe(&room);
+                self.client.note_deleted(&room, false);
+                self.rooms.insert(room, id);
+                self.subscriptions.insert(id, *subscription);
+                // Its waiters may have fired before it arrived, and they fire only once until its turn.
+                self.update(id, |_| {});
+            }
+            Outgoing::Unsubscribe(room) => {
+                self.unsubscribe(&room);
+                self.client.note_deleted(&room, false);
+            }
+            // The pipelines tell the client.
+            Outgoing::Recheck => {
+                self.subscriptions.retain(|_, subscription| client.may_receive(subscription.room()));
+                self.rooms.retain(|_, id| self.subscriptions.contains_key(id));
+            }
+            Outgoing::Grant(room, grant) => self.update(*self.rooms.get(&room)?, |it| it.grant(&grant)),
+            Outgoing::Beat(room, seen) => {
+                let resumed = client.resumed();
+                self.update(*self.rooms.get(&room)?, |it| it.beat(*seen, resumed));
+            }
+        }
+        None
+    }
+
+    /// Changes a subscription, and gives it a turn.
+    fn update(&mut self, id: SubscriptionId, change: impl FnOnce(&mut Subscription)) {
+        let Some(subscription) = self.subscriptions.get_mut(&id) else { return };
+        change(subscription);
+        if !std::mem::replace(&mut subscription.is_due, true) {
+            self.due.push_back(id);
+        }
+    }
+
+    fn unsubscribe(&mut self, room: &RoomName) {
+        if let Some(id) = self.rooms.remove(room) {
+            self.subscriptions.remove(&id);
+        }
+    }
+
+    async fn turn(&mut self, id: SubscriptionId) -> Option<Delivery> {
+        // It may have ended since it was queued.
+        let subscription = self.subscriptions.get_mut(&id).filter(|_| !self.client.is_cut_off())?;
+        let turn = subscription.turn(&self.client.rooms).await;
+        subscription.is_due = matches!(turn, Ok(Turn::Push(_) | Turn::Suspended));
+        let room = || subscription.room().clone();
+        let last_push = match turn {
+            Ok(Turn::Push(push)) => {
+                self.due.push_back(id);
+                return Some(Delivery::Push(push));
+            }
+            Ok(Turn::Wait) => return None,
+            Ok(Turn::Suspended) => {
+                if self.suspended.is_empty() {
+                    self.suspended_until = Instant::now() + SUSPENDED_CHECK;
+                }
+                self.suspended.push(id);
+                return None;
+            }
+            Ok(Turn::Ended) => None,
+            Ok(Turn::Deleted) => {
+                self.client.note_deleted(&room(), true);
+                Some(Push::Deleted { room: room(), life: subscription.life() })
+            }
+            // The client joins again and learns what is wrong, so it misses no message unknowingly.
+            Err(gap) => {
+                tracing::warn!(room = %room(), %gap, "a subscription cannot go on");
+                if self.client.is_bound {
+                    self.client.close_with(CloseCode::Moved, "join again");
+                }
+                Some(Push::Moved(OwnerHint::unknown(room())))
+            }
+        };
+        let room = room();
+        self.unsubscribe(&room);
+        last_push.map(|push| Delivery::Push(SharedPush::new(push)))
+    }
+}

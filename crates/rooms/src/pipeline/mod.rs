@@ -1,0 +1,393 @@
+//! A client's commands to one room, in order.
+//!
+//! Each command comes with a [`Responder`], which answers it once, and goes to the pipeline's upstream: the room on this node, or a
+//! relay to its owner. When the room moves, the pipeline changes its upstream and resends the publishes in flight. A client that is
+//! bound to the room is closed soon afterwards.
+//!
+//! - `window`: the publishes in flight, and the rule that keeps their order.
+//! - `requests`: all other commands. `views`, `watches`: the views that a client watches.
+//! - `upstream`, `remote`: where commands go. `moves`: finding the owner, and following the room.
+//! - `client`, `multiplexer`, `deliveries`: what all pipelines of a client share.
+
+mod client;
+mod deliveries;
+mod moves;
+mod multiplexer;
+mod remote;
+mod requests;
+mod upstream;
+mod views;
+mod watches;
+mod window;
+
+use std::future::pending;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use roomkeeper_protocol::{CloseCode, Command, Error, OwnerHint, Publish, Push, RoomRef, Seen};
+use roomkeeper_types::{LifeId, RoomName};
+use tokio::time::{Instant, Sleep, timeout_at};
+
+use crate::call::Deadline;
+use crate::errors;
+use crate::limits::{Exceeded, Publisher};
+use crate::local::LocalRoom;
+use crate::subscription::DeliveredFrom;
+use client::Outgoing;
+use remote::RelayPool;
+use upstream::{LocalUpstream, Upstream};
+use window::{InFlight, Window};
+
+pub use client::{Claim, Client, ClientSetup, units};
+pub use deliveries::{Deliveries, Delivery};
+pub use multiplexer::Multiplexer;
+pub use window::Responder;
+
+/// How long a client that this node disconnects waits for the outcomes in flight.
+const LAST_OUTCOMES: Duration = Duration::from_secs(2);
+
+/// Whether the connection stays open.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Flow {
+    /// It does.
+    On,
+    /// The client is bound to the room, and is closed.
+    End,
+}
+
+/// What can happen to a pipeline between two commands.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PipelineEvent {
+    /// The upstream is lost, or a publish ended unknown.
+    Over,
+    /// A publish may be overdue.
+    Deadline,
+    /// The room has moved, and everything sent on this bound client is answered.
+    Left,
+}
+
+/// One room for one client.
+pub struct Pipeline {
+    room: RoomName,
+    client: Arc<Client>,
+    /// Where the room's commands go. `None`: the next command looks for the owner.
+    upstream: Option<Upstream>,
+    /// Whether the client is subscribed through the upstream.
+    joined: bool,
+    /// The life that the client joined. Commands without a `life` mean this one, also under a new owner.
+    life: Option<LifeId>,
+    /// From where the client receives messages, or did before the room moved.
+    handed: Option<DeliveredFrom>,
+    /// Whether the client joined with credit.
+    has_credit: bool,
+    window: Arc<Window>,
+    /// Whether the client was told that the window is fenced.
+    fence_told: bool,
+    /// The client's relays to other owners.
+    relays: Arc<RelayPool>,
+    /// The bound client knows that the room has moved. The socket is closed at this time, and after
+    /// everything in flight is answered.
+    leaving: Option<Instant>,
+    /// The limit that refused a publish, and until when. Later publishes are refused too, so that none overtakes it.
+    limited: Option<(Exceeded, Instant)>,
+    timer: Pin<Box<Sleep>>,
+    armed: Option<Instant>,
+}
+
+impl Pipeline {
+    /// The only pipeline of a bound client. `here` is the room if this node owns it.
+    #[must_use]
+    pub fn bound(client: Arc<Client>, room: RoomName, here: Option<LocalRoom>) -> Self {
+        let relays = RelayPool::new(client.clone());
+        let upstream = here.map(|room| Upstream::Local(LocalUpstream::new(room)));
+        Self { upstream, ..Self::with_relays(client, room, relays) }
+    }
+
+    fn with_relays(client: Arc<Client>, room: RoomName, relays: Arc<RelayPool>) -> Self {
+        Self {
+            room,
+            client,
+            upstream: None,
+            joined: false,
+            life: None,
+            handed: None,
+            has_credit: false,
+            window: Arc::default(),
+            fence_told: false,
+            relays,
+            leaving: None,
+            limited: None,
+            timer: Box::pin(tokio::time::sleep(Duration::ZERO)),
+            armed: None,
+        }
+    }
+
+    /// The room.
+    pub fn room(&self) -> &RoomName {
+        &self.room
+    }
+
+    /// Whether the pipeline can end without losing anything.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.life.is_none() && self.is_unused()
+    }
+
+    /// Whether the client is not joined, and nothing that it sent depends on the upstream.
+    fn is_unused(&self) -> bool {
+        !self.joined && self.window.is_clear() && !self.client.watches.has(&self.room)
+    }
+
+    /// Carries out a command. Returns when the pipeline can take the next one: publishes may still be in flight, every
+    /// other command is answered.
+    pub async fn handle(&mut self, command: Command, responder: Responder) -> Flow {
+        if self.is_over() && Box::pin(self.lose()).await == Flow::End {
+            // Before the client is closed.
+            responder.answer(Err(errors::no_owner()));
+            return self.close();
+        }
+        match command {
+            Command::Publish(publish) => self.publish(publish, responder).await,
+            // Boxed, because an idle client's task is as large as its largest future.
+            other => Box::pin(self.request(other, responder)).await,
+        }
+        if self.is_over() { self.let_go().await } else { Flow::On }
+    }
+
+    /// Passes on what the client says it has received. A client that has not joined misses nothing.
+    pub async fn beat(&mut self, seen: Seen) {
+        if self.joined
+            && let Some(upstream) = &mut self.upstream
+        {
+            Box::pin(upstream.beat(&self.client, &self.room, seen)).await;
+        }
+    }
+
+    /// Ends the subscription and the views, as the client's new token does not allow them. The next join is refused and says
+    /// why.
+    pub(crate) fn forbid(&mut self) {
+        let has_views = self.upstream.as_ref().is_some_and(|upstream| self.end_views(upstream));
+        if !std::mem::take(&mut self.joined) && !has_views {
+            return;
+        }
+        (self.life, self.handed) = (None, None);
+        self.client.send(Outgoing::Unsubscribe(self.room.clone()));
+        if !self.client.is_relay {
+            // The relaying node has checked the token itself.
+            self.client.push(Push::Moved(OwnerHint::unknown(self.room.clone())));
+        }
+        if let Some(Upstream::Remote(upstream)) = &mut self.upstream {
+            upstream.unsubscribe();
+        }
+    }
+
+    /// The same for a bound client, which is closed.
+    pub fn recheck_bound(&mut self) {
+        let receives = self.joined || self.client.watches.has(&self.room);
+        if receives && !self.client.may_receive(&self.room) {
+            self.client.end(CloseCode::Forbidden, "the fresh token does not allow to be subscribed");
+        }
+    }
+
+    /// Whether a bound client still takes commands. After its room has moved it does so only briefly, or a client that
+    /// ignores `moved` would stay.
+    pub fn takes_commands(&self) -> bool {
+        self.leaving.is_none_or(|until| Instant::now() < until)
+    }
+
+    /// Whether the upstream must be given up: it is lost, or a publish was refused or has an unknown outcome.
+    fn is_over(&self) -> bool {
+        let Some(upstream) = &self.upstream else { return false };
+        !upstream.is_current() || self.window.is_broken() || (!self.fence_told && self.window.is_fenced())
+    }
+
+    /// Waits for the next event. Cancel-safe.
+    pub async fn watch(&mut self) -> PipelineEvent {
+        let lost = async {
+            match &mut self.upstream {
+                Some(upstream) => tokio::select! {
+                    () = upstream.lost() => {}
+                    () = self.window.over(!self.fence_told) => {}
+                },
+                // Nothing is in flight.
+                None => pending().await,
+            }
+        };
+        let left = async {
+            match self.leaving {
+                Some(at) => {
+                    tokio::time::sleep_until(at).await;
+                    self.window.idle().await;
+                }
+                None => pending().await,
+            }
+        };
+        let timer = async {
+            match self.armed {
+                Some(_) => self.timer.as_mut().await,
+                None => pending().await,
+            }
+        };
+        tokio::select! {
+            () = lost => PipelineEvent::Over,
+            () = timer => PipelineEvent::Deadline,
+            () = left => PipelineEvent::Left,
+        }
+    }
+
+    /// Does what an event asks for.
+    pub async fn react(&mut self, event: PipelineEvent) -> Flow {
+        if event == PipelineEvent::Left {
+            return self.close();
+        }
+        if event == PipelineEvent::Deadline {
+            let next = self.window.expire(Instant::now());
+            self.arm(next);
+            if !self.window.is_fenced() {
+                return Flow::On;
+            }
+        }
+        self.let_go().await
+    }
+
+    /// Gives the upstream up, and closes a bound client that has nothing left to do.
+    async fn let_go(&mut self) -> Flow {
+        match Box::pin(self.lose()).await {
+            Flow::On => Flow::On,
+            Flow::End => self.close(),
+        }
+    }
+
+    /// Waits until no publish is in flight. If the room moves meanwhile, they follow it; those of a bound client do not.
+    pub(crate) async fn settle(&mut self) {
+        let window = self.window.clone();
+        if self.client.is_bound {
+            return window.idle().await;
+        }
+        loop {
+            let event = tokio::select! {
+                biased;
+                () = window.idle() => return,
+                event = self.watch() => event,
+            };
+            self.react(event).await;
+        }
+    }
+
+    /// Waits briefly for the outcomes of the commands in flight, and then closes a bound client.
+    pub async fn finish(&mut self) {
+        let until = Instant::now() + LAST_OUTCOMES;
+        drop(timeout_at(until, self.settle()).await);
+        self.window.give_up();
+        drop(timeout_at(until, self.client.answered()).await);
+        self.client.close();
+    }
+
+    async fn publish(&mut self, publish: Publish, mut responder: Responder) {
+        let limits = Deadline::of_publish(&self.client.rooms.config, responder.taken(), publish.timeout_ms);
+        let deadline = limits.reply;
+        if self.upstream.is_none()
+            && let Err(error) = Box::pin(self.connect_for_publish(limits)).await
+        {
+            return responder.answer(Err(error));
+        }
+        if let Some(upstream) = &self.upstream {
+            responder.note_owner(upstream.owner());
+        }
+        if let Err(exceeded) = self.admit(publish.messages.len(), Instant::now()) {
+            return responder.answer(Err(exceeded.into()));
+        }
+        let life = publish.room.life.or(self.life);
+        let publish = Publish { room: RoomRef { life, ..publish.room }, ..publish };
+        let entered = self.window.enter(responder, deadline, publish.clone());
+        if self.armed.is_none_or(|armed| deadline < armed) {
+            self.arm(Some(deadline));
+        }
+        if let Some(answer) = entered {
+            self.submit(publish, answer).await;
+        }
+    }
+
+    /// Checks the rates for `messages` more messages. Not called when publishes go to the next owner: the former one
+    /// may have stored them, so a definite refusal would be wrong.
+    fn admit(&mut self, messages: usize, now: Instant) -> Result<(), Exceeded> {
+        let limiter = &self.client.rooms.limiter;
+        if !limiter.limits_messages() {
+            return Ok(());
+        }
+        if let Some((exceeded, until)) = self.limited.filter(|(_, until)| now < *until) {
+            return Err(limiter.still(exceeded, until - now));
+        }
+        let meter = self.client.meter();
+        let user = meter.map(|_| self.client.user());
+        let room = matches!(self.upstream, Some(Upstream::Local(_))).then_some(&self.room);
+        let by = Publisher { meter, user: user.as_ref(), room };
+        let admitted = limiter.publish(by, messages, now);
+        self.limited = admitted.err().and_then(|exceeded| Some((exceeded, exceeded.until(now)?)));
+        admitted
+    }
+
+    /// Finds an upstream for a publish. If there is no owner in time, the outcome is unknown and the client has to join
+    /// or leave. Until it does, no publish is taken, as none may overtake this one.
+    async fn connect_for_publish(&mut self, deadline: Deadline) -> Result<(), Error> {
+        if self.window.is_fenced() {
+            return Err(errors::fenced());
+        }
+        let Err(error) = self.ensure_upstream(None, deadline).await else { return Ok(()) };
+        self.window.fence();
+        // A relay, and the bound client that moved, were told where to go.
+        let is_told =
+            std::mem::replace(&mut self.fence_told, true) || self.leaving.is_some() || self.client.is_relay;
+        if !is_told {
+            self.client.push(Push::Moved(OwnerHint::unknown(self.room.clone())));
+        }
+        if self.client.is_bound {
+            self.leaving.get_or_insert_with(Instant::now);
+        }
+        Err(error)
+    }
+
+    /// Hands a publish to the upstream. Waits while the owner's queue is full, until a publish in flight is overdue.
+    async fn submit(&mut self, publish: Publish, answer: InFlight) {
+        let Self { upstream, client, window, timer, armed, .. } = self;
+        let submitting = async {
+            match upstream {
+                Some(Upstream::Local(upstream)) => upstream.publish(client, publish, answer).await,
+                Some(Upstream::Remote(upstream)) => upstream.publish(publish, answer).await,
+                // Unreachable: `ensure_upstream` found an upstream.
+                None => answer.give(Err(errors::no_owner())),
+            }
+        };
+        tokio::pin!(submitting);
+        loop {
+            let overdue = async {
+                match armed {
+                    Some(_) => timer.as_mut().await,
+                    None => pending().await,
+                }
+            };
+            tokio::select! {
+                biased;
+                () = &mut submitting => return,
+                () = overdue => {}
+            }
+            *armed = window.expire(Instant::now());
+            // `None`: everything is answered, including this publish.
+            let Some(at) = *armed else { return };
+            timer.as_mut().reset(at);
+        }
+    }
+
+    /// Closes a bound client.
+    fn close(&self) -> Flow {
+        self.client.close_with(CloseCode::Moved, "the room has another owner");
+        Flow::End
+    }
+
+    fn arm(&mut self, at: Option<Instant>) {
+        self.armed = at;
+        if let Some(at) = at {
+            self.timer.as_mut().reset(at);
+        }
+    }
+}

@@ -1,0 +1,176 @@
+//! Distributes a client's commands over one pipeline for each room. Each pipeline is a task, so a room without an owner holds up no other.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use roomkeeper_protocol::{Command, Error, ErrorCode, Heartbeat, Seen};
+use roomkeeper_types::RoomName;
+use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
+use tokio::time::{Instant, timeout, timeout_at};
+use tokio_util::task::TaskTracker;
+
+use super::client::Client;
+use super::remote::RelayPool;
+use super::window::Responder;
+use super::{LAST_OUTCOMES, Pipeline};
+use crate::metrics::Limit;
+
+/// The pipelines of a client that uses many rooms.
+pub struct Multiplexer {
+    client: Arc<Client>,
+    relays: Arc<RelayPool>,
+    rooms: HashMap<RoomName, PipelineHandle>,
+    running: TaskTracker,
+}
+
+/// The way into a pipeline.
+struct PipelineHandle {
+    /// Unbounded by type; the client's units bound the commands in all pipelines together.
+    work: UnboundedSender<Work>,
+    /// Whether a heartbeat is waiting. One at most does.
+    has_beat: Arc<AtomicBool>,
+    /// Whether the pipeline was last told that its client may not have the room's messages.
+    is_forbidden: bool,
+}
+
+/// What a pipeline is handed.
+enum Work {
+    Command(Command, Responder),
+    Beat(Seen),
+    /// The client may not have the room's messages any more.
+    Forbidden,
+}
+
+impl Multiplexer {
+    /// A multiplexer without pipelines. They start with their first command.
+    #[must_use]
+    pub fn new(client: Arc<Client>) -> Self {
+        let relays = RelayPool::new(client.clone());
+        Self { client, relays, rooms: HashMap::new(), running: TaskTracker::new() }
+    }
+
+    /// Hands a command to its room's pipeline.
+    pub fn send(&mut self, room: RoomName, command: Command, responder: Responder) {
+        let work = Work::Command(command, responder);
+        let work = match self.rooms.get_mut(&room) {
+            None => work,
+            Some(pipeline) => match pipeline.work.send(work) {
+                Ok(()) => return pipeline.is_forbidden = false,
+                // The pipeline ended after a leave.
+                Err(mpsc::error::SendError(work)) => work,
+            },
+        };
+        self.rooms.remove(&room);
+        if self.rooms.len() >= self.client.rooms.config.max_rooms_per_socket {
+            self.rooms.retain(|_, pipeline| !pipeline.work.is_closed());
+        }
+        // A relaying node limits its clients itself; its link has the rooms of all of them.
+        if self.rooms.len() >= self.client.rooms.config.max_rooms_per_socket && self.client.is_measured_here()
+        {
+            self.client.rooms.metrics.limited(Limit::SocketRooms);
+            let text = "too many rooms on one socket: leave some first";
+            if let Work::Command(_, responder) = work {
+                responder.answer(Err(Error::new(ErrorCode::RateLimited, text)));
+            }
+            return;
+        }
+        let (sender, receiver) = mpsc::unbounded_channel();
+        // Cannot fail: the receiver is still here.
+        drop(sender.send(work));
+        let pipeline = Pipeline::with_relays(self.client.clone(), room.clone(), self.relays.clone());
+        let has_beat = Arc::<AtomicBool>::default();
+        let running = self.running.track_future(run_pipeline(pipeline, receiver, has_beat.clone()));
+        self.client.rooms.spawn_for_client(running);
+        self.rooms.insert(room, PipelineHandle { work: sender, has_beat, is_forbidden: false });
+    }
+
+    /// Tells the pipelines of rooms whose messages the client may not have any more. Once after each command is enough,
+    /// as only commands subscribe.
+    pub fn forbid(&mut self) {
+        for (room, pipeline) in &mut self.rooms {
+            if !pipeline.is_forbidden && !self.client.may_receive(room) {
+                pipeline.is_forbidden = true;
+                // A pipeline that has ended is not joined.
+                drop(pipeline.work.send(Work::Forbidden));
+            }
+        }
+    }
+
+    /// Passes a heartbeat on to the rooms' pipelines. A busy pipeline gets the next one.
+    pub fn beat(&self, heartbeat: Heartbeat) {
+        for (room, seen) in heartbeat.rooms {
+            // A room without a pipeline is not joined: nothing can be missing.
+            if let Some(pipeline) = room.and_then(|room| self.rooms.get(&room))
+                && !pipeline.has_beat.swap(true, Ordering::AcqRel)
+            {
+                // A pipeline that has ended is not joined either.
+                drop(pipeline.work.send(Work::Beat(seen)));
+            }
+        }
+    }
+
+    /// Waits briefly for the outcomes of the commands in flight, and then closes the client.
+    pub async fn finish(mut self) {
+        let until = Instant::now() + LAST_OUTCOMES;
+        self.rooms.clear();
+        self.running.close();
+        self.running.wait().await;
+        // Other owners may still have to answer.
+        drop(timeout_at(until, self.client.answered()).await);
+        self.client.close();
+    }
+}
+
+/// A pipeline of a multiplexed socket: ends with the socket, or after a leave that leaves nothing behind. If the socket is
+/// closed by this node, what was handed to the pipeline before is still served, for up to [`LAST_OUTCOMES`].
+async fn run_pipeline(mut pipeline: Pipeline, mut work: UnboundedReceiver<Work>, has_beat: Arc<AtomicBool>) {
+    let stop = pipeline.client.stop.clone();
+    {
+        let serving = serve_pipeline(&mut pipeline, &mut work, &has_beat);
+        tokio::pin!(serving);
+        tokio::select! {
+            () = &mut serving => {}
+            () = stop.cancelled() => drop(timeout(LAST_OUTCOMES, serving).await),
+        }
+    }
+    if stop.is_cancelled() {
+        pipeline.window.give_up();
+    }
+}
+
+/// Serves a pipeline until it is handed nothing more.
+async fn serve_pipeline(pipeline: &mut Pipeline, work: &mut UnboundedReceiver<Work>, has_beat: &AtomicBool) {
+    let mut has_left = false;
+    loop {
+        // Unbiased: a busy client must not hold up the timeout of an earlier publish.
+        tokio::select! {
+            next = work.recv() => match next {
+                Some(Work::Command(command, responder)) => {
+                    let leaves = matches!(command, Command::Leave(_) | Command::Unwatch(_));
+                    pipeline.handle(command, responder).await;
+                    if leaves && pipeline.is_idle() && work.is_empty() {
+                        // Commands that are already queued are still served.
+                        work.close();
+                        has_left = true;
+                    }
+                }
+                Some(Work::Beat(seen)) => {
+                    has_beat.store(false, Ordering::Release);
+                    pipeline.beat(seen).await;
+                }
+                Some(Work::Forbidden) => pipeline.forbid(),
+                None => break,
+            },
+            event = pipeline.watch() => {
+                pipeline.react(event).await;
+            }
+        }
+    }
+    if pipeline.client.stop.is_cancelled() {
+        pipeline.settle().await;
+    } else if has_left {
+        // If a join came at that moment, the client has to join again.
+        pipeline.forbid();
+    }
+}

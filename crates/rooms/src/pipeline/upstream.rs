@@ -1,0 +1,281 @@
+//! Where a pipeline's commands go: to a room of this node, or to the room's owner through another socket.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use roomkeeper_protocol::{Command, Error, Isolation, Join, JoinOk, OwnerHint, Publish, Reply, Seen};
+use roomkeeper_room::CursorId;
+use roomkeeper_room::read::RoomInfo;
+use roomkeeper_types::RoomName;
+
+use super::client::{Client, Outgoing};
+use super::remote::RemoteUpstream;
+use super::window::{InFlight, Responder};
+use crate::app_runtime::ViewId;
+use crate::call::Deadline;
+use crate::errors;
+use crate::fanout::{Full, MemberId, Membership, Subscriber, Waiter};
+use crate::host::{Completion, Tenure};
+use crate::local::{LocalRoom, Span, open_holds};
+use crate::metrics::ServedBy;
+use crate::subscription::{Credit, DeliveredFrom, Events, PAGE_BYTES, Source, Subscription};
+
+/// Where a pipeline's commands go.
+pub(crate) enum Upstream {
+    /// This node owns the room.
+    Local(LocalUpstream),
+    /// Another one does.
+    Remote(RemoteUpstream),
+}
+
+impl Upstream {
+    /// The ownership that the upstream depends on.
+    pub(crate) fn tenure(&self) -> Tenure {
+        match self {
+            Self::Local(upstream) => upstream.tenure(),
+            Self::Remote(upstream) => upstream.tenure(),
+        }
+    }
+
+    /// The node that owns the room.
+    pub(crate) fn owner(&self) -> ServedBy {
+        match self {
+            Self::Local(_) => ServedBy::Here,
+            Self::Remote(upstream) => ServedBy::Other(upstream.owner()),
+        }
+    }
+
+    /// Loses the upstream, as the room is in another shard.
+    pub(crate) fn give_up(&mut self) {
+        match self {
+            Self::Local(upstream) => upstream.give_up(),
+            Self::Remote(upstream) => upstream.give_up(),
+        }
+    }
+
+    /// Whether the upstream is usable, as far as this node knows.
+    pub(crate) fn is_current(&self) -> bool {
+        match self {
+            Self::Local(upstream) => upstream.is_current(),
+            Self::Remote(upstream) => upstream.is_current(),
+        }
+    }
+
+    /// Resolves when it is lost.
+    pub(crate) async fn lost(&mut self) {
+        match self {
+            Self::Local(upstream) => upstream.lost().await,
+            Self::Remote(upstream) => upstream.lost().await,
+        }
+    }
+
+    /// Passes on what the client has received, and whether it is present.
+    pub(crate) async fn beat(&mut self, client: &Client, room: &RoomName, seen: Seen) {
+        match self {
+            Self::Local(_) => client.send(Outgoing::Beat(room.clone(), Box::new(seen))),
+            Self::Remote(upstream) => upstream.beat(seen).await,
+        }
+    }
+
+    /// What the former owner said about the new one.
+    pub(crate) fn hint(&self) -> Option<OwnerHint> {
+        match self {
+            Self::Local(_) => None,
+            Self::Remote(upstream) => upstream.hint(),
+        }
+    }
+
+    /// Ends these views at the owner.
+    pub(crate) fn end_views(&self, views: Vec<Arc<ViewId>>) {
+        match self {
+            // They have ended with what lets the client watch.
+            Self::Local(_) => {}
+            Self::Remote(upstream) => views.iter().for_each(|view| upstream.end_view(view)),
+        }
+    }
+
+    /// Ends the subscription at the owner.
+    pub(crate) fn abandon(&mut self) {
+        match self {
+            // The deliveries have ended the subscription.
+            Self::Local(_) => {}
+            Self::Remote(upstream) => upstream.abandon(),
+        }
+    }
+}
+
+/// The upstream in a room that this node owns.
+pub(crate) struct LocalUpstream {
+    /// Shared with publishes in flight.
+    pub(super) room: Arc<LocalRoom>,
+    lost: BoxFuture<'static, ()>,
+    /// Known to be lost.
+    is_over: bool,
+}
+
+impl LocalUpstream {
+    pub(crate) fn new(room: LocalRoom) -> Self {
+        Self { lost: room.owned.lost(), room: Arc::new(room), is_over: false }
+    }
+
+    /// The ownership.
+    pub(crate) fn tenure(&self) -> Tenure {
+        self.room.owned.tenure()
+    }
+
+    /// Whether this node still owns the room.
+    pub(crate) fn is_current(&self) -> bool {
+        !self.is_over && !self.room.is_elsewhere() && self.room.owned.is_current()
+    }
+
+    /// Loses the upstream, as the room is in another shard.
+    pub(crate) fn give_up(&mut self) {
+        self.is_over = true;
+    }
+
+    /// Resolves when the ownership is over.
+    pub(crate) async fn lost(&mut self) {
+        if !self.is_over {
+            (&mut self.lost).await;
+            self.is_over = true;
+        }
+    }
+
+    /// Joins and answers; the client's deliveries then serves the subscription. `past` is where an earlier owner began to
+    /// deliver. Returns from where this subscription delivers, or `None` if the join was refused. Returns the responder
+    /// unanswered if the ownership is over, so that the next owner can be asked.
+    pub(crate) async fn join(
+        &mut self,
+        client: &Arc<Client>,
+        join: Join,
+        past: Option<DeliveredFrom>,
+        responder: Responder,
+    ) -> Result<Option<DeliveredFrom>, Responder> {
+        match subscribe(&self.room, client, &join).await {
+            Ok(_) if !self.is_current() => Err(responder),
+            Ok((ok, subscription)) => {
+                let handed = DeliveredFrom { life: ok.life, from: ok.from };
+                // In this order, so that only messages of the new subscription follow the reply.
+                client.send(Outgoing::Unsubscribe(self.room.name.clone()));
+                responder.answer(Ok(Reply::Join(ok)));
+                client.send(Outgoing::Subscribe(Box::new(subscription.with_past(past))));
+                Ok(Some(handed))
+            }
+            Err(error) if self.has_moved(&error, true).await => Err(responder),
+            Err(error) => {
+                responder.answer(Err(error));
+                Ok(None)
+            }
+        }
+    }
+
+    /// As [`LocalRoom::has_moved`].
+    pub(crate) async fn has_moved(&mut self, error: &Error, is_repeatable: bool) -> bool {
+        self.room.has_moved(error, is_repeatable).await
+    }
+
+    /// Hands a publish to the shard. Waits while the shard's queue is full, which holds up the client.
+    pub(crate) async fn publish(&mut self, client: &Client, publish: Publish, answer: InFlight) {
+        let (count, deadline, sequence) = (publish.messages.len(), answer.deadline, answer.sequence.clone());
+        let identity = client.identity();
+        let create = self.room.options_if_missing(&identity, &publish);
+        let command = self.room.publish_command(&identity, publish, create);
+        let room = self.room.clone();
+        let done = Completion::new(move |outcome| {
+            let outcome = outcome.map_err(|error| errors::unsubmitted(&error));
+            answer.give(outcome.and_then(|outcome| room.published(outcome, count)).map(Reply::Publish));
+        });
+        self.room.propose(command, deadline, done.in_sequence(sequence)).await;
+    }
+
+    /// As [`LocalRoom::execute`].
+    pub(crate) async fn execute(
+        &mut self,
+        client: &Client,
+        command: Command,
+        deadline: Deadline,
+    ) -> Result<Reply, Error> {
+        let executed =
+            self.room.execute((&client.identity(), client.address()), command, deadline.reply).await;
+        executed.map_err(|failure| failure.error)
+    }
+}
+
+async fn subscribe(
+    room: &LocalRoom,
+    client: &Arc<Client>,
+    join: &Join,
+) -> Result<(JoinOk, Subscription), Error> {
+    let life = room.open(&client.identity(), join.room.life).await?.life;
+    let id = client.next_subscription();
+    let waiter = Waiter::new(id, client.ready.clone());
+    let subscriber = room.rooms.hub.subscribe(&room.name, life, waiter.clone());
+    // A node that follows the room for its clients gets messages only. Each client gets the rest through its own
+    // socket to this node, whose join asks for no messages, or for held ones too.
+    let follows = client.is_relay && join.credit.is_none() && join.isolation == Isolation::Committed;
+    let mut events = (!follows).then(|| {
+        let event_waiter = Waiter::new(id, client.ready.clone());
+        Events::new(&subscriber, event_waiter, join.isolation)
+    });
+    // `open` saw everything acked before the join. These rows have what was applied before the registration, and the
+    // feed has what is applied after it.
+    let view = room.owned.view();
+    let info = room.find_in(&view, Some(life)).await?.ok_or_else(|| errors::not_found(&room.name))?;
+    subscriber.reached(info.next);
+    let cursor = match &join.consumer {
+        Some(consumer) => {
+            let id = CursorId { user: client.user(), consumer: consumer.clone() };
+            Some(room.cursor_in(&view, &info, &id).await?)
+        }
+        None => None,
+    };
+    let committed = cursor.map(|cursor| cursor.committed);
+    let span = Span::of_consumer(join.from, info.first, info.next, committed)?;
+    // Clients are members unless they say otherwise, but hear of others only if they ask.
+    let counts = info.options.presence && join.presence != Some(false);
+    if counts && let Some(listening) = events.take() {
+        let enter = enter_presence(room, &info, client);
+        events = Some(
+            listening
+                .with_presence(&subscriber, join.presence == Some(true), enter)
+                .map_err(|full| errors::room_full(&full))?,
+        );
+    }
+    let members = room.member_count(&info);
+    let ok = JoinOk {
+        room: room.name.clone(),
+        owner: room.rooms.host.identity().node,
+        epoch: room.owned.epoch(),
+        life,
+        first: info.first,
+        next: info.next,
+        from: span.from,
+        members,
+        committed,
+        unread: cursor.map(|cursor| cursor.unread),
+    };
+    let source = Source::Local(room.owned.clone());
+    let credit = join.credit.map(|ahead| Credit::new(ahead, span.from, join.consumer.clone()));
+    let mut subscription = Subscription::new(id, subscriber, waiter, source, span).with_credit(credit);
+    if let Some(mut events) = events {
+        if join.isolation == Isolation::Uncommitted {
+            let name = room.name.clone();
+            let read = move || open_holds(&view, (&name, life), None, PAGE_BYTES);
+            events.read_open(room.wait_for_rows(read).await?);
+        }
+        subscription = subscription.with_events(events);
+    }
+    Ok((ok, subscription))
+}
+
+/// How the client becomes a member of the room.
+fn enter_presence(
+    room: &LocalRoom,
+    info: &RoomInfo,
+    client: &Client,
+) -> impl Fn(&Subscriber) -> Result<Membership, Full> + Send + use<> {
+    let id = MemberId { user: client.user(), device: client.device() };
+    let max = info.options.max_members;
+    let (counting, now) = (room.counting(info), client.rooms.access.now());
+    move |subscriber| subscriber.enter(id.clone(), counting, now, max)
+}

@@ -1,0 +1,125 @@
+//! Watching views of a room's app. Each client has its own way to the room's owner, as for presence: a view may depend on who
+//! watches. When the room moves the client is told so, and watches again.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use roomkeeper_protocol::{Error, ErrorCode, Reply, Watch, WatchOk};
+use roomkeeper_types::LifeId;
+use tokio::sync::oneshot;
+
+use super::client::Client;
+use super::requests::Unanswered;
+use super::upstream::{LocalUpstream, Upstream};
+use super::watches::NewValue;
+use super::{Pipeline, Responder};
+use crate::app_runtime::{ViewId, Viewer};
+use crate::fanout::SharedPush;
+use crate::metrics::Limit;
+
+impl Pipeline {
+    /// Answers with a view's value. Each new one follows, until the client ends the view or is told that the room has moved.
+    pub(super) async fn begin_view(&mut self, watch: Watch, responder: Responder) -> Unanswered {
+        let view = ViewId::new(&self.room, &watch);
+        let most = match self.client.is_measured_here() {
+            true => self.client.rooms.config.max_watches_per_socket,
+            // The relaying node limits its clients itself.
+            false => usize::MAX,
+        };
+        let Some(attempt) = self.client.watches.begin(&view, most) else {
+            self.client.rooms.metrics.limited(Limit::SocketWatches);
+            let text = format!("too many views on one socket, which has at most {most}: end some first");
+            responder.answer(Err(Error::new(ErrorCode::RateLimited, text)));
+            return None;
+        };
+        let unanswered = match &mut self.upstream {
+            Some(Upstream::Local(upstream)) => {
+                upstream.begin_view(&self.client, &view, watch.room.life, responder).await?
+            }
+            Some(Upstream::Remote(upstream)) => {
+                upstream.begin_view(view, attempt, watch, responder).await;
+                return None;
+            }
+            None => responder,
+        };
+        self.client.watches.end(&view);
+        Some(unanswered)
+    }
+
+    /// Ends a view, and answers. Nothing of it follows.
+    pub(super) fn end_view(&mut self, watch: &Watch, responder: Responder) {
+        let view = ViewId::new(&self.room, watch);
+        self.client.watches.end(&view);
+        if let Some(upstream) = &self.upstream {
+            upstream.end_views(vec![view]);
+        }
+        responder.answer(Ok(Reply::Unwatch));
+    }
+
+    /// Ends all views of the room, which came by `upstream`. Returns whether there were any.
+    pub(super) fn end_views(&self, upstream: &Upstream) -> bool {
+        let views = self.client.watches.end_all(&self.room);
+        let has_any = !views.is_empty();
+        upstream.end_views(views);
+        has_any
+    }
+}
+
+impl LocalUpstream {
+    /// Shows a view of this room to a client from now on. Creates the room as a join does. Returns the responder unanswered if the
+    /// ownership is over, so that the next owner can be asked.
+    async fn begin_view(
+        &mut self,
+        client: &Arc<Client>,
+        view: &Arc<ViewId>,
+        life: Option<LifeId>,
+        responder: Responder,
+    ) -> Option<Responder> {
+        let room = self.room.clone();
+        if let Err(error) = room.open(&client.identity(), life).await {
+            if self.has_moved(&error, true).await {
+                return Some(responder);
+            }
+            client.watches.end(view);
+            responder.answer(Err(error));
+            return None;
+        }
+        let (answered, outcome) = oneshot::channel();
+        let (to, its_view) = (client.clone(), view.clone());
+        // Answered where the value comes from, before the next one can.
+        let first = move |value: Result<Bytes, Error>| {
+            let unanswered = match value {
+                Err(error) if error.code == ErrorCode::Unavailable => Some((error, responder)),
+                value => {
+                    if value.is_err() {
+                        to.watches.end(&its_view);
+                    }
+                    responder.answer(value.map(|value| Reply::Watch(WatchOk { value })));
+                    None
+                }
+            };
+            // If nobody waits for it, the responder answers itself.
+            drop(answered.send(unanswered));
+        };
+        let (to, its_view, owned) = (Arc::downgrade(client), view.clone(), room.owned.clone());
+        let show = move |event: Arc<SharedPush>| {
+            if let Some(client) = to.upgrade() {
+                client.show(&its_view, NewValue { event, owned: Some(owned.clone()) });
+            }
+        };
+        let viewer = Viewer { user: client.user(), first: Box::new(first), show: Arc::new(show) };
+        let most = room.rooms.config.max_watches_per_room;
+        match room.rooms.apps.clone().watch(&room.owned, view.clone(), viewer, most) {
+            Some(watching) => client.watches.hold(view, watching),
+            None => room.rooms.metrics.limited(Limit::RoomWatches),
+        }
+        // Dropped: the responder has answered.
+        let (error, responder) = outcome.await.ok().flatten()?;
+        if self.has_moved(&error, true).await {
+            return Some(responder);
+        }
+        client.watches.end(view);
+        responder.answer(Err(error));
+        None
+    }
+}

@@ -1,0 +1,213 @@
+//! The views that a client watches, in all rooms, and what is still to be written of them: of each view the newest value alone.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use roomkeeper_protocol::{Error, ErrorCode};
+use roomkeeper_types::RoomName;
+
+use crate::app_runtime::{ViewId, WatchGuard};
+use crate::fanout::SharedPush;
+use crate::host::Owned;
+
+/// Most bytes of values that wait for a client that does not read. Of further ones it is told that they are missing.
+const UNWRITTEN_MAX: usize = 4 << 20;
+
+/// The views that a client watches.
+#[derive(Default)]
+pub(crate) struct Watches(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    views: HashMap<Arc<ViewId>, Watch>,
+    /// Of all that is unwritten.
+    bytes: usize,
+    /// Counts the calls of [`Watches::begin`].
+    attempts: u64,
+}
+
+/// One `watch` command among all of a client.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Attempt(u64);
+
+#[derive(Default)]
+struct Watch {
+    /// The last one for this view.
+    attempt: Attempt,
+    unwritten: Option<NewValue>,
+    /// `None`: at another node, or not yet.
+    here: Option<WatchGuard>,
+}
+
+/// A view's new value, as a push.
+pub(crate) struct NewValue {
+    pub(crate) event: Arc<SharedPush>,
+    /// The ownership that has to stand when it is written. `None`: the room's owner has checked that.
+    pub(crate) owned: Option<Owned>,
+}
+
+/// What the deliveries find when it is a view's turn.
+pub(crate) enum Unwritten {
+    /// This is to be written.
+    Value(Arc<SharedPush>),
+    /// Perhaps soon: the ownership is in doubt.
+    Doubtful,
+    /// Nothing: it is not watched any more.
+    Nothing,
+}
+
+impl Watches {
+    /// Adds a view, unless it is there. `None`: there are `most` others.
+    pub(crate) fn begin(&self, view: &Arc<ViewId>, most: usize) -> Option<Attempt> {
+        let State { views, attempts, .. } = &mut *self.0.lock();
+        if views.len() >= most && !views.contains_key(view) {
+            return None;
+        }
+        *attempts += 1;
+        views.entry(view.clone()).or_default().attempt = Attempt(*attempts);
+        Some(Attempt(*attempts))
+    }
+
+    /// Ends a view after this attempt has failed, unless the client has made another one since.
+    pub(crate) fn fail(&self, view: &ViewId, attempt: Attempt) {
+        let mut state = self.0.lock();
+        let is_last = state.views.get(view).is_some_and(|watch| watch.attempt == attempt);
+        let ended = is_last.then(|| state.remove(view));
+        drop(state);
+        drop(ended);
+    }
+
+    /// Keeps what lets the client watch a view of this node's, as long as it does.
+    pub(crate) fn hold(&self, view: &ViewId, watching: WatchGuard) {
+        let former = match self.0.lock().views.get_mut(view) {
+            Some(watch) => watch.here.replace(watching),
+            None => Some(watching),
+        };
+        drop(former);
+    }
+
+    /// Ends a view. Nothing more of it is written.
+    pub(crate) fn end(&self, view: &ViewId) {
+        let mut state = self.0.lock();
+        let ended = state.remove(view);
+        drop(state);
+        drop(ended);
+    }
+
+    /// Ends all views of a room, and returns them.
+    pub(crate) fn end_all(&self, room: &RoomName) -> Vec<Arc<ViewId>> {
+        let mut state = self.0.lock();
+        let views: Vec<_> = state.views.keys().filter(|view| view.room == *room).cloned().collect();
+        let ended: Vec<_> = views.iter().map(|view| state.remove(view)).collect();
+        drop(state);
+        drop(ended);
+        views
+    }
+
+    /// Whether the client watches any view of a room.
+    pub(crate) fn has(&self, room: &RoomName) -> bool {
+        self.0.lock().views.keys().any(|view| view.room == *room)
+    }
+
+    /// Puts a new value in the place of what is unwritten of the view. Returns whether The deliveries have to be told.
+    pub(super) fn put(&self, view: &ViewId, mut value: NewValue) -> bool {
+        let State { views, bytes, .. } = &mut *self.0.lock();
+        let Some(watch) = views.get_mut(view) else { return false };
+        let former = watch.unwritten.take();
+        *bytes -= former.as_ref().map_or(0, |former| former.event.bytes());
+        if *bytes + value.event.bytes() > UNWRITTEN_MAX {
+            let text = "the client has too many values to read: watch the view again";
+            value.event = view.event(&Err(Error::new(ErrorCode::Unavailable, text)));
+        }
+        *bytes += value.event.bytes();
+        watch.unwritten = Some(value);
+        former.is_none()
+    }
+
+    /// Takes what is to be written of a view.
+    pub(crate) fn take(&self, view: &ViewId) -> Unwritten {
+        let State { views, bytes, .. } = &mut *self.0.lock();
+        let unwritten = views.get_mut(view).map(|watch| &mut watch.unwritten);
+        let Some(Some(value)) = unwritten.as_deref() else { return Unwritten::Nothing };
+        if value.owned.as_ref().is_some_and(|owned| !owned.is_current()) {
+            return Unwritten::Doubtful;
+        }
+        let taken = unwritten.and_then(Option::take).map(|value| value.event);
+        *bytes -= taken.as_ref().map_or(0, |event| event.bytes());
+        taken.map_or(Unwritten::Nothing, Unwritten::Value)
+    }
+}
+
+impl State {
+    fn remove(&mut self, view: &ViewId) -> Option<Watch> {
+        let watch = self.views.remove(view)?;
+        self.bytes -= watch.unwritten.as_ref().map_or(0, |value| value.event.bytes());
+        Some(watch)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use roomkeeper_protocol::Push;
+
+    use super::*;
+
+    fn view(args: &'static str) -> Arc<ViewId> {
+        let room = "clock:a".parse().unwrap();
+        Arc::new(ViewId { room, view: "since".into(), args: Some(args.into()) })
+    }
+
+    fn value(view: &ViewId, bytes: usize) -> NewValue {
+        NewValue { event: view.event(&Ok(Bytes::from(vec![b'1'; bytes]))), owned: None }
+    }
+
+    /// Bytes of the value that is written next, or the error's code.
+    fn written(watches: &Watches, view: &ViewId) -> Option<Result<usize, ErrorCode>> {
+        let Unwritten::Value(event) = watches.take(view) else { return None };
+        let Push::View(push) = event.push() else { panic!() };
+        Some(push.value.as_ref().map(Bytes::len).ok_or_else(|| push.error.as_ref().unwrap().code))
+    }
+
+    #[test]
+    fn slow_client_gets_the_newest_value_alone() {
+        let (watches, a) = (Watches::default(), view("1"));
+        assert_eq!([&a, &a, &view("2")].map(|view| watches.begin(view, 1).is_some()), [true, true, false]);
+        assert!(watches.put(&a, value(&a, 1)));
+        assert!(!watches.put(&a, value(&a, 2)), "it is queued already");
+        assert_eq!((written(&watches, &a), written(&watches, &a)), (Some(Ok(2)), None));
+        assert!(watches.put(&a, value(&a, 3)));
+        assert_eq!(watches.end_all(&a.room), vec![a.clone()]);
+        assert!(!watches.has(&a.room) && !watches.put(&a, value(&a, 4)));
+        assert_eq!((written(&watches, &a), watches.0.lock().bytes), (None, 0));
+    }
+
+    #[test]
+    fn only_the_last_attempt_ends_a_view_when_it_fails() {
+        let (watches, a) = (Watches::default(), view("1"));
+        let unwatched = watches.begin(&a, 1).unwrap();
+        watches.end(&a);
+        let [first, last] = [(); 2].map(|()| watches.begin(&a, 1).unwrap());
+        watches.fail(&a, unwatched);
+        watches.fail(&a, first);
+        assert!(watches.has(&a.room));
+        watches.fail(&a, last);
+        assert!(!watches.has(&a.room));
+    }
+
+    #[test]
+    fn client_that_reads_nothing_is_told_what_it_misses() {
+        let (watches, a, b) = (Watches::default(), view("1"), view("2"));
+        assert!(watches.begin(&a, 2).is_some() && watches.begin(&b, 2).is_some());
+        watches.put(&a, value(&a, UNWRITTEN_MAX - 1_000));
+        watches.put(&b, value(&b, 1_000));
+        assert_eq!(written(&watches, &b), Some(Err(ErrorCode::Unavailable)));
+        assert_eq!(written(&watches, &a), Some(Ok(UNWRITTEN_MAX - 1_000)));
+        watches.put(&b, value(&b, 1_000));
+        assert_eq!(written(&watches, &b), Some(Ok(1_000)));
+        watches.end(&a);
+        watches.end(&b);
+        assert_eq!(watches.0.lock().bytes, 0);
+    }
+}

@@ -1,0 +1,343 @@
+//! The publishes of one client to one room that are in flight, and the rule that keeps their order.
+//!
+//! Where the log refuses one of them or leaves its outcome open, the window is broken: nothing more is handed to
+//! that owner, and what is still to come of it does not count. If the room has moved, all that is in flight goes
+//! to the next owner, in its order; the ids tell what is known there. If not, or if one is overdue, all end
+//! unknown, at once, and no further one is taken: the client sends them again, in order, after a join or a leave.
+//! (The owner's log keeps the other half of the promise: of the publishes handed to it in one epoch, none is
+//! stored unless those before it are.)
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use roomkeeper_protocol::{CommandId, CommandKind, Commit, Error, ErrorCode, Publish, Reply};
+use roomkeeper_types::RoomName;
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use super::client::{Claim, Client, Outgoing};
+use crate::errors;
+use crate::host::Sequence;
+use crate::metrics::{Asked, ServedBy};
+use crate::subscription::Grant;
+
+/// The publishes of one client to one room that are in flight. Bounded by the client's units.
+#[derive(Default)]
+pub(crate) struct Window {
+    state: Mutex<State>,
+    /// Notified when the window is fenced or broken, and when the last publish is answered.
+    changed: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    pending: BTreeMap<u64, Pending>,
+    next: u64,
+    /// Since when no publish is taken.
+    fenced: Option<Instant>,
+    broken: bool,
+    /// Incremented for each owner that gets the publishes; outcomes of earlier rounds are ignored.
+    round: u64,
+    /// Replaced when the publishes in flight are given up or go to the next owner.
+    sequence: Sequence,
+}
+
+impl State {
+    fn fence(&mut self) {
+        self.fenced.get_or_insert_with(Instant::now);
+        self.sequence = Sequence::default();
+    }
+}
+
+struct Pending {
+    responder: Responder,
+    deadline: Instant,
+    /// Kept to be sent again. Shares its data with what was sent.
+    publish: Publish,
+    /// How many owners it was handed to.
+    handed: u32,
+    /// Why its owner left the outcome open, for the client if no other owner takes over.
+    cause: Option<String>,
+}
+
+impl Window {
+    /// Takes a publish and returns where its outcome goes. `None`: it must not be proposed now. A fenced window has
+    /// answered it, a broken one keeps it with the others.
+    pub(crate) fn enter(
+        self: &Arc<Self>,
+        responder: Responder,
+        deadline: Instant,
+        publish: Publish,
+    ) -> Option<InFlight> {
+        let mut state = self.state.lock();
+        if state.fenced.is_some() {
+            drop(state);
+            responder.answer(Err(errors::fenced()));
+            return None;
+        }
+        let number = state.next;
+        state.next += 1;
+        let handed = u32::from(!state.broken);
+        state.pending.insert(number, Pending { responder, deadline, publish, handed, cause: None });
+        let (round, sequence) = (state.round, state.sequence.clone());
+        (!state.broken).then(|| InFlight { window: self.clone(), number, round, deadline, sequence })
+    }
+
+    /// Everything in flight, in order, for the next owner.
+    pub(crate) fn again(self: &Arc<Self>) -> Vec<(Publish, InFlight)> {
+        let mut state = self.state.lock();
+        state.broken = false;
+        state.round += 1;
+        state.sequence = Sequence::default();
+        let (round, sequence) = (state.round, state.sequence.clone());
+        let again = state.pending.iter_mut().map(|(number, pending)| {
+            pending.handed += 1;
+            pending.cause = None;
+            let (deadline, sequence) = (pending.deadline, sequence.clone());
+            let answer = InFlight { window: self.clone(), number: *number, round, deadline, sequence };
+            (pending.publish.clone(), answer)
+        });
+        again.collect()
+    }
+
+    /// The earliest deadline of the publishes in flight.
+    pub(crate) fn first_deadline(&self) -> Option<Instant> {
+        self.state.lock().pending.values().map(|pending| pending.deadline).min()
+    }
+
+    /// Whether the owner left the outcome of a publish open.
+    pub(crate) fn is_broken(&self) -> bool {
+        self.state.lock().broken
+    }
+
+    /// Whether no publish is taken.
+    pub(crate) fn is_fenced(&self) -> bool {
+        self.state.lock().fenced.is_some()
+    }
+
+    /// Whether it was fenced after `then`: a client that sent something at that time did not know.
+    pub(crate) fn is_fenced_since(&self, then: Instant) -> bool {
+        self.state.lock().fenced.is_some_and(|fenced| fenced > then)
+    }
+
+    /// Whether nothing is in flight, and publishes are taken.
+    pub(crate) fn is_clear(&self) -> bool {
+        let state = self.state.lock();
+        state.fenced.is_none() && state.pending.is_empty()
+    }
+
+    /// Resolves when the window is broken or, with `fenced_too`, fenced.
+    pub(crate) async fn over(&self, fenced_too: bool) {
+        self.until(|state| state.broken || (fenced_too && state.fenced.is_some())).await;
+    }
+
+    /// Resolves when no further outcome is expected.
+    pub(crate) async fn settled(&self) {
+        self.until(|state| state.broken || state.pending.is_empty()).await;
+    }
+
+    /// Resolves when nothing is in flight.
+    pub(crate) async fn idle(&self) {
+        self.until(|state| state.pending.is_empty()).await;
+    }
+
+    /// Answers everything in flight as unknown, and fences the window if there was anything. Returns whether it is
+    /// fenced.
+    pub(crate) fn give_up(&self) -> bool {
+        let mut state = self.state.lock();
+        if !state.pending.is_empty() {
+            state.fence();
+        }
+        state.broken = false;
+        state.round += 1;
+        let fenced = state.fenced.is_some();
+        let pending = std::mem::take(&mut state.pending);
+        drop(state);
+        self.fail(pending);
+        fenced
+    }
+
+    /// Takes no more publishes, as the outcome of one that never entered is unknown to its client.
+    pub(crate) fn fence(&self) {
+        self.state.lock().fence();
+    }
+
+    /// Takes publishes again: the client has joined or left.
+    pub(crate) fn reopen(&self) {
+        self.state.lock().fenced = None;
+    }
+
+    /// Answers overdue publishes with `timeout`. If there are any, the window is fenced and all others end unknown.
+    /// Returns the earliest deadline left.
+    pub(crate) fn expire(&self, now: Instant) -> Option<Instant> {
+        let mut state = self.state.lock();
+        if state.pending.values().all(|pending| pending.deadline > now) {
+            return state.pending.values().map(|pending| pending.deadline).min();
+        }
+        state.fence();
+        let pending = std::mem::take(&mut state.pending);
+        drop(state);
+        let (overdue, others) = pending.into_iter().partition(|(_, pending)| pending.deadline <= now);
+        let overdue: BTreeMap<u64, Pending> = overdue;
+        for (_, pending) in overdue {
+            pending.responder.answer(Err(errors::timed_out()));
+        }
+        self.fail(others);
+        None
+    }
+
+    fn complete(&self, (round, number): (u64, u64), result: Result<Reply, Error>) {
+        let mut state = self.state.lock();
+        // It may be answered already, or handed to another owner.
+        let pending = state.pending.get(&number).filter(|_| round == state.round);
+        let Some(handed) = pending.map(|pending| pending.handed) else { return };
+        let open = |error: &Error| match error.code {
+            ErrorCode::Unavailable => true,
+            // This owner's limit says nothing about what the former owner did with it.
+            ErrorCode::RateLimited => handed > 1,
+            _ => false,
+        };
+        if let Some(error) = result.as_ref().err().filter(|error| open(error)) {
+            state.pending.entry(number).and_modify(|pending| pending.cause = Some(error.message.clone()));
+            state.broken = true;
+            state.round += 1;
+            drop(state);
+            return self.changed.notify_waiters();
+        }
+        let Some(Pending { responder, .. }) = state.pending.remove(&number) else { return };
+        let unknown = result.as_ref().is_err_and(|error| error.code.is_unknown());
+        let failed = if unknown {
+            state.fence();
+            std::mem::take(&mut state.pending)
+        } else {
+            BTreeMap::new()
+        };
+        let settled = state.pending.is_empty();
+        drop(state);
+        responder.answer(result);
+        if unknown {
+            self.fail(failed);
+        } else if settled {
+            self.changed.notify_waiters();
+        }
+    }
+
+    fn fail(&self, pending: BTreeMap<u64, Pending>) {
+        for (_, Pending { responder, cause, .. }) in pending {
+            responder.answer(Err(cause.map_or_else(errors::fenced, errors::fenced_by)));
+        }
+        self.changed.notify_waiters();
+    }
+
+    async fn until(&self, reached: impl Fn(&State) -> bool) {
+        loop {
+            let changed = self.changed.notified();
+            tokio::pin!(changed);
+            // Before the check, so that no change is missed.
+            changed.as_mut().enable();
+            if reached(&self.state.lock()) {
+                return;
+            }
+            changed.await;
+        }
+    }
+}
+
+/// Receives the outcome of one publish. If it is dropped, the outcome is unknown.
+pub(crate) struct InFlight {
+    window: Arc<Window>,
+    number: u64,
+    round: u64,
+    /// After this time the client is told `timeout`.
+    pub(super) deadline: Instant,
+    pub(super) sequence: Sequence,
+}
+
+impl InFlight {
+    pub(crate) fn give(self, result: Result<Reply, Error>) {
+        self.window.complete((self.round, self.number), result);
+    }
+}
+
+impl Drop for InFlight {
+    fn drop(&mut self) {
+        // No effect if the outcome was given.
+        self.window.complete((self.round, self.number), Err(errors::fenced()));
+    }
+}
+
+/// Answers one command exactly once. If it is dropped, the answer is `unavailable`.
+pub struct Responder {
+    id: CommandId,
+    /// `None`: the input was not a command.
+    kind: Option<CommandKind>,
+    taken: Instant,
+    /// Which node it went to.
+    served_by: ServedBy,
+    client: Arc<Client>,
+    claim: Claim,
+    answered: bool,
+    /// Credit that a commit grants if it succeeds, and the room.
+    credit: Option<(RoomName, Grant)>,
+}
+
+impl Responder {
+    /// For the command `id`, of this kind, that arrived at this time.
+    #[must_use]
+    pub fn new(
+        id: CommandId,
+        (kind, taken): (Option<CommandKind>, Instant),
+        client: Arc<Client>,
+        claim: Claim,
+    ) -> Self {
+        Self { id, kind, taken, served_by: ServedBy::Nobody, client, claim, answered: false, credit: None }
+    }
+
+    /// When the command arrived. Its timeouts count from then.
+    pub(crate) fn taken(&self) -> Instant {
+        self.taken
+    }
+
+    /// The command moves a cursor, by which the client's credit goes. What counts is how far this client asked to move it:
+    /// the cursor may be further on, by a commit that this client does not know of.
+    pub(crate) fn note_commit(&mut self, room: RoomName, commit: &Commit) {
+        self.credit = Some((room, Grant::Committed(commit.consumer.clone(), commit.offset)));
+    }
+
+    /// Notes which owner the command goes to.
+    pub(crate) fn note_owner(&mut self, owner: ServedBy) {
+        self.served_by = owner;
+    }
+
+    /// Queues the reply.
+    pub fn answer(mut self, result: Result<Reply, Error>) {
+        self.send(result);
+    }
+
+    fn send(&mut self, result: Result<Reply, Error>) {
+        self.answered = true;
+        let metrics = &self.client.rooms.metrics;
+        let asked = self.kind.map_or(Asked::Unreadable, Asked::Command);
+        metrics.answered(asked, result.as_ref().err());
+        if self.kind == Some(CommandKind::Publish) {
+            metrics.publish_took(self.served_by, self.taken.elapsed());
+        }
+        let granted = self.credit.take().filter(|_| result.is_ok());
+        let mut claim = std::mem::take(&mut self.claim);
+        claim.settle(&result);
+        self.client.send(Outgoing::Reply(self.id, Box::new(result), claim));
+        // After the reply, and before the messages that it lets through.
+        if let Some((room, grant)) = granted {
+            self.client.send(Outgoing::Grant(room, grant));
+        }
+    }
+}
+
+impl Drop for Responder {
+    fn drop(&mut self) {
+        if !self.answered {
+            self.send(Err(Error::new(ErrorCode::Unavailable, "the command was given up; send it again")));
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! The state that all clients of a node share.
+
+use std::sync::Arc;
+
+use roomkeeper_cluster::Reads;
+use roomkeeper_identity::Access;
+use roomkeeper_net::{ConnectionLimits, Connections, Party};
+use roomkeeper_protocol::{Error, OwnerHint};
+use roomkeeper_relay::{PeerAddress, Peers};
+use roomkeeper_room::RowsError;
+use roomkeeper_types::RoomName;
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::app_runtime::AppRuntime;
+use crate::audit::Audit;
+use crate::config::GatewayConfig;
+use crate::errors;
+use crate::fanout::Hub;
+use crate::host::{Host, Route, Tenure};
+use crate::limits::Limiter;
+use crate::links::{Node, NodeLinks};
+use crate::metrics::Metrics;
+use crate::router::{Router, spread};
+
+/// All rooms of the cluster, as the clients of one node reach them.
+pub struct Rooms {
+    /// This node of the cluster.
+    pub host: Arc<dyn Host>,
+    /// The settings of the section `gateway`.
+    pub config: GatewayConfig,
+    /// The counters that all transports share.
+    pub metrics: Metrics,
+    /// The node's connection slots.
+    pub connections: Connections,
+    /// Rate limits and budgets.
+    pub limiter: Limiter,
+    /// Verifies clients.
+    pub access: Arc<Access>,
+    /// The client for other nodes.
+    pub peers: Arc<Peers>,
+    /// Finds a room's shard and owner.
+    pub router: Arc<Router>,
+    /// Records that wait for the audit log.
+    pub audit: Audit,
+    /// Every task that serves a client. The node waits for them when it stops.
+    pub tasks: TaskTracker,
+    /// Cancelled when the node stops.
+    pub stop: CancellationToken,
+    /// Reads rows on threads that may block.
+    pub reads: Reads,
+    /// Fan-out for the rooms that this node owns.
+    pub hub: Arc<Hub>,
+    /// Fan-out for the rooms of other nodes.
+    pub(crate) links: NodeLinks,
+    pub(crate) apps: Arc<dyn AppRuntime>,
+}
+
+impl Rooms {
+    /// `hub` is the observer that the node was started with.
+    #[must_use]
+    pub fn new(
+        (host, hub): (Arc<dyn Host>, Arc<Hub>),
+        config: GatewayConfig,
+        access: Access,
+        apps: Arc<dyn AppRuntime>,
+        reads: Reads,
+    ) -> Arc<Self> {
+        let node = host.identity().node;
+        let access = Arc::new(access.in_cluster(host.clock(), host.revocations(), host.session_secrets()));
+        let metrics = Metrics::new(node, hub.counts.clone());
+        let own_connections = || Connections::new(ConnectionLimits::for_clients(config.max_connections));
+        let connections = host.connections().unwrap_or_else(own_connections);
+        let clients_max = connections.limits().parties[Party::Client as usize];
+        let limiter = Limiter::new(&config, clients_max, metrics.limited.clone());
+        let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
+        let router = Arc::new(Router::new(host.clone(), reads.clone()));
+        let cluster = host.clone();
+        let directory = Arc::new(move |node| {
+            Some(PeerAddress {
+                address: cluster.peer_address(node)?,
+                may_be_format_2: cluster.has_format_2(),
+            })
+        });
+        let peers = Arc::new(Peers::new(node, directory, access.clone(), connections.clone(), tasks.clone()));
+        let links = NodeLinks::new(Node {
+            host: host.clone(),
+            router: router.clone(),
+            peers: peers.clone(),
+            hub: hub.clone(),
+            tasks: tasks.clone(),
+            stop: stop.clone(),
+        });
+        let audit = Audit::new(node, host.clock());
+        Arc::new(Self {
+            host,
+            config,
+            metrics,
+            connections,
+            limiter,
+            access,
+            peers,
+            router,
+            audit,
+            tasks,
+            stop,
+            reads,
+            hub,
+            links,
+            apps,
+        })
+    }
+
+    /// Tells a client where a room's owner is.
+    pub fn owner_hint(&self, room: &RoomName, route: &Route) -> OwnerHint {
+        let host = self.host.as_ref();
+        let wait = spread(self.tasks.len()).mul_f64(rand::random());
+        let retry_after_ms = u32::try_from(wait.as_millis()).unwrap_or(u32::MAX);
+        let (node, url) = match route {
+            Route::Owned(_) => {
+                let identity = host.identity();
+                (Some(identity.node), Some(identity.client_url.clone()))
+            }
+            Route::Elsewhere(owner) => (Some(owner.node), Some(owner.url.clone())),
+            Route::Electing(_) => (None, None),
+        };
+        let Tenure { shard, epoch } = route.tenure();
+        let shard = (shard != host.hash_shard(room)).then_some(shard);
+        OwnerHint { room: room.clone(), node, url, epoch, shard, retry_after_ms }
+    }
+
+    /// Spawns a task that works for one client only: see [`is_in_client_task`].
+    pub fn spawn_for_client<F>(&self, task: F) -> JoinHandle<F::Output>
+    where
+        F: Future<Output: Send> + Send + 'static,
+    {
+        self.tasks.spawn(CLIENT_TASK.scope((), task))
+    }
+
+    /// Reads rows where blocking is allowed.
+    ///
+    /// # Errors
+    /// `internal`: the rows could not be read; `timeout`: the disk did not answer within `command_timeout`.
+    pub(crate) async fn read_rows<T: Send + 'static>(
+        &self,
+        read: impl FnOnce() -> Result<T, RowsError> + Send + 'static,
+    ) -> Result<T, Error> {
+        match tokio::time::timeout(self.config.command_timeout, self.reads.wait(read)).await {
+            Ok(rows) => rows.map_err(|error| errors::unreadable(&error)),
+            Err(_) => Err(errors::timed_out()),
+        }
+    }
+}
+
+tokio::task_local! {
+    static CLIENT_TASK: ();
+}
+
+/// Whether the running task works for one client only. If such a task panics, the node can go on without it.
+#[must_use]
+pub fn is_in_client_task() -> bool {
+    CLIENT_TASK.try_with(|()| ()).is_ok()
+}

@@ -1,0 +1,190 @@
+//! What a subscription delivers besides messages: signals, presence, and held messages if the client wants them.
+
+use std::collections::{HashSet, VecDeque};
+use std::sync::Arc;
+
+use roomkeeper_protocol::{Isolation, Push};
+use roomkeeper_room::HoldId;
+use roomkeeper_types::MessageId;
+
+use crate::fanout::{EventKind, EventNumber, Found, Full, Membership, SharedPush, Subscriber, Told, Waiter};
+
+/// The client missed that messages were held or dropped. It must join again to get all open holds.
+#[derive(Debug, thiserror::Error)]
+#[error("the client was too slow to hear of every hold")]
+pub(crate) struct HoldsMissed;
+
+/// A subscription's position in the events of its room.
+pub(crate) struct Events {
+    waiter: Arc<Waiter>,
+    signals: EventNumber,
+    /// `None`: the client does not want held messages.
+    holds: Option<Holds>,
+    presence: Option<Presence>,
+}
+
+/// How a client becomes a member.
+type Enter = dyn Fn(&Subscriber) -> Result<Membership, Full> + Send;
+
+/// A client that is a member.
+struct Presence {
+    /// `None`: it does not want to hear of other members.
+    told: Option<Told>,
+    /// `None`: the client says that it is away.
+    membership: Option<Membership>,
+    /// Makes it a member again.
+    enter: Box<Enter>,
+}
+
+struct Holds {
+    number: EventNumber,
+    /// Holds that were read from the rows and not sent yet.
+    open: VecDeque<Push>,
+    /// The first id of each hold that was read from the rows, as it may also come as an event.
+    known: HashSet<MessageId>,
+    /// The last hold that was read, if there may be more. They are read as the client takes them.
+    unread: Option<HoldId>,
+    /// While the rows are read in parts, holds may end that the client never heard of, and it must not hear that they
+    /// ended. The first ids of those that it did hear of by events.
+    catching_up: Option<HashSet<MessageId>>,
+}
+
+impl Events {
+    /// Misses nothing from here on. Open holds must be read after this call.
+    pub(crate) fn new(subscriber: &Subscriber, waiter: Arc<Waiter>, isolation: Isolation) -> Self {
+        let numbers = subscriber.listen(waiter.clone());
+        let holds = || Holds {
+            number: numbers[EventKind::Hold as usize],
+            open: VecDeque::new(),
+            known: HashSet::new(),
+            unread: None,
+            catching_up: None,
+        };
+        let holds = (isolation == Isolation::Uncommitted).then(holds);
+        Self { waiter, signals: numbers[EventKind::Signal as usize], holds, presence: None }
+    }
+
+    /// Makes the client a member by `enter`, which is called again when it comes back after being away. `is_told`: it
+    /// hears of other members.
+    ///
+    /// # Errors
+    /// The room is full.
+    pub(crate) fn with_presence(
+        self,
+        subscriber: &Subscriber,
+        is_told: bool,
+        enter: impl Fn(&Subscriber) -> Result<Membership, Full> + Send + 'static,
+    ) -> Result<Self, Full> {
+        let membership = Some(enter(subscriber)?);
+        let told = is_told.then_some(Told::Nothing);
+        let presence = Presence { told, membership, enter: Box::new(enter) };
+        Ok(Self { presence: Some(presence), ..self })
+    }
+
+    /// Notes whether the client is present. It stays away if the room is full by now.
+    pub(crate) fn note_here(&mut self, subscriber: &Subscriber, here: bool) {
+        let Some(presence) = &mut self.presence else { return };
+        if !here {
+            presence.membership = None;
+        } else if presence.membership.is_none() {
+            presence.membership = (presence.enter)(subscriber).ok();
+        }
+    }
+
+    /// Queues these open holds before all other holds. There may be more after `last`.
+    pub(crate) fn read_open(&mut self, (open, last): (Vec<Push>, Option<HoldId>)) {
+        if let Some(holds) = &mut self.holds {
+            if holds.unread.is_some() {
+                holds.catching_up.get_or_insert_default();
+            }
+            holds.unread = last;
+            holds.known.extend(open.iter().filter_map(first_id));
+            holds.open.extend(open);
+        }
+    }
+
+    /// After which hold to read on in the rows, once the client has taken everything read so far.
+    pub(crate) fn unread_behind(&self) -> Option<HoldId> {
+        self.holds.as_ref().filter(|holds| holds.open.is_empty())?.unread
+    }
+
+    /// The next event for the client.
+    ///
+    /// # Errors
+    /// The client has missed a hold.
+    pub(crate) fn next(&mut self, subscriber: &Subscriber) -> Result<Option<Arc<SharedPush>>, HoldsMissed> {
+        self.waiter.taken();
+        if let Some(holds) = &mut self.holds
+            && let Some(push) = holds.next(subscriber)?
+        {
+            return Ok(Some(push));
+        }
+        let told = self.presence.as_mut().and_then(|presence| presence.told.as_mut());
+        if let Some(told) = told
+            && let Some((event, until)) = subscriber.presence(*told)
+        {
+            *told = until;
+            return Ok(Some(event));
+        }
+        loop {
+            match subscriber.event(EventKind::Signal, self.signals) {
+                Found::Event(event) => {
+                    self.signals += 1;
+                    return Ok(Some(event));
+                }
+                // Signals are sent at most once.
+                Found::Missed(oldest) => self.signals = oldest,
+                Found::None => return Ok(None),
+            }
+        }
+    }
+}
+
+impl Holds {
+    fn next(&mut self, subscriber: &Subscriber) -> Result<Option<Arc<SharedPush>>, HoldsMissed> {
+        if let Some(open) = self.open.pop_front() {
+            return Ok(Some(SharedPush::new(open)));
+        }
+        loop {
+            let event = match subscriber.event(EventKind::Hold, self.number) {
+                Found::Event(event) => event,
+                Found::None => {
+                    self.catching_up = None;
+                    return Ok(None);
+                }
+                Found::Missed(_) => return Err(HoldsMissed),
+            };
+            self.number += 1;
+            if !self.is_old(event.push()) {
+                return Ok(Some(event));
+            }
+        }
+    }
+}
+
+impl Holds {
+    /// Whether the client knows this already, or never heard of the hold that this is about.
+    fn is_old(&mut self, event: &Push) -> bool {
+        match (event, &mut self.catching_up) {
+            // Holds made between the registration and the read of the rows were sent already.
+            (Push::Held { .. }, told) => first_id(event).is_some_and(|id| {
+                if let Some(told) = told {
+                    told.insert(id);
+                }
+                self.known.remove(&id)
+            }),
+            (Push::RolledBack { ids, .. }, Some(told)) => {
+                ids.first().is_some_and(|id| !told.contains(id) && !self.known.remove(id))
+            }
+            _ => false,
+        }
+    }
+}
+
+/// The first message of a `held` push.
+fn first_id(push: &Push) -> Option<MessageId> {
+    match push {
+        Push::Held { items, .. } => items.first().map(|item| item.id),
+        _ => None,
+    }
+}
