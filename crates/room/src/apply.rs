@@ -13,10 +13,11 @@ pub use crate::outcome::{Effect, Outcome, Refusal};
 use crate::PayloadKind;
 use crate::app::answers;
 use crate::hash::Digest;
+use crate::message_log::{IdState, KnownId};
 use crate::open::OpenRoom;
 use crate::outcome::RefusedIds;
 use crate::overlay::{Overlay, Place, Run, Slot, Stamp};
-use crate::row::{IdRow, IdState, RoomApp, RoomRow};
+use crate::row::{RoomApp, RoomRow};
 use crate::{
     Batch, Command, Create, Delete, Forward, NewMessage, Publish, RoomOptions, Rows, RowsError, Write,
 };
@@ -297,7 +298,7 @@ pub(crate) fn known<R: Rows>(
     messages: &[NewMessage],
     digests: &[Digest],
     now: Timestamp,
-) -> Result<Option<Vec<IdRow>>, Stop> {
+) -> Result<Option<Vec<KnownId>>, Stop> {
     let mut known = Vec::new();
     let mut reused = BTreeSet::new();
     let mut budget = messages.iter().map(|new| new.payload.bytes.len()).sum::<usize>() * RESPELLED_GROWTH
@@ -322,7 +323,7 @@ pub(crate) fn known<R: Rows>(
     if known.iter().any(Option::is_none) {
         return Err(Refusal::PartlyKnown(refused(messages, |place| known[place].is_none())).into());
     }
-    let rows: Vec<IdRow> = known.into_iter().flatten().collect();
+    let rows: Vec<KnownId> = known.into_iter().flatten().collect();
     let is_dropped = |place: usize| rows[place].state == IdState::Dropped;
     if (0..rows.len()).any(is_dropped) {
         return Err(Refusal::Gone(refused(messages, is_dropped)).into());
@@ -337,7 +338,7 @@ fn is_respelled<R: Rows>(
     run: &Run<'_, R>,
     sender: (&UserId, Via),
     new: &NewMessage,
-    known: &IdRow,
+    known: &KnownId,
     budget: &mut usize,
 ) -> Result<bool, RowsError> {
     if *budget == 0 {
@@ -357,7 +358,7 @@ fn refused(messages: &[NewMessage], is_refused: impl Fn(usize) -> bool) -> Refus
 }
 
 /// The newest epoch and the offsets of messages that stand in the log, or the index of the first that does not.
-pub(crate) fn stored(known: &[IdRow]) -> Result<(Epoch, Vec<Offset>), usize> {
+pub(crate) fn stored(known: &[KnownId]) -> Result<(Epoch, Vec<Offset>), usize> {
     let mut newest = Epoch::default();
     let mut offsets = Vec::with_capacity(known.len());
     for (index, row) in known.iter().enumerate() {
@@ -369,7 +370,7 @@ pub(crate) fn stored(known: &[IdRow]) -> Result<(Epoch, Vec<Offset>), usize> {
 }
 
 /// The outcome of publishing what stands in the log already.
-pub(crate) fn stored_before(life: LifeId, epoch: Epoch, offsets: Vec<Offset>, known: &[IdRow]) -> Outcome {
+pub(crate) fn stored_before(life: LifeId, epoch: Epoch, offsets: Vec<Offset>, known: &[KnownId]) -> Outcome {
     let duplicates = vec![true; offsets.len()];
     let answers = answers(known.iter().map(|row| &row.answer));
     Outcome::Published { life, epoch, offsets, duplicates, answers }

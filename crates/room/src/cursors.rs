@@ -65,7 +65,7 @@ impl OpenRoom {
     }
 
     fn put_cursor<R: Rows>(&mut self, run: &mut Run<'_, R>, id: &CursorId, cursor: CursorRow) {
-        run.put(keys::cursor(self.life, id), cursor.encode());
+        run.writes.put(keys::cursor(self.life, id), cursor.encode());
         self.cursors.insert(id.clone(), Some(cursor));
     }
 
@@ -95,7 +95,7 @@ impl OpenRoom {
         let share = self.share(run, &id.user)?;
         let cursors = share.cursors.checked_sub(1).ok_or_else(|| self.miscounted(&id.user))?;
         self.put_share(run, &id.user, ShareRow { cursors, ..share });
-        run.delete(keys::cursor(self.life, id));
+        run.writes.delete(keys::cursor(self.life, id));
         run.delete_due(self.cursor_due(id, cursor.due));
         self.cursors.insert(id.clone(), None);
         Ok(())

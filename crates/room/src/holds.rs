@@ -8,11 +8,12 @@ use std::sync::Arc;
 use roomkeeper_types::{MessageId, Timestamp, UserId, Via};
 
 use crate::apply::{Applier, Scratch, Stop, check_life, created_with, known, stored, stored_before};
+use crate::message_log::{IdState, KnownId};
 use crate::open::OpenRoom;
 use crate::outcome::RefusedIds;
 use crate::overlay::{Run, Stamp};
 use crate::retention::after;
-use crate::row::{HoldRow, IdRow, IdState, ShareRow, data_bytes};
+use crate::row::{HoldRow, ShareRow, data_bytes};
 use crate::{
     Effect, Hold, HoldId, HoldRef, NewMessage, Outcome, QuotaError, Quotas, Refusal, Rows, RowsError,
 };
@@ -181,7 +182,7 @@ fn held_before<R: Rows>(
     room: &mut OpenRoom,
     run: &Run<'_, R>,
     hold: &Hold,
-    known: &[IdRow],
+    known: &[KnownId],
 ) -> Result<Outcome, Stop> {
     if let Ok((epoch, offsets)) = stored(known) {
         return Ok(stored_before(room.life, epoch, offsets, known));
@@ -198,7 +199,7 @@ fn all_known<R: Rows>(
     run: &Run<'_, R>,
     ids: &[MessageId],
     now: Timestamp,
-) -> Result<Vec<IdRow>, Stop> {
+) -> Result<Vec<KnownId>, Stop> {
     let known = |&id| room.known(run, id, now)?.ok_or(Stop::Refused(Refusal::UnknownId(id)));
     ids.iter().map(known).collect()
 }
@@ -208,7 +209,7 @@ fn one_hold<R: Rows>(
     room: &mut OpenRoom,
     run: &Run<'_, R>,
     asked: &HoldRef,
-    known: &[IdRow],
+    known: &[KnownId],
     scratch: &Scratch,
 ) -> Result<(HoldId, Arc<HoldRow>), Stop> {
     let id = same_hold(known).map_err(|other| Refusal::NotOneHold(asked.ids[other]))?;
@@ -224,7 +225,7 @@ fn one_hold<R: Rows>(
 
 /// The hold that all these are in, of which there is at least one; else the index of the first that is not in the
 /// hold of those before it, or in none.
-fn same_hold(known: &[IdRow]) -> Result<HoldId, usize> {
+fn same_hold(known: &[KnownId]) -> Result<HoldId, usize> {
     let mut same = None;
     for (index, row) in known.iter().enumerate() {
         match row.state {

@@ -7,8 +7,8 @@
 //! shard     00 │ the consensus adapter's own rows (applied position, membership)
 //! name      01 │ name, 1 to 128 bytes                                                  → NameRow
 //! room      02 │ life (16)                 │                                           → RoomRow
-//! message   03 │ life (16)                 │ offset u64         │                      → Item
-//! id        04 │ life (16)                 │ message id (16)                    │      → IdRow
+//! message   03 │ see `message_log/keys.rs`
+//! id        04 │ see `message_log/keys.rs`
 //! cursor    05 │ life (16)                 │ user, 00 │ consumer, 1 to 128 bytes       → CursorRow
 //! hold      06 │ life (16)                 │ index u64          │ ordinal u32   │      → HoldRow
 //! due       07 │ time u64     │ life (16)                      │ kind u8 │ rest         nothing but a version
@@ -17,35 +17,33 @@
 //! rooms     0a │ user, 1 to 128 bytes                                                  → CountRow
 //! app       0b │ life (16)                 │ key, 1 to 1,024 bytes                       a row of the room's app
 //! tell      0c │ as due                                                                → TellRow
-//! tree      0d │ life (16)                 │ offset u64         │                      → TreeRow
+//! tree      0d │ see `message_log/keys.rs`
 //!
 //! kinds and rests of dues      1 │ hold: index u64, ordinal u32     2 │ message id (16)     3 │ nothing
 //!                              4 │ consumer, 00 (nothing is done)   5 │ user, 00 │ consumer, 00
 //! kind and rest of tells       6 │ at: offset u64, place u32
 //! ```
 //!
-//! Keys of the cursor table without a zero are of format 1, whose cursors had no user: see `released.rs`.
+//! Keys of the cursor table without a zero are of format 1, whose cursors had no user: see `released/`.
 //!
 //! A life is shard u32, log index u64, ordinal u32 (see [`LifeId::to_bytes`]). No room's rows are found by its
 //! name but the first, so that a deleted room's rows can never be taken for those of its successor.
 
 use std::ops::RangeInclusive;
 
-use roomkeeper_types::{LifeId, MessageId, Offset, RoomName, Timestamp, UserId};
+use roomkeeper_types::{LifeId, RoomName, Timestamp, UserId};
 
 use crate::codec::{due_len, put_due, read_due};
 use crate::wire::{Reader, WriteExt};
 use crate::{CursorId, Due, DueKind, HoldId, RowsError};
 
-/// Rows of the shard itself, owned by the consensus adapter. The room core neither reads nor writes them.
-pub const SHARD_TABLE: u8 = 0x00;
 /// Room name → life, or the shard that holds it.
 pub const NAME_TABLE: u8 = 0x01;
 /// Life → the room's counters and hash.
 pub const ROOM_TABLE: u8 = 0x02;
-/// Life and offset → message.
+/// The message log's messages.
 pub const MESSAGE_TABLE: u8 = 0x03;
-/// Life and message id → what became of the message, and its digest.
+/// The message log's id index.
 pub const ID_TABLE: u8 = 0x04;
 /// Life, user and consumer → committed offset.
 pub const CURSOR_TABLE: u8 = 0x05;
@@ -62,10 +60,10 @@ pub const ROOMS_TABLE: u8 = 0x0a;
 pub const APP_TABLE: u8 = 0x0b;
 /// What rooms' apps have told, by the time from which on it is to be delivered.
 pub const TELL_TABLE: u8 = 0x0c;
-/// Life and offset → hashes of the room's tree. They stay when the message is trimmed.
+/// The message log's Merkle trees.
 pub const TREE_TABLE: u8 = 0x0d;
 
-const LIFE_END: usize = 1 + LifeId::LEN;
+pub(crate) const LIFE_END: usize = 1 + LifeId::LEN;
 
 /// Key of the row that says where a room of this name is.
 #[must_use]
@@ -86,34 +84,6 @@ pub fn name_prefix(prefix: &str) -> Vec<u8> {
 #[must_use]
 pub fn room(life: LifeId) -> [u8; LIFE_END] {
     of_life(ROOM_TABLE, life)
-}
-
-/// Key of a message.
-#[must_use]
-pub fn message(life: LifeId, offset: Offset) -> [u8; LIFE_END + 8] {
-    of_offset(MESSAGE_TABLE, life, offset)
-}
-
-/// Key of what a message adds to the room's tree.
-#[must_use]
-pub fn tree(life: LifeId, offset: Offset) -> [u8; LIFE_END + 8] {
-    of_offset(TREE_TABLE, life, offset)
-}
-
-/// Key of what is known of a message id.
-#[must_use]
-pub fn id(life: LifeId, id: MessageId) -> [u8; LIFE_END + 16] {
-    let mut key = of_life(ID_TABLE, life);
-    key[LIFE_END..].copy_from_slice(&id.0);
-    key
-}
-
-/// Whose id a key of the id table is of; `None` for keys of other tables.
-#[must_use]
-pub fn read_id_key(key: &[u8]) -> Option<(LifeId, MessageId)> {
-    let (&[ID_TABLE], rest) = key.split_first_chunk()? else { return None };
-    let (life, id) = rest.split_first_chunk()?;
-    Some((LifeId::from_bytes(*life), MessageId(id.try_into().ok()?)))
 }
 
 /// Key of a consumer's cursor.
@@ -235,13 +205,7 @@ pub(crate) fn named(table: u8, life: LifeId, name: &str) -> Vec<u8> {
     [&of_life::<LIFE_END>(table, life)[..], name.as_bytes()].concat()
 }
 
-fn of_offset(table: u8, life: LifeId, offset: Offset) -> [u8; LIFE_END + 8] {
-    let mut key = of_life(table, life);
-    key[LIFE_END..].copy_from_slice(&offset.get().to_be_bytes());
-    key
-}
-
-fn of_life<const N: usize>(table: u8, life: LifeId) -> [u8; N] {
+pub(crate) fn of_life<const N: usize>(table: u8, life: LifeId) -> [u8; N] {
     let mut key = [0; N];
     key[0] = table;
     key[1..LIFE_END].copy_from_slice(&life.to_bytes());
@@ -249,14 +213,14 @@ fn of_life<const N: usize>(table: u8, life: LifeId) -> [u8; N] {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use proptest::prelude::*;
-    use roomkeeper_types::ShardId;
+    use roomkeeper_types::{MessageId, Offset, ShardId};
 
     use super::*;
     use crate::{DueKind, TellId};
 
-    fn any_life() -> impl Strategy<Value = LifeId> {
+    pub(crate) fn any_life() -> impl Strategy<Value = LifeId> {
         // Small numbers meet each other often, large ones reach the upper bytes.
         let number = || prop_oneof![0..3u64, any::<u64>(), Just(u64::MAX)];
         (number(), number(), number()).prop_map(|(shard, index, ordinal)| LifeId {
@@ -313,18 +277,8 @@ mod tests {
         }
 
         #[test]
-        fn keys_sort_as_their_parts(
-            a in (any_life(), any::<u64>(), any::<[u8; 16]>()),
-            b in (any_life(), any::<u64>(), any::<[u8; 16]>()),
-        ) {
-            prop_assert_eq!(room(a.0).cmp(&room(b.0)), a.0.cmp(&b.0));
-            let offsets = (Offset(a.1), Offset(b.1));
-            prop_assert_eq!(
-                message(a.0, offsets.0).cmp(&message(b.0, offsets.1)),
-                (a.0, offsets.0).cmp(&(b.0, offsets.1))
-            );
-            let ids = (MessageId(a.2), MessageId(b.2));
-            prop_assert_eq!(id(a.0, ids.0).cmp(&id(b.0, ids.1)), (a.0, ids.0).cmp(&(b.0, ids.1)));
+        fn rooms_sort_as_their_lives(a in any_life(), b in any_life()) {
+            prop_assert_eq!(room(a).cmp(&room(b)), a.cmp(&b));
         }
 
         #[test]
@@ -334,14 +288,8 @@ mod tests {
 
         #[test]
         fn life_range_holds_the_life_and_no_other(
-            a in any_life(), b in any_life(), offset in any::<u64>(), uuid in any::<[u8; 16]>(), by in any_cursor(),
+            a in any_life(), b in any_life(), offset in any::<u64>(), by in any_cursor(),
         ) {
-            let (from, to) = life_range(MESSAGE_TABLE, a);
-            let key = message(b, Offset(offset));
-            prop_assert_eq!(from[..] <= key[..] && key[..] < to[..], a == b);
-            let (from, to) = life_range(ID_TABLE, a);
-            let key = id(b, MessageId(uuid));
-            prop_assert_eq!(from[..] <= key[..] && key[..] < to[..], a == b);
             let (from, to) = life_range(HOLD_TABLE, a);
             let key = hold(b, HoldId { index: offset, ordinal: 1 });
             prop_assert_eq!(from[..] <= key[..] && key[..] < to[..], a == b);

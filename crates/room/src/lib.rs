@@ -3,7 +3,7 @@
 //! Pure: input is an entry and replicated rows, output is replies, effects and row writes. No clock,
 //! randomness, lock or await, so that every replica computes the same.
 
-// What goes in: commands, batched into the payload of a log entry.
+// Input: commands, batched into the payload of a log entry.
 mod codec;
 pub mod command;
 pub mod due;
@@ -11,14 +11,17 @@ pub mod quotas;
 mod ran;
 mod wire;
 
-// What is kept: rows under keys.
+// State: rows under keys.
 pub mod hash;
+mod item;
 pub mod keys;
 pub mod mem;
+pub mod message_log;
 pub mod row;
 pub mod rows;
+mod scan;
 
-// What happens: entries applied over the rows, and the rows read.
+// Applying entries to the rows, and reading rooms.
 mod app;
 pub mod apply;
 mod cursors;
@@ -29,9 +32,8 @@ mod overlay;
 pub mod read;
 mod retention;
 mod sweep;
-mod tree;
 
-// What earlier releases stored.
+// Formats of earlier releases.
 mod released;
 
 pub use apply::{Applier, Effect, Outcome, Refusal};
@@ -43,11 +45,12 @@ pub use command::{
 pub use cursors::CURSOR_IDLE_MS;
 pub use due::{Due, DueKind, HoldId, TellId};
 pub use hash::RoomHash;
+pub use item::{ITEM_OVERHEAD, Item};
 pub use mem::MemRows;
+pub use message_log::{IdFilter, Tree, TreeHash, leaf};
 pub use outcome::RefusedIds;
 pub use quotas::{DEDUPE_MIN_MS, QuotaError, Quotas};
 pub use ran::Ran;
 pub use released::StoredBatch;
-pub use row::{ITEM_OVERHEAD, Item, RoomApp};
+pub use row::RoomApp;
 pub use rows::{Rows, RowsError, Visitor, Write};
-pub use tree::{Tree, TreeHash, leaf};

@@ -3,7 +3,7 @@
 //! What the run wrote under the room's life is remembered with the room, so that it goes when the room goes. Hash maps
 //! are looked up only, never iterated: their order is another on each replica.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -11,11 +11,10 @@ use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{ConsumerId, LifeId, MessageId, Offset, Timestamp, UserId, Via};
 
 use crate::hash::Digest;
+use crate::message_log::{Accepted, IdState, KnownId, MessageLog};
 use crate::overlay::{Run, Stamp};
-use crate::retention::Kept;
-use crate::row::{CursorRow, HoldRow, IdRow, IdState, RoomRow, ShareRow, TreeRow};
-use crate::tree::{TreeHash, leaf, leaf_hash, node_hash, subtree};
-use crate::{CursorId, Due, DueKind, HoldId, Item, NewMessage, Payload, Rows, RowsError, keys, read};
+use crate::row::{CursorRow, HoldRow, RoomRow, ShareRow};
+use crate::{CursorId, Due, DueKind, HoldId, Item, NewMessage, Payload, Rows, RowsError, keys};
 
 /// A room that exists, as the run has left it so far.
 pub(crate) struct OpenRoom {
@@ -23,8 +22,8 @@ pub(crate) struct OpenRoom {
     pub(crate) row: RoomRow,
     /// Whether `row` has to be written.
     pub(crate) changed: bool,
-    /// Ids that the run wrote; `None`: it forgot them.
-    ids: HashMap<MessageId, Option<IdRow>>,
+    /// The room's messages and ids.
+    pub(crate) log: MessageLog,
     /// Holds that the run read or made; `None`: it confirmed or dropped them.
     holds: HashMap<HoldId, Option<Arc<HoldRow>>>,
     /// Cursors that the run moved; `None`: it removed them.
@@ -33,14 +32,8 @@ pub(crate) struct OpenRoom {
     pub(crate) format_1_cursors: HashMap<ConsumerId, Offset>,
     /// What users have in the room, as far as the run has looked.
     shares: HashMap<UserId, ShareRow>,
-    /// What the run appended, if the room may have to trim it.
-    pub(crate) tail: HashMap<Offset, Kept>,
-    /// The messages that the run appended, by publish.
-    appended: Vec<Arc<[Item]>>,
     /// The app's rows that the run wrote, as it left them; `None`: it deleted them.
     pub(crate) app_rows: HashMap<Bytes, Option<Bytes>>,
-    /// The last complete subtree of each level that the run made, if the room has proofs.
-    subtrees: BTreeMap<u32, TreeHash>,
 }
 
 impl OpenRoom {
@@ -49,15 +42,12 @@ impl OpenRoom {
             life,
             row,
             changed,
-            ids: HashMap::new(),
+            log: MessageLog::new(life),
             holds: HashMap::new(),
             cursors: HashMap::new(),
             format_1_cursors: HashMap::new(),
             shares: HashMap::new(),
-            tail: HashMap::new(),
-            appended: Vec::new(),
             app_rows: HashMap::new(),
-            subtrees: BTreeMap::new(),
         }
     }
 
@@ -68,8 +58,8 @@ impl OpenRoom {
         run: &Run<'_, R>,
         id: MessageId,
         now: Timestamp,
-    ) -> Result<Option<IdRow>, RowsError> {
-        let Some(mut known) = self.id(run, id)? else { return Ok(None) };
+    ) -> Result<Option<KnownId>, RowsError> {
+        let Some(mut known) = self.log.id(run.rows, id)? else { return Ok(None) };
         if let IdState::Held(hold) = known.state
             && self.held(run, hold)?.expires <= now
         {
@@ -86,18 +76,7 @@ impl OpenRoom {
         state: IdState,
     ) -> Result<Option<Payload>, RowsError> {
         match state {
-            IdState::Stored { offset, .. } if offset >= self.row.first => {
-                if let Some(item) =
-                    self.appended.iter().flat_map(|items| &**items).find(|item| item.offset == offset)
-                {
-                    return Ok(Some(item.payload.clone()));
-                }
-                let key = keys::message(self.life, offset);
-                run.rows
-                    .get(&key)?
-                    .map(|value| Item::decode(&key, offset, &value).map(|item| item.payload))
-                    .transpose()
-            }
+            IdState::Stored { offset, .. } if offset >= self.row.first => self.log.payload(run.rows, offset),
             IdState::Held(hold) => Ok(self
                 .held(run, hold)?
                 .messages
@@ -106,26 +85,6 @@ impl OpenRoom {
                 .map(|held| held.payload.clone())),
             IdState::Stored { .. } | IdState::Dropped => Ok(None),
         }
-    }
-
-    /// What stands in the room's rows of a message id.
-    pub(crate) fn id<R: Rows>(&self, run: &Run<'_, R>, id: MessageId) -> Result<Option<IdRow>, RowsError> {
-        if let Some(row) = self.ids.get(&id) {
-            return Ok(row.clone());
-        }
-        let key = keys::id(self.life, id);
-        run.rows.get(&key)?.map(|value| IdRow::decode(&key, &value)).transpose()
-    }
-
-    fn put_id<R: Rows>(&mut self, run: &mut Run<'_, R>, id: MessageId, row: IdRow) {
-        run.put(keys::id(self.life, id), row.encode());
-        self.ids.insert(id, Some(row));
-    }
-
-    /// Forgets a message id.
-    pub(crate) fn delete_id<R: Rows>(&mut self, run: &mut Run<'_, R>, id: MessageId) {
-        run.delete(keys::id(self.life, id));
-        self.ids.insert(id, None);
     }
 
     /// A hold, if it is neither confirmed nor dropped.
@@ -145,7 +104,7 @@ impl OpenRoom {
 
     /// A hold that a message id names, so that it must be there.
     pub(crate) fn held<R: Rows>(&mut self, run: &Run<'_, R>, id: HoldId) -> Result<Arc<HoldRow>, RowsError> {
-        self.hold(run, id)?.ok_or_else(|| RowsError::corrupt(&keys::hold(self.life, id), read::MISSING))
+        self.hold(run, id)?.ok_or_else(|| RowsError::missing(&keys::hold(self.life, id)))
     }
 
     /// What a user has in the room: one get, unless the run has looked before.
@@ -163,9 +122,9 @@ impl OpenRoom {
     pub(crate) fn put_share<R: Rows>(&mut self, run: &mut Run<'_, R>, user: &UserId, share: ShareRow) {
         let key = keys::share(self.life, user);
         if share == ShareRow::default() {
-            run.delete(key)
+            run.writes.delete(key)
         } else {
-            run.put(key, share.encode())
+            run.writes.put(key, share.encode())
         }
         self.shares.insert(user.clone(), share);
     }
@@ -186,10 +145,14 @@ impl OpenRoom {
         if !run.is_format_1 {
             self.put_share(run, &hold.from, share);
         }
-        run.put(keys::hold(self.life, id), hold.encode());
+        run.writes.put(keys::hold(self.life, id), hold.encode());
         run.put_due(Due { time: hold.expires, life: self.life, what: DueKind::Hold(id) });
         for (new, &digest) in hold.messages.iter().zip(digests) {
-            self.put_id(run, new.id, IdRow { digest, state: IdState::Held(id), answer: None });
+            self.log.put_id(
+                &mut run.writes,
+                new.id,
+                KnownId { digest, state: IdState::Held(id), answer: None },
+            );
         }
         self.holds.insert(id, Some(Arc::new(hold)));
     }
@@ -206,7 +169,7 @@ impl OpenRoom {
         let left = holds.zip(self.row.uncount(share.held_bytes, hold.bytes()));
         let (holds, held_bytes) = left.ok_or_else(|| self.miscounted(&hold.from))?;
         self.put_share(run, &hold.from, ShareRow { holds, held_bytes, ..share });
-        run.delete(keys::hold(self.life, id));
+        run.writes.delete(keys::hold(self.life, id));
         run.delete_due(Due { time: hold.expires, life: self.life, what: DueKind::Hold(id) });
         self.holds.insert(id, None);
         Ok(())
@@ -223,14 +186,17 @@ impl OpenRoom {
         self.end_hold(run, id, hold)?;
         for new in &hold.messages {
             let digest = Digest::of((&hold.from, Via::Client), &new.payload);
-            self.put_id(run, new.id, IdRow { digest, state: IdState::Dropped, answer: None });
+            self.log.put_id(
+                &mut run.writes,
+                new.id,
+                KnownId { digest, state: IdState::Dropped, answer: None },
+            );
             self.forget_later(run, new.id, hold.time, now);
         }
         Ok(())
     }
 
-    /// Appends messages. `digests` has one per message, and `answer` says what the app answered to each. The data of
-    /// what it returns are slices of the rows, so that a subscriber's copy does not keep a whole log entry in memory.
+    /// Appends messages. `digests` has one per message, and `answer` returns the app's answer to each.
     pub(crate) fn append<R: Rows>(
         &mut self,
         run: &mut Run<'_, R>,
@@ -243,54 +209,13 @@ impl OpenRoom {
         if sabotage::is(Bug::OffsetReused) && stamp.life.index.is_multiple_of(64) {
             self.row.next = Offset(self.row.next.get().saturating_sub(1).max(1));
         }
-        let items = messages.into_iter().zip(digests).enumerate().map(|(place, (new, &digest))| {
-            let mut item = Item {
-                offset: self.row.next,
-                epoch: stamp.epoch,
-                id: new.id,
-                from: from.clone(),
-                time: stamp.time,
-                sent: new.sent,
-                payload: new.payload,
-                via,
-            };
-            let row = item.encode();
-            item.payload.bytes = row.slice(row.len() - item.payload.bytes.len()..);
-            run.put(keys::message(self.life, item.offset), row);
-            let state = IdState::Stored { offset: item.offset, epoch: item.epoch };
-            self.put_id(run, item.id, IdRow { digest, state, answer: answer(place) });
-            if self.may_trim() {
-                self.tail.insert(item.offset, Kept::of(&item));
-            }
-            self.row.append(&item);
-            item
+        let (first, Stamp { epoch, time, .. }) = (self.row.next, stamp);
+        let accepted = messages.into_iter().zip(digests).enumerate().map(|(place, (new, &digest))| {
+            let (NewMessage { id, sent, payload }, offset) = (new, Offset(first.get() + place as u64));
+            let item = Item { offset, epoch, id, from: from.clone(), time, sent, payload, via };
+            Accepted { item, digest, answer: answer(place) }
         });
-        let items: Arc<[Item]> = items.collect();
-        self.appended.push(items.clone());
         self.changed = true;
-        if self.row.options.proofs {
-            items.iter().try_for_each(|item| self.add_leaf(run, item))?;
-        }
-        Ok(items)
-    }
-
-    /// Adds a message to the room's tree: its leaf, and the subtrees that are complete with it. Reads a row for each level
-    /// of which the run has made no subtree yet.
-    fn add_leaf<R: Rows>(&mut self, run: &mut Run<'_, R>, item: &Item) -> Result<(), RowsError> {
-        let (offset, levels) = (item.offset.get(), item.offset.get().trailing_zeros());
-        let mut hash = leaf_hash(&leaf(&self.row.name, self.life, item));
-        let mut completed = vec![hash];
-        for level in 0..levels {
-            // It ends where the one that has just been completed begins.
-            let left = match self.subtrees.get(&level) {
-                Some(left) => *left,
-                None => subtree(run.rows, self.life, Offset(offset - (1 << level)), level)?,
-            };
-            hash = node_hash(&left, &hash);
-            completed.push(hash);
-        }
-        self.subtrees.insert(levels, hash);
-        run.put(keys::tree(self.life, item.offset), TreeRow(completed).encode());
-        Ok(())
+        self.log.append(run.rows, &mut run.writes, &mut self.row, accepted)
     }
 }

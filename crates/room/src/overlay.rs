@@ -4,21 +4,20 @@
 //! written once, too. A room is met by its name, or by a life that something is due in; either way it is the same value,
 //! and a deletion needs no trace here but the room's absence.
 
+use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::collections::{BTreeMap, HashMap};
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use roomkeeper_types::{Epoch, LifeId, RoomName, ShardId, Timestamp, UserId};
 
 use crate::apply::Stop;
 use crate::keys;
+use crate::message_log::MessageLog;
 use crate::open::OpenRoom;
 use crate::read::{self, Found};
 use crate::row::{self, CountRow, NameRow, RoomRow, TellRow, encode_app_row};
+use crate::rows::WriteBuffer;
 use crate::{Due, DueKind, QuotaError, Quotas, Refusal, RoomOptions, Rows, RowsError, Write};
-
-/// Memory that is allocated at a time for the keys of a run's writes.
-const KEYS_BYTES: usize = 4 << 10;
 
 /// Rooms that the run has met, over the rows as they were before it.
 pub(crate) struct Overlay<'r, R> {
@@ -38,13 +37,9 @@ pub(crate) struct Run<'r, R> {
     pub(crate) rows: &'r R,
     /// Those of the entry that is applied.
     pub(crate) quotas: Quotas,
-    /// Whether that entry is of format 1, and so counts nothing for quotas: see `released.rs`.
+    /// Whether that entry is of format 1, and so counts nothing for quotas: see `released/`.
     pub(crate) is_format_1: bool,
-    /// By table, since a store inserts neighbouring rows faster. In each table in the order of the commands, except for room rows and
-    /// those of apps.
-    writes: BTreeMap<u8, Vec<Write>>,
-    /// Free memory for keys.
-    keys: BytesMut,
+    pub(crate) writes: WriteBuffer,
     /// What the run put into the due and tell tables, with the length of its value, or took out of them.
     dues: HashMap<Due, Option<usize>>,
 }
@@ -73,13 +68,11 @@ pub(crate) struct Slot(usize);
 
 impl<'r, R: Rows> Overlay<'r, R> {
     pub(crate) fn new(rows: &'r R) -> Self {
-        let keys = BytesMut::with_capacity(KEYS_BYTES);
         let run = Run {
             rows,
             quotas: Quotas::NONE,
             is_format_1: false,
-            writes: BTreeMap::new(),
-            keys,
+            writes: WriteBuffer::new(),
             dues: HashMap::new(),
         };
         let (places, lives) = (HashMap::new(), HashMap::new());
@@ -159,7 +152,7 @@ impl<'r, R: Rows> Overlay<'r, R> {
         let Self { rooms, lives, created, run, .. } = self;
         let room = rooms[slot.0].get_or_insert_with(|| {
             lives.insert(stamp.life, slot);
-            run.put(keys::name(name), NameRow::Life(stamp.life).encode());
+            run.writes.put(keys::name(name), NameRow::Life(stamp.life).encode());
             let mut row = RoomRow::new(name.clone(), creator.clone(), stamp.time, options);
             if run.is_format_1 {
                 row.creator = None;
@@ -177,20 +170,18 @@ impl<'r, R: Rows> Overlay<'r, R> {
         let (has_app, has_proofs) = (has(|row| row.app.is_some()), has(|row| row.options.proofs));
         if let Some(creator) = self.room(slot).and_then(|room| room.row.creator.clone()) {
             if self.created_by(&creator)? == 0 {
-                return Err(RowsError::corrupt(&keys::rooms(&creator), read::MISSING));
+                return Err(RowsError::missing(&keys::rooms(&creator)));
             }
             count_rooms(&mut self.run, &mut self.created, &creator, |count| count - 1);
         }
         // The run's own rows of this life were pushed before, so the range takes them too.
         self.rooms[slot.0] = None;
-        self.run.delete(keys::name(name));
-        self.run.delete(keys::room(life));
-        let tables =
-            [keys::MESSAGE_TABLE, keys::ID_TABLE, keys::CURSOR_TABLE, keys::HOLD_TABLE, keys::SHARE_TABLE];
-        let others = [has_app.then_some(keys::APP_TABLE), has_proofs.then_some(keys::TREE_TABLE)];
-        for table in tables.into_iter().chain(others.into_iter().flatten()) {
-            let (from, to) = keys::life_range(table, life);
-            self.run.push(table, Write::DeleteRange(from.into(), to.into()));
+        self.run.writes.delete(keys::name(name));
+        self.run.writes.delete(keys::room(life));
+        MessageLog::delete_all(&mut self.run.writes, life, has_proofs);
+        let tables = [keys::CURSOR_TABLE, keys::HOLD_TABLE, keys::SHARE_TABLE];
+        for table in tables.into_iter().chain(has_app.then_some(keys::APP_TABLE)) {
+            self.run.writes.delete_range(keys::life_range(table, life));
         }
         Ok(())
     }
@@ -198,7 +189,7 @@ impl<'r, R: Rows> Overlay<'r, R> {
     /// Gives away a name that no room here has.
     pub(crate) fn forward(&mut self, name: &RoomName, shard: ShardId, stamp: Stamp) {
         self.places.insert(name.clone(), Place::Elsewhere(shard));
-        self.run.put(keys::name(name), NameRow::Forward { shard, life: stamp.life }.encode());
+        self.run.writes.put(keys::name(name), NameRow::Forward { shard, life: stamp.life }.encode());
     }
 
     /// The rows and what the run writes.
@@ -217,13 +208,13 @@ impl<'r, R: Rows> Overlay<'r, R> {
             for (key, row) in app_rows {
                 let key = keys::app(life, &key);
                 match row {
-                    Some(row) => run.put(key, encode_app_row(&row)),
-                    None => run.delete(key),
+                    Some(row) => run.writes.put(key, encode_app_row(&row)),
+                    None => run.writes.delete(key),
                 }
             }
-            run.put(keys::room(life), row.encode());
+            run.writes.put(keys::room(life), row.encode());
         }
-        run.writes.into_values().flatten().collect()
+        run.writes.into_writes()
     }
 }
 
@@ -237,33 +228,13 @@ fn count_rooms<R: Rows>(
     // The caller has checked the quota.
     let count = change(created.get(user).copied().unwrap_or_default());
     match count {
-        0 => run.delete(keys::rooms(user)),
-        _ => run.put(keys::rooms(user), CountRow(count).encode()),
+        0 => run.writes.delete(keys::rooms(user)),
+        _ => run.writes.put(keys::rooms(user), CountRow(count).encode()),
     }
     created.insert(user.clone(), count);
 }
 
 impl<R: Rows> Run<'_, R> {
-    pub(crate) fn put(&mut self, key: impl AsRef<[u8]>, value: Bytes) {
-        let key = self.keep(key.as_ref());
-        self.push(key[0], Write::Put(key, value));
-    }
-
-    pub(crate) fn delete(&mut self, key: impl AsRef<[u8]>) {
-        let key = self.keep(key.as_ref());
-        self.push(key[0], Write::Delete(key));
-    }
-
-    fn push(&mut self, table: u8, write: Write) {
-        self.writes.entry(table).or_default().push(write);
-    }
-
-    /// Copies a key without an allocation of its own.
-    fn keep(&mut self, key: &[u8]) -> Bytes {
-        self.keys.extend_from_slice(key);
-        self.keys.split().freeze()
-    }
-
     /// The length of the value with which this stands in its table, if it does.
     pub(crate) fn due(&self, due: &Due) -> Result<Option<usize>, RowsError> {
         if let Some(len) = self.dues.get(due) {
@@ -284,12 +255,12 @@ impl<R: Rows> Run<'_, R> {
 
     pub(crate) fn put_due_with(&mut self, due: Due, value: Bytes) {
         let len = value.len();
-        self.put(keys::due(&due), value);
+        self.writes.put(keys::due(&due), value);
         self.dues.insert(due, Some(len));
     }
 
     pub(crate) fn delete_due(&mut self, due: Due) {
-        self.delete(keys::due(&due));
+        self.writes.delete(keys::due(&due));
         self.dues.insert(due, None);
     }
 }

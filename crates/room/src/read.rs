@@ -1,12 +1,14 @@
 //! Reading rooms from a view of the rows.
 
-use std::ops::{ControlFlow, RangeInclusive};
+use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 use roomkeeper_types::{LifeId, MessageId, Offset, RoomName, ShardId, Timestamp};
 
+use crate::message_log::MessageLog;
 use crate::row::{self, CursorRow, HoldRow, NameRow, RoomApp, RoomRow, TellRow};
-use crate::{CursorId, Due, HoldId, Item, RoomHash, RoomOptions, Rows, RowsError, keys, released};
+use crate::scan::{Budget, Order, collect, scan_while};
+use crate::{CursorId, Due, HoldId, Item, RoomHash, RoomOptions, Rows, RowsError, keys};
 
 /// What is known of one room.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -87,19 +89,7 @@ pub fn history<R: Rows>(
     if from >= end || limit == 0 {
         return Ok(Vec::new());
     }
-    let mut page = Page { life, next: from, left: limit, bytes_left: max_bytes, items: Vec::new() };
-    let mut failed = None;
-    rows.scan(&keys::message(life, from), &keys::message(life, end), &mut |key, value| {
-        page.take(key, value).unwrap_or_else(|error| {
-            failed = Some(error);
-            ControlFlow::Break(())
-        })
-    })?;
-    match failed {
-        Some(error) => Err(error),
-        None if page.full() || page.next == end => Ok(page.items),
-        None => Err(RowsError::corrupt(&keys::message(life, page.next), MISSING)),
-    }
+    MessageLog::read(rows, life, from..end, limit, max_bytes)
 }
 
 /// A range of room names.
@@ -150,7 +140,7 @@ pub fn names<R: Rows>(
     if from >= to {
         return Ok(Names { found, next: None });
     }
-    let mut look = |key: &[u8], value: &[u8]| {
+    scan_while(rows, (&from, &to), Order::Forward, |key, value| {
         let name = name_of(key)?;
         *looks = looks.saturating_sub(1);
         if let NameRow::Life(life) = NameRow::decode(key, value)?
@@ -165,18 +155,8 @@ pub fn names<R: Rows>(
         } else {
             first.get_or_insert(name);
         }
-        Ok(if is_enough { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
-    };
-    let mut failed = None;
-    rows.scan(&from, &to, &mut |key, value| {
-        look(key, value).unwrap_or_else(|error| {
-            failed = Some(error);
-            ControlFlow::Break(())
-        })
+        Ok(!is_enough)
     })?;
-    if let Some(error) = failed {
-        return Err(error);
-    }
     let Some(last) = last else { return Ok(Names { found, next: None }) };
     let begin = range.after.unwrap_or_default().max(range.prefix);
     let passed = beginning_behind(first.as_ref().map_or(begin, RoomName::as_str), &last);
@@ -216,16 +196,12 @@ pub fn forward<R: Rows>(rows: &R, name: &RoomName) -> Result<Option<ShardId>, Ro
 /// The rows could not be read.
 pub fn forwards<R: Rows>(rows: &R, most: u64) -> Result<u64, RowsError> {
     let from = keys::name_prefix("");
-    let (mut count, mut failed) = (0, None);
-    rows.scan(&from, &keys::successor(from.clone()), &mut |key, value| {
-        match NameRow::decode(key, value) {
-            Ok(NameRow::Forward { .. }) => count += 1,
-            Ok(NameRow::Life(_)) => {}
-            Err(error) => failed = Some(error),
-        }
-        if count >= most || failed.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    let mut count = 0;
+    scan_while(rows, (&from, &keys::successor(from.clone())), Order::Forward, |key, value| {
+        count += u64::from(matches!(NameRow::decode(key, value)?, NameRow::Forward { .. }));
+        Ok(count < most)
     })?;
-    failed.map_or(Ok(count), Err)
+    Ok(count)
 }
 
 /// The last offset that a consumer has committed in a life, if it ever did. Otherwise the cursor that format 1 kept for
@@ -239,7 +215,7 @@ pub fn cursor<R: Rows>(rows: &R, life: LifeId, cursor: &CursorId) -> Result<Opti
         return Ok(Some(CursorRow::decode(&key, &value)?.offset));
     }
     let Some(room) = room_row(rows, life)? else { return Ok(None) };
-    released::read_cursor(rows, (life, &room), &cursor.consumer)
+    room.read_format_1_cursor(rows, life, &cursor.consumer)
 }
 
 /// Whether a message id stands in a life's rows: it was published or held there, and is not forgotten yet.
@@ -247,7 +223,7 @@ pub fn cursor<R: Rows>(rows: &R, life: LifeId, cursor: &CursorId) -> Result<Opti
 /// # Errors
 /// The rows could not be read.
 pub fn knows<R: Rows>(rows: &R, life: LifeId, id: MessageId) -> Result<bool, RowsError> {
-    Ok(rows.get(&keys::id(life, id))?.is_some())
+    MessageLog::contains_id(rows, life, id)
 }
 
 /// The holds of a life that are not dropped yet, in the order in which they were made, behind `after`: `max_bytes` of them
@@ -270,9 +246,9 @@ pub fn holds<R: Rows>(
         let hold = HoldRow::decode(key, &Bytes::copy_from_slice(value))?;
         let items = hold.items();
         if !budget.takes(items.iter().map(Item::size).sum()) {
-            return Ok(Read::End);
+            return Ok(None);
         }
-        Ok(Read::One(OpenHold { id: keys::read_hold_key(key)?, items, expires: hold.expires }))
+        Ok(Some(OpenHold { id: keys::read_hold_key(key)?, items, expires: hold.expires }))
     })
 }
 
@@ -286,7 +262,7 @@ pub fn holds<R: Rows>(
 pub fn due<R: Rows>(rows: &R, times: RangeInclusive<Timestamp>, limit: usize) -> Result<Vec<Due>, RowsError> {
     collect(rows, keys::due_range(keys::DUE_TABLE, times), Order::Forward, limit, |key, value| {
         row::check_due(key, value)?;
-        keys::read_due_key(key).map(Read::One)
+        keys::read_due_key(key).map(Some)
     })
 }
 
@@ -312,9 +288,9 @@ pub fn tells<R: Rows>(
     collect(rows, (from, to), Order::Forward, usize::MAX, |key, value| {
         let tell = TellRow::decode(key, &Bytes::copy_from_slice(value))?;
         if !budget.takes(value.len()) {
-            return Ok(Read::End);
+            return Ok(None);
         }
-        Ok(Read::One((keys::read_due_key(key)?, tell)))
+        Ok(Some((keys::read_due_key(key)?, tell)))
     })
 }
 
@@ -366,113 +342,14 @@ pub fn app_rows<R: Rows>(
     let mut found = collect(rows, (from, to), order, limit, |stored, value| {
         let (key, row) = (keys::app_key(stored), row::decode_app_row(stored, value)?);
         if !budget.takes(key.len() + row.len()) {
-            return Ok(Read::End);
+            return Ok(None);
         }
-        Ok(Read::One((Bytes::copy_from_slice(key), Bytes::copy_from_slice(row))))
+        Ok(Some((Bytes::copy_from_slice(key), Bytes::copy_from_slice(row))))
     })?;
     if range.last {
         found.reverse();
     }
     Ok(found)
-}
-
-/// How many bytes a page may still have. The first part of a page fits always.
-struct Budget {
-    left: usize,
-    is_first: bool,
-}
-
-impl Budget {
-    fn of(max_bytes: usize) -> Self {
-        Self { left: max_bytes, is_first: true }
-    }
-
-    fn takes(&mut self, bytes: usize) -> bool {
-        let fits = std::mem::replace(&mut self.is_first, false) || bytes <= self.left;
-        self.left = self.left.saturating_sub(bytes);
-        fits
-    }
-}
-
-/// In which direction rows are read.
-#[derive(Clone, Copy)]
-enum Order {
-    Forward,
-    Backward,
-}
-
-/// What is made of a row.
-enum Read<T> {
-    /// This.
-    One(T),
-    /// Nothing, nor of those behind it.
-    End,
-}
-
-/// What `read` makes of the rows of a range, in this order, at most `limit`.
-fn collect<R: Rows, T>(
-    rows: &R,
-    (from, to): (Vec<u8>, Vec<u8>),
-    order: Order,
-    limit: usize,
-    mut read: impl FnMut(&[u8], &[u8]) -> Result<Read<T>, RowsError>,
-) -> Result<Vec<T>, RowsError> {
-    let mut all = Vec::new();
-    let mut failed = None;
-    let mut visit = |key: &[u8], value: &[u8]| {
-        match read(key, value) {
-            Ok(Read::One(one)) => all.push(one),
-            Ok(Read::End) => return ControlFlow::Break(()),
-            Err(error) => failed = Some(error),
-        }
-        if failed.is_some() || all.len() == limit {
-            ControlFlow::Break(())
-        } else {
-            ControlFlow::Continue(())
-        }
-    };
-    match order {
-        _ if limit == 0 => {}
-        Order::Forward => rows.scan(&from, &to, &mut visit)?,
-        Order::Backward => rows.scan_back(&from, &to, &mut visit)?,
-    }
-    failed.map_or(Ok(all), Err)
-}
-
-pub(crate) const MISSING: &str = "it is missing";
-
-/// A page of history on its way.
-struct Page {
-    life: LifeId,
-    /// The offset that must come next.
-    next: Offset,
-    left: usize,
-    bytes_left: usize,
-    items: Vec<Item>,
-}
-
-impl Page {
-    fn full(&self) -> bool {
-        self.left == 0
-    }
-
-    fn take(&mut self, key: &[u8], value: &[u8]) -> Result<ControlFlow<()>, RowsError> {
-        let wanted = keys::message(self.life, self.next);
-        if key != wanted {
-            return Err(RowsError::corrupt(&wanted, MISSING));
-        }
-        let item = Item::decode(key, self.next, &Bytes::copy_from_slice(value))?;
-        let bytes = item.size();
-        if bytes > self.bytes_left && !self.items.is_empty() {
-            self.left = 0;
-            return Ok(ControlFlow::Break(()));
-        }
-        self.bytes_left = self.bytes_left.saturating_sub(bytes);
-        self.items.push(item);
-        self.next = self.next.next();
-        self.left -= 1;
-        Ok(if self.full() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
-    }
 }
 
 /// Where a name's room is.
@@ -493,7 +370,7 @@ pub(crate) fn find<R: Rows>(rows: &R, name: &RoomName) -> Result<Found, RowsErro
         Some(NameRow::Forward { shard, .. }) => return Ok(Found::Elsewhere(shard)),
         None => return Ok(Found::Absent),
     };
-    let row = room_row(rows, life)?.ok_or_else(|| unkept(life))?;
+    let row = room_row(rows, life)?.ok_or_else(|| RowsError::missing(&keys::room(life)))?;
     if row.name != *name {
         return Err(RowsError::corrupt(&keys::room(life), "it is the row of another room"));
     }
@@ -512,11 +389,6 @@ pub fn name_row<R: Rows>(rows: &R, name: &RoomName) -> Result<Option<NameRow>, R
 pub(crate) fn room_row<R: Rows>(rows: &R, life: LifeId) -> Result<Option<RoomRow>, RowsError> {
     let key = keys::room(life);
     rows.get(&key)?.map(|value| RoomRow::decode(&key, &value)).transpose()
-}
-
-/// A name row without the room row it points to.
-fn unkept(life: LifeId) -> RowsError {
-    RowsError::corrupt(&keys::room(life), MISSING)
 }
 
 fn info(life: LifeId, row: RoomRow) -> RoomInfo {

@@ -9,33 +9,13 @@ use roomkeeper_types::{MessageId, Offset, Timestamp};
 use crate::open::OpenRoom;
 use crate::overlay::Run;
 use crate::quotas::remembered_ms;
-use crate::{Due, DueKind, Effect, Item, Rows, RowsError, keys, read};
+use crate::{Due, DueKind, Effect, Rows, RowsError, keys};
 
 /// How many messages a command trims or drops at most, beside as many as it appends: an entry must not hold up
 /// its shard.
 pub(crate) const TRIM_MAX: usize = 1_000;
 
-/// What trimming needs to know of a message.
-#[derive(Clone, Copy)]
-pub(crate) struct Kept {
-    id: MessageId,
-    time: Timestamp,
-    bytes: u64,
-}
-
-impl Kept {
-    pub(crate) fn of(item: &Item) -> Self {
-        Self { id: item.id, time: item.time, bytes: item.payload.bytes.len() as u64 }
-    }
-}
-
 impl OpenRoom {
-    /// Whether the room's options ever have it trim messages.
-    pub(crate) fn may_trim(&self) -> bool {
-        let options = &self.row.options;
-        options.retain_ms.is_some() || options.retain_messages.is_some() || options.retain_bytes.is_some()
-    }
-
     /// Enforces the count and byte limits after an append.
     pub(crate) fn retain<R: Rows>(
         &mut self,
@@ -43,7 +23,7 @@ impl OpenRoom {
         appended: usize,
         now: Timestamp,
     ) -> Result<Option<Effect>, RowsError> {
-        if !self.may_trim() {
+        if !self.row.may_trim() {
             return Ok(None);
         }
         let trimmed = self.trim(run, TRIM_MAX + appended, now, false)?;
@@ -94,7 +74,7 @@ impl OpenRoom {
             RowsError::corrupt(&keys::room(self.life), "it forgets more ids than it counts")
         })?;
         self.changed = true;
-        self.delete_id(run, id);
+        self.log.forget_id(&mut run.writes, id);
         Ok(())
     }
 
@@ -107,7 +87,7 @@ impl OpenRoom {
         now: Timestamp,
         by_age: bool,
     ) -> Result<usize, RowsError> {
-        let mut trimmed = 0;
+        let (first, mut trimmed) = (self.row.first, 0);
         // Messages before this offset were stored by that time.
         let mut stored = (self.row.first, Timestamp(0));
         while trimmed < limit && self.row.first < self.row.next {
@@ -124,17 +104,16 @@ impl OpenRoom {
                     break;
                 }
             }
-            let oldest = self.kept(run, offset)?;
+            let oldest = self.log.header(run.rows, offset)?;
             self.row
                 .trim(oldest.bytes)
                 .map_err(|reason| RowsError::corrupt(&keys::room(self.life), reason))?;
             self.changed = true;
-            self.tail.remove(&offset);
-            run.delete(keys::message(self.life, offset));
             let time = if run.is_format_1 { oldest.time } else { oldest.time.min(now) };
             self.forget_later(run, oldest.id, time, now);
             trimmed += 1;
         }
+        self.log.trim(&mut run.writes, first..self.row.first);
         Ok(trimmed)
     }
 
@@ -145,29 +124,19 @@ impl OpenRoom {
     /// time right.
     fn stored_by<R: Rows>(&self, run: &Run<'_, R>, now: Timestamp) -> Result<(Offset, Timestamp), RowsError> {
         let first = self.row.first;
-        let (oldest, mut right) = (self.kept(run, first)?.time, Offset(self.row.next.get() - 1));
-        if oldest <= now || run.is_format_1 || self.kept(run, right)?.time > now {
+        let (oldest, mut right) = (self.log.header(run.rows, first)?.time, Offset(self.row.next.get() - 1));
+        if oldest <= now || run.is_format_1 || self.log.header(run.rows, right)?.time > now {
             return Ok((first.next(), oldest));
         }
         let mut wrong = first;
         while wrong.next() < right {
             let middle = Offset(wrong.get().midpoint(right.get()));
-            match self.kept(run, middle)?.time > now {
+            match self.log.header(run.rows, middle)?.time > now {
                 true => wrong = middle,
                 false => right = middle,
             }
         }
-        Ok((right, self.kept(run, right)?.time))
-    }
-
-    /// A message that is there.
-    fn kept<R: Rows>(&self, run: &Run<'_, R>, offset: Offset) -> Result<Kept, RowsError> {
-        if let Some(kept) = self.tail.get(&offset) {
-            return Ok(*kept);
-        }
-        let key = keys::message(self.life, offset);
-        let value = run.rows.get(&key)?.ok_or_else(|| RowsError::corrupt(&key, read::MISSING))?;
-        Ok(Kept::of(&Item::decode(&key, offset, &value)?))
+        Ok((right, self.log.header(run.rows, right)?.time))
     }
 
     /// Whether there are more messages or bytes than the options allow. The newest message is never too much.

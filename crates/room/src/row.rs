@@ -4,10 +4,8 @@
 
 mod app;
 mod hold;
-mod message;
 mod room;
 mod share;
-mod tree;
 
 use bytes::{BufMut, Bytes};
 use roomkeeper_types::{Offset, Timestamp};
@@ -15,10 +13,8 @@ use roomkeeper_types::{Offset, Timestamp};
 pub use app::{RoomApp, TellRow, decode_app_row, encode_app_row};
 pub use hold::HoldRow;
 pub(crate) use hold::data_bytes;
-pub use message::{ITEM_OVERHEAD, IdRow, IdState, Item};
 pub use room::{NameRow, RoomRow};
 pub use share::{CountRow, ShareRow};
-pub use tree::TreeRow;
 
 use crate::RowsError;
 use crate::wire::{Reader, Reason, WriteExt};
@@ -26,7 +22,7 @@ use crate::wire::{Reader, Reason, WriteExt};
 /// Versions. A new layout of a row takes the next number and still reads those before.
 pub(crate) const V1: u8 = 1;
 pub(crate) const V2: u8 = 2;
-const V3: u8 = 3;
+pub(crate) const V3: u8 = 3;
 
 /// Where a consumer is.
 ///
@@ -34,7 +30,7 @@ const V3: u8 = 3;
 /// version u8 = 2 │ offset u64 │ time u64 │ due u64
 /// ```
 ///
-/// Rows of version 1 have other keys, see `released.rs`.
+/// Rows of version 1 have other keys, see `released/`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CursorRow {
     /// The last offset that it has processed.

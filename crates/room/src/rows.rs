@@ -1,8 +1,9 @@
 //! The store as the room core sees it: ordered rows.
 
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 
 /// Reading rows failed. Never "nothing there": the caller must stop, not go on without them.
 #[derive(Debug, thiserror::Error)]
@@ -29,6 +30,11 @@ impl RowsError {
     #[must_use]
     pub fn corrupt(key: &[u8], reason: &'static str) -> Self {
         Self::Corrupt { key: key.to_vec(), reason }
+    }
+
+    /// A row that must exist does not.
+    pub(crate) fn missing(key: &[u8]) -> Self {
+        Self::corrupt(key, "it is missing")
     }
 }
 
@@ -65,4 +71,50 @@ pub enum Write {
     Delete(Bytes),
     /// Remove the rows from the first key (inclusive) to the second (exclusive).
     DeleteRange(Bytes, Bytes),
+}
+
+/// Bytes that are allocated at a time for the keys of a [`WriteBuffer`].
+const KEYS_BYTES: usize = 4 << 10;
+
+/// Collects the writes of a run. They are grouped by table, since the store inserts neighbouring rows faster, and keep
+/// their order within a table.
+pub(crate) struct WriteBuffer {
+    by_table: BTreeMap<u8, Vec<Write>>,
+    /// Free memory for keys.
+    keys: BytesMut,
+}
+
+impl WriteBuffer {
+    pub(crate) fn new() -> Self {
+        Self { by_table: BTreeMap::new(), keys: BytesMut::with_capacity(KEYS_BYTES) }
+    }
+
+    pub(crate) fn put(&mut self, key: impl AsRef<[u8]>, value: Bytes) {
+        let key = self.copy_key(key.as_ref());
+        self.push(key[0], Write::Put(key, value));
+    }
+
+    pub(crate) fn delete(&mut self, key: impl AsRef<[u8]>) {
+        let key = self.copy_key(key.as_ref());
+        self.push(key[0], Write::Delete(key));
+    }
+
+    /// Deletes a range within one table, including rows that this buffer has put there.
+    pub(crate) fn delete_range(&mut self, (from, to): (Vec<u8>, Vec<u8>)) {
+        self.push(from[0], Write::DeleteRange(from.into(), to.into()));
+    }
+
+    pub(crate) fn into_writes(self) -> Vec<Write> {
+        self.by_table.into_values().flatten().collect()
+    }
+
+    fn push(&mut self, table: u8, write: Write) {
+        self.by_table.entry(table).or_default().push(write);
+    }
+
+    /// Copies a key without a separate allocation.
+    fn copy_key(&mut self, key: &[u8]) -> Bytes {
+        self.keys.extend_from_slice(key);
+        self.keys.split().freeze()
+    }
 }

@@ -3,10 +3,10 @@
 use roomkeeper_types::Timestamp;
 
 use crate::apply::Applier;
+use crate::message_log::IdState;
 use crate::open::OpenRoom;
 use crate::overlay::Run;
 use crate::retention::TRIM_MAX;
-use crate::row::IdState;
 use crate::{Due, DueKind, Effect, Outcome, Rows, RowsError};
 
 impl<R: Rows> Applier<'_, R> {
@@ -59,7 +59,7 @@ fn carry_out<R: Rows>(
             }
         }
         DueKind::Id(id) => {
-            let forgotten = room.id(run, *id)?.is_some_and(|row| match row.state {
+            let forgotten = room.log.id(run.rows, *id)?.is_some_and(|row| match row.state {
                 IdState::Stored { offset, .. } => offset < room.row.first,
                 IdState::Held(_) => false,
                 IdState::Dropped => true,

@@ -8,14 +8,13 @@
 //! A small file next to the database records how far each log was synced ([`marks`]), so that a log that lost entries
 //! is detected before Raft uses it.
 
-mod disk;
+pub(crate) mod disk;
 mod engine;
 mod group;
 mod keys;
 mod marks;
 mod queue;
 mod recover;
-mod recycled;
 mod sizes;
 mod tail;
 mod times;

@@ -4,11 +4,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use roomkeeper_consensus::{Committed, Machine, Reply, Run};
-use roomkeeper_room::{Applier, CommandError, Effect, Rows, RowsError, StoredBatch, Write};
+use roomkeeper_room::{Applier, CommandError, Effect, IdFilter, Rows, RowsError, StoredBatch, Write};
 use roomkeeper_storage::ReplicaStore;
 use roomkeeper_types::{LogPosition, ShardCount, ShardId, Timestamp};
 
-use super::new_ids::{NewIds, Searched};
 use super::stamps::Stamps;
 use crate::Observer;
 use crate::load::Traffic;
@@ -31,7 +30,7 @@ struct UnreadableEntry {
 pub(crate) struct ShardMachine {
     shard: ShardId,
     shards: ShardCount,
-    new_ids: NewIds,
+    id_filter: IdFilter,
     stamps: Arc<Stamps>,
     traffic: Arc<Traffic>,
     observer: Arc<dyn Observer>,
@@ -45,7 +44,7 @@ impl ShardMachine {
         traffic: Arc<Traffic>,
         observer: Arc<dyn Observer>,
     ) -> Self {
-        Self { shard, shards, new_ids: NewIds::default(), stamps, traffic, observer }
+        Self { shard, shards, id_filter: IdFilter::default(), stamps, traffic, observer }
     }
 
     /// Applies a run over any rows.
@@ -83,7 +82,7 @@ struct Applied {
 
 impl Machine for ShardMachine {
     fn restore(&mut self, store: &ReplicaStore) -> Result<(), RowsError> {
-        self.new_ids.clear();
+        self.id_filter.clear();
         if let Some(time) = read_stamp(store)? {
             self.stamps.applied(time);
         }
@@ -91,9 +90,8 @@ impl Machine for ShardMachine {
     }
 
     fn apply(&mut self, store: &ReplicaStore, entries: &[Committed]) -> Result<Run, RowsError> {
-        let rows = Searched { rows: store, new: &self.new_ids };
-        let Applied { writes, replies, effects, time } = self.run(&rows, entries)?;
-        self.new_ids.wrote(&writes);
+        let Applied { writes, replies, effects, time } = self.run(&self.id_filter.over(store), entries)?;
+        self.id_filter.wrote(&writes);
         if let Some(time) = time {
             self.traffic.applied(&effects, self.stamps.age(time));
         }

@@ -5,7 +5,6 @@ mod completion;
 mod local;
 mod machine;
 mod monitor;
-mod new_ids;
 mod ownership;
 #[cfg(feature = "sabotage")]
 mod sabotaged;

@@ -3,9 +3,9 @@
 use bytes::{BufMut, Bytes};
 use roomkeeper_types::{Epoch, Offset, Timestamp, UserId, Via};
 
-use super::{Item, V1, read_v1};
+use super::{V1, read_v1};
 use crate::wire::{WriteExt, messages_len};
-use crate::{NewMessage, RowsError};
+use crate::{Item, NewMessage, RowsError};
 
 /// Messages of one publish that wait for their confirmation.
 ///

@@ -3,9 +3,9 @@
 use bytes::{BufMut, Bytes};
 use roomkeeper_types::{AppVersion, LifeId, Offset, RoomName, ShardId, Timestamp, UserId};
 
-use super::{Item, RoomApp, V1, V2, V3, read, read_v1};
+use super::{RoomApp, V1, V2, V3, read, read_v1};
 use crate::wire::{Reader, Reason, WriteExt};
-use crate::{RoomHash, RoomOptions, RowsError, released};
+use crate::{Item, RoomHash, RoomOptions, RowsError};
 
 /// Where the room of a name is.
 ///
@@ -70,7 +70,7 @@ impl NameRow {
 /// ```
 ///
 /// Version 1 has the default options and no `age_due`, versions 1 and 2 have no app, and such rows are written so. A room
-/// without a creator has the length 0 there, or the layout in `released.rs` while that holds all of it.
+/// without a creator has the length 0 there, or the layout in `released/` while that holds all of it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RoomRow {
     /// The room's name.
@@ -119,7 +119,13 @@ impl RoomRow {
         }
     }
 
-    /// Takes up `item`, whose offset is `next`.
+    /// Whether the room has a retention limit.
+    pub(crate) fn may_trim(&self) -> bool {
+        let options = &self.options;
+        options.retain_ms.is_some() || options.retain_messages.is_some() || options.retain_bytes.is_some()
+    }
+
+    /// Counts and hashes `item`, whose offset is `next`.
     pub(crate) fn append(&mut self, item: &Item) {
         self.hash = self.hash.append(item);
         self.next = item.offset.next();
@@ -138,7 +144,7 @@ impl RoomRow {
     /// The row's value.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        if let Some(value) = released::encode_room(self) {
+        if let Some(value) = self.encode_format_1() {
             return value;
         }
         let creator = self.creator.as_ref().map_or("", UserId::as_str);
@@ -179,8 +185,8 @@ impl RoomRow {
     /// # Errors
     /// [`RowsError::Corrupt`].
     pub fn decode(key: &[u8], value: &[u8]) -> Result<Self, RowsError> {
-        if released::is_room(value) {
-            return released::decode_room(key, value);
+        if Self::has_format_1_layout(value) {
+            return Self::decode_format_1(key, value);
         }
         read(key, value, V3, |version, row| {
             let (created, first, next) = (row.time()?, row.offset()?, row.offset()?);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use rocksdb::{AsColumnFamilyRef, BoundColumnFamily, ReadOptions, Snapshot};
-use roomkeeper_room::keys::ID_TABLE;
+use roomkeeper_room::message_log::is_id_index;
 use roomkeeper_room::{Rows, RowsError};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use self_cell::self_cell;
@@ -54,9 +54,9 @@ impl View {
         let mut options = self.read_options();
         options.fill_cache(false);
         files::write(dir, &database.family_options(), database.options.snapshot_file_bytes, |visit| {
-            let visit = &mut |key: &[u8], value: &[u8]| match key {
-                [ID_TABLE, ..] if sabotage::is(Bug::DedupeNotInSnapshot) => Ok(ControlFlow::Continue(())),
-                _ => visit(key, value),
+            let visit = &mut |key: &[u8], value: &[u8]| {
+                let is_left_out = sabotage::is(Bug::DedupeNotInSnapshot) && is_id_index(key);
+                if is_left_out { Ok(ControlFlow::Continue(())) } else { visit(key, value) }
             };
             rocks::scan(&database.db, self.family()?, options, &[], None, visit)
         })

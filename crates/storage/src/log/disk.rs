@@ -10,9 +10,10 @@ use rocksdb::{
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::ReplicaId;
 
+use super::LogOptions;
 use super::keys::{self, Kind};
 use super::queue::{Job, Op};
-use super::{LogOptions, recycled};
+use crate::released;
 use crate::rocks::{Db, VALUE_VERSION};
 use crate::{Error, rocks};
 
@@ -98,9 +99,9 @@ pub(super) fn family(db: &DB) -> Result<Family<'_>, Error> {
 }
 
 /// Opens or creates the database.
-pub(super) fn open(path: &Path, options: &LogOptions) -> Result<Db, Error> {
+pub(crate) fn open(path: &Path, options: &LogOptions) -> Result<Db, Error> {
     if !rocks::is_new(path)? {
-        recycled::cut_stale_tails(path).map_err(Error::io("checking the raft log's files"))?;
+        released::cut_stale_tails(path).map_err(Error::io("checking the raft log's files"))?;
     }
     let mut database = rocks::database_options(options.open_tables_max);
     // A torn last record is what a power cut leaves; "absolute" would refuse it, and "tolerate" a zeroed tail.
@@ -108,7 +109,7 @@ pub(super) fn open(path: &Path, options: &LogOptions) -> Result<Db, Error> {
     // Refuses to open when a WAL file that was closed and is still needed is missing or shorter than it was. Says
     // nothing of the file in use.
     database.set_track_and_verify_wals_in_manifest(true);
-    // WAL files must not be recycled, although that makes a sync faster: see `recycled`.
+    // WAL files must not be recycled, although that makes a sync faster: see `released/format_2_wal.rs`.
 
     let mut table = BlockBasedOptions::default();
     table.set_block_cache(&Cache::new_lru_cache(BLOCK_CACHE_BYTES));

@@ -5,9 +5,8 @@ use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
 use roomkeeper_room::hash::Digest;
-use roomkeeper_room::row::{
-    CursorRow, HoldRow, IdRow, IdState, NameRow, RoomApp, RoomRow, ShareRow, TellRow,
-};
+use roomkeeper_room::message_log::{IdState, KnownId};
+use roomkeeper_room::row::{CursorRow, HoldRow, NameRow, RoomApp, RoomRow, ShareRow, TellRow};
 use roomkeeper_room::{
     Batch, Command, Commit, Create, CursorId, Delete, Due, DueKind, Forward, Hold, HoldId, HoldRef, Item,
     NewMessage, Payload, PayloadKind, Publish, Quotas, Ran, RoomHash, RoomOptions, TellId,
@@ -181,13 +180,13 @@ pub(crate) fn any_name_row() -> impl Strategy<Value = NameRow> {
     })
 }
 
-pub(crate) fn any_id_row() -> impl Strategy<Value = IdRow> {
+pub(crate) fn any_id_row() -> impl Strategy<Value = KnownId> {
     let stored = (any::<u64>(), any::<u64>())
         .prop_map(|(offset, epoch)| IdState::Stored { offset: Offset(offset), epoch: Epoch(epoch) });
     let state = prop_oneof![stored, any_hold().prop_map(IdState::Held), Just(IdState::Dropped)];
     (state, any::<[u8; 16]>(), option::of(any_text())).prop_map(|(state, digest, answer)| {
         let answer = answer.filter(|_| matches!(state, IdState::Stored { .. }));
-        IdRow { digest: Digest(digest), state, answer }
+        KnownId { digest: Digest(digest), state, answer }
     })
 }
 

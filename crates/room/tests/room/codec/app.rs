@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use roomkeeper_room::hash::Digest;
-use roomkeeper_room::row::{IdRow, IdState, RoomRow, TellRow, encode_app_row};
+use roomkeeper_room::message_log::{IdState, KnownId};
+use roomkeeper_room::row::{RoomRow, TellRow, encode_app_row};
 use roomkeeper_room::{
     Batch, Command, CommandError, Create, Due, DueKind, Item, NewMessage, Payload, PayloadKind, Publish,
     Quotas, Ran, RoomApp, RoomHash, RoomOptions, TellId, keys,
@@ -85,7 +86,7 @@ fn stored_bytes_of_apps_are_frozen() {
         )
     );
     let state = IdState::Stored { offset: Offset(2), epoch: Epoch(4) };
-    let known = IdRow { digest: Digest([9; 16]), state, answer: Some("5".into()) };
+    let known = KnownId { digest: Digest([9; 16]), state, answer: Some("5".into()) };
     assert_eq!(
         hex(&known.encode()),
         concat!("03000000000000000200000000000000040909090909090909090909090909090900000000000000", "0135")

@@ -2,11 +2,12 @@
 
 use bytes::Bytes;
 use roomkeeper_room::hash::Digest;
-use roomkeeper_room::row::{CursorRow, HoldRow, IdRow, IdState, NameRow, RoomRow, TreeRow};
+use roomkeeper_room::message_log::{IdState, KnownId, TreeRow};
+use roomkeeper_room::row::{CursorRow, HoldRow, NameRow, RoomRow};
 use roomkeeper_room::{
     Applier, Batch, Command, Commit, Create, CursorId, Delete, Due, DueKind, Forward, Hold, HoldId, HoldRef,
     Item, MemRows, NewMessage, Payload, PayloadKind, Publish, Quotas, RoomHash, RoomOptions, Rows, keys,
-    leaf,
+    leaf, message_log,
 };
 use roomkeeper_types::{
     Epoch, LifeId, LogPosition, MessageId, Offset, RoomName, ShardCount, ShardId, Timestamp, UserId, Via,
@@ -117,7 +118,7 @@ fn stored_bytes_are_frozen() {
     let from = item.from.clone();
     let row = RoomRow::new("a".parse().unwrap(), from, Timestamp(1000), RoomOptions::default());
     let state = IdState::Stored { offset: Offset(2), epoch: Epoch(4) };
-    let known = IdRow { digest: Digest([9; 16]), state, answer: None };
+    let known = KnownId { digest: Digest([9; 16]), state, answer: None };
     assert_eq!(
         hex(&batch.encode()),
         concat!(
@@ -179,11 +180,11 @@ fn stored_bytes_since_are_frozen() {
     let digest = Digest([9; 16]);
     let hold = HoldId { index: 5, ordinal: 1 };
     assert_eq!(
-        hex(&IdRow { digest, state: IdState::Held(hold), answer: None }.encode()),
+        hex(&KnownId { digest, state: IdState::Held(hold), answer: None }.encode()),
         "020100000000000000050000000109090909090909090909090909090909"
     );
     assert_eq!(
-        hex(&IdRow { digest, state: IdState::Dropped, answer: None }.encode()),
+        hex(&KnownId { digest, state: IdState::Dropped, answer: None }.encode()),
         "020209090909090909090909090909090909"
     );
     assert_eq!(
@@ -262,7 +263,10 @@ fn leaves_are_frozen() {
 
     let row = TreeRow(vec![[7; 32], [8; 32]]);
     assert_eq!(hex(&row.encode()), format!("01{}{}", "07".repeat(32), "08".repeat(32)));
-    assert_eq!(hex(&keys::tree(life, Offset(2))), "0d000000030000000000000005000000010000000000000002");
+    assert_eq!(
+        hex(&message_log::keys::tree(life, Offset(2))),
+        "0d000000030000000000000005000000010000000000000002"
+    );
 }
 
 /// A digest that changed would take every retry across an upgrade for another message.
@@ -282,7 +286,7 @@ fn digest_of_a_message_is_frozen() {
     applier.apply(LogPosition::default(), batch, &mut vec![]).unwrap();
     let mut rows = rows.clone();
     rows.apply_writes(&applier.into_writes());
-    let key = keys::id(LifeId { shard: ShardId(0), index: 0, ordinal: 0 }, item.id);
-    let row = IdRow::decode(&key, &rows.get(&key).unwrap().unwrap()).unwrap();
+    let key = message_log::keys::id(LifeId { shard: ShardId(0), index: 0, ordinal: 0 }, item.id);
+    let row = KnownId::decode(&key, &rows.get(&key).unwrap().unwrap()).unwrap();
     assert_eq!(hex(&row.digest.0), "363cfa21f28999dade6581d46ee915c9");
 }

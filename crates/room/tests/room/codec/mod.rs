@@ -14,8 +14,9 @@ use bytes::Bytes;
 use frozen::one_of_each;
 use proptest::collection::vec;
 use proptest::prelude::*;
+use roomkeeper_room::message_log::KnownId;
 use roomkeeper_room::row::{
-    CountRow, CursorRow, HoldRow, IdRow, NameRow, RoomRow, ShareRow, TellRow, decode_app_row, encode_app_row,
+    CountRow, CursorRow, HoldRow, NameRow, RoomRow, ShareRow, TellRow, decode_app_row, encode_app_row,
 };
 use roomkeeper_room::{
     Applier, Batch, Command, CommandError, Commit, Create, CursorId, Delete, Due, DueKind, Item, MemRows,
@@ -114,7 +115,7 @@ proptest! {
         prop_assert_eq!(CountRow::decode(b"key", &CountRow(share.holds).encode()).unwrap().0, share.holds);
         prop_assert_eq!(NameRow::decode(b"key", &name.encode()).unwrap(), name);
         prop_assert_eq!(RoomRow::decode(b"key", &room.encode()).unwrap(), room);
-        prop_assert_eq!(IdRow::decode(b"key", &known.encode()).unwrap(), known);
+        prop_assert_eq!(KnownId::decode(b"key", &known.encode()).unwrap(), known);
         prop_assert_eq!(Item::decode(b"key", item.offset, &item.encode()).unwrap(), item);
         prop_assert_eq!(CursorRow::decode(b"key", &cursor.encode()).unwrap(), cursor);
         prop_assert_eq!(decode_hold(b"key", &hold.encode()).unwrap(), hold);
@@ -132,7 +133,7 @@ proptest! {
         cut_or_longer_is_corrupt(&CountRow(share.holds).encode(), 1, CountRow::decode);
         cut_or_longer_is_corrupt(&name.encode(), 1, NameRow::decode);
         cut_or_longer_is_corrupt(&room.encode(), 3, RoomRow::decode);
-        cut_or_longer_is_corrupt(&known.encode(), 3, IdRow::decode);
+        cut_or_longer_is_corrupt(&known.encode(), 3, KnownId::decode);
         cut_or_longer_is_corrupt(&cursor.encode(), 2, CursorRow::decode);
         cut_or_longer_is_corrupt(&hold.encode(), 1, decode_hold);
         let value = item.encode();
@@ -162,7 +163,7 @@ proptest! {
             if let Ok(row) = RoomRow::decode(b"key", &value) {
                 prop_assert_eq!(row.encode(), &value);
             }
-            if let Ok(row) = IdRow::decode(b"key", &value) {
+            if let Ok(row) = KnownId::decode(b"key", &value) {
                 prop_assert_eq!(row.encode(), &value);
             }
             if let Ok(row) = ShareRow::decode(b"key", &value) {

@@ -6,7 +6,7 @@ mod render;
 use std::fmt::Write as _;
 
 use roomkeeper_room::read::{AppRange, NameRange};
-use roomkeeper_room::{Applier, Batch, Command, CursorId, MemRows, Quotas, Write, keys, read};
+use roomkeeper_room::{Applier, Batch, Command, CursorId, MemRows, Quotas, Write, message_log, read};
 use roomkeeper_types::{
     Epoch, LifeId, LogIndex, LogPosition, Offset, RoomName, ShardCount, ShardId, Timestamp,
 };
@@ -73,7 +73,7 @@ impl World {
             // Damage.
             "lose" => {
                 let life = self.life(&words.parse());
-                let key = keys::message(life, Offset(words.number()));
+                let key = message_log::keys::message(life, Offset(words.number()));
                 self.rows.apply_writes(&[Write::Delete(key.to_vec().into())]);
             }
             "info" => return render::info(read::room(&self.rows, &words.parse()).unwrap()),

@@ -5,15 +5,16 @@
 //! size that the room ever had, and each proof for it, takes about one row per level, and messages that are trimmed can still be
 //! proven.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use roomkeeper_types::{LifeId, Offset, RoomName, Via};
 use sha2::{Digest, Sha256};
 
-use crate::row::TreeRow;
-use crate::{Item, PayloadKind, Rows, RowsError, keys, read};
+use super::{TreeRow, keys};
+use crate::rows::WriteBuffer;
+use crate::{Item, PayloadKind, Rows, RowsError};
 
 /// SHA-256 of a leaf or of two subtrees.
 pub type TreeHash = [u8; 32];
@@ -57,27 +58,53 @@ pub fn leaf(room: &RoomName, life: LifeId, item: &Item) -> Vec<u8> {
     line
 }
 
-pub(crate) fn leaf_hash(leaf: &[u8]) -> TreeHash {
+fn leaf_hash(leaf: &[u8]) -> TreeHash {
     Sha256::new().chain_update([0]).chain_update(leaf).finalize().into()
 }
 
-pub(crate) fn node_hash(left: &TreeHash, right: &TreeHash) -> TreeHash {
+fn node_hash(left: &TreeHash, right: &TreeHash) -> TreeHash {
     Sha256::new().chain_update([1]).chain_update(left).chain_update(right).finalize().into()
 }
 
-/// The complete subtree of that level which ends with the message at `last`: one get.
-pub(crate) fn subtree<R: Rows>(
-    rows: &R,
-    life: LifeId,
-    last: Offset,
-    level: u32,
-) -> Result<TreeHash, RowsError> {
-    pick(&keys::tree(life, last), &row(rows, life, last)?, level)
+/// Extends a room's tree during a run.
+#[derive(Default)]
+pub(super) struct TreeWriter {
+    /// The last complete subtree of each level that the run made.
+    subtrees: BTreeMap<u32, TreeHash>,
+}
+
+impl TreeWriter {
+    /// Adds a message's leaf and the subtrees that it completes. Reads one row for each level on which the run has made no
+    /// subtree yet.
+    pub(super) fn add_leaf<R: Rows>(
+        &mut self,
+        rows: &R,
+        writes: &mut WriteBuffer,
+        (room, life): (&RoomName, LifeId),
+        item: &Item,
+    ) -> Result<(), RowsError> {
+        let (offset, levels) = (item.offset.get(), item.offset.get().trailing_zeros());
+        let mut hash = leaf_hash(&leaf(room, life, item));
+        let mut completed = vec![hash];
+        for level in 0..levels {
+            // The left sibling ends where the subtree that was just completed begins.
+            let left_end = Offset(offset - (1 << level));
+            let left = match self.subtrees.get(&level) {
+                Some(left) => *left,
+                None => pick(&keys::tree(life, left_end), &row(rows, life, left_end)?, level)?,
+            };
+            hash = node_hash(&left, &hash);
+            completed.push(hash);
+        }
+        self.subtrees.insert(levels, hash);
+        writes.put(keys::tree(life, item.offset), TreeRow(completed).encode());
+        Ok(())
+    }
 }
 
 fn row<R: Rows>(rows: &R, life: LifeId, offset: Offset) -> Result<TreeRow, RowsError> {
     let key = keys::tree(life, offset);
-    let value = rows.get(&key)?.ok_or_else(|| RowsError::corrupt(&key, read::MISSING))?;
+    let value = rows.get(&key)?.ok_or_else(|| RowsError::missing(&key))?;
     TreeRow::decode(&key, offset, &value)
 }
 

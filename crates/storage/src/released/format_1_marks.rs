@@ -1,4 +1,4 @@
-//! What format 1 (`docs/upgrades.md`) stored differently.
+//! Checks log marks of format 1.
 
 use xxhash_rust::xxh3::xxh3_64;
 

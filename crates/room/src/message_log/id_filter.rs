@@ -1,5 +1,4 @@
-//! Which message ids the rows of a busy room cannot have. A publish asks for each of its ids whether it is known, and nearly
-//! always it is not: this saves the search in the store.
+//! Saves most lookups in the id index of busy rooms. A publish looks up each of its ids, and nearly all of them are new.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -8,21 +7,24 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use lru::LruCache;
-use roomkeeper_room::{Rows, RowsError, Visitor, Write, keys};
 use roomkeeper_types::{LifeId, MessageId};
 
-/// Rooms of a shard that are watched. The one that got no message for the longest time goes first.
+use super::keys;
+use crate::keys::{ID_TABLE, life_range};
+use crate::{Rows, RowsError, Visitor, Write};
+
+/// Rooms that are tracked per shard. The least recently used one is evicted.
 const ROOMS_MAX: NonZeroUsize = NonZeroUsize::new(8).unwrap();
-/// Ids kept of a room: about as many as busy clients have under way.
+/// Ids kept of a room: about as many as busy clients have in flight.
 const IDS_MAX: usize = 4_096;
 /// Ids that are read at first. With some of clients whose clocks are ahead among them, others are still found to be new.
 const IDS_READ: usize = 1_024;
-/// A room is worth it from so many searches on.
+/// Lookups after which a room's greatest ids are loaded.
 const SEARCHES_MIN: u32 = 64;
 
 /// The greatest message ids of a shard's busy rooms. Ids begin with the time at which they were made, so a new one is
 /// among the greatest, and is compared with those alone.
-pub(super) struct NewIds {
+pub struct IdFilter {
     rooms: RefCell<LruCache<LifeId, Room>>,
 }
 
@@ -38,20 +40,20 @@ struct Greatest {
     above: BTreeSet<MessageId>,
 }
 
-impl Default for NewIds {
+impl Default for IdFilter {
     fn default() -> Self {
         Self { rooms: RefCell::new(LruCache::new(ROOMS_MAX)) }
     }
 }
 
-impl NewIds {
+impl IdFilter {
     /// Forgets everything: the rows were replaced.
-    pub(super) fn clear(&mut self) {
+    pub fn clear(&mut self) {
         self.rooms.get_mut().clear();
     }
 
-    /// To be told of all writes, before or after they are made.
-    pub(super) fn wrote(&mut self, writes: &[Write]) {
+    /// Must be called with all writes, before or after they are made.
+    pub fn wrote(&mut self, writes: &[Write]) {
         for write in writes {
             if let Write::Put(key, _) = write
                 && let Some((life, id)) = keys::read_id_key(key)
@@ -62,11 +64,16 @@ impl NewIds {
         }
     }
 
+    /// Wraps a shard's rows, so that the lookup of an id which is certainly new does not reach the store.
+    pub fn over<'r, R: Rows>(&'r self, rows: &'r R) -> impl Rows + 'r {
+        Filtered { rows, filter: self }
+    }
+
     fn is_new<R: Rows>(&self, rows: &R, life: LifeId, id: MessageId) -> Result<bool, RowsError> {
         let mut rooms = self.rooms.borrow_mut();
         let room = rooms.get_or_insert_mut(life, || Room::Searched(0));
         match room {
-            Room::Known(room) => return Ok(room.has_not(id)),
+            Room::Known(room) => return Ok(room.lacks(id)),
             Room::Searched(searches) if *searches < SEARCHES_MIN => *searches += 1,
             Room::Searched(_) => *room = Room::Known(Greatest::read(rows, life)?),
         }
@@ -76,7 +83,7 @@ impl NewIds {
 
 impl Greatest {
     fn read<R: Rows>(rows: &R, life: LifeId) -> Result<Self, RowsError> {
-        let (from, to) = keys::life_range(keys::ID_TABLE, life);
+        let (from, to) = life_range(ID_TABLE, life);
         let mut room = Self { floor: None, above: BTreeSet::new() };
         rows.scan_back(&from, &to, &mut |key, _| {
             let id = keys::read_id_key(key).map(|(_, id)| id);
@@ -90,7 +97,7 @@ impl Greatest {
         Ok(room)
     }
 
-    fn has_not(&self, id: MessageId) -> bool {
+    fn lacks(&self, id: MessageId) -> bool {
         Some(id) > self.floor && !self.above.contains(&id)
     }
 
@@ -105,15 +112,15 @@ impl Greatest {
 }
 
 /// A shard's rows, without a search for ids that are new.
-pub(super) struct Searched<'r, R> {
-    pub(super) rows: &'r R,
-    pub(super) new: &'r NewIds,
+struct Filtered<'r, R> {
+    rows: &'r R,
+    filter: &'r IdFilter,
 }
 
-impl<R: Rows> Rows for Searched<'_, R> {
+impl<R: Rows> Rows for Filtered<'_, R> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, RowsError> {
         match keys::read_id_key(key) {
-            Some((life, id)) if self.new.is_new(self.rows, life, id)? => Ok(None),
+            Some((life, id)) if self.filter.is_new(self.rows, life, id)? => Ok(None),
             _ => self.rows.get(key),
         }
     }
@@ -131,12 +138,10 @@ impl<R: Rows> Rows for Searched<'_, R> {
 mod tests {
     use std::cell::Cell;
 
-    use rand::rngs::StdRng;
-    use rand::{RngExt, SeedableRng};
-    use roomkeeper_room::MemRows;
     use roomkeeper_types::ShardId;
 
     use super::*;
+    use crate::MemRows;
 
     const LIFE: LifeId = LifeId { shard: ShardId(0), index: 1, ordinal: 0 };
 
@@ -161,24 +166,27 @@ mod tests {
     #[test]
     fn ids_in_any_order_are_found_as_without_it_and_new_ones_mostly_without_a_search() {
         const MESSAGES: u64 = 20_000;
-        const SEED: u64 = 7;
-        println!("seed {SEED}");
-        let mut random = StdRng::seed_from_u64(SEED);
+        let mut stream = blake3::Hasher::new().finalize_xof();
+        let mut random_below = |end: u64| {
+            let mut bytes = [0; 8];
+            stream.fill(&mut bytes);
+            u64::from_be_bytes(bytes) % end
+        };
         let mut rows = Counted(MemRows::default(), Cell::new(0));
-        let (mut new, mut published) = (NewIds::default(), Vec::new());
+        let (mut new, mut published) = (IdFilter::default(), Vec::new());
         for now in 0..MESSAGES {
-            let made = match random.random_range(0..100) {
+            let made = match random_below(100) {
                 // Seldom from a client whose clock is wrong, or that was offline.
-                0 => random.random_range(0..2 * MESSAGES),
-                _ => now.saturating_sub(random.random_range(0..500)),
+                0 => random_below(2 * MESSAGES),
+                _ => now.saturating_sub(random_below(500)),
             };
             let mut id = [0; 16];
             id[..8].copy_from_slice(&made.to_be_bytes());
-            id[8..].copy_from_slice(&random.random::<[u8; 8]>());
-            let again = random.random_range(0..=published.len() * 2);
+            id[8..].copy_from_slice(&random_below(u64::MAX).to_be_bytes());
+            let again = random_below(published.len() as u64 * 2 + 1) as usize;
             for id in [Some(MessageId(id)), published.get(again).copied()].into_iter().flatten() {
                 let key = keys::id(LIFE, id);
-                let found = Searched { rows: &rows, new: &new }.get(&key).unwrap();
+                let found = new.over(&rows).get(&key).unwrap();
                 assert_eq!(found, rows.0.get(&key).unwrap(), "{id} at {now}");
             }
             let write =

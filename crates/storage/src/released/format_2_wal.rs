@@ -25,7 +25,7 @@ fn is_recyclable(record_type: u8) -> bool {
 }
 
 /// Cuts every recycled WAL file of a closed database at its first plain record.
-pub(super) fn cut_stale_tails(database: &Path) -> io::Result<()> {
+pub(crate) fn cut_stale_tails(database: &Path) -> io::Result<()> {
     for entry in fs::read_dir(database)? {
         let path = entry?.path();
         if path.extension().is_some_and(|extension| extension == "log")

@@ -1,52 +1,23 @@
-//! Messages, and what is known of their ids.
+//! The values of message, id and tree rows. `row.rs` has the conventions.
 
 use bytes::{BufMut, Bytes};
-use roomkeeper_types::{Epoch, MessageId, Offset, Timestamp, UserId, Via};
+use roomkeeper_types::{Epoch, Offset, Via};
 
-use super::{V1, V2, V3, read};
+use super::TreeHash;
 use crate::hash::Digest;
+use crate::row::{V1, V2, V3, read, read_v1};
 use crate::wire::{Reader, WriteExt};
-use crate::{HoldId, Payload, RowsError};
+use crate::{HoldId, Item, Payload, RowsError};
 
-/// One stored message. Its offset is in the row's key.
+/// The value of a message row. The offset is in the key.
 ///
 /// ```text
 /// version u8 = 1 │ epoch u64 │ time u64 │ id (16) │ from: len u8, text │ sent: 0, or 1 and u64 │ kind u8 │ data …
 /// version u8 = 2 │ via u8 │ as version 1
 /// ```
 ///
-/// Version 1 came via a client, and such a row is written so.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Item {
-    /// Its place; 0 for one that is held.
-    pub offset: Offset,
-    /// Epoch of the entry that stored or holds it.
-    pub epoch: Epoch,
-    /// Its sender's id for it.
-    pub id: MessageId,
-    /// Its sender.
-    pub from: UserId,
-    /// When the owner ordered it, or held it.
-    pub time: Timestamp,
-    /// When its sender says it was written.
-    pub sent: Option<Timestamp>,
-    /// Its content.
-    pub payload: Payload,
-    /// How it came here.
-    pub via: Via,
-}
-
-/// What an item takes in memory and in a reply beside its data and its sender's name, about: its numbers, its id and the
-/// names of its fields.
-pub const ITEM_OVERHEAD: usize = 160;
-
+/// A client's message is always written as version 1.
 impl Item {
-    /// Bytes that the item takes in memory and in a reply, about.
-    #[must_use]
-    pub fn size(&self) -> usize {
-        ITEM_OVERHEAD + self.from.as_str().len() + self.payload.bytes.len()
-    }
-
     /// The row's value.
     #[must_use]
     pub fn encode(&self) -> Bytes {
@@ -94,7 +65,7 @@ impl Item {
     }
 }
 
-/// What is known of a message id.
+/// An entry of the id index.
 ///
 /// ```text
 /// version u8 = 1 │ offset u64 │ epoch u64 │ digest (16)                          stored
@@ -103,21 +74,21 @@ impl Item {
 /// version u8 = 3 │ offset u64 │ epoch u64 │ digest (16) │ answer: len u64, text  stored, and answered by the room's app
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct IdRow {
+pub struct KnownId {
     /// Digest of its message's sender and content.
     pub digest: Digest,
-    /// What became of the message.
+    /// The message's state.
     pub state: IdState,
-    /// What the room's app answered its sender, who gets the same for as long as the id is known.
+    /// The answer of the room's app, repeated to each retry while the id is known.
     pub answer: Option<Bytes>,
 }
 
-/// What became of a message.
+/// The state of a message whose id is known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum IdState {
     /// It is in the log, or was and is trimmed.
     Stored {
-        /// Where.
+        /// Its offset.
         offset: Offset,
         /// Epoch of the entry that stored it.
         epoch: Epoch,
@@ -131,7 +102,7 @@ pub enum IdState {
 const HELD: u8 = 1;
 const DROPPED: u8 = 2;
 
-impl IdRow {
+impl KnownId {
     /// The row's value.
     #[must_use]
     pub fn encode(&self) -> Bytes {
@@ -174,5 +145,34 @@ impl IdRow {
             let answer = if version == V3 { Some(Bytes::copy_from_slice(row.long_bytes()?)) } else { None };
             Ok(Self { digest, state, answer })
         })
+    }
+}
+
+/// The hashes of the complete subtrees that end with a message: its leaf, then one for each time that its offset can be
+/// halved.
+///
+/// ```text
+/// version u8 = 1 │ hash (32) …
+/// ```
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TreeRow(pub Vec<TreeHash>);
+
+impl TreeRow {
+    /// The row's value.
+    #[must_use]
+    pub fn encode(&self) -> Bytes {
+        let mut out = Vec::with_capacity(1 + self.0.as_flattened().len());
+        out.put_u8(V1);
+        out.put_slice(self.0.as_flattened());
+        out.into()
+    }
+
+    /// Reads the value of the row under `key`, the key of `offset`.
+    ///
+    /// # Errors
+    /// [`RowsError::Corrupt`].
+    pub fn decode(key: &[u8], offset: Offset, value: &[u8]) -> Result<Self, RowsError> {
+        let hashes = 1 + offset.get().trailing_zeros();
+        read_v1(key, value, |row| (0..hashes).map(|_| row.array()).collect::<Result<_, _>>().map(Self))
     }
 }

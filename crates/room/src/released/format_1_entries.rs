@@ -1,6 +1,4 @@
-//! Entries and rows of format 1 (`docs/upgrades.md`), which had no quotas and no users in cursors. Nothing is migrated.
-//!
-//! The forms that differ from the present ones, with the same version bytes:
+//! Reads and applies log entries of format 1. These layouts differ from the present ones, with the same version byte:
 //!
 //! ```text
 //! batch       version u8 = 1 │ time u64 │ count u32 │ command …
@@ -8,35 +6,21 @@
 //!              4 │ room │ exclusive flag │ placed flag │ options       create
 //!              9 │ room │ life? │ consumer │ offset u64                commit
 //!              2, 3, 5 to 8 and 10 to 13 as in `codec.rs`
-//! room row    version u8 = 1 │ created u64 │ first u64 │ next u64 │ messages u64 │ bytes u64 │ hash (32) │ name
-//!             version u8 = 2 │ as version 1 │ options │ age_due?
-//! cursor      05 │ life (16) │ consumer   →   version u8 = 1 │ offset u64 │ time u64
 //! ```
-//!
-//! The replicas of a shard may have applied different parts of its log before the upgrade. They stay equal because an
-//! entry of format 1 writes exactly the rows that it wrote then: it counts no rooms, holds or ids.
-//!
-//! A room of format 1 has no creator. Later entries count its new holds and ids, so its counts may be too low until the
-//! old ones are gone. Its old cursors never change again: they are where each user's consumer of that name starts.
-
-use std::ops::Sub;
 
 use bytes::{BufMut, Bytes};
 use roomkeeper_types::{ConsumerId, LifeId, LogPosition, Offset, RoomName, Timestamp, UserId};
 
+use super::format_1_rows::cursor_key;
 use crate::apply::{Stop, check_life};
 use crate::codec::{self, COMMAND_MIN, COMMIT, CREATE, CREATE_WITH, HOLD_WITH};
-use crate::open::OpenRoom;
-use crate::overlay::{Run, Stamp};
-use crate::row::{self, RoomRow, V1, V2};
+use crate::overlay::Stamp;
+use crate::row::V1;
 use crate::wire::{Reader, Reason, WriteExt};
 use crate::{
-    Applier, Batch, Command, CommandError, Create, Effect, Outcome, Quotas, Refusal, RoomHash, RoomOptions,
-    Rows, RowsError, keys,
+    Applier, Batch, Command, CommandError, Create, Effect, Outcome, Quotas, Refusal, RoomOptions, Rows,
+    RowsError,
 };
-
-/// Where the layouts of a room row part: behind the version, five numbers and the hash.
-const ROOM_NAME_AT: usize = 1 + 5 * 8 + 32;
 
 /// The payload of a log entry that any release wrote.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -169,113 +153,9 @@ impl<R: Rows> Applier<'_, R> {
             let mut value = vec![V1];
             value.put_u64(commit.offset.get());
             value.put_time(stamp.time);
-            run.put(cursor_key(life, &commit.consumer), value.into());
+            run.writes.put(cursor_key(life, &commit.consumer), value.into());
             room.format_1_cursors.insert(commit.consumer, commit.offset);
         }
         Ok(Outcome::Committed { life, offset: commit.offset.max(cursor) })
     }
-}
-
-impl OpenRoom {
-    /// The cursor that format 1 kept for all users' consumers of this name.
-    pub(crate) fn format_1_cursor<R: Rows>(
-        &self,
-        run: &Run<'_, R>,
-        consumer: &ConsumerId,
-    ) -> Result<Option<Offset>, RowsError> {
-        match self.format_1_cursors.get(consumer) {
-            Some(offset) => Ok(Some(*offset)),
-            None => read_cursor(run.rows, (self.life, &self.row), consumer),
-        }
-    }
-}
-
-/// The cursor of format 1 in the rows. Reads nothing for a later room.
-pub(crate) fn read_cursor<R: Rows>(
-    rows: &R,
-    (life, room): (LifeId, &RoomRow),
-    consumer: &ConsumerId,
-) -> Result<Option<Offset>, RowsError> {
-    if !room.is_of_format_1() {
-        return Ok(None);
-    }
-    let key = cursor_key(life, consumer);
-    let Some(value) = rows.get(&key)? else { return Ok(None) };
-    let (offset, _) = row::read_v1(&key, &value, |row| Ok((row.offset()?, row.time()?)))?;
-    Ok(Some(offset))
-}
-
-/// No present key is equal to it: those have a zero behind the user, and names have no control characters.
-fn cursor_key(life: LifeId, consumer: &ConsumerId) -> Vec<u8> {
-    keys::named(keys::CURSOR_TABLE, life, consumer.as_str())
-}
-
-impl RoomRow {
-    /// Whether an entry of format 1 created the room.
-    pub(crate) fn is_of_format_1(&self) -> bool {
-        self.creator.is_none()
-    }
-
-    /// Subtracts from one of the room's counts; `None` if the count is too low. A room of format 1 has holds and ids that
-    /// were never counted, so its counts stop at zero.
-    pub(crate) fn uncount<N: Copy + Ord + Sub<Output = N>>(&self, count: N, by: N) -> Option<N> {
-        (by <= count || self.is_of_format_1()).then(|| count - by.min(count))
-    }
-}
-
-/// The row in the layout of format 1, if that layout holds all of it.
-pub(crate) fn encode_room(row: &RoomRow) -> Option<Bytes> {
-    if !row.is_of_format_1() || row.gone > 0 || row.app.is_some() {
-        return None;
-    }
-    let mut out = Vec::with_capacity(120 + row.name.as_str().len());
-    out.put_u8(if row.is_plain() { V1 } else { V2 });
-    out.put_time(row.created);
-    for number in [row.first.get(), row.next.get(), row.messages, row.bytes] {
-        out.put_u64(number);
-    }
-    out.put_slice(&row.hash.0);
-    out.put_name(row.name.as_str());
-    if !row.is_plain() {
-        out.put_options(&row.options);
-        out.put_option(row.age_due, WriteExt::put_time);
-    }
-    Some(out.into())
-}
-
-/// Whether a room row has the layout of format 1. That has the name's length, never 0, where the present one has the
-/// highest byte of `gone`, always 0.
-pub(crate) fn is_room(value: &[u8]) -> bool {
-    value.get(ROOM_NAME_AT).is_some_and(|byte| *byte != 0)
-}
-
-/// Reads [`encode_room`] back.
-pub(crate) fn decode_room(key: &[u8], value: &[u8]) -> Result<RoomRow, RowsError> {
-    row::read(key, value, V2, |version, row| {
-        let (created, first, next) = (row.time()?, row.offset()?, row.offset()?);
-        if first < Offset::FIRST || first > next {
-            return Err("its offsets are out of order");
-        }
-        let (messages, bytes, hash, name) = (row.u64()?, row.u64()?, RoomHash(row.array()?), row.room()?);
-        let (options, age_due) = match version {
-            V1 => (RoomOptions::default(), None),
-            _ => (row.options()?, row.option(Reader::time)?),
-        };
-        let (creator, gone, app) = (None, 0, None);
-        let read = RoomRow {
-            name,
-            creator,
-            created,
-            first,
-            next,
-            messages,
-            bytes,
-            hash,
-            gone,
-            options,
-            age_due,
-            app,
-        };
-        if version == V2 && read.is_plain() { Err("a plain room is written otherwise") } else { Ok(read) }
-    })
 }

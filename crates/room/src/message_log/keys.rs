@@ -1,0 +1,68 @@
+//! Keys of the message log's rows. `crate::keys` has the conventions and assigns the table numbers.
+//!
+//! ```text
+//! message   03 │ life (16) │ offset u64         → Item
+//! id        04 │ life (16) │ message id (16)    → KnownId
+//! tree      0d │ life (16) │ offset u64         → TreeRow, which stays when the message is trimmed
+//! ```
+
+use roomkeeper_types::{LifeId, MessageId, Offset};
+
+use crate::keys::{ID_TABLE, LIFE_END, MESSAGE_TABLE, TREE_TABLE, of_life};
+
+/// Key of a message.
+#[must_use]
+pub fn message(life: LifeId, offset: Offset) -> [u8; LIFE_END + 8] {
+    of_offset(MESSAGE_TABLE, life, offset)
+}
+
+/// Key of the hashes that a message adds to the room's tree.
+#[must_use]
+pub fn tree(life: LifeId, offset: Offset) -> [u8; LIFE_END + 8] {
+    of_offset(TREE_TABLE, life, offset)
+}
+
+/// Key of an entry of the id index.
+#[must_use]
+pub fn id(life: LifeId, id: MessageId) -> [u8; LIFE_END + 16] {
+    let mut key = of_life(ID_TABLE, life);
+    key[LIFE_END..].copy_from_slice(&id.0);
+    key
+}
+
+/// The inverse of [`id`]; `None` for keys of other tables.
+pub(super) fn read_id_key(key: &[u8]) -> Option<(LifeId, MessageId)> {
+    let (&[ID_TABLE], rest) = key.split_first_chunk()? else { return None };
+    let (life, id) = rest.split_first_chunk()?;
+    Some((LifeId::from_bytes(*life), MessageId(id.try_into().ok()?)))
+}
+
+fn of_offset(table: u8, life: LifeId, offset: Offset) -> [u8; LIFE_END + 8] {
+    let mut key = of_life(table, life);
+    key[LIFE_END..].copy_from_slice(&offset.get().to_be_bytes());
+    key
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::keys::life_range;
+    use crate::keys::tests::any_life;
+
+    proptest! {
+        #[test]
+        fn keys_sort_as_their_parts_within_the_range_of_their_life(
+            a in (any_life(), any::<u64>().prop_map(Offset), any::<[u8; 16]>().prop_map(MessageId)),
+            b in (any_life(), any::<u64>().prop_map(Offset), any::<[u8; 16]>().prop_map(MessageId)),
+        ) {
+            prop_assert_eq!(message(a.0, a.1).cmp(&message(b.0, b.1)), (a.0, a.1).cmp(&(b.0, b.1)));
+            prop_assert_eq!(id(a.0, a.2).cmp(&id(b.0, b.2)), (a.0, a.2).cmp(&(b.0, b.2)));
+            for (table, key) in [(MESSAGE_TABLE, message(b.0, b.1).to_vec()), (ID_TABLE, id(b.0, b.2).to_vec())] {
+                let (from, to) = life_range(table, a.0);
+                prop_assert_eq!(from <= key && key < to, a.0 == b.0);
+            }
+        }
+    }
+}

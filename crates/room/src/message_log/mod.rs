@@ -1,0 +1,206 @@
+//! How a room's messages are stored: the messages, the index of their ids, and the Merkle tree of a room with proofs.
+//!
+//! Other modules use [`MessageLog`], which deals in batches, ranges of offsets and ids. Only this folder knows that each
+//! message and each id is one row. [`keys`] and the values' codecs are public for the tests that freeze the stored bytes.
+
+mod id_filter;
+pub mod keys;
+mod tree;
+mod values;
+
+use std::collections::HashMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use roomkeeper_types::{LifeId, MessageId, Offset, Timestamp};
+
+pub use id_filter::IdFilter;
+use tree::TreeWriter;
+pub use tree::{Tree, TreeHash, leaf};
+pub use values::{IdState, KnownId, TreeRow};
+
+use crate::hash::Digest;
+use crate::keys::{ID_TABLE, MESSAGE_TABLE, TREE_TABLE, life_range};
+use crate::row::RoomRow;
+use crate::rows::WriteBuffer;
+use crate::scan::{Budget, Order, scan_while};
+use crate::{Item, Payload, Rows, RowsError};
+
+/// The messages of one life during a run: the rows from before the run, plus the run's own changes.
+///
+/// Its hash maps are only looked up, never iterated: their order differs between replicas.
+pub(crate) struct MessageLog {
+    life: LifeId,
+    /// Ids that the run wrote; `None`: it forgot them.
+    ids: HashMap<MessageId, Option<KnownId>>,
+    /// The messages that the run appended, by batch.
+    appended: Vec<Arc<[Item]>>,
+    /// Their headers, if the room has a retention limit.
+    headers: HashMap<Offset, Header>,
+    tree: TreeWriter,
+}
+
+/// A message to append, with the data for its entry in the id index.
+pub(crate) struct Accepted {
+    pub(crate) item: Item,
+    pub(crate) digest: Digest,
+    pub(crate) answer: Option<Bytes>,
+}
+
+/// The fields of a message that retention needs.
+#[derive(Clone, Copy)]
+pub(crate) struct Header {
+    pub(crate) id: MessageId,
+    pub(crate) time: Timestamp,
+    /// Length of the payload.
+    pub(crate) bytes: u64,
+}
+
+impl Header {
+    fn of(item: &Item) -> Self {
+        Self { id: item.id, time: item.time, bytes: item.payload.bytes.len() as u64 }
+    }
+}
+
+impl MessageLog {
+    pub(crate) fn new(life: LifeId) -> Self {
+        let (ids, headers) = (HashMap::new(), HashMap::new());
+        Self { life, ids, appended: Vec::new(), headers, tree: TreeWriter::default() }
+    }
+
+    /// Appends messages, whose offsets continue from `room.next`, indexes their ids and advances the room's counters.
+    ///
+    /// The returned payloads are slices of the stored values, so a subscriber's copy does not keep a whole log entry in
+    /// memory.
+    pub(crate) fn append<R: Rows>(
+        &mut self,
+        rows: &R,
+        writes: &mut WriteBuffer,
+        room: &mut RoomRow,
+        messages: impl Iterator<Item = Accepted>,
+    ) -> Result<Arc<[Item]>, RowsError> {
+        let items = messages.map(|Accepted { mut item, digest, answer }| {
+            let value = item.encode();
+            item.payload.bytes = value.slice(value.len() - item.payload.bytes.len()..);
+            writes.put(keys::message(self.life, item.offset), value);
+            let state = IdState::Stored { offset: item.offset, epoch: item.epoch };
+            self.put_id(writes, item.id, KnownId { digest, state, answer });
+            if room.may_trim() {
+                self.headers.insert(item.offset, Header::of(&item));
+            }
+            room.append(&item);
+            item
+        });
+        let items: Arc<[Item]> = items.collect();
+        self.appended.push(items.clone());
+        if room.options.proofs {
+            for item in &*items {
+                self.tree.add_leaf(rows, writes, (&room.name, self.life), item)?;
+            }
+        }
+        Ok(items)
+    }
+
+    /// Reads the start of a range of stored messages: at most `limit`, and at most `max_bytes` by [`Item::size`], but at
+    /// least one. The range must lie within the room's `first..next`; a gap is an error.
+    pub(crate) fn read<R: Rows>(
+        rows: &R,
+        life: LifeId,
+        offsets: Range<Offset>,
+        limit: usize,
+        max_bytes: usize,
+    ) -> Result<Vec<Item>, RowsError> {
+        let (from, to) = (keys::message(life, offsets.start), keys::message(life, offsets.end));
+        let (mut items, mut budget) = (Vec::new(), Budget::of(max_bytes));
+        let (mut next, mut is_full) = (offsets.start, false);
+        scan_while(rows, (&from, &to), Order::Forward, |key, value| {
+            let expected = keys::message(life, next);
+            if key != expected {
+                return Err(RowsError::missing(&expected));
+            }
+            let item = Item::decode(key, next, &Bytes::copy_from_slice(value))?;
+            let fits = budget.takes(item.size());
+            if fits {
+                items.push(item);
+                next = next.next();
+            }
+            is_full = !fits || items.len() >= limit;
+            Ok(!is_full)
+        })?;
+        if is_full || next == offsets.end {
+            Ok(items)
+        } else {
+            Err(RowsError::missing(&keys::message(life, next)))
+        }
+    }
+
+    /// The payload of a message that is not trimmed.
+    pub(crate) fn payload<R: Rows>(&self, rows: &R, offset: Offset) -> Result<Option<Payload>, RowsError> {
+        match self.appended.iter().flat_map(|items| &**items).find(|item| item.offset == offset) {
+            Some(item) => Ok(Some(item.payload.clone())),
+            None => Ok(self.stored(rows, offset)?.map(|item| item.payload)),
+        }
+    }
+
+    /// The header of a message that is not trimmed, in a room with a retention limit.
+    pub(crate) fn header<R: Rows>(&self, rows: &R, offset: Offset) -> Result<Header, RowsError> {
+        if let Some(header) = self.headers.get(&offset) {
+            return Ok(*header);
+        }
+        let header = self.stored(rows, offset)?.as_ref().map(Header::of);
+        header.ok_or_else(|| RowsError::missing(&keys::message(self.life, offset)))
+    }
+
+    fn stored<R: Rows>(&self, rows: &R, offset: Offset) -> Result<Option<Item>, RowsError> {
+        let key = keys::message(self.life, offset);
+        rows.get(&key)?.map(|value| Item::decode(&key, offset, &value)).transpose()
+    }
+
+    /// Deletes the oldest messages, which the room's counters no longer include. Their ids and tree hashes stay.
+    pub(crate) fn trim(&mut self, writes: &mut WriteBuffer, offsets: Range<Offset>) {
+        for offset in (offsets.start.get()..offsets.end.get()).map(Offset) {
+            self.headers.remove(&offset);
+            writes.delete(keys::message(self.life, offset));
+        }
+    }
+
+    /// Deletes all messages, ids and tree hashes of a life.
+    pub(crate) fn delete_all(writes: &mut WriteBuffer, life: LifeId, has_proofs: bool) {
+        for table in [MESSAGE_TABLE, ID_TABLE].into_iter().chain(has_proofs.then_some(TREE_TABLE)) {
+            writes.delete_range(life_range(table, life));
+        }
+    }
+
+    /// Looks up an id: one get, unless the run wrote it.
+    pub(crate) fn id<R: Rows>(&self, rows: &R, id: MessageId) -> Result<Option<KnownId>, RowsError> {
+        if let Some(known) = self.ids.get(&id) {
+            return Ok(known.clone());
+        }
+        let key = keys::id(self.life, id);
+        rows.get(&key)?.map(|value| KnownId::decode(&key, &value)).transpose()
+    }
+
+    /// Whether the stored id index has an id.
+    pub(crate) fn contains_id<R: Rows>(rows: &R, life: LifeId, id: MessageId) -> Result<bool, RowsError> {
+        Ok(rows.get(&keys::id(life, id))?.is_some())
+    }
+
+    /// Records the state of an id. [`MessageLog::append`] does so for stored messages.
+    pub(crate) fn put_id(&mut self, writes: &mut WriteBuffer, id: MessageId, known: KnownId) {
+        writes.put(keys::id(self.life, id), known.encode());
+        self.ids.insert(id, Some(known));
+    }
+
+    /// Removes an id from the index.
+    pub(crate) fn forget_id(&mut self, writes: &mut WriteBuffer, id: MessageId) {
+        writes.delete(keys::id(self.life, id));
+        self.ids.insert(id, None);
+    }
+}
+
+/// Whether a row belongs to the id index.
+#[must_use]
+pub fn is_id_index(key: &[u8]) -> bool {
+    key.first() == Some(&ID_TABLE)
+}
