@@ -39,7 +39,7 @@ fn proof_of(line: &Value) -> Result<Vec<Hash>> {
 fn check(file: &str, key: &str) -> Result<(Vec<u64>, Option<u64>)> {
     let mut lines = file.lines().peekable();
     let head: Value = serde_json::from_str(lines.next().context("no line")?)?;
-    let checkpoint = read_checkpoint(head["checkpoint"].as_str().context("no checkpoint")?, key)?;
+    let checkpoint = read_checkpoint(head["checkpoint"].as_str().context("not a checkpoint")?, key)?;
     let (size, root) = (checkpoint.size(), *checkpoint.hash());
     let mut earlier = None;
     if let Some(line) = lines.next_if(|line| line.starts_with(r#"{"earlier":"#)) {
@@ -70,7 +70,7 @@ struct Witness {
 
 impl Witness {
     fn add(&self, body: &str) -> Result<(u16, String)> {
-        let (request, note) = body.split_once("\n\n").context("no checkpoint")?;
+        let (request, note) = body.split_once("\n\n").context("not a checkpoint")?;
         let mut lines = request.lines();
         let old: u64 =
             lines.next().and_then(|old| old.strip_prefix("old ")).context("no old size")?.parse()?;

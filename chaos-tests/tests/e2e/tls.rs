@@ -94,7 +94,7 @@ pub(crate) async fn see(room: &Room, count: usize) {
 /// How often each node's log says that it has read certificates again.
 fn renewals(cluster: &Cluster) -> Vec<usize> {
     let log = |k| std::fs::read_to_string(cluster.log(k)).unwrap();
-    (0..cluster.size()).map(|k| log(k).matches("certificates have changed, and are used").count()).collect()
+    (0..cluster.size()).map(|k| log(k).matches("reloaded the changed certificates").count()).collect()
 }
 
 pub(crate) async fn until(mut is_so: impl AsyncFnMut() -> bool) {

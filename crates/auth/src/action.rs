@@ -1,4 +1,4 @@
-//! What can be done with a room.
+//! Actions that a token can allow on a room.
 
 use std::fmt;
 use std::str::FromStr;

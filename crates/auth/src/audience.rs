@@ -15,7 +15,7 @@ const ISSUED_TO: [&str; 4] = ["azp", "client_id", "cid", "appid"];
 /// (OpenID Connect Core 1.0, section 3.1.3.7): Keycloak adds a client to the `aud` of every application's tokens if the user has a role on it.
 ///
 /// # Errors
-/// It is for somebody else. The text names the claim, for operators.
+/// The token is for another audience. The text names the claim, for operators.
 pub(crate) fn check(config: &ProviderConfig, said: &Map<String, Value>) -> Result<(), String> {
     let among = |names: &[&str], name: &str| names.contains(&name);
     let clients =

@@ -1,4 +1,4 @@
-//! What a token says.
+//! The claims of a token.
 
 use roomkeeper_types::{Timestamp, UserId};
 use serde::{Deserialize, Deserializer, Serialize};
@@ -43,7 +43,7 @@ pub struct Claims {
 pub struct Audience(Vec<String>);
 
 impl Audience {
-    /// Whether it is for nobody in particular.
+    /// Whether no audience is named.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()

@@ -1,4 +1,4 @@
-//! Who a client is.
+//! A client's verified identity and permissions.
 
 use std::sync::Arc;
 

@@ -84,7 +84,7 @@ pub enum KeyError {
     #[error("expected a secret of at least 32 bytes, this one has {0} (`openssl rand -hex 32` makes one)")]
     ShortSecret(usize),
     /// A secret that looks like a key in PEM: as a public one it would be no secret.
-    #[error("this is a key in PEM, which is no secret for HS256")]
+    #[error("expected a secret for HS256, got a key in PEM format")]
     NotSecret,
 }
 
@@ -115,7 +115,7 @@ impl VerifyingKey {
     /// all others a public one in PEM.
     ///
     /// # Errors
-    /// It is none for the algorithm, too short, or a private one.
+    /// The key does not fit the algorithm, is too short, or is private.
     pub fn read(algorithm: Algorithm, text: &str) -> Result<Self, KeyError> {
         let (written, text) = (text.trim(), &*clean(text));
         let public = |read: fn(&[u8]) -> jsonwebtoken::errors::Result<DecodingKey>| {
@@ -252,7 +252,7 @@ impl SigningKey {
     /// for HS256.
     ///
     /// # Errors
-    /// It is none of them.
+    /// The key has none of these forms.
     pub fn read(text: &str) -> Result<Self, KeyError> {
         let text = &*clean(text);
         if !text.contains("-----BEGIN ") {

@@ -1,4 +1,4 @@
-//! Who a client is and what it may do.
+//! Authentication and authorization of clients.
 //!
 //! In reading order:
 //!
@@ -8,7 +8,7 @@
 //! - [`Claims`]: what a token says.
 //! - [`KeyId`], [`VerifyingKey`], [`SigningKey`]: keys, each for one algorithm.
 //! - [`Provider`]: an OpenID Connect provider, with the rules that say what its tokens allow. [`Metadata`], [`PublishedKeys`]: what
-//!   it publishes, which somebody else fetches.
+//!   it publishes, which the caller fetches.
 //! - [`Verifier`]: from a token to an identity.
 //! - [`Peek`]: what a token says, for people.
 //! - [`Vouching`]: from node to node, in the name of a client.

@@ -28,10 +28,10 @@ pub enum NoteError {
     #[error("expected a note verifier key, such as example.com/log+1a2b3c4d+AQ…")]
     Key,
     /// The note cannot be read.
-    #[error("it is no signed note: {0}")]
+    #[error("not a signed note: {0}")]
     Malformed(&'static str),
     /// The text is not a checkpoint.
-    #[error("the note is no checkpoint: {0}")]
+    #[error("the note is not a checkpoint: {0}")]
     NoCheckpoint(&'static str),
     /// Nobody has signed with this key.
     #[error("the checkpoint is not signed with the key {0}")]
@@ -169,7 +169,7 @@ impl<'n> Note<'n> {
         if note.contains(|c: char| c < ' ' && c != '\n') {
             return Err(wrong("it has control characters"));
         }
-        let end = note.rfind("\n\n").ok_or(wrong("no empty line stands before its signatures"))?;
+        let end = note.rfind("\n\n").ok_or(wrong("the empty line before its signatures is missing"))?;
         let (text, signatures) = (&note[..=end], &note[end + 2..]);
         let signatures = signatures.strip_suffix('\n').ok_or(wrong("it ends within a line"))?;
         let line = |line: &'n str| {
@@ -251,14 +251,15 @@ impl FromStr for Checkpoint {
         let mut lines = text.lines();
         let origin =
             lines.next().filter(|origin| !origin.is_empty()).ok_or(wrong("it has no origin"))?.to_owned();
-        let size = lines.next().and_then(|size| size.parse().ok()).ok_or(wrong("its size is no number"))?;
+        let size =
+            lines.next().and_then(|size| size.parse().ok()).ok_or(wrong("its size is not a number"))?;
         let root = lines.next().and_then(|root| STANDARD.decode(root).ok()?.try_into().ok());
-        let read = Self { origin, size, root: root.ok_or(wrong("its root is no hash"))? };
+        let read = Self { origin, size, root: root.ok_or(wrong("its root is not a hash"))? };
         // Roomkeeper writes no extension lines.
         if read.to_string() == text {
             Ok(read)
         } else {
-            Err(wrong("it has more lines, or is written otherwise"))
+            Err(wrong("it has extra lines or a non-canonical form"))
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What providers publish of themselves: where their endpoints are, and their keys.
+//! A provider's discovery document and signing keys.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -66,7 +66,7 @@ impl Metadata {
     }
 }
 
-/// Whether nobody can listen or answer in a server's place at this URL: it is encrypted, or on this machine.
+/// Whether this URL is safe from eavesdropping and impersonation: it is encrypted, or on this machine.
 pub(crate) fn is_safe_url(url: &str) -> bool {
     if let Some(rest) = url.strip_prefix("http://") {
         let host = rest.split(['/', '?', '#']).next().unwrap_or_default();

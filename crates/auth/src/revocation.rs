@@ -1,4 +1,4 @@
-//! Tokens that are taken back before they expire.
+//! Revocation of tokens before they expire.
 
 use roomkeeper_types::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -55,7 +55,7 @@ impl std::fmt::Display for Subject {
     }
 }
 
-/// Tokens that nobody may use any more.
+/// The revoked tokens.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Revocation {
     /// Which ones.
@@ -131,7 +131,7 @@ impl Revocations {
     /// changes nothing.
     ///
     /// # Errors
-    /// There are too many, or the name is none.
+    /// There are too many, or the name is invalid.
     pub fn add(&mut self, new: Revocation) -> Result<(), RevocationError> {
         let name = new.subject.name();
         if !(1..=Subject::NAME_MAX).contains(&name.len()) || name.chars().any(char::is_control) {

@@ -1,11 +1,11 @@
-//! What somebody may do with the cluster itself, beside its rooms.
+//! Roles for administering the cluster.
 
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// What somebody may do with the cluster itself. Each role includes the ones before it.
+/// Permission to administer the cluster. Each role includes the ones before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Role {

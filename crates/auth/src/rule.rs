@@ -176,12 +176,12 @@ impl Template {
         let wrong = |why: &str| format!("rooms: \"{text}\": {why}");
         let (mut pieces, mut rest) = (Vec::new(), text);
         while let Some((before, behind)) = rest.split_once('{') {
-            let (claim, after) = behind.split_once('}').ok_or_else(|| wrong("expected } behind {"))?;
+            let (claim, after) = behind.split_once('}').ok_or_else(|| wrong("expected } after {"))?;
             let begins = before.ends_with(['.', ':']) || (before.is_empty() && pieces.is_empty());
             // Otherwise `{sub}*` would be for all users whose name begins like this one's.
             if !begins || !(after.is_empty() || after.starts_with(['.', ':'])) {
                 return Err(wrong(
-                    "a claim stands for all that is between two dots or colons, as in team.{sub}.*",
+                    "a claim must fill a whole segment between dots or colons, as in team.{sub}.*",
                 ));
             }
             pieces.extend([Piece::Text(before.to_owned()), Piece::Claim(claim.to_owned())]);
@@ -318,7 +318,7 @@ mod tests {
             (json!({ "actions": "publish", "cluster_role": "admin" }), "expected rooms with actions"),
             (json!({ "rooms": "a", "actions": "publsh" }), "actions: \"publsh\": expected publish"),
             (json!({ "rooms": "a b", "actions": "all" }), "rooms: \"a b\": a pattern of rooms is"),
-            (json!({ "rooms": "a.{sub", "actions": "all" }), "expected } behind {"),
+            (json!({ "rooms": "a.{sub", "actions": "all" }), "expected } after {"),
             (json!({ "cluster_role": "root" }), "cluster_role: \"root\": expected viewer"),
             (
                 json!({ "when": { "groups": [] }, "cluster_role": "admin" }),
@@ -333,7 +333,7 @@ mod tests {
         }
         for part in ["{sub}*", "*{sub}", "user-{sub}", "{sub}-x", "{sub}{iss}", "a.{sub}b.*"] {
             let error = rule(json!({ "rooms": part, "actions": "all" })).unwrap_err();
-            assert!(error.contains("between two dots or colons"), "{part}: {error}");
+            assert!(error.contains("between dots or colons"), "{part}: {error}");
         }
     }
 

@@ -1,4 +1,4 @@
-//! What a token grants.
+//! Scopes: the actions that a token allows on a pattern of rooms.
 
 use serde::{Deserialize, Serialize};
 

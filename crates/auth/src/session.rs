@@ -63,7 +63,7 @@ pub struct SessionGrant {
 pub enum SessionTokenError {
     /// Sealed with another key.
     #[error(
-        "the session is of another cluster, or an operator has ended it: send its token to the cluster that made it, or begin a \
+        "the session belongs to another cluster, or an operator has ended it: send its token to the cluster that made it, or begin a \
          new session"
     )]
     OtherCluster,

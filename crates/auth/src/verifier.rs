@@ -1,4 +1,4 @@
-//! From a token to an identity.
+//! Verifies tokens and derives identities from them.
 
 use std::collections::BTreeMap;
 
@@ -51,11 +51,11 @@ pub enum Unverified {
     /// It is too long to be one of ours.
     #[error("it is longer than {TOKEN_BYTES_MAX} bytes, or {PROVIDER_TOKEN_BYTES_MAX} for a provider's")]
     TooLong,
-    /// It is not three parts of base64url between dots, or its header is none.
-    #[error("it is no signed JWT")]
+    /// It is not three parts of base64url between dots, or its header is invalid.
+    #[error("it is not a signed JWT")]
     NoJwt,
     /// It is of another kind (`typ`).
-    #[error("it is of another kind (typ)")]
+    #[error("its type (typ) is not accepted")]
     Kind,
     /// It brings a key, or says where to get one (`jku`, `jwk`, `x5u`, `x5c`), or asks for an extension (`crit`).
     #[error("its header has jku, jwk, x5u, x5c or crit")]
@@ -70,10 +70,10 @@ pub enum Unverified {
     #[error("the keys of its provider could not be fetched yet")]
     KeysAway,
     /// Its algorithm is not the key's.
-    #[error("its algorithm (alg) is not the one of the key")]
+    #[error("its algorithm (alg) does not match the key")]
     Algorithm,
     /// Its signature is not by the key.
-    #[error("its signature is not by the key")]
+    #[error("its signature does not match the key")]
     Signature,
     /// A claim is missing, of another type, out of range, or given twice.
     #[error("a claim is missing or malformed")]
@@ -93,9 +93,9 @@ pub enum Unverified {
     #[error("it is not valid yet (nbf)")]
     NotYet,
     /// It is by another issuer, or does not say by whom.
-    #[error("it is by another issuer (iss)")]
+    #[error("it is from another issuer (iss)")]
     Issuer,
-    /// It is for somebody else.
+    /// It is for another audience.
     #[error("it is for another audience (aud)")]
     Audience,
     /// The claim that names a user of its provider is missing, has several texts or one that is no name, or a name that begins as
@@ -104,7 +104,7 @@ pub enum Unverified {
     User,
     /// The rules for its provider would allow it too many patterns of rooms.
     #[error(
-        "the rules for its provider grant it more than {SCOPES_MAX} patterns of rooms: use fewer ones, with *"
+        "the rules for its provider grant it more than {SCOPES_MAX} patterns of rooms: use fewer patterns, with *"
     )]
     TooManyScopes,
 }
@@ -142,7 +142,7 @@ impl Verifier {
                 } else if one.url == other.url {
                     "the same url"
                 } else if one.plain_names && other.plain_names {
-                    "plain_names: nobody could tell their users apart"
+                    "plain_names: their users would be indistinguishable"
                 } else {
                     continue;
                 };
@@ -266,7 +266,7 @@ impl Verifier {
         }
         match &self.audience {
             Some(audience) if !claims.aud.names(audience) => Err(Unverified::Audience),
-            // It is for somebody, and we do not know that it is us.
+            // The token names an audience, and none is configured to compare it with.
             None if !claims.aud.is_empty() => Err(Unverified::Audience),
             _ => Ok(()),
         }

@@ -1,4 +1,4 @@
-//! How a node vouches to another one for what it relays.
+//! Authenticates the client identity that one node forwards to another.
 //!
 //! A short-lived token of the nodes' own: HS256 with a key made of a secret that only the nodes know, over who relays to whom,
 //! when, which request, and in whose name. It is no client's token, nor is a client's one of these: the kind
@@ -36,7 +36,7 @@ pub enum Behalf {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum UnknownVoucher {
     /// It is no mark, or not by a node of the cluster.
-    #[error("the relay's mark is not by a node of this cluster: {0}")]
+    #[error("the relay's mark was not signed by a node of this cluster: {0}")]
     Unsigned(#[from] Unverified),
     /// It is for another node.
     #[error("the relay's mark is for another node")]

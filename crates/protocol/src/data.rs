@@ -1,4 +1,4 @@
-//! Message content: what makes bytes JSON.
+//! Validates the JSON content of messages.
 
 use bytes::Bytes;
 use serde::de::IgnoredAny;
@@ -26,7 +26,7 @@ impl Data {
         let text = std::str::from_utf8(&bytes).map_err(|e| wrong(&e))?;
         serde_json::from_str::<IgnoredAny>(text).map_err(|e| wrong(&e))?;
         if text.starts_with(is_json_space) || text.ends_with(is_json_space) {
-            return Err(wrong(&"white space around it would not be carried"));
+            return Err(wrong(&"leading and trailing white space is not allowed"));
         }
         Ok(Self::Json(bytes))
     }

@@ -147,9 +147,7 @@ fn check_heartbeat(heartbeat: &Heartbeat) -> Result<(), Error> {
 pub(crate) fn check_hold(hold: &HoldRef, limits: &Limits) -> Result<(), Error> {
     check_count("ids", hold.ids.len(), limits)?;
     match repeated(&hold.ids) {
-        Some(index) => {
-            Err(Error::bad_request(format!("ids[{index}]: expected distinct ids, this one is twice")))
-        }
+        Some(index) => Err(Error::bad_request(format!("ids[{index}]: duplicate message id"))),
         None => Ok(()),
     }
 }
@@ -159,7 +157,9 @@ pub(crate) fn check_publish(publish: &Publish, limits: &Limits) -> Result<(), Er
     range("expect", publish.expect.map(Offset::get), 1, NUMBER_MAX)?;
     range("hold_ms", publish.hold_ms, 1, HOLD_MS_MAX)?;
     if publish.hold_ms.is_some() && publish.expect.is_some() {
-        return Err(Error::bad_request("expect: expected nothing with hold_ms, as a hold has no offset yet"));
+        return Err(Error::bad_request(
+            "expect: not allowed with hold_ms, because held messages have no offset yet",
+        ));
     }
     range("timeout_ms", publish.timeout_ms, 1, TIMEOUT_MS_MAX)?;
     let mut refused: Option<Error> = None;
@@ -200,7 +200,7 @@ fn check_distinct(messages: &[NewMessage]) -> Result<(), Error> {
     match repeated(messages.iter().map(|message| message.id)) {
         None => Ok(()),
         Some(index) => {
-            let error = Error::bad_request("id: expected distinct ids, this one is another message's too");
+            let error = Error::bad_request("id: duplicate message id");
             let item = refused_item(index, &messages[index], &error);
             Err(Error { items: vec![item], ..in_message(index, error) })
         }

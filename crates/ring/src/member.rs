@@ -1,4 +1,4 @@
-//! Who takes part in a placement.
+//! The nodes that take part in a placement.
 
 use roomkeeper_types::NodeId;
 

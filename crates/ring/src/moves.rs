@@ -1,4 +1,4 @@
-//! What it takes to get from one placement to another.
+//! The moves between two placements.
 
 use roomkeeper_types::{NodeId, ShardId};
 

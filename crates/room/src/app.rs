@@ -1,4 +1,4 @@
-//! Applying what a room's app made of a publish.
+//! Applies the result of running a room's app on a publish.
 //!
 //! A room with an app is a fold over its log: the app's rows change only with an event that it handled, in the same
 //! command, and only if it saw them as they are. No app runs here.
@@ -203,7 +203,9 @@ impl OpenRoom {
             Some(())
         });
         self.changed = true;
-        left.ok_or_else(|| RowsError::corrupt(&keys::room(self.life), "its app has told more than it counts"))
+        left.ok_or_else(|| {
+            RowsError::corrupt(&keys::room(self.life), "the app's byte counter is below actual usage")
+        })
     }
 }
 

@@ -42,9 +42,9 @@ pub(crate) struct Scratch {
 
 /// Why a command is not carried out.
 pub(crate) enum Stop {
-    /// It is answered so, and the next one is applied.
+    /// The command is refused, and the run continues.
     Refused(Refusal),
-    /// Nobody knows what it should do; the run is over.
+    /// A read failed, so the command cannot be decided and the run ends.
     Failed(RowsError),
 }
 
@@ -151,7 +151,7 @@ impl<'r, R: Rows> Applier<'r, R> {
     /// # Panics
     /// After a failed [`Applier::apply`]: part of an entry must never be written.
     pub fn into_writes(self) -> Vec<Write> {
-        assert!(!self.failed, "a run that could not read its rows was to be written");
+        assert!(!self.failed, "cannot write a run whose reads failed");
         self.overlay.into_writes()
     }
 
@@ -382,7 +382,7 @@ impl Scratch {
         if messages.is_empty() {
             return Err(Refusal::Malformed("a publish has at least one message"));
         }
-        let twice = "a message id stands twice in the publish";
+        let twice = "duplicate message id in the publish";
         self.check_ids(messages.iter().map(|new| new.id), twice)
     }
 

@@ -266,7 +266,7 @@ fn unusual(create: Option<RoomOptions>) -> Option<RoomOptions> {
 
 fn read_unusual(entry: &mut Reader<'_>) -> Result<Option<RoomOptions>, Reason> {
     match entry.options()? {
-        usual if usual == RoomOptions::default() => Err("the default options are written otherwise"),
+        usual if usual == RoomOptions::default() => Err("non-canonical encoding of the default options"),
         options => Ok(Some(options)),
     }
 }
@@ -321,7 +321,7 @@ pub(crate) fn read_numbered(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -
             let app = if number == CREATE_FOR_APP { Some(entry.app()?) } else { None };
             let create = Create { room, from, exclusive, options, placed, app };
             if is_plain(&create) {
-                Err("a plain create is written otherwise")
+                Err("non-canonical encoding of a create")
             } else {
                 Ok(Command::Create(create))
             }
@@ -341,7 +341,7 @@ pub(crate) fn read_numbered(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -
         }
         FORWARD => Ok(Command::Forward(Forward { room: entry.room()?, to: ShardId(entry.u32()?) })),
         SWEEP => Ok(Command::Sweep(entry.list(DUE_MIN, read_due)?)),
-        _ => Err("a command of an unknown number"),
+        _ => Err("unknown command number"),
     }
 }
 
@@ -364,7 +364,7 @@ fn read_publish(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -> Result<Pub
     if (number == PUBLISH_OF_APP) == is_of_app(&publish) {
         Ok(publish)
     } else {
-        Err("a plain publish is written otherwise")
+        Err("non-canonical encoding of a publish")
     }
 }
 
@@ -427,7 +427,7 @@ pub(crate) fn read_due(bytes: &mut Reader<'_>) -> Result<Due, Reason> {
             DueKind::Cursor(CursorId { user: bytes.ended_user()?, consumer: bytes.ended_consumer()? })
         }
         DUE_TELL => DueKind::Tell(TellId { at: bytes.offset()?, place: bytes.u32()? }),
-        _ => return Err("what is due has an unknown number"),
+        _ => return Err("unknown kind of scheduled task"),
     };
     Ok(Due { time, life, what })
 }

@@ -1,4 +1,4 @@
-//! What a log entry says: a batch of commands and the time its owner stamped on it.
+//! The content of a log entry: a batch of commands and the owner's time stamp.
 
 use bytes::Bytes;
 use roomkeeper_types::{

@@ -1,4 +1,4 @@
-//! Applying commits: how far consumers have come.
+//! Applies commits, which move consumers' cursors.
 
 use roomkeeper_types::{Offset, Timestamp};
 

@@ -1,4 +1,4 @@
-//! What falls due in a room, as the due table's keys say it.
+//! Scheduled tasks of a room ("dues"), stored as keys of the due table.
 
 use std::fmt;
 
@@ -50,7 +50,7 @@ pub enum DueKind {
     Id(MessageId),
     /// Trim what the room's options do not keep. A room has at most one of these.
     Age,
-    /// Nothing: of a cursor that was kept by its consumer's name alone. Nobody makes these any more.
+    /// Does nothing. Left by cursors that were keyed by consumer name alone; no longer written.
     FormerCursor(ConsumerId),
     /// See whether a consumer's cursor is still used, and remove one that was given up. A cursor has one of these.
     Cursor(CursorId),

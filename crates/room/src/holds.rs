@@ -1,4 +1,4 @@
-//! Applying holds: messages that wait for their sender's word.
+//! Applies holds: messages that wait for their sender's confirmation.
 //!
 //! The ids of a message say what became of it: held, stored or dropped. A hold's row is there for as long as it
 //! is open, and after that only until it is swept.
@@ -154,9 +154,9 @@ impl Scratch {
     /// A hold is named by ids, none of them twice.
     fn check_hold(&mut self, ids: &[MessageId]) -> Result<(), Refusal> {
         if ids.is_empty() {
-            return Err(Refusal::Malformed("a hold is named by all ids of its messages, and none is given"));
+            return Err(Refusal::Malformed("ids is empty: list the ids of all messages in the hold"));
         }
-        self.check_ids(ids.iter().copied(), "a message id is named twice")
+        self.check_ids(ids.iter().copied(), "duplicate message id")
     }
 }
 

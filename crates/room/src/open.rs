@@ -1,4 +1,4 @@
-//! A room as a run has left it so far.
+//! The state of one room during a run of entries.
 //!
 //! What the run wrote under the room's life is remembered with the room, so that it goes when the room goes. Hash maps
 //! are looked up only, never iterated: their order is another on each replica.
@@ -131,7 +131,7 @@ impl OpenRoom {
 
     /// A user has more in the room than is counted.
     pub(crate) fn miscounted(&self, user: &UserId) -> RowsError {
-        RowsError::corrupt(&keys::share(self.life, user), "the user has more than it counts")
+        RowsError::corrupt(&keys::share(self.life, user), "quota counter is below actual usage")
     }
 
     /// Keeps a new hold, with which its sender has `share`. `digests` has one per message.

@@ -1,4 +1,4 @@
-//! What applying a command comes to: an outcome for its sender, effects for everybody else.
+//! The results of a command: an outcome for its sender, and effects for subscribers.
 
 use std::fmt;
 use std::sync::Arc;
@@ -108,7 +108,9 @@ pub enum Refusal {
     #[error("message id {0} is already used by another message of this room")]
     IdReused(RefusedIds),
     /// Some ids of the batch are known, and these are not (conflict).
-    #[error("only a part of this batch is known: {0} is not; send the batch as it was sent first")]
+    #[error(
+        "this batch mixes known message ids with new ones, such as {0}: retry the original batch unchanged"
+    )]
     PartlyKnown(RefusedIds),
     /// The room's name belongs to another shard.
     #[error("the room belongs to {0}")]
@@ -119,11 +121,11 @@ pub enum Refusal {
     /// The ids are not exactly those of one hold (conflict). Names one that is too much, or one that is missing.
     #[error("ids must list exactly the messages of one hold; {0} does not fit")]
     NotOneHold(MessageId),
-    /// The messages are somebody else's (forbidden).
+    /// The messages belong to another sender (forbidden).
     #[error("only the sender of the held messages may confirm them or roll them back")]
     NotSender,
     /// A rollback of messages that stand in the log (too late).
-    #[error("the messages stand in the log already")]
+    #[error("the messages are already in the log")]
     TooLate,
     /// Messages were held and dropped: rolled back, or their hold ran out (gone).
     #[error("message id {0} was held, and rolled back or not confirmed in time; use a new id")]
@@ -133,7 +135,7 @@ pub enum Refusal {
     Held(RefusedIds),
     /// The room's app ran upon what the room is not any more, or by a version older than the last one that ran there. The
     /// owner runs it again; no client hears of it.
-    #[error("the room's app ran upon an earlier state of the room: run it again")]
+    #[error("the room changed while its app was running: run it again")]
     Stale {
         /// The room's life and next offset; `None`: there is no room.
         now: Option<(LifeId, Offset)>,
@@ -141,7 +143,7 @@ pub enum Refusal {
         version: AppVersion,
     },
     /// Messages for a room whose app has not handled them, or another app has.
-    #[error("the room takes only what its app {0} has handled")]
+    #[error("the room accepts only messages that its app {0} has handled")]
     NeedsApp(AppName),
     /// The room's app refused a message, or failed at it (invalid). Apply never says so, but the owner that ran the app.
     #[error("the room's app refused message {index}: {reason}")]
@@ -180,10 +182,10 @@ impl Refusal {
     #[must_use]
     pub fn items(&self) -> Option<(&RefusedIds, &'static str)> {
         match self {
-            Self::IdReused(ids) => Some((ids, "the id is another message's")),
-            Self::PartlyKnown(ids) => Some((ids, "it is not known, and others of the batch are")),
-            Self::Gone(ids) => Some((ids, "it was held and dropped")),
-            Self::Held(ids) => Some((ids, "it is held")),
+            Self::IdReused(ids) => Some((ids, "the id is already used by another message")),
+            Self::PartlyKnown(ids) => Some((ids, "the id is new, but others in the batch are known")),
+            Self::Gone(ids) => Some((ids, "the message was held and dropped")),
+            Self::Held(ids) => Some((ids, "the message is held")),
             _ => None,
         }
     }

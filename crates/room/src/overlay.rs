@@ -1,4 +1,4 @@
-//! What a run has read and changed so far: rooms as values, and the writes that make the changes.
+//! The rooms that a run of entries has read or changed, and its pending writes.
 //!
 //! Every room is decoded once per run and encoded once at its end, however many publishes it got; each row of its app is
 //! written once, too. A room is met by its name, or by a life that something is due in; either way it is the same value,
@@ -106,8 +106,8 @@ impl<'r, R: Rows> Overlay<'r, R> {
         }
         // A name that the run met before it met the life has brought the life along, if the rows make sense.
         let slot = self.lives.get(&life).copied();
-        let slot =
-            slot.ok_or_else(|| RowsError::corrupt(&keys::room(life), "its name belongs to another life"))?;
+        let slot = slot
+            .ok_or_else(|| RowsError::corrupt(&keys::room(life), "the room's name points to another life"))?;
         Ok(self.room(slot).is_some_and(|room| room.life == life).then_some(slot))
     }
 

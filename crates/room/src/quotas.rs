@@ -1,4 +1,4 @@
-//! What one user may keep, and how many ids a room remembers.
+//! Quotas per user, and the number of ids that a room remembers.
 //!
 //! The limits are settings of the shard's owner. Apply may not read a configuration, so each entry brings them along.
 
@@ -59,18 +59,18 @@ pub fn remembered_ms(gone: u64, most: u64) -> u64 {
 pub enum QuotaError {
     /// See [`Quotas::rooms_per_user`].
     #[error(
-        "user {0} has created {1} rooms of this shard, as many as one user may: delete some, or raise quotas.rooms_per_user"
+        "user {0} has created {1} rooms of this shard, the limit per user: delete some, or raise quotas.rooms_per_user"
     )]
     Rooms(UserId, u32),
     /// See [`Quotas::cursors_per_user`].
     #[error(
-        "user {0} has {1} cursors in this room, as many as one user may: use an older consumer, or raise \
+        "user {0} has {1} cursors in this room, the limit per user: use an older consumer, or raise \
          quotas.cursors_per_user"
     )]
     Cursors(UserId, u32),
     /// See [`Quotas::holds_per_user`].
     #[error(
-        "user {0} has {1} open holds in this room, as many as one user may: confirm some or roll them back, or raise \
+        "user {0} has {1} open holds in this room, the limit per user: confirm some or roll them back, or raise \
          quotas.holds_per_user"
     )]
     Holds(UserId, u32),

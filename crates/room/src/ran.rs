@@ -1,4 +1,4 @@
-//! What a room's app made of a publish before it was proposed, and its bytes in a log entry.
+//! The result of running a room's app on a publish, and its encoding in a log entry.
 //!
 //! ```text
 //! ran        upon: 0, or 1 │ life │ offset u64 │ app │ version u64 │ time u64 │ seed (16)

@@ -176,7 +176,7 @@ fn beginning_behind(passed: &str, last: &RoomName) -> RoomName {
 
 fn name_of(key: &[u8]) -> Result<RoomName, RowsError> {
     let name = key.get(1..).and_then(|name| RoomName::from_stored(std::str::from_utf8(name).ok()?).ok());
-    name.ok_or_else(|| RowsError::corrupt(key, "a room name is outside the grammar"))
+    name.ok_or_else(|| RowsError::corrupt(key, "invalid room name"))
 }
 
 /// The shard that a name is forwarded to. One that is stays so.
@@ -353,7 +353,7 @@ pub fn app_rows<R: Rows>(
 }
 
 /// Where a name's room is.
-#[expect(clippy::large_enum_variant, reason = "it is taken apart at once, and most rooms are there")]
+#[expect(clippy::large_enum_variant, reason = "matched at once, and the large variant is the common one")]
 pub(crate) enum Found {
     /// Nowhere, as far as this shard knows.
     Absent,
@@ -372,7 +372,7 @@ pub(crate) fn find<R: Rows>(rows: &R, name: &RoomName) -> Result<Found, RowsErro
     };
     let row = room_row(rows, life)?.ok_or_else(|| RowsError::missing(&keys::room(life)))?;
     if row.name != *name {
-        return Err(RowsError::corrupt(&keys::room(life), "it is the row of another room"));
+        return Err(RowsError::corrupt(&keys::room(life), "the row belongs to another room"));
     }
     Ok(Found::Here(life, row))
 }

@@ -71,7 +71,10 @@ impl OpenRoom {
     pub(crate) fn forget<R: Rows>(&mut self, run: &mut Run<'_, R>, id: MessageId) -> Result<(), RowsError> {
         let gone = self.row.uncount(self.row.gone, 1);
         self.row.gone = gone.ok_or_else(|| {
-            RowsError::corrupt(&keys::room(self.life), "it forgets more ids than it counts")
+            RowsError::corrupt(
+                &keys::room(self.life),
+                "the counter of remembered ids is below their actual number",
+            )
         })?;
         self.changed = true;
         self.log.forget_id(&mut run.writes, id);

@@ -60,7 +60,7 @@ impl CursorRow {
     pub fn decode(key: &[u8], value: &[u8]) -> Result<Self, RowsError> {
         read(key, value, V2, |version, row| match version {
             V2 => Ok(Self { offset: row.offset()?, time: row.time()?, due: row.time()? }),
-            _ => Err("its version has another key"),
+            _ => Err("the row's version does not match its key"),
         })
     }
 }

@@ -1,4 +1,4 @@
-//! Applying sweeps: carrying out what is due.
+//! Applies sweeps, which run scheduled tasks.
 
 use roomkeeper_types::Timestamp;
 

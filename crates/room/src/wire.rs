@@ -57,13 +57,13 @@ impl<'a> Reader<'a> {
     }
 
     pub(crate) fn bytes(&mut self, len: usize) -> Result<&'a [u8], Reason> {
-        let (taken, rest) = self.rest.split_at_checked(len).ok_or("it ends too early")?;
+        let (taken, rest) = self.rest.split_at_checked(len).ok_or("it is truncated")?;
         self.rest = rest;
         Ok(taken)
     }
 
     pub(crate) fn array<const N: usize>(&mut self) -> Result<[u8; N], Reason> {
-        let (taken, rest) = self.rest.split_first_chunk().ok_or("it ends too early")?;
+        let (taken, rest) = self.rest.split_first_chunk().ok_or("it is truncated")?;
         self.rest = rest;
         Ok(*taken)
     }
@@ -106,7 +106,7 @@ impl<'a> Reader<'a> {
         reuse(
             &mut self.names.0,
             |last| last.as_str() == text,
-            || RoomName::from_stored(text).map_err(|_| "a room name is outside the grammar"),
+            || RoomName::from_stored(text).map_err(|_| "invalid room name"),
         )
     }
 
@@ -115,7 +115,7 @@ impl<'a> Reader<'a> {
         reuse(
             &mut self.names.1,
             |last| last.as_str() == text,
-            || text.parse().map_err(|_| "a user name is outside the grammar"),
+            || text.parse().map_err(|_| "invalid user name"),
         )
     }
 
@@ -128,7 +128,7 @@ impl<'a> Reader<'a> {
     }
 
     pub(crate) fn consumer(&mut self) -> Result<ConsumerId, Reason> {
-        ConsumerId::from_stored(self.short_text()?).map_err(|_| "a consumer name is outside the grammar")
+        ConsumerId::from_stored(self.short_text()?).map_err(|_| "invalid consumer name")
     }
 
     pub(crate) fn app(&mut self) -> Result<AppName, Reason> {
@@ -136,7 +136,7 @@ impl<'a> Reader<'a> {
         reuse(
             &mut self.names.2,
             |last| last.as_str() == text,
-            || text.parse().map_err(|_| "an app's name is outside the grammar"),
+            || text.parse().map_err(|_| "invalid app name"),
         )
     }
 
@@ -150,18 +150,18 @@ impl<'a> Reader<'a> {
             0 => Ok(Via::Client),
             1 => Ok(Via::Room),
             2 => Ok(Via::Timer),
-            _ => Err("neither via a client nor a room nor a timer"),
+            _ => Err("unknown kind of sender"),
         }
     }
 
     /// See [`WriteExt::put_ended`].
     pub(crate) fn ended_user(&mut self) -> Result<UserId, Reason> {
-        self.ended_text()?.parse().map_err(|_| "a user name is outside the grammar")
+        self.ended_text()?.parse().map_err(|_| "invalid user name")
     }
 
     /// See [`WriteExt::put_ended`].
     pub(crate) fn ended_consumer(&mut self) -> Result<ConsumerId, Reason> {
-        ConsumerId::from_stored(self.ended_text()?).map_err(|_| "a consumer name is outside the grammar")
+        ConsumerId::from_stored(self.ended_text()?).map_err(|_| "invalid consumer name")
     }
 
     pub(crate) fn life(&mut self) -> Result<LifeId, Reason> {
@@ -217,7 +217,7 @@ impl<'a> Reader<'a> {
         let count = usize::try_from(self.u32()?).map_err(|_| "a count does not fit into memory")?;
         // Checked before anything is reserved: a broken count must not take the memory it claims.
         if count > self.left() / min {
-            return Err("it ends too early");
+            return Err("it is truncated");
         }
         // `collect` would reserve four elements at least, and most lists have one.
         let mut list = Vec::with_capacity(count);
@@ -229,7 +229,7 @@ impl<'a> Reader<'a> {
 
     /// Nothing may be left.
     pub(crate) fn end(self) -> Result<(), Reason> {
-        if self.rest.is_empty() { Ok(()) } else { Err("it goes on after its end") }
+        if self.rest.is_empty() { Ok(()) } else { Err("it has trailing bytes") }
     }
 
     fn short_text(&mut self) -> Result<&'a str, Reason> {
@@ -238,7 +238,7 @@ impl<'a> Reader<'a> {
     }
 
     fn ended_text(&mut self) -> Result<&'a str, Reason> {
-        let len = self.rest.iter().position(|byte| *byte == 0).ok_or("it ends too early")?;
+        let len = self.rest.iter().position(|byte| *byte == 0).ok_or("it is truncated")?;
         let name = std::str::from_utf8(self.bytes(len)?).map_err(|_| "a name is not UTF-8")?;
         self.u8()?;
         Ok(name)

@@ -1,4 +1,4 @@
-//! What can go wrong on disk.
+//! Storage errors.
 
 use std::path::PathBuf;
 
@@ -30,7 +30,7 @@ pub enum Error {
     /// After a flush that met a full disk RocksDB refuses all writes like this until its own recovery has succeeded:
     /// every 5 s it looks whether there is as much room as a memtable takes, and flushes again. Nothing else makes it
     /// go on, short of opening the database anew.
-    #[error("{action} found no room: {reason}")]
+    #[error("{action} failed for lack of disk space or file descriptors: {reason}")]
     NoSpace {
         /// What was attempted.
         action: &'static str,
@@ -45,7 +45,7 @@ pub enum Error {
         action: &'static str,
     },
     /// It would have to wait for the disk, in [`from_memory`](crate::from_memory). Nothing was made.
-    #[error("the disk is needed for it")]
+    #[error("the data is not in memory")]
     NotInMemory,
     /// Bytes that make no sense, or entries that are missing.
     #[error("{what} is unreadable: {reason}")]
@@ -57,7 +57,7 @@ pub enum Error {
     },
     /// The log came back with less than was on disk, or nobody can tell what was. This replica must not take part in
     /// its group as its former self.
-    #[error("the log of {replica} has forgotten something: {reason}")]
+    #[error("the log of {replica} has lost synced data: {reason}")]
     Forgotten {
         /// Whose log.
         replica: ReplicaId,
@@ -114,7 +114,7 @@ impl Error {
         matches!(self, Self::NoSpace { .. } | Self::Stalled { .. })
     }
 
-    /// Whether there was no room: on the disk, or for one more open file.
+    /// Whether the disk is full or the limit of open files is reached.
     #[must_use]
     pub fn is_no_space(&self) -> bool {
         matches!(self, Self::NoSpace { .. })

@@ -1,4 +1,4 @@
-//! Reads of a database's files: who may make them, and how long they take.
+//! Controls which threads may block on disk reads, and measures those reads.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ pub(crate) fn is_memory_only() -> bool {
     MEMORY_ONLY.get()
 }
 
-/// The reads of a database that may wait for the disk, while they are under way.
+/// The reads of a database that may wait for the disk, while they are in flight.
 pub(crate) struct Reads {
     base: Instant,
     /// When each of them made its last step, in microseconds since `base`.
@@ -48,7 +48,7 @@ impl Default for Reads {
 }
 
 impl Reads {
-    /// How long the slowest step that is under way has taken so far; zero without any. A disk whose reads hang shows
+    /// How long the slowest step in flight has taken so far; zero without any. A disk whose reads hang shows
     /// here.
     pub(crate) fn stalled_for(&self) -> Duration {
         let oldest = self.steps.lock().iter().map(|step| step.load(Ordering::Relaxed)).min();

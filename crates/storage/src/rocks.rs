@@ -1,4 +1,4 @@
-//! What both databases need of RocksDB: opening with clear errors, and the one way to iterate.
+//! RocksDB helpers for both databases: opening with clear errors, and iteration.
 
 use std::ops::{ControlFlow, Deref};
 use std::path::Path;
@@ -33,7 +33,7 @@ impl Deref for Db {
 }
 
 impl Db {
-    /// How long the read that has waited longest for the disk has done so; zero while there is none.
+    /// The age of the oldest disk read in flight; zero if there is none.
     pub(crate) fn read_stalled_for(&self) -> Duration {
         self.reads.stalled_for()
     }

@@ -43,7 +43,7 @@ pub struct Issued {
 /// No certificate was made.
 #[derive(Debug, thiserror::Error)]
 pub enum AuthorityError {
-    /// A name that no certificate can have, or a key or certificate that is none.
+    /// A name that no certificate can have, or an invalid key or certificate.
     #[error("{}", in_words(.0))]
     Wrong(rcgen::Error),
     /// The certificates are of other authorities than the key.
@@ -168,10 +168,10 @@ impl Authority {
         Ok(verifier.verify_client_cert(&certificate.into(), &[], UnixTime::now()).is_ok())
     }
 
-    /// As [`Authority::issue`], for a key that somebody else keeps: see [`new_key`]. Returns the certificate.
+    /// As [`Authority::issue`], for a key that the requester keeps: see [`new_key`]. Returns the certificate.
     ///
     /// # Errors
-    /// One is no name, or the key is none.
+    /// A name or the key is invalid.
     pub fn certify(
         &self,
         names: &[String],
@@ -216,7 +216,7 @@ pub(crate) fn params(names: &[String], until: SystemTime) -> Result<CertificateP
 /// The names that a certificate in PEM format is for.
 ///
 /// # Errors
-/// It is none.
+/// The input is invalid.
 pub fn names_in(certificate: &str) -> Result<Vec<String>, AuthorityError> {
     let (_, pem) = parse_x509_pem(certificate.as_bytes()).map_err(|_| AuthorityError::NoCertificate)?;
     names_of(&pem.parse_x509().map_err(|_| AuthorityError::NoCertificate)?)

@@ -1,4 +1,4 @@
-//! What a server shows.
+//! A server's certificate.
 
 use std::fmt;
 use std::io;
@@ -181,7 +181,7 @@ impl Watched<Shown> {
     pub(crate) fn complaint(&self, refusal: &str) -> Option<String> {
         if let Some(problem) = self.problem() {
             return Some(format!(
-                "the certificate has changed, and the former one is still shown: {problem}"
+                "the certificate has changed, but the previous one is still served: {problem}"
             ));
         }
         let (names, shown) = (self.names(), self.value());
@@ -199,7 +199,7 @@ impl Watched<Shown> {
 /// When a certificate in DER format expires.
 ///
 /// # Errors
-/// It is none.
+/// The certificate is invalid.
 pub fn expiry(certificate: &[u8]) -> Result<SystemTime, String> {
     Ok(validity(certificate)?.end)
 }

@@ -1,4 +1,4 @@
-//! Why no encrypted connection came about, in words.
+//! Explains failed TLS handshakes.
 
 use std::error::Error;
 use std::io;
@@ -11,7 +11,7 @@ use rustls::{AlertDescription, CertificateError};
 pub fn explain(error: &(dyn Error + 'static), trusted: &str) -> Option<String> {
     let words = match find(error)? {
         rustls::Error::InvalidMessage(_) => {
-            "no TLS is spoken there: https:// and wss:// are for ports with TLS"
+            "the port does not use TLS: https:// and wss:// are for ports with TLS"
         }
         // The latter of another authority with the same name.
         rustls::Error::InvalidCertificate(
@@ -29,13 +29,13 @@ pub fn explain(error: &(dyn Error + 'static), trusted: &str) -> Option<String> {
             "it speaks only versions of TLS before 1.2"
         }
         rustls::Error::AlertReceived(AlertDescription::NoApplicationProtocol) => {
-            "it does not do that: only nodes with cluster.authority_key issue certificates"
+            "it does not issue certificates: only nodes with cluster.authority_key issue certificates"
         }
         rustls::Error::AlertReceived(AlertDescription::UnknownCA) => {
             "it does not know the authority of this end's certificate"
         }
         rustls::Error::AlertReceived(AlertDescription::CertificateExpired) => {
-            "to it, this end's certificate has expired"
+            "it considers this end's certificate expired"
         }
         rustls::Error::AlertReceived(
             AlertDescription::BadCertificate
@@ -84,7 +84,7 @@ pub(crate) fn fault(error: &rustls::Error) -> String {
                  `-addext basicConstraints=critical,CA:FALSE`, or use `roomkeeper cert`"
             }
             Some(webpki::Error::EndEntityUsedAsCa) => {
-                "is signed by a certificate that is no authority (CA:FALSE)"
+                "is signed by a certificate that is not an authority (CA:FALSE)"
             }
             Some(webpki::Error::UnsupportedCertVersion) => {
                 "is of X.509 version 1, which cannot name a host: issue it again with a subjectAltName (`openssl x509 -extfile`)"

@@ -73,7 +73,7 @@ impl<T: Send + Sync + 'static> Watched<T> {
         Ok(Arc::new(Self { paths, parse, state: RwLock::new(state) }))
     }
 
-    /// Reads the files again whenever they change, for as long as somebody uses the value.
+    /// Reads the files again whenever they change, while the value is in use.
     ///
     /// # Panics
     /// Outside a tokio runtime.
@@ -106,11 +106,11 @@ impl<T: Send + Sync + 'static> Watched<T> {
         state.fingerprint = fingerprint;
         match parsed {
             Ok(value) => {
-                tracing::info!(files = self.names(), "certificates have changed, and are used from now on");
+                tracing::info!(files = self.names(), "reloaded the changed certificates");
                 (state.value, state.problem) = (Arc::new(value), None);
             }
             Err(error) => {
-                tracing::error!(%error, "certificates have changed and cannot be used: the former ones stay");
+                tracing::error!(%error, "the changed certificates are unusable: keeping the previous ones");
                 state.problem = Some(error);
             }
         }

@@ -48,9 +48,9 @@ mod certificate;
 mod failure;
 mod files;
 #[cfg(feature = "server")]
-mod nodes;
+mod issuer;
 #[cfg(feature = "server")]
-mod office;
+mod nodes;
 mod pem;
 #[cfg(feature = "server")]
 mod person;
@@ -70,9 +70,9 @@ pub use certificate::{Certificate, expiry};
 pub use failure::{explain, is_plain};
 pub use files::FileError;
 #[cfg(feature = "server")]
-pub use nodes::{KeyId, NodeCertificate, NodeFiles, Protocol, connect_to_enrol};
+pub use issuer::Issuer;
 #[cfg(feature = "server")]
-pub use office::Office;
+pub use nodes::{KeyId, NodeCertificate, NodeFiles, Protocol, connect_to_enrol};
 #[cfg(feature = "server")]
 pub use person::{Person, Reception};
 #[cfg(feature = "server")]

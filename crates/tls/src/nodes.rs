@@ -1,4 +1,4 @@
-//! How nodes know each other: both ends of a connection show a certificate.
+//! Mutual TLS between nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -22,7 +22,7 @@ use x509_parser::parse_x509_certificate;
 use crate::certificate::{Resolver, Shown, parse as parse_shown};
 use crate::failure::fault;
 use crate::files::{File, Watched};
-use crate::office::{Introducing, Office, parse as parse_office};
+use crate::issuer::{Issuer, IssuerChain, parse as parse_issuer};
 use crate::person::is_of_person;
 use crate::roots::read_roots;
 use crate::{FileError, Stream, provider};
@@ -91,7 +91,7 @@ pub struct NodeFiles<'p> {
 pub struct NodeCertificate {
     pub(crate) shown: Arc<Watched<Shown>>,
     authorities: Arc<Watched<Authorities>>,
-    office: Option<Arc<Watched<Office>>>,
+    issuer: Option<Arc<Watched<Issuer>>>,
     refused: Arc<RwLock<BTreeMap<KeyId, String>>>,
     /// Addresses where a certificate was shown to this process.
     shown_at: Arc<RwLock<BTreeSet<String>>>,
@@ -119,8 +119,8 @@ impl NodeCertificate {
         let NodeFiles { certificate, key, authorities, authority_key } = files;
         let shown = Watched::read(vec![certificate.to_owned(), key.to_owned()], parse_shown)?;
         let known = Watched::read(vec![authorities.to_owned()], parse)?;
-        let office = authority_key
-            .map(|key| Watched::read(vec![authorities.to_owned(), key.to_owned()], parse_office))
+        let issuer = authority_key
+            .map(|key| Watched::read(vec![authorities.to_owned(), key.to_owned()], parse_issuer))
             .transpose()?;
         let wrong = |error: rustls::Error| FileError(error.to_string());
         known.value().check(&shown.value()).map_err(|why| {
@@ -135,10 +135,10 @@ impl NodeCertificate {
         let asking = server().map_err(wrong)?.with_client_cert_verifier(verifier.clone());
         let asking = asking.with_cert_resolver(Arc::new(Resolver(shown.clone())));
         let nodes = without_sessions(asking, &Protocol::OF_NODES);
-        let enrolment = match &office {
-            Some(office) => {
+        let enrolment = match &issuer {
+            Some(issuer) => {
                 let resolver: Arc<dyn ResolvesServerCert> =
-                    Arc::new(Introducing { shown: shown.clone(), office: office.clone() });
+                    Arc::new(IssuerChain { shown: shown.clone(), issuer: issuer.clone() });
                 let config = server().map_err(wrong)?.with_no_client_auth().with_cert_resolver(resolver);
                 Some(without_sessions(config, &[Protocol::Enrol]))
             }
@@ -153,7 +153,7 @@ impl NodeCertificate {
         client.resumption = Resumption::disabled();
         let (client, server) = (Arc::new(client), nodes);
         let (refused, shown_at) = Default::default();
-        Ok(Self { shown, authorities: known, office, refused, shown_at, client, server, enrolment })
+        Ok(Self { shown, authorities: known, issuer, refused, shown_at, client, server, enrolment })
     }
 
     /// Reads the files again whenever they change. Connections that are open go on.
@@ -163,8 +163,8 @@ impl NodeCertificate {
     pub fn follow(&self) {
         self.shown.follow();
         self.authorities.follow();
-        if let Some(office) = &self.office {
-            office.follow();
+        if let Some(issuer) = &self.issuer {
+            issuer.follow();
         }
     }
 
@@ -172,16 +172,16 @@ impl NodeCertificate {
     #[must_use]
     pub fn complaint(&self) -> Option<String> {
         let outdated = |what: &str, problem: FileError| {
-            format!("the {what} changed, and what was there before is still used: {problem}")
+            format!("the {what} changed, but the previous version is still in use: {problem}")
         };
         let authorities = || Some(outdated("nodes' authorities have", self.authorities.problem()?));
-        let office = || Some(outdated("key of the nodes' authority has", self.office.as_ref()?.problem()?));
+        let issuer = || Some(outdated("key of the nodes' authority has", self.issuer.as_ref()?.problem()?));
         let mismatch =
             || Some(format!("other nodes refuse the certificate, by cluster.ca: {}", self.mismatch()?));
         mismatch()
             .or_else(|| self.shown.complaint("other nodes refuse this one"))
             .or_else(authorities)
-            .or_else(office)
+            .or_else(issuer)
     }
 
     /// Why other nodes refuse what is shown now, although its files could be read.
@@ -233,8 +233,8 @@ impl NodeCertificate {
 
     /// What issues certificates to new machines, if this node does.
     #[must_use]
-    pub fn office(&self) -> Option<Arc<Office>> {
-        self.office.as_ref().map(|office| office.value())
+    pub fn issuer(&self) -> Option<Arc<Issuer>> {
+        self.issuer.as_ref().map(|issuer| issuer.value())
     }
 
     /// From now on refuses the certificates with these keys, and no others; with what to call the node that had each.

@@ -58,9 +58,9 @@ impl File {
                 () if has("PRIVATE KEY-----") => "holds a private key",
                 () if has("PUBLIC KEY-----") => "holds a public key",
                 () if has("BEGIN CERTIFICATE-----") => "holds a certificate",
-                () => "has no BEGIN line of one",
+                () => "has no matching BEGIN line",
             },
-            _ => "is damaged: a BEGIN line or the base64 behind it is not valid",
+            _ => "is damaged: a BEGIN line or the base64 after it is not valid",
         };
         self.wrong(format!("expected {expected} in PEM format, but the file {found}"))
     }

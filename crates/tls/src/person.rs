@@ -63,7 +63,7 @@ impl Person {
     /// The person whom a certificate in PEM format is for, if it is for one.
     ///
     /// # Errors
-    /// It is none.
+    /// The input is invalid.
     pub fn read(certificate: &str) -> Result<Option<Self>, AuthorityError> {
         let (_, pem) = parse_x509_pem(certificate.as_bytes()).map_err(|_| AuthorityError::NoCertificate)?;
         Ok(Self::of(&pem.parse_x509().map_err(|_| AuthorityError::NoCertificate)?))
@@ -89,7 +89,7 @@ impl Authority {
     /// Issues a certificate, valid until then, to a person with that role. It serves clients only.
     ///
     /// # Errors
-    /// The name is none.
+    /// The name is invalid.
     pub fn issue_to(&self, name: &str, role: &str, until: SystemTime) -> Result<Issued, AuthorityError> {
         let key = KeyPair::generate()?;
         let mut params = params(&[], until)?;
@@ -145,7 +145,7 @@ impl Reception {
     pub fn complaint(&self) -> Option<String> {
         let problem = self.authorities.problem()?;
         Some(format!(
-            "the authorities of operators have changed, and the former ones are still used: {problem}"
+            "the authorities of operators have changed, but the previous ones are still in use: {problem}"
         ))
     }
 

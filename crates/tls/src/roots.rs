@@ -1,4 +1,4 @@
-//! Who is believed to be who it says.
+//! Trusted root certificates.
 
 use std::io;
 use std::path::Path;
@@ -83,7 +83,7 @@ impl Roots {
     pub fn complaint(&self) -> Option<String> {
         let problem = self.file.as_ref()?.problem()?;
         Some(format!(
-            "the authorities of other nodes have changed, and the former ones are still used: {problem}"
+            "the authorities of other nodes have changed, but the previous ones are still in use: {problem}"
         ))
     }
 

@@ -223,7 +223,7 @@ impl FromStr for LifeId {
             let ordinal = u32::try_from(part()?).ok()?;
             Some(Self { shard, index, ordinal })
         })();
-        // Only the form that Display writes is a life: '+1-0-0' or '01-0-0' is none.
+        // Only the form that Display writes is a life: '+1-0-0' or '01-0-0' is rejected.
         life.filter(|life| life.to_string() == text)
             .ok_or_else(|| ParseIdError::new("life", "the opaque string that a join returned", text))
     }

@@ -22,13 +22,13 @@ pub enum NameError {
     #[error("a room name has 1 to 128 characters, this one has {0}")]
     RoomLength(usize),
     /// A room's name has a character outside the grammar.
-    #[error("a room name is made of A-Z a-z 0-9 . _ ~ : -, and '{0}' is none of them")]
+    #[error("a room name is made of A-Z a-z 0-9 . _ ~ : -, and cannot contain '{0}'")]
     RoomCharacter(char),
     /// `~` begins the name of a user's own room, `~user:name`.
     #[error("a room name that begins with '~' is a user's own room and reads ~user:name")]
     UserRoom,
     /// A room or a consumer is named `.` or `..`.
-    #[error("a name cannot be '.' or '..': URLs that have such a part lead elsewhere")]
+    #[error("a name cannot be '.' or '..': URLs treat these as relative paths")]
     Dots,
     /// A user's name is not 1 to 128 bytes long or has control characters.
     #[error("a user name has 1 to 128 bytes and no control characters")]

@@ -1,4 +1,4 @@
-//! What a client proves itself with.
+//! A client's bearer token.
 
 use std::fmt;
 use std::sync::Arc;

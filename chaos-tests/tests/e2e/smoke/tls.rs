@@ -51,7 +51,7 @@ async fn everything_goes_over_tls_and_mistakes_are_explained() {
     let (error, _) = tokio::join!(client.ready(&url), answering);
     let error = error.unwrap_err();
     assert!(
-        matches!(error, Error::Insecure { .. }) && error.to_string().contains("no TLS is spoken"),
+        matches!(error, Error::Insecure { .. }) && error.to_string().contains("does not use TLS"),
         "{error}"
     );
 

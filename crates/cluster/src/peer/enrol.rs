@@ -20,7 +20,7 @@ use std::time::{Duration, SystemTime};
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use roomkeeper_tls::{
-    Authority, Issued, KeyId, NodeCertificate, Office, Protocol, connect_to_enrol, expiry, explain, names_in,
+    Authority, Issued, Issuer, KeyId, NodeCertificate, Protocol, connect_to_enrol, expiry, explain, names_in,
     new_key,
 };
 use roomkeeper_types::Timestamp;
@@ -249,8 +249,8 @@ impl Shared {
         failure.map_or(Ok(()), Err)
     }
 
-    fn office(&self) -> Option<Arc<Office>> {
-        self.connections.credentials().certificate.as_ref()?.office()
+    fn office(&self) -> Option<Arc<Issuer>> {
+        self.connections.credentials().certificate.as_ref()?.issuer()
     }
 
     /// Renews the certificate of a node, which has proven to have its key.

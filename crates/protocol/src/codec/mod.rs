@@ -1,4 +1,4 @@
-//! Frames and back: the two subprotocols over one vocabulary.
+//! Encodes and decodes frames in both subprotocols.
 //!
 //! [`Codec`] dispatches; `json` and `proto` each have a file per direction. What they share is the
 //! vocabulary ([`crate::message`]) and the rules ([`crate::validate`]); neither knows the other.

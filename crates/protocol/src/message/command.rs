@@ -1,4 +1,4 @@
-//! What a client asks for.
+//! Commands that a client sends.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What a server sends unasked.
+//! Pushes: frames that the server sends without a request.
 
 use bytes::Bytes;
 use roomkeeper_types::{Epoch, LifeId, MessageId, NodeId, RoomName, ShardId, Timestamp, UserId};

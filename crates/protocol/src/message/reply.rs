@@ -1,4 +1,4 @@
-//! What commands return.
+//! Replies to commands.
 
 use bytes::Bytes;
 use roomkeeper_types::{ClusterId, Epoch, LifeId, NodeId, Offset, RoomName, Timestamp, UserId};

@@ -40,7 +40,7 @@ fn publish_with_a_bad_field_is_refused() {
         (r#""messages": [GOOD], "timeout_ms": 0"#, "timeout_ms: expected a whole number from 1 to 60000"),
         (r#""messages": [GOOD], "timeout_ms": 60001"#, "timeout_ms: expected a whole number from 1 to 60000"),
         (r#""messages": [GOOD], "timeout_ms": -1"#, "timeout_ms: expected a whole number"),
-        (r#""messages": [GOOD], "hold_ms": 5, "expect": 4"#, "expect: expected nothing with hold_ms"),
+        (r#""messages": [GOOD], "hold_ms": 5, "expect": 4"#, "expect: not allowed with hold_ms"),
     ] {
         refused(&publish(&fields.replace("GOOD", &good)), 7, BAD, says);
     }
@@ -67,7 +67,7 @@ fn message_with_a_bad_field_is_refused_by_its_place() {
             "messages[1].sent: expected a whole number from 0",
         ),
         (message(2, r#", "data": 1, "data": 2"#), "messages[1]: duplicate field `data`"),
-        (message(1, r#", "data": 2"#), "messages[1].id: expected distinct ids"),
+        (message(1, r#", "data": 2"#), "messages[1].id: duplicate message id"),
     ] {
         refused(&publish(&format!(r#""messages": [{good}, {second}]"#)), 7, BAD, says);
     }
@@ -192,7 +192,7 @@ fn publish_refused_for_some_of_its_messages_names_each() {
         named(&text(&[large(1), good(2), large(3)])),
         (format!("messages[0].{why}"), vec![(0, id(1), why.clone()), (2, id(3), why)])
     );
-    let twice = "id: expected distinct ids, this one is another message's too".to_owned();
+    let twice = "id: duplicate message id".to_owned();
     assert_eq!(
         named(&text(&[good(1), good(2), good(1)])),
         (format!("messages[2].{twice}"), vec![(2, id(1), twice)])

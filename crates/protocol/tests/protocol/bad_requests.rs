@@ -347,7 +347,7 @@ fn hold_without_good_ids_is_refused() {
                 (r#"{"ids": {}}"#, "ids: expected an array of UUIDs"),
                 (r#"{"ids": [1]}"#, "ids[0]: expected a UUID, got 1"),
                 (r#"{"ids": ["x"]}"#, "ids[0]: 'x' is not a message id: expected a UUID"),
-                (&format!(r#"{{"ids": [{a}, {b}, {a}]}}"#), "ids[2]: expected distinct ids"),
+                (&format!(r#"{{"ids": [{a}, {b}, {a}]}}"#), "ids[2]: duplicate message id"),
             ],
         );
         let many = format!(r#"{{"id": 7, "{command}": {{"ids": [{a}, {b}, {c}, {d}]}}}}"#);

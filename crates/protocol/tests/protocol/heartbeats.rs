@@ -83,7 +83,7 @@ fn short_form_with_a_bad_field_is_refused() {
 /// Nothing that stands beside it goes unanswered.
 #[test]
 fn short_form_beside_a_command_is_refused() {
-    let says = "a frame has one command beside its id";
+    let says = "expected one command beside the id";
     refused(r#"{"id": 7, "amhere": true, "leave": {}}"#, 7, BAD, says);
     refused(r#"{"id": 7, "leave": {}, "msgSeen": []}"#, 7, BAD, says);
     refused(r#"{"id": 7, "amhere": true, "msgSeen": [], "leave": {}}"#, 7, BAD, says);

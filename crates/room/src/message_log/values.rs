@@ -46,7 +46,7 @@ impl Item {
         read(key, value, V2, |version, row| {
             let via = if version == V1 { Via::Client } else { row.via()? };
             if version == V2 && via == Via::Client {
-                return Err("a client's message is written otherwise");
+                return Err("non-canonical encoding of a client's message");
             }
             let (epoch, time, id) = (Epoch(row.u64()?), row.time()?, row.message_id()?);
             let (from, sent, kind) = (row.user()?, row.option(Reader::time)?, row.kind()?);

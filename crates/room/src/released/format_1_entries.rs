@@ -79,7 +79,7 @@ fn read_batch(bytes: &Bytes) -> Result<Form, Reason> {
     }
     let (time, count) = (entry.time()?, entry.u32()? as usize);
     if count == 0 || count > bytes.len() / COMMAND_MIN {
-        return Err("its count is none of format 1");
+        return Err("invalid command count for format 1");
     }
     // Reserves nothing: in a present batch the count is a quota, and the first command fails.
     let commands = (0..count).map(|_| read_command(&mut entry, bytes)).collect::<Result<_, _>>()?;
@@ -113,7 +113,7 @@ fn read_command(entry: &mut Reader<'_>, bytes: &Bytes) -> Result<Format1Command,
             offset: entry.offset()?,
         })),
         number @ ..=HOLD_WITH => codec::read_numbered(entry, bytes, number).map(Format1Command::Kept),
-        _ => Err("a command of an unknown number"),
+        _ => Err("unknown command number"),
     }
 }
 

@@ -120,7 +120,7 @@ impl RoomRow {
                 age_due,
                 app,
             };
-            if version == V2 && read.is_plain() { Err("a plain room is written otherwise") } else { Ok(read) }
+            if version == V2 && read.is_plain() { Err("non-canonical encoding of a room") } else { Ok(read) }
         })
     }
 }

@@ -1,4 +1,4 @@
-//! What a room's app keeps.
+//! Rows of a room's app.
 
 use bytes::{BufMut, Bytes};
 use roomkeeper_types::{AppName, AppVersion, MessageId, RoomName, Via};

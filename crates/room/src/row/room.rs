@@ -136,7 +136,7 @@ impl RoomRow {
     /// Removes the first message, which has `bytes` bytes. The hash does not change: it covers removed messages too.
     pub(crate) fn trim(&mut self, bytes: u64) -> Result<(), Reason> {
         let left = self.messages.checked_sub(1).zip(self.bytes.checked_sub(bytes));
-        (self.messages, self.bytes) = left.ok_or("its messages are more than it counts")?;
+        (self.messages, self.bytes) = left.ok_or("the message counters are below actual usage")?;
         self.first = self.first.next();
         Ok(())
     }
@@ -217,7 +217,7 @@ impl RoomRow {
                 let (name, version) = (row.app()?, AppVersion(row.u64()?));
                 read.app = Some(RoomApp { name, version, bytes: row.u64()? });
             }
-            if version == V2 && read.is_plain() { Err("a plain room is written otherwise") } else { Ok(read) }
+            if version == V2 && read.is_plain() { Err("non-canonical encoding of a room") } else { Ok(read) }
         })
     }
 }

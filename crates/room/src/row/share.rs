@@ -1,4 +1,4 @@
-//! What users have: in a room, and in a shard.
+//! Quota counters of a user, per room and per shard.
 
 use bytes::{BufMut, Bytes};
 
@@ -39,7 +39,7 @@ impl ShareRow {
     pub fn decode(key: &[u8], value: &[u8]) -> Result<Self, RowsError> {
         read_v1(key, value, |row| {
             let read = Self { cursors: row.u32()?, holds: row.u32()?, held_bytes: row.u64()? };
-            if read == Self::default() { Err("it says nothing") } else { Ok(read) }
+            if read == Self::default() { Err("all counters are zero") } else { Ok(read) }
         })
     }
 }
@@ -68,7 +68,7 @@ impl CountRow {
     /// [`RowsError::Corrupt`].
     pub fn decode(key: &[u8], value: &[u8]) -> Result<Self, RowsError> {
         read_v1(key, value, |row| match row.u32()? {
-            0 => Err("it counts nothing"),
+            0 => Err("the counter is zero"),
             count => Ok(Self(count)),
         })
     }

@@ -331,7 +331,7 @@ proptest! {
 }
 
 #[test]
-#[should_panic(expected = "a run that could not read its rows")]
+#[should_panic(expected = "a run whose reads failed")]
 fn writes_of_a_failed_run_are_refused() {
     let rows = MemRows::default();
     let rows = watched(&rows, Some(0));

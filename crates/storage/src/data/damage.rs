@@ -1,4 +1,4 @@
-//! Replicas of which a part turned out to be unreadable while they were in use.
+//! Records which replicas turned out to be damaged while in use.
 //!
 //! They are kept in a file beside the tables, so that none of them is opened again: what is readable of it may be
 //! any part. A file because RocksDB takes no more writes, of any replica, once it has met damage while compacting.
@@ -28,7 +28,7 @@ impl Damage {
     /// From the folder of a database.
     ///
     /// # Errors
-    /// [`Error::Corrupt`]: nobody can tell which replicas are damaged.
+    /// [`Error::Corrupt`]: the file is unreadable, so the damaged replicas are unknown.
     pub(super) fn open(folder: &Path) -> Result<Self, Error> {
         let path = folder.join(FILE);
         let replicas = match read_checked(&path)?.as_deref() {
@@ -36,7 +36,7 @@ impl Damage {
             Some([VERSION, replicas @ ..]) => {
                 let (replicas, rest) = replicas.as_chunks();
                 if !rest.is_empty() {
-                    return Err(Error::corrupt(path.display().to_string(), "it ends within a number"));
+                    return Err(Error::corrupt(path.display().to_string(), "it is truncated"));
                 }
                 replicas.iter().map(|replica| ReplicaId(u64::from_be_bytes(*replica))).collect()
             }
@@ -49,17 +49,17 @@ impl Damage {
         self.replicas.lock().contains(&replica)
     }
 
-    /// On disk when it returns, unless that is told as an error in the log: the caller has a worse one. Blocks.
+    /// Persists the marker. A failure is only logged, since the caller is already reporting a worse error. Blocks.
     pub(super) fn add(&self, replica: ReplicaId) {
         let mut replicas = self.replicas.lock();
         if replicas.insert(replica)
             && let Err(error) = self.save(&replicas)
         {
-            tracing::error!(%replica, %error, "that a replica is damaged is not kept on disk");
+            tracing::error!(%replica, %error, "cannot persist the replica's damage marker");
         }
     }
 
-    /// It was removed for good. Blocks.
+    /// Clears the marker of a removed replica. Blocks.
     ///
     /// # Errors
     /// The disk failed; it counts as damaged after the next start.

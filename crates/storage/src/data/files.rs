@@ -1,4 +1,4 @@
-//! Rows as files: what a snapshot consists of.
+//! Writes rows into the files of a snapshot.
 
 use std::fs::{self, File};
 use std::ops::ControlFlow;

@@ -33,7 +33,7 @@ pub(super) fn tombstone(replica: ReplicaId) -> [u8; 9] {
 pub(super) fn replica_of(key: &[u8]) -> Result<ReplicaId, Error> {
     match <[u8; 9]>::try_from(key) {
         Ok([_, replica @ ..]) => Ok(ReplicaId(u64::from_be_bytes(replica))),
-        Err(_) => Err(Error::corrupt("the table of replicas", format!("its key {key:02x?} is none"))),
+        Err(_) => Err(Error::corrupt("the table of replicas", format!("invalid key {key:02x?}"))),
     }
 }
 

@@ -268,7 +268,7 @@ impl Rows for ReplicaStore {
     }
 }
 
-/// At most so many bytes of a batch. One that grows moves the messages in it.
+/// An upper bound of a batch's size. Growing a batch would copy its messages.
 fn batched_bytes(write: &Write) -> usize {
     /// The kind, the family and the lengths of key and value.
     const AROUND: usize = 16;

@@ -80,7 +80,7 @@ impl DataStore {
             }
         }
         for name in leftovers {
-            tracing::info!(family = name, "dropping a column family that nothing points to");
+            tracing::info!(family = name, "dropping an unreferenced column family");
             database.db.drop_cf(&name).map_err(Error::rocks("dropping a column family"))?;
         }
         *database.replicas.lock() = pointers
@@ -90,7 +90,7 @@ impl DataStore {
         Ok(Self { database: Arc::new(database) })
     }
 
-    /// How long the read that has waited longest for the disk has done so; zero while there is none.
+    /// The age of the oldest disk read in flight; zero if there is none.
     #[must_use]
     pub fn read_stalled_for(&self) -> Duration {
         self.database.db.read_stalled_for()
@@ -119,7 +119,10 @@ impl DataStore {
     /// before.
     pub fn replica(&self, replica: ReplicaId) -> Result<ReplicaStore, Error> {
         if self.database.damage.has(replica) {
-            return Err(Error::corrupt(format!("a part of the rows of {replica}"), "it was found before"));
+            return Err(Error::corrupt(
+                format!("a part of the rows of {replica}"),
+                "the damage was detected earlier",
+            ));
         }
         let mut replicas = self.database.replicas.lock();
         let cell = if let Some(cell) = replicas.get(&replica) {
@@ -196,7 +199,7 @@ impl Database {
         self.db.write_opt(batch, options).map_err(Error::rocks("writing rows"))
     }
 
-    /// Does something during which RocksDB lets nobody write, though it waits for the disk.
+    /// Runs an operation that blocks all RocksDB writes while it waits for the disk.
     pub(super) fn hold_up<T>(&self, change: impl FnOnce() -> T) -> T {
         let _alone = self.held_up.write();
         change()

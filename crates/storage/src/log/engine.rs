@@ -194,7 +194,7 @@ impl LogEngine {
         self.engine.counters.syncs.read()
     }
 
-    /// How long the read that has waited longest for the disk has done so; zero while there is none.
+    /// The age of the oldest disk read in flight; zero if there is none.
     #[must_use]
     pub fn read_stalled_for(&self) -> Duration {
         self.engine.db.read_stalled_for()

@@ -46,14 +46,14 @@ impl Marks {
     /// # Errors
     /// It cannot be read at all. What is in it may be damaged: then the logs that it covered are found so.
     pub(super) fn open(path: &Path) -> Result<Self, Error> {
-        let (file, bytes) = MarkFile::open(path).map_err(Error::io("opening the marks of the logs"))?;
+        let (file, bytes) = MarkFile::open(path).map_err(Error::io("opening the log marks"))?;
         Self::start(file, &bytes)
     }
 
     /// Over these contents of a file.
     pub(super) fn start(disk: impl MarkDisk, bytes: &[u8]) -> Result<Self, Error> {
         let keeper = Keeper::start(disk, table::Table::read(bytes))
-            .map_err(Error::io("starting the thread of the marks"))?;
+            .map_err(Error::io("starting the log mark thread"))?;
         Ok(Self { keeper })
     }
 
@@ -72,7 +72,7 @@ impl Marks {
             let pristine = found.entries.is_empty() && found.purged.is_none() && found.vote.is_none();
             return match pristine && found.committed.is_none() {
                 true => Ok(()),
-                false => Err(forgotten("there is a log but no readable mark of what it had".to_owned())),
+                false => Err(forgotten("the log exists, but its mark is missing or unreadable".to_owned())),
             };
         };
         let votes = found.vote.as_ref().map_or(0, |(number, _)| *number);
@@ -96,7 +96,7 @@ impl Marks {
         recover::read(db, replica, range, &mut Room::new(usize::MAX), &mut entry)?;
         match (entry.first(), last.digest) {
             (Some(entry), Some(digest)) if xxh3_64(entry) != digest && !is_entry_digest(entry, digest) => {
-                Err(forgotten(format!("entry {} is another one than was on disk", LogIndex(last.index))))
+                Err(forgotten(format!("entry {} differs from the one that was synced", LogIndex(last.index))))
             }
             _ => Ok(()),
         }

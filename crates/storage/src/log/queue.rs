@@ -47,7 +47,7 @@ pub(super) enum Op {
 }
 
 impl Op {
-    /// Whether somebody relies on it being on disk. A committed mark or a purge that a crash undoes is made
+    /// Whether the write must be synced. A committed mark or a purge that a crash undoes is made
     /// again; both stay in order and reach the disk with the next sync.
     pub(super) fn needs_sync(&self) -> bool {
         match self {
@@ -219,7 +219,7 @@ pub(super) struct Queue {
 
 /// A queue that holds jobs of at most `capacity` bytes.
 pub(super) fn queue(capacity: usize) -> (Queue, Receiver<Message>) {
-    // A semaphore hands out at most u32::MAX at a time; a queue of 4 GiB is none anyway.
+    // A semaphore hands out at most u32::MAX at a time; a larger queue would be pointless anyway.
     let capacity = u32::try_from(capacity).unwrap_or(u32::MAX);
     let budget = Arc::new(Semaphore::new(capacity as usize));
     let (sender, receiver) = channel();

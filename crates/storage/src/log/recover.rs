@@ -108,7 +108,7 @@ fn visit(
     rocks::scan(db, &family, ReadOptions::default(), &from, Some(&to), &mut |key, value| {
         let index = keys::index_of(key)
             .filter(|index| *index < u64::MAX)
-            .ok_or_else(|| Error::corrupt(what.as_str(), format!("its key {key:02x?} is none")))?;
+            .ok_or_else(|| Error::corrupt(what.as_str(), format!("invalid key {key:02x?}")))?;
         entry(index, value)
     })
 }

@@ -1,4 +1,4 @@
-//! A group's log as memory knows it: its bounds and marks, and the newest entries.
+//! The in-memory state of a group's log: its bounds, its marks and the newest entries.
 //!
 //! ```text
 //!   purged │ on disk only │ in memory, perhaps on disk │

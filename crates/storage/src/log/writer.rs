@@ -131,13 +131,13 @@ impl<D: Disk> Writer<D> {
             match self.disk.write(run, sync) {
                 Err(error) if error.is_no_space() && self.may_wait_since(begun) => {
                     if !std::mem::replace(&mut told, true) {
-                        tracing::error!(%error, "the raft log waits for room on the disk");
+                        tracing::error!(%error, "the raft log is waiting for free disk space");
                     }
                     std::thread::sleep(SPACE_PAUSE);
                 }
                 written => {
                     if told && written.is_ok() {
-                        tracing::warn!(waited = ?begun.elapsed(), "the raft log has room again");
+                        tracing::warn!(waited = ?begun.elapsed(), "the raft log has disk space again");
                     }
                     return written;
                 }
@@ -163,7 +163,7 @@ impl<D: Disk> Writer<D> {
     /// Stops for good. After a failed sync nobody knows what the disk holds, and a second sync that succeeds
     /// proves nothing: the kernel may have dropped the pages.
     fn fail(self, error: Error, run: Vec<Job>, jobs: &Receiver<Message>) {
-        tracing::error!(%error, jobs = run.len(), "raft log write failed, the writer stops for good");
+        tracing::error!(%error, jobs = run.len(), "raft log write failed, stopping the writer");
         self.gate.fail(error.to_string());
         for job in run {
             job.ack.fire(Err(error.clone()));

@@ -92,7 +92,7 @@ async fn server_without_tls_is_told_from_one_with_a_wrong_certificate() {
     let error = Roots::default().connect(HOST, client).await.unwrap_err();
     // As HTTP clients wrap it.
     let error = std::io::Error::other(std::io::Error::other(error));
-    assert!(explain(&error, "ours").unwrap().contains("no TLS is spoken"));
+    assert!(explain(&error, "ours").unwrap().contains("does not use TLS"));
     assert_eq!(explain(&std::io::Error::other("reset"), "ours"), None);
 }
 

@@ -1,4 +1,4 @@
-//! What is wrong with a text that does not read: which field, what is expected there, what it has.
+//! Turns JSON decoding errors into messages that name the field, the expected value and the actual one.
 //!
 //! Serde's errors do not name the field and speak of Rust's types. So the text is read again by a reader that keeps track
 //! of where it is: only clients that send nonsense wait for it.

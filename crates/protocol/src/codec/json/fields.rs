@@ -1,4 +1,4 @@
-//! What the attributes of the message types name: forms of single fields that serde does not derive.
+//! Custom serde forms of single fields.
 
 use std::fmt;
 use std::sync::Arc;

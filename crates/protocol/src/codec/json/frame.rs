@@ -1,4 +1,4 @@
-//! Frames: what stands around a command, a reply or a push.
+//! The envelope around a command, a reply or a push.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -48,7 +48,7 @@ fn refuse(text: &str) -> DecodeError {
     };
     if !text.trim_start().starts_with('{') {
         // Without its text, which may be a token.
-        return unreadable(&"it is none");
+        return unreadable(&"the text is not an object");
     }
     let (id, has_id) = match Number::of(text) {
         (id, Ok(has_id)) => (id, has_id),
@@ -130,7 +130,7 @@ impl<'de> Visitor<'de> for RequestVisitor {
                     let first = first.or(here.map(|_| "amhere")).or(seen.as_ref().map(|_| "msgSeen"));
                     if let Some(first) = first {
                         return Err(A::Error::custom(format_args!(
-                            "a frame has one command beside its id, this one has '{first}' and '{}'",
+                            "expected one command beside the id, got '{first}' and '{}'",
                             excerpt(name)
                         )));
                     }
@@ -153,7 +153,7 @@ impl<'de> Visitor<'de> for RequestVisitor {
         });
         match (id, command) {
             (None, _) if !is_short => Err(A::Error::custom(ID_EXPECTED)),
-            (_, None) => Err(A::Error::custom("a frame has one command beside its id, this one has none")),
+            (_, None) => Err(A::Error::custom("expected one command beside the id, got none")),
             (id, Some(command)) => Ok(Request { id: id.map_or(0, NonZeroU32::get), command }),
         }
     }

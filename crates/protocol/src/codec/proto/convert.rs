@@ -1,4 +1,4 @@
-//! How a type of the vocabulary stands in the schema.
+//! Conversions between single values and their protobuf forms.
 
 use std::fmt::Display;
 use std::str::FromStr;

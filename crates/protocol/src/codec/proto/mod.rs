@@ -69,9 +69,7 @@ pub(super) fn decode_request(frame: &Bytes, limits: &Limits) -> Result<Request, 
 
 fn read_command(command: Option<WireCommand>, frame: &Bytes) -> Result<Command, Error> {
     let Some(command) = command else {
-        return Err(Error::bad_request(
-            "command: expected one that this protocol has, got none or a later one",
-        ));
+        return Err(Error::bad_request("command: missing, or unknown to this version of the protocol"));
     };
     if let WireCommand::Create(pb::Create { options: Some(options), .. }) = &command {
         check_options(options, frame)?;
@@ -115,7 +113,7 @@ fn check_options(options: &pb::RoomOptions, frame: &Bytes) -> Result<(), Error> 
     if raw.options.len() == options.encoded_len() {
         return Ok(());
     }
-    Err(Error::bad_request("options: expected those of this version, each once"))
+    Err(Error::bad_request("options: an option is repeated, or unknown to this version"))
 }
 
 pub(super) fn encode_reply(id: CommandId, reply: &Result<Reply, Error>) -> Bytes {

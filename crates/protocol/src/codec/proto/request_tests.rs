@@ -64,9 +64,9 @@ fn id_that_is_none_is_refused_under_zero() {
 
 #[test]
 fn frame_without_a_known_command_is_refused_under_its_id() {
-    refused_frame(b"\x08\x07", 7, BAD, "command: expected one");
+    refused_frame(b"\x08\x07", 7, BAD, "command: missing, or unknown");
     // Field 31, which no version has yet.
-    refused_frame(b"\x08\x07\xfa\x01\x00", 7, BAD, "command: expected one");
+    refused_frame(b"\x08\x07\xfa\x01\x00", 7, BAD, "command: missing, or unknown");
 }
 
 #[test]
@@ -201,8 +201,8 @@ fn create_with_an_option_of_a_later_version_is_refused() {
     let request = decode_request(&known.into(), &limits()).unwrap();
     let Command::Create(read) = request.command else { panic!("not a create") };
     assert_eq!(read.options.retain_ms, Some(5));
-    refused_frame(&create(b"\x08\x05\x38\x01"), 7, BAD, "options: expected those of this version");
-    refused_frame(&create(b"\x38\x01"), 7, BAD, "options: expected those of this version");
+    refused_frame(&create(b"\x08\x05\x38\x01"), 7, BAD, "options: an option is repeated, or unknown");
+    refused_frame(&create(b"\x38\x01"), 7, BAD, "options: an option is repeated, or unknown");
 }
 
 #[test]
@@ -241,7 +241,7 @@ fn hold_without_good_ids_is_refused() {
     for (ids, code, says) in [
         (ids(&[]), BAD, "ids: expected 1 to 3, got none"),
         (ids(&[1, 2, 3, 4]), LARGE, "ids: expected 1 to 3, got 4"),
-        (ids(&[1, 1]), BAD, "ids[1]: expected distinct ids"),
+        (ids(&[1, 1]), BAD, "ids[1]: duplicate message id"),
         (vec![Bytes::from_static(b"short")], BAD, "ids[0]: expected the 16 bytes of a UUID, got 5"),
     ] {
         refused(Wire::Confirm(pb::Confirm { ids: ids.clone(), ..Default::default() }), code, says);
@@ -283,7 +283,7 @@ fn publish_with_a_bad_field_is_refused() {
     let empty = pb::Publish::default();
     refused(Wire::Publish(empty), BAD, "messages: expected 1 to 3, got none");
     for expect in [0, TOO_BIG] {
-        refused(Wire::Publish(pb::Publish { expect: Some(expect), ..publish() }), BAD, "expect: expected");
+        refused(Wire::Publish(pb::Publish { expect: Some(expect), ..publish() }), BAD, "expect: ");
     }
     for hold_ms in [0, 86_400_001] {
         refused(Wire::Publish(pb::Publish { hold_ms: Some(hold_ms), ..publish() }), BAD, "hold_ms: expected");
@@ -296,7 +296,7 @@ fn publish_with_a_bad_field_is_refused() {
         );
     }
     let both = pb::Publish { hold_ms: Some(5), expect: Some(4), ..publish() };
-    refused(Wire::Publish(both), BAD, "expect: expected nothing with hold_ms");
+    refused(Wire::Publish(both), BAD, "expect: not allowed with hold_ms");
 }
 
 #[test]
@@ -318,7 +318,7 @@ fn message_with_a_bad_field_is_refused_by_its_place() {
         "messages[1].data: expected",
     );
     second(pb::NewMessage { sent: Some(TOO_BIG), ..message(2) }, BAD, "messages[1].sent: expected");
-    second(message(1), BAD, "messages[1].id: expected distinct ids");
+    second(message(1), BAD, "messages[1].id: duplicate message id");
     for text in ["", "{", "1 2", " 1", "1\n", "nul", "\"\u{1}\""] {
         second(
             pb::NewMessage { data: json(text), ..message(2) },

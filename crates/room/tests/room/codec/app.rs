@@ -136,7 +136,7 @@ fn plain_publish_in_the_layout_of_apps_is_refused() {
     let via = Batch::HEADER_LEN + 1 + 2 + 1 + 4 + 1 + 6 + 1;
     assert_eq!(batch[via], 1);
     batch[via] = 0;
-    let refused = CommandError::Unreadable("a plain publish is written otherwise");
+    let refused = CommandError::Unreadable("non-canonical encoding of a publish");
     assert_eq!(Batch::decode(batch.into()), Err(refused));
 }
 

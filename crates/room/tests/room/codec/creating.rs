@@ -86,7 +86,7 @@ fn proofs_are_a_flag_that_older_versions_refuse() {
 #[test]
 fn default_options_in_full_are_refused() {
     let usual = [0, 0, 0, 1, 0];
-    let refused = Err(CommandError::Unreadable("the default options are written otherwise"));
+    let refused = Err(CommandError::Unreadable("non-canonical encoding of the default options"));
     for (command, create) in [(publish(Some(WITH), true), 17), (hold(Some(WITH)), 16)] {
         let full = encoded(command);
         let behind = &full[create + 17..];

@@ -218,14 +218,14 @@ fn plain_create_or_room_in_its_second_layout_is_refused() {
     let placed = Batch::HEADER_LEN + 1 + 2 + 4 + 1;
     assert_eq!(bytes[placed], 1);
     bytes[placed] = 0;
-    let refused = CommandError::Unreadable("a plain create is written otherwise");
+    let refused = CommandError::Unreadable("non-canonical encoding of a create");
     assert_eq!(Batch::decode(bytes.into()), Err(refused));
 
     let mut row = RoomRow::new(room, from, Timestamp(1), options).encode().to_vec();
     row[0] = 2;
     row.extend_from_slice(&[0, 0, 0, 1, 0, 0]);
     let refused = RoomRow::decode(b"key", &row);
-    let reason = "a plain room is written otherwise";
+    let reason = "non-canonical encoding of a room";
     assert!(matches!(refused, Err(RowsError::Corrupt { reason: is, .. }) if is == reason), "{refused:?}");
 }
 
@@ -274,7 +274,7 @@ fn batch_of_a_later_version_says_so() {
 #[test]
 fn batch_with_a_huge_count_is_refused_before_memory_is_taken() {
     let bytes = [&[1][..], &[0; 36], &[0xff; 4], &[0; 20]].concat();
-    assert_eq!(Batch::decode(bytes.into()), Err(CommandError::Unreadable("it ends too early")));
+    assert_eq!(Batch::decode(bytes.into()), Err(CommandError::Unreadable("it is truncated")));
 }
 
 /// One encoding per value: a flag that is neither 0 nor 1 was not written by us.

@@ -1,4 +1,4 @@
-//! The thread that keeps the marks on disk, beside the writer of the log.
+//! The thread that writes the log marks, in parallel with the log writer.
 //!
 //! A caller that changes the table hands it over and gets a version; the thread writes the newest one, so that it
 //! is never more than the one write it is in behind. After an error nothing more is written, and waiting callers are
@@ -120,7 +120,7 @@ impl Drop for Keeper {
         if let Some(thread) = self.thread.take()
             && thread.join().is_err()
         {
-            tracing::error!("the thread of the marks panicked");
+            tracing::error!("the log mark thread panicked");
         }
     }
 }
@@ -143,8 +143,8 @@ impl Shared {
             match written {
                 Ok(()) => state.on_disk = version,
                 Err(error) => {
-                    tracing::error!(%error, "the marks of the logs cannot be written");
-                    state.failed = Some(Error::io("writing the marks of the logs")(error));
+                    tracing::error!(%error, "cannot write the log marks");
+                    state.failed = Some(Error::io("writing the log marks")(error));
                 }
             }
             self.done.notify_all();

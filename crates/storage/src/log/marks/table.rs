@@ -68,7 +68,7 @@ impl Table {
         let mut table = Self { image, used: BTreeMap::new(), free: BTreeSet::new(), dirty: None };
         let Some((_, slots)) = bytes.split_at_checked(SLOT).filter(|(found, _)| *found == header) else {
             if !bytes.is_empty() {
-                tracing::error!(bytes = bytes.len(), "the file of marks is not readable");
+                tracing::error!(bytes = bytes.len(), "cannot read the file of log marks");
             }
             // All of it is written anew, or old slots could come back behind a new beginning.
             table.free.extend(1..table.image.len() / SLOT);
@@ -96,7 +96,7 @@ impl Table {
             table.free(*replica);
         }
         if damaged > 0 || !twice.is_empty() {
-            tracing::error!(damaged, ?twice, "marks of logs are damaged");
+            tracing::error!(damaged, ?twice, "log marks are damaged");
         }
         table
     }

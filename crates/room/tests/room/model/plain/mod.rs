@@ -104,7 +104,7 @@ impl Model {
                 malformed(
                     hold.messages.iter().map(|new| new.id),
                     "a publish has at least one message",
-                    "a message id stands twice in the publish",
+                    "duplicate message id in the publish",
                 )?;
                 if hold.hold_ms == 0 {
                     return Err(Refusal::Malformed("messages are held for at least 1 ms"));
@@ -122,8 +122,8 @@ impl Model {
             Command::Confirm(asked) | Command::Rollback(asked) => {
                 malformed(
                     asked.ids.iter().copied(),
-                    "a hold is named by all ids of its messages, and none is given",
-                    "a message id is named twice",
+                    "ids is empty: list the ids of all messages in the hold",
+                    "duplicate message id",
                 )?;
                 let mut room = self.existing(&asked.room, asked.life)?.clone();
                 let outcome = match command {
@@ -166,7 +166,7 @@ impl Model {
         malformed(
             publish.messages.iter().map(|new| new.id),
             "a publish has at least one message",
-            "a message id stands twice in the publish",
+            "duplicate message id in the publish",
         )?;
         if publish.ran.as_ref().is_some_and(|ran| ran.handled.len() != publish.messages.len()) {
             return Err(Refusal::Malformed("an app handles each message of a publish once"));

@@ -1,4 +1,4 @@
-//! Where a node issues certificates to new machines.
+//! The authority with which a node issues certificates to new machines.
 
 use std::sync::Arc;
 
@@ -11,14 +11,14 @@ use crate::files::{File, Watched};
 use crate::{Authority, AuthorityError, FileError, Issued};
 
 /// An authority whose key this node has.
-pub struct Office {
+pub struct Issuer {
     /// The authority.
     pub authority: Authority,
     /// All authorities that nodes trust, in PEM format.
     pub trusted: String,
 }
 
-pub(crate) fn parse(files: &[File]) -> Result<Office, FileError> {
+pub(crate) fn parse(files: &[File]) -> Result<Issuer, FileError> {
     let [trusted, key] = files else { return Err(FileError("expected two files".to_owned())) };
     trusted.certificates("certificates of authorities")?;
     key.private_key()?;
@@ -29,20 +29,20 @@ pub(crate) fn parse(files: &[File]) -> Result<Office, FileError> {
         }
         error => key.wrong(error),
     })?;
-    Ok(Office { authority, trusted: own.certificate })
+    Ok(Issuer { authority, trusted: own.certificate })
 }
 
 /// Shows the node's certificate with that of its authority behind it, as the other end knows no more than a fingerprint.
 #[derive(Debug)]
-pub(crate) struct Introducing {
+pub(crate) struct IssuerChain {
     pub(crate) shown: Arc<Watched<Shown>>,
-    pub(crate) office: Arc<Watched<Office>>,
+    pub(crate) issuer: Arc<Watched<Issuer>>,
 }
 
-impl ResolvesServerCert for Introducing {
+impl ResolvesServerCert for IssuerChain {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let shown = self.shown.value();
-        let authority: CertificateDer<'static> = self.office.value().authority.certificate().clone();
+        let authority: CertificateDer<'static> = self.issuer.value().authority.certificate().clone();
         let chain = shown.key.cert.iter().cloned().chain([authority]).collect();
         Some(Arc::new(CertifiedKey::new(chain, shown.key.key.clone())))
     }
