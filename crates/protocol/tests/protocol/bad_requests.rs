@@ -90,7 +90,7 @@ fn id_at_its_ends_and_after_the_command_is_read() {
 
 #[test]
 fn frame_without_exactly_one_known_command_is_refused_under_its_id() {
-    refused(r#"{"id": 7}"#, 7, BAD, "has none");
+    refused(r#"{"id": 7}"#, 7, BAD, "got none");
     refused(r#"{"id": 7, "frobnicate": {}}"#, 7, BAD, "'frobnicate' is not a command");
     refused(r#"{"id": 7, "Join": {}}"#, 7, BAD, "'Join' is not a command");
     refused(r#"{"id": 7, "join": {}, "leave": {}}"#, 7, BAD, "'join' and 'leave'");
