@@ -1,4 +1,4 @@
-//! What a log entry says: a batch of commands and the time its owner stamped on it.
+//! The content of a log entry: a batch of commands and the owner's time stamp.
 
 use bytes::Bytes;
 use roomkeeper_types::{
@@ -57,14 +57,6 @@ impl Command {
             Self::Forward(forward) => Some(&forward.room),
             Self::Sweep(_) => None,
         }
-    }
-
-    /// Whether it names a room that format 2 cannot store: its own, or one that its app tells.
-    #[must_use]
-    pub fn has_extended_name(&self) -> bool {
-        let ran = if let Self::Publish(publish) = self { publish.ran.as_deref() } else { None };
-        let told = ran.into_iter().flat_map(|ran| &ran.handled).flat_map(|handled| &handled.tells);
-        self.room().into_iter().chain(told.map(|tell| &tell.room)).any(RoomName::is_extended)
     }
 }
 

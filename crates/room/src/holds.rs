@@ -1,4 +1,4 @@
-//! Applying holds: messages that wait for their sender's word.
+//! Applies holds: messages that wait for their sender's confirmation.
 //!
 //! The ids of a message say what became of it: held, stored or dropped. A hold's row is there for as long as it
 //! is open, and after that only until it is swept.
@@ -8,11 +8,12 @@ use std::sync::Arc;
 use roomkeeper_types::{MessageId, Timestamp, UserId, Via};
 
 use crate::apply::{Applier, Scratch, Stop, check_life, created_with, known, stored, stored_before};
+use crate::message_log::{IdState, KnownId};
 use crate::open::OpenRoom;
 use crate::outcome::RefusedIds;
 use crate::overlay::{Run, Stamp};
 use crate::retention::after;
-use crate::row::{HoldRow, IdRow, IdState, ShareRow, data_bytes};
+use crate::row::{HoldRow, ShareRow, data_bytes};
 use crate::{
     Effect, Hold, HoldId, HoldRef, NewMessage, Outcome, QuotaError, Quotas, Refusal, Rows, RowsError,
 };
@@ -153,9 +154,9 @@ impl Scratch {
     /// A hold is named by ids, none of them twice.
     fn check_hold(&mut self, ids: &[MessageId]) -> Result<(), Refusal> {
         if ids.is_empty() {
-            return Err(Refusal::Malformed("a hold is named by all ids of its messages, and none is given"));
+            return Err(Refusal::Malformed("ids is empty: list the ids of all messages in the hold"));
         }
-        self.check_ids(ids.iter().copied(), "a message id is named twice")
+        self.check_ids(ids.iter().copied(), "duplicate message id")
     }
 }
 
@@ -181,7 +182,7 @@ fn held_before<R: Rows>(
     room: &mut OpenRoom,
     run: &Run<'_, R>,
     hold: &Hold,
-    known: &[IdRow],
+    known: &[KnownId],
 ) -> Result<Outcome, Stop> {
     if let Ok((epoch, offsets)) = stored(known) {
         return Ok(stored_before(room.life, epoch, offsets, known));
@@ -198,7 +199,7 @@ fn all_known<R: Rows>(
     run: &Run<'_, R>,
     ids: &[MessageId],
     now: Timestamp,
-) -> Result<Vec<IdRow>, Stop> {
+) -> Result<Vec<KnownId>, Stop> {
     let known = |&id| room.known(run, id, now)?.ok_or(Stop::Refused(Refusal::UnknownId(id)));
     ids.iter().map(known).collect()
 }
@@ -208,7 +209,7 @@ fn one_hold<R: Rows>(
     room: &mut OpenRoom,
     run: &Run<'_, R>,
     asked: &HoldRef,
-    known: &[IdRow],
+    known: &[KnownId],
     scratch: &Scratch,
 ) -> Result<(HoldId, Arc<HoldRow>), Stop> {
     let id = same_hold(known).map_err(|other| Refusal::NotOneHold(asked.ids[other]))?;
@@ -224,7 +225,7 @@ fn one_hold<R: Rows>(
 
 /// The hold that all these are in, of which there is at least one; else the index of the first that is not in the
 /// hold of those before it, or in none.
-fn same_hold(known: &[IdRow]) -> Result<HoldId, usize> {
+fn same_hold(known: &[KnownId]) -> Result<HoldId, usize> {
     let mut same = None;
     for (index, row) in known.iter().enumerate() {
         match row.state {

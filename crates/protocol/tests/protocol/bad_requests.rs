@@ -90,7 +90,7 @@ fn id_at_its_ends_and_after_the_command_is_read() {
 
 #[test]
 fn frame_without_exactly_one_known_command_is_refused_under_its_id() {
-    refused(r#"{"id": 7}"#, 7, BAD, "has none");
+    refused(r#"{"id": 7}"#, 7, BAD, "got none");
     refused(r#"{"id": 7, "frobnicate": {}}"#, 7, BAD, "'frobnicate' is not a command");
     refused(r#"{"id": 7, "Join": {}}"#, 7, BAD, "'Join' is not a command");
     refused(r#"{"id": 7, "join": {}, "leave": {}}"#, 7, BAD, "'join' and 'leave'");
@@ -347,7 +347,7 @@ fn hold_without_good_ids_is_refused() {
                 (r#"{"ids": {}}"#, "ids: expected an array of UUIDs"),
                 (r#"{"ids": [1]}"#, "ids[0]: expected a UUID, got 1"),
                 (r#"{"ids": ["x"]}"#, "ids[0]: 'x' is not a message id: expected a UUID"),
-                (&format!(r#"{{"ids": [{a}, {b}, {a}]}}"#), "ids[2]: expected distinct ids"),
+                (&format!(r#"{{"ids": [{a}, {b}, {a}]}}"#), "ids[2]: duplicate message id"),
             ],
         );
         let many = format!(r#"{{"id": 7, "{command}": {{"ids": [{a}, {b}, {c}, {d}]}}}}"#);
