@@ -164,7 +164,7 @@ mod tests {
 
     #[test]
     fn pages_may_use_a_node_by_its_setting() {
-        let listed = ["https://app.example".to_owned(), NONE.to_owned()];
+        let listed = ["https://app.example".to_owned(), "null".to_owned()];
         let here = headers(&[("host", "node.example:7700")]);
         let allowed = |listed: &[String], token: bool| {
             let origins = Origins::new(listed, token);
