@@ -1,7 +1,11 @@
 //! The JSON of the service map and of a room's info. Unknown fields are ignored.
+//!
+//! [`ClusterMap`], [`NodeEntry`] and [`NodeState`] are not the node's own types: they must read the answers of older and newer
+//! releases, and a missing `peer` is an empty string here.
 
 use roomkeeper_protocol::RoomOptions;
-use roomkeeper_types::{ClusterId, Epoch, LifeId, NodeId, Offset, ReplicaId, RoomName, ShardId};
+pub use roomkeeper_protocol::admin::{NodeLoad, NodeVersion, ReplicaEntry, ShardEntry};
+use roomkeeper_types::{ClusterId, Epoch, LifeId, NodeId, Offset, RoomName, ShardId};
 use serde::{Deserialize, Deserializer, Serialize};
 
 /// Nodes and shards, as one node sees them (`GET /v1/cluster`).
@@ -39,18 +43,6 @@ pub struct NodeReport {
     pub not_ready: Option<String>,
 }
 
-/// What a node runs (`GET /v1/cluster`).
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct NodeVersion {
-    /// Its binary, such as `0.1.0+89fa779`.
-    pub version: String,
-    /// The format of its data directory. It follows the cluster's.
-    pub format: u32,
-    /// The newest format that its binary reads.
-    pub newest_format: u32,
-}
-
 /// A node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeEntry {
@@ -63,37 +55,22 @@ pub struct NodeEntry {
     pub peer: String,
     /// Its admin address.
     pub admin: Option<String>,
-    /// Where it stands.
+    /// Its failure domain.
     pub zone: Option<String>,
     /// Share of the load relative to other nodes.
     pub weight: u32,
-    /// What it is to the cluster.
+    /// Its membership state.
     pub state: NodeState,
     /// It votes in meta, the group that keeps what the cluster agreed on.
     pub votes: bool,
     /// Heard from within the last seconds, as the answering node sees it.
     pub alive: bool,
-    /// What it has to do, as it said last to the answering node.
+    /// Its load, as last reported to the answering node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub load: Option<NodeLoad>,
 }
 
-/// What a node has to do, on average over the last ten seconds or so.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NodeLoad {
-    /// Messages stored a second, in rooms that it owns.
-    pub messages_per_s: u64,
-    /// Bytes of their payloads a second.
-    pub bytes_per_s: u64,
-    /// Messages handed to subscribers a second, each counted for each of them.
-    pub deliveries_per_s: u64,
-    /// Subscribers, now.
-    pub subscribers: u64,
-    /// Milliseconds since it said so.
-    pub age_ms: u64,
-}
-
-/// What a node is to its cluster.
+/// A node's membership state.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NodeState {
@@ -107,41 +84,6 @@ pub enum NodeState {
     /// A state that this version does not know.
     #[serde(other)]
     Unknown,
-}
-
-/// A shard.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ShardEntry {
-    /// Its id.
-    pub shard: ShardId,
-    /// Its owner; `None` while one is being elected, or if the answering node does not hear it.
-    pub owner: Option<NodeId>,
-    /// The owner's epoch, or the last known.
-    pub epoch: Epoch,
-    /// The ring's choice of an owner.
-    pub preferred: Option<NodeId>,
-    /// Voters that it has fewer than `cluster.replicas`: the next failure may leave it without an owner.
-    #[serde(default, skip_serializing_if = "is_zero")]
-    pub missing_voters: usize,
-    /// Its replicas; while it moves all that its group may have.
-    pub replicas: Vec<ReplicaEntry>,
-    /// The nodes that it is moving to, if it moves.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub moving_to: Option<Vec<NodeId>>,
-}
-
-/// A shard's replica.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReplicaEntry {
-    /// The node it is on.
-    pub node: NodeId,
-    /// Its id.
-    pub replica: ReplicaId,
-    /// Entries behind the owner's log; known on the owner only.
-    pub lag: Option<u64>,
-    /// It is less than it was, or unreadable, and takes no part; known on its own node only.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub quarantined: bool,
 }
 
 /// A room (`GET /v1/rooms/{room}`).
@@ -211,10 +153,6 @@ pub struct LocalCopy {
     pub next: Offset,
     /// The rolling hash of the room's log, as text: equal hashes at equal `next` are equal logs.
     pub hash: String,
-}
-
-fn is_zero(count: &usize) -> bool {
-    *count == 0
 }
 
 /// A life is its text on this wire.

@@ -1,16 +1,14 @@
-//! What a node is started with. Plain values: files, environment and flags are the binary's business.
+//! A node's configuration, as plain values. The binary reads files, environment and flags.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use roomkeeper_consensus::Timing;
-use roomkeeper_net::Credentials;
+use roomkeeper_detector::PingTiming;
+use roomkeeper_net::{Credentials, Encryption, FileBudget};
 use roomkeeper_room::Quotas;
 use roomkeeper_types::ShardCount;
-
-use crate::pings::Rhythm;
-use roomkeeper_net::{Encryption, FileBudget};
 
 /// What a node is started with.
 #[derive(Debug, Clone)]
@@ -292,8 +290,8 @@ impl Start {
 }
 
 impl Tuning {
-    pub(crate) fn rhythm(&self) -> Rhythm {
-        Rhythm { interval: self.ping_interval, silence_max: self.ping_silence_max }
+    pub(crate) fn ping_timing(&self) -> PingTiming {
+        PingTiming { interval: self.ping_interval, silence_max: self.ping_silence_max }
     }
 
     fn validate(&self) -> Result<(), ConfigError> {

@@ -1,4 +1,4 @@
-//! Why a node does not start.
+//! Errors of starting a node, and of operators' commands.
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -6,11 +6,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use roomkeeper_consensus::{GroupError, OpenError, PeerError};
+use roomkeeper_meta::{IdentityError, TooOld};
 use roomkeeper_storage::Error as StorageError;
 use roomkeeper_types::{ClusterId, NodeId};
 
 use crate::config::ConfigError;
-use crate::format::TooOld;
 
 /// Why a node does not start. Each variant is one thing for the operator to do, unless it
 /// [may pass](StartError::may_pass).
@@ -31,7 +31,7 @@ pub enum StartError {
     #[error("the peer port cannot be used: {0}")]
     PeerPort(#[source] std::io::Error),
     /// The thread that tells other nodes that this one is there cannot be started.
-    #[error("the system gives no thread for pings: {0}")]
+    #[error("cannot start the ping thread: {0}")]
     Pings(#[source] std::io::Error),
     /// The directory's node is in another cluster than the seeds are.
     #[error("the data directory belongs to cluster {found}, but the seeds are in cluster {expected}")]
@@ -42,7 +42,7 @@ pub enum StartError {
         expected: ClusterId,
     },
     /// The directory holds no node, but something else.
-    #[error("{path} holds no node, but is not empty either (it has '{entry}'): name another data directory")]
+    #[error("{path} holds no node but is not empty (it contains '{entry}'): choose another data directory")]
     DataDirNotEmpty {
         /// The data directory.
         path: PathBuf,
@@ -94,7 +94,7 @@ pub enum StartError {
     IdentityUnreadable(String),
     /// The directory has replicas, but no identity.
     #[error(
-        "the file 'identity' is gone from {path}, though there are replicas: put it back, or join the cluster anew \
+        "the file 'identity' is missing from {path}, which has replicas: restore it, or join the cluster again \
          with an empty directory"
     )]
     IdentityLost {
@@ -103,13 +103,13 @@ pub enum StartError {
     },
     /// The directory's log is gone, though its node took part in the cluster.
     #[error(
-        "the log of the meta group is gone from the data directory: join the cluster anew with an empty one"
+        "the log of the meta group is missing from the data directory: join the cluster again with an empty one"
     )]
     LogLost,
-    /// The node's replica of meta is damaged or less than it was, and no other node has one to build it anew from.
+    /// The node's replica of meta is damaged or less than it was, and no other node has one to rebuild it from.
     #[error(
         "the replica of meta cannot be used and there is no other to rebuild it from ({reason}): put the data \
-         directory back from where it was last whole, or begin anew with an empty one"
+         directory back from an intact copy, or start over with an empty one"
     )]
     MetaLost {
         /// What is wrong with it.
@@ -120,7 +120,7 @@ pub enum StartError {
     JoinRefused(String),
     /// The node was removed from its cluster.
     #[error(
-        "{0} was removed from the cluster and cannot come back: join anew as another node, with an empty data directory. If \
+        "{0} was removed from the cluster and cannot come back: join as a new node, with an empty data directory. If \
          `roomkeeper node list` still has {0}, keep its data: it shows the certificate of a removed node, and needs another one with a new key"
     )]
     Removed(NodeId),
@@ -175,6 +175,16 @@ pub enum StartError {
     Peer(#[from] PeerError),
 }
 
+impl From<IdentityError> for StartError {
+    fn from(error: IdentityError) -> Self {
+        match error {
+            IdentityError::Unreadable(why) => Self::IdentityUnreadable(why),
+            IdentityError::TooOld(error) => error.into(),
+            IdentityError::Storage(error) => error.into(),
+        }
+    }
+}
+
 impl StartError {
     /// Whether the same command may succeed later: a seed was away, or the system lacked space or other resources.
     #[must_use]
@@ -194,4 +204,15 @@ impl StartError {
             _ => false,
         }
     }
+}
+
+/// A request was not carried out.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum OperateError {
+    /// It would do harm, or makes no sense; with what to do instead.
+    #[error("{0}")]
+    Refused(String),
+    /// Meta's leader did not answer in time: it may have been carried out. Asking again is safe.
+    #[error("the cluster did not answer: {0}")]
+    Unavailable(String),
 }

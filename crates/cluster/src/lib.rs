@@ -6,96 +6,80 @@
 //!
 //! Absent here: what clients say and are told (gateway), what commands do to rooms (room), Raft (consensus).
 
-// What a node is started with, and why it may not start.
-mod config;
+// Each module imports only those below it in this list.
+
+// A running node.
+mod start;
+#[cfg(test)]
+mod start_test;
+
+mod server;
+
+mod admin;
+
+mod node;
+
+// Topics.
+mod recovery;
+
+mod placement;
+
+mod failover;
+
+mod router;
+
+mod shard;
+
+mod membership;
+
+mod meta;
+
+// Shared parts.
+mod disk;
+
+mod peer;
+
+mod events;
+
 mod error;
 
-// The handle, and what it shows.
-mod app_log;
-mod apps;
-mod counts;
-mod events;
-mod forward;
-mod map;
-mod node;
-mod observer;
-mod operate;
-mod proofs;
-mod rescue;
-mod revocations;
-mod router;
-mod salvage;
-mod shard;
-mod signs_of_life;
-
-// Where nodes are, and whose certificates are refused.
-mod addresses;
-mod certificates;
-mod contacts;
-
-// Its beginning.
-mod datadir;
-mod identity;
-mod join;
-mod released;
-mod settle;
-mod start;
-mod visit;
-
-// What the cluster agrees on, and what follows from it.
-mod drain;
-mod failover;
-mod format;
-mod founding;
-mod handover;
-mod leadership;
-mod load;
-mod meta;
-mod peer;
-mod pings;
-mod placement;
-mod quarantine;
-mod upgrade;
-
-// Small parts.
 mod backoff;
-mod clock;
-mod reads;
-mod ring;
-mod space;
+mod config;
+mod observer;
 mod tasks;
-mod versioned;
 
-#[cfg(test)]
-#[path = "../../net/tests/support/stepped_clock.rs"]
-mod stepped_clock;
-
-pub use app_log::AppLog;
-pub use clock::Clock;
-pub use config::{Advertise, ConfigError, NodeConfig, Start, Tuning};
-pub use counts::Counts;
-pub use drain::Drained;
-pub use error::StartError;
-pub use events::{Event, EventKind};
-pub use format::{NEWEST_FORMAT, TooOld};
-pub use forward::LocateError;
-pub use identity::{Identity, RelayKey, has_identity};
-pub use load::{Load, NodeLoad};
-pub use map::{ClusterMap, NodeEntry, ReplicaEntry, ShardEntry};
-pub use meta::{Deployment, NEVER_RAN, NodeState, ProofKey, SessionSecret};
-pub use node::Node;
-pub use observer::{Audience, Observer};
-pub use operate::{OperateError, Operation};
-pub use peer::{EnrolError, Enrolled, Invitation, Relayed, accept_invitation};
-pub use reads::Reads;
-pub use rescue::{MetaCopy, RescueError, read_meta, recover_meta};
-pub use ring::{Recorded, Told};
 pub use roomkeeper_consensus::Timing;
+pub use roomkeeper_detector::Clock;
+pub use roomkeeper_meta::{
+    Deployment, Identity, NEVER_RAN, NEWEST_FORMAT, NodeState, ProofKey, RelayKey, SessionSecret, TooOld,
+    has_identity,
+};
+pub use roomkeeper_planner::Load;
+pub use roomkeeper_protocol::admin::{NodeLoad, NodeVersion as Version, ReplicaEntry, ShardEntry};
 pub use roomkeeper_room::Quotas;
 pub use roomkeeper_storage::{ReplicaStore, SyncTimes, from_memory, wait_until_closed};
+
+pub use admin::counts::Counts;
+pub use admin::drain::Drained;
+pub use admin::salvage::LostShard;
+pub use admin::upgrade::{NodeVersion, Upgrade};
+pub use config::{Advertise, ConfigError, NodeConfig, Start, Tuning};
+pub use error::{OperateError, StartError};
+pub use events::journal::{Recorded, Told};
+pub use events::{Event, EventKind};
+pub use membership::url_check::process_id;
+pub use node::Node;
+pub use node::app_log::AppLog;
+pub use node::forward::LocateError;
+pub use node::map::{ClusterMap, NodeEntry};
+pub use node::relays::Relayed;
+pub use observer::{Audience, Observer};
+pub use peer::payload::{Operation, ShardCopy};
+pub use recovery::liveness::NodeAddresses;
+pub use recovery::meta::{MetaCopy, RescueError, read_meta, recover_meta};
 pub use router::{Owner, Route, Tenure};
-pub use salvage::{LostShard, ShardCopy};
-pub use shard::{Completion, LocalCopy, Ownership, Sequence, SubmitError};
-pub use signs_of_life::Whereabouts;
-pub use upgrade::{NodeVersion, Upgrade, Version};
-pub use visit::process_id;
+pub use server::enrol::{EnrolError, Enrolled, Invitation, accept_invitation};
+pub use shard::completion::{Completion, Sequence};
+pub use shard::local::LocalCopy;
+pub use shard::ownership::{Ownership, SubmitError};
+pub use shard::reads::Reads;

@@ -1,4 +1,4 @@
-//! Who is told of what was applied.
+//! The hook that is notified of applied entries.
 
 use roomkeeper_room::Effect;
 use roomkeeper_types::ShardId;

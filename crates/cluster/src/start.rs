@@ -1,4 +1,4 @@
-//! From a configuration to a running node.
+//! Starts a node from its configuration.
 //!
 //! 1. Open the data directory, and settle who this node is: from disk, as founder, or by joining.
 //! 2. Serve peers and open the replica of meta; a founder writes the cluster's first entry.
@@ -11,49 +11,62 @@ use std::time::Duration;
 use futures::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
 use roomkeeper_consensus::{Consensus, PeerIdentity, Settings};
+use roomkeeper_detector::{PingThread, Pings, ThreadContext};
+use roomkeeper_meta::{
+    FOUNDER, Identity, JoinNonce, MetaCommand, MetaReply, MetaState, Published, RelayKey, StoredIdentity,
+    Surviving,
+};
+use roomkeeper_net::{Connections, Listener, Port};
+use roomkeeper_planner::Loads;
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use tokio::net::TcpListener;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
-use crate::Observer;
-use crate::addresses::{Addresses, Trouble, keep_in_touch};
-use crate::apps::DeployedApps;
+use crate::admin::upgrade::follow_format;
 use crate::backoff::Backoff;
-use crate::certificates::{refuse_removed, renew_in_time, show_key};
 use crate::config::NodeConfig;
-use crate::contacts::Contacts;
-use crate::datadir::DataDir;
+use crate::disk::datadir::DataDir;
+use crate::disk::space::{Space, SpaceWatch, watch_space};
 use crate::error::StartError;
 use crate::events::{Event, EventKind, Events};
-use crate::failover::{Failover, pursue_suspects};
-use crate::forward::Forwards;
-use crate::identity::{FOUNDER, Identity, JoinNonce, RelayKey, StoredIdentity, Surviving};
-use crate::leadership::Leadership;
-use crate::load::{Loads, measure_load};
-use crate::meta::client::{Meta, MetaError};
-use crate::meta::{MetaCommand, MetaReply, MetaState};
+use crate::failover::Failover;
+use crate::failover::leadership::Leadership;
+use crate::failover::offers::offer_shards;
+use crate::failover::pursue::pursue_suspects;
+use crate::membership::addresses::{Addresses, Trouble, keep_in_touch};
+use crate::membership::contacts::Contacts;
+use crate::membership::identify::{check_membership, follow_recovery, keep_addresses, settle_identity};
+use crate::meta::{Meta, MetaError};
+use crate::node::apps::DeployedApps;
+use crate::node::forward::Forwards;
+use crate::node::gossip::gossip;
+use crate::node::meter::measure_load;
+use crate::node::relay_key::agree_on_relay_key;
+use crate::node::replicas::open_shards;
 use crate::node::{Node, Shared};
-use crate::peer::{Handler, split_incoming};
-use crate::pings::{PingThread, Pings, Surroundings};
-use crate::placement::{
-    carry_out_plans, drive_placement, place_shards, reconcile_meta, report_births, report_recoveries,
-    restore_owners,
-};
-use crate::quarantine::{Quarantine, tell_standings};
-use crate::reads::Reads;
-use crate::released::agree_on_relay_key;
-use crate::rescue::reconsider;
-use crate::router::{Table, announce, gossip};
-use crate::settle::{check_membership, follow_recovery, keep_addresses, settle_identity};
-use crate::shard::{Shards, open_shards};
-use crate::space::{Space, SpaceWatch, offer_shards, watch_space};
+use crate::observer::Observer;
+use crate::placement::bootstrap::report_bootstraps;
+use crate::placement::driver::drive_placement;
+use crate::placement::first::place_shards;
+use crate::placement::moves::carry_out_plans;
+use crate::placement::recovery::report_recoveries;
+use crate::placement::restore::restore_owners;
+use crate::placement::voters::reconcile_meta;
+use crate::recovery::exchange::report_positions;
+use crate::recovery::meta::reconsider;
+use crate::recovery::quarantine::Quarantine;
+use crate::router::announce::announce;
+use crate::router::table::Table;
+use crate::server::certificates::{refuse_removed, renew_in_time, show_key};
+use crate::server::handler::Handler;
+use crate::server::port::split_incoming;
+use crate::shard::local::Shards;
+use crate::shard::reads::Reads;
 use crate::tasks::{Failure, Tasks};
-use crate::upgrade::follow_format;
-use roomkeeper_net::{Connections, Listener, Port};
 
 /// How long a start waits for other nodes before it returns all the same.
-const START_PATIENCE: Duration = Duration::from_secs(5);
+const START_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for finding another process of this node. Later the other nodes notice it.
 const SECOND_PROCESS_TIMEOUT: Duration = Duration::from_millis(300);
 
@@ -129,8 +142,12 @@ async fn assemble(
     let (states, seen) = watch::channel(Arc::default());
     let peers = identity.peers.iter().map(|(node, _)| *node).collect();
     let meta = Arc::new(Meta::new(consensus.clone(), peers, seen));
-    let pings =
-        Pings::new(cluster, consensus.incarnations().clone(), credentials.clone(), config.tuning.rhythm());
+    let pings = Pings::new(
+        cluster,
+        consensus.incarnations().clone(),
+        credentials.clone(),
+        config.tuning.ping_timing(),
+    );
     let (spec, tuning, dir) = (config.spec(), Arc::new(config.tuning), Arc::new(dir));
     let (shards, table) = (Arc::new(Shards::new(identity.shards)), Arc::new(Table::new(identity.shards)));
     let (space, events) = (Arc::<Space>::default(), Arc::<Events>::default());
@@ -175,9 +192,11 @@ async fn assemble(
         memory,
         waiting: Mutex::default(),
         held: Mutex::default(),
-        looked: Default::default(),
+        checked: Default::default(),
     };
-    let apps = DeployedApps { deployed: Arc::default(), consensus: consensus.clone(), meta: meta.clone() };
+    let published = Arc::<Published>::default();
+    let apps =
+        DeployedApps { published: published.clone(), consensus: consensus.clone(), meta: meta.clone() };
     let shared = Arc::new(Shared {
         shown: Identity { cluster, node, client_url: config.advertise.client_url },
         identity,
@@ -193,13 +212,14 @@ async fn assemble(
         leadership: Arc::new(leadership),
         quarantine: Arc::new(quarantine),
         apps,
+        published,
         consensus,
         meta,
         pings,
         shards,
         table,
         announcer: Arc::default(),
-        births: Arc::default(),
+        bootstraps: Arc::default(),
         space,
         events,
         app_log: Arc::default(),
@@ -238,7 +258,7 @@ impl Shared {
             }
         });
         // Other nodes may have to start first. Until then, this one answers that it is starting.
-        match tokio::time::timeout(START_PATIENCE, told).await {
+        match tokio::time::timeout(START_TIMEOUT, told).await {
             Ok(Ok(took_part)) => took_part,
             Ok(Err(_)) | Err(_) => Ok(()),
         }
@@ -246,7 +266,7 @@ impl Shared {
 
     /// Opens the replica of meta, and starts everything that follows it.
     async fn take_part(self: &Arc<Self>, states: watch::Sender<Arc<MetaState>>) -> Result<(), StartError> {
-        self.tasks.spawn(tell_standings(self.quarantine.clone()));
+        self.tasks.spawn(report_positions(self.quarantine.clone()));
         let Some(group) = self.open_meta(states).await? else { return Ok(()) };
         self.meta.set_group(group);
         self.start_pings()?;
@@ -276,7 +296,7 @@ impl Shared {
         self.tasks.spawn_loop(update_own_record(self.clone()));
         self.tasks.spawn_loop(reconcile_meta(leadership.clone()));
         self.tasks.spawn_loop(place_shards(self.meta.clone()));
-        self.tasks.spawn_loop(report_births(leadership.clone(), self.births.clone()));
+        self.tasks.spawn_loop(report_bootstraps(leadership.clone(), self.bootstraps.clone()));
         self.tasks.spawn_loop(report_recoveries(leadership.clone()));
         self.tasks.spawn_loop(drive_placement(leadership.clone(), tuning.clone()));
         self.tasks.spawn_loop(carry_out_plans(leadership.clone()));
@@ -315,13 +335,13 @@ impl Shared {
     fn start_pings(self: &Arc<Self>) -> Result<(), StartError> {
         let (node, consensus) = (Arc::downgrade(&self.contacts), self.consensus.clone());
         let (others, seen) = watch::channel(self.meta.other_nodes());
-        let surroundings = Surroundings {
+        let context = ThreadContext {
             address: Box::new(move |other| node.upgrade()?.address(other)),
             others: seen,
             disk_stalled_for: Box::new(move || consensus.disk_stalled_for()),
             stall_max: self.tuning.disk_stall_max,
         };
-        let thread = PingThread::start(&self.pings, surroundings).map_err(StartError::Pings)?;
+        let thread = PingThread::start(&self.pings, context).map_err(StartError::Pings)?;
         *self.ping_thread.lock() = Some(thread);
         let shared = self.clone();
         self.tasks.spawn_loop(async move {
@@ -420,7 +440,7 @@ impl Shared {
         let last = match self.meta.propose(&command, Instant::now() + within).await {
             Ok(MetaReply::Done) => {
                 tracing::warn!(lost = ?surviving.lost, "meta goes on from this node's copy");
-                let reason = "meta goes on from this node's copy: the others were lost";
+                let reason = "meta recovered from this node's copy: the other copies were lost";
                 let event = Event::new(EventKind::Repair, reason);
                 self.events.record(Event { to: Some(self.identity.node), ..event });
                 return self.contacts.update_identity(|identity| identity.surviving = None).await;
@@ -446,8 +466,11 @@ async fn watch_disk(shared: Arc<Shared>) {
         while changes.changed().await.is_ok() {
             let hangs = shared.pings.is_unfit_here();
             if std::mem::replace(&mut hung, hangs) != hangs {
-                let reason =
-                    if hangs { "the disk hangs: nothing is owned here" } else { "the disk answers again" };
+                let reason = if hangs {
+                    "the disk hangs: this node gives up its shards"
+                } else {
+                    "the disk answers again"
+                };
                 let event = Event::new(EventKind::Disk, reason);
                 shared.events.record(Event { from: Some(shared.identity.node), ..event });
             }

@@ -76,7 +76,7 @@ pub(crate) async fn run(
             if let Err(error) =
                 disk_threads::run(move || logs.reclaim().map_err(io::Error::from)).await.flatten()
             {
-                tracing::warn!(%error, "the space of purged entries is not given back yet");
+                tracing::warn!(%error, "the space of purged entries is not reclaimed yet");
             }
             reclaimed = Instant::now();
         }

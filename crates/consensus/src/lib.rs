@@ -5,6 +5,7 @@
 //! other beside Raft goes through [`PeerHandler`], opaque to this crate.
 
 mod disk_threads;
+mod durable;
 mod flush;
 mod format;
 mod group;
@@ -14,18 +15,19 @@ mod machine;
 mod membership;
 mod network;
 mod node;
-mod patience;
 mod peer;
 mod raft_types;
 mod registry;
 mod removal;
 mod snapshot;
-mod standing;
 #[cfg(test)]
 mod suite_test;
 mod timers;
+pub mod versioned;
 mod wire;
+mod write_retry;
 
+pub use durable::{DurablePosition, Inspection, Running};
 pub use flush::LogRoom;
 pub use group::{Group, GroupError, GroupId, Member, ProposeError, Role, Status};
 pub use inherit::commands_behind_rows;
@@ -34,6 +36,5 @@ pub use membership::{Change, Members};
 pub use node::{Consensus, OpenError, Settings, Timing};
 pub use peer::{
     Incarnation, Incarnations, OnAuthenticated, PeerConnection, PeerError, PeerHandler, PeerIdentity,
-    answer_strangers, ask_address,
+    answer_non_members, ask_address,
 };
-pub use standing::{Inspection, Running, Standing};

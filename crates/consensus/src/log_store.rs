@@ -15,9 +15,9 @@ use roomkeeper_types::LogIndex;
 
 use crate::Member;
 use crate::disk_threads;
+use crate::durable::Synced;
 use crate::format;
 use crate::raft_types::{Entry, Home, LogId, Membership, Types, Vote, log_id};
-use crate::standing::Synced;
 
 /// Most bytes of entries read at once: for replication (a peer's message stays well below its limit) and
 /// for applying (a replica that is far behind does not load its whole log).

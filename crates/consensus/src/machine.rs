@@ -1,4 +1,4 @@
-//! What committed entries do: the trait, and its adapter to openraft over a replica's store.
+//! The state machine trait, and its adapter to openraft over a replica's store.
 
 use std::io;
 use std::path::Path;
@@ -16,9 +16,9 @@ use tokio::sync::watch;
 
 use crate::disk_threads;
 use crate::format;
-use crate::patience::Patience;
 use crate::raft_types::{LogId, SnapshotMeta, StoredMembership, Types, position};
 use crate::snapshot::{SnapshotData, export};
+use crate::write_retry::WriteRetry;
 
 /// Key of a group's own row: what is applied. Table 0x00 is the adapter's; machines write other tables.
 pub(crate) const APPLIED_KEY: &[u8] = &[0x00, 0x01];
@@ -66,7 +66,7 @@ pub struct Run {
 /// - An error means that rows could not be read: it takes the replica down. Bad input of one user is a reply.
 /// - Keys of the writes do not begin with 0x00.
 pub trait Machine: Send + 'static {
-    /// Called before the first `apply` and after a snapshot was installed: drop what is cached, read anew.
+    /// Called before the first `apply` and after a snapshot was installed: drop what is cached, read again.
     fn restore(&mut self, store: &ReplicaStore) -> Result<(), RowsError>;
 
     /// Applies a run of entries, in order.
@@ -88,7 +88,7 @@ pub(crate) struct MachineAdapter {
     machine: Arc<Mutex<Box<dyn Machine>>>,
     store: ReplicaStore,
     scratch: Arc<Path>,
-    patience: Patience,
+    write_retry: WriteRetry,
     applied: Applied,
     /// What is known to be on disk: the newest snapshot that openraft may count on.
     flushed: Arc<Mutex<Option<SnapshotMeta>>>,
@@ -102,7 +102,7 @@ impl MachineAdapter {
         mut machine: Box<dyn Machine>,
         store: ReplicaStore,
         scratch: Arc<Path>,
-        patience: Patience,
+        write_retry: WriteRetry,
         epoch: watch::Sender<Epoch>,
     ) -> io::Result<Self> {
         machine.restore(&store).map_err(io::Error::other)?;
@@ -114,7 +114,7 @@ impl MachineAdapter {
             machine: Arc::new(Mutex::new(machine)),
             store,
             scratch,
-            patience,
+            write_retry,
             applied,
             flushed: Arc::new(Mutex::new(flushed)),
             epoch,
@@ -175,7 +175,7 @@ impl MachineAdapter {
         let row = format::encode_applied(applied.last.as_ref(), &applied.membership)?;
         writes.push(Write::Put(Bytes::from_static(APPLIED_KEY), row));
         let writes = Arc::new(writes);
-        self.patience.until_taken(|| write(&self.store, &writes)).await?;
+        self.write_retry.retry(|| write(&self.store, &writes)).await?;
         self.applied = applied;
         if let Some(after) = after {
             after();
@@ -256,7 +256,7 @@ impl RaftStateMachine<Types> for MachineAdapter {
         // Called between two runs: what is applied now is in the memtable as a whole.
         Flusher {
             store: self.store.clone(),
-            patience: self.patience.clone(),
+            write_retry: self.write_retry.clone(),
             meta: self.applied.meta(),
             flushed: self.flushed.clone(),
         }
@@ -272,7 +272,7 @@ impl RaftStateMachine<Types> for MachineAdapter {
         };
         let (store, files) = (self.store.clone(), Arc::new(files));
         let install = move || store.install(files.files());
-        self.patience.until_taken_blocking("installing a snapshot", install).await?;
+        self.write_retry.retry_blocking("installing a snapshot", install).await?;
         let (machine, store) = (self.machine.clone(), self.store.clone());
         let restore = move || {
             machine.lock().restore(&store).map_err(io::Error::other)?;
@@ -300,7 +300,7 @@ impl RaftStateMachine<Types> for MachineAdapter {
 /// Builds a snapshot by flushing the rows. Files are written only when a peer needs them.
 pub(crate) struct Flusher {
     store: ReplicaStore,
-    patience: Patience,
+    write_retry: WriteRetry,
     meta: SnapshotMeta,
     flushed: Arc<Mutex<Option<SnapshotMeta>>>,
 }
@@ -310,7 +310,7 @@ impl RaftSnapshotBuilder<Types> for Flusher {
 
     async fn build_snapshot(&mut self) -> io::Result<openraft::alias::SnapshotOf<Types, SnapshotData>> {
         let store = self.store.clone();
-        self.patience.until_taken_blocking("flushing rows", move || store.flush()).await?;
+        self.write_retry.retry_blocking("flushing rows", move || store.flush()).await?;
         let mut flushed = self.flushed.lock();
         if flushed.as_ref().is_none_or(|known| known.last_log_id < self.meta.last_log_id) {
             *flushed = Some(self.meta.clone());

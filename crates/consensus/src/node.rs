@@ -20,7 +20,6 @@ use crate::flush::{self, LogRoom};
 use crate::log_store::LogStore;
 use crate::machine::{Machine, MachineAdapter, applied_in};
 use crate::network::Network;
-use crate::patience::Patience;
 use crate::peer::{
     Incarnations, Incoming, Lane, Links, MAX_MESSAGE, PeerConnection, PeerError, PeerHandler, PeerIdentity,
     PeerServer,
@@ -28,7 +27,8 @@ use crate::peer::{
 use crate::registry::{Local, Registry};
 use crate::removal;
 use crate::wire::{Body, pb};
-use crate::{Group, GroupError, GroupId, Inspection, Member, Running, Standing};
+use crate::write_retry::WriteRetry;
+use crate::{DurablePosition, Group, GroupError, GroupId, Inspection, Member, Running};
 
 /// Timers of a group. A follower campaigns `election_max` plus a random time between the two after it last
 /// heard the leader.
@@ -111,7 +111,7 @@ pub struct Consensus {
     pub(crate) log: LogEngine,
     pub(crate) data: DataStore,
     pub(crate) scratch: Arc<std::path::Path>,
-    patience: Patience,
+    write_retry: WriteRetry,
     log_room: watch::Sender<LogRoom>,
     stop: watch::Sender<bool>,
 }
@@ -140,8 +140,8 @@ impl Consensus {
             Links::new(identity.clone(), incarnations.clone(), handler.clone(), stopped.clone()).into();
         let (seen, folder) = (incarnations.clone(), scratch.clone());
         let server = PeerServer::new(identity, seen, handler, registry.clone(), folder, stopped);
-        let (patience, log_room) = (Patience::default(), watch::Sender::default());
-        Ok(Self { links, incarnations, registry, server, log, data, scratch, patience, log_room, stop })
+        let (write_retry, log_room) = (WriteRetry::default(), watch::Sender::default());
+        Ok(Self { links, incarnations, registry, server, log, data, scratch, write_retry, log_room, stop })
     }
 
     /// Serves peers on these connections, and keeps what is not on disk within bounds, until
@@ -214,9 +214,9 @@ impl Consensus {
             let unreadable = |error: std::io::Error| OpenError::unreadable(replica, error);
             let synced = log.synced().await.map_err(unreadable)?;
             let (epoch, applied_epoch) = watch::channel(Epoch(0));
-            let (scratch, patience) = (self.scratch.clone(), self.patience.clone());
+            let (scratch, write_retry) = (self.scratch.clone(), self.write_retry.clone());
             let rows = store.clone();
-            let opening = move || MachineAdapter::open(machine, rows, scratch, patience, epoch);
+            let opening = move || MachineAdapter::open(machine, rows, scratch, write_retry, epoch);
             let machine = disk_threads::run(opening).await.map_err(OpenError::failed)?.map_err(unreadable)?;
             if let Some(applied) = machine.applied() {
                 synced.reaches(&applied);
@@ -268,7 +268,7 @@ impl Consensus {
     async fn open_stores(&self, replica: ReplicaId) -> Result<(ReplicaStore, LogStore), OpenError> {
         // First: it refuses a replica that was removed.
         let data = self.data.clone();
-        let store = self.patience.until_taken_blocking("opening rows", move || data.replica(replica)).await;
+        let store = self.write_retry.retry_blocking("opening rows", move || data.replica(replica)).await;
         let store = store.map_err(|error| OpenError::of(replica, error))?;
         let (logs, rows) = (self.log.clone(), store.clone());
         let log = disk_threads::run(move || open_log(&logs, &rows, replica)).await;
@@ -289,7 +289,7 @@ impl Consensus {
     /// How much other replicas have on disk, at least. A leader knows this of its followers, and every replica of the
     /// one that it voted for.
     #[must_use]
-    pub fn known_of_others(&self) -> Vec<(ReplicaId, Standing)> {
+    pub fn known_of_others(&self) -> Vec<(ReplicaId, DurablePosition)> {
         self.registry.all().iter().flat_map(Local::others).collect()
     }
 
@@ -303,7 +303,7 @@ impl Consensus {
     /// The disk failed.
     pub async fn remove(&self, group: GroupId, replica: ReplicaId) -> Result<(), GroupError> {
         self.close(group, replica).await;
-        removal::remove(&self.log, &self.data, &self.patience, replica).await.map_err(GroupError::of)
+        removal::remove(&self.log, &self.data, &self.write_retry, replica).await.map_err(GroupError::of)
     }
 
     /// Stops this node's replica of a group, whose data stay. May be called again.
@@ -311,7 +311,7 @@ impl Consensus {
         if let Some(local) = self.registry.take_replica(group, replica)
             && let Err(error) = local.raft.shutdown().await
         {
-            tracing::warn!(%replica, %error, "replica did not stop in order");
+            tracing::warn!(%replica, %error, "replica did not stop cleanly");
         }
     }
 
@@ -352,7 +352,7 @@ impl Consensus {
     #[must_use]
     pub fn disk_stalled_for(&self) -> Duration {
         let reads = self.log.read_stalled_for().max(self.data.read_stalled_for());
-        self.log.sync_stalled_for().max(self.patience.strained_for()).max(reads)
+        self.log.sync_stalled_for().max(self.write_retry.strained_for()).max(reads)
     }
 
     /// Says how much room the disk has for the logs. Until then they may take 4 GiB.
@@ -362,16 +362,16 @@ impl Consensus {
 
     /// Stops all replicas, then the peer service, then the log writer.
     pub async fn shutdown(&self) {
-        self.patience.end();
+        self.write_retry.end();
         for local in self.registry.take() {
             if let Err(error) = local.raft.shutdown().await {
-                tracing::warn!(replica = %local.replica, %error, "replica did not stop in order");
+                tracing::warn!(replica = %local.replica, %error, "replica did not stop cleanly");
             }
         }
         self.stop.send_replace(true);
         let log = self.log.clone();
         if let Err(error) = tokio::task::spawn_blocking(move || log.close()).await {
-            tracing::warn!(%error, "log writer did not stop in order");
+            tracing::warn!(%error, "log writer did not stop cleanly");
         }
     }
 }

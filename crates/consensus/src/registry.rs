@@ -9,10 +9,10 @@ use parking_lot::RwLock;
 use roomkeeper_storage::{GroupLog, ReplicaStore};
 use roomkeeper_types::{Epoch, ReplicaId};
 
+use crate::durable::Synced;
 use crate::machine::MachineAdapter;
 use crate::raft_types::{Types, position};
-use crate::standing::Synced;
-use crate::{GroupId, Members, Standing};
+use crate::{DurablePosition, GroupId, Members};
 
 /// A replica that runs here.
 #[derive(Clone)]
@@ -32,11 +32,14 @@ impl Local {
 
     /// What this replica knows of others: that one which it voted for, and, where it leads, those that took its
     /// entries and with them its vote.
-    pub(crate) fn others(&self) -> Vec<(ReplicaId, Standing)> {
+    pub(crate) fn others(&self) -> Vec<(ReplicaId, DurablePosition)> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
-        let standing =
-            |last| Standing { term: Epoch(metrics.current_term), elected: true, last: Some(position(last)) };
+        let standing = |last| DurablePosition {
+            term: Epoch(metrics.current_term),
+            elected: true,
+            last: Some(position(last)),
+        };
         let matched = metrics.replication.iter().flatten();
         let matched = matched.filter(|(replica, _)| **replica != self.replica.0);
         let followers =

@@ -1,4 +1,4 @@
-//! The end of a replica's data: tombstone, store, log, in this order.
+//! Deletes a replica's data: tombstone, store, log, in this order.
 //!
 //! The tombstone is synced first, so a removal that has begun is finished at the next start, and what is left of
 //! the replica until then is never opened. The log goes last: rows without a log would look like a loss.
@@ -7,17 +7,17 @@ use roomkeeper_storage::{DataStore, Error, LogEngine};
 use roomkeeper_types::ReplicaId;
 
 use crate::disk_threads;
-use crate::patience::Patience;
+use crate::write_retry::WriteRetry;
 
 /// Removes what this node has of a replica that does not run. May be repeated.
 pub(crate) async fn remove(
     log: &LogEngine,
     data: &DataStore,
-    patience: &Patience,
+    write_retry: &WriteRetry,
     replica: ReplicaId,
 ) -> Result<(), Error> {
     let store = data.clone();
-    patience.until_taken_blocking("removing a replica", move || store.remove(replica)).await?;
+    write_retry.retry_blocking("removing a replica", move || store.remove(replica)).await?;
     log.remove(replica).await
 }
 
@@ -31,7 +31,7 @@ pub(crate) async fn finish(log: &LogEngine, data: &DataStore) -> Result<(), Erro
         Ok(logs)
     };
     let logs = disk_threads::run(logs).await.map_err(|error| Error::Io {
-        action: "looking for removals that were cut off",
+        action: "scanning for interrupted removals",
         reason: error.to_string(),
     })??;
     for replica in logs {

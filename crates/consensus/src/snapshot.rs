@@ -1,4 +1,4 @@
-//! Snapshots on their way between nodes: SST files, written when a peer needs them and gone afterwards.
+//! Snapshots in transit: SST files that are written when a peer needs them, and deleted afterwards.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -10,8 +10,8 @@ use tokio::sync::watch;
 
 use crate::log_store::LogStore;
 use crate::machine::{Committed, Machine, MachineAdapter, Reply, Run};
-use crate::patience::Patience;
 use crate::raft_types::Types;
+use crate::write_retry::WriteRetry;
 
 /// Answers everything and keeps nothing: the suite looks at the applied position and membership.
 struct Idle;
@@ -41,7 +41,7 @@ impl StoreBuilder<Types, LogStore, MachineAdapter, TempDir> for OnDisk {
             Box::new(Idle),
             store,
             dir.path().join("scratch").into(),
-            Patience::default(),
+            WriteRetry::default(),
             epoch,
         )
         .unwrap();

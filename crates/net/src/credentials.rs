@@ -175,10 +175,10 @@ mod tests {
         NodeCertificate::read(NodeFiles { certificate, key, authorities, authority_key: None }).unwrap()
     }
 
-    type Met = (io::Result<Option<String>>, io::Result<bool>);
+    type UrlCheck = (io::Result<Option<String>>, io::Result<bool>);
 
     /// What a caller is to tell the node that it calls, and whether that one takes it for a node of its cluster.
-    async fn meet(caller: &Credentials, called: &Credentials) -> Met {
+    async fn meet(caller: &Credentials, called: &Credentials) -> UrlCheck {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let calling = async {
@@ -271,14 +271,14 @@ mod tests {
     async fn stranger_at_a_nodes_address_hears_a_greeting_and_nothing_else() {
         let (folder, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let node = Credentials { certificate: Some(certificate(folder.path())), secret: None };
-        let stranger = certificate(other.path());
+        let foreign = certificate(other.path());
         for speaks_tls in [false, true] {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let address = listener.local_addr().unwrap().to_string();
             let listening = async {
                 let (mut tcp, _) = listener.accept().await.unwrap();
                 if speaks_tls {
-                    assert!(stranger.accept(tcp).await.is_err());
+                    assert!(foreign.accept(tcp).await.is_err());
                     return;
                 }
                 tcp.write_all(b"who are you?").await.unwrap();

@@ -4,6 +4,7 @@
 //! HTTP bodies; [`validate()`] has the rules that commands must keep to. The contract itself is
 //! `docs/protocol.md`, the schema `proto/roomkeeper/client/v1/client.proto`.
 
+pub mod admin;
 pub mod code;
 pub mod codec;
 mod command;

@@ -10,7 +10,7 @@ use clap::{Args, Subcommand};
 use reqwest::Method;
 use roomkeeper_client::types::{LogPosition, NodeId, ReplicaId, ShardId};
 use roomkeeper_client::{ClusterMap, ShardEntry};
-use roomkeeper_cluster::{LostShard, ShardCopy, Whereabouts, read_meta, recover_meta};
+use roomkeeper_cluster::{LostShard, NodeAddresses, ShardCopy, read_meta, recover_meta};
 use roomkeeper_net::Credentials;
 use tokio::time::Instant;
 
@@ -81,7 +81,7 @@ async fn meta(args: &MetaArgs) -> Result<u8> {
     let copy = read_meta(&args.data_dir)?;
     println!("{} of cluster {} knows these nodes:\n", copy.node, copy.cluster);
     let mut table = print::table(["NODE", "PEER", "FROM NOW ON"]);
-    for Whereabouts { node, peer, .. } in &copy.nodes {
+    for NodeAddresses { node, peer, .. } in &copy.nodes {
         let fate = match *node {
             node if node == copy.node => "leads meta with its copy",
             node if args.lost.contains(&node) => "removed: must never run again",

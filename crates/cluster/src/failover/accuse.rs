@@ -1,4 +1,4 @@
-//! One round of questions: what do the other voters say of the suspect's groups?
+//! Asks the other voters of a suspect's groups whether they still hear it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -7,37 +7,29 @@ use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use roomkeeper_consensus::{Group, GroupId, Role, Status};
+use roomkeeper_detector::{Cause, Suspicion, VoterReport};
 use roomkeeper_types::{Epoch, NodeId};
-use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
-use super::Testimony;
-use crate::leadership::Leadership;
-use crate::peer::{Answer, Request};
-use crate::pings::{Cause, Suspicion};
+use crate::failover::leadership::Leadership;
+use crate::peer::message::{Answer, Request};
+use crate::peer::payload::Accusation;
 
 /// Answers that come later than this are not waited for.
 const ROUND_MAX: Duration = Duration::from_millis(300);
 /// A replica that does not say in this time where its log ends has nothing to say: its disk may hang.
-const LOOK_MAX: Duration = Duration::from_millis(50);
-
-/// "I suspect this node, which led these groups; what do you say?"
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Accusation {
-    pub(crate) suspect: NodeId,
-    pub(crate) groups: Vec<GroupId>,
-}
+const READ_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// A group that the suspect led, as this node's replica knows it.
-pub(super) struct Led {
-    pub(super) group: Group,
-    pub(super) epoch: Epoch,
-    pub(super) status: Status,
+pub(crate) struct Led {
+    pub(crate) group: Group,
+    pub(crate) epoch: Epoch,
+    pub(crate) status: Status,
 }
 
 impl Leadership {
     /// Groups that the node leads as far as this node's replicas know, and in which they vote.
-    pub(super) fn led_by(&self, suspect: NodeId) -> Vec<Led> {
+    pub(crate) fn led_by(&self, suspect: NodeId) -> Vec<Led> {
         let groups = self.shards.all().into_iter().map(|local| local.group.clone());
         let groups = groups.chain(self.meta.group().cloned());
         let led = groups.filter_map(|group| {
@@ -50,38 +42,38 @@ impl Leadership {
     }
 
     /// What this node's replicas say.
-    pub(crate) async fn testify(&self, accusation: &Accusation) -> Vec<(GroupId, Testimony)> {
+    pub(crate) async fn testify(&self, accusation: &Accusation) -> Vec<(GroupId, VoterReport)> {
         let opinion = self.pings.opinion(accusation.suspect);
         let fit = !self.pings.is_unfit_here() && !self.pings.is_leaving_here();
         let groups = accusation.groups.iter().filter_map(|id| self.group(*id));
         let said = groups.map(|group| async move {
-            let last = timeout(LOOK_MAX, group.last_position()).await.ok()?.ok()?;
+            let last = timeout(READ_TIMEOUT, group.last_position()).await.ok()?.ok()?;
             let status = group.status();
             let (replica, epoch) = (group.replica(), status.epoch);
-            Some((group.id(), Testimony { replica, opinion, epoch, last, fit, throttled: false }))
+            Some((group.id(), VoterReport { replica, opinion, epoch, last, fit, throttled: false }))
         });
         join_all(said).await.into_iter().flatten().collect()
     }
 
     /// Asks all other voters of these groups at once, and this node itself. Ends when all have answered, or time
     /// is up.
-    pub(super) async fn hear_voters(
+    pub(crate) async fn hear_voters(
         &self,
         Suspicion { node: suspect, cause, .. }: Suspicion,
         led: &[Led],
-    ) -> BTreeMap<GroupId, BTreeMap<NodeId, Testimony>> {
+    ) -> BTreeMap<GroupId, BTreeMap<NodeId, VoterReport>> {
         let me = self.me;
         let groups: Vec<GroupId> = led.iter().map(|led| led.group.id()).collect();
         let voters = led.iter().flat_map(|led| &led.status.voters).map(|voter| voter.node);
         let witnesses: BTreeSet<NodeId> = voters.filter(|node| *node != me && *node != suspect).collect();
         let accusation = Accusation { suspect, groups };
-        let mut heard: BTreeMap<GroupId, BTreeMap<NodeId, Testimony>> = BTreeMap::new();
-        let mut take = |node: NodeId, said: Vec<(GroupId, Testimony)>| {
+        let mut heard: BTreeMap<GroupId, BTreeMap<NodeId, VoterReport>> = BTreeMap::new();
+        let mut take = |node: NodeId, said: Vec<(GroupId, VoterReport)>| {
             let throttled = self.pings.is_throttled(node);
-            for (group, testimony) in said {
+            for (group, report) in said {
                 // Nothing is gained if one throttled node takes over from another one.
-                let fit = testimony.fit && !(throttled && cause == Cause::Throttled);
-                heard.entry(group).or_default().insert(node, Testimony { fit, throttled, ..testimony });
+                let fit = report.fit && !(throttled && cause == Cause::Throttled);
+                heard.entry(group).or_default().insert(node, VoterReport { fit, throttled, ..report });
             }
         };
         let request = Request::Accuse(accusation.clone()).encode();
@@ -95,8 +87,8 @@ impl Leadership {
         take(me, self.testify(&accusation).await);
         while let Some((node, answer)) = answers.next().await {
             match answer.map(|bytes| Answer::decode(&bytes)) {
-                Ok(Ok(Answer::Testimonies(said))) => take(node, said),
-                Ok(Ok(other)) => tracing::debug!(%node, ?other, "an accusation was answered otherwise"),
+                Ok(Ok(Answer::VoterReports(said))) => take(node, said),
+                Ok(Ok(other)) => tracing::debug!(%node, ?other, "unexpected answer to an accusation"),
                 Ok(Err(error)) => tracing::warn!(%node, %error, "the answer to an accusation is unreadable"),
                 Err(error) => tracing::debug!(%node, %error, "an accusation was not answered"),
             }

@@ -1,6 +1,6 @@
 //! Fail-over that does not wait for Raft's timers.
 //!
-//! 1. A node that suspects another one (see [`crate::pings`]) asks the other voters of every group that the suspect
+//! 1. A node that suspects another one (see [`roomkeeper_detector`]) asks the other voters of every group that the suspect
 //!    leads, in one message per node.
 //! 2. A majority of a group's voters must call the leader dead, and nobody may have heard it just now.
 //! 3. The voter with the greatest log campaigns at once, past the lease of the dead leader; the others leave it to
@@ -12,14 +12,11 @@
 //! Nothing here is needed for safety: who is elected, and that an epoch has one owner, is Raft's. A false alarm
 //! costs a hand-over, never a message.
 
-mod accuse;
-mod backoff;
-mod pursue;
-mod verdict;
-
-pub(crate) use accuse::Accusation;
-pub(crate) use pursue::pursue_suspects;
-pub(crate) use verdict::Testimony;
+pub(crate) mod accuse;
+pub(crate) mod handover;
+pub(crate) mod leadership;
+pub(crate) mod offers;
+pub(crate) mod pursue;
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -35,7 +32,7 @@ const REASON_VALID: Duration = Duration::from_secs(5);
 /// What fail-over keeps between its rounds.
 #[derive(Default)]
 pub(crate) struct Failover {
-    /// Woken when another node accuses somebody: two that suspect the same should not wait for each other.
+    /// Woken when another node accuses a leader: two that suspect the same should not wait for each other.
     accused: Notify,
     /// Why this node campaigns for a shard, and since when its former owner was suspected.
     reasons: Mutex<HashMap<ShardId, (String, Instant)>>,

@@ -1,4 +1,4 @@
-//! From a suspicion to a new leader of every group that the suspect led.
+//! Gets a new leader elected in every group that a suspected node led.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,15 +9,13 @@ use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use roomkeeper_consensus::GroupId;
+use roomkeeper_detector::{SuspectBackoff, Suspicion, Verdict, judge};
 use roomkeeper_types::NodeId;
 use tokio::time::Instant;
 
-use super::accuse::Led;
-use super::backoff::Patience;
-use super::verdict::{Verdict, judge};
 use crate::events::{Event, EventKind};
-use crate::leadership::Leadership;
-use crate::pings::Suspicion;
+use crate::failover::accuse::Led;
+use crate::failover::leadership::Leadership;
 
 /// Pause between two rounds. Usually there is a new leader by then.
 const ROUND_PAUSE: Duration = Duration::from_millis(40);
@@ -34,15 +32,15 @@ const REST: Duration = Duration::from_millis(500);
 /// Pursues every suspect until it leads no group here or is not suspected any more. One task per suspect at a time.
 pub(crate) async fn pursue_suspects(leadership: Arc<Leadership>) {
     let mut changes = leadership.pings.changes();
-    let patience = Mutex::new(Patience::default());
+    let backoff = Mutex::new(SuspectBackoff::default());
     let mut pursued = BTreeSet::new();
     let mut pursuits = FuturesUnordered::new();
     loop {
         for suspicion in leadership.pings.suspicions() {
             if pursued.insert(suspicion.node) {
-                let (leadership, patience) = (leadership.clone(), &patience);
+                let (leadership, backoff) = (leadership.clone(), &backoff);
                 pursuits.push(async move {
-                    pursue(&leadership, suspicion, patience).await;
+                    pursue(&leadership, suspicion, backoff).await;
                     suspicion.node
                 });
             }
@@ -64,7 +62,7 @@ enum Round {
     Alive,
 }
 
-async fn pursue(leadership: &Leadership, suspicion: Suspicion, patience: &Mutex<Patience>) {
+async fn pursue(leadership: &Leadership, suspicion: Suspicion, backoff: &Mutex<SuspectBackoff>) {
     let Suspicion { node, cause, since, known, planned } = suspicion;
     let tell = |event: Event| match known {
         true => leadership.events.record(Event { from: Some(node), ..event }),
@@ -73,7 +71,7 @@ async fn pursue(leadership: &Leadership, suspicion: Suspicion, patience: &Mutex<
     };
     // Suspicions are counted as trouble, which a planned restart is not.
     tell(match planned {
-        true => Event::new(EventKind::Membership, format!("{node} has stopped, as it said")),
+        true => Event::new(EventKind::Membership, format!("{node} has shut down")),
         false => Event::new(EventKind::Suspicion, format!("{node} is suspected: {cause}")),
     });
     let (mut rounds, mut nudges) = (0, NUDGES);
@@ -85,7 +83,7 @@ async fn pursue(leadership: &Leadership, suspicion: Suspicion, patience: &Mutex<
                 rounds += 1;
                 if rounds % ROUNDS == 0 { REST } else { ROUND_PAUSE }
             }
-            Round::Alive => patience.lock().was_alive(node, Instant::now()),
+            Round::Alive => backoff.lock().was_alive(node, Instant::now()),
         };
         let mut changes = leadership.pings.changes();
         tokio::select! {
@@ -104,7 +102,7 @@ async fn pursue(leadership: &Leadership, suspicion: Suspicion, patience: &Mutex<
     }
     let event = match planned {
         true => Event::new(EventKind::Membership, format!("{node} is back")),
-        false => Event::new(EventKind::Suspicion, format!("{node} is not suspected any more")),
+        false => Event::new(EventKind::Suspicion, format!("{node} is no longer suspected")),
     };
     tell(Event { duration: Some(since.elapsed()), ..event });
 }

@@ -5,21 +5,16 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use roomkeeper_auth::Revocations;
-use roomkeeper_consensus::{GroupId, Standing};
+use roomkeeper_consensus::versioned::{self, DecodeError};
+use roomkeeper_consensus::{DurablePosition, GroupId};
+use roomkeeper_detector::VoterReport;
+use roomkeeper_meta::{AppOrder, CertificateOrder, Format, JoinNonce, Joined, NodeSpec, Refusal};
 use roomkeeper_types::{AppName, AppVersion, ClusterId, Epoch, NodeId, ReplicaId, ShardId};
 use serde::{Deserialize, Serialize};
 
-use crate::failover::{Accusation, Testimony};
-use crate::format::Format;
-use crate::forward::Inquiry;
-use crate::identity::JoinNonce;
-use crate::meta::{AppOrder, CertificateOrder, Joined, NodeSpec, Refusal};
-use crate::operate::Operation;
-use crate::quarantine::{LoggedMembers, Recollection};
-use crate::salvage::Found;
-use crate::upgrade::Version;
-use crate::versioned::{self, DecodeError};
-use crate::visit::Met;
+use crate::peer::payload::{
+    Accusation, Found, LocateRequest, LoggedMembers, Operation, RememberedPositions, UrlCheck, Version,
+};
 
 const VERSION: u8 = 1;
 
@@ -47,13 +42,13 @@ pub(crate) enum Request {
     /// Is this node still of the cluster, and this its replica of meta? Anybody may ask.
     AmIIn { node: NodeId, meta: ReplicaId },
     /// So far are my replicas on disk. Remember it.
-    Standings(Vec<(ReplicaId, Standing)>),
+    Positions(Vec<(ReplicaId, DurablePosition)>),
     /// What do you remember of these replicas of mine, of meta or else of shards?
     Recall { meta: bool, replicas: Vec<ReplicaId> },
     /// The sender's load: an encoded report with its own version.
     Load(Bytes),
     /// Where is this room? For the owner of the name's hash shard.
-    Locate(Inquiry),
+    Locate(LocateRequest),
     /// What happened at your node after the event of this number?
     Events { after: u64 },
     /// Which of these replicas do you have, and what do you remember of the others?
@@ -131,9 +126,9 @@ pub(crate) enum Answer {
     /// To `FreshState`: meta's encoded state.
     State(Bytes),
     /// To `Accuse`: of every group that this node has a replica of.
-    Testimonies(Vec<(GroupId, Testimony)>),
+    VoterReports(Vec<(GroupId, VoterReport)>),
     /// To `AreYou`, `ReadsSecrets`, `ReadsRevocations` and `ReadsCertificates`: yes. To `Revoked` and `AwaitApp`: it is known
-    /// here. To `RevokedSince`: no. To `TakeOver`: the replica campaigns. To `AmIIn`: as far as is known here. To `Standings`:
+    /// here. To `RevokedSince`: no. To `TakeOver`: the replica campaigns. To `AmIIn`: as far as is known here. To `Positions`:
     /// they are remembered. To `Load`: it is taken note of, if it was readable.
     Done,
     /// To anything from a node that was removed from the cluster.
@@ -143,7 +138,7 @@ pub(crate) enum Answer {
     /// To `Operate`: carried out, or why not.
     Operated { refused: Option<String> },
     /// To `Recall`.
-    Recalled(Recollection),
+    Recalled(RememberedPositions),
     /// To `Locate`: the shard that holds the name's room, or would hold it.
     Located(ShardId),
     /// To `Events` and `AppLines`: JSON, as the admin listener shows them.
@@ -153,7 +148,7 @@ pub(crate) enum Answer {
     /// To `Introduce`: yes, and where the nodes are, as far as is known here.
     Peers(Vec<(NodeId, String)>),
     /// To `Visit`.
-    Visited(Met),
+    Visited(UrlCheck),
     /// To `Heard`: the nodes, this one included, and meta's leader if meta has a majority.
     Heard { nodes: BTreeSet<NodeId>, leader: Option<NodeId> },
     /// To `Reads`.

@@ -1,12 +1,5 @@
-//! What nodes tell each other beside Raft, and the port where they do.
+//! The messages that nodes exchange outside Raft. The module `server` answers them.
 
-mod enrol;
-mod handler;
-mod message;
-mod port;
-
-pub use enrol::{EnrolError, Enrolled, Invitation, accept_invitation};
-pub(crate) use handler::Handler;
-pub(crate) use message::{Answer, Fact, JoinRequest, Request};
-pub use port::Relayed;
-pub(crate) use port::{Relays, split_incoming};
+pub(crate) mod message;
+pub(crate) mod payload;
+pub(crate) mod released;

@@ -3,18 +3,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use roomkeeper_meta::{MetaCommand, MetaReply, MetaState, NodeState, Refusal};
+use roomkeeper_planner::{Bounds, NewPlan, Watch, new_beginnings, next_plans};
 use roomkeeper_types::NodeId;
 use tokio::time::Instant;
 
-use super::silence::Watch;
-use super::table::{Bounds, NewPlan, new_beginnings, next_plans};
 use crate::backoff::Backoff;
 use crate::config::Tuning;
 use crate::events::{Event, EventKind};
-use crate::leadership::Leadership;
-use crate::meta::{MetaCommand, MetaReply, MetaState, NodeState, Refusal};
+use crate::failover::leadership::Leadership;
 
-/// How often the leader looks at the nodes.
+/// How often the leader checks the nodes.
 const TICK: Duration = Duration::from_millis(500);
 
 /// Stores plans whenever this node leads meta.
@@ -26,13 +25,13 @@ pub(crate) async fn drive_placement(leadership: Arc<Leadership>, tuning: Arc<Tun
         let state = states.borrow_and_update().clone();
         let mut pause = TICK;
         if leadership.meta.leads() {
-            watch.look(Instant::now(), TICK, &leadership.meta.other_nodes(), |node| {
+            watch.observe(Instant::now(), TICK, &leadership.meta.other_nodes(), |node| {
                 leadership.pings.is_alive(node)
             });
             match drive(&leadership, &tuning, &state, &watch).await {
                 Ok(()) => backoff = Backoff::patient(),
                 Err(error) => {
-                    tracing::warn!(error, "shards are not planned as they should be");
+                    tracing::warn!(error, "cannot update the placement plans");
                     pause = backoff.next();
                 }
             }
@@ -62,20 +61,20 @@ async fn drive(
             }
             NodeState::Lost if watch.is_back(*node) => {
                 propose(leadership, MetaCommand::Find { node: *node }).await?;
-                tell(leadership, *node, "heard again after it was lost".to_owned());
+                tell(leadership, *node, "reachable again after it was declared lost".to_owned());
             }
             _ => {}
         }
     }
     let anew = new_beginnings(state, |node| watch.of(node)).map_err(|error| error.to_string())?;
     for NewPlan { shard, version, nodes } in anew {
-        tracing::warn!(%shard, ?nodes, "shard was never served, and too few of its nodes are there: it begins elsewhere");
+        tracing::warn!(%shard, ?nodes, "too few nodes of a new shard are available: bootstrapping it on other nodes");
         propose(leadership, MetaCommand::Plan { shard, version, nodes }).await?;
     }
     let bounds = Bounds { per_node: tuning.moves_per_node, all: tuning.moves_max };
     let plans = next_plans(state, |node| watch.of(node), bounds).map_err(|error| error.to_string())?;
     for NewPlan { shard, version, nodes } in plans {
-        tracing::info!(%shard, %version, ?nodes, "shard is to be on other nodes");
+        tracing::info!(%shard, %version, ?nodes, "planned a move of the shard");
         propose(leadership, MetaCommand::Plan { shard, version, nodes }).await?;
         tokio::time::sleep(tuning.move_interval).await;
     }
@@ -84,10 +83,10 @@ async fn drive(
 
 async fn propose(leadership: &Leadership, command: MetaCommand) -> Result<(), String> {
     match leadership.meta.propose_here(command.encode()).await {
-        // Somebody was faster: the state says so in a moment.
+        // Another proposal came first: the state says so in a moment.
         Ok(MetaReply::Done | MetaReply::Refused(Refusal::OtherPlan { .. })) => Ok(()),
         Ok(MetaReply::Refused(refusal)) => Err(refusal.to_string()),
-        Ok(reply) => Err(format!("meta gave the reply of another command: {reply:?}")),
+        Ok(reply) => Err(format!("unexpected reply from meta: {reply:?}")),
         Err(error) => Err(error.to_string()),
     }
 }

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use roomkeeper_meta::{MetaCommand, MetaReply, MetaState, Refusal};
+use roomkeeper_planner::members;
 use roomkeeper_ring as ring;
 use roomkeeper_types::NodeId;
 
-use super::table::members;
 use crate::backoff::Backoff;
-use crate::meta::client::Meta;
-use crate::meta::{MetaCommand, MetaReply, MetaState, Refusal};
+use crate::meta::Meta;
 
 /// Places the shards when enough nodes have joined, if this node leads meta then.
 pub(crate) async fn place_shards(meta: Arc<Meta>) {
@@ -39,11 +39,11 @@ pub(crate) async fn place_shards(meta: Arc<Meta>) {
 async fn place(meta: &Meta, state: &MetaState) -> Result<(), String> {
     let table = first_table(state).map_err(|error| error.to_string())?;
     match meta.propose_here(MetaCommand::Place { table }.encode()).await {
-        // Somebody was faster.
+        // Another proposal came first.
         Ok(MetaReply::Done | MetaReply::Refused(Refusal::AlreadyPlaced)) => Ok(()),
         Ok(MetaReply::Refused(refusal)) => Err(refusal.to_string()),
         Ok(MetaReply::Joined(_) | MetaReply::Renewed(_) | MetaReply::Deployed(_)) => {
-            Err("meta gave the reply of another command".to_owned())
+            Err("unexpected reply from meta".to_owned())
         }
         Err(error) => Err(error.to_string()),
     }

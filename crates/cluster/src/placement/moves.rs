@@ -10,15 +10,15 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use roomkeeper_consensus::Member;
+use roomkeeper_meta::{MetaCommand, MetaReply, Plan, PlanVersion, Refusal, ShardRecord};
+use roomkeeper_planner::{Step, next_step, wanted};
 use roomkeeper_types::{NodeId, ShardId};
 use tokio::time::Instant;
 
-use super::steps::{Step, Wanted, next_step};
 use crate::backoff::Backoff;
 use crate::events::{Event, EventKind};
-use crate::leadership::Leadership;
-use crate::meta::{MetaCommand, MetaReply, Plan, PlanVersion, Refusal, ShardRecord, voters};
-use crate::shard::Ownership;
+use crate::failover::leadership::Leadership;
+use crate::shard::ownership::Ownership;
 
 /// How often an owner checks the members of its groups.
 const TICK: Duration = Duration::from_secs(1);
@@ -26,7 +26,7 @@ const TICK: Duration = Duration::from_secs(1);
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Longest wait for meta's leader.
 const ASK_TIMEOUT: Duration = Duration::from_secs(5);
-/// How often replicas are looked at until they have caught up.
+/// How often replicas are checked until they have caught up.
 const CATCH_UP_TICK: Duration = Duration::from_millis(100);
 
 /// Carries out the plans of the shards that this node owns. One task per shard, so that changes of one group are
@@ -56,17 +56,10 @@ pub(crate) async fn carry_out_plans(leadership: Arc<Leadership>) {
     }
 }
 
-/// Whether the group may have other members than it should. Before it is born they are not ours to change.
+/// Whether the group may have other members than it should. Before it is bootstrapped they are not ours to change.
 fn has_work(leadership: &Leadership, shard: ShardId, record: &ShardRecord) -> bool {
-    let Some(local) = leadership.shards.get(shard).filter(|_| record.born) else { return false };
+    let Some(local) = leadership.shards.get(shard).filter(|_| record.bootstrapped) else { return false };
     record.plan.is_some() || next_step(&wanted(record), &local.group.status(), |_| true) != Step::Nothing
-}
-
-/// The members that the shard's group is to have.
-pub(super) fn wanted(record: &ShardRecord) -> Wanted {
-    let all = record.wanted();
-    let voters = voters(all);
-    Wanted { voters: voters.to_vec(), learners: all[voters.len()..].to_vec() }
 }
 
 /// The result of a step.
@@ -136,7 +129,7 @@ async fn step(leadership: &Leadership, held: &Ownership, begun: Instant) -> Resu
 
 /// The first that takes it.
 async fn hand_over(leadership: &Leadership, shard: ShardId, heirs: &[Member]) -> Result<Outcome, String> {
-    let mut last = "nobody to hand over to".to_owned();
+    let mut last = "no replica can take over".to_owned();
     for heir in heirs {
         match leadership.hand_over(shard, heir.node, "the shard moves").await {
             Ok(()) => return Ok(Outcome::Over),
@@ -162,7 +155,7 @@ async fn finish(
         }
         // Another plan by now.
         Ok(MetaReply::Refused(Refusal::OtherPlan { .. })) => Ok(Outcome::Next),
-        Ok(reply) => Err(format!("meta did not take the end of a move: {reply:?}")),
+        Ok(reply) => Err(format!("meta rejected the completion of a move: {reply:?}")),
         Err(error) => Err(error.to_string()),
     }
 }
@@ -177,7 +170,7 @@ fn completed(held: &Ownership, plan: &Plan, duration: Duration) -> Event {
     let words = |nodes: Vec<NodeId>| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ");
     let nodes = |members: &[Member]| words(members.iter().map(|member| member.node).collect());
     let (kind, reason) = if !gained.is_empty() && gained == lost {
-        (EventKind::Repair, format!("replica built anew on {}", words(gained.clone())))
+        (EventKind::Repair, format!("replica rebuilt on {}", words(gained.clone())))
     } else {
         (EventKind::Move, format!("replicas on {} instead of {}", nodes(&plan.target), nodes(&plan.from)))
     };

@@ -4,14 +4,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use roomkeeper_meta::{MetaCommand, MetaReply, MetaState, ShardRecord};
 use roomkeeper_types::ShardId;
 use tokio::time::Instant;
 
 use crate::events::{Event, EventKind};
-use crate::leadership::Leadership;
-use crate::meta::{MetaCommand, MetaReply, MetaState, ShardRecord};
+use crate::failover::leadership::Leadership;
 
-/// How often is looked whether a new group has its owner.
+/// How often to check whether a new group has its owner.
 const TICK: Duration = Duration::from_millis(200);
 /// One attempt to reach meta's leader.
 const ATTEMPT: Duration = Duration::from_secs(5);
@@ -51,11 +51,11 @@ async fn report(leadership: &Leadership, shard: ShardId, record: &ShardRecord) {
     match leadership.meta.propose(&command, Instant::now() + ATTEMPT).await {
         Ok(MetaReply::Done) => {
             let epoch = leadership.table.known(shard).epoch;
-            let reason = "goes on from this node's copy: the others were lost";
+            let reason = "recovered from this node's copy: the other copies were lost";
             let event = Event::of(EventKind::Repair, shard, epoch, reason);
             leadership.events.record(Event { to: Some(leadership.me), ..event });
         }
-        Ok(reply) => tracing::warn!(%shard, ?reply, "meta did not take a recovery"),
+        Ok(reply) => tracing::warn!(%shard, ?reply, "meta rejected a recovery"),
         Err(error) => tracing::warn!(%shard, %error, "meta was not told of a recovery yet"),
     }
 }

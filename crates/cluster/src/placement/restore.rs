@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use roomkeeper_meta::{MetaState, NodeState, ShardRecord};
+use roomkeeper_planner::has_caught_up;
 use roomkeeper_types::{NodeId, ShardId};
 use tokio::time::Instant;
 
-use super::steps::has_caught_up;
 use crate::config::Tuning;
-use crate::leadership::Leadership;
-use crate::meta::{MetaState, NodeState, ShardRecord};
+use crate::failover::leadership::Leadership;
 
-/// How often an owner looks whether others should own its shards.
+/// How often an owner checks whether others should own its shards.
 const TICK: Duration = Duration::from_millis(250);
 /// Longest trial of a node.
 const TRIAL_MAX: Duration = Duration::from_secs(600);
@@ -28,12 +28,12 @@ pub(crate) async fn restore_owners(leadership: Arc<Leadership>, tuning: Arc<Tuni
         trust.trials.retain(|node, _| state.nodes.contains_key(node));
         for node in state.nodes.keys() {
             let is_well = leadership.pings.is_well(*node) && !leadership.pings.is_throttled(*node);
-            trust.look(*node, is_well, now);
+            trust.observe(*node, is_well, now);
         }
         let mut pause = TICK;
         if let Some((shard, to)) = next(&leadership, &state, |shard, node| trust.gives(shard, node, now)) {
             // Its event tells how it went.
-            let done = leadership.hand_over(shard, to, "the ring's choice is well again").await;
+            let done = leadership.hand_over(shard, to, "the preferred owner is healthy again").await;
             tracing::debug!(%shard, %to, ?done, "given back");
             pause = tuning.restore_interval;
         }
@@ -85,7 +85,7 @@ impl Trust {
     }
 
     /// To be called often, for every node.
-    fn look(&mut self, node: NodeId, is_well: bool, now: Instant) {
+    fn observe(&mut self, node: NodeId, is_well: bool, now: Instant) {
         let new = || Trial { takes: self.first, well_since: None, given: BTreeMap::new() };
         let trial = self.trials.entry(node).or_insert_with(new);
         if is_well {
@@ -144,7 +144,7 @@ mod tests {
             if fails {
                 has.clear();
             }
-            trust.look(NODE, !(fails && shows), now);
+            trust.observe(NODE, !(fails && shows), now);
             let missing = SHARDS.into_iter().find(|shard| !has.contains(shard));
             if let Some(shard) = missing.filter(|shard| trust.gives(*shard, NODE, now)) {
                 if has.is_empty() {
@@ -164,7 +164,7 @@ mod tests {
         assert!(!trust.gives(SHARDS[0], NODE, start), "it was never seen");
         for second in 0..20 {
             let now = start + Duration::from_secs(second);
-            trust.look(NODE, second % 4 != 0, now);
+            trust.observe(NODE, second % 4 != 0, now);
             assert!(!trust.gives(SHARDS[0], NODE, now), "it was not well {} s ago", second % 4);
         }
     }

@@ -5,20 +5,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roomkeeper_consensus::{GroupError, Member};
+use roomkeeper_meta::{MetaState, NodeState};
+use roomkeeper_planner::{Step, Wanted, next_step};
 use roomkeeper_types::NodeId;
 
-use super::steps::{Step, Wanted, next_step};
 use crate::backoff::Backoff;
-use crate::leadership::Leadership;
-use crate::meta::{MetaState, NodeState};
+use crate::failover::leadership::Leadership;
 
 /// Most voters of meta: more cost every commit and tolerate failures that lose shards anyway.
 const VOTERS_MAX: usize = 5;
 /// Longest wait for one change of the membership.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
-/// How often replicas are looked at until they have caught up.
+/// How often replicas are checked until they have caught up.
 const CATCH_UP_TICK: Duration = Duration::from_millis(200);
-/// How often a leader looks whether nodes became well.
+/// How often a leader checks whether nodes became well.
 const TICK: Duration = Duration::from_secs(1);
 
 /// Brings meta's members to what they should be whenever this node leads meta.
@@ -56,7 +56,7 @@ pub(crate) async fn reconcile_meta(leadership: Arc<Leadership>) {
                 }
                 Step::HandOver(heirs) => {
                     pause = Some(CATCH_UP_TICK);
-                    let reason = "this node is not to vote in it any more";
+                    let reason = "this node is no longer a voter";
                     let done = leadership.hand_over_meta(heirs[0].node, reason).await;
                     done.map_err(|error| GroupError(error.to_string()))
                 }

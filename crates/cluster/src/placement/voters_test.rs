@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::*;
-use crate::meta::MetaCommand;
-use crate::meta::testing::cluster_of;
+use roomkeeper_meta::MetaCommand;
+use roomkeeper_meta::testing::cluster_of;
 use roomkeeper_types::{ReplicaId, ShardCount};
+
+use super::*;
 
 fn cluster(count: u32) -> MetaState {
     cluster_of(count, ShardCount::DEFAULT)

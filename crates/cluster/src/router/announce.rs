@@ -11,8 +11,8 @@ use roomkeeper_consensus::Consensus;
 use roomkeeper_types::ShardId;
 use tokio::sync::Notify;
 
-use crate::meta::client::Meta;
-use crate::peer::{Fact, Request};
+use crate::meta::Meta;
+use crate::peer::message::{Fact, Request};
 
 /// A node that does not take an announcement in this time learns of it by the next digest.
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(500);

@@ -1,19 +1,14 @@
-//! Who owns what, as far as this node knows: the highest epoch wins.
+//! The owner of each shard, as far as this node knows: the highest epoch wins.
 //!
 //! Fed by this node's own groups, by new owners' announcements, by digests, and by what relays were answered.
 //! Meta stores preferences, not facts, and has no part in this.
 
-mod announce;
-mod gossip;
-mod table;
-
-pub(crate) use announce::{Announcer, announce};
-pub(crate) use gossip::gossip;
-pub(crate) use table::{Known, Table};
+pub(crate) mod announce;
+pub(crate) mod table;
 
 use roomkeeper_types::{Epoch, NodeId, ShardId};
 
-use crate::shard::Ownership;
+use crate::shard::ownership::Ownership;
 
 /// Another node that owns a shard.
 #[derive(Debug, Clone, PartialEq, Eq)]

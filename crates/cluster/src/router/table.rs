@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use roomkeeper_types::{Epoch, NodeId, ShardCount, ShardId};
 use tokio::sync::watch;
 
-use crate::peer::Fact;
-use crate::shard::Ownership;
+use crate::peer::message::Fact;
+use crate::shard::ownership::Ownership;
 
 /// The best known owner of every shard. Each shard can be watched by itself.
 pub(crate) struct Table {

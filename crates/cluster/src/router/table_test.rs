@@ -1,5 +1,6 @@
-use super::*;
 use crate::shard::testing::Ownerships;
+
+use super::*;
 
 const ME: NodeId = NodeId(1);
 const OTHER: NodeId = NodeId(2);

@@ -4,7 +4,7 @@
 //! order, also across failures. When the outcome of a batch is unknown, or it was not proposed, every command that was
 //! submitted before that was known ends in the same way. So a client that sends them again in order has them stored in
 //! order. Each command carries the generation that it was submitted in, and a failure begins the next one. A caller may
-//! submit its next command between a failure and the completion of its last one: a [`Sequence`](super::Sequence) covers that.
+//! submit its next command between a failure and the completion of its last one: a [`Sequence`](super::completion::Sequence) covers that.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,10 +19,11 @@ use roomkeeper_types::Epoch;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
 
-use super::stamps::Stamps;
-use super::{Completion, SubmitError};
 use crate::config::Tuning;
-use crate::space::Space;
+use crate::disk::space::Space;
+use crate::shard::completion::Completion;
+use crate::shard::ownership::SubmitError;
+use crate::shard::stamps::Stamps;
 
 /// When ownership ends, how long the batch in flight may still turn out to be committed.
 const GRACE: Duration = Duration::from_millis(500);
@@ -110,7 +111,7 @@ impl Verdicts {
     /// How commands of a generation end that were not proposed.
     fn of_unproposed(&self, generation: u64) -> SubmitError {
         if generation < self.unknown_below.load(Ordering::Acquire) {
-            SubmitError::Unknown("a command before it ended unknown".to_owned())
+            SubmitError::Unknown("the outcome of an earlier command is unknown".to_owned())
         } else {
             SubmitError::NotProposed
         }
@@ -207,7 +208,7 @@ impl Batcher {
     pub(crate) async fn run(mut self) {
         let ended = self.ended.clone();
         while let Some(first) = self.first(&ended).await {
-            // Behind a hand-over that is under way. When it succeeds the batch is refused as not proposed.
+            // Behind a hand-over that is in progress. When it succeeds the batch is refused as not proposed.
             let _turn = self.turn.clone().lock_owned().await;
             if ended.is_cancelled() {
                 self.refuse(first);

@@ -7,8 +7,9 @@ use roomkeeper_room::{Delete, HoldRef, Refusal};
 use roomkeeper_types::{RoomName, Timestamp};
 use tokio::sync::oneshot;
 
+use crate::shard::completion::Sequence;
+
 use super::*;
-use crate::shard::Sequence;
 
 type Answer = Result<Reply, ProposeError>;
 
@@ -350,7 +351,7 @@ async fn disk_full_refuses_what_is_not_proposed_until_there_is_room_again() {
     let bench = Bench::new(|_| {});
     bench.submit("a").await;
     bench.submit("b").await;
-    assert!(bench.space.look(0, 100));
+    assert!(bench.space.observe(0, 100));
     bench.submit("c").await;
     // What was proposed before goes on; what waits behind it is refused as a whole.
     assert_eq!(bench.commit().await, ["a"]);
@@ -364,7 +365,7 @@ async fn disk_full_refuses_what_is_not_proposed_until_there_is_room_again() {
     settle().await;
     assert_eq!(bench.commit().await, ["old"], "what makes room is stored");
     assert_eq!(bench.said(), "d:full old:ok");
-    assert!(bench.space.look(1000, 100));
+    assert!(bench.space.observe(1000, 100));
     bench.submit("e").await;
     assert_eq!(bench.commit().await, ["e"]);
     assert_eq!(bench.said(), "e:ok");

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use roomkeeper_room::Outcome;
 
-use super::SubmitError;
+use crate::shard::ownership::SubmitError;
 
 /// The pipelined commands of one sender. After one of them has failed, no queue may propose a later one: the sender will
 /// repeat the failed command, which would then be stored behind it.

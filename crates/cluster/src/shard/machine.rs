@@ -8,10 +8,10 @@ use roomkeeper_room::{Applier, CommandError, Effect, Rows, RowsError, StoredBatc
 use roomkeeper_storage::ReplicaStore;
 use roomkeeper_types::{LogPosition, ShardCount, ShardId, Timestamp};
 
-use super::new_ids::{NewIds, Searched};
-use super::stamps::Stamps;
-use crate::Observer;
-use crate::load::Traffic;
+use crate::observer::Observer;
+use crate::shard::new_ids::{NewIds, Searched};
+use crate::shard::stamps::Stamps;
+use crate::shard::traffic::Traffic;
 
 /// Key of the shard's last stamp: a table byte that the room core does not use. Value: version u8 = 1, then
 /// milliseconds u64, big-endian.
@@ -110,7 +110,7 @@ impl Machine for ShardMachine {
     }
 }
 
-pub(super) fn put_stamp(time: Timestamp) -> Write {
+pub(crate) fn put_stamp(time: Timestamp) -> Write {
     let mut value = Vec::with_capacity(9);
     value.push(STAMP_VERSION);
     value.extend_from_slice(&time.millis().to_be_bytes());
@@ -118,7 +118,7 @@ pub(super) fn put_stamp(time: Timestamp) -> Write {
 }
 
 /// Stamp of the last entry that the rows have.
-pub(super) fn read_stamp<R: Rows>(rows: &R) -> Result<Option<Timestamp>, RowsError> {
+pub(crate) fn read_stamp<R: Rows>(rows: &R) -> Result<Option<Timestamp>, RowsError> {
     let Some(row) = rows.get(STAMP_KEY)? else { return Ok(None) };
     match row.as_ref() {
         [STAMP_VERSION, millis @ ..] => millis

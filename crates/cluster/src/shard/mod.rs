@@ -1,22 +1,16 @@
 //! This node's replicas of shards, and what it does as their owner.
 
-mod batcher;
-mod completion;
-mod local;
-mod machine;
-mod monitor;
-mod new_ids;
-mod ownership;
+pub(crate) mod batcher;
+pub(crate) mod completion;
+pub(crate) mod local;
+pub(crate) mod machine;
+pub(crate) mod new_ids;
+pub(crate) mod ownership;
+pub(crate) mod reads;
 #[cfg(feature = "sabotage")]
-mod sabotaged;
-mod stamps;
-mod sweeper;
-
+pub(crate) mod sabotaged;
+pub(crate) mod stamps;
+pub(crate) mod sweeper;
 #[cfg(test)]
 pub(crate) mod testing;
-
-pub use completion::{Completion, Sequence};
-pub use local::LocalCopy;
-pub(crate) use local::{LocalShard, Shards, open_shards};
-pub(crate) use monitor::watch_ownership;
-pub use ownership::{Ownership, SubmitError};
+pub(crate) mod traffic;

@@ -13,7 +13,7 @@ use roomkeeper_types::{LifeId, MessageId};
 
 /// Rooms of a shard that are watched. The one that got no message for the longest time goes first.
 const ROOMS_MAX: NonZeroUsize = NonZeroUsize::new(8).unwrap();
-/// Ids kept of a room: about as many as busy clients have under way.
+/// Ids kept of a room: about as many as busy clients have in progress.
 const IDS_MAX: usize = 4_096;
 /// Ids that are read at first. With some of clients whose clocks are ahead among them, others are still found to be new.
 const IDS_READ: usize = 1_024;
@@ -22,7 +22,7 @@ const SEARCHES_MIN: u32 = 64;
 
 /// The greatest message ids of a shard's busy rooms. Ids begin with the time at which they were made, so a new one is
 /// among the greatest, and is compared with those alone.
-pub(super) struct NewIds {
+pub(crate) struct NewIds {
     rooms: RefCell<LruCache<LifeId, Room>>,
 }
 
@@ -46,12 +46,12 @@ impl Default for NewIds {
 
 impl NewIds {
     /// Forgets everything: the rows were replaced.
-    pub(super) fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.rooms.get_mut().clear();
     }
 
     /// To be told of all writes, before or after they are made.
-    pub(super) fn wrote(&mut self, writes: &[Write]) {
+    pub(crate) fn wrote(&mut self, writes: &[Write]) {
         for write in writes {
             if let Write::Put(key, _) = write
                 && let Some((life, id)) = keys::read_id_key(key)
@@ -105,9 +105,9 @@ impl Greatest {
 }
 
 /// A shard's rows, without a search for ids that are new.
-pub(super) struct Searched<'r, R> {
-    pub(super) rows: &'r R,
-    pub(super) new: &'r NewIds,
+pub(crate) struct Searched<'r, R> {
+    pub(crate) rows: &'r R,
+    pub(crate) new: &'r NewIds,
 }
 
 impl<R: Rows> Rows for Searched<'_, R> {

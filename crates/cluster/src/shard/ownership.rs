@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use roomkeeper_consensus::{Role, Status};
+use roomkeeper_meta::{Format, MetaState};
 use roomkeeper_room::{Command, Outcome, Refusal};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_storage::ReplicaStore;
@@ -14,13 +15,11 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::Completion;
-use super::batcher::{Batcher, Queue, ShardGroup, Turn};
-use super::stamps::Stamps;
 use crate::config::Tuning;
-use crate::format::Format;
-use crate::meta::MetaState;
-use crate::space::Space;
+use crate::disk::space::Space;
+use crate::shard::batcher::{Batcher, Queue, ShardGroup, Turn};
+use crate::shard::completion::Completion;
+use crate::shard::stamps::Stamps;
 
 /// Why a command got no outcome.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -232,7 +231,7 @@ impl Until {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shard::testing::leader_status;
+    use roomkeeper_meta::testing::leader_status;
 
     const AGE_MAX: Duration = Duration::from_millis(1_500);
 

@@ -12,19 +12,19 @@ use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_storage::ReplicaStore;
 use roomkeeper_types::{Epoch, LogIndex, LogPosition, ShardCount, ShardId};
 
-use super::batcher::ShardGroup;
-use crate::Observer;
+use crate::observer::Observer;
+use crate::shard::batcher::ShardGroup;
 
 /// How long [`Bug::AckBeforeCommit`] waits for the commit: long enough that it hardly shows in quiet times.
-const PATIENCE: Duration = Duration::from_millis(20);
+const TIMEOUT: Duration = Duration::from_millis(20);
 
 /// The group of one ownership.
-pub(super) struct Guessing {
-    pub(super) group: Arc<dyn ShardGroup>,
-    pub(super) store: ReplicaStore,
-    pub(super) shard: ShardId,
-    pub(super) shards: ShardCount,
-    pub(super) observer: Arc<dyn Observer>,
+pub(crate) struct Guessing {
+    pub(crate) group: Arc<dyn ShardGroup>,
+    pub(crate) store: ReplicaStore,
+    pub(crate) shard: ShardId,
+    pub(crate) shards: ShardCount,
+    pub(crate) observer: Arc<dyn Observer>,
 }
 
 impl Guessing {
@@ -51,7 +51,7 @@ impl ShardGroup for Guessing {
             if sabotage::is(Bug::AckBeforeCommit) {
                 let group = self.group.clone();
                 let proposed = tokio::spawn(async move { group.propose(epoch, payload).await });
-                return match tokio::time::timeout(PATIENCE, proposed).await {
+                return match tokio::time::timeout(TIMEOUT, proposed).await {
                     Ok(Ok(Ok(committed))) => Ok(committed),
                     _ => Ok(Reply::Outcomes(outcomes)),
                 };

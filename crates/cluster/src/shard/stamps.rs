@@ -3,9 +3,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use roomkeeper_detector::Clock;
 use roomkeeper_types::Timestamp;
-
-use crate::Clock;
 
 /// A shard whose time is further ahead of the cluster's than this is set right. Owners' clocks differ by less.
 const AHEAD_MS_MAX: u64 = 60_000;
@@ -47,12 +46,12 @@ impl Stamps {
     }
 
     /// How long ago an entry was stamped; zero if its owner's clock is ahead of this node's.
-    pub(super) fn age(&self, time: Timestamp) -> Duration {
+    pub(crate) fn age(&self, time: Timestamp) -> Duration {
         Duration::from_millis(self.clock.now().millis().saturating_sub(time.millis()))
     }
 
     /// Whether the shard's time was far ahead once. It would stand still until the cluster's has caught up.
-    pub(super) fn is_ahead(&self) -> bool {
+    pub(crate) fn is_ahead(&self) -> bool {
         self.is_ahead_at(self.clock.now().millis())
     }
 
@@ -62,7 +61,7 @@ impl Stamps {
 
     /// Sets the shard's time back to the cluster's. Only between two ownerships, as an owner relies on time that does not run
     /// backwards.
-    pub(super) fn set_right(&self) {
+    pub(crate) fn set_right(&self) {
         self.last.store(self.clock.now().millis(), Ordering::Release);
     }
 }

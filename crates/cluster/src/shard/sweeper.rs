@@ -1,8 +1,8 @@
 //! Has the log carry out what is due in a shard's rooms: holds that ran out, messages that are too old, ids that
 //! nobody will send again.
 //!
-//! Only the owner looks, in its own rows and by its own clock. What it finds it proposes like any command, and
-//! apply decides what of it is due, so that a look at old rows or two owners that look at once do no harm.
+//! Only the owner polls, in its own rows and by its own clock. What it finds it proposes like any command, and
+//! apply decides what of it is due, so that a poll at old rows or two owners that poll at once do no harm.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,16 +12,16 @@ use roomkeeper_types::Timestamp;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::Completion;
-use super::machine::read_stamp;
-use super::stamps::Stamps;
-use super::{Ownership, SubmitError};
+use crate::shard::completion::Completion;
+use crate::shard::machine::read_stamp;
+use crate::shard::ownership::{Ownership, SubmitError};
+use crate::shard::stamps::Stamps;
 
-/// How long after a look that found nothing the next one is.
+/// How long after a poll that found nothing the next one is.
 const IDLE_PAUSE: Duration = Duration::from_millis(250);
-/// How long after a sweep the next look is: there may be more, and others want to be served between.
+/// How long after a sweep the next poll is: there may be more, and others want to be served between.
 const BUSY_PAUSE: Duration = Duration::from_millis(10);
-/// How long after a look that failed the next one is.
+/// How long after a poll that failed the next one is.
 const FAILED_PAUSE: Duration = Duration::from_secs(5);
 /// How much one sweep takes at most: 10 KiB of its entry, and some thousand rows.
 const SWEEP_MAX: usize = 256;
@@ -35,21 +35,21 @@ const JUMP_PAUSE: Duration = Duration::from_secs(10 * 60);
 const FOREVER: Timestamp = Timestamp(u64::MAX);
 
 /// Sweeps until the ownership ends.
-pub(super) async fn run(ownership: Ownership, stamps: Arc<Stamps>) {
-    let mut look = Look::default();
+pub(crate) async fn run(ownership: Ownership, stamps: Arc<Stamps>) {
+    let mut scan = Scan::default();
     let mut course = Course::new(Instant::now(), stamps.next());
     loop {
-        // Taken before the rows are read: what is applied meanwhile is looked at the next time.
+        // Taken before the rows are read: what is applied meanwhile is checked the next time.
         let (runs, now) = (stamps.runs(), stamps.next());
-        let looked = match course.is_steady(Instant::now(), now) {
-            true => look_again(&ownership, runs, now, &mut look).await,
+        let checked = match course.is_steady(Instant::now(), now) {
+            true => scan_again(&ownership, runs, now, &mut scan).await,
             false => Ok(Vec::new()),
         };
-        let pause = match looked {
+        let pause = match checked {
             Ok(dues) => sweep(&ownership, dues).await,
             Err(error) => {
                 if !ownership.has_ended() {
-                    tracing::error!(shard = %ownership.shard(), %error, "what is due is unreadable");
+                    tracing::error!(shard = %ownership.shard(), %error, "cannot read the shard's expiry index");
                 }
                 FAILED_PAUSE
             }
@@ -61,25 +61,25 @@ pub(super) async fn run(ownership: Ownership, stamps: Arc<Stamps>) {
     }
 }
 
-/// Finds what is due after `runs` applied runs. Usually needs no read if nothing was applied since the last look.
-async fn look_again(
+/// Finds what is due after `runs` applied runs. Usually needs no read if nothing was applied since the last poll.
+async fn scan_again(
     ownership: &Ownership,
     runs: u64,
     now: Timestamp,
-    look: &mut Look,
+    scan: &mut Scan,
 ) -> Result<Vec<Due>, RowsError> {
-    if look.runs == Some(runs) && now < look.next {
+    if scan.runs == Some(runs) && now < scan.next {
         return Ok(Vec::new());
     }
-    let (store, mut here) = (ownership.store().clone(), Look { runs: Some(runs), ..*look });
-    let looked = tokio::task::spawn_blocking(move || here.find(&store, now).map(|dues| (here, dues)));
+    let (store, mut here) = (ownership.store().clone(), Scan { runs: Some(runs), ..*scan });
+    let checked = tokio::task::spawn_blocking(move || here.find(&store, now).map(|dues| (here, dues)));
     // Waited for in any case: a read that outlives its task would keep the store open.
-    let (here, dues) = looked.await.map_err(|stopped| RowsError::Io(stopped.into()))??;
-    *look = here;
+    let (here, dues) = checked.await.map_err(|stopped| RowsError::Io(stopped.into()))??;
+    *scan = here;
     Ok(dues)
 }
 
-/// Proposes a sweep and waits for its end. Returns how long to wait for the next look.
+/// Proposes a sweep and waits for its end. Returns how long to wait for the next poll.
 async fn sweep(ownership: &Ownership, dues: Vec<Due>) -> Duration {
     if dues.is_empty() {
         return IDLE_PAUSE;
@@ -128,18 +128,18 @@ impl Course {
     }
 }
 
-/// What a look has seen, for the next one.
+/// What a poll has seen, for the next one.
 #[derive(Clone, Copy, Default)]
-struct Look {
+struct Scan {
     /// Nothing is due before, nor will be: what was is deleted, and the store would have to pass all of it.
     from: Timestamp,
     /// Nothing is due before, unless something was applied since.
     next: Timestamp,
-    /// [`Stamps::runs`] before the look.
+    /// [`Stamps::runs`] before the poll.
     runs: Option<u64>,
 }
 
-impl Look {
+impl Scan {
     /// What is due until `now`, at most [`SWEEP_MAX`]. Blocks.
     fn find<R: Rows>(&mut self, rows: &R, now: Timestamp) -> Result<Vec<Due>, RowsError> {
         // Read first: what is applied after it has this stamp or a later one, and adds nothing that is due before.
@@ -191,32 +191,32 @@ mod tests {
     fn look_finds_what_is_due_and_begins_there_again() {
         let mut rows = MemRows::default();
         rows.apply_writes(&[put_due(5), put_due(8), put_due(9), put_stamp(Timestamp(7))]);
-        let mut look = Look::default();
-        assert_eq!(look.find(&rows, Timestamp(4)).unwrap(), []);
-        assert_eq!((look.from, look.next), (Timestamp(4), Timestamp(5)));
-        assert_eq!(look.find(&rows, Timestamp(8)).unwrap(), [due(5), due(8)]);
+        let mut scan = Scan::default();
+        assert_eq!(scan.find(&rows, Timestamp(4)).unwrap(), []);
+        assert_eq!((scan.from, scan.next), (Timestamp(4), Timestamp(5)));
+        assert_eq!(scan.find(&rows, Timestamp(8)).unwrap(), [due(5), due(8)]);
         // Not swept, it is found again.
-        assert_eq!(look.find(&rows, Timestamp(8)).unwrap(), [due(5), due(8)]);
-        assert_eq!(look.from, Timestamp(5));
+        assert_eq!(scan.find(&rows, Timestamp(8)).unwrap(), [due(5), due(8)]);
+        assert_eq!(scan.from, Timestamp(5));
     }
 
     /// An entry that is on its way may add what is due from its own stamp on, which the clock has passed by now.
     #[test]
     fn look_that_finds_nothing_begins_at_the_last_stamp_applied() {
         let mut rows = MemRows::default();
-        let mut look = Look::default();
-        assert_eq!(look.find(&rows, Timestamp(20)).unwrap(), []);
-        assert_eq!(look.from, Timestamp(0));
+        let mut scan = Scan::default();
+        assert_eq!(scan.find(&rows, Timestamp(20)).unwrap(), []);
+        assert_eq!(scan.from, Timestamp(0));
         rows.apply_writes(&[put_stamp(Timestamp(10))]);
-        assert_eq!(look.find(&rows, Timestamp(20)).unwrap(), []);
-        assert_eq!(look.from, Timestamp(10));
+        assert_eq!(scan.find(&rows, Timestamp(20)).unwrap(), []);
+        assert_eq!(scan.from, Timestamp(10));
         rows.apply_writes(&[put_due(12), put_stamp(Timestamp(12))]);
-        assert_eq!(look.find(&rows, Timestamp(21)).unwrap(), [due(12)]);
-        assert_eq!(look.from, Timestamp(12));
-        // What was applied while a look was under way has a stamp that is ahead of it.
+        assert_eq!(scan.find(&rows, Timestamp(21)).unwrap(), [due(12)]);
+        assert_eq!(scan.from, Timestamp(12));
+        // What was applied while a poll was in progress has a stamp that is ahead of it.
         rows.apply_writes(&[Write::Delete(keys::due(&due(12)).into()), put_stamp(Timestamp(40))]);
-        assert_eq!(look.find(&rows, Timestamp(30)).unwrap(), []);
-        assert_eq!((look.from, look.next), (Timestamp(30), FOREVER));
+        assert_eq!(scan.find(&rows, Timestamp(30)).unwrap(), []);
+        assert_eq!((scan.from, scan.next), (Timestamp(30), FOREVER));
     }
 
     /// The rows of a replica that was removed cannot be read.
@@ -224,12 +224,12 @@ mod tests {
     async fn look_with_nothing_applied_and_nothing_due_reads_nothing() {
         let ownerships = Ownerships::new();
         let ownership = ownerships.begin(0, 1);
-        let mut look = Look::default();
-        assert_eq!(look_again(&ownership, 0, Timestamp(1), &mut look).await.unwrap(), []);
+        let mut scan = Scan::default();
+        assert_eq!(scan_again(&ownership, 0, Timestamp(1), &mut scan).await.unwrap(), []);
         ownerships.remove();
-        assert_eq!(look_again(&ownership, 0, Timestamp(2), &mut look).await.unwrap(), []);
-        assert!(look_again(&ownership, 1, Timestamp(2), &mut look).await.is_err());
-        assert!(look_again(&ownership, 1, Timestamp(2), &mut look).await.is_err());
+        assert_eq!(scan_again(&ownership, 0, Timestamp(2), &mut scan).await.unwrap(), []);
+        assert!(scan_again(&ownership, 1, Timestamp(2), &mut scan).await.is_err());
+        assert!(scan_again(&ownership, 1, Timestamp(2), &mut scan).await.is_err());
     }
 
     #[tokio::test]
@@ -237,9 +237,9 @@ mod tests {
         let ownerships = Ownerships::new();
         let ownership = ownerships.begin(0, 1);
         ownership.store().write(&[put_due(5)]).unwrap();
-        let mut look = Look::default();
+        let mut scan = Scan::default();
         for (now, found) in [(3, vec![]), (4, vec![]), (5, vec![due(5)]), (5, vec![due(5)])] {
-            assert_eq!(look_again(&ownership, 0, Timestamp(now), &mut look).await.unwrap(), found);
+            assert_eq!(scan_again(&ownership, 0, Timestamp(now), &mut scan).await.unwrap(), found);
         }
     }
 }

@@ -1,43 +1,19 @@
 //! Parts that several tests here use.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use roomkeeper_consensus::{GroupError, Member, ProposeError, Reply, Role, Status};
+use roomkeeper_consensus::{GroupError, ProposeError, Reply};
 use roomkeeper_storage::DataStore;
-use roomkeeper_types::{Epoch, NodeId, ReplicaId, ShardId};
+use roomkeeper_types::{Epoch, ReplicaId, ShardId};
 use tempfile::TempDir;
 use tokio::time::Instant;
 
-use super::Ownership;
-use super::batcher::ShardGroup;
 use crate::config::Tuning;
-
-pub(crate) fn member(number: u32) -> Member {
-    Member { replica: ReplicaId(u64::from(number) * 10), node: NodeId(number) }
-}
-
-/// The status of an owner: replica 10 on node 1, of three.
-pub(crate) fn leader_status(epoch: u64, quorum_acked: Instant) -> Status {
-    Status {
-        role: Role::Leader,
-        epoch: Epoch(epoch),
-        leader: Some(member(1)),
-        term_applied: true,
-        quorum_acked: Some(quorum_acked),
-        last: None,
-        applied: None,
-        voters: vec![member(1), member(2), member(3)],
-        learners: vec![],
-        members_at: None,
-        joint: false,
-        matched: BTreeMap::new(),
-        stopped: None,
-    }
-}
+use crate::shard::batcher::ShardGroup;
+use crate::shard::ownership::Ownership;
 
 /// A group that leads nothing.
 struct NoGroup;

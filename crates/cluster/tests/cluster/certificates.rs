@@ -21,12 +21,12 @@ const WHO_ARE_YOU: &[u8] = &[1, 0];
 const REMOVED: &[u8] = &[1, 10];
 
 /// An authority of nodes, and a folder for what it issues.
-struct Office {
+struct Issuer {
     folder: TempDir,
     authority: Authority,
 }
 
-impl Office {
+impl Issuer {
     fn open() -> Self {
         let folder = tempfile::tempdir().unwrap();
         let (authority, own) = Authority::found("nodes", SystemTime::now() + 30 * DAY).unwrap();
@@ -54,7 +54,7 @@ impl Office {
 
     /// Lets its nodes know those of another authority too.
     fn trust(&self, other: &Self) {
-        let both = [self, other].map(|office| std::fs::read_to_string(office.file("ca.crt")).unwrap());
+        let both = [self, other].map(|issuer| std::fs::read_to_string(issuer.file("ca.crt")).unwrap());
         std::fs::write(self.file("ca.crt"), both.concat()).unwrap();
     }
 
@@ -90,21 +90,21 @@ async fn until_told(site: &Site, words: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_valid_certificates_of_the_nodes_authority_make_a_node() {
     trace();
-    let (office, foreign) = (Office::open(), Office::open());
-    let mut a = office.site("a").await;
+    let (issuer, foreign) = (Issuer::open(), Issuer::open());
+    let mut a = issuer.site("a").await;
     a.start(bootstrap(1, 1)).await;
     until_ready(&[a.node()]).await;
-    assert_eq!(ask(&a, showing(&office.issue("x", SystemTime::now() + DAY))).await.unwrap()[..2], [1, 0]);
+    assert_eq!(ask(&a, showing(&issuer.issue("x", SystemTime::now() + DAY))).await.unwrap()[..2], [1, 0]);
 
     // It trusts the node, but not the other way round.
-    foreign.trust(&office);
+    foreign.trust(&issuer);
     ask(&a, showing(&foreign.issue("x", SystemTime::now() + DAY))).await.unwrap_err();
     until_told(&a, "an authority that is not among those of this cluster's nodes").await;
-    ask(&a, showing(&office.issue("x", SystemTime::now() - DAY))).await.unwrap_err();
+    ask(&a, showing(&issuer.issue("x", SystemTime::now() - DAY))).await.unwrap_err();
     until_told(&a, "its certificate has expired").await;
     // The same authority may issue certificates to operators.
-    let ann = office.authority.issue_to("ann", "viewer", SystemTime::now() + DAY).unwrap();
-    ask(&a, showing(&office.store("ann", ann))).await.unwrap_err();
+    let ann = issuer.authority.issue_to("ann", "viewer", SystemTime::now() + DAY).unwrap();
+    ask(&a, showing(&issuer.store("ann", ann))).await.unwrap_err();
     let refused = ask(&a, Credentials::of_secret("what the nodes of these tests share")).await.unwrap_err();
     assert!(refused.to_string().contains("set cluster.ca"), "{refused}");
     until_told(&a, "it shows no certificate").await;
@@ -112,17 +112,17 @@ async fn only_valid_certificates_of_the_nodes_authority_make_a_node() {
 }
 
 /// What comes over a connection that the node closes, or `None` while it stays open.
-async fn rest(stream: &mut Stream<TcpStream>, patience: Duration) -> Option<Vec<u8>> {
+async fn rest(stream: &mut Stream<TcpStream>, time_limit: Duration) -> Option<Vec<u8>> {
     let mut heard = Vec::new();
     // It may be reset.
-    timeout(patience, stream.read_to_end(&mut heard)).await.ok().map(|_| heard)
+    timeout(time_limit, stream.read_to_end(&mut heard)).await.ok().map(|_| heard)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn removed_nodes_certificate_opens_nothing() {
     trace();
-    let office = Office::open();
-    let [mut a, mut b, mut c] = [office.site("a").await, office.site("b").await, office.site("c").await];
+    let issuer = Issuer::open();
+    let [mut a, mut b, mut c] = [issuer.site("a").await, issuer.site("b").await, issuer.site("c").await];
     a.start(bootstrap(2, 3)).await;
     b.start(a.join()).await;
     c.start(a.join()).await;
@@ -161,7 +161,7 @@ async fn removed_nodes_certificate_opens_nothing() {
         Err(StartError::JoinRefused(why)) => assert!(why.contains("give it another one"), "{why}"),
         other => panic!("{other:?}"),
     }
-    again.certificate = Some(office.issue("again", SystemTime::now() + DAY));
+    again.certificate = Some(issuer.issue("again", SystemTime::now() + DAY));
     again.start(a.join()).await;
     stop_all([a, b, again]).await;
 }
@@ -169,26 +169,26 @@ async fn removed_nodes_certificate_opens_nothing() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invitation_gets_one_machine_a_certificate() {
     trace();
-    let (office, other) = (Office::open(), Office::open());
-    let mut a = office.site("a").await;
+    let (issuer, other) = (Issuer::open(), Issuer::open());
+    let mut a = issuer.site("a").await;
     a.start(bootstrap(1, 1)).await;
     until_ready(&[a.node()]).await;
-    let invite = |by: &Office, until| {
+    let invite = |by: &Issuer, until| {
         let names = vec!["127.0.0.1".to_owned()];
         Invitation::new(a.address.to_string(), names, 30, until).seal(&by.authority)
     };
     let soon = SystemTime::now() + DAY;
-    let invitation = invite(&office, soon);
+    let invitation = invite(&issuer, soon);
     let enrolled = accept_invitation(&invitation).await.unwrap();
-    assert_eq!(enrolled.authorities, std::fs::read_to_string(office.file("ca.crt")).unwrap());
+    assert_eq!(enrolled.authorities, std::fs::read_to_string(issuer.file("ca.crt")).unwrap());
 
     let refusal = async |invitation: &str| match accept_invitation(invitation).await {
         Err(EnrolError::Refused { why, .. }) => why,
         other => panic!("{other:?}"),
     };
     assert!(refusal(&invitation).await.contains("used before"));
-    assert!(refusal(&invite(&office, SystemTime::now() - DAY)).await.contains("expired"));
-    let mut changed = invite(&office, soon);
+    assert!(refusal(&invite(&issuer, SystemTime::now() - DAY)).await.contains("expired"));
+    let mut changed = invite(&issuer, soon);
     let at = changed.len() - 10;
     let other_letter = if changed[at..].starts_with('A') { "B" } else { "A" };
     changed.replace_range(at..=at, other_letter);
@@ -197,7 +197,7 @@ async fn invitation_gets_one_machine_a_certificate() {
     let strange = timeout(Duration::from_secs(1), accept_invitation(&invite(&other, soon))).await;
     assert!(strange.is_err() && matches!(accept_invitation("abc").await, Err(EnrolError::NoInvitation)));
 
-    let mut b = Site::certified(office.store("b", enrolled.issued)).await;
+    let mut b = Site::certified(issuer.store("b", enrolled.issued)).await;
     b.start(a.join()).await;
     b.stop().await;
     a.stop().await;
@@ -206,16 +206,16 @@ async fn invitation_gets_one_machine_a_certificate() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn certificate_that_expires_soon_is_renewed_by_a_node_with_the_authoritys_key() {
     trace();
-    let (office, foreign) = (Office::open(), Office::open());
-    office.trust(&foreign);
-    let mut a = office.site("a").await;
+    let (issuer, foreign) = (Issuer::open(), Issuer::open());
+    issuer.trust(&foreign);
+    let mut a = issuer.site("a").await;
     a.start(bootstrap(1, 1)).await;
     until_ready(&[a.node()]).await;
 
     // It began to be valid an hour ago.
     let soon = SystemTime::now() + DAY / 24 / 6;
-    office.issue("b", soon);
-    let certificate = office.read("b", None);
+    issuer.issue("b", soon);
+    let certificate = issuer.read("b", None);
     certificate.follow();
     let mut b = Site::certified(certificate.clone()).await;
     b.start(a.join()).await;
@@ -235,8 +235,8 @@ async fn certificate_that_expires_soon_is_renewed_by_a_node_with_the_authoritys_
     let (later, refused) = ([1, 1], [1, 2]);
     let names = ["127.0.0.1".to_owned()];
     let of_foreign = foreign.authority.issue(&names, SystemTime::now() + DAY).unwrap();
-    assert_eq!(answer(office.store("foreign", of_foreign)).await, refused);
-    assert_eq!(answer(office.issue("stolen", SystemTime::now() + DAY)).await, later, "no node has used it");
+    assert_eq!(answer(issuer.store("foreign", of_foreign)).await, refused);
+    assert_eq!(answer(issuer.issue("stolen", SystemTime::now() + DAY)).await, later, "no node has used it");
     b.stop().await;
     a.stop().await;
 }
@@ -244,8 +244,8 @@ async fn certificate_that_expires_soon_is_renewed_by_a_node_with_the_authoritys_
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_that_goes_back_to_the_secret_is_reached_by_those_that_have_both() {
     trace();
-    let office = Office::open();
-    let [mut a, mut b] = [office.site("a").await, office.site("b").await];
+    let issuer = Issuer::open();
+    let [mut a, mut b] = [issuer.site("a").await, issuer.site("b").await];
     (a.has_both, b.has_both) = (true, true);
     a.start(bootstrap(1, 2)).await;
     b.start(a.join()).await;

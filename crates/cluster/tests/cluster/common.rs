@@ -253,7 +253,7 @@ pub(crate) async fn three_tuned(shards: u32, tune: fn(&mut Tuning)) -> [Site; 3]
     })
     .await;
     for site in [&a, &b, &c] {
-        until(|| match site.node().map().shards.iter().find(|entry| entry.owner != Some(entry.preferred)) {
+        until(|| match site.node().map().shards.iter().find(|entry| entry.owner != entry.preferred) {
             Some(entry) => Err(format!("{entry:?} is not owned by its preferred node")),
             None => Ok(()),
         })

@@ -47,7 +47,7 @@ async fn busy_node_gets_no_new_rooms_and_a_silent_one_neither() {
     let noticed = async {
         for node in &all {
             until(|| {
-                let load = |id: u32| node.loads()[&NodeId(id)].load;
+                let load = |id: u32| node.loads()[&NodeId(id)];
                 match (load(1), load(2), load(3)) {
                     (first, second, third) if first.messages_per_s < 50 || second.messages_per_s > 0 => {
                         Err(format!("{first:?} {second:?} {third:?}"))
@@ -67,7 +67,7 @@ async fn busy_node_gets_no_new_rooms_and_a_silent_one_neither() {
         () = noticed => {}
         never = publishing => never,
     }
-    assert_eq!(nodes[1].map().nodes[0].load.map(|load| load.load.messages_per_s > 0), Some(true));
+    assert_eq!(nodes[1].map().nodes[0].load.map(|load| load.messages_per_s > 0), Some(true));
 
     // One of the idle nodes stops: what is left of the cluster does not wait for its figures.
     sites[2].stop().await;

@@ -101,9 +101,9 @@ async fn until_at_rest(node: &Node, on: &[u32], copies: usize) {
             if shard.moving_to.is_some() || nodes.len() != copies || nodes.iter().any(|n| !on.contains(n)) {
                 return Err(format!("{} is on {nodes:?}, moving to {:?}", shard.shard, shard.moving_to));
             }
-            if shard.owner != Some(shard.preferred) {
+            if shard.owner != shard.preferred {
                 return Err(format!(
-                    "{} is owned by {:?} and prefers {}",
+                    "{} is owned by {:?} and prefers {:?}",
                     shard.shard, shard.owner, shard.preferred
                 ));
             }

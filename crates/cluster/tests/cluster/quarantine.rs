@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use crate::common::*;
 use roomkeeper_cluster::{EventKind, Node, Start};
-use roomkeeper_consensus::Standing;
+use roomkeeper_consensus::DurablePosition;
 use roomkeeper_types::{Offset, ReplicaId, RoomName};
 
 /// A cluster of three with messages in every room, all of them on every node.
@@ -45,9 +45,9 @@ async fn until_remembered(witness: &Site, node: &Node) {
         until(|| {
             let file = roomkeeper_storage::read_checked(&witness.data_dir().join("peers")).unwrap();
             // The first byte is the format's version.
-            let standings: BTreeMap<ReplicaId, Standing> =
+            let positions: BTreeMap<ReplicaId, DurablePosition> =
                 postcard::from_bytes(&file.ok_or("nothing is saved")?[1..]).unwrap();
-            match standings.get(&copy.replica) {
+            match positions.get(&copy.replica) {
                 Some(standing) if standing.last >= copy.applied => Ok(()),
                 other => Err(format!("{other:?} is remembered of {shard}")),
             }

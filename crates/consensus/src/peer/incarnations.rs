@@ -102,7 +102,7 @@ impl Incarnations {
         node: NodeId,
         incarnation: Incarnation,
         address: Option<&str>,
-    ) -> Option<Met> {
+    ) -> Option<UrlCheck> {
         if node == self.node && incarnation != self.own {
             return None;
         }
@@ -123,7 +123,7 @@ impl Incarnations {
             known.address = Some(address.to_owned());
         }
         known.open += 1;
-        Some(Met { incarnations: self.clone(), node })
+        Some(UrlCheck { incarnations: self.clone(), node })
     }
 
     /// Records the answer of a peer that this node dialled. With a `refusal`, the peer speaks with another process of
@@ -173,12 +173,12 @@ impl Known {
 }
 
 /// An open connection to a process of another node.
-pub(crate) struct Met {
+pub(crate) struct UrlCheck {
     incarnations: Arc<Incarnations>,
     node: NodeId,
 }
 
-impl Drop for Met {
+impl Drop for UrlCheck {
     fn drop(&mut self) {
         // Nobody follows an incarnation before its last connection is closed.
         if let Some(known) = self.incarnations.known.lock().get_mut(&self.node) {

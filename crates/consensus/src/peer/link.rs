@@ -16,7 +16,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tonic::{Request, Response, Status, Streaming};
 
-use super::incarnations::Met;
+use super::incarnations::UrlCheck;
 use super::{
     Incarnations, MAX_MESSAGE, PIPE_QUEUE, PeerError, PeerHandler, PeerIdentity, SECOND_PROCESS, header,
     incarnation_in,
@@ -221,7 +221,7 @@ impl Link {
             let (waiter, answer) = oneshot::channel();
             self.wait_for(call, generation, Waiter::Once(waiter))?;
             let envelope = Envelope { call, group: group_number(group), to, body: Some(body) };
-            out.try_send(envelope).map_err(|_| self.unreachable("too much waits to be sent to it"))?;
+            out.try_send(envelope).map_err(|_| self.unreachable("its send queue is full"))?;
             answer.await.unwrap_or_else(|_| Err(self.unreachable("the connection broke")))
         };
         let result = tokio::time::timeout(timeout, asking).await;
@@ -290,7 +290,7 @@ pub(super) async fn connect_to<'a>(
     let (stream, secret) = connecting.map_err(|_| failed(&"no answer in time"))?.map_err(|error| {
         failed(&explain(&error, "those of this cluster (cluster.ca)").unwrap_or_else(|| error.to_string()))
     })?;
-    // Made once: a pipe that breaks is opened anew with a connection of its own.
+    // Made once: a pipe that breaks is opened again with a connection of its own.
     let mut stream = Some(stream);
     let connector = tower::service_fn(move |_: Uri| {
         let stream = stream.take().ok_or(io::ErrorKind::NotConnected);
@@ -305,7 +305,7 @@ pub(super) async fn connect_to<'a>(
 struct Connected {
     out: mpsc::Sender<Envelope>,
     answers: Streaming<Envelope>,
-    met: Option<Met>,
+    met: Option<UrlCheck>,
 }
 
 /// Opens connections to other nodes in the name of this one.

@@ -25,7 +25,7 @@ pub use caller::ask_address;
 pub use incarnations::{Incarnation, Incarnations};
 pub(crate) use link::{Lane, Link, Links};
 pub(crate) use server::PeerServer;
-pub use server::answer_strangers;
+pub use server::answer_non_members;
 pub(crate) use stream::Incoming;
 pub use stream::{OnAuthenticated, PeerConnection};
 

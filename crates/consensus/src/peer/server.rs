@@ -18,7 +18,7 @@ use tonic::metadata::MetadataMap;
 use tonic::transport::Server;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::incarnations::Met;
+use super::incarnations::UrlCheck;
 use super::snapshots::Incoming;
 use super::stream::Caller;
 use super::{
@@ -65,7 +65,7 @@ impl PeerServer {
         Self { identity, incarnations, handler, registry, scratch, stop }
     }
 
-    /// For a node that is in no cluster yet: answers strangers only.
+    /// For a node that is in no cluster yet: answers non-members only.
     fn of_nobody(
         credentials: Credentials,
         handler: Arc<dyn PeerHandler>,
@@ -107,7 +107,7 @@ impl PeerServer {
     }
 
     /// Refuses a second process of a node.
-    pub(super) fn meet(&self, from: NodeId, metadata: &MetadataMap) -> Result<Option<Met>, Status> {
+    pub(super) fn meet(&self, from: NodeId, metadata: &MetadataMap) -> Result<Option<UrlCheck>, Status> {
         let Some(incarnation) = incarnation_in(metadata) else { return Ok(None) };
         self.incarnations.meet(from, incarnation, None).map(Some).ok_or_else(|| {
             let is_this = from == self.identity.node;
@@ -123,7 +123,7 @@ impl PeerServer {
 ///
 /// # Errors
 /// The listener failed.
-pub async fn answer_strangers(
+pub async fn answer_non_members(
     listener: &TcpListener,
     credentials: Credentials,
     handler: Arc<dyn PeerHandler>,
@@ -376,7 +376,7 @@ pub(super) async fn append_stream(local: Local, waiting: mpsc::Receiver<(u64, pb
             request.ok().filter(|_| sent.is_ok())
         }
     });
-    // It ends with a conflict, or when the replica stops, while further requests are under way: each of them is told.
+    // It ends with a conflict, or when the replica stops, while further requests are in progress: each of them is told.
     let mut answers = Box::pin(local.raft.stream_append(requests).fuse());
     while let Some((call, unreadable)) = asked.recv().await {
         let answer = match unreadable {
@@ -394,6 +394,6 @@ pub(super) async fn append_stream(local: Local, waiting: mpsc::Receiver<(u64, pb
 async fn send(out: &Out, call: u64, answer: Result<Body, String>) {
     let body = Some(answer.unwrap_or_else(Body::Failed));
     if out.send(Ok(Envelope { call, group: 0, to: 0, body })).await.is_err() {
-        tracing::trace!("the peer is gone before its answer");
+        tracing::trace!("the peer disconnected before it was answered");
     }
 }

@@ -1,4 +1,4 @@
-//! Append streams that end while requests are under way; second processes of a node.
+//! Append streams that end while requests are in progress; second processes of a node.
 
 use std::sync::Arc;
 

@@ -113,7 +113,7 @@ impl Incoming {
         let transfer = transfers.get_mut(&piece.transfer).ok_or_else(unknown)?;
         let written = transfer.write(piece.file, piece.data).await;
         if written.is_err() {
-            // Its sender begins anew. What is there takes up room, which may be what is missing.
+            // Its sender starts over. What is there takes up room, which may be what is missing.
             transfers.remove(&piece.transfer);
         }
         written.map(|()| None)
@@ -121,7 +121,7 @@ impl Incoming {
 }
 
 fn unknown() -> io::Error {
-    io::Error::other("a piece of a snapshot whose beginning did not arrive")
+    io::Error::other("a snapshot chunk arrived without its header")
 }
 
 impl Transfer {

@@ -324,7 +324,7 @@ impl Visit {
             node: node.node,
             here: node.node == map.node,
             zone: node.zone,
-            load: node.load.map(|load| load.load),
+            load: node.load.map(Into::into),
         })
         .collect()
     }

@@ -74,7 +74,7 @@ impl Encryption {
     }
 
     /// What is wrong with certificates, for operators.
-    pub fn complaints(&self) -> impl Iterator<Item = String> {
+    pub fn warnings(&self) -> impl Iterator<Item = String> {
         let own = self.certificate.as_ref().and_then(Certificate::complaint);
         let operators = self.operators.as_ref().and_then(Reception::complaint);
         let nodes = self.nodes.as_ref().and_then(NodeCertificate::complaint);

@@ -5,7 +5,8 @@ use std::io;
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
-use super::{AddressLimits, ConnectionLimits, closing_max};
+use super::limits::closing_max;
+use super::{AddressLimits, ConnectionLimits};
 
 /// With fewer files a node does not start.
 const FILES_MIN: u64 = 512;
@@ -51,7 +52,7 @@ pub fn raise_file_limit() -> io::Result<u64> {
 }
 
 impl FileBudget {
-    /// Of `limit` files the databases get a quarter. Up to half of what nodes, operators and strangers leave is for
+    /// Of `limit` files the databases get a quarter. Up to half of what nodes, operators and pending connections leave is for
     /// `clients` connections, the rest for relays.
     ///
     /// # Errors
@@ -63,9 +64,9 @@ impl FileBudget {
         let files = limit.min(FILES_MAX) as usize;
         let tables = files / 4;
         let nodes = (files / 32).min(1_024);
-        let strangers =
+        let pending =
             [(files / 8).min(4_096), (files / 16).min(256), (files / 32).min(64), (files / 32).min(64)];
-        let waiting: usize = strangers.iter().map(|most| most + closing_max(*most)).sum();
+        let waiting: usize = pending.iter().map(|most| most + closing_max(*most)).sum();
         // Nodes have connections in both directions.
         let left = files - tables - OWN - 2 * nodes - waiting;
         let clients = clients.min(left / 2);
@@ -74,7 +75,7 @@ impl FileBudget {
             limit,
             log_tables: log_tables as u32,
             data_tables: (tables - log_tables) as u32,
-            connections: ConnectionLimits { parties: [clients, left - clients, nodes], strangers, addresses },
+            connections: ConnectionLimits { parties: [clients, left - clients, nodes], pending, addresses },
         })
     }
 }

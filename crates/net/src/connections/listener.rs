@@ -15,7 +15,7 @@ use super::{Connection, Connections, Port};
 
 /// A connection to the peer port is closed unless its other end has proved by then that it is a node.
 const PEER_PROOF: Duration = Duration::from_secs(5);
-/// A client has to complete its TLS handshake by then, and until then is a stranger like others.
+/// A client has to complete its TLS handshake by then, and until then its connection is pending.
 const HANDSHAKE: Duration = Duration::from_secs(10);
 /// Pause after a failed accept. It doubles with each failure, up to the second value.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
@@ -112,7 +112,7 @@ impl Acceptor {
                 }
                 Err(error) => {
                     tracing::warn!(port = self.port.name(), %error, "cannot accept a connection");
-                    self.connections.displace_oldest(self.port);
+                    self.connections.evict_oldest(self.port);
                     self.not_before = Instant::now() + self.pause;
                     self.pause = (self.pause * 2).min(PAUSE_MAX);
                 }
@@ -139,12 +139,12 @@ impl Connection {
     }
 }
 
-/// At other ports, the server closes strangers that stay silent.
+/// At other ports, the server closes pending connections that stay silent.
 async fn close_late_peers(connections: &Connections, port: Port) -> Infallible {
     if port != Port::Peer {
         return std::future::pending().await;
     }
     loop {
-        tokio::time::sleep(connections.displace_older_than(port, PEER_PROOF)).await;
+        tokio::time::sleep(connections.evict_older_than(port, PEER_PROOF)).await;
     }
 }

@@ -17,14 +17,14 @@ use super::{Slot, SlotGuard};
 
 /// Bytes that a socket takes before its client has authenticated: a `hello` with a long token, and some commands that
 /// follow at once.
-const STRANGER_BYTES: usize = 64 << 10;
+const UNAUTHENTICATED_BYTES: usize = 64 << 10;
 
 /// A connection and its slot, which is free again when the connection is closed.
 #[derive(Debug)]
 pub struct Connection {
     stream: Stream<Socket>,
-    /// Bytes that are still read from a stranger; `None`: any number.
-    stranger_bytes: Option<usize>,
+    /// Bytes that are still read from a pending connection; `None`: any number.
+    unauthenticated_bytes: Option<usize>,
 }
 
 /// What carries a connection, with or without TLS.
@@ -36,14 +36,14 @@ struct Socket {
     tcp: Tracked,
     /// A write fails when the other end has taken nothing for this long.
     write_stall: Option<Duration>,
-    /// Runs while the other end takes nothing.
+    /// Runs while the other end has stopped reading.
     stalled: Option<Pin<Box<Sleep>>>,
 }
 
 impl Connection {
     pub(super) fn new(tcp: TcpStream, slot: SlotGuard, write_stall: Option<Duration>) -> Self {
         let socket = Socket { slot, tcp: Tracked::new(tcp), write_stall, stalled: None };
-        Self { stream: Stream::Plain(socket), stranger_bytes: None }
+        Self { stream: Stream::Plain(socket), unauthenticated_bytes: None }
     }
 
     /// Its slot, to be told who the other end is.
@@ -58,13 +58,13 @@ impl Connection {
         self.stream.get_ref().tcp.traffic()
     }
 
-    /// For a socket, which looks after stalled writes itself, and whose frames may be long: a stranger's are not kept
+    /// For a socket, which looks after stalled writes itself, and whose frames may be long: a pending connection's are not kept
     /// beyond 64 KiB.
     #[must_use]
     pub fn for_socket(mut self) -> Self {
         let socket = self.stream.get_mut();
         (socket.write_stall, socket.stalled) = (None, None);
-        Self { stranger_bytes: Some(STRANGER_BYTES), ..self }
+        Self { unauthenticated_bytes: Some(UNAUTHENTICATED_BYTES), ..self }
     }
 
     /// The connection itself, to look at.
@@ -74,12 +74,12 @@ impl Connection {
 
     /// Encrypts it, as the end that was connected to.
     pub(super) async fn show(self, certificate: &Certificate) -> io::Result<Self> {
-        Ok(Self { stream: certificate.accept(self.unencrypted()?).await?, stranger_bytes: None })
+        Ok(Self { stream: certificate.accept(self.unencrypted()?).await?, unauthenticated_bytes: None })
     }
 
     /// The same, and asks for the certificate of the person at the other end.
     pub(super) async fn ask(self, reception: &Reception) -> io::Result<Self> {
-        Ok(Self { stream: reception.accept(self.unencrypted()?).await?, stranger_bytes: None })
+        Ok(Self { stream: reception.accept(self.unencrypted()?).await?, unauthenticated_bytes: None })
     }
 
     /// The operator at the other end, if it has shown a certificate.
@@ -90,7 +90,7 @@ impl Connection {
 
     /// Encrypts it, as the end that another node has connected to.
     pub(super) async fn prove(self, certificate: &NodeCertificate) -> io::Result<Self> {
-        Ok(Self { stream: certificate.accept(self.unencrypted()?).await?, stranger_bytes: None })
+        Ok(Self { stream: certificate.accept(self.unencrypted()?).await?, unauthenticated_bytes: None })
     }
 
     /// Encrypts it, as the end that has connected to another node's peer address.
@@ -101,7 +101,7 @@ impl Connection {
         protocol: Protocol,
     ) -> io::Result<Self> {
         let stream = certificate.connect(address, self.unencrypted()?, protocol).await?;
-        Ok(Self { stream, stranger_bytes: None })
+        Ok(Self { stream, unauthenticated_bytes: None })
     }
 
     /// What it is for, if it is one of a peer port with certificates.
@@ -128,7 +128,7 @@ impl Connection {
 
     /// Encrypts it, as the end that has connected to `host`.
     pub(super) async fn check(self, roots: &Roots, host: &str) -> io::Result<Self> {
-        Ok(Self { stream: roots.connect(host, self.unencrypted()?).await?, stranger_bytes: None })
+        Ok(Self { stream: roots.connect(host, self.unencrypted()?).await?, unauthenticated_bytes: None })
     }
 
     fn unencrypted(self) -> io::Result<Socket> {
@@ -161,11 +161,11 @@ impl AsyncRead for Connection {
     ) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
         ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
-        if let Some(left) = self.stranger_bytes {
+        if let Some(left) = self.unauthenticated_bytes {
             let left = left.checked_sub(buffer.filled().len() - before);
-            let too_much = || io::Error::other("the client said too much before it authenticated");
-            self.stranger_bytes =
-                if self.slot().is_strangers() { Some(left.ok_or_else(too_much)?) } else { None };
+            let too_much = || io::Error::other("the client sent too much data before it authenticated");
+            self.unauthenticated_bytes =
+                if self.slot().is_pending() { Some(left.ok_or_else(too_much)?) } else { None };
         }
         Poll::Ready(Ok(()))
     }
@@ -208,7 +208,7 @@ impl Socket {
             Some(most) if written.is_pending() => {
                 let timer = self.stalled.get_or_insert_with(|| Box::pin(sleep(most)));
                 ready!(timer.as_mut().poll(context));
-                Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "the other end takes nothing")))
+                Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "the other end has stopped reading")))
             }
             _ => {
                 self.stalled = None;

@@ -1,28 +1,28 @@
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsRawFd, RawFd};
 use std::path::Path;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use roomkeeper_tls::{Authority, Certificate, Roots};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpListener;
-use tokio::net::TcpStream;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::Instant;
 
 use super::*;
 
 /// No file of a test has this number.
 const NO_FILE: RawFd = -1;
 
-fn limits(strangers: usize) -> ConnectionLimits {
+fn limits(pending: usize) -> ConnectionLimits {
     ConnectionLimits {
         parties: [2, 1, 1],
-        strangers: [strangers; 4],
+        pending: [pending; 4],
         addresses: AddressLimits { strangers_max: 3, shared: vec!["10.9.0.0/16".parse().unwrap()] },
     }
 }
 
-fn strangers(connections: &Connections, port: Port) -> Vec<u64> {
-    connections.shared.state.lock().waiting[port as usize].strangers.keys().copied().collect()
+fn pending(connections: &Connections, port: Port) -> Vec<u64> {
+    connections.shared.state.lock().waiting[port as usize].pending.keys().copied().collect()
 }
 
 #[test]
@@ -31,12 +31,12 @@ fn full_waiting_room_closes_its_oldest_stranger() {
     let admit = |k: u8| connections.admit(Port::Client, Ipv4Addr::new(10, 0, 0, k).into(), NO_FILE);
     let _all: Vec<_> = (1..=4).map(admit).collect();
     let newcomer = admit(5);
-    assert_eq!(strangers(&connections, Port::Client), [2, 3, 4, 5]);
+    assert_eq!(pending(&connections, Port::Client), [2, 3, 4, 5]);
     assert_eq!(connections.usage()[3].displaced, 1);
     newcomer.0.authenticated(Party::Client).unwrap();
-    assert_eq!(strangers(&connections, Port::Client), [2, 3, 4], "who has authenticated is none of them");
+    assert_eq!(pending(&connections, Port::Client), [2, 3, 4], "authenticated connections are not pending");
     let _another = admit(6);
-    assert_eq!(strangers(&connections, Port::Client), [2, 3, 4, 6]);
+    assert_eq!(pending(&connections, Port::Client), [2, 3, 4, 6]);
 }
 
 #[test]
@@ -45,11 +45,11 @@ fn strangers_of_one_address_displace_each_other_and_nobody_else() {
     let admit = |from: IpAddr| connections.admit(Port::Peer, from, NO_FILE);
     let _victim = admit(Ipv4Addr::new(10, 0, 0, 1).into());
     let _flood: Vec<_> = (0..50).map(|_| admit(Ipv4Addr::new(10, 0, 0, 2).into())).collect();
-    assert_eq!(strangers(&connections, Port::Peer), [1, 49, 50, 51]);
+    assert_eq!(pending(&connections, Port::Peer), [1, 49, 50, 51]);
     // The same /64: one IPv6 customer controls all its addresses.
     let of_network = |k| Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, k).into();
     let _more: Vec<_> = (0..9).map(|k| admit(of_network(k))).collect();
-    assert_eq!(strangers(&connections, Port::Peer), [1, 49, 50, 51, 58, 59, 60]);
+    assert_eq!(pending(&connections, Port::Peer), [1, 49, 50, 51, 58, 59, 60]);
 }
 
 #[test]
@@ -58,7 +58,7 @@ fn shared_address_may_have_all_places_of_strangers() {
         let connections = Connections::new(limits(8));
         let admit = || connections.admit(Port::Client, from.parse().unwrap(), NO_FILE);
         let _all: Vec<_> = (0..9).map(|_| admit()).collect();
-        assert_eq!(strangers(&connections, Port::Client).len(), 8, "{from}");
+        assert_eq!(pending(&connections, Port::Client).len(), 8, "{from}");
     }
 }
 
@@ -135,11 +135,11 @@ async fn write_fails_when_nothing_is_taken_for_too_long_and_not_before() {
 fn files_are_enough_for_all_that_may_be_open() {
     for limit in [512, 1_024, 4_096, 65_536, 1 << 20, u64::MAX] {
         let files = FileBudget::new(limit, 65_536, AddressLimits::default()).unwrap();
-        let ConnectionLimits { parties, strangers, .. } = &files.connections;
-        let connections = parties.iter().chain(strangers).sum::<usize>() + parties[Party::Node as usize];
+        let ConnectionLimits { parties, pending, .. } = &files.connections;
+        let connections = parties.iter().chain(pending).sum::<usize>() + parties[Party::Node as usize];
         let tables = (files.log_tables + files.data_tables) as usize;
         assert!((tables + connections) as u64 + 96 <= limit, "{files:?}");
-        assert!(parties.iter().chain(strangers).all(|slots| *slots >= 16), "{files:?}");
+        assert!(parties.iter().chain(pending).all(|slots| *slots >= 16), "{files:?}");
     }
     assert_eq!(FileBudget::new(256, 10, AddressLimits::default()), Err(TooFewFiles(256)));
     let many = FileBudget::new(1 << 20, 65_536, AddressLimits::default()).unwrap();
@@ -147,7 +147,7 @@ fn files_are_enough_for_all_that_may_be_open() {
 }
 
 /// A listener with TLS, whose clients know its authority by the roots.
-async fn encrypted_door(folder: &Path) -> (Listener, Connections, SocketAddr) {
+async fn encrypted_listener(folder: &Path) -> (Listener, Connections, SocketAddr) {
     let until = SystemTime::now() + Duration::from_secs(3600);
     let (authority, own) = Authority::found("tests", until).unwrap();
     let issued = authority.issue(&["127.0.0.1".to_owned()], until).unwrap();
@@ -168,7 +168,7 @@ async fn encrypted_door(folder: &Path) -> (Listener, Connections, SocketAddr) {
 #[tokio::test]
 async fn silent_stranger_keeps_nobody_from_an_encrypted_port() {
     let folder = tempfile::tempdir().unwrap();
-    let (mut listener, connections, address) = encrypted_door(folder.path()).await;
+    let (mut listener, connections, address) = encrypted_listener(folder.path()).await;
     let _silent = TcpStream::connect(address).await.unwrap();
     let (served, client) =
         tokio::join!(listener.accept(), connections.connect("127.0.0.1", address.port(), true));
@@ -190,7 +190,7 @@ async fn silent_stranger_keeps_nobody_from_an_encrypted_port() {
 #[tokio::test(start_paused = true)]
 async fn client_that_begins_no_handshake_is_disconnected() {
     let folder = tempfile::tempdir().unwrap();
-    let (mut listener, connections, address) = encrypted_door(folder.path()).await;
+    let (mut listener, connections, address) = encrypted_listener(folder.path()).await;
     let mut silent = TcpStream::connect(address).await.unwrap();
     let mut heard = [0; 1];
     tokio::select! {
@@ -203,7 +203,7 @@ async fn client_that_begins_no_handshake_is_disconnected() {
 #[tokio::test]
 async fn plain_http_of_other_machines_is_refused_with_the_reason_unless_the_port_takes_it() {
     let folder = tempfile::tempdir().unwrap();
-    let (listener, connections, address) = encrypted_door(folder.path()).await;
+    let (listener, connections, address) = encrypted_listener(folder.path()).await;
     drop(listener);
     let from = Ipv4Addr::new(10, 0, 0, 7).into();
     let listener = TcpListener::bind(address).await.unwrap();

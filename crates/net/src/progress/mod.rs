@@ -22,7 +22,7 @@ pub use tracked::{Tracked, Traffic};
 #[derive(Debug)]
 pub struct Progress {
     traffic: Arc<Traffic>,
-    /// Bytes read, and bytes that the other end had, at the last look.
+    /// Bytes read, and bytes that the other end had, at the last poll.
     read: u64,
     arrived: u64,
     /// Where the question ends, in bytes written.
@@ -45,7 +45,7 @@ impl Progress {
         self.asked = self.traffic.written();
     }
 
-    /// Whether there was a sign of life, or the question came further, since the last look or question.
+    /// Whether there was a sign of life, or the question came further, since the last poll or question.
     pub fn has_moved(&mut self) -> bool {
         let (read, arrived) = (self.traffic.read(), self.traffic.arrived());
         let was_heard = read != self.read;
@@ -58,13 +58,13 @@ impl Progress {
         was_heard || is_on_its_way
     }
 
-    /// Waits for something that depends on the other end. `None`: nothing has moved for `patience`, or up to twice as
+    /// Waits for something that depends on the other end. `None`: nothing has moved for `time_limit`, or up to twice as
     /// long.
-    pub async fn wait<F: Future>(&mut self, patience: Duration, work: F) -> Option<F::Output> {
+    pub async fn wait<F: Future>(&mut self, time_limit: Duration, work: F) -> Option<F::Output> {
         tokio::pin!(work);
         self.ask();
         loop {
-            match tokio::time::timeout(patience, &mut work).await {
+            match tokio::time::timeout(time_limit, &mut work).await {
                 Ok(done) => return Some(done),
                 Err(_) if self.has_moved() => {}
                 Err(_) => return None,

@@ -67,20 +67,20 @@ async fn bytes_behind_a_question_that_has_arrived_are_no_sign_of_life() {
 async fn wait_lasts_as_long_as_something_moves() {
     crate::stepped_clock::start();
     let (mut here, mut there) = connection().await;
-    let patience = Duration::from_millis(90);
+    let time_limit = Duration::from_millis(90);
     let sending = tokio::spawn(async move {
         for _ in 0..10 {
             there.write_all(b"x").await.unwrap();
-            tokio::time::sleep(patience / 3).await;
+            tokio::time::sleep(time_limit / 3).await;
         }
         there
     });
     let mut progress = Progress::new(here.traffic());
     let mut bytes = [0; 10];
     assert!(
-        progress.wait(patience, here.read_exact(&mut bytes)).await.is_some(),
+        progress.wait(time_limit, here.read_exact(&mut bytes)).await.is_some(),
         "longer than its patience in all"
     );
     let _there = sending.await.unwrap();
-    assert!(progress.wait(patience, here.read_exact(&mut bytes)).await.is_none());
+    assert!(progress.wait(time_limit, here.read_exact(&mut bytes)).await.is_none());
 }

@@ -1,4 +1,4 @@
-//! A TCP connection that counts.
+//! A TCP connection that counts its bytes.
 
 use std::io;
 use std::os::fd::{AsRawFd, RawFd};

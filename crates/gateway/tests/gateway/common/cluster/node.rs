@@ -170,7 +170,7 @@ impl Host for FakeNode {
                 shard,
                 owner,
                 epoch,
-                preferred: nodes[0],
+                preferred: Some(nodes[0]),
                 missing_voters: 0,
                 replicas,
                 moving_to: None,
@@ -178,7 +178,7 @@ impl Host for FakeNode {
         };
         ClusterMap {
             warnings: vec![],
-            version: Default::default(),
+            version: roomkeeper_cluster::Version::new(String::new(), 0, 0),
             cluster: self.cluster.0.id,
             node: self.identity.node,
             meta_leader: Some(self.identity.node),

@@ -1,0 +1,96 @@
+//! A node's counters, as plain numbers. The metrics endpoint names and formats them.
+
+use roomkeeper_consensus::Role;
+use roomkeeper_storage::SyncTimes;
+
+use crate::events::EventKind;
+use crate::node::map::lag;
+use crate::node::{Node, Shared};
+
+/// Figures of a node: counted since its start, or as they are now.
+#[derive(Debug, Clone)]
+pub struct Counts {
+    /// Shards that this node owns.
+    pub shards_owned: usize,
+    /// Shards of which it runs a replica.
+    pub shards_held: usize,
+    /// Shards of which it knows no owner that is alive.
+    pub shards_without_owner: usize,
+    /// Shards with fewer voters than `cluster.replicas`, in the whole cluster.
+    pub shards_under_replicated: usize,
+    /// How often it heard of a higher epoch of any shard.
+    pub epoch_changes: u64,
+    /// What happened to ownership and replicas, as this node saw it, by kind.
+    pub events: Vec<(EventKind, u64)>,
+    /// Entries that are not applied yet, in the slowest replica on this node.
+    pub apply_lag_max: u64,
+    /// Replication lag in entries of the slowest follower, over shards owned by this node.
+    pub replication_lag_max: u64,
+    /// Approximate memory of rows that are not on disk yet, over all replicas on this node.
+    pub unflushed_bytes: u64,
+    /// Nodes of the cluster, this one included.
+    pub nodes: usize,
+    /// Nodes that were heard within the last 3 s.
+    pub nodes_alive: usize,
+    /// Writes are refused, as the disk is full or too many files are open.
+    pub disk_full: bool,
+    /// Synced writes of the raft log.
+    pub syncs: SyncTimes,
+    /// By how many seconds this node's clock is ahead of the majority's; negative if it is behind.
+    pub clock_ahead_seconds: f64,
+    /// How long the disk has not answered a read, write or sync that waits for it, in seconds; 0 without one.
+    pub disk_stalled_seconds: f64,
+}
+
+impl Node {
+    /// What the node counts. Costs about as much as [`Node::map`].
+    #[must_use]
+    pub fn counts(&self) -> Counts {
+        self.shared.counts()
+    }
+}
+
+impl Shared {
+    fn counts(&self) -> Counts {
+        let held = self.shards.all();
+        let (mut apply_lag_max, mut replication_lag_max, mut unflushed_bytes) = (0, 0, 0);
+        for local in &held {
+            let status = local.group.status();
+            let last = status.last.map_or(0, |last| last.get());
+            let applied = status.applied.map_or(0, |applied| applied.index.get());
+            unflushed_bytes += local.group.store().unflushed_bytes();
+            apply_lag_max = apply_lag_max.max(last.saturating_sub(applied));
+            if status.role == Role::Leader {
+                let lags = status.matched.keys().filter_map(|replica| lag(&status, *replica));
+                replication_lag_max = replication_lag_max.max(lags.max().unwrap_or(0));
+            }
+        }
+        let state = self.meta.state();
+        // Until meta is open, a node knows only the peers that it stored.
+        let nodes = if state.nodes.is_empty() {
+            self.contacts.stored.lock().peers.len().max(1)
+        } else {
+            state.nodes.len()
+        };
+        Counts {
+            shards_owned: self.table.held().iter().filter(|held| held.is_current()).count(),
+            shards_held: held.len(),
+            shards_without_owner: self.shards_without_owner().len(),
+            shards_under_replicated: state
+                .shards()
+                .filter(|(_, record)| state.missing_voters(record) > 0)
+                .count(),
+            epoch_changes: self.table.epoch_changes(),
+            events: self.events.counts(),
+            apply_lag_max,
+            replication_lag_max,
+            unflushed_bytes,
+            nodes,
+            nodes_alive: state.nodes.keys().filter(|node| self.pings.is_alive(**node)).count().max(1),
+            disk_full: self.space.is_full(),
+            syncs: self.dir.log.sync_times(),
+            clock_ahead_seconds: self.pings.clock().ahead_ms() as f64 / 1_000.0,
+            disk_stalled_seconds: self.consensus.disk_stalled_for().as_secs_f64(),
+        }
+    }
+}

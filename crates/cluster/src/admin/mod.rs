@@ -1,0 +1,9 @@
+//! Operations that operators request, and the figures that they monitor.
+
+pub(crate) mod counts;
+pub(crate) mod drain;
+pub(crate) mod operate;
+pub(crate) mod proofs;
+pub(crate) mod revocations;
+pub(crate) mod salvage;
+pub(crate) mod upgrade;

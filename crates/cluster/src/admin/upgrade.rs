@@ -1,0 +1,184 @@
+//! The end of an upgrade: once every node reads the newest format, meta switches the cluster to it, and each node marks its data
+//! directory. From then on older releases are refused.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use roomkeeper_consensus::PeerError;
+use roomkeeper_meta::{Format, MetaState, NEWEST_FORMAT};
+use roomkeeper_types::NodeId;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use crate::error::OperateError;
+use crate::events::{Event, EventKind};
+use crate::node::{Node, Shared};
+use crate::peer::message::{Answer, Request};
+use crate::peer::payload::{Operation, Version};
+
+/// Longest wait for a node's version.
+const ASK_TIMEOUT: Duration = Duration::from_secs(3);
+/// Longest wait for meta, and for all nodes to mark their directories.
+const TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The only release that can be a node of this cluster and does not know [`Request::Version`].
+fn version_of_format_2() -> Version {
+    Version::new("0.1.0+89fa779".to_owned(), Format::UNMARKED.0, Format::UNMARKED.0)
+}
+
+/// How far an upgrade is.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Upgrade {
+    /// The cluster's format.
+    pub format: u32,
+    /// The format that the answering node would switch to.
+    pub newest_format: u32,
+    /// All nodes, by id.
+    pub nodes: Vec<NodeVersion>,
+}
+
+/// One node in an [`Upgrade`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeVersion {
+    /// The node.
+    pub node: NodeId,
+    /// `None`: it does not answer.
+    #[serde(flatten)]
+    pub version: Option<Version>,
+}
+
+impl Upgrade {
+    /// Why the cluster cannot switch to the newest format now, and what to do.
+    #[must_use]
+    pub fn obstacle(&self) -> Option<String> {
+        self.nodes.iter().find_map(|NodeVersion { node, version }| match version {
+            Some(version) if version.newest_format >= self.newest_format => None,
+            Some(Version { version, newest_format, .. }) => Some(format!(
+                "{node} runs {version}, which reads formats up to {newest_format}: upgrade that node first"
+            )),
+            None => Some(format!(
+                "{node} does not answer, so its version is unknown: start it, or `roomkeeper node remove {} --force` if it \
+                 never comes back",
+                node.0
+            )),
+        })
+    }
+}
+
+impl Node {
+    /// The cluster's format, and what each node runs.
+    ///
+    /// # Errors
+    /// Meta's leader does not answer.
+    pub async fn upgrade(&self) -> Result<Upgrade, OperateError> {
+        Ok(self.shared.upgrade_of(&*self.shared.fresh_state().await?).await)
+    }
+
+    /// Switches the cluster to this node's newest format, and returns when every node has marked its directory. A
+    /// repetition does not wait for silent nodes.
+    ///
+    /// # Errors
+    /// [`OperateError`]; a node is silent or too old.
+    pub async fn finish_upgrade(&self) -> Result<(), OperateError> {
+        let state = self.shared.fresh_state().await?;
+        let switches = state.format().0 < NEWEST_FORMAT;
+        if switches {
+            if let Some(obstacle) = self.shared.upgrade_of(&state).await.obstacle() {
+                return Err(OperateError::Refused(obstacle));
+            }
+            self.operate(Operation::Upgrade { format: NEWEST_FORMAT, next_node: state.next_node }).await?;
+        }
+        let deadline = Instant::now() + TIMEOUT;
+        loop {
+            let nodes = self.shared.upgrade_of(&state).await.nodes;
+            let is_behind =
+                |it: &&NodeVersion| it.version.as_ref().map_or(switches, |it| it.format < NEWEST_FORMAT);
+            let Some(NodeVersion { node, .. }) = nodes.iter().find(is_behind) else { return Ok(()) };
+            if Instant::now() >= deadline {
+                let why = format!("the cluster has format {NEWEST_FORMAT}, but {node} has not confirmed it");
+                return Err(OperateError::Unavailable(why));
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+impl Shared {
+    pub(crate) fn version(&self) -> Version {
+        let format = self.dir.format().0;
+        Version::new(self.binary_version.clone(), format, NEWEST_FORMAT)
+    }
+
+    async fn fresh_state(&self) -> Result<Arc<MetaState>, OperateError> {
+        let state = self.meta.fresh(Instant::now() + TIMEOUT).await;
+        state.map_err(|error| OperateError::Unavailable(error.to_string()))
+    }
+
+    async fn upgrade_of(&self, state: &MetaState) -> Upgrade {
+        let ask = async |&node: &NodeId| NodeVersion { node, version: self.version_of(node).await };
+        let nodes = join_all(state.nodes.keys().map(ask)).await;
+        Upgrade { format: state.format().0, newest_format: NEWEST_FORMAT, nodes }
+    }
+
+    async fn version_of(&self, node: NodeId) -> Option<Version> {
+        if node == self.identity.node {
+            return Some(self.version());
+        }
+        let answer = self.consensus.ask(node, Request::Version.encode(), ASK_TIMEOUT).await;
+        match answer.map(|answer| Answer::decode(&answer)) {
+            Ok(Ok(Answer::Version(version))) => Some(version),
+            // The words of that release.
+            Err(PeerError::Refused(_, why)) if why.contains("unreadable message") => {
+                Some(version_of_format_2())
+            }
+            other => {
+                tracing::debug!(%node, ?other, "a node did not tell its version");
+                None
+            }
+        }
+    }
+}
+
+/// Marks the data directory whenever meta has a newer format.
+pub(crate) async fn follow_format(shared: Arc<Shared>) {
+    let mut states = shared.meta.states();
+    loop {
+        let Ok(state) =
+            states.wait_for(|state| state.format() > shared.dir.format()).await.map(|it| it.clone())
+        else {
+            return;
+        };
+        let (dir, format, former) = (shared.dir.clone(), state.format(), shared.version().format);
+        let marked = tokio::task::spawn_blocking(move || dir.mark(format)).await;
+        if let Err(error) = marked.unwrap_or_else(|error| Err(std::io::Error::other(error))) {
+            return shared
+                .failure
+                .report(format!("the data directory cannot be marked with format {format}: {error}"));
+        }
+        let event =
+            Event::new(EventKind::Membership, format!("switched from format {former} to format {format}"));
+        shared.events.record(Event { to: Some(shared.identity.node), ..event });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn node_that_is_old_or_silent_is_an_obstacle() {
+        let reads = |newest_format| Some(Version::new("0.1.0+89fa779".to_owned(), 2, newest_format));
+        let obstacle = |second| {
+            let nodes =
+                [(1, reads(3)), (2, second)].map(|(id, version)| NodeVersion { node: NodeId(id), version });
+            Upgrade { format: 2, newest_format: 3, nodes: nodes.into() }.obstacle()
+        };
+        assert_eq!([obstacle(reads(3)), obstacle(reads(4))], [None, None]);
+        assert!(
+            obstacle(reads(2)).unwrap().starts_with("n2 runs 0.1.0+89fa779, which reads formats up to 2")
+        );
+        assert!(obstacle(None).unwrap().starts_with("n2 does not answer"));
+    }
+}

@@ -1,0 +1,269 @@
+//! The data directory: one process at a time, and nothing else in it.
+//!
+//! ```text
+//! LOCK      held by the running process
+//! log/      the raft log of all groups, and marks of what it had on disk
+//! data/     the rows of all replicas
+//! identity  which node this is; join-nonce: what it asked to join as
+//! needs-roomkeeper-format-N-or-newer   empty: the format, see `format.rs`
+//! peers     what this node remembers of other nodes' replicas
+//! aside/    databases that could not be opened, with the time: for people to look at and delete
+//! ballast   nothing: room that is given up when the disk is full
+//! scratch/  snapshots on their way; emptied at every start
+//! ```
+
+use std::fs::{self, File, TryLockError};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use parking_lot::Mutex;
+use roomkeeper_meta::{Format, IDENTITY_FILE, NONCE_FILE};
+use roomkeeper_net::FileBudget;
+use roomkeeper_storage::{DataOptions, DataStore, Error as StorageError, LogEngine, LogOptions};
+use tokio::time::Instant;
+
+use crate::disk::peer_positions::Memory;
+use crate::error::StartError;
+
+const LOCK: &str = "LOCK";
+const LOG: &str = "log";
+const DATA: &str = "data";
+const SCRATCH: &str = "scratch";
+const PEERS: &str = "peers";
+const ASIDE: &str = "aside";
+const BALLAST: &str = "ballast";
+/// An ext4 file system's own folder, where the data directory is a mount point.
+const LOST_AND_FOUND: &str = "lost+found";
+/// What a node's directory may hold.
+const OWN: [&str; 10] =
+    [LOCK, LOG, DATA, SCRATCH, IDENTITY_FILE, NONCE_FILE, PEERS, ASIDE, BALLAST, LOST_AND_FOUND];
+
+const SETTLE_MAX: Duration = Duration::from_secs(5);
+const SETTLE_PAUSE: Duration = Duration::from_millis(20);
+
+/// An open data directory.
+pub(crate) struct DataDir {
+    path: PathBuf,
+    format: Mutex<Format>,
+    lock: Mutex<Option<File>>,
+    pub(crate) log: LogEngine,
+    pub(crate) data: DataStore,
+    memory: Mutex<Option<Memory>>,
+}
+
+impl DataDir {
+    /// Opens or creates the directory, which from then on only its owner may enter. Blocks.
+    pub(crate) fn open(path: &Path, files: &FileBudget) -> Result<Self, StartError> {
+        fs::create_dir_all(path).map_err(|source| io(path, source))?;
+        // First, since a newer format may have files that are unknown here.
+        let format = Format::of_directory(path).map_err(|source| io(path, source))?;
+        format.check(path.display())?;
+        if let Some(entry) = foreign_entry(path).map_err(|source| io(path, source))? {
+            return Err(StartError::DataDirNotEmpty { path: path.to_owned(), entry });
+        }
+        let lock = take_lock(path)?;
+        // A volume may belong to somebody else, who has decided who may enter it.
+        if let Err(error) = fs::set_permissions(path, fs::Permissions::from_mode(0o700)) {
+            tracing::warn!(path = %path.display(), %error, "other users of this machine may be able to read the data");
+        }
+        let log_path = path.join(LOG);
+        let open_log = || {
+            LogEngine::open_with(
+                &log_path,
+                LogOptions { open_tables_max: files.log_tables, ..LogOptions::default() },
+            )
+        };
+        let log = open_or_set_aside(path, (&LogEngine::database_in(&log_path), LOG), open_log)?;
+        let data_path = path.join(DATA);
+        let open_data = || {
+            let options = DataOptions { open_tables_max: files.data_tables, ..DataOptions::default() };
+            DataStore::open_with(&data_path, options)
+        };
+        let data = open_or_set_aside(path, (&data_path, DATA), open_data)?;
+        let memory = Memory::open(&path.join(PEERS))?;
+        Ok(Self {
+            path: path.to_owned(),
+            format: Mutex::new(format),
+            lock: Mutex::new(Some(lock)),
+            log,
+            data,
+            memory: Mutex::new(Some(memory)),
+        })
+    }
+
+    /// The format that the directory is marked with.
+    pub(crate) fn format(&self) -> Format {
+        *self.format.lock()
+    }
+
+    /// Closes the directory to releases that cannot read this format. Blocks.
+    pub(crate) fn mark(&self, format: Format) -> std::io::Result<()> {
+        format.mark(&self.path)?;
+        *self.format.lock() = format;
+        Ok(())
+    }
+
+    /// Whether no replica was ever here.
+    pub(crate) fn is_unused(&self) -> Result<bool, StartError> {
+        Ok(self.data.replicas().is_empty() && self.log.replicas()?.is_empty())
+    }
+
+    /// What this node remembers of others, once.
+    pub(crate) fn take_memory(&self) -> Option<Memory> {
+        self.memory.lock().take()
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// The file that reserves space, see [`crate::space`].
+    pub(crate) fn ballast(&self) -> PathBuf {
+        self.path.join(BALLAST)
+    }
+
+    pub(crate) fn scratch(&self) -> PathBuf {
+        self.path.join(SCRATCH)
+    }
+
+    /// Unlocks the directory for other processes. The databases' groups must be closed.
+    pub(crate) fn unlock(&self) {
+        // Closing the file gives the lock back.
+        self.lock.lock().take();
+    }
+}
+
+/// An entry that no node creates. The directory was most likely given by mistake.
+fn foreign_entry(path: &Path) -> std::io::Result<Option<String>> {
+    for entry in fs::read_dir(path)? {
+        let name = entry?.file_name().to_string_lossy().into_owned();
+        let own = OWN
+            .iter()
+            .any(|own| name.strip_prefix(own).is_some_and(|end| ["", ".next", ".damaged"].contains(&end)));
+        if !own && Format::of_marker(&name).is_none() {
+            return Ok(Some(name));
+        }
+    }
+    Ok(None)
+}
+
+/// Opens a database; one that is damaged makes way for an empty one.
+fn open_or_set_aside<T>(
+    dir: &Path,
+    (database, name): (&Path, &str),
+    open: impl Fn() -> Result<T, StorageError>,
+) -> Result<T, StartError> {
+    let ballast = dir.join(BALLAST);
+    match settled(&open) {
+        Err(error @ StorageError::Corrupt { .. }) => {
+            set_aside(dir, database, name, &error)?;
+            Ok(settled(&open)?)
+        }
+        // RocksDB writes while it opens, and the disk may be full. The ballast is made again when there is space.
+        Err(error) if ballast.exists() => {
+            tracing::warn!(%error, "a database does not open: trying again without the ballast");
+            fs::remove_file(&ballast).map_err(|source| io(&ballast, source))?;
+            open_or_set_aside(dir, (database, name), open)
+        }
+        opened => Ok(opened?),
+    }
+}
+
+/// Opens a database that a former node of this same process may still hold: it gave the lock back when it had
+/// shut down, but the last of Raft's tasks drop their handles a moment later. Blocks, for [`SETTLE_MAX`] at most.
+fn settled<T>(open: impl Fn() -> Result<T, StorageError>) -> Result<T, StorageError> {
+    let begun = Instant::now();
+    loop {
+        match open() {
+            Err(StorageError::Open { .. }) if begun.elapsed() < SETTLE_MAX => {
+                std::thread::sleep(SETTLE_PAUSE)
+            }
+            result => return result,
+        }
+    }
+}
+
+/// A database that cannot be opened makes way for an empty one: what the replicas lack then is found out when they are
+/// opened, and their groups fill new ones. Nothing is deleted.
+fn set_aside(dir: &Path, database: &Path, name: &str, error: &StorageError) -> Result<(), StartError> {
+    let seconds = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+    let aside = dir.join(ASIDE);
+    let to = aside.join(format!("{name}-{seconds}"));
+    tracing::error!(%error, database = %database.display(), aside = %to.display(), "database set aside");
+    let moved = fs::create_dir_all(&aside)
+        .and_then(|()| fs::rename(database, &to))
+        .and_then(|()| File::open(&aside)?.sync_all())
+        .and_then(|()| File::open(database.parent().unwrap_or(dir))?.sync_all());
+    moved.map_err(|source| io(&to, source))
+}
+
+fn take_lock(path: &Path) -> Result<File, StartError> {
+    let file_path = path.join(LOCK);
+    let file = File::create(&file_path).map_err(|source| io(&file_path, source))?;
+    match file.try_lock() {
+        Ok(()) => Ok(file),
+        Err(TryLockError::WouldBlock) => Err(StartError::Locked { path: path.to_owned() }),
+        Err(TryLockError::Error(source)) => Err(io(&file_path, source)),
+    }
+}
+
+fn io(path: &Path, source: std::io::Error) -> StartError {
+    StartError::DataDir { path: path.to_owned(), source }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn directory_with_other_files_is_refused() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("thesis.tex"), "").unwrap();
+        let refused = DataDir::open(dir.path(), &FileBudget::default()).err();
+        assert!(matches!(refused, Some(StartError::DataDirNotEmpty { entry, .. }) if entry == "thesis.tex"));
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "it was left as it was");
+    }
+
+    #[test]
+    fn directory_of_a_newer_format_is_refused_and_left_as_it_is() {
+        let dir = tempfile::tempdir().unwrap();
+        Format(99).mark(dir.path()).unwrap();
+        fs::write(dir.path().join("blocks"), "").unwrap();
+        let refused = DataDir::open(dir.path(), &FileBudget::default()).err().unwrap();
+        assert!(
+            refused.to_string().contains("has format 99, but this roomkeeper reads formats up to"),
+            "{refused}"
+        );
+        assert!(!refused.may_pass());
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2);
+    }
+
+    #[test]
+    fn directory_is_closed_to_other_users() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o755)).unwrap();
+        DataDir::open(dir.path(), &FileBudget::default()).unwrap();
+        assert_eq!(fs::metadata(dir.path()).unwrap().permissions().mode() & 0o777, 0o700);
+    }
+
+    #[test]
+    fn directory_in_use_is_refused() {
+        let dir = tempfile::tempdir().unwrap();
+        let held = take_lock(dir.path()).unwrap();
+        assert!(matches!(take_lock(dir.path()), Err(StartError::Locked { .. })));
+        drop(held);
+        assert!(take_lock(dir.path()).is_ok());
+    }
+
+    #[test]
+    fn directory_that_cannot_be_made_is_refused() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("file");
+        fs::write(&file, "").unwrap();
+        assert!(matches!(
+            DataDir::open(&file.join("data"), &FileBudget::default()),
+            Err(StartError::DataDir { .. })
+        ));
+    }
+}

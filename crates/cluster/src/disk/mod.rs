@@ -1,0 +1,7 @@
+//! The data directory: its lock, its free space, and the positions that other nodes have reported.
+
+pub(crate) mod ballast;
+pub(crate) mod datadir;
+pub(crate) mod files;
+pub(crate) mod peer_positions;
+pub(crate) mod space;

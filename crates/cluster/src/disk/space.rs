@@ -1,0 +1,214 @@
+//! Refuses writes before the disk is full, so that Raft itself always has space.
+//!
+//! A write that finds no space is retried for a while, and then stops the node. To avoid that, an owner with less free
+//! space than a reserve refuses writes. Reads go on, and it offers its shards to replicas that have space (`failover::offers`).
+//! The reserve is for elections, and for appends of leaders on other nodes. When space returns, writes are accepted
+//! again.
+//!
+//! The Raft logs take only a part of the disk. While it is full they are cut further, and what makes room is still
+//! written: deleted rooms and expired messages.
+//!
+//! A disk that fills up suddenly leaves no reserve. Then the [`ballast`](super::ballast) is deleted. When half of its space is used
+//! too, appends of leaders on other nodes are refused, as if this node were not reached. They are sent again later.
+//!
+//! Files that this process may still open ([`files`](super::files)) are treated like free space: without any, RocksDB cannot write,
+//! and accepts no writes until the process restarts.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use nix::sys::statvfs::statvfs;
+use roomkeeper_consensus::{Consensus, LogRoom};
+use roomkeeper_types::NodeId;
+use tokio::sync::Notify;
+
+use crate::config::Tuning;
+use crate::disk::ballast::Ballast;
+use crate::disk::datadir::DataDir;
+use crate::disk::files;
+use crate::events::{Event, EventKind, Events};
+
+/// How often the disk is asked.
+const INTERVAL: Duration = Duration::from_millis(100);
+/// The reserve is this part of the disk, or more where the configuration says so.
+const PART: u64 = 100;
+/// The ballast is at most this part of the disk.
+const BALLAST_PART: u64 = 8;
+
+/// All Raft logs of the node take at most this part of the disk, and this many bytes.
+const LOG_PART: u64 = 8;
+const LOG_BYTES_MAX: u64 = 4 << 30;
+/// While the disk is full, they take at most this part of that.
+const SHORT_LOG_PART: u64 = 8;
+
+/// Whether there is room for more writes.
+#[derive(Debug, Default)]
+pub(crate) struct Space {
+    /// The disk has less than its reserve.
+    full: AtomicBool,
+    /// This process may open fewer files than its reserve.
+    few_files: AtomicBool,
+    starved: AtomicBool,
+    /// Woken when there is no room any more.
+    pub(crate) filled: Notify,
+}
+
+impl Space {
+    /// New writes are refused.
+    pub(crate) fn is_full(&self) -> bool {
+        self.full.load(Ordering::Acquire) || self.few_files.load(Ordering::Acquire)
+    }
+
+    /// Why new writes are refused, in words, if they are.
+    pub(crate) fn warning(&self) -> Option<String> {
+        let full =
+            "its disk is full, so it refuses writes: free space, delete rooms or shorten their retention";
+        let files =
+            "it may open too few files, so it refuses writes: raise its limit (ulimit -n, LimitNOFILE)";
+        match (self.full.load(Ordering::Acquire), self.few_files.load(Ordering::Acquire)) {
+            (true, _) => Some(full.to_owned()),
+            (false, true) => Some(files.to_owned()),
+            (false, false) => None,
+        }
+    }
+
+    /// Not even entries of leaders elsewhere have room.
+    pub(crate) fn is_starved(&self) -> bool {
+        self.starved.load(Ordering::Acquire)
+    }
+
+    /// Updates the number of free bytes. Returns whether that changes anything.
+    pub(crate) fn observe(&self, free: u64, reserve: u64) -> bool {
+        self.observe_reserve(&self.full, free, reserve)
+    }
+
+    /// Writes are accepted again at a quarter above the reserve, so that this does not flap.
+    fn observe_reserve(&self, short: &AtomicBool, free: u64, reserve: u64) -> bool {
+        let was_short = short.load(Ordering::Acquire);
+        let is_short = free < if was_short { reserve.saturating_add(reserve / 4) } else { reserve };
+        short.store(is_short, Ordering::Release);
+        if is_short && !was_short {
+            self.filled.notify_one();
+        }
+        is_short != was_short
+    }
+}
+
+/// Bytes that are free for this process, and bytes of the whole file system. Blocks.
+fn free_and_total(path: &Path) -> io::Result<(u64, u64)> {
+    let found = statvfs(path)?;
+    let unit = found.fragment_size();
+    Ok((found.blocks_available().saturating_mul(unit), found.blocks().saturating_mul(unit)))
+}
+
+/// Checks how full the disk is, and tells operators.
+pub(crate) struct SpaceWatch {
+    pub(crate) me: NodeId,
+    pub(crate) dir: Arc<DataDir>,
+    pub(crate) space: Arc<Space>,
+    pub(crate) events: Arc<Events>,
+    pub(crate) tuning: Arc<Tuning>,
+    pub(crate) consensus: Consensus,
+}
+
+/// Watches the disk until the node stops.
+pub(crate) async fn watch_space(watch: SpaceWatch) {
+    let watch = Arc::new(watch);
+    loop {
+        let looking = watch.clone();
+        match tokio::task::spawn_blocking(move || looking.observe()).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => tracing::warn!(%error, "cannot tell how much of the disk is free"),
+            Err(error) => tracing::error!(%error, "the disk check failed"),
+        }
+        tokio::time::sleep(INTERVAL).await;
+    }
+}
+
+impl SpaceWatch {
+    /// Blocks.
+    fn observe(&self) -> io::Result<()> {
+        let left_files = files::left()?;
+        if self.space.observe_reserve(&self.space.few_files, left_files, files::RESERVE) {
+            self.tell_files(left_files);
+        }
+        let path = self.dir.path();
+        let (free, total) = free_and_total(path)?;
+        let reserve = self.tuning.disk_reserve.max(total / PART);
+        let ballast = Ballast::new(self.dir.ballast(), self.tuning.disk_ballast.min(total / BALLAST_PART));
+        let there = ballast.is_there();
+        // Without the ballast its room is not to be written to.
+        let left = if there { free } else { free.saturating_sub(ballast.bytes()) };
+        if self.space.observe(left, reserve) {
+            self.tell(left, reserve);
+        }
+        let full = self.space.full.load(Ordering::Acquire);
+        let logs = LOG_BYTES_MAX.min(total / LOG_PART) / if full { SHORT_LOG_PART } else { 1 };
+        self.consensus.set_log_room(LogRoom { bytes: logs, is_short: full });
+        let starved = full && !there && free < ballast.bytes() / 2;
+        self.space.starved.store(starved || left_files < files::RESERVE / 2, Ordering::Release);
+        if full {
+            return ballast.drop_it();
+        }
+        if there || left < reserve { Ok(()) } else { ballast.make() }
+    }
+
+    fn tell(&self, free: u64, reserve: u64) {
+        let (free, reserve) = (free >> 20, reserve >> 20);
+        let reason = match self.space.full.load(Ordering::Acquire) {
+            true => format!("the disk is full: {free} MiB are free, writes are refused below {reserve}"),
+            false => format!("the disk has room again: {free} MiB are free"),
+        };
+        tracing::error!(free_mib = free, reserve_mib = reserve, "space on the disk");
+        self.events.record(Event { from: Some(self.me), ..Event::new(EventKind::Disk, reason) });
+    }
+
+    fn tell_files(&self, left: u64) {
+        let reserve = files::RESERVE;
+        let reason = match self.space.few_files.load(Ordering::Acquire) {
+            true => format!(
+                "this process may open only {left} more files, writes are refused below {reserve}: raise its limit \
+                 (ulimit -n, LimitNOFILE)"
+            ),
+            false => format!("this process may open {left} more files again"),
+        };
+        tracing::error!(left, reserve, "files that this process may open");
+        self.events.record(Event { from: Some(self.me), ..Event::new(EventKind::Disk, reason) });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn space_below_the_reserve_is_full_until_a_quarter_more_is_free() {
+        let space = Space::default();
+        let seen: Vec<(bool, bool)> = [100, 99, 100, 124, 125, 100]
+            .into_iter()
+            .map(|free| (space.observe(free, 100), space.is_full()))
+            .collect();
+        let expected =
+            [(false, false), (true, true), (false, true), (false, true), (true, false), (false, false)];
+        assert_eq!(seen, expected);
+    }
+
+    #[test]
+    fn few_files_count_as_no_room_whatever_the_disk_has() {
+        let space = Space::default();
+        assert!(space.observe_reserve(&space.few_files, 63, 64));
+        assert!(!space.observe(1_000, 100), "the disk was never full");
+        assert!(space.is_full());
+        assert!(space.observe_reserve(&space.few_files, 80, 64));
+        assert!(!space.is_full());
+    }
+
+    #[test]
+    fn free_space_is_part_of_the_whole() {
+        let (free, total) = free_and_total(Path::new(".")).unwrap();
+        assert!(free <= total && total > 0);
+    }
+}

@@ -1,0 +1,263 @@
+//! Determines a node's identity at startup: from its data directory, or by founding or joining a cluster.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use roomkeeper_consensus::{PeerHandler, answer_non_members};
+use roomkeeper_meta::{
+    FORMAT, FOUNDER, FOUNDER_META, Founding, JoinNonce, NodeSpec, RelayKey, StoredIdentity,
+};
+use roomkeeper_net::Credentials;
+use roomkeeper_types::{ClusterId, NodeId};
+use tokio::net::TcpListener;
+
+use crate::config::{NodeConfig, Start};
+use crate::disk::datadir::DataDir;
+use crate::error::StartError;
+use crate::membership::addresses::{find_as_non_member, unreached};
+use crate::membership::contacts::Contacts;
+use crate::membership::founding::check_no_cluster_calls;
+use crate::membership::join::{Membership, Seeds};
+use crate::membership::url_check::{URL_TIMEOUT, check_founder, visit};
+use crate::peer::message::{Answer, JoinRequest, Request};
+use crate::peer::released::answer_probe;
+
+/// How often a node asks the others whether its replica of meta is still the one that they know.
+const RECOVERY_POLL: Duration = Duration::from_secs(5);
+
+impl NodeConfig {
+    pub(crate) fn spec(&self) -> NodeSpec {
+        let advertise = self.advertise.clone();
+        NodeSpec {
+            peer: advertise.peer,
+            client_url: advertise.client_url,
+            admin: advertise.admin,
+            zone: self.zone.clone(),
+            weight: self.weight,
+        }
+    }
+
+    /// The URL at which clients must reach this node before it is advertised, unless the operator says otherwise.
+    fn checked_client_url(&self) -> Option<&str> {
+        self.advertise.check_client.then_some(self.advertise.client_url.as_str())
+    }
+
+    /// Where to ask for the others, and how.
+    pub(crate) fn seeds<'a>(&'a self, credentials: &'a Credentials) -> Seeds<'a> {
+        let addresses = match &self.start {
+            Start::Join { seeds } => seeds.as_slice(),
+            Start::Existing | Start::Bootstrap { .. } => &[],
+        };
+        Seeds { addresses, own: &self.advertise.peer, credentials }
+    }
+}
+
+/// Who this node is: from disk if it says so, else as the configuration wants.
+pub(crate) async fn settle_identity(
+    config: &NodeConfig,
+    dir: &DataDir,
+    listener: &TcpListener,
+) -> Result<StoredIdentity, StartError> {
+    let credentials = config.credentials();
+    if let Some(identity) = StoredIdentity::load(dir.path())? {
+        let other =
+            config.seeds(&credentials).clusters().await.into_iter().find(|seed| *seed != identity.cluster);
+        return match other {
+            Some(expected) => Err(StartError::DataDirOfAnotherCluster { found: identity.cluster, expected }),
+            None => Ok(identity),
+        };
+    }
+    // The identity is made before the first replica: without it they were somebody else's.
+    if !dir.is_unused()? {
+        return Err(StartError::IdentityLost { path: dir.path().to_owned() });
+    }
+    let identity = match config.start {
+        Start::Existing => return Err(StartError::NoIdentity { path: dir.path().to_owned() }),
+        Start::Bootstrap { shards, replicas, initial_nodes } => {
+            if let Some(url) = config.checked_client_url() {
+                let roots = &config.encryption.roots;
+                check_founder(url, &config.advertise.peer, roots).await.map_err(StartError::ClientUrl)?;
+            }
+            check_no_cluster_calls(listener, credentials, config.tuning.bootstrap_wait).await?;
+            StoredIdentity {
+                cluster: ClusterId::generate(),
+                node: FOUNDER,
+                format: FORMAT,
+                shards,
+                relay_key: RelayKey::draw(),
+                meta_replica: FOUNDER_META,
+                founding: Some(Founding { replicas, initial_nodes }),
+                surviving: None,
+                peers: Vec::new(),
+            }
+        }
+        Start::Join { .. } => {
+            let nonce = JoinNonce::load_or_draw(dir.path())?;
+            let request = JoinRequest { nonce, format: FORMAT, node: config.spec() };
+            let seeds = config.seeds(&credentials);
+            let joining = Joining { nonce, credentials: credentials.clone() };
+            let grant = tokio::select! {
+                grant = seeds.join(request, config.checked_client_url(), config.tuning.join_timeout) => grant?,
+                // Before this node is admitted, it is dialled back.
+                answered = answer_non_members(listener, credentials.clone(), Arc::new(joining)) => {
+                    let why = answered.map_or_else(|error| error.to_string(), |()| "closed".to_owned());
+                    return Err(StartError::PeerPort(std::io::Error::other(why)));
+                }
+            };
+            StoredIdentity {
+                cluster: grant.joined.cluster,
+                node: grant.joined.node,
+                format: grant.format,
+                shards: grant.joined.shards,
+                relay_key: grant.joined.relay_key,
+                meta_replica: grant.joined.meta_replica,
+                founding: None,
+                surviving: None,
+                peers: grant.peers,
+            }
+        }
+    };
+    identity.save(dir.path())?;
+    if identity.format > dir.format() {
+        dir.mark(identity.format)
+            .map_err(|source| StartError::DataDir { path: dir.path().to_owned(), source })?;
+    }
+    Ok(identity)
+}
+
+/// Answers for a node that has no identity yet.
+struct Joining {
+    nonce: JoinNonce,
+    credentials: Credentials,
+}
+
+impl PeerHandler for Joining {
+    fn handle(&self, _: Option<NodeId>, body: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
+        let (nonce, credentials) = (self.nonce, self.credentials.clone());
+        Box::pin(async move {
+            let answer = match Request::decode(&body) {
+                Ok(Request::AreYou(asked)) if asked == nonce => Answer::Done,
+                Ok(Request::Introduce { cluster, node, address }) => {
+                    match find_as_non_member((cluster, node), &address, &credentials).await {
+                        Ok(()) => Answer::Peers(Vec::new()),
+                        Err(why) => Answer::Unreached(unreached("the joining node", node, &address, why)),
+                    }
+                }
+                other => (other.ok().as_ref().and_then(answer_probe))
+                    .unwrap_or_else(|| Answer::Later("this node is joining a cluster itself".to_owned())),
+            };
+            Ok(answer.encode())
+        })
+    }
+
+    fn address(&self, _: NodeId) -> Option<String> {
+        None
+    }
+}
+
+impl Contacts {
+    /// Checks that clients reach this node by the URL that it advertises: by another node, if one is heard.
+    ///
+    /// # Errors
+    /// What is wrong, for the operator.
+    pub(crate) async fn check_client_url(&self) -> Result<(), String> {
+        let url = &self.spec.client_url;
+        if !self.checks_client_url {
+            return Ok(());
+        }
+        let others = self.meta.other_nodes().into_iter().filter(|node| self.pings.is_alive(*node));
+        let addresses: Vec<String> = others.filter_map(|node| self.address(node)).collect();
+        if addresses.is_empty() {
+            return visit(url, &self.roots, URL_TIMEOUT).await.check(url);
+        }
+        let seeds = Seeds { addresses: &addresses, own: &self.spec.peer, credentials: &self.credentials };
+        seeds.check_client_url(url).await.map_err(|setback| setback.to_string())
+    }
+
+    /// Changes what the directory says of this node.
+    pub(crate) async fn update_identity(
+        self: &Arc<Self>,
+        change: impl FnOnce(&mut StoredIdentity) + Send + 'static,
+    ) -> Result<(), StartError> {
+        let contacts = self.clone();
+        let update = move || {
+            let mut stored = contacts.stored.lock();
+            let mut next = stored.clone();
+            change(&mut next);
+            if next != *stored {
+                next.save(contacts.dir.path())?;
+                *stored = next;
+            }
+            Ok(())
+        };
+        tokio::task::spawn_blocking(update).await.unwrap_or_else(|error| {
+            let source = std::io::Error::other(error);
+            Err(StartError::DataDir { path: self.dir.path().to_owned(), source })
+        })
+    }
+}
+
+/// Keeps the other nodes' addresses where they are found also without any database.
+pub(crate) async fn keep_addresses(contacts: Arc<Contacts>) {
+    let mut states = contacts.meta.states();
+    loop {
+        let state = states.borrow_and_update().clone();
+        if !state.nodes.is_empty() {
+            let peers = state.peers();
+            if let Err(error) = contacts.update_identity(|identity| identity.peers = peers).await {
+                tracing::warn!(%error, "addresses of other nodes are not kept");
+            }
+        }
+        if states.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+/// What the others say of this node before it starts. One that was removed, or is too old, stays out. One whose replica of meta is of a
+/// group that was given up takes part with another one. While nobody answers, the cluster may be about to start again.
+pub(crate) async fn check_membership(
+    config: &NodeConfig,
+    dir: &DataDir,
+    mut identity: StoredIdentity,
+) -> Result<StoredIdentity, StartError> {
+    let others = identity.peers.iter().filter(|(node, _)| *node != identity.node);
+    let addresses: BTreeSet<String> = others.map(|(_, address)| address.clone()).collect();
+    let credentials = config.credentials();
+    let seeds = config.seeds(&credentials);
+    let membership = seeds.membership(identity.node, identity.meta_replica, addresses.clone());
+    let (membership, format) = tokio::join!(membership, seeds.format_at(&addresses));
+    format.map_or(Ok(()), |format| format.check("the cluster"))?;
+    match membership {
+        Membership::Removed => return Err(StartError::Removed(identity.node)),
+        Membership::Renewed { meta, peers } if identity.surviving.is_none() => {
+            tracing::warn!(replica = %meta, "meta was recovered without this node: it takes part with a new replica");
+            (identity.meta_replica, identity.peers) = (meta, peers);
+            identity.save(dir.path())?;
+        }
+        Membership::Renewed { .. } | Membership::Unchanged => {}
+    }
+    Ok(identity)
+}
+
+/// A node that runs while meta is recovered from another node's copy has to start again to take part.
+pub(crate) async fn follow_recovery(contacts: Arc<Contacts>) {
+    loop {
+        tokio::time::sleep(RECOVERY_POLL).await;
+        let Some(replica) = contacts.meta.group().map(|group| group.replica()) else { continue };
+        let question = Request::AmIIn { node: contacts.me, meta: replica }.encode();
+        // Whom this replica takes for meta's leader may lead another group by now, so that it is no sign of health.
+        for node in contacts.meta.other_nodes().into_iter().filter(|node| contacts.pings.is_alive(*node)) {
+            let answer = contacts.consensus.ask(node, question.clone(), contacts.tuning.answer_timeout).await;
+            if let Ok(Ok(Answer::Renewed { meta, .. })) = answer.map(|answer| Answer::decode(&answer))
+                && meta > replica
+            {
+                let why = "meta was recovered from another node's copy: start this node again to take part";
+                return contacts.failure.report(why.to_owned());
+            }
+        }
+    }
+}

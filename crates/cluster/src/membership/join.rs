@@ -1,0 +1,250 @@
+//! Asking a cluster by addresses alone: a node without an identity is given one, and one that starts is told what has
+//! become of it.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use roomkeeper_consensus::{PeerError, ask_address};
+use roomkeeper_meta::{Format, Joined, Refusal};
+use roomkeeper_net::Credentials;
+use roomkeeper_types::{ClusterId, NodeId, ReplicaId};
+use tokio::time::Instant;
+
+use crate::backoff::Backoff;
+use crate::error::StartError;
+use crate::peer::message::{Answer, JoinRequest, Request};
+
+/// A seed sends a joiner on to meta's leader, which may have changed by then. More hops mean that nobody knows.
+const HOPS_MAX: usize = 4;
+/// Longer than the leader takes to dial this node back and to commit.
+const JOIN_ATTEMPT: Duration = Duration::from_secs(5);
+const WHO_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Where and how to ask.
+pub(crate) struct Seeds<'a> {
+    /// Peer addresses.
+    pub(crate) addresses: &'a [String],
+    /// This node's own, which is not asked.
+    pub(crate) own: &'a str,
+    pub(crate) credentials: &'a Credentials,
+}
+
+/// What a joiner is given.
+#[derive(Debug)]
+pub(crate) struct Grant {
+    pub(crate) joined: Joined,
+    /// The cluster's.
+    pub(crate) format: Format,
+    /// Where the other nodes are.
+    pub(crate) peers: Vec<(NodeId, String)>,
+}
+
+/// What other nodes say of one that starts.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Membership {
+    /// Nothing new.
+    Unchanged,
+    /// Its replica of meta was lost, or its group was given up. This one takes its place.
+    Renewed { meta: ReplicaId, peers: Vec<(NodeId, String)> },
+    /// It was removed from the cluster.
+    Removed,
+}
+
+impl Membership {
+    fn weight(&self) -> ReplicaId {
+        match self {
+            Self::Unchanged => ReplicaId(0),
+            Self::Renewed { meta, .. } => *meta,
+            Self::Removed => ReplicaId(u64::MAX),
+        }
+    }
+}
+
+/// Why an attempt failed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Setback {
+    /// A later attempt may succeed.
+    #[error("{0}")]
+    Later(String),
+    /// No later attempt will succeed.
+    #[error("{0}")]
+    Never(String),
+}
+
+impl Seeds<'_> {
+    fn others(&self) -> impl Iterator<Item = &str> {
+        self.addresses.iter().map(String::as_str).filter(|address| *address != self.own)
+    }
+
+    /// Asks the seeds in turn, and again, until one lets this node in. With a `client_url`, clients must reach this process
+    /// there.
+    ///
+    /// # Errors
+    /// [`StartError::JoinRefused`], [`StartError::TooOld`] or [`StartError::JoinTimeout`].
+    pub(crate) async fn join(
+        &self,
+        mut request: JoinRequest,
+        client_url: Option<&str>,
+        within: Duration,
+    ) -> Result<Grant, StartError> {
+        let begun = Instant::now();
+        let mut backoff = Backoff::quick();
+        let mut last = String::new();
+        while begun.elapsed() < within {
+            let format = request.format;
+            let why = match self.ask_to_advertise(client_url, &Request::Join(request.clone()).encode()).await
+            {
+                Ok(Answer::Granted { joined, peers }) => return Ok(Grant { joined, format, peers }),
+                Ok(Answer::Refused(Refusal::Format { cluster, .. })) if cluster != format => {
+                    cluster.check("the cluster")?;
+                    request.format = cluster;
+                    continue;
+                }
+                Ok(Answer::Removed) => {
+                    let why = "it shows the certificate of a node that was removed: give it another one, with a new key";
+                    return Err(StartError::JoinRefused(why.to_owned()));
+                }
+                Ok(_) => {
+                    return Err(StartError::JoinRefused(
+                        "meta's leader sent an unexpected answer".to_owned(),
+                    ));
+                }
+                Err(Setback::Never(why)) => return Err(StartError::JoinRefused(why)),
+                Err(Setback::Later(why)) => why,
+            };
+            if why != last {
+                tracing::warn!(reason = why, "not admitted to the cluster yet");
+                last = why;
+            }
+            tokio::time::sleep(backoff.next()).await;
+        }
+        Err(StartError::JoinTimeout { waited: within, last })
+    }
+
+    /// Asks the seeds in turn, each time on to meta's leader, until one answers.
+    async fn ask_leader(&self, request: &Bytes) -> Result<Answer, Setback> {
+        let mut reasons = Vec::new();
+        for seed in self.others() {
+            match self.follow(seed, request).await {
+                Err(Setback::Later(why)) => reasons.push(format!("{seed}: {why}")),
+                settled => return settled,
+            }
+        }
+        if reasons.is_empty() {
+            let own = self.own;
+            reasons.push(format!(
+                "{own}, the address that this node advertises (advertise.peer), is the only seed"
+            ));
+        }
+        // All of them: a seed that is joining itself knows nothing, and another one says what is wrong.
+        Err(Setback::Later(reasons.join("; ")))
+    }
+
+    /// Asks meta's leader for what makes it send clients to this node, if they reach it by this URL.
+    async fn ask_to_advertise(&self, client_url: Option<&str>, request: &Bytes) -> Result<Answer, Setback> {
+        if let Some(url) = client_url {
+            self.check_client_url(url).await?;
+        }
+        self.ask_leader(request).await
+    }
+
+    /// Has another node check whether clients reach this process by a URL.
+    pub(crate) async fn check_client_url(&self, url: &str) -> Result<(), Setback> {
+        let request = Request::Visit(url.to_owned()).encode();
+        let mut asked = Ok(());
+        for seed in self.others() {
+            asked = match self.ask(seed, request.clone(), JOIN_ATTEMPT).await {
+                Ok(Answer::Visited(met)) => return met.check(url).map_err(Setback::Later),
+                Ok(Answer::Later(why)) | Err(Setback::Later(why)) => {
+                    Err(Setback::Later(format!("{seed}: {why}")))
+                }
+                Ok(_) | Err(Setback::Never(_)) => return Ok(()),
+            };
+        }
+        asked
+    }
+
+    /// Asks a seed, and whomever it names as the leader.
+    async fn follow(&self, seed: &str, request: &Bytes) -> Result<Answer, Setback> {
+        let mut address = seed.to_owned();
+        for _ in 0..HOPS_MAX {
+            match self.ask(&address, request.clone(), JOIN_ATTEMPT).await? {
+                // The seed is about to found the cluster: nodes are started together.
+                Answer::Refused(Refusal::NotFounded) => {
+                    return Err(Setback::Later(Refusal::NotFounded.to_string()));
+                }
+                answer @ Answer::Refused(Refusal::Format { .. }) => return Ok(answer),
+                Answer::Refused(refusal) => return Err(Setback::Never(refusal.to_string())),
+                Answer::NotLeader { address: Some(leader), .. } if leader != self.own => address = leader,
+                Answer::NotLeader { .. } => return Err(Setback::Later("meta has no leader".to_owned())),
+                Answer::Later(why) => return Err(Setback::Later(why)),
+                answer => return Ok(answer),
+            }
+        }
+        Err(Setback::Later(format!("still not at meta's leader after {HOPS_MAX} hops")))
+    }
+
+    /// The clusters that the seeds are in, as far as they answer now.
+    pub(crate) async fn clusters(&self) -> Vec<ClusterId> {
+        let who = Request::WhoAreYou.encode();
+        let answers = join_all(self.others().map(|seed| self.ask(seed, who.clone(), WHO_TIMEOUT))).await;
+        let cluster = |answer| match answer {
+            Ok(Answer::Me { cluster, .. }) => Some(cluster),
+            _ => None,
+        };
+        answers.into_iter().filter_map(cluster).collect()
+    }
+
+    /// What anybody at these addresses, or a seed, says of the node and its replica of meta.
+    pub(crate) async fn membership(
+        &self,
+        node: NodeId,
+        meta: ReplicaId,
+        mut addresses: BTreeSet<String>,
+    ) -> Membership {
+        addresses.extend(self.others().map(str::to_owned));
+        addresses.remove(self.own);
+        let request = Request::AmIIn { node, meta }.encode();
+        let asked = addresses.iter().map(|address| self.ask(address, request.clone(), WHO_TIMEOUT));
+        let said = join_all(asked).await.into_iter().filter_map(|answer| match answer {
+            Ok(Answer::Removed) => Some(Membership::Removed),
+            Ok(Answer::Renewed { meta: renewed, peers }) if renewed > meta => {
+                Some(Membership::Renewed { meta: renewed, peers })
+            }
+            _ => None,
+        });
+        // The answer with the newest replica is the most recent; a removal is final.
+        said.max_by_key(Membership::weight).unwrap_or(Membership::Unchanged)
+    }
+
+    /// The newest format of the nodes at these addresses, as far as they answer now.
+    pub(crate) async fn format_at(&self, addresses: &BTreeSet<String>) -> Option<Format> {
+        let asked = addresses.iter().filter(|address| *address != self.own);
+        let asked = asked.map(|address| self.ask(address, Request::Version.encode(), WHO_TIMEOUT));
+        let format = |answer| match answer {
+            Ok(Answer::Version(version)) => Some(Format(version.format)),
+            _ => None,
+        };
+        join_all(asked).await.into_iter().filter_map(format).max()
+    }
+
+    /// The node that answers at this node's own address, if one does.
+    pub(crate) async fn who_is_at_own(&self) -> Option<(ClusterId, NodeId)> {
+        match self.ask(self.own, Request::WhoAreYou.encode(), WHO_TIMEOUT).await {
+            Ok(Answer::Me { cluster, node }) => Some((cluster, node)),
+            _ => None,
+        }
+    }
+
+    async fn ask(&self, address: &str, request: Bytes, timeout: Duration) -> Result<Answer, Setback> {
+        let answer = ask_address(address, self.credentials, request, timeout).await;
+        let answer = answer.map_err(|error| match error {
+            PeerError::Refused(..) => Setback::Never(error.to_string()),
+            PeerError::Unreachable(..) | PeerError::Timeout(..) => Setback::Later(error.to_string()),
+        })?;
+        Answer::decode(&answer)
+            .map_err(|error| Setback::Never(format!("{address} sent an unreadable answer: {error}")))
+    }
+}

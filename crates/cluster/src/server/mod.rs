@@ -1,0 +1,6 @@
+//! The peer port: accepts other nodes' connections, answers their requests, and issues and renews their certificates.
+
+pub(crate) mod certificates;
+pub(crate) mod enrol;
+pub(crate) mod handler;
+pub(crate) mod port;

@@ -1,0 +1,254 @@
+//! The time that the cluster goes by. Nodes tell each other in their pings what their clocks show, and the majority counts,
+//! so that one wrong clock deletes nothing. See docs/decisions/0033-the-time-of-the-majority.md.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use roomkeeper_types::Timestamp;
+use tokio::time::Instant;
+
+/// A node goes by its own clock while that differs from the majority's by no more than this. Synchronised clocks differ by
+/// far less; on a busy machine pings are late by some seconds.
+const DIFFERENCE_MS_MAX: u64 = 10_000;
+
+/// A node's view of the cluster's time. Cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Clock {
+    inner: Arc<Inner>,
+}
+
+#[derive(Debug)]
+struct Inner {
+    begun: Instant,
+    /// The majority's time at `begun`, in milliseconds since 1970. The monotonic clock, which nobody can set, counts on from
+    /// there.
+    begun_ms: AtomicU64,
+    /// Whether a majority of the nodes' clocks was heard.
+    is_known: AtomicBool,
+    /// Whether the system's wall clock is ignored.
+    is_steady: bool,
+}
+
+/// What a wall clock showed at a moment of this node's monotonic clock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Reading {
+    pub(crate) time: Timestamp,
+    pub(crate) at: Instant,
+}
+
+impl Reading {
+    /// This node's own clock, now.
+    pub(crate) fn own() -> Self {
+        Self { time: Timestamp(now_ms()), at: Instant::now() }
+    }
+}
+
+impl Default for Clock {
+    /// This node's own clock, until others are heard.
+    fn default() -> Self {
+        Self::starting(Reading::own(), false)
+    }
+}
+
+impl Clock {
+    /// A clock that shows `start` now and follows the monotonic clock alone, so that tests can pause it.
+    #[must_use]
+    pub fn steady(start: Timestamp) -> Self {
+        Self::starting(Reading { time: start, at: Instant::now() }, true)
+    }
+
+    fn starting(own: Reading, is_steady: bool) -> Self {
+        let (begun_ms, is_known) = (AtomicU64::new(own.time.millis()), AtomicBool::new(false));
+        Self { inner: Arc::new(Inner { begun: own.at, begun_ms, is_known, is_steady }) }
+    }
+
+    fn own(&self) -> Reading {
+        if !self.inner.is_steady {
+            return Reading::own();
+        }
+        let at = Instant::now();
+        Reading { time: Timestamp(self.of_majority(at)), at }
+    }
+
+    /// The cluster's time. It may go back when clocks are corrected.
+    #[must_use]
+    pub fn now(&self) -> Timestamp {
+        self.time(self.own())
+    }
+
+    /// By how many milliseconds this node's own clock is ahead of the majority's; negative if it is behind.
+    #[must_use]
+    pub fn ahead_ms(&self) -> i64 {
+        let own = self.own();
+        own.time.millis().checked_signed_diff(self.of_majority(own.at)).unwrap_or(i64::MAX)
+    }
+
+    /// Whether this node's own clock is so wrong that the node does not go by it.
+    #[must_use]
+    pub fn is_wrong(&self) -> bool {
+        self.ahead_ms().unsigned_abs() > DIFFERENCE_MS_MAX
+    }
+
+    /// What an operator has to know of this node's clock.
+    pub fn warning(&self) -> Option<String> {
+        let (ahead_ms, is_wrong) = (self.ahead_ms(), self.is_wrong());
+        let side = if ahead_ms > 0 { "ahead of" } else { "behind" };
+        let seconds = ahead_ms.unsigned_abs() / 1_000;
+        let text = format!(
+            "its clock is {seconds} s {side} those of most nodes: correct it and check NTP. Until then it uses the other nodes' time"
+        );
+        is_wrong.then_some(text)
+    }
+
+    /// Whether a majority of the nodes' clocks was heard. Until then this node knows only its own.
+    pub fn is_known(&self) -> bool {
+        self.inner.is_known.load(Ordering::Acquire)
+    }
+
+    /// Compares the clocks: the one in the middle shows the cluster's time. Where two halves differ, the time known so far
+    /// decides. If there is none, it is the earlier half: late time only delays what early time would delete. `awaited`:
+    /// nodes that were not heard yet.
+    pub(crate) fn compare(&self, own: Reading, others: &[Reading], awaited: usize) {
+        let at_begin = |clock: &Reading| clock.time.millis().saturating_sub(self.elapsed_ms(clock.at));
+        let mut clocks: Vec<u64> = others.iter().chain([&own]).map(at_begin).collect();
+        let is_known = clocks.len() > awaited;
+        if clocks.len().is_multiple_of(2) && self.is_known() {
+            clocks.push(self.inner.begun_ms.load(Ordering::Acquire));
+        }
+        clocks.sort_unstable_by(|a, b| b.cmp(a));
+        self.inner.begun_ms.store(clocks[clocks.len() / 2], Ordering::Release);
+        self.inner.is_known.store(is_known, Ordering::Release);
+    }
+
+    fn time(&self, own: Reading) -> Timestamp {
+        let majority = self.of_majority(own.at);
+        let is_right = own.time.millis().abs_diff(majority) <= DIFFERENCE_MS_MAX;
+        if is_right { own.time } else { Timestamp(majority) }
+    }
+
+    fn of_majority(&self, at: Instant) -> u64 {
+        self.inner.begun_ms.load(Ordering::Acquire).saturating_add(self.elapsed_ms(at))
+    }
+
+    fn elapsed_ms(&self, at: Instant) -> u64 {
+        let elapsed = at.saturating_duration_since(self.inner.begun);
+        u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX)
+    }
+}
+
+/// Wall clock, milliseconds since 1970.
+#[must_use]
+pub fn now_ms() -> u64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(now.as_millis()).unwrap_or(u64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    const START: u64 = 1_800_000_000_000;
+    const HOUR: u64 = 3_600_000;
+    const WEEK: u64 = 7 * 24 * HOUR;
+    const YEARS: u64 = 520 * WEEK;
+
+    /// A node that has run for a while, by its monotonic clock only.
+    struct Machine {
+        clock: Clock,
+        begun: Instant,
+    }
+
+    impl Machine {
+        /// Starts when its own clock shows this.
+        fn start(own: u64) -> Self {
+            let begun = Instant::now();
+            Self { clock: Clock::starting(Reading { time: Timestamp(own), at: begun }, false), begun }
+        }
+
+        /// A clock that shows `time` when the node has run for `ms`.
+        fn reading(&self, ms: u64, time: u64) -> Reading {
+            Reading { time: Timestamp(time), at: self.begun + Duration::from_millis(ms) }
+        }
+
+        fn compare(&self, ms: u64, own: u64, others: &[u64], awaited: usize) {
+            let others: Vec<Reading> = others.iter().map(|time| self.reading(ms, *time)).collect();
+            self.clock.compare(self.reading(ms, own), &others, awaited);
+        }
+
+        fn time(&self, ms: u64, own: u64) -> u64 {
+            self.clock.time(self.reading(ms, own)).millis()
+        }
+    }
+
+    #[test]
+    fn clock_that_jumps_ahead_is_not_followed_before_or_after_clocks_are_compared() {
+        let node = Machine::start(START);
+        node.compare(0, START, &[START, START - 3], 0);
+        assert_eq!(node.time(50, START + 50 + YEARS), START + 50);
+        node.compare(100, START + 100 + YEARS, &[START + 100, START + 97], 0);
+        assert_eq!(node.time(150, START + 150 + YEARS), START + 150);
+        assert_eq!(node.time(200, START + 200), START + 200);
+        node.compare(300, START + 300, &[START + 300 + YEARS, START + 300], 0);
+        assert_eq!(node.time(300, START + 300), START + 300);
+    }
+
+    #[test]
+    fn of_two_clocks_that_differ_the_one_that_was_right_is_followed_and_at_first_the_earlier() {
+        let node = Machine::start(START);
+        node.compare(0, START, &[START, START], 0);
+        for wrong in [START + YEARS, START - HOUR] {
+            node.compare(100, START + 100, &[wrong], 0);
+            assert_eq!(node.time(100, START + 100), START + 100);
+            node.compare(200, wrong, &[START + 200], 0);
+            assert_eq!(node.time(200, wrong), START + 200);
+        }
+        for (own, other) in [(START, START + YEARS), (START + YEARS, START)] {
+            let node = Machine::start(own);
+            node.compare(0, own, &[other], 1);
+            assert_eq!(node.time(0, own), START);
+        }
+    }
+
+    #[test]
+    fn node_that_starts_with_a_wrong_clock_learns_the_time_from_a_majority() {
+        for own in [START + YEARS, START - YEARS] {
+            let node = Machine::start(own);
+            node.compare(0, own, &[], 2);
+            assert!(!node.clock.is_known());
+            node.compare(100, own + 100, &[START + 100, START + 100], 0);
+            assert!(node.clock.is_known());
+            assert_eq!(node.time(150, own + 150), START + 150);
+        }
+        let alone = Machine::start(START);
+        alone.compare(0, START, &[], 0);
+        assert!(alone.clock.is_known());
+    }
+
+    #[test]
+    fn clocks_that_agree_are_followed_after_a_suspension_or_a_correction() {
+        let node = Machine::start(START);
+        node.compare(0, START, &[START, START], 0);
+        // All machines were suspended for a week, while their monotonic clocks stood still.
+        node.compare(100, START + WEEK, &[START + WEEK, START + WEEK], 0);
+        assert_eq!(node.time(100, START + WEEK), START + WEEK);
+        node.compare(200, START + HOUR, &[START + HOUR, START + HOUR], 0);
+        assert_eq!(node.time(200, START + HOUR), START + HOUR);
+        // A single node has only its own.
+        let alone = Machine::start(START + YEARS);
+        alone.compare(0, START + YEARS, &[], 0);
+        alone.compare(100, START + 100, &[], 0);
+        assert_eq!(alone.time(100, START + 100), START + 100);
+    }
+
+    #[test]
+    fn clocks_that_differ_a_little_are_each_followed() {
+        let node = Machine::start(START);
+        node.compare(0, START, &[START - 9_000, START - 9_000], 0);
+        assert_eq!(node.time(0, START), START);
+        node.compare(0, START, &[START - 11_000, START - 11_000], 0);
+        assert_eq!(node.time(0, START), START - 11_000);
+    }
+}

@@ -1,0 +1,80 @@
+//! Whether this node gets enough CPU, by how late its ping thread wakes. Pure: the time that passed is an argument.
+//!
+//! A container's CPU limit stops all threads of the process for most of each tenth of a second. The node still answers
+//! every ping, but its groups fall behind. Neighbours that compete for the CPU do not have this effect: the thread needs
+//! so little that it is scheduled nearly at once.
+
+use std::time::Duration;
+
+/// How long the thread sleeps each time.
+pub(crate) const SLEEP: Duration = Duration::from_millis(20);
+/// Delays fade from memory with this time constant.
+const MEMORY: Duration = Duration::from_secs(2);
+/// Longer delays count as this one, so that a single pause is no lack of CPU. Others notice it as silence.
+const DELAY_MAX: Duration = Duration::from_millis(250);
+/// A node is throttled once it loses this share of its time, and until it loses less than the second one.
+const THROTTLED_FROM: f64 = 0.5;
+const THROTTLED_UNTIL: f64 = 0.25;
+
+/// How much of its time the node has lost lately.
+#[derive(Debug, Default)]
+pub(crate) struct Starvation {
+    lost: f64,
+    throttled: bool,
+}
+
+impl Starvation {
+    /// The thread woke from a [`SLEEP`] after `passed`. Returns whether the node is throttled.
+    pub(crate) fn woke(&mut self, passed: Duration) -> bool {
+        let passed = passed.max(SLEEP);
+        let delay = (passed - SLEEP).min(DELAY_MAX);
+        let weight = 1.0 - (-passed.div_duration_f64(MEMORY)).exp();
+        self.lost += (delay.div_duration_f64(passed) - self.lost) * weight;
+        self.throttled = self.lost >= if self.throttled { THROTTLED_UNTIL } else { THROTTLED_FROM };
+        self.throttled
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Naps for so many seconds while the process runs for `run` ms, then is paused for `pause` ms, and so on. Returns
+    /// when the node became throttled, or stopped being so.
+    fn changes(pace: &mut Starvation, seconds: u64, (run, pause): (u64, u64)) -> Option<u64> {
+        let (mut now, mut changed) = (0, None);
+        while now < seconds * 1_000 {
+            let due = now + SLEEP.as_millis() as u64;
+            let in_cycle = due % (run + pause);
+            let woken = if in_cycle < run { due } else { due - in_cycle + run + pause };
+            let before = pace.throttled;
+            if pace.woke(Duration::from_millis(woken - now)) != before {
+                changed = Some(woken);
+            }
+            now = woken;
+        }
+        changed
+    }
+
+    #[test]
+    fn node_that_runs_an_eighth_of_the_time_is_throttled_until_it_runs_freely() {
+        for cycle in [(20, 150), (10, 150), (12, 88), (30, 200)] {
+            let mut pace = Starvation::default();
+            let noticed = changes(&mut pace, 10, cycle).unwrap();
+            assert!(pace.throttled && noticed < 4_000, "{cycle:?}: after {noticed} ms");
+            let forgotten = changes(&mut pace, 10, (1_000, 0)).unwrap();
+            assert!(
+                !pace.throttled && (1_000..4_000).contains(&forgotten),
+                "{cycle:?}: after {forgotten} ms"
+            );
+        }
+    }
+
+    #[test]
+    fn node_on_a_busy_machine_or_with_single_pauses_is_not_throttled() {
+        for cycle in [(20, 8), (100, 60), (3_000, 900), (9_000, 60_000)] {
+            let mut pace = Starvation::default();
+            assert_eq!(changes(&mut pace, 200, cycle), None, "{cycle:?}");
+        }
+    }
+}

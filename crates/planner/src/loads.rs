@@ -1,0 +1,89 @@
+//! Each node's load, so that new rooms go to the least loaded one.
+//!
+//! Every node measures itself once a second (`cluster/node/meter.rs`) and tells all others with its digests ([`Report`]). What it
+//! hears is good for `load_age_max`. Nothing here moves anything: it answers where a new room would be well placed
+//! (`new_rooms.rs`).
+
+use std::collections::BTreeMap;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use roomkeeper_protocol::admin::NodeLoad;
+use roomkeeper_types::{NodeId, ShardId};
+use tokio::time::Instant;
+
+use crate::cost::Load;
+use crate::new_rooms::Candidate;
+use crate::report::Report;
+
+/// What this node knows of every node's load, its own included.
+#[derive(Default)]
+pub struct Loads {
+    pub(crate) reports: Mutex<BTreeMap<NodeId, (Report, Instant)>>,
+    /// Counts placements: those that are equally good take turns.
+    pub turn: AtomicU64,
+}
+
+impl Loads {
+    /// Stores a node's report.
+    pub fn learn(&self, node: NodeId, report: Report) {
+        self.reports.lock().insert(node, (report, Instant::now()));
+    }
+
+    /// A node's last report.
+    pub fn report(&self, node: NodeId) -> Option<Report> {
+        self.reports.lock().get(&node).map(|(report, _)| report.clone())
+    }
+
+    /// A node's load.
+    pub fn load(&self, node: NodeId) -> Option<NodeLoad> {
+        let reports = self.reports.lock();
+        let (report, at) = reports.get(&node)?;
+        let age_ms = u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX);
+        let Load { messages_per_s, bytes_per_s, deliveries_per_s, subscribers } = report.total;
+        Some(NodeLoad { messages_per_s, bytes_per_s, deliveries_per_s, subscribers, age_ms })
+    }
+
+    /// Forgets nodes that are not of the cluster any more.
+    pub fn retain(&self, is_member: impl Fn(NodeId) -> bool) {
+        self.reports.lock().retain(|node, _| is_member(*node));
+    }
+
+    /// A node with these shards as a candidate for a new room. Reports older than `age_max` do not count.
+    pub fn candidate(&self, node: NodeId, weight: u32, shards: &[ShardId], age_max: Duration) -> Candidate {
+        let reports = self.reports.lock();
+        let report = reports.get(&node).filter(|(_, at)| at.elapsed() <= age_max).map(|(report, _)| report);
+        let of_shard = |shard: &ShardId| {
+            let known = report.and_then(|report| report.shards.get(shard));
+            (*shard, known.copied().unwrap_or_default())
+        };
+        Candidate {
+            weight,
+            total: report.map(|report| report.total),
+            shards: shards.iter().map(of_shard).collect(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn figures_that_are_too_old_are_unknown() {
+        let (loads, node) = (Loads::default(), NodeId(1));
+        let load = Load { subscribers: 3, ..Load::default() };
+        let shards = [ShardId(0), ShardId(1)];
+        let owned = std::collections::BTreeSet::from([ShardId(0)]);
+        let candidate = |age_max| loads.candidate(node, 1, &shards, age_max);
+        assert_eq!(candidate(Duration::MAX).total, None);
+        loads.learn(node, Report::new(BTreeMap::from([(ShardId(0), load)]), &owned));
+        assert_eq!(candidate(Duration::MAX).total, Some(load));
+        assert_eq!(candidate(Duration::MAX).shards, [(ShardId(0), load), (ShardId(1), Load::default())]);
+        std::thread::sleep(Duration::from_millis(2));
+        assert_eq!(candidate(Duration::from_millis(1)).total, None);
+        loads.retain(|_| false);
+        assert_eq!(loads.load(node), None);
+    }
+}

@@ -1,0 +1,78 @@
+//! The parts of `GET /v1/cluster` that nodes and the client share.
+
+use roomkeeper_types::{Epoch, NodeId, ReplicaId, ShardId};
+use serde::{Deserialize, Serialize};
+
+/// What a node runs (`GET /v1/cluster`). Nodes also send it to each other with postcard, so its fields never change.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct NodeVersion {
+    /// Its binary, such as `0.1.0+89fa779`.
+    pub version: String,
+    /// The format of its data directory. It follows the cluster's.
+    pub format: u32,
+    /// The newest format that its binary reads.
+    pub newest_format: u32,
+}
+
+impl NodeVersion {
+    /// The version of a node that runs this binary on a data directory of this format.
+    #[must_use]
+    pub fn new(version: String, format: u32, newest_format: u32) -> Self {
+        Self { version, format, newest_format }
+    }
+}
+
+/// A node's load, averaged over about ten seconds.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeLoad {
+    /// Messages stored a second, in rooms that it owns.
+    pub messages_per_s: u64,
+    /// Bytes of their payloads a second.
+    pub bytes_per_s: u64,
+    /// Messages delivered a second, counted once per subscriber.
+    pub deliveries_per_s: u64,
+    /// Subscribers, now.
+    pub subscribers: u64,
+    /// Milliseconds since the node reported it.
+    pub age_ms: u64,
+}
+
+/// A shard.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ShardEntry {
+    /// Its id.
+    pub shard: ShardId,
+    /// Its owner; `None` while one is being elected, or if the answering node does not hear it.
+    pub owner: Option<NodeId>,
+    /// The owner's epoch, or the last known.
+    pub epoch: Epoch,
+    /// The ring's choice of an owner.
+    pub preferred: Option<NodeId>,
+    /// How many voters it lacks to reach `cluster.replicas`. If any, the next failure may leave it without an owner.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub missing_voters: usize,
+    /// Its replicas in order of preference. During a move, both the old and the new ones.
+    pub replicas: Vec<ReplicaEntry>,
+    /// The nodes that it is moving to, if it moves.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub moving_to: Option<Vec<NodeId>>,
+}
+
+/// A shard's replica.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplicaEntry {
+    /// The node it is on.
+    pub node: NodeId,
+    /// Its id.
+    pub replica: ReplicaId,
+    /// Entries behind the owner's log; known on the owner only.
+    pub lag: Option<u64>,
+    /// The replica has lost data or is unreadable, and does not take part. Known on its own node only.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub quarantined: bool,
+}
+
+fn is_zero(count: &usize) -> bool {
+    *count == 0
+}
