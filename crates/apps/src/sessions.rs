@@ -120,7 +120,7 @@ impl Sessions {
             node: node.node,
             here: node.node == map.node,
             zone: node.zone,
-            load: node.load.map(|load| load.load),
+            load: node.load.map(Into::into),
         })
         .collect()
     }
