@@ -19,7 +19,7 @@ export default defineConfig({
   },
   server: { proxy: { "/v1": { target: node, ws: true } } },
   build: {
-    // The binary contains these files by name: crates/roomkeeper/src/console.rs.
+    // The binary contains these files by name: crates/roomkeeper/src/serve/console.rs.
     assetsInlineLimit: 0,
     modulePreload: false,
     // For scripts/sbom.py: which packages are in console.js.

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use roomkeeper_bench::read_back::{copies, read_log};
 use roomkeeper_client::{Client, LocalCopy};
-use roomkeeper_load::read_back::{copies, read_log};
 use roomkeeper_types::{RoomName, Via};
 use tokio::time::Instant;
 

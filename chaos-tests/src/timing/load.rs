@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::Result;
+use roomkeeper_bench::publish::{FullSpeed, Payload, SIZE_MIN, Span};
 use roomkeeper_client::{Client, ClientConfig};
-use roomkeeper_load::publish::{FullSpeed, Payload, SIZE_MIN, Span};
 use tokio::time::sleep;
 
 use super::Row;

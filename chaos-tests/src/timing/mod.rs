@@ -13,7 +13,7 @@ use std::fmt;
 use std::time::Duration;
 
 use anyhow::Result;
-use roomkeeper_load::times::Times;
+use roomkeeper_bench::times::Times;
 
 use crate::cluster::Setup;
 use crate::disk::DiskKind;

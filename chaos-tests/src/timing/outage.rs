@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, bail};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
-use roomkeeper_load::times::Times;
+use roomkeeper_bench::times::Times;
 use tokio::time::sleep;
 
 use super::probes::Probes;

@@ -4,8 +4,8 @@ use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use roomkeeper_load::read_back::read_log;
-use roomkeeper_load::times::Times;
+use roomkeeper_bench::read_back::read_log;
+use roomkeeper_bench::times::Times;
 use roomkeeper_types::{MessageId, Offset, RoomName};
 use tokio::time::sleep;
 

@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Instant;
 
+use roomkeeper_bench::read_back::read_log;
 use roomkeeper_client::Client;
-use roomkeeper_load::read_back::read_log;
 
 use crate::plain::{Publishers, Ready, Report, Way};
 use crate::trial::{LOAD_LIMIT, Trial};

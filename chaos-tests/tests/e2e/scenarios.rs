@@ -11,13 +11,13 @@ use chaos_tests::client_link::{ClientLink, Weather};
 use chaos_tests::cluster::Cluster;
 use chaos_tests::scratch::Scratch;
 use parking_lot::Mutex;
+use roomkeeper_bench::read_back::read_log;
 use roomkeeper_client::protocol::{Data, ErrorCode, RoomOptions};
 use roomkeeper_client::types::{MessageId, RoomName};
 use roomkeeper_client::{
     Client, ClientConfig, Connection, ConnectionState, Delivery, Entry, GapReason, Outbox, Receipt, Route,
     Timeline, TimelineStatus, ViewSnapshot, ViewStatus, message,
 };
-use roomkeeper_load::read_back::read_log;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::watch;

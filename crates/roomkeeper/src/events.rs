@@ -11,9 +11,9 @@ use roomkeeper_cluster::{Recorded, Told};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::cli::admin::AdminArgs;
 use crate::cli::trouble::{FINE, NO};
 use crate::cli::{ConnectArgs, print};
-use crate::node::AdminArgs;
 
 /// With `--follow`, how often nodes are asked for more.
 const FOLLOW: Duration = Duration::from_millis(500);

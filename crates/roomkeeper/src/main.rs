@@ -10,23 +10,20 @@ mod audit;
 mod bench;
 mod cert;
 mod config;
-mod console;
 mod dev;
 mod events;
 mod login;
 mod metrics;
 mod node;
-mod panics;
 mod provider;
 mod recover;
 mod replay;
-mod revoke;
 mod room;
 mod serve;
-mod starting;
 mod status;
 mod token;
 mod upgrade;
+mod version;
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -44,7 +41,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// A self-hosted cluster of realtime rooms.
 #[derive(Debug, Parser)]
-#[command(name = "roomkeeper", version = upgrade::LONG_VERSION.as_str(), about, arg_required_else_help = true)]
+#[command(name = "roomkeeper", version = version::LONG_VERSION.as_str(), about, arg_required_else_help = true)]
 struct Cli {
     #[command(subcommand)]
     command: Command,

@@ -14,9 +14,10 @@ use roomkeeper_cluster::{LostShard, ShardCopy, Whereabouts, read_meta, recover_m
 use roomkeeper_net::Credentials;
 use tokio::time::Instant;
 
+use crate::cli::admin::{AdminArgs, AdminReply};
 use crate::cli::trouble::{FINE, NO};
 use crate::cli::{ConnectArgs, input, print};
-use crate::node::{AdminArgs, Answer, parse_node};
+use crate::node::parse_node;
 use crate::serve::load_with_environment;
 
 /// `roomkeeper recover`.
@@ -170,7 +171,7 @@ async fn shards(args: ShardsArgs) -> Result<u8> {
     }
     let (shards, copies): (Vec<ShardId>, Vec<ReplicaId>) = found.iter().copied().unzip();
     let before = args.connect.map().await?;
-    if let Answer::Refused(why) = args.admin.ask_with(&args.connect, Method::POST, PATH, &copies).await? {
+    if let AdminReply::Refused(why) = args.admin.ask_with(&args.connect, Method::POST, PATH, &copies).await? {
         eprintln!("refused: {why}");
         return Ok(NO);
     }

@@ -1,5 +1,9 @@
 //! `roomkeeper serve`: one node.
 
+mod console;
+mod panics;
+mod starting;
+
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -21,10 +25,10 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use self::starting::{answer_clients, await_relay_key};
 use crate::cli::{input, print};
 use crate::config::{Config, ConfigError, LogFormat, Overrides, default_file, load};
-use crate::starting::{answer_clients, await_relay_key};
-use crate::{console, metrics, panics};
+use crate::metrics;
 
 /// Why a node does not serve. Each kind has an exit code of its own, so that a supervisor can tell a mistake
 /// from an accident.

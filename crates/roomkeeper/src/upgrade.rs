@@ -1,23 +1,13 @@
-//! `roomkeeper upgrade …`, and this binary's version (`docs/upgrades.md`).
-
-use std::sync::LazyLock;
+//! `roomkeeper upgrade …`: shows versions and finishes an upgrade (`docs/upgrades.md`).
 
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use reqwest::Method;
-use roomkeeper_cluster::{NEWEST_FORMAT, NodeVersion, Upgrade};
+use roomkeeper_cluster::{NodeVersion, Upgrade};
 
+use crate::cli::admin::{AdminArgs, AdminReply};
 use crate::cli::trouble::{FINE, NO};
 use crate::cli::{ConnectArgs, print};
-use crate::node::{AdminArgs, Answer};
-
-/// The version with the commit, as nodes tell it.
-pub(crate) const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "+", env!("BUILD_COMMIT"));
-
-/// What `--version` prints.
-pub(crate) static LONG_VERSION: LazyLock<String> = LazyLock::new(|| {
-    format!("{} (commit {}, format {NEWEST_FORMAT})", env!("CARGO_PKG_VERSION"), env!("BUILD_COMMIT"))
-});
 
 const PATH: &str = "/v1/upgrade";
 
@@ -56,7 +46,7 @@ pub(crate) async fn run(UpgradeArgs { command, connect }: UpgradeArgs) -> Result
         }
         UpgradeCommand::Finish { admin } => {
             let before = ask(&admin, &connect).await?;
-            if let Answer::Refused(why) = admin.ask(&connect, Method::POST, PATH).await? {
+            if let AdminReply::Refused(why) = admin.ask(&connect, Method::POST, PATH).await? {
                 eprintln!("refused: {why}");
                 return Ok(NO);
             }

@@ -27,15 +27,15 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("cluster", &["types", "auth", "sabotage", "net", "tls", "ring", "room", "storage", "consensus"]),
     ("gateway", &["types", "sabotage", "net", "tls", "protocol", "auth", "sandbox", "room", "cluster"]),
     ("client", &["types", "text", "net", "tls", "protocol"]),
-    ("load", &["client"]),
+    ("bench", &["text", "client"]),
     (
         "roomkeeper",
         &[
             "types", "sabotage", "text", "net", "tls", "protocol", "auth", "sandbox", "cluster", "gateway",
-            "client", "load",
+            "client", "bench",
         ],
     ),
-    ("chaos-tests", &["types", "sabotage", "tls", "protocol", "auth", "client", "load"]),
+    ("chaos-tests", &["types", "sabotage", "tls", "protocol", "auth", "client", "bench"]),
 ];
 
 /// Crates from outside that only these of ours may name.

@@ -17,10 +17,10 @@ use roomkeeper_cluster::{Deployment, Recorded};
 use roomkeeper_types::{AppCode, AppLine, AppName, AppVersion};
 use serde::{Deserialize, Serialize};
 
+use crate::cli::admin::AdminArgs;
 use crate::cli::trouble::{FINE, NO};
 use crate::cli::{ConnectArgs, print};
 use crate::events::{Source, ToldBy, time_of_day};
-use crate::node::AdminArgs;
 use check::Checker;
 pub(crate) use watch::watch_apps;
 
@@ -219,11 +219,11 @@ async fn deploy(connect: &ConnectArgs, admin: &AdminArgs, path: &Path) -> Result
 /// the app was deployed before.
 async fn reserve(connect: &ConnectArgs, admin: &AdminArgs, app: &AppName) -> Result<Option<String>> {
     #[derive(Deserialize)]
-    struct Answer {
+    struct AdminReply {
         reserved: bool,
     }
     Ok(match admin.send(connect, Method::POST, &format!("/v1/apps/{app}/reserve"), &()).await? {
-        Ok(answer) => serde_json::from_slice::<Answer>(&answer)?
+        Ok(answer) => serde_json::from_slice::<AdminReply>(&answer)?
             .reserved
             .then(|| format!("new rooms {app}:… refuse events until {app} is deployed")),
         Err(why) => {

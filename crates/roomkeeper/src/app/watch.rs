@@ -10,8 +10,8 @@ use roomkeeper_types::{AppCode, AppName};
 use super::check::Checker;
 use super::{folder, harmless, put, reserve, show_lines};
 use crate::cli::ConnectArgs;
+use crate::cli::admin::AdminArgs;
 use crate::events::Source;
-use crate::node::AdminArgs;
 
 /// How often the folder is looked at. Its files are read each time: they are few and small, and no editor's way of saving
 /// them is missed.

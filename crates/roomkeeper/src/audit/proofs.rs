@@ -14,9 +14,9 @@ use roomkeeper_client::types::{LifeId, Offset, RoomName};
 
 use super::file::{self, Evidence, Head, Line, Proof};
 use super::witness::cosign;
+use crate::cli::admin::{AdminArgs, AdminReply};
 use crate::cli::trouble::{FINE, NO};
 use crate::cli::{ConnectArgs, input, print};
-use crate::node::{AdminArgs, Answer};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum ProofCommand {
@@ -104,11 +104,11 @@ pub(super) async fn run(command: ProofCommand, connect: &ConnectArgs) -> Result<
 /// `PUT`: the first key; `POST`: another one.
 async fn draw_key(connect: &ConnectArgs, admin: &AdminArgs, method: Method, done: &str) -> Result<u8> {
     match admin.ask(connect, method, "/v1/proof-key").await? {
-        Answer::Done => {
+        AdminReply::Done => {
             println!("{done}");
             Ok(FINE)
         }
-        Answer::Refused(why) => {
+        AdminReply::Refused(why) => {
             eprintln!("refused: {why}");
             Ok(NO)
         }

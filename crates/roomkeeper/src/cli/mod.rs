@@ -3,6 +3,8 @@
 #[macro_use]
 mod macros;
 
+pub(crate) mod admin;
+pub(crate) mod credentials;
 pub(crate) mod input;
 pub(crate) mod print;
 pub(crate) mod trouble;
@@ -13,12 +15,11 @@ use std::time::Duration;
 
 use clap::Args;
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderValue};
-use roomkeeper_client::protocol::Codec;
 use roomkeeper_client::types::{Token, UserId};
 use roomkeeper_client::{Client, ClientConfig, ClusterMap, Error, Roots, TokenSource};
 use roomkeeper_tls::Certificate;
 
-use crate::login::Login;
+use self::credentials::Login;
 
 /// How long a command tries before it says that the cluster is not there.
 const FIRST_CONTACT: Duration = Duration::from_secs(3);
@@ -86,24 +87,6 @@ pub(crate) fn http(roots: &Roots) -> reqwest::ClientBuilder {
 pub(crate) fn admin_url(address: &str, path: &str) -> String {
     let scheme = if address.contains("://") { "" } else { "http://" };
     format!("{scheme}{}{path}", address.trim_end_matches('/'))
-}
-
-/// The subprotocol to speak.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum CodecArg {
-    /// Text frames of JSON
-    Json,
-    /// Binary frames of protobuf
-    Proto,
-}
-
-impl From<CodecArg> for Codec {
-    fn from(arg: CodecArg) -> Self {
-        match arg {
-            CodecArg::Json => Self::Json,
-            CodecArg::Proto => Self::Proto,
-        }
-    }
 }
 
 impl ConnectArgs {

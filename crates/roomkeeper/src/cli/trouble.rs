@@ -8,7 +8,6 @@ use roomkeeper_client::Error;
 use roomkeeper_client::protocol::ErrorCode;
 
 use super::print;
-use crate::config::ConfigError;
 
 /// Nothing to complain about.
 pub(crate) const FINE: u8 = 0;
@@ -16,6 +15,11 @@ pub(crate) const FINE: u8 = 0;
 pub(crate) const NO: u8 = 1;
 /// There is no answer: wrong usage, or no cluster to talk to.
 pub(crate) const NO_ANSWER: u8 = 2;
+
+/// An invalid configuration. Unlike other errors, its text may span several lines.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct ConfigError(pub(crate) String);
 
 /// Prints an error with what to do about it, and chooses the exit code.
 pub(crate) fn report(error: &anyhow::Error) -> ExitCode {

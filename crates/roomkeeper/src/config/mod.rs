@@ -27,10 +27,7 @@ use settings::{Setting, settings};
 use tls::HttpPort;
 use values::{Limit, Size, Time};
 
-/// A configuration that cannot be served with.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub(crate) struct ConfigError(pub(crate) String);
+pub(crate) use crate::cli::trouble::ConfigError;
 
 settings! {
     /// All settings of a node.
@@ -349,7 +346,7 @@ impl Config {
             // Its files are read by `Config::encryption`.
             encryption: Encryption::default(),
             start,
-            version: crate::upgrade::VERSION.to_owned(),
+            version: crate::version::VERSION.to_owned(),
             tuning,
         })
     }

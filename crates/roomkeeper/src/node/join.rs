@@ -13,7 +13,7 @@ use crate::cli::trouble::{FINE, NO};
 use crate::cli::{ConnectArgs, print};
 
 /// A port that is not there within this time is not reached.
-const PATIENCE: Duration = Duration::from_secs(2);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// More seeds than these help nobody.
 const SEEDS: usize = 3;
 
@@ -54,10 +54,10 @@ pub(super) async fn run(connect: &ConnectArgs) -> Result<u8> {
 
 /// Why the node's peer port is not reached, if it is not.
 async fn reach(node: &NodeEntry) -> Option<String> {
-    match timeout(PATIENCE, TcpStream::connect(&node.peer)).await {
+    match timeout(PROBE_TIMEOUT, TcpStream::connect(&node.peer)).await {
         Ok(Ok(_)) => None,
         Ok(Err(error)) => Some(error.to_string()),
-        Err(_) => Some(format!("no answer within {PATIENCE:?}")),
+        Err(_) => Some(format!("no answer within {PROBE_TIMEOUT:?}")),
     }
 }
 

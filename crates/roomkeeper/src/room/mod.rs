@@ -1,6 +1,7 @@
 //! `roomkeeper room …`: rooms by hand.
 
-mod messages;
+mod publish;
+mod tail;
 
 use std::io::{IsTerminal, Write};
 use std::time::Duration;
@@ -12,7 +13,7 @@ use roomkeeper_client::types::{ConsumerId, Offset, RoomName, UserId};
 use roomkeeper_client::{Client, LocalCopy, RoomInfo};
 use serde_json::json;
 
-use self::messages::{members_json, since};
+use self::tail::{members_json, since};
 use crate::cli::{ConnectArgs, print};
 
 /// Rooms of one page of the list.
@@ -69,15 +70,15 @@ enum RoomCommand {
         yes: bool,
     },
     /// Print a room's messages as they come
-    Tail(messages::TailArgs),
+    Tail(tail::TailArgs),
     /// Append a message, or one per line of standard input
-    Publish(messages::PublishArgs),
+    Publish(publish::PublishArgs),
     /// Append what was held, and print its offsets
-    Confirm(messages::HoldArgs),
+    Confirm(publish::HoldArgs),
     /// Drop what was held
-    Rollback(messages::HoldArgs),
+    Rollback(publish::HoldArgs),
     /// Tell those who are in the room now, without storing it
-    Signal(messages::SignalArgs),
+    Signal(publish::SignalArgs),
     /// Show who is in the room
     Presence {
         /// The room
@@ -154,11 +155,11 @@ pub(crate) async fn run(args: RoomArgs) -> Result<()> {
             create(&client, room, (options.into(), placement.into()), args.json).await
         }
         RoomCommand::Delete { room, yes } => delete(&client, room, yes).await,
-        RoomCommand::Tail(tail) => messages::tail(&client, tail, args.json).await,
-        RoomCommand::Publish(publish) => messages::publish(&client, publish).await,
-        RoomCommand::Confirm(hold) => messages::confirm(&client, hold).await,
-        RoomCommand::Rollback(hold) => messages::rollback(&client, hold).await,
-        RoomCommand::Signal(signal) => messages::signal(&client, signal).await,
+        RoomCommand::Tail(tail) => tail::tail(&client, tail, args.json).await,
+        RoomCommand::Publish(publish) => publish::publish(&client, publish).await,
+        RoomCommand::Confirm(hold) => publish::confirm(&client, hold).await,
+        RoomCommand::Rollback(hold) => publish::rollback(&client, hold).await,
+        RoomCommand::Signal(signal) => publish::signal(&client, signal).await,
         RoomCommand::Presence { room } => show_members(&client, room, args.json).await,
         RoomCommand::Commit(commit) => move_cursor(&client, commit, args.json).await,
         RoomCommand::Cursor(cursor) => show_cursor(&client, cursor, args.json).await,

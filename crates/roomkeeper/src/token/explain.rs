@@ -8,7 +8,8 @@ use roomkeeper_auth::{Invalid, Peek, Provider};
 use roomkeeper_client::types::Token;
 use roomkeeper_gateway::ask_provider;
 
-use super::{granted, now, tell};
+use super::inspect::{granted, tell};
+use super::now;
 use crate::cli::input;
 use crate::cli::trouble::{FINE, NO};
 use crate::provider::fetch;

@@ -1,0 +1,148 @@
+//! Requests to the admin API, sent to the first node that answers.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail};
+use bytes::Bytes;
+use clap::Args;
+use reqwest::{Method, StatusCode};
+use roomkeeper_tls::explain;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::cli::{ConnectArgs, admin_answer, admin_url};
+
+/// Longer than a node waits for meta's leader.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Where to ask.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct AdminArgs {
+    /// Admin addresses of some nodes, comma-separated, with https:// before those that need TLS; without it those that the nodes
+    /// advertise are tried
+    #[arg(long, value_delimiter = ',', value_name = "HOST:PORT|URL,…", value_parser = crate::cli::input::value::<String>)]
+    admin: Vec<String>,
+}
+
+/// What the cluster said.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum AdminReply {
+    /// It is so now.
+    Done,
+    /// No, and why.
+    Refused(String),
+}
+
+impl AdminArgs {
+    /// These addresses.
+    pub(crate) fn at(admin: Vec<String>) -> Self {
+        Self { admin }
+    }
+
+    /// Asks for a change.
+    ///
+    /// # Errors
+    /// As [`AdminArgs::send`].
+    pub(crate) async fn ask(&self, connect: &ConnectArgs, method: Method, path: &str) -> Result<AdminReply> {
+        self.ask_with(connect, method, path, &()).await
+    }
+
+    /// The same with a body.
+    ///
+    /// # Errors
+    /// As [`AdminArgs::send`].
+    pub(crate) async fn ask_with(
+        &self,
+        connect: &ConnectArgs,
+        method: Method,
+        path: &str,
+        body: &(impl Serialize + Sync),
+    ) -> Result<AdminReply> {
+        let answer = self.send(connect, method, path, body).await?;
+        Ok(answer.map_or_else(AdminReply::Refused, |_| AdminReply::Done))
+    }
+
+    /// Asks for something to read.
+    ///
+    /// # Errors
+    /// As [`AdminArgs::send`], or the answer is something else.
+    pub(crate) async fn get<T: DeserializeOwned>(&self, connect: &ConnectArgs, path: &str) -> Result<T> {
+        let body = self.send(connect, Method::GET, path, &()).await?.map_err(anyhow::Error::msg)?;
+        serde_json::from_slice(&body).with_context(|| format!("{path} was answered with something else"))
+    }
+
+    /// Asks one node after the other until one answers, or refuses with a reason.
+    ///
+    /// # Errors
+    /// None does, or none advertises an admin address.
+    pub(crate) async fn send(
+        &self,
+        connect: &ConnectArgs,
+        method: Method,
+        path: &str,
+        body: &(impl Serialize + Sync),
+    ) -> Result<Result<Bytes, String>> {
+        let addresses = match self.admin.as_slice() {
+            [] => {
+                // One node's wrong setting must not have the token sent in the clear.
+                let is_safe = |at: &String| {
+                    !connect.is_encrypted()
+                        || at.starts_with("https://")
+                        || at.parse::<SocketAddr>().is_ok_and(|at| at.ip().is_loopback())
+                };
+                let nodes = connect.map_with_nodes().await?.nodes;
+                nodes.into_iter().filter_map(|node| node.admin).filter(is_safe).collect()
+            }
+            named => named.to_vec(),
+        };
+        // With loopback addresses, which is the default, all nodes advertise the same one.
+        let addresses: BTreeSet<String> = addresses.into_iter().collect();
+        let http = connect.operator(REQUEST_TIMEOUT).await?;
+        let (mut troubles, mut is_reached) = (Vec::new(), false);
+        // A load balancer may serve the admin ports below the clients' URL (`docs/deployment.md`).
+        let below = connect.urls.iter().filter(|url| self.admin.is_empty() && url.starts_with("http"));
+        let below = below.map(|url| format!("{}/admin", url.trim_end_matches('/')));
+        for address in addresses.iter().cloned().chain(below) {
+            let is_guess = !addresses.contains(&address);
+            let request = http.request(method.clone(), admin_url(&address, path));
+            let request = if method == Method::GET { request } else { request.json(body) };
+            let sent = request.send().await;
+            let answer = match sent {
+                Ok(answer) => answer,
+                Err(_) if is_guess => continue,
+                Err(error) => {
+                    let why = explain(&error, "those that this system trusts, or --ca names");
+                    let why = why.unwrap_or_else(|| error.to_string());
+                    troubles.push(format!("{address} does not answer: {why}"));
+                    continue;
+                }
+            };
+            let status = answer.status();
+            match (status, admin_answer(answer).await) {
+                (_, Ok(answer)) => return Ok(Ok(answer.bytes().await?)),
+                (StatusCode::CONFLICT, Err(why)) => return Ok(Err(why)),
+                (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN, Err(why)) => {
+                    is_reached = true;
+                    troubles.push(format!("{address}: {why}"));
+                }
+                (StatusCode::NOT_FOUND, Err(_)) if is_guess => {}
+                (_, Err(why)) => troubles.push(format!("{address}: {why}")),
+            }
+        }
+        if troubles.is_empty() {
+            bail!(
+                "no node tells its admin address: name one with --admin, such as 127.0.0.1:7702. Where clients need tokens, \
+                 only those with a cluster_role are told (`roomkeeper token create --role operator`)"
+            );
+        }
+        let hint = match is_reached || !self.admin.is_empty() {
+            true => "",
+            false => {
+                ". Admin ports are on loopback by default: run this on a node's machine, or name an address with --admin"
+            }
+        };
+        bail!("{}{hint}", troubles.join("; "));
+    }
+}

@@ -1,0 +1,185 @@
+//! `roomkeeper room publish`, `confirm`, `rollback` and `signal`.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow, bail};
+use bytes::Bytes;
+use clap::Args;
+use roomkeeper_client::protocol::{Data, NewMessage};
+use roomkeeper_client::types::{MessageId, Offset, RoomName};
+use roomkeeper_client::{Client, message};
+use serde::de::IgnoredAny;
+
+use crate::cli::input::{Stdin, json_fault};
+
+/// Flags of `room publish`.
+#[derive(Debug, Args)]
+pub(super) struct PublishArgs {
+    /// The room
+    room: RoomName,
+    /// The text; without it, standard input is read
+    text: Option<String>,
+    /// The text is JSON already, instead of the content of a JSON string
+    #[arg(long)]
+    data: bool,
+    /// Hold it back, all lines as one, until it is confirmed or rolled back, or for this long (10s, 5m); prints
+    /// the ids for `room confirm` and `room rollback`
+    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+    hold: Option<Duration>,
+}
+
+/// A hold.
+#[derive(Debug, Args)]
+pub(super) struct HoldArgs {
+    /// The room
+    room: RoomName,
+    /// The ids of all messages of the hold, as `room publish --hold` printed them
+    #[arg(required = true, value_name = "ID")]
+    ids: Vec<MessageId>,
+}
+
+/// Flags of `room signal`.
+#[derive(Debug, Args)]
+pub(super) struct SignalArgs {
+    /// The room
+    room: RoomName,
+    /// The text
+    text: String,
+    /// The text is JSON already, instead of the content of a JSON string
+    #[arg(long)]
+    data: bool,
+}
+
+/// Appends a message, or one per line, and prints offsets and what the room's app answers; held, prints ids.
+pub(super) async fn publish(client: &Client, args: PublishArgs) -> Result<()> {
+    let new = |text: &str| anyhow::Ok(message(data_of(text, args.data)?));
+    let room = client.room(args.room);
+    match (args.text, args.hold) {
+        (Some(text), None) => {
+            let ok = room.publish(vec![new(&text)?]).await?;
+            show_stored(&ok.offsets, &ok.answers);
+            Ok(())
+        }
+        (Some(text), Some(time)) => hold(&room, vec![new(&text)?], time).await,
+        (None, None) => publish_lines(client, room, args.data).await,
+        (None, Some(time)) => {
+            let mut messages = Vec::new();
+            let mut lines = Stdin::open();
+            while let Some((_, data)) = next_data(&mut lines, args.data).await? {
+                messages.push(message(data));
+            }
+            hold(&room, messages, time).await
+        }
+    }
+}
+
+/// One message per line, several on their way at a time, offsets printed in order.
+async fn publish_lines(client: &Client, room: roomkeeper_client::Room, is_json: bool) -> Result<()> {
+    let mut lines = Stdin::open();
+    let (sender, mut tickets) = tokio::sync::mpsc::channel(client.config().window);
+    let publishing = async move {
+        loop {
+            let sent = match next_data(&mut lines, is_json).await {
+                Ok(Some((number, data))) => {
+                    let ticket = room.publish_pipelined(vec![message(data)]).await;
+                    ticket.map(|ticket| (number, ticket)).with_context(|| place(number))
+                }
+                Ok(None) => break,
+                Err(error) => Err(error),
+            };
+            // An error waits its turn, so that the lines before it are stored and their offsets are printed.
+            let has_failed = sent.is_err();
+            if sender.send(sent).await.is_err() || has_failed {
+                break;
+            }
+        }
+        anyhow::Ok(())
+    };
+    let printing = async move {
+        while let Some(sent) = tickets.recv().await {
+            let (number, ticket) = sent?;
+            let ok = ticket.await.with_context(|| place(number))?;
+            show_stored(&ok.offsets, &ok.answers);
+        }
+        anyhow::Ok(())
+    };
+    tokio::try_join!(publishing, printing).map(drop)
+}
+
+async fn hold(room: &roomkeeper_client::Room, messages: Vec<NewMessage>, time: Duration) -> Result<()> {
+    if messages.is_empty() {
+        bail!("there is nothing to hold: standard input has no line");
+    }
+    let ids: Vec<MessageId> = messages.iter().map(|message| message.id).collect();
+    room.hold(messages, time).await?;
+    ids.iter().for_each(|id| println!("{id}"));
+    Ok(())
+}
+
+/// Appends a hold and prints the offsets of its messages.
+pub(super) async fn confirm(client: &Client, HoldArgs { room, ids }: HoldArgs) -> Result<()> {
+    show_stored(&client.room(room).confirm(ids).await?.offsets, &[]);
+    Ok(())
+}
+
+/// Drops a hold.
+pub(super) async fn rollback(client: &Client, HoldArgs { room, ids }: HoldArgs) -> Result<()> {
+    client.room(room).rollback(ids).await?;
+    println!("rolled back");
+    Ok(())
+}
+
+/// Tells those who are there.
+pub(super) async fn signal(client: &Client, args: SignalArgs) -> Result<()> {
+    client.room(args.room).signal(data_of(&args.text, args.data)?).await?;
+    Ok(())
+}
+
+/// One line per message: its offset, then what the room's app answered, if it did.
+fn show_stored(offsets: &[Offset], answers: &[Bytes]) {
+    for (index, offset) in offsets.iter().enumerate() {
+        match answers.get(index).filter(|answer| answer.as_ref() != b"null") {
+            Some(answer) => println!("{} {}", offset.get(), String::from_utf8_lossy(answer)),
+            None => println!("{}", offset.get()),
+        }
+    }
+}
+
+/// The next message of standard input, with the number of its line. A blank line is an empty text, but no JSON.
+async fn next_data(lines: &mut Stdin, is_json: bool) -> Result<Option<(usize, Data)>> {
+    while let Some((number, line)) = lines.next().await? {
+        if is_json && roomkeeper_text::trim(&line).is_empty() {
+            continue;
+        }
+        let data = data_of(&line, is_json).map_err(|error| match serde_json::from_str::<IgnoredAny>(&line) {
+            Err(error) => anyhow!("--data expects one JSON value per line: {}", json_fault(&error)),
+            Ok(_) => error,
+        });
+        return Ok(Some((number, data.with_context(|| place(number))?)));
+    }
+    Ok(None)
+}
+
+fn place(number: usize) -> String {
+    format!("line {number} of standard input")
+}
+
+fn data_of(text: &str, is_json: bool) -> Result<Data> {
+    if is_json {
+        Ok(Data::json(roomkeeper_text::trim(text).to_owned())?)
+    } else {
+        Ok(Data::json_string(text))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_is_published_as_a_json_string_unless_it_is_json() {
+        assert_eq!(data_of("a\"b", false).unwrap(), Data::Json(r#""a\"b""#.into()));
+        assert_eq!(data_of(r#"{"a":1}"#, true).unwrap(), Data::Json(r#"{"a":1}"#.into()));
+        assert!(data_of("{", true).is_err());
+    }
+}
