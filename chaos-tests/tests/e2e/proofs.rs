@@ -183,7 +183,7 @@ async fn export_is_accepted_by_another_implementation_and_refused_with_any_byte_
     std::fs::write(&second, file.replacen("four", "flour", 1)).unwrap();
     let (code, said) = cluster.roomkeeper(&verify).await.unwrap();
     assert_eq!(code, 1, "{said}");
-    assert!(said.contains("not proven: line 9: the message is not in the log like this"), "{said}");
+    assert!(said.contains("not proven: line 9: the message does not match the log"), "{said}");
     let said = python(&second).await;
     assert!(
         String::from_utf8_lossy(&said.stderr).contains("line 9: this message is not in the log"),

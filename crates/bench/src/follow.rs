@@ -1,4 +1,4 @@
-//! Subscribers that read until they have seen a room's end, which is told to them when it is known.
+//! Subscribers that read up to an end offset, which may be supplied after they start.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use roomkeeper_client::{Error, Event, Subscription};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
-/// What is done with what a subscriber is sent.
+/// Consumes the messages of a subscription.
 pub trait Reader: Send + 'static {
     /// Takes the next messages.
     fn take(&mut self, items: &[Item]);
@@ -28,7 +28,7 @@ pub struct Follower<R> {
 }
 
 impl<R: Reader> Follower<R> {
-    /// Has everything of a subscription read.
+    /// Feeds the subscription to `reader` in a new task.
     #[must_use]
     pub fn start(subscription: Subscription, reader: R) -> Self {
         let (tell, next) = watch::channel(subscription.joined().from);
@@ -36,7 +36,7 @@ impl<R: Reader> Follower<R> {
         Self { next, stop, task: tokio::spawn(read(subscription, reader, tell, stopped)) }
     }
 
-    /// Its reader, once that has taken everything below `end`, or nothing has come for `timeout`.
+    /// Returns the reader once it has consumed all offsets below `end`, or after `timeout` without a message.
     ///
     /// # Errors
     /// The subscription ended with an error.

@@ -23,9 +23,9 @@ use roomkeeper_client::types::MessageId;
 /// The subprotocol to speak.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 enum CodecArg {
-    /// Text frames of JSON
+    /// JSON in text frames
     Json,
-    /// Binary frames of protobuf
+    /// Protobuf in binary frames
     Proto,
 }
 

@@ -1,4 +1,4 @@
-//! Messages of one size that know when they were made, published at full speed or at a rate.
+//! Timestamped messages of a fixed size, published at full speed or at a fixed rate.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -200,8 +200,8 @@ pub async fn fill(
     Ok(())
 }
 
-/// Tells when a publish is due, at `rate` per second until the span is over; `window` of them may wait to be made. A
-/// thread of its own: the runtime's timers are only good to a millisecond, which is what is measured.
+/// Yields the due time of each publish, `rate` times per second until the span is over, buffering up to `window` of them. Runs
+/// on a thread, because tokio's timers have millisecond resolution, which is the scale being measured.
 #[must_use]
 pub fn metronome(rate: u32, span: Span, window: usize) -> mpsc::Receiver<Instant> {
     let (sender, due) = mpsc::channel(window);

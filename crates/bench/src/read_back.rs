@@ -1,4 +1,4 @@
-//! What is left of a room once nothing is published to it any more: its log, and a copy of it on each replica.
+//! Reads back an idle room: its log through the owner, and the copy on each replica.
 
 use std::time::Duration;
 

@@ -15,28 +15,28 @@ use crate::token::write_new;
 /// `roomkeeper cert`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum CertCommand {
-    /// Make an authority: ca.crt, which nodes and clients get, and ca.key, which must stay secret
+    /// Create a certificate authority (CA): ca.crt for nodes and clients, and ca.key, which must stay secret
     Init(InitArgs),
-    /// Make the certificate of a node, or with --role of an operator: NAME.crt and NAME.key, which go to its machine
+    /// Issue a certificate for a node, or with --role for an operator: NAME.crt and NAME.key
     Issue(IssueArgs),
-    /// Make certificates anew with the same names, in the same files. Nodes take them without a restart
+    /// Renew certificates in place, with the same names. Nodes reload them without a restart
     Renew(RenewArgs),
-    /// Invite a new machine to get its certificate by itself, once, from a running node
+    /// Create a single-use invitation with which a new machine gets its certificate from a running node
     Invite(InviteArgs),
-    /// On a new machine: get the certificate that an invitation is for: NAME.crt, NAME.key and ca.crt
+    /// On a new machine, exchange an invitation for NAME.crt, NAME.key and ca.crt
     Join(JoinArgs),
 }
 
 /// Flags of `cert init`.
 #[derive(Debug, Args)]
 pub(crate) struct InitArgs {
-    /// Folder of the authority
+    /// Folder of the CA
     #[arg(long, value_name = "DIR", default_value = ".", value_parser = input::path())]
     dir: PathBuf,
-    /// What the authority is called
+    /// Name of the CA
     #[arg(long, default_value = "Roomkeeper")]
     name: String,
-    /// Days until it expires
+    /// Days until the CA expires
     #[arg(long, default_value_t = 3650)]
     days: u32,
 }
@@ -44,7 +44,7 @@ pub(crate) struct InitArgs {
 /// Where the authority is, and for how long it issues certificates.
 #[derive(Debug, Args)]
 struct Terms {
-    /// Folder of the authority
+    /// Folder of the CA
     #[arg(long, value_name = "DIR", default_value = ".", value_parser = input::path())]
     dir: PathBuf,
     /// Days until the certificate expires
@@ -55,10 +55,11 @@ struct Terms {
 /// Flags of `cert issue`.
 #[derive(Debug, Args)]
 pub(crate) struct IssueArgs {
-    /// Names and IP addresses that clients and other nodes reach the node by, such as node1.example; the first one names the files
+    /// Host names and IP addresses of the node, as clients and other nodes use them, such as node1.example; the files are named
+    /// after the first
     #[arg(required = true, value_name = "NAME")]
     names: Vec<String>,
-    /// Make it for an operator with this name, who may then use admin ports without a token: viewer, operator or admin
+    /// Issue an operator certificate with this role (viewer, operator or admin), which replaces a token on admin ports
     #[arg(long, value_name = "ROLE")]
     role: Option<Role>,
     #[command(flatten)]
@@ -68,7 +69,7 @@ pub(crate) struct IssueArgs {
 /// Flags of `cert renew`.
 #[derive(Debug, Args)]
 pub(crate) struct RenewArgs {
-    /// Certificates, such as node1.example.crt; the keys are beside them
+    /// Certificate files, such as node1.example.crt; each key must be next to its certificate
     #[arg(required = true, value_name = "FILE", value_parser = input::path())]
     certificates: Vec<PathBuf>,
     #[command(flatten)]
@@ -78,13 +79,13 @@ pub(crate) struct RenewArgs {
 /// Flags of `cert invite`.
 #[derive(Debug, Args)]
 pub(crate) struct InviteArgs {
-    /// Names and IP addresses that clients and other nodes will reach the new node by, such as node4.example
+    /// Host names and IP addresses of the new node, as clients and other nodes will use them, such as node4.example
     #[arg(required = true, value_name = "NAME")]
     names: Vec<String>,
-    /// Peer address of a running node that has the authority's key (cluster.authority_key)
+    /// Peer address of a running node that has the CA's key (cluster.authority_key)
     #[arg(long, value_name = "HOST:PORT")]
     at: String,
-    /// How long the invitation is good for
+    /// How long the invitation is valid
     #[arg(long, default_value = "1h", value_parser = humantime::parse_duration, value_name = "TIME")]
     within: Duration,
     #[command(flatten)]
@@ -94,9 +95,9 @@ pub(crate) struct InviteArgs {
 /// Flags of `cert join`.
 #[derive(Debug, Args)]
 pub(crate) struct JoinArgs {
-    /// What `cert invite` has printed; without it, the first line of standard input
+    /// The invitation printed by `cert invite`; defaults to the first line of standard input
     invitation: Option<String>,
-    /// Folder for the files. Those of a former certificate are replaced
+    /// Output folder. Existing certificate files are replaced
     #[arg(long, value_name = "DIR", default_value = ".", value_parser = input::path())]
     dir: PathBuf,
 }
@@ -147,7 +148,7 @@ fn init(args: &InitArgs) -> Result<()> {
     write_new(&key, &own.key, 0o600)?;
     write_new(&certificate, &own.certificate, 0o644)?;
     println!(
-        "Keep {} secret: with it, anybody can pass for a node.\n{} goes to every node (cluster.ca, tls.ca) and client (--ca).",
+        "Keep {} secret: with it, anyone can impersonate a node.\n{} goes to every node (cluster.ca, tls.ca) and client (--ca).",
         key.display(),
         certificate.display()
     );
@@ -234,10 +235,10 @@ fn files_for(dir: &Path, names: &[String]) -> Result<(PathBuf, PathBuf)> {
 fn invite(args: InviteArgs) -> Result<()> {
     let InviteArgs { names, at, within, terms } = args;
     if at.rsplit_once(':').is_none_or(|(host, port)| host.is_empty() || port.parse::<u16>().is_err()) {
-        bail!("--at {at} is no peer address: write HOST:PORT, such as node1.example:7701");
+        bail!("--at {at} is not a peer address: write HOST:PORT, such as node1.example:7701");
     }
     if within > INVITATION_MAX {
-        bail!("--within is longer than 7 days, which is as long as an invitation can be good for");
+        bail!("--within is longer than 7 days, the maximum lifetime of an invitation");
     }
     let authority = authority(&terms.dir)?;
     // A name that no certificate can have is refused here, not on the invited machine.

@@ -1,5 +1,4 @@
-//! `roomkeeper events`: what happened to ownership and replicas, of all nodes in one list. One admin listener is asked, and its
-//! node asks the others.
+//! `roomkeeper events`: ownership and replica events of all nodes, merged. The node that is asked collects them from the others.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,10 +24,10 @@ pub(crate) struct EventsArgs {
     connect: ConnectArgs,
     #[command(flatten)]
     admin: AdminArgs,
-    /// Show only the newest N
+    /// Show only the newest N events
     #[arg(long, default_value_t = 50, value_name = "N")]
     last: usize,
-    /// Go on with events as they happen
+    /// Keep printing new events
     #[arg(long)]
     follow: bool,
     /// Print one JSON object per line
@@ -112,7 +111,7 @@ impl<'a> Source<'a> {
     ) -> Result<u8> {
         let (mut events, silent) = self.next().await?;
         for (node, why) in &silent {
-            eprintln!("{node} tells nothing: {why}");
+            eprintln!("{node} did not answer: {why}");
         }
         let skipped = events.len().saturating_sub(last);
         show(&events.split_off(skipped), true)?;

@@ -1,6 +1,5 @@
-//! `roomkeeper login` and `logout`: a token of the cluster's OpenID Connect provider, for people at a terminal (OAuth 2.0 Device
-//! Authorization Grant, RFC 8628). It is kept in the user's configuration folder and renewed for as long as the provider allows. The
-//! cluster's nodes ask the provider, as some want a secret that only they know.
+//! `roomkeeper login` and `logout`: the OAuth 2.0 Device Authorization Grant (RFC 8628). Requests go through the cluster's
+//! nodes, because some providers require a client secret that only the nodes have.
 
 use std::time::Duration;
 
@@ -23,7 +22,7 @@ const POLL_EVERY: u64 = 5;
 pub(crate) struct LoginArgs {
     #[command(flatten)]
     connect: ConnectArgs,
-    /// Which of the cluster's providers, if it has several
+    /// The provider to use, if the cluster has several
     #[arg(long, value_name = "NAME")]
     provider: Option<String>,
 }
@@ -67,7 +66,7 @@ pub(crate) async fn run(args: LoginArgs) -> Result<()> {
         "{name} offers no sign-in for programs without a browser (device flow): pass a token in ROOMKEEPER_TOKEN"
     );
     let device = ask(urls, &roots, &format!("/{name}/device"), Some(&json!({}))).await?;
-    let device: Device = device.with_context(|| format!("{name} does not begin"))?;
+    let device: Device = device.with_context(|| format!("cannot start the sign-in with {name}"))?;
     let page = harmless(device.verification_uri_complete.as_ref().unwrap_or(&device.verification_uri));
     println!("Open {page}\nand confirm the code {}", harmless(&device.user_code));
 
@@ -84,7 +83,7 @@ pub(crate) async fn run(args: LoginArgs) -> Result<()> {
     // Whether the cluster accepts the token too; and its other nodes may have it as well.
     let token = Some(TokenSource::from(login.token.as_str()));
     let map = Client::new(ClientConfig { token, ..connect.config() })?.cluster_map().await;
-    let map = map.context("the provider gave a token that the cluster does not accept: its log says why")?;
+    let map = map.context("the cluster rejected the provider's token: see the node's log for the reason")?;
     login.urls.extend(map.nodes.iter().map(|node| trimmed(&node.url)));
     login.urls.sort();
     login.urls.dedup();
@@ -117,7 +116,7 @@ fn choose(providers: Vec<Provider>, name: Option<&str>) -> Result<Provider> {
         (None, _) if names.is_empty() => bail!(
             "this cluster has no provider to sign in at, or none that answers: auth.providers needs one with a client_id"
         ),
-        (None, _) => bail!("--provider: there is no {}: choose from {names}", name.unwrap_or_default()),
+        (None, _) => bail!("--provider: unknown provider {}: choose from {names}", name.unwrap_or_default()),
     }
 }
 
@@ -135,7 +134,7 @@ async fn wait_for_tokens(login: &Login, roots: &Roots, device: &Device) -> Resul
             Ok(Err(refusal)) => match refusal.error.as_str() {
                 "authorization_pending" => {}
                 "slow_down" => pause += 5,
-                "expired_token" => bail!("nobody confirmed the code in time"),
+                "expired_token" => bail!("the code was not confirmed in time"),
                 "access_denied" => bail!("the sign-in was refused"),
                 _ => bail!("the sign-in failed: {refusal}"),
             },
@@ -164,7 +163,9 @@ mod tests {
         assert_eq!(choose(&["corp", "google"], Some("google")), Ok("google".to_owned()));
         assert!(choose(&["corp", "google"], None).unwrap_err().contains("one of corp, google"));
         assert!(
-            choose(&["corp"], Some("google")).unwrap_err().contains("there is no google: choose from corp")
+            choose(&["corp"], Some("google"))
+                .unwrap_err()
+                .contains("unknown provider google: choose from corp")
         );
         assert!(choose(&[], None).unwrap_err().contains("auth.providers"));
     }

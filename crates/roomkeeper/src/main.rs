@@ -51,39 +51,39 @@ struct Cli {
 enum Command {
     /// Run a node
     Serve(serve::ServeArgs),
-    /// Run a cluster on this machine, every node a process of its own
+    /// Run a local development cluster, one process per node
     Dev(dev::DevArgs),
     /// Check or explain a node's configuration
     #[command(subcommand)]
     Config(serve::ConfigCommand),
-    /// Show the cluster's nodes and shards, and what is wrong with them
+    /// Show the cluster's nodes, shards and problems
     Status(status::StatusArgs),
-    /// Show what happened to ownership and replicas, on all nodes
+    /// Show ownership and replica events from all nodes
     Events(events::EventsArgs),
-    /// List nodes, add, drain and remove them
+    /// List, add, drain and remove nodes
     Node(node::NodeArgs),
     /// Show which versions the nodes run, and finish an upgrade
     Upgrade(upgrade::UpgradeArgs),
-    /// Recover after a majority of nodes is lost for good
+    /// Recover after permanently losing a majority of nodes
     Recover(recover::RecoverArgs),
     /// List, show, create, delete, read and write rooms
     Room(room::RoomArgs),
-    /// Deploy the apps that run in rooms, and see what they log
+    /// Deploy and manage apps, and read their logs
     App(app::AppArgs),
-    /// Show what operators did, and prove what was in a room
+    /// Show the audit log, and export or verify proofs of messages
     Audit(audit::AuditArgs),
-    /// Sign in at the cluster's OpenID Connect provider; the other commands use the token from then on
+    /// Sign in with the cluster's OpenID Connect provider; other commands then use that token
     Login(login::LoginArgs),
-    /// Forget the token of `login`
+    /// Delete the token saved by `login`
     Logout(cli::ConnectArgs),
-    /// Make keys and tokens, look at them, and revoke tokens
+    /// Create keys and tokens; inspect and revoke tokens
     Token(token::TokenArgs),
-    /// Make the certificates of nodes, if you have no authority that does
+    /// Create node certificates, if you have no certificate authority (CA) of your own
     #[command(subcommand)]
     Cert(cert::CertCommand),
-    /// Play chat logs as live rooms, then prove that the rooms are the logs
+    /// Play chat logs into live rooms, then verify that the rooms match the logs
     Replay(replay::ReplayArgs),
-    /// Measure what a cluster does
+    /// Benchmark a cluster
     Bench(bench::BenchArgs),
     /// Run apps for the node that started this process
     #[command(name = serve::APP_WORKER, hide = true)]
@@ -122,7 +122,7 @@ fn main() -> ExitCode {
     runtime.shutdown_background();
     // Its tasks may still hold databases, and are dropped only now.
     if !roomkeeper_cluster::wait_until_closed(CLOSE_MAX) {
-        eprintln!("the disk did not let the databases close within {CLOSE_MAX:?}");
+        eprintln!("the databases did not close within {CLOSE_MAX:?}");
     }
     code
 }

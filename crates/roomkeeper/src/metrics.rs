@@ -69,37 +69,43 @@ impl<F: Fn() -> (Counts, bool) + Send + Sync + 'static> Collector for OfNode<F> 
 fn show_node(counts: &Counts, ready: bool, encoder: DescriptorEncoder<'_>) -> fmt::Result {
     let mut show = Show(encoder);
     let version = [("version", env!("CARGO_PKG_VERSION"))];
-    show.0.encode_descriptor("build", "This build", None, MetricType::Info)?.encode_info(&version)?;
-    show.gauge("ready", "1: a quorum is there and the owners of all shards are known", u64::from(ready))?;
+    show.0
+        .encode_descriptor("build", "Version of the roomkeeper binary", None, MetricType::Info)?
+        .encode_info(&version)?;
+    show.gauge(
+        "ready",
+        "1 if the node reaches a quorum and knows the owners of all shards",
+        u64::from(ready),
+    )?;
     show.gauge("shards_owned", "Shards that this node owns", counts.shards_owned as u64)?;
-    show.gauge("shards_held", "Shards of which this node has a replica", counts.shards_held as u64)?;
-    let help = "Shards of which this node knows no owner that is alive";
+    show.gauge("shards_held", "Shards with a replica on this node", counts.shards_held as u64)?;
+    let help = "Shards without a live owner, as seen by this node";
     show.gauge("shards_without_owner", help, counts.shards_without_owner as u64)?;
     let help = "Shards of the cluster with fewer voters than cluster.replicas";
     show.gauge("shards_under_replicated", help, counts.shards_under_replicated as u64)?;
-    let help = "Changes of shard owner that this node has heard of";
+    let help = "Shard ownership changes seen by this node";
     show.counter("epoch_changes", help, counts.epoch_changes)?;
-    let help = "What happened to ownership and replicas, as this node saw it";
+    let help = "Ownership and replica events seen by this node; a planned stop and return count as membership, not suspicion";
     let mut events = show.0.encode_descriptor("events", help, None, MetricType::Counter)?;
     for (kind, count) in &counts.events {
         events.encode_family(&[("kind", kind.name())])?.encode_counter::<NoLabelSet, _, u64>(count, None)?;
     }
     let help = "Log entries not yet applied by the slowest replica on this node";
     show.gauge("apply_lag_entries_max", help, counts.apply_lag_max)?;
-    let help = "Log entries that the slowest follower lacks, over shards owned by this node";
+    let help = "Replication lag in entries of the slowest follower, over shards owned by this node";
     show.gauge("replication_lag_entries_max", help, counts.replication_lag_max)?;
     let help = "Bytes in memory not yet flushed to disk";
     show.bytes("unflushed", help, counts.unflushed_bytes)?;
     show.gauge("nodes", "Nodes of the cluster", counts.nodes as u64)?;
-    let help = "Nodes that were heard within the last 3 s, this one included";
+    let help = "Nodes heard from within the last 3 s, including this one";
     show.gauge("nodes_alive", help, counts.nodes_alive as u64)?;
-    let help = "1: writes are refused, as the disk is full or too many files are open";
+    let help = "1 if writes are refused because the disk is full or too many files are open";
     show.gauge("disk_full", help, u64::from(counts.disk_full))?;
     let help = "Seconds that the oldest pending disk operation has been waiting";
     show.seconds("disk_stalled", help, counts.disk_stalled_seconds)?;
     let help = "The name of roomkeeper_disk_stalled_seconds in release 324a01a";
     show.seconds("log_sync_stalled", help, counts.disk_stalled_seconds)?;
-    let help = "Seconds by which this node's clock is ahead of the majority's, or behind";
+    let help = "Seconds by which this node's clock is ahead of the majority's; negative if behind";
     show.seconds("clock_ahead", help, counts.clock_ahead_seconds)?;
     show.syncs(&counts.syncs)
 }
@@ -128,7 +134,7 @@ impl Show<'_> {
     }
 
     fn syncs(&mut self, times: &SyncTimes) -> fmt::Result {
-        let help = "Time that a synced write of the raft log took";
+        let help = "Duration of synced writes to the Raft log";
         let ends = SyncTimes::BOUNDS.iter().map(std::time::Duration::as_secs_f64).chain([f64::INFINITY]);
         let buckets: Vec<_> = ends.zip(times.counts).collect();
         self.0
@@ -159,20 +165,21 @@ impl Collector for OfConnections {
             fmt::Result::Ok(())
         };
         let help =
-            "Open connections of all ports, by who is at the other end; strangers have not authenticated";
+            "Open connections on all ports, by kind of peer; a stranger is an unauthenticated connection";
         show("connections", help, MetricType::Gauge, |usage| usage.open)?;
-        show("connections_max", "Connections that there may be of this kind", MetricType::Gauge, |usage| {
+        show("connections_max", "Connection limit for this kind of peer", MetricType::Gauge, |usage| {
             usage.most
         })?;
-        let help = "Strangers whose connections were closed to make way for others, or that said nothing for too long";
+        let help = "Unauthenticated connections closed to make room for others, or for being idle too long";
         show("connections_displaced", help, MetricType::Counter, |usage| usage.displaced)?;
         let mut show = Show(encoder);
-        let help = "Clients that gave up at the node's certificate, spoke no TLS where they had to, or took too long";
+        let help =
+            "Failed TLS handshakes: the client rejected the certificate, did not use TLS, or timed out";
         show.counter("tls_handshakes_failed", help, self.0.handshakes_failed())?;
         let encryption = self.0.encryption();
         let expires =
             encryption.expires().and_then(|it| it.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
-        let help = "When the first of the node's certificates expires, seconds since 1970; 0: it has none";
+        let help = "Earliest expiry of the node's certificates, in Unix time; 0 without certificates";
         show.seconds("certificate_expires_timestamp", help, expires.as_secs_f64())?;
         let help = "1: a certificate should have been renewed by now, as less than a week and less than a sixth of its life are left";
         show.gauge("certificate_overdue", help, u64::from(encryption.is_overdue()))?;
@@ -190,19 +197,18 @@ impl Collector for OfProcess {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let mut show = Show(encoder);
         if let Some(bytes) = resident_bytes("self") {
-            show.bytes("process_resident_memory", "Memory in use", bytes)?;
+            show.bytes("process_resident_memory", "Resident memory of the node's process", bytes)?;
         }
-        let help = "Memory of the processes that run apps for this node";
+        let help = "Resident memory of this node's app worker processes";
         show.bytes("roomkeeper_app_workers_resident_memory", help, workers_resident_bytes())?;
         if let Some(files) = open_files() {
             show.gauge("process_open_fds", "Open file descriptors", files)?;
         }
         if let Some(files) = files_max() {
-            show.gauge("process_max_fds", "File descriptors that it may have open", files)?;
+            show.gauge("process_max_fds", "Maximum number of open file descriptors", files)?;
         }
         if let Some(time) = cpu_time() {
-            let (help, unit) =
-                ("Time that it ran on a core, in its own code and in the system's", Unit::Seconds);
+            let (help, unit) = ("User and system CPU time of the node's process", Unit::Seconds);
             let mut encoder =
                 show.0.encode_descriptor("process_cpu", help, Some(&unit), MetricType::Counter)?;
             encoder.encode_counter::<NoLabelSet, _, u64>(&time.as_secs_f64(), None)?;

@@ -1,4 +1,4 @@
-//! `roomkeeper recover …`: what is left when nodes are lost for good, and with them the majority of a group.
+//! `roomkeeper recover …`: restores Raft groups that permanently lost their majority.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, IsTerminal, Write};
@@ -29,9 +29,9 @@ pub(crate) struct RecoverArgs {
 
 #[derive(Debug, Subcommand)]
 enum RecoverCommand {
-    /// Continue shards that lost their majority from the best remaining copy
+    /// Recover shards that lost their majority, from the best remaining replica
     Shards(ShardsArgs),
-    /// Continue the cluster's own group, meta, from a stopped node's copy
+    /// Recover meta, the group that stores nodes and placement, from a stopped node's replica
     Meta(MetaArgs),
 }
 
@@ -49,9 +49,9 @@ fn is_confirmed(yes: bool, question: &str) -> Result<bool> {
         return Ok(true);
     }
     if !std::io::stdin().is_terminal() {
-        bail!("nobody is there to confirm: read what is said above, and say --yes");
+        bail!("cannot ask for confirmation: read the text above, then pass --yes");
     }
-    print!("{question} Type yes to go on: ");
+    print!("{question} Type yes to continue: ");
     std::io::stdout().flush()?;
     let mut answer = String::new();
     std::io::stdin().lock().read_line(&mut answer)?;
@@ -64,14 +64,14 @@ struct MetaArgs {
     /// Data folder of the node, which must be stopped
     #[arg(long, value_name = "DIR", value_parser = input::path())]
     data_dir: PathBuf,
-    /// The nodes that never come back, comma-separated, such as 2,3
+    /// The permanently lost nodes, comma-separated, such as 2,3
     #[arg(long, value_delimiter = ',', value_parser = parse_node, required = true, value_name = "NODE,…")]
     lost: Vec<NodeId>,
-    /// The node's configuration file: its certificate or cluster.secret is needed to ask the other nodes, unless the environment
-    /// has them
+    /// The node's configuration file. Its certificate or cluster.secret is needed to contact the other nodes, unless set in the
+    /// environment
     #[arg(long, env = "ROOMKEEPER_CONFIG", value_name = "FILE", value_parser = input::path())]
     config: Option<PathBuf>,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
 }
@@ -125,10 +125,10 @@ struct ShardsArgs {
     /// Only these shards, comma-separated, such as 3,17
     #[arg(long, value_delimiter = ',', value_name = "SHARD,…")]
     only: Vec<u32>,
-    /// Take this node's copies, not the best ones
+    /// Use this node's replicas instead of the best ones
     #[arg(long, value_parser = parse_node, value_name = "NODE")]
     from: Option<NodeId>,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
 }
@@ -156,7 +156,7 @@ async fn shards(args: ShardsArgs) -> Result<u8> {
     let found: Vec<(ShardId, ReplicaId)> =
         chosen.iter().filter_map(|(lost, copy)| Some((lost.shard, (*copy)?.replica))).collect();
     if found.is_empty() {
-        println!("Nothing is left of them that answers.");
+        println!("None of their replicas is reachable.");
         return Ok(NO);
     }
     println!(
@@ -165,7 +165,7 @@ async fn shards(args: ShardsArgs) -> Result<u8> {
          acks is lost too.\n"
     );
     let count = print::count(found.len() as u64, "shard");
-    if !is_confirmed(args.yes, &format!("Have {count} go on from these copies?"))? {
+    if !is_confirmed(args.yes, &format!("Recover {count} from these copies?"))? {
         println!("nothing was changed");
         return Ok(NO);
     }

@@ -98,9 +98,9 @@ impl ServeError {
 /// What can be done with a configuration.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigCommand {
-    /// Say whether a node could serve with this configuration, and as what
+    /// Validate the configuration and summarize it
     Check(Box<ServeArgs>),
-    /// Print a configuration file with every key at its default, explained
+    /// Print a commented configuration file with all defaults
     Default,
 }
 
@@ -126,13 +126,13 @@ pub(crate) fn config(command: ConfigCommand) -> Result<(), ServeError> {
 /// Flags of `serve` and of `config check`. Each wins over the environment and the file.
 #[derive(Debug, Args)]
 pub(crate) struct ServeArgs {
-    /// TOML file; `roomkeeper config default` prints one with every key explained
+    /// TOML configuration file; `roomkeeper config default` prints a commented one
     #[arg(long, env = "ROOMKEEPER_CONFIG", value_name = "FILE", value_parser = input::path())]
     config: Option<PathBuf>,
     /// Folder of this node's data
     #[arg(long, value_name = "DIR")]
     data_dir: Option<String>,
-    /// What this node fails together with (rack, room, availability zone)
+    /// Failure domain, such as a rack or availability zone
     #[arg(long)]
     zone: Option<String>,
     /// Address for clients
@@ -150,13 +150,13 @@ pub(crate) struct ServeArgs {
     /// Address that other nodes reach this node by
     #[arg(long, value_name = "HOST:PORT")]
     advertise_peer: Option<String>,
-    /// Found a new cluster (a data directory that has an identity just restarts)
+    /// Create a new cluster (ignored once the data directory belongs to a node)
     #[arg(long)]
     bootstrap: bool,
     /// With --bootstrap: serve rooms once this many nodes have joined
     #[arg(long, value_name = "N")]
     initial_nodes: Option<String>,
-    /// Join the cluster of these peer addresses, comma-separated (a node that has data looks there for the others too)
+    /// Peer addresses of the cluster to join, comma-separated (a node that has already joined also uses them to find its peers)
     #[arg(long, value_name = "HOST:PORT,…")]
     join: Option<String>,
     /// Stop when standard input closes (for a parent process)

@@ -30,7 +30,7 @@ enum UpgradeCommand {
         #[command(flatten)]
         admin: AdminArgs,
     },
-    /// Switch to the newest format, once all nodes are upgraded. Nodes cannot go back to an older release afterwards
+    /// Switch to the newest format once all nodes are upgraded. After that, nodes cannot be downgraded
     Finish {
         #[command(flatten)]
         admin: AdminArgs,
@@ -88,7 +88,9 @@ fn show(upgrade: &Upgrade) {
     match upgrade.obstacle() {
         Some(obstacle) => println!("{obstacle}."),
         None => {
-            println!("`roomkeeper upgrade finish` switches to format {newest_format}, and ends the way back.")
+            println!(
+                "`roomkeeper upgrade finish` switches to format {newest_format}, after which nodes cannot be downgraded."
+            )
         }
     }
 }

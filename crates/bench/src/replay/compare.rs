@@ -1,4 +1,4 @@
-//! Holds what a room has against what its log says, message by message.
+//! Compares a room with its chat log, message by message.
 
 use std::sync::Arc;
 

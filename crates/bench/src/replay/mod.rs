@@ -36,27 +36,26 @@ use report::RoomReport;
 /// Flags of `replay`.
 #[derive(Debug, Args)]
 pub struct Options {
-    /// Speed relative to the original chat. Without it: as fast as the cluster acks
+    /// Speed relative to the original chat; by default as fast as the cluster acks
     #[arg(long, value_name = "X", value_parser = parse_speed)]
     speed: Option<f64>,
-    /// Subscribers of each room, each connected to a random node
+    /// Subscribers per room, each connected to a random node
     #[arg(long, default_value_t = 3, value_name = "N")]
     subscribers: usize,
     /// Rooms played at the same time
     #[arg(long, default_value_t = 8, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     parallel: u16,
-    /// Sockets of nicks open at the same time, over all rooms
+    /// Maximum number of sockets open for nicks, across all rooms
     #[arg(long, default_value_t = 512, value_name = "N")]
     sockets: usize,
-    /// Have every nick join when it first speaks and stay to the end, and compare the members with who speaks in the
-    /// log; as many rooms at a time as their nicks' sockets allow
+    /// Make each nick join when it first speaks and stay to the end, then compare the members with the log's speakers. --sockets
+    /// then limits how many rooms play at once
     #[arg(long)]
     presence: bool,
-    /// How the rooms' names begin; the same prefix again plays into the same rooms, and stores nothing
-    /// [default: a new one]
+    /// Prefix of the room names. Reusing a prefix plays into the same rooms and stores no duplicates [default: a new prefix]
     #[arg(long, value_name = "PREFIX")]
     room_prefix: Option<String>,
-    /// How long a line may take to be acked, and replicas to become equal
+    /// Timeout for a line's ack, and for the replicas to converge
     #[arg(long, default_value = "60s", value_name = "TIME", value_parser = humantime::parse_duration)]
     patience: Duration,
     /// Subprotocol of the sockets

@@ -1,7 +1,7 @@
-//! `bench app`: what an app costs the rooms that have one.
+//! `bench app`: the overhead of an app.
 //!
-//! The same events are published in rooms with the time clock of `examples/apps` and in rooms without an app, so that whatever
-//! else the machine does meets both: at full speed for a while each, and one by one where their time is taken.
+//! The same events go to rooms with the time clock of `examples/apps` and to rooms without an app, interleaved so that
+//! background load affects both alike. Throughput is measured at full speed, latency at a fixed rate.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -33,16 +33,16 @@ pub(super) struct AppArgs {
 
 #[derive(Debug, Clone, Copy, Args, Serialize)]
 struct AppLoad {
-    /// Time clocks, and rooms without an app, with one socket each
+    /// Number of rooms with the app, and of rooms without it; one socket each
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     rooms: u32,
-    /// Publishes of each socket that wait for their answer at a time, at full speed
+    /// Publishes in flight per socket, when measuring throughput
     #[arg(long, default_value_t = 512, value_parser = clap::value_parser!(u32).range(1..=16_384))]
     window: u32,
-    /// Publishes per second where their time is taken, half of them to a time clock
+    /// Publishes per second when measuring latency; half of them go to the app
     #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     rate: u32,
-    /// How often it is all measured
+    /// Number of rounds
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=1_000))]
     rounds: u32,
 }

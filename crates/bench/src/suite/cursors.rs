@@ -31,19 +31,19 @@ const FILL_WINDOW: usize = 2;
 pub(super) struct CursorsArgs {
     #[command(flatten)]
     common: CommonArgs,
-    /// Many cursors; also the commits of each kind before memory is looked at
+    /// The large number of cursors; also the number of commits of each kind before memory is measured
     #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(100..))]
     cursors: u32,
-    /// Few cursors
+    /// The small number of cursors
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     few: u32,
-    /// Rooms that the cursors are in, with a socket each; their number divides those of cursors
+    /// Number of rooms, one socket each; must divide --cursors and --few
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     rooms: u32,
-    /// Commits of each socket that wait for their answer at a time
+    /// Commits in flight per socket
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..=1_024))]
     window: u32,
-    /// Rounds of each kind, for the rate
+    /// Rounds of each kind when measuring the commit rate
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
     rounds: u32,
 }

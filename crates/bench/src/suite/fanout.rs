@@ -24,7 +24,7 @@ struct FanoutLoad {
     /// Subscribers of the room, each with a socket
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     subscribers: u32,
-    /// Publishes that wait for their ack at a time
+    /// Publishes in flight
     #[arg(long, default_value_t = 256, value_parser = clap::value_parser!(u32).range(1..=65_536))]
     window: u32,
     #[command(flatten)]

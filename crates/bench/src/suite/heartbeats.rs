@@ -1,7 +1,7 @@
-//! `bench heartbeats`: what clients cost that do nothing but say that they are there.
+//! `bench heartbeats`: the cost of clients that send only heartbeats.
 //!
-//! The cluster is looked at twice: without clients, and with all of them joined, each sending heartbeats as often as
-//! the server asks for. What the server's processes take more the second time is what the clients cost.
+//! The nodes are measured without clients, then with all clients joined and sending heartbeats at the server's interval. The
+//! difference is the clients' cost.
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ pub(super) struct HeartbeatsArgs {
     /// Clients, each a user with a socket to one room
     #[arg(long, default_value_t = 5_000, value_parser = clap::value_parser!(u32).range(1..=15_000))]
     clients: u32,
-    /// Rooms that they are in; client k is in room k modulo this
+    /// Number of rooms; client k joins room k modulo this number
     #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u32).range(1..))]
     rooms: u32,
 }
@@ -83,7 +83,10 @@ async fn measure(bench: &Bench, args: &HeartbeatsArgs) -> Result<Heartbeats> {
 
     let heartbeats = grown(&before, &after, |reading| reading.heartbeats);
     let due = f64::from(args.clients) * duration.as_secs_f64() / longest.as_secs_f64();
-    ensure!(heartbeats as f64 > 0.9 * due, "only {heartbeats} heartbeats came, of at least {due:.0}");
+    ensure!(
+        heartbeats as f64 > 0.9 * due,
+        "only {heartbeats} heartbeats arrived, expected at least {due:.0}"
+    );
     let memory = grown(&empty, &after, |reading| i64::try_from(reading.resident).unwrap_or(i64::MAX));
     let (idle_sum, with_sum) = (sum(&idle), sum(&with_clients));
     let per_second = numbers::rate(heartbeats, duration);
@@ -117,13 +120,15 @@ async fn join(bench: &Bench, n: u32) -> Result<(Subscription, Duration), Error> 
 async fn listen(mut subscription: Subscription) -> Result<()> {
     while let Some(event) = subscription.next().await {
         match event? {
-            Event::Items(items) => anyhow::bail!("{} messages came, of none", items.len()),
+            Event::Items(items) => {
+                anyhow::bail!("{} messages arrived, although none were published", items.len())
+            }
             // It is counted by the client.
             Event::Reconnected(_) => {}
-            other => tracing::debug!(?other, "an idle client was told something"),
+            other => tracing::debug!(?other, "an idle client received an event"),
         }
     }
-    anyhow::bail!("a subscription ended by itself")
+    anyhow::bail!("a subscription ended unexpectedly")
 }
 
 impl Figures for Heartbeats {

@@ -1,4 +1,4 @@
-//! `roomkeeper bench …`: what a cluster does, measured from outside by clients like any other.
+//! The benchmarks of `roomkeeper bench`. They measure a cluster from outside, with ordinary clients.
 //!
 //! Every figure counts what the clients have seen: acks that arrived, messages that were delivered. The
 //! measured span begins after a warm-up and ends before the clients stop.
@@ -65,23 +65,23 @@ pub struct Benchmark {
 
 #[derive(Debug, Subcommand)]
 enum BenchCommand {
-    /// Acked messages per second, with many publishes on their way at a time
+    /// Acked messages per second, with many publishes in flight
     Publish(publish::PublishArgs),
     /// Time from a publish to its ack, at a given rate
     Latency(publish::LatencyArgs),
     /// Deliveries per second to the subscribers of one room
     Fanout(fanout::FanoutArgs),
-    /// What idle clients cost the servers
+    /// CPU and memory cost of idle clients
     Heartbeats(heartbeats::HeartbeatsArgs),
-    /// What subscribers that read slowly cost the others
+    /// Effect of slow subscribers on the others
     Slow(slow::SlowArgs),
     /// Whether many durable cursors cost more than few
     Cursors(cursors::CursorsArgs),
-    /// What an app costs the rooms that have one: needs `app deploy examples/apps/clock.ts`
+    /// Throughput and latency of rooms with and without an app; requires `app deploy examples/apps/clock.ts`
     App(app::AppArgs),
-    /// How long a change of a view takes to those who watch it: needs the same app
+    /// Time from a view change to its watchers; requires the same app
     View(view::ViewArgs),
-    /// What rooms with an app leave in memory when nobody uses them: needs the same app
+    /// Memory retained by idle app rooms; requires the same app
     Rooms(rooms::RoomsArgs),
 }
 
@@ -106,16 +106,16 @@ pub async fn run(target: Target, args: Benchmark) -> Result<Outcome> {
 /// Flags of every benchmark.
 #[derive(Debug, Clone, Args)]
 struct CommonArgs {
-    /// Length of the measured span
+    /// Duration of the measurement
     #[arg(long, default_value = "10s", value_name = "TIME", value_parser = humantime::parse_duration)]
     duration: Duration,
-    /// Load before the measured span
+    /// Duration of the warm-up before the measurement
     #[arg(long, default_value = "2s", value_name = "TIME", value_parser = humantime::parse_duration)]
     warmup: Duration,
     /// Subprotocol of the sockets
     #[arg(long, value_enum, default_value = "proto")]
     codec: CodecArg,
-    /// Leave the rooms and their messages behind
+    /// Keep the rooms and their messages afterwards
     #[arg(long)]
     keep: bool,
     /// Print one JSON object
@@ -209,7 +209,7 @@ impl Bench {
     }
 }
 
-/// Does all of it, some at a time, and gives the results in order.
+/// Runs the tasks with bounded concurrency, and returns their results in order.
 ///
 /// # Errors
 /// The first one.

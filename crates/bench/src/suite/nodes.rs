@@ -1,4 +1,4 @@
-//! What the nodes' processes take of their machines, by the `/metrics` of their admin listeners.
+//! Reads the nodes' CPU and memory use from `/metrics`.
 
 use std::ops::Sub;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! `bench publish`: how many messages per second are acked. `bench latency`: how long a publish takes at a given rate.
 //!
-//! The second one is an open loop: publishes are due at fixed times, whether or not the ones before are acked, and each
-//! one's time is taken from when it was due. A cluster that stalls is not let off the publishes of the stall.
+//! `bench latency` is an open loop: publishes are due at fixed times, whether or not earlier ones were acked, and latency counts
+//! from the due time. A stall therefore shows in every publish that was due during it.
 
 use crate::publish::{FullSpeed, Span, metronome};
 use crate::times::{Percentiles, Times};
@@ -33,16 +33,16 @@ struct PublishLoad {
     /// Sockets that publish
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     connections: u32,
-    /// Publishes of each socket that wait for their ack at a time
+    /// Publishes in flight per socket
     #[arg(long, default_value_t = 512, value_parser = clap::value_parser!(u32).range(1..=65_536))]
     window: u32,
-    /// Messages of each publish
+    /// Messages per publish
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1_000))]
     batch: u32,
     #[command(flatten)]
     #[serde(flatten)]
     size: SizeArgs,
-    /// Give the rooms proofs, to see what these cost
+    /// Create the rooms with proofs, to measure their cost
     #[arg(long)]
     proofs: bool,
 }
@@ -115,7 +115,7 @@ struct LatencyLoad {
     /// Publishes per second, over all rooms
     #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     rate: u32,
-    /// Rooms, with one socket each, that take turns
+    /// Number of rooms, used in turn; one socket each
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     rooms: u32,
     #[command(flatten)]

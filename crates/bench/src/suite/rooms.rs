@@ -1,8 +1,8 @@
-//! `bench rooms`: what rooms with an app leave in the memory of nodes when nobody uses them any more.
+//! `bench rooms`: the memory that idle app rooms retain.
 //!
-//! Each round publishes one event in every room. Memory is read right after that, and again when the nodes have had time to put away
-//! what they keep for a room's next event, and have written out what is stored. If it followed the number of rooms, not that of
-//! those in use, the second reading would not go back.
+//! Each round publishes one event in every room. Memory is read right afterwards, and again once the nodes have evicted the
+//! rooms' cached state and flushed. The second reading drops only if memory follows the number of active rooms, not of all
+//! rooms.
 
 use std::time::Duration;
 
@@ -32,10 +32,10 @@ pub(super) struct RoomsArgs {
 
 #[derive(Debug, Clone, Copy, Args, Serialize)]
 struct RoomsLoad {
-    /// Rooms with an app, each of which gets one event a round
+    /// Number of app rooms; each gets one event per round
     #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u32).range(1..=10_000_000))]
     rooms: u32,
-    /// How often
+    /// Number of rounds
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u32).range(1..=100))]
     rounds: u32,
 }

@@ -39,7 +39,7 @@ pub(super) struct SlowArgs {
     /// Rounds of each kind
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=100))]
     rounds: u32,
-    /// Messages in the log that the slow ones begin with
+    /// Number of messages by which the slow subscribers start behind
     #[arg(long, default_value_t = 50_000, value_parser = clap::value_parser!(u32).range(1..))]
     behind: u32,
 }
@@ -49,10 +49,10 @@ struct SlowLoad {
     /// Subscribers of the room, each with a socket
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(2..=10_000))]
     subscribers: u32,
-    /// How many of them are slow
+    /// How many of the subscribers are slow
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     slow: u32,
-    /// What share of the rate these read; 0: they read nothing
+    /// Fraction of the rate that slow subscribers read; 0: they read nothing
     #[arg(long, default_value_t = 0.1)]
     share: f64,
     /// Messages per second
@@ -96,8 +96,8 @@ struct Round {
 
 pub(super) async fn run(target: Target, args: SlowArgs) -> Result<Outcome> {
     let SlowLoad { subscribers, slow, share, .. } = args.load;
-    ensure!(slow < subscribers, "of {subscribers} subscribers, {slow} cannot be slow");
-    ensure!((0.0..1.0).contains(&share), "--share: expected 0 to less than 1");
+    ensure!(slow < subscribers, "--slow ({slow}) must be less than --subscribers ({subscribers})");
+    ensure!((0.0..1.0).contains(&share), "--share must be at least 0 and less than 1");
     run_in_rooms(target, &args.common, (1, WINDOW), async |bench| measure(bench, &args).await).await
 }
 

@@ -1,4 +1,4 @@
-//! `bench view`: how long a change of a view takes to those who watch it, compared with a message to as many subscribers.
+//! `bench view`: the latency of a view change, compared with that of a message to as many subscribers.
 //!
 //! Rounds take turns. Messages go to a room without an app, changes to a time clock whose running entry everybody watches: each change
 //! stops the entry and starts it again, at the time at which it was due.
@@ -35,7 +35,7 @@ pub(super) struct ViewArgs {
 
 #[derive(Debug, Clone, Copy, Args, Serialize)]
 struct ViewLoad {
-    /// Clients that watch the view, and as many that receive the messages, each with a socket
+    /// Number of view watchers, and of subscribers to compare with; one socket each
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(1..=7_500))]
     watchers: u32,
     /// Changes, or messages, per second

@@ -22,15 +22,16 @@ pub(super) async fn bundle(folder: &Path, code: &AppCode) -> Result<AppCode> {
     // The folder of a bare file name is empty.
     node.current_dir(Path::new(".").join(folder)).kill_on_drop(true);
     let mut node = node.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().context(
-        "the app imports packages, and `node` does not start to bundle them: install Node.js 20 or later, then run \
+        "the app imports packages, and `node` could not be started to bundle them: install Node.js 20 or later, then run \
          `npm install --save-dev rolldown` in your project",
     )?;
-    let (mut input, sources) = (node.stdin.take().context("node has no input")?, serde_json::to_vec(code)?);
+    let (mut input, sources) =
+        (node.stdin.take().context("cannot open the standard input of node")?, serde_json::to_vec(code)?);
     let write = async move { input.write_all(&sources).await };
     let ran = tokio::time::timeout(TIMEOUT, async { tokio::join!(write, node.wait_with_output()) }).await;
     let Ok((written, output)) = ran else { bail!("the bundler did not finish within {TIMEOUT:?}") };
     let output = output?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     written.context("node did not read the app")?;
-    serde_json::from_slice(&output.stdout).context("node printed something else than the bundle")
+    serde_json::from_slice(&output.stdout).context("unexpected output from node instead of the bundle")
 }

@@ -25,7 +25,7 @@ pub(crate) fn read(path: &Path) -> Result<BTreeMap<AppName, AppCode>> {
             continue;
         }
         let app = name.parse::<AppName>().with_context(|| {
-            format!("{} is no app: rename it, or move it into a folder", folder.join(&*entry).display())
+            format!("{} is not an app: rename it, or move it into a folder", folder.join(&*entry).display())
         })?;
         apps.insert(app, collect(folder, &entry)?);
     }
@@ -132,7 +132,7 @@ mod tests {
     fn folder_without_apps_says_what_one_is() {
         let of = |files: &[(&str, &str)]| format!("{:#}", read(folder(files).path()).unwrap_err());
         assert!(of(&[("lib/a.ts", "")]).contains("clock.ts would be the app `clock`"));
-        assert!(of(&[("my app.ts", "")]).contains("my app.ts is no app: rename it"));
+        assert!(of(&[("my app.ts", "")]).contains("my app.ts is not an app: rename it"));
         assert!(format!("{:#}", read(Path::new("/no/such")).unwrap_err()).contains("cannot read /no/such"));
     }
 }

@@ -35,15 +35,15 @@ pub(crate) struct AppArgs {
 
 #[derive(Debug, Subcommand)]
 enum AppCommand {
-    /// Deploy apps: clock.ts serves the rooms `clock:…` from then on
+    /// Deploy apps; clock.ts then serves the rooms `clock:…`
     Deploy {
-        /// A file, or a folder of which every .ts file is an app
+        /// An app's file, or a folder in which every .ts file is an app
         #[arg(value_parser = crate::cli::input::path())]
         path: PathBuf,
         #[command(flatten)]
         admin: AdminArgs,
     },
-    /// List the apps, and the versions that can run again
+    /// List the apps, and the versions available for rollback
     List {
         /// Print one JSON object
         #[arg(long)]
@@ -51,14 +51,14 @@ enum AppCommand {
         #[command(flatten)]
         admin: AdminArgs,
     },
-    /// Show what apps wrote to their console, and their faults, on all nodes
+    /// Show the console output and errors of apps, from all nodes
     Logs {
-        /// The app, such as clock; without it all of them
+        /// The app, such as clock; defaults to all apps
         app: Option<AppName>,
-        /// Show at most so many lines, the newest
+        /// Show at most this many of the newest lines
         #[arg(long, default_value_t = 50, value_name = "N")]
         last: usize,
-        /// Go on with lines as they come
+        /// Keep printing new lines
         #[arg(long)]
         follow: bool,
         /// Print one JSON object per line
@@ -67,29 +67,29 @@ enum AppCommand {
         #[command(flatten)]
         admin: AdminArgs,
     },
-    /// Remove an app. Its rooms can still be read; after gateway.removed_app_grace its sessions end
+    /// Remove an app. Its rooms stay readable; its sessions end after gateway.removed_app_grace
     Remove {
         /// The app, such as clock
         app: AppName,
-        /// Also if it has rooms
+        /// Remove the app even if it has rooms
         #[arg(long)]
         force: bool,
         #[command(flatten)]
         admin: AdminArgs,
     },
-    /// Replace the key that the tokens of sessions are sealed with
+    /// Replace the key that encrypts session tokens
     RotateKey {
-        /// End the sessions that exist, for example since the key is known to others
+        /// End all existing sessions, for example because the key has leaked
         #[arg(long)]
         end_sessions: bool,
         #[command(flatten)]
         admin: AdminArgs,
     },
-    /// Run the code of an earlier version again
+    /// Redeploy an earlier version of an app
     Rollback {
         /// The app, such as clock
         app: AppName,
-        /// Its version, such as 3 or v3; without it the code before the present one
+        /// The version, such as 3 or v3; defaults to the previous code
         #[arg(value_parser = parse_version)]
         version: Option<AppVersion>,
         #[command(flatten)]
@@ -101,11 +101,11 @@ async fn rotate_key(connect: &ConnectArgs, admin: &AdminArgs, end_sessions: bool
     let path = format!("/v1/session-key?end_sessions={end_sessions}");
     Ok(match admin.send(connect, Method::POST, &path, &()).await? {
         Ok(_) if end_sessions => {
-            println!("The tokens of sessions have a new key, and those made before are refused");
+            println!("Session tokens use a new key; existing tokens are now refused");
             FINE
         }
         Ok(_) => {
-            println!("In ten minutes new sessions get a new key. Those that exist go on");
+            println!("New sessions will use a new key in ten minutes. Existing sessions continue");
             FINE
         }
         Err(why) => refused(&why),
@@ -168,7 +168,7 @@ async fn change(
     match admin.send(connect, method, path, body).await? {
         Ok(answer) => {
             let deployed = serde_json::from_slice(&answer);
-            Ok(Ok(deployed.with_context(|| format!("{path} was answered with something else"))?))
+            Ok(Ok(deployed.with_context(|| format!("unexpected response to {path}"))?))
         }
         Err(why) => Ok(Err(why)),
     }
@@ -250,8 +250,10 @@ async fn remove(connect: &ConnectArgs, admin: &AdminArgs, app: &AppName, force: 
     if !force {
         let client = connect.client("cli").await?;
         let query = Rooms { prefix: Some(format!("{app}:")), limit: Some(1), ..Rooms::default() };
-        let rooms =
-            client.rooms(&query).await.context("cannot see whether it has rooms: --force does not ask")?;
+        let rooms = client
+            .rooms(&query)
+            .await
+            .context("cannot check whether the app has rooms: use --force to skip the check")?;
         if let Some(room) = rooms.rooms.first() {
             return Ok(refused(&format!(
                 "{app} has rooms, such as {}: nothing could be published there until it is deployed again. Delete them, or \

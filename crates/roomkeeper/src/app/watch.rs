@@ -13,8 +13,7 @@ use crate::cli::ConnectArgs;
 use crate::cli::admin::AdminArgs;
 use crate::events::Source;
 
-/// How often the folder is looked at. Its files are read each time: they are few and small, and no editor's way of saving
-/// them is missed.
+/// Poll interval. The files are read in full each time: they are few and small, and this works however an editor saves them.
 const LOOK: Duration = Duration::from_millis(300);
 
 /// Goes on until it is dropped. `admin`: the nodes' admin addresses.
@@ -58,8 +57,8 @@ fn last_install(path: &Path) -> Option<SystemTime> {
     files.filter_map(|file| file.metadata().and_then(|file| file.modified()).ok()).max()
 }
 
-/// Deploys the apps whose files are not as they were when they were deployed, or refused, last. Those without a file are not removed,
-/// as their rooms would not go on.
+/// Deploys the apps whose files changed since the last attempt. An app whose file was deleted is not removed, because its rooms
+/// would stop working.
 async fn deploy_changes(
     folder: &Path,
     apps: BTreeMap<AppName, Sources>,
@@ -71,7 +70,7 @@ async fn deploy_changes(
         let has_file = apps.contains_key(app);
         if !has_file {
             println!(
-                "{app} has no file any more and goes on as it was: `roomkeeper app remove {app}` ends it"
+                "{app} no longer has a file but stays deployed: `roomkeeper app remove {app}` removes it"
             );
         }
         has_file

@@ -1,4 +1,4 @@
-//! `roomkeeper audit show`: what operators did, as the cluster's own room has it.
+//! `roomkeeper audit show`: prints the audit log, which the cluster stores in a room.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -16,10 +16,10 @@ use crate::cli::{ConnectArgs, print};
 /// Flags of `audit show`.
 #[derive(Debug, Args)]
 pub(super) struct ShowArgs {
-    /// Show only the newest N
+    /// Show only the newest N records
     #[arg(long, default_value_t = LAST, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000))]
     last: u32,
-    /// Go on with what happens
+    /// Keep printing new records
     #[arg(long)]
     follow: bool,
     /// Print one JSON object per line
@@ -44,7 +44,7 @@ pub(super) async fn run(args: ShowArgs, connect: &ConnectArgs) -> Result<u8> {
         }
         // It is created with the first record.
         Err(error) if error.code() == Some(ErrorCode::NotFound) => {
-            eprintln!("No operator has done anything so far");
+            eprintln!("The audit log is empty");
             None
         }
         Err(error) => return Err(error.into()),

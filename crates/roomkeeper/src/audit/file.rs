@@ -137,13 +137,13 @@ pub(super) fn verify(file: &str, keys: &[NoteKey], witnesses: &[NoteKey]) -> Res
         let read: Earlier = read(at, line)?;
         let (before, signed, _) = self::signed(&read.earlier, keys).map_err(|error| wrong(at)(&error))?;
         if before.origin != checkpoint.origin {
-            return Err(wrong(at)(&"the earlier checkpoint is of another log"));
+            return Err(wrong(at)(&"the earlier checkpoint belongs to another log"));
         }
         let proof = ConsistencyProof::try_from_bytes(hashes(at, &read.proof)?);
         let checked = proof.and_then(|proof| root.verify_consistency(&self::root(&before), &proof));
         // Of an empty log nothing can be missing.
         if checked.is_err() && before.size > 0 {
-            return Err(wrong(at)(&"the log has not all that it had at the earlier checkpoint"));
+            return Err(wrong(at)(&"the log does not extend the earlier checkpoint"));
         }
         earlier = Some((before.size, signed));
     }
@@ -152,18 +152,19 @@ pub(super) fn verify(file: &str, keys: &[NoteKey], witnesses: &[NoteKey]) -> Res
     while let Some((at, message)) = lines.next() {
         let Place { room, life, offset } = read(at, message)?;
         if format!("{}/{room}/{life}", key.name()) != checkpoint.origin {
-            return Err(wrong(at)(&"the message is of another room than the checkpoint, or of a former one"));
+            return Err(wrong(at)(
+                &"the message belongs to another room than the checkpoint, or to a deleted room of that name",
+            ));
         }
         if offsets.is_some_and(|(_, last)| offset <= last) {
-            return Err(wrong(at)(&"the message is not behind the one before"));
+            return Err(wrong(at)(&"the message's offset is not after the previous one"));
         }
         let (proof_at, line) = lines.next().ok_or_else(|| wrong(at)(&"its proof is missing"))?;
         let Proof { proof } = read(proof_at, line)?;
         let proof = InclusionProof::<Sha256>::try_from_bytes(hashes(proof_at, &proof)?);
         let checked = proof.and_then(|proof| root.verify_inclusion(&message, offset.wrapping_sub(1), &proof));
         if checked.is_err() {
-            let why =
-                "the message is not in the log like this: it was changed, or its proof in the next line was";
+            let why = "the message does not match the log: it was changed, or its proof on the next line was";
             return Err(wrong(at)(&why));
         }
         messages += 1;

@@ -1,4 +1,4 @@
-//! `roomkeeper audit …`: what happened, and how to prove it.
+//! `roomkeeper audit …`: the audit log, and proofs of messages.
 
 mod acts;
 mod file;
@@ -24,7 +24,7 @@ pub(crate) struct AuditArgs {
 #[derive(Debug, Subcommand)]
 #[allow(clippy::large_enum_variant, reason = "there is one in a process")]
 enum AuditCommand {
-    /// Show what operators did and what was refused (the default)
+    /// Show operators' actions, including refused ones (the default)
     Show(ShowArgs),
     #[command(flatten)]
     Proofs(ProofCommand),

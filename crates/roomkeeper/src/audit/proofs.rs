@@ -20,21 +20,22 @@ use crate::cli::{ConnectArgs, input, print};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum ProofCommand {
-    /// Let clients create rooms with proofs. From then on, versions of roomkeeper that cannot read such rooms cannot join the cluster
+    /// Let clients create rooms with proofs. Versions of roomkeeper that cannot read such rooms can then no longer join the
+    /// cluster
     EnableProofs {
         #[command(flatten)]
         admin: AdminArgs,
     },
-    /// Print the public keys that checkpoints of rooms are signed with, the present one last
+    /// Print the public keys that sign room checkpoints, the current key last
     Key,
-    /// Sign checkpoints with a new key too. The one before goes on signing until the next time
+    /// Add a new checkpoint signing key. The previous key also keeps signing until the next rotation
     RotateKey {
         #[command(flatten)]
         admin: AdminArgs,
     },
-    /// Write a room's messages to a file, with proofs that anybody can check. The room must have been created with --proofs
+    /// Export a room's messages with proofs that anyone can verify. The room must have been created with --proofs
     Export(ExportArgs),
-    /// Check such a file, and say what it proves. No cluster is asked
+    /// Verify an exported file offline, and print what it proves
     Verify(VerifyArgs),
 }
 
@@ -46,16 +47,16 @@ pub(super) struct ExportArgs {
     /// The file to write
     #[arg(long, value_name = "FILE", value_parser = input::path())]
     out: PathBuf,
-    /// Offset of the first message; without it the first that the room keeps
+    /// Offset of the first message; defaults to the oldest retained message
     #[arg(long, value_name = "OFFSET")]
     from: Option<u64>,
-    /// Offset of the last message; without it the newest
+    /// Offset of the last message; defaults to the newest message
     #[arg(long, value_name = "OFFSET")]
     to: Option<u64>,
-    /// An earlier export: prove that nothing which the room had then was changed or removed
+    /// An earlier export; proves that no message has been changed or removed since then
     #[arg(long, value_name = "FILE", value_parser = input::path())]
     since: Option<PathBuf>,
-    /// Have a witness sign that it knows the same log: the URL before /add-checkpoint (C2SP tlog-witness). It has to know the
+    /// URL of a witness to cosign the checkpoint, without /add-checkpoint (C2SP tlog-witness). The witness must know the
     /// cluster's key
     #[arg(long = "witness", value_name = "URL")]
     witnesses: Vec<String>,
@@ -64,14 +65,14 @@ pub(super) struct ExportArgs {
 /// Flags of `audit verify`.
 #[derive(Debug, Args)]
 pub(super) struct VerifyArgs {
-    /// What `audit export` wrote
+    /// A file written by `audit export`
     #[arg(value_parser = input::path())]
     file: PathBuf,
-    /// The cluster's public key, as `audit key` prints it. Get it from the operator, not from the person who gave you the file. May be given
-    /// several times, if the key has changed
+    /// The cluster's public key, as printed by `audit key`. Get it from the operator, not from the person who gave you the file.
+    /// Repeat the flag if the key was rotated
     #[arg(long = "key", value_name = "KEY", required = true, value_parser = input::value::<NoteKey>)]
     keys: Vec<NoteKey>,
-    /// The public key of a witness who must have signed, too
+    /// Public key of a witness whose signature is also required
     #[arg(long = "witness", value_name = "KEY", value_parser = input::value::<NoteKey>)]
     witnesses: Vec<NoteKey>,
 }
@@ -81,7 +82,7 @@ pub(super) async fn run(command: ProofCommand, connect: &ConnectArgs) -> Result<
         ProofCommand::Key => {
             let keys = connect.client("cli").await?.proof_keys().await?;
             if keys.is_empty() {
-                eprintln!("There is no key yet: `roomkeeper audit enable-proofs` draws the first one");
+                eprintln!("There is no key yet: `roomkeeper audit enable-proofs` creates the first one");
                 return Ok(NO);
             }
             keys.iter().for_each(|key| println!("{key}"));
@@ -181,7 +182,7 @@ impl Log<'_> {
     /// Proves that the log begins with all of an earlier one.
     async fn since(&self, before: &Checkpoint) -> Result<Vec<String>> {
         if before.origin != self.checkpoint.origin {
-            bail!("it is of another room: {}, not {}", before.origin, self.checkpoint.origin);
+            bail!("it belongs to another room: {}, not {}", before.origin, self.checkpoint.origin);
         }
         self.since_size(before.size).await
     }
@@ -193,7 +194,7 @@ impl Log<'_> {
             0 => Ok(Vec::new()),
             _ if before > size => {
                 bail!(
-                    "the log had {before} messages then, and has {size}: the cluster has lost some, or was set back"
+                    "the log had {before} messages then, and has {size}: the cluster has lost messages or was rolled back"
                 )
             }
             _ => Ok(self.client.consistency(self.room, self.life, (before, size)).await?),

@@ -35,7 +35,7 @@ pub(super) async fn cosign(
             }
             StatusCode::CONFLICT => match said.trim().parse() {
                 Ok(size) if size > log.size() => bail!(
-                    "the witness {witness} has signed a newer checkpoint, with {size} messages: export again. If this stays so, the cluster \
+                    "the witness {witness} has signed a newer checkpoint, with {size} messages: export again. If this persists, the cluster \
                      has lost messages"
                 ),
                 Ok(size) if size != seen => seen = size,

@@ -17,21 +17,21 @@ use crate::cli::{ConnectArgs, admin_answer, admin_url};
 /// Longer than a node waits for meta's leader.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Where to ask.
+/// The `--admin` flag.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct AdminArgs {
-    /// Admin addresses of some nodes, comma-separated, with https:// before those that need TLS; without it those that the nodes
-    /// advertise are tried
+    /// Admin addresses of one or more nodes, comma-separated, prefixed with https:// if they use TLS; defaults to the addresses
+    /// that the nodes advertise
     #[arg(long, value_delimiter = ',', value_name = "HOST:PORT|URL,…", value_parser = crate::cli::input::value::<String>)]
     admin: Vec<String>,
 }
 
-/// What the cluster said.
+/// The result of a requested change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum AdminReply {
-    /// It is so now.
+    /// The change was made.
     Done,
-    /// No, and why.
+    /// The change was refused for this reason.
     Refused(String),
 }
 
@@ -70,7 +70,7 @@ impl AdminArgs {
     /// As [`AdminArgs::send`], or the answer is something else.
     pub(crate) async fn get<T: DeserializeOwned>(&self, connect: &ConnectArgs, path: &str) -> Result<T> {
         let body = self.send(connect, Method::GET, path, &()).await?.map_err(anyhow::Error::msg)?;
-        serde_json::from_slice(&body).with_context(|| format!("{path} was answered with something else"))
+        serde_json::from_slice(&body).with_context(|| format!("unexpected response to {path}"))
     }
 
     /// Asks one node after the other until one answers, or refuses with a reason.
@@ -133,8 +133,8 @@ impl AdminArgs {
         }
         if troubles.is_empty() {
             bail!(
-                "no node tells its admin address: name one with --admin, such as 127.0.0.1:7702. Where clients need tokens, \
-                 only those with a cluster_role are told (`roomkeeper token create --role operator`)"
+                "no node reported an admin address: pass one with --admin, such as 127.0.0.1:7702. If the cluster requires tokens, \
+                 only tokens with a cluster_role see admin addresses (`roomkeeper token create --role operator`)"
             );
         }
         let hint = match is_reached || !self.admin.is_empty() {

@@ -173,8 +173,10 @@ impl Login {
 
     pub(crate) fn take(&mut self, granted: Granted) -> Result<()> {
         let token = match self.kind {
-            TokenKind::IdToken => granted.id_token.context("the provider gave no ID token")?,
-            TokenKind::AccessToken => granted.access_token.context("the provider gave no access token")?,
+            TokenKind::IdToken => granted.id_token.context("the provider returned no ID token")?,
+            TokenKind::AccessToken => {
+                granted.access_token.context("the provider returned no access token")?
+            }
         };
         let peek = Peek::at(&token).ok();
         let said = peek.and_then(|peek| peek.claims.get("exp")?.as_u64());

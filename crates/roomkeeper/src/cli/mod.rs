@@ -1,4 +1,4 @@
-//! What the client-side commands share: how to reach a cluster, how to report trouble, how to print.
+//! Shared by the commands: connection flags, credentials, input, output and error reporting.
 
 #[macro_use]
 mod macros;
@@ -41,7 +41,7 @@ pub(crate) async fn admin_answer(answer: reqwest::Response) -> Result<reqwest::R
 /// Flags of every command that talks to a cluster.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct ConnectArgs {
-    /// Client URLs of some nodes, comma-separated; the others are found through them
+    /// Client URLs of one or more nodes, comma-separated; the other nodes are discovered
     #[arg(
         long = "url",
         env = "ROOMKEEPER_URL",
@@ -52,14 +52,15 @@ pub(crate) struct ConnectArgs {
         value_name = "URL,…"
     )]
     pub(crate) urls: Vec<String>,
-    /// Access token, if the cluster requires one. Without it, that of `roomkeeper login` is used. Prefer the environment variable:
-    /// other users of this machine can see command lines
+    /// Access token, if the cluster requires one; defaults to the token from `roomkeeper login`. Prefer the environment
+    /// variable: other users of this machine can see command lines
     #[arg(long, env = "ROOMKEEPER_TOKEN", hide_env_values = true, global = true, value_parser = input::token)]
     pub(crate) token: Option<Token>,
-    /// PEM file with the authorities whose certificates are accepted, instead of those that the system trusts
+    /// PEM file with the CAs to trust instead of the system's
     #[arg(long, env = "ROOMKEEPER_CA", global = true, value_name = "FILE", value_parser = read_roots)]
     pub(crate) ca: Option<Roots>,
-    /// PEM file with your certificate, for admin ports that take one instead of a token. Its key is beside it: ann.key for ann.crt
+    /// PEM file with your operator certificate, for admin ports that accept one instead of a token. The key must be next to it:
+    /// ann.key for ann.crt
     #[arg(long, env = "ROOMKEEPER_CERT", global = true, value_name = "FILE", value_parser = read_certificate)]
     pub(crate) cert: Option<Certificate>,
 }
@@ -111,12 +112,12 @@ impl ConnectArgs {
         self.urls.iter().all(|url| url.starts_with("https://") || url.starts_with("wss://"))
     }
 
-    /// Whose certificates the nodes' are checked by.
+    /// The CAs that node certificates are checked against.
     pub(crate) fn roots(&self) -> Roots {
         self.ca.clone().unwrap_or_default()
     }
 
-    /// A client for servers that are no nodes. It sends no token.
+    /// An HTTP client for servers other than nodes. It sends no token.
     ///
     /// # Errors
     /// It cannot be made.
@@ -124,8 +125,8 @@ impl ConnectArgs {
         http(&self.roots()).connect_timeout(ADMIN_CONNECT).timeout(timeout).build()
     }
 
-    /// A client for admin ports: with the token, if there is one, the header that changes need, and the user's name, for where
-    /// nobody is asked for a token.
+    /// An HTTP client for admin ports. It sends the token if there is one, the header that changes require, and the local user
+    /// name for the audit log.
     ///
     /// # Errors
     /// The token cannot be renewed or sent.
@@ -160,7 +161,7 @@ impl ConnectArgs {
         Ok(client.default_headers(headers).build()?)
     }
 
-    /// A client, after a look at whether anyone is there.
+    /// Checks that the cluster is reachable, and returns a client.
     ///
     /// # Errors
     /// Those of [`ConnectArgs::map`].
@@ -204,10 +205,10 @@ impl ConnectArgs {
         Ok(map)
     }
 
-    /// The cluster as the first node that answers sees it, or within three seconds why nobody does.
+    /// The cluster map of the first node that answers within three seconds.
     ///
     /// # Errors
-    /// The last node's trouble.
+    /// The error of the last node tried.
     pub(crate) async fn map(&self) -> Result<ClusterMap, Error> {
         let client = Client::new(ClientConfig { deadline: FIRST_CONTACT, ..self.config() })?;
         match client.cluster_map().await {

@@ -40,8 +40,8 @@ pub(crate) fn show(table: &Table) {
     }
 }
 
-/// A line of text or JSON that others have a part in, with characters written out that would steer the terminal: control
-/// characters, and those that turn the direction of writing.
+/// Escapes control characters and bidirectional overrides in a line of untrusted text or JSON, so that it cannot control the
+/// terminal.
 pub(crate) fn harmless(line: &str) -> String {
     let steers = |c: char| {
         let turns = matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');

@@ -1,4 +1,4 @@
-//! Errors as people read them: what failed, and what to do next. And as scripts read them: exit codes.
+//! Error reporting: the message, a hint at the next step, and the exit code.
 
 use std::fmt::Write;
 use std::process::ExitCode;
@@ -78,13 +78,13 @@ fn next_step(error: &Error) -> Option<&'static str> {
             "Is the cluster running? `roomkeeper dev` starts one here; --url or ROOMKEEPER_URL names another.",
         ),
         Error::Insecure { .. } => Some(
-            "--ca FILE or ROOMKEEPER_CA names the authority of the nodes' certificates, if this system does not trust it. Nodes \
-             without certificates have http:// in their URLs.",
+            "--ca FILE or ROOMKEEPER_CA names the CA of the nodes' certificates, if this system does not trust it. For nodes \
+             without certificates, use http:// URLs.",
         ),
         Error::BadUrl { .. } => Some("Give the client URL of a node, such as --url http://127.0.0.1:7700"),
         Error::Deadline { last: Some(last), .. } => next_step(last),
         Error::Deadline { .. } | Error::Refused { status: 503, .. } => {
-            Some("`roomkeeper status` tells which nodes and shards are missing.")
+            Some("`roomkeeper status` shows which nodes and shards are unavailable.")
         }
         Error::Refused { .. } | Error::Unreadable { .. } => Some(
             "Is this a Roomkeeper node's client port (7700 by default)? Behind a proxy, the URL may need a path.",
@@ -94,10 +94,10 @@ fn next_step(error: &Error) -> Option<&'static str> {
                 "Give a token with ROOMKEEPER_TOKEN or --token; `roomkeeper token create` makes one, `roomkeeper login` gets one \
                  where the cluster has a provider, `roomkeeper token inspect` tells whether it is still valid.",
             ),
-            ErrorCode::Forbidden => Some("`roomkeeper token inspect` tells what your token allows."),
-            ErrorCode::NotFound => Some("`roomkeeper room list` lists the rooms there are."),
+            ErrorCode::Forbidden => Some("`roomkeeper token inspect` shows what your token allows."),
+            ErrorCode::NotFound => Some("`roomkeeper room list` lists the existing rooms."),
             ErrorCode::Unavailable | ErrorCode::Timeout => {
-                Some("`roomkeeper status` tells which nodes and shards are missing.")
+                Some("`roomkeeper status` shows which nodes and shards are unavailable.")
             }
             _ => None,
         },

@@ -1,4 +1,4 @@
-//! What clients are asked for: the section `auth`.
+//! Client authentication: the `auth` section.
 
 use std::fmt;
 use std::io::ErrorKind;
@@ -50,7 +50,7 @@ impl KeySource {
                     _ => format!("cannot read {self}: {error}"),
                 })
             }
-            Self::Env(name) => std::env::var(name).map_err(|_| format!("{self} is not set, or is no text")),
+            Self::Env(name) => std::env::var(name).map_err(|_| format!("{self} is not set, or is not UTF-8")),
         }
     }
 }
@@ -146,7 +146,7 @@ impl Auth {
     pub(super) fn validate(&self, clients: SocketAddr, operators: SocketAddr) -> Result<(), ConfigError> {
         if !clients.ip().is_loopback() && !self.is_token_needed() {
             let why = match self.can_check_tokens() {
-                false => "auth.keys and auth.providers have nothing to check one with",
+                false => "auth.keys and auth.providers are both empty",
                 true => "auth.required is false",
             };
             return Err(ConfigError(format!(
@@ -159,15 +159,15 @@ impl Auth {
         }
         if !operators.ip().is_loopback() && !self.can_check_tokens() {
             return Err(ConfigError(format!(
-                "listen.admin is {operators}, which others can reach, and neither auth.keys nor auth.providers has anything to \
-                 check operators' tokens with.\nMake a key with `roomkeeper token key`; or listen on 127.0.0.1, and give \
+                "listen.admin is {operators}, which others can reach, but auth.keys and auth.providers are both empty, so operators' \
+                 tokens cannot be verified.\nMake a key with `roomkeeper token key`; or listen on 127.0.0.1, and give \
                  monitoring an address of its own with listen.metrics"
             )));
         }
         let timeout = self.timeout.0;
         if !(Duration::from_millis(10)..=Duration::from_secs(600)).contains(&timeout) {
             let timeout = humantime::format_duration(timeout);
-            return Err(ConfigError(format!("auth.timeout: is {timeout}, but must be 10ms to 10m")));
+            return Err(ConfigError(format!("auth.timeout is {timeout}, but must be between 10ms and 10m")));
         }
         self.verifier(Vec::new(), |_| Ok("not read".to_owned())).map(drop)
     }
@@ -175,7 +175,7 @@ impl Auth {
     /// Reads the keys and the secrets.
     ///
     /// # Errors
-    /// One is not there, or is none; two have the same id.
+    /// A key is missing or invalid, or two keys have the same id.
     pub(crate) fn load(&self) -> Result<Option<Verifier>, ConfigError> {
         if !self.can_check_tokens() {
             return Ok(None);
@@ -201,7 +201,7 @@ impl Auth {
         verifier.map_err(|error| ConfigError(format!("auth.providers: {error}")))
     }
 
-    /// What clients are asked for, by the keys that were read. `vouching`: of the node's cluster. `private`: the authorities of `tls.ca`.
+    /// The gateway's access rules. `vouching` authenticates relays of this cluster; `private` holds the CAs of `tls.ca`.
     pub(crate) fn access(
         &self,
         tokens: Option<Verifier>,

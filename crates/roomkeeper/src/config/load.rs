@@ -64,7 +64,7 @@ pub(crate) fn load(
         config.cluster.secret.map(|secret| secret.trim_matches(['\u{feff}', '\r', '\n']).to_owned());
     match unknown_variables.iter().find(|name| !config.auth.reads_variable(name)) {
         Some(name) => Err(ConfigError(format!(
-            "environment variable {name} names no setting; `roomkeeper config default` lists them all"
+            "environment variable {name} is not a known setting; `roomkeeper config default` lists them all"
         ))),
         None => Ok(config),
     }
@@ -198,7 +198,7 @@ fn value(path: &str, kind: Kind, text: &str) -> Result<Value, &'static str> {
         Kind::Tables => {
             let table =
                 format!("value = {text}").parse::<Table>().ok().and_then(|mut table| table.remove("value"));
-            table.filter(Value::is_array).ok_or("expected tables as TOML writes them: [{ name = \"…\", … }]")
+            table.filter(Value::is_array).ok_or("expected a TOML array of tables: [{ name = \"…\", … }]")
         }
     }
 }
@@ -287,7 +287,7 @@ mod tests {
             ("ROOMKEEPER_CLUSTER_BOOTSTRAP", "maybe", "true or false"),
             ("ROOMKEEPER_LISTEN_CLIENT", "nowhere", "an IP address"),
             ("ROOMKEEPER_GATEWAY_HOLD", "soon", "hold"),
-            ("ROOMKEEPER_DISK_RESERVE", "64MB", "'64MB' is no size"),
+            ("ROOMKEEPER_DISK_RESERVE", "64MB", "'64MB' is not a size"),
         ];
         for (name, text, expected) in bad {
             let error = load(None, environment(&[(name, text)]), Vec::new()).unwrap_err().to_string();
@@ -395,7 +395,7 @@ mod tests {
         assert_eq!(load(Some(file.path()), [], Vec::new()).unwrap(), by_variable);
         assert!(by_variable.auth.is_token_needed());
         for (text, expected) in [
-            ("corp".to_owned(), "expected tables as TOML writes them"),
+            ("corp".to_owned(), "expected a TOML array of tables"),
             (
                 format!("[{{ {provider}, rules = [{{ rooms = 'a' }}] }}]"),
                 "auth.providers: corp: rule 1: expected rooms with",

@@ -32,9 +32,9 @@ pub(crate) use crate::cli::trouble::ConfigError;
 settings! {
     /// All settings of a node.
     Config {
-        /// Where this node keeps everything. Bound to one node of one cluster.
+        /// Directory for all of this node's data. It is bound to one node of one cluster.
         data_dir: PathBuf = "data".into(),
-        /// What this node fails together with: copies of a shard are kept in different zones.
+        /// Failure domain, such as a rack or availability zone. A shard's replicas are placed in different zones.
         zone: Option<String>,
         /// Share of the load relative to other nodes, 0 to 100.
         weight: u32 = 1,
@@ -55,186 +55,196 @@ settings! {
         log: Log,
     }
 
-    /// Where a node listens.
+    /// Listening addresses.
     Listen {
-        /// Clients: HTTP and WebSocket.
+        /// Address for clients: HTTP and WebSocket.
         client: SocketAddr = local(7700),
-        /// Other nodes. Off loopback it needs cluster.ca, or cluster.secret.
+        /// Address for other nodes. A non-loopback address requires cluster.ca or cluster.secret.
         peer: SocketAddr = local(7701),
-        /// Operators. Off loopback it needs auth.keys, and answers tokens with a cluster_role only.
+        /// Address for operators. A non-loopback address requires auth.keys or auth.providers, and accepts only tokens with a
+        /// cluster_role.
         admin: SocketAddr = local(7702),
-        /// Monitoring: /metrics, /healthz and /readyz, without authentication; unset: on listen.admin only.
+        /// Address that serves /metrics, /healthz and /readyz without authentication; unset: they are served on listen.admin
+        /// only.
         metrics: Option<SocketAddr>,
-        /// Where other machines may use plain HTTP: client, admin, metrics. Nothing is encrypted then, so this is for
-        /// ports behind something that encrypts. Programs on this machine always may.
+        /// Ports on which other machines may use unencrypted HTTP: client, admin, metrics. Meant for ports behind a TLS proxy or
+        /// VPN. Local programs may always use plain HTTP.
         plain: Vec<HttpPort>,
     }
 
-    /// How connections are encrypted, but for those at listen.peer (cluster.ca). Changed files are read again without a restart.
+    /// TLS for all ports except listen.peer (see cluster.ca). Changed files are reloaded without a restart.
     Tls {
-        /// PEM file with the certificate of listen.client, listen.admin and listen.metrics, and behind it those that lead to its
-        /// authority.
+        /// PEM file with the certificate for listen.client, listen.admin and listen.metrics, followed by its intermediate
+        /// certificates.
         certificate: Option<PathBuf>,
-        /// PEM file with its private key.
+        /// PEM file with the private key of tls.certificate.
         key: Option<PathBuf>,
-        /// PEM file with the authorities whose certificates are accepted at the client URLs of other nodes; unset: those that the
-        /// system trusts. Identity providers may have a certificate from either.
+        /// PEM file with the CAs to trust at other nodes' client URLs; unset: the system's CAs. Identity providers are checked
+        /// against both.
         ca: Option<PathBuf>,
-        /// PEM file with the authorities whose certificates let operators in at listen.admin, with the role that is in them; unset: only
-        /// tokens do.
+        /// PEM file with the CAs of operator certificates, which grant the role they contain on listen.admin; unset: only tokens
+        /// are accepted.
         operators: Option<PathBuf>,
     }
 
-    /// What others reach a node by, where that differs from where it listens.
+    /// Public addresses of a node, if they differ from its listening addresses.
     Advertised {
         /// URL that clients are redirected to, https://host:port or http://host:port; unset: listen.client.
         client: Option<String>,
-        /// Whether a node joins only if another one reaches it by that URL. Set to false if only clients can, for example
-        /// through a load balancer.
+        /// Whether this node may join only if another node can reach it at that URL. Set to false if only clients can, for
+        /// example through a load balancer.
         check_client: bool = true,
         /// host:port that other nodes connect to; unset: listen.peer.
         peer: Option<String>,
-        /// host:port that the cluster map names for operators; unset: listen.admin.
+        /// host:port that operators connect to, as published in the cluster map; unset: listen.admin.
         admin: Option<String>,
     }
 
-    /// What clients are asked for.
+    /// Client authentication.
     Auth {
-        /// Keys of tokens, each "ID ALGORITHM SOURCE": main EdDSA file:/etc/roomkeeper/token.pub, or env:VARIABLE;
-        /// EdDSA, ES256, RS256 or HS256. Without any, and without providers, clients are taken at their word, on loopback only.
+        /// Keys that verify tokens, each "ID ALGORITHM SOURCE", such as "main EdDSA file:/etc/roomkeeper/token.pub". ALGORITHM
+        /// is EdDSA, ES256, RS256 or HS256; SOURCE is file:PATH or env:VARIABLE. Without keys and providers, clients are not
+        /// authenticated, which is allowed only on loopback.
         keys: Vec<KeySpec>,
-        /// OpenID Connect providers whose tokens are accepted too, each a table [[auth.providers]] with name, url, audience or
-        /// client_id, and rules: docs/identity.md explains them.
+        /// OpenID Connect providers whose tokens are also accepted. Each is an [[auth.providers]] table with name, url, audience
+        /// or client_id, and rules; see docs/identity.md.
         providers: Vec<ProviderConfig>,
-        /// With keys or providers: whether clients without a token are refused. Off loopback they are.
+        /// Whether clients must present a token, if keys or providers are set. Must be true on a non-loopback address.
         required: bool = true,
-        /// What tokens by these keys name as their issuer (iss); unset: any.
+        /// Required issuer (iss) of tokens signed with auth.keys; unset: any issuer.
         issuer: Option<String>,
-        /// What they name as their audience (aud); unset: tokens for an audience are refused.
+        /// Required audience (aud) of tokens signed with auth.keys; unset: tokens that name an audience are refused.
         audience: Option<String>,
-        /// A socket whose client has not said who it is for so long is closed.
+        /// Time that a client has to authenticate before its socket is closed.
         timeout: Time = Duration::from_secs(5).into(),
     }
 
-    /// How a node gets into its cluster, and what the cluster is like when this node founds it.
+    /// How a node creates or joins a cluster.
     Cluster {
-        /// Found a new cluster, once: a data directory that has an identity restarts as that node.
+        /// Create a new cluster. Ignored once the data directory belongs to a node, which then simply restarts.
         bootstrap: bool,
-        /// With bootstrap and an empty data directory: how long to listen for nodes of an existing cluster first. If one calls, the node
-        /// founds nothing and exits.
+        /// With bootstrap and an empty data directory: how long to listen for nodes of an existing cluster first. If one
+        /// connects, this node exits instead of creating a cluster.
         bootstrap_wait: Time => bootstrap_wait,
-        /// Join the cluster of any of these peer addresses, host:port. A node that has data looks there for the others too.
+        /// Peer addresses (host:port) of the cluster to join. A node that has already joined also uses them to find its peers.
         join: Vec<String>,
-        /// PEM file with the authorities that issue certificates to nodes, and to nobody else: any such certificate makes a node of
-        /// the cluster. With it, nodes encrypt what they tell each other. Changed files are read again without a restart.
+        /// PEM file with the CAs of node certificates; enables TLS between nodes. Any certificate from these CAs grants cluster
+        /// membership, so use them for nothing else. Changed files are reloaded without a restart.
         ca: Option<PathBuf>,
-        /// PEM file with the certificate that this node shows to other nodes, for the host of advertise.peer; unset: tls.certificate.
+        /// PEM file with the certificate that this node presents to other nodes, valid for the host of advertise.peer; unset:
+        /// tls.certificate.
         certificate: Option<PathBuf>,
-        /// PEM file with its private key; unset: tls.key.
+        /// PEM file with the private key of cluster.certificate; unset: tls.key.
         key: Option<PathBuf>,
-        /// PEM file with the private key of an authority in cluster.ca: this node issues certificates to machines that `roomkeeper cert
-        /// invite` has invited.
+        /// PEM file with the private key of a CA in cluster.ca. With it, this node issues certificates to machines invited by
+        /// `roomkeeper cert invite`.
         authority_key: Option<PathBuf>,
-        /// How nodes without cluster.ca know each other: 32 bytes or more, such as from `openssl rand -hex 32`, the same on every node.
-        /// Remove it once all nodes have cluster.ca: until then it is sent to nodes that show no certificate.
+        /// Shared secret that authenticates nodes without cluster.ca: at least 32 bytes (`openssl rand -hex 32`), the same on
+        /// every node. Remove it once all nodes have cluster.ca: while set, it is sent to nodes that present no certificate.
         secret: Option<String>,
         /// With bootstrap: number of nodes that must have joined before rooms are served.
         initial_nodes: u32 = 1,
         /// With bootstrap: number of shards, 1 to 4096. It cannot be changed later.
         shards: u32 = ShardCount::DEFAULT.get(),
-        /// With bootstrap: copies of every shard, odd.
+        /// With bootstrap: number of replicas of each shard. Must be odd.
         replicas: u32 = 3,
     }
 
     /// When and how fast shards move between nodes. Meta's leader and the owners use their own node's settings: keep
     /// them the same everywhere.
     Placement {
-        /// A node that was silent for so long is replaced: other nodes get its replicas, where there are enough.
+        /// How long a node may be unreachable before its replicas are rebuilt on other nodes, if there are enough nodes.
         replace_after: Time => replace_after,
-        /// Shards that move to or from a node at the same time.
+        /// Maximum number of concurrent shard moves to or from one node.
         moves_per_node: usize => moves_per_node,
-        /// Shards that move in the whole cluster at the same time.
+        /// Maximum number of concurrent shard moves in the cluster.
         moves_max: usize => moves_max,
-        /// Moves begin at least so far apart.
+        /// Minimum interval between the starts of two moves.
         move_interval: Time => move_interval,
-        /// A shard goes back to the node that should own it when that one has been well for so long.
+        /// How long a shard's preferred owner must be healthy before it gets the shard back.
         restore_after: Time => restore_after,
-        /// A node gives shards back at least so far apart.
+        /// Minimum interval between two shards that a node hands back.
         restore_interval: Time => restore_interval,
-        /// With figures of a node's load older than this, new least_loaded rooms go to all nodes in turn.
+        /// Maximum age of a node's load report. With an older report, new least_loaded rooms are placed round-robin.
         load_age_max: Time => load_age_max,
     }
 
-    /// When a node that says nothing is given up.
+    /// Failure detection.
     Failover {
-        /// Nodes ping each other so often.
+        /// Interval between pings from node to node.
         ping_interval: Time => ping_interval,
-        /// A node that says nothing for so long is suspected: a majority gives what it owns to others.
+        /// How long a node may be silent before it is suspected. Its shards fail over once a majority suspects it.
         suspect_after: Time => ping_silence_max,
-        /// An owner that hears no majority of a shard's replicas for so long lets the shard go.
+        /// How long an owner keeps a shard without hearing from a majority of its replicas. Must span at least two shard
+        /// heartbeats.
         quorum_age_max: Time => quorum_age_max,
     }
 
-    /// Timers of Raft: what elects owners where pings do not. The same on every node.
+    /// Raft timers, the fallback when pings do not trigger a failover. Keep them the same on every node.
     Raft {
-        /// Interval of heartbeats from a shard's owner to its replicas.
+        /// Interval between heartbeats from a shard's owner to its replicas. A follower's fsync adds to the round trip, and a
+        /// reply does not count after 500 ms or one interval, whichever is longer.
         shard_heartbeat: Time => shard.heartbeat,
-        /// If pings fail to replace an owner: shortest time without a heartbeat until replicas elect another one.
+        /// Minimum time without a heartbeat before a shard's replicas elect a new owner. This is the fallback if pings do not
+        /// trigger a failover.
         shard_election_min: Time => shard.election_min,
-        /// The longest such time. Each replica draws its own, so that they do not all try at once.
+        /// Maximum time without a heartbeat before an election. Each replica picks a random timeout in this range, so that they
+        /// do not all campaign at once.
         shard_election_max: Time => shard.election_max,
-        /// The same three for the group that keeps nodes and placement.
+        /// Like raft.shard_heartbeat, for meta, the group that stores nodes and placement.
         meta_heartbeat: Time => meta.heartbeat,
-        /// See raft.shard_election_min.
+        /// Like raft.shard_election_min, for meta.
         meta_election_min: Time => meta.election_min,
-        /// See raft.shard_election_min.
+        /// Like raft.shard_election_max, for meta.
         meta_election_max: Time => meta.election_max,
     }
 
-    /// What a node does about a disk that is full or hangs.
+    /// Handling of a full or stalled disk.
     Disk {
-        /// Writes are refused when less than this is free, or less than 1 % of the disk if that is more.
+        /// Writes are refused when free space drops below this size or 1 % of the disk, whichever is larger.
         reserve: Size => disk_reserve,
-        /// A file that is given up when the disk is full all at once; at most an eighth of the disk. 0: none.
+        /// Size of a ballast file that is deleted to free space if the disk suddenly fills up; at most an eighth of the disk. 0:
+        /// no ballast.
         ballast: Size => disk_ballast,
-        /// A node whose disk does not answer for so long owns nothing until it does.
+        /// How long the disk may stall before the node gives up its shards until the disk responds again.
         stall_max: Time => disk_stall_max,
     }
 
-    /// How many connections there may be of those who have not authenticated, at any port.
+    /// Limits on unauthenticated connections, across all ports.
     Connections {
-        /// Connections from one IPv4 address or IPv6 /64 that have not authenticated; a further one closes the
-        /// oldest. 0: any number.
+        /// Maximum number of unauthenticated connections from one IPv4 address or IPv6 /64, capped at half of the pool for such
+        /// connections. A further one closes the oldest. 0: no limit.
         strangers_per_address: usize = AddressLimits::default().strangers_max,
-        /// Addresses and networks without that limit, as loopback is: proxies, load balancers, large offices.
+        /// Addresses and networks that are exempt from this limit, like loopback: proxies, load balancers, large offices.
         shared_addresses: Vec<String>,
     }
 
-    /// What one user may keep in the rooms that this node owns: the same on every node.
+    /// Quotas, enforced by a room's owner. Keep them the same on every node.
     Quotas {
-        /// Rooms of one shard that one user may have created. 0, here and below: any number. The same on every node.
+        /// Maximum number of rooms that one user may create per shard. For all quotas, 0 means no limit; keep them the same on
+        /// every node.
         rooms_per_user: Limit<u32> => quotas.rooms_per_user,
-        /// Consumers of one user with a cursor in one room.
+        /// Maximum number of cursors per user and room.
         cursors_per_user: Limit<u32> => quotas.cursors_per_user,
-        /// Open holds of one user in one room.
+        /// Maximum number of open holds per user and room.
         holds_per_user: Limit<u32> => quotas.holds_per_user,
-        /// Data in the open holds of one user in one room.
+        /// Maximum size of the data in open holds per user and room.
         held_bytes_per_user: Limit<Size> => quotas.held_bytes_per_user,
-        /// Ids that a room remembers of messages it does not keep any more. From half of them on it forgets new ones
-        /// sooner.
+        /// Maximum number of ids of trimmed messages that a room remembers for deduplication. Above half of this number, new ids
+        /// expire sooner.
         ids_per_room: Limit<u64> => quotas.ids_per_room,
     }
 
-    /// What a node logs, and how.
+    /// Logging.
     Log {
-        /// What is logged: level, or target=level, comma-separated.
+        /// Log filter: a comma-separated list of LEVEL or TARGET=LEVEL.
         filter: String = "info,openraft=error".to_owned(),
-        /// "text" or "json".
+        /// Log format: "text" or "json".
         format: LogFormat = LogFormat::Text,
     }
 }
 
-/// A port of this machine alone.
+/// A loopback address.
 fn local(port: u16) -> SocketAddr {
     ([127, 0, 0, 1], port).into()
 }
@@ -251,7 +261,7 @@ impl Connections {
     /// The limits that these settings mean.
     ///
     /// # Errors
-    /// An address that is none.
+    /// An address is invalid.
     pub(crate) fn addresses(&self) -> Result<AddressLimits, ConfigError> {
         let read = |text: &String| {
             let network = text.parse::<IpNet>().or_else(|_| text.parse::<IpAddr>().map(IpNet::from));
@@ -273,7 +283,7 @@ impl Config {
         let wrong = |message: String| Err(ConfigError(message));
         if self.cluster.bootstrap && !self.cluster.join.is_empty() {
             return wrong(
-                "cluster.bootstrap and cluster.join exclude each other: a node founds a cluster or joins one"
+                "cluster.bootstrap and cluster.join exclude each other: a node either creates a cluster or joins one"
                     .into(),
             );
         }
@@ -283,7 +293,7 @@ impl Config {
             [("client", client), ("peer", peer), ("admin", admin)].into_iter().chain(metrics)
         {
             if address.port() == 0 {
-                return wrong(format!("listen.{name} needs a port: others must be able to find it"));
+                return wrong(format!("listen.{name} needs a fixed port, not 0"));
             }
         }
         if !peer.ip().is_loopback() && self.cluster.ca.is_none() && self.cluster.secret.is_none() {

@@ -1,5 +1,5 @@
-//! What a key of the configuration is, so that it stands in one place: `settings!` makes the structs, their defaults, what the
-//! node is handed, what the environment may set and what `config default` prints out of one list.
+//! Declares each setting once. From one list, `settings!` generates the structs, their defaults, the node's tuning, the
+//! environment variables and the output of `config default`.
 
 use std::fmt::Write as _;
 use std::net::SocketAddr;
@@ -49,7 +49,7 @@ pub(super) trait Setting {
     /// Adds its keys. `about`: what it means.
     fn list(path: &str, about: &'static str, keys: &mut Vec<Key>);
 
-    /// Hands the node what is its own.
+    /// Copies this setting into the node's tuning, if it belongs there.
     fn tune(&self, _tuning: &mut Tuning) {}
 }
 
@@ -134,112 +134,108 @@ impl Setting for GatewayConfig {
 /// The keys of the gateway, whose configuration is a type of that crate.
 const GATEWAY: &[(&str, Kind, &str)] = &[
     ("auto_create", Kind::Switch, "Whether joining or publishing to a room that does not exist creates it."),
-    ("command_timeout", Kind::Text, "A command without an answer for so long is answered `timeout`."),
-    ("hold", Kind::Text, "How long a request waits for the owner of a room while one is being elected."),
-    ("ping_interval", Kind::Text, "A socket that was silent for so long is pinged."),
+    ("command_timeout", Kind::Text, "How long a command may take before it is answered with `timeout`."),
+    ("hold", Kind::Text, "How long a request waits while a room's owner is being elected."),
+    ("ping_interval", Kind::Text, "How long a socket may be idle before it is pinged."),
     (
         "presence_settling",
         Kind::Text,
-        "How long a room's members may take to come back to its new owner before they count as gone.",
+        "How long members have to reconnect to a room's new owner before they count as gone.",
     ),
-    ("write_stall", Kind::Text, "A connection that takes nothing for so long is closed."),
+    ("write_stall", Kind::Text, "How long a write to a client may stall before the connection is closed."),
     (
         "head_timeout",
         Kind::Text,
-        "How long a client may take to send a request's head, and how long nothing of its body may come.",
+        "How long a client may take to send the request headers, and the longest pause allowed in the body.",
     ),
     (
         "keep_alive",
         Kind::Text,
-        "How long an HTTP connection stays open for its next request. Longer than a load balancer keeps it.",
+        "How long an idle HTTP connection stays open. Set it above your load balancer's idle timeout.",
     ),
     (
         "drain_timeout",
         Kind::Text,
-        "How long a stopping node takes at most to hand its rooms over, then to end its connections.",
+        "Maximum time for a stopping node to hand over its rooms and then close its connections.",
     ),
     (
         "allowed_origins",
         Kind::List,
-        "Web pages that may use the node: origins such as https://app.example, or *. Empty: any with auth.keys, else \
-         those of this machine.",
+        "Origins of the web pages that may use this node, such as https://app.example, or *. Empty: any origin if auth.keys \
+         or auth.providers is set, otherwise only local origins.",
     ),
     (
         "max_connections",
         Kind::Number,
-        "Connections of clients served at once, or fewer where the process may not have that many files open.",
+        "Maximum number of client connections. Lowered automatically if the open file limit is too small.",
     ),
     (
         "max_connections_per_user",
         Kind::Number,
-        "Connections that one user may have to this node, 0: any number; unset: a quarter of those that clients may \
-         have. Clients that do not say who they are are not counted.",
+        "Maximum number of connections per user on this node; 0: no limit; unset: a quarter of all client connections. \
+         Anonymous clients are not counted.",
     ),
-    ("max_rooms_per_socket", Kind::Number, "Rooms that one session socket may use at once."),
-    ("max_watches_per_socket", Kind::Number, "Views of apps that one socket may watch at once."),
+    ("max_rooms_per_socket", Kind::Number, "Maximum number of rooms per multiplexed socket."),
+    ("max_watches_per_socket", Kind::Number, "Maximum number of watched app views per socket."),
     (
         "max_watches_per_room",
         Kind::Number,
-        "Watches of its app's views that a room may have at once; further ones are refused.",
+        "Maximum number of view watches per room; further watches are refused.",
     ),
     (
         "max_unread_bytes",
         Kind::Number,
-        "Bytes of long replies that clients have asked for and not read yet. One user may have an eighth of them.",
+        "Maximum bytes of large replies that clients have requested but not yet read. One user may use an eighth of this.",
     ),
     (
         "max_sessions_per_address",
         Kind::Number,
-        "Sessions of apps that may begin within an hour from one IPv4 address or IPv6 /64, 0: any number. Loopback and \
-         connections.shared_addresses have no limit.",
+        "Maximum number of new app sessions per hour from one IPv4 address or IPv6 /64; 0: no limit. Loopback and \
+         connections.shared_addresses are exempt.",
     ),
     (
         "max_sessions_per_node",
         Kind::Number,
-        "Sessions of apps that may begin at this node within an hour, 0: any number.",
+        "Maximum number of new app sessions per hour on this node; 0: no limit.",
     ),
-    (
-        "removed_app_grace",
-        Kind::Text,
-        "How long the rooms of an app that was removed wait for it to come back; then its sessions end.",
-    ),
+    ("removed_app_grace", Kind::Text, "How long a removed app can be restored before its sessions end."),
     (
         "audit_retain",
         Kind::Text,
-        "How long the record of what operators do is kept. The first act that is recorded sets it for good.",
+        "How long audit records are kept; the default is 365 days. The value is fixed once the first record is written.",
     ),
-    ("room_defaults.retain", Kind::Text, "Messages older than this are trimmed; unset: none."),
+    ("room_defaults.retain", Kind::Text, "Messages older than this are trimmed; unset: no limit."),
     (
         "room_defaults.retain_messages",
         Kind::Number,
-        "Messages beyond this many are trimmed, the oldest first; unset: none.",
+        "Maximum number of messages in a room; the oldest are trimmed. Unset: no limit.",
     ),
     (
         "room_defaults.retain_bytes",
         Kind::Number,
-        "Bytes of data beyond this many are trimmed, the oldest messages first; unset: none.",
+        "Maximum bytes of message data in a room; the oldest messages are trimmed. Unset: no limit.",
     ),
-    ("room_defaults.presence", Kind::Switch, "Whether members are counted and told of each other."),
+    ("room_defaults.presence", Kind::Switch, "Whether rooms track and announce their members."),
     (
         "room_defaults.max_members",
         Kind::Number,
-        "Users beyond this many are refused as members; unset: none.",
+        "Maximum number of users who are members of a room; unset: no limit.",
     ),
-    ("limits.max_frame", Kind::Number, "Bytes of a frame or of an HTTP body."),
-    ("limits.max_message", Kind::Number, "Bytes of one message's data."),
-    ("limits.max_batch", Kind::Number, "Messages of one publish."),
+    ("limits.max_frame", Kind::Number, "Maximum bytes of a frame or an HTTP body."),
+    ("limits.max_message", Kind::Number, "Maximum bytes of one message's data."),
+    ("limits.max_batch", Kind::Number, "Maximum number of messages per publish."),
     (
         "rates.commands_per_connection",
         Kind::Number,
-        "Commands a second over one socket, or plain requests over one connection. 0, here and below: any number.",
+        "Commands per second on one socket, or HTTP requests per second on one connection. For all rates, 0 means no limit.",
     ),
-    ("rates.bytes_per_connection", Kind::Number, "Bytes a second of the frames of one socket."),
-    ("rates.messages_per_connection", Kind::Number, "Messages a second published over one socket."),
-    ("rates.messages_per_user", Kind::Number, "Messages a second published by one user through this node."),
+    ("rates.bytes_per_connection", Kind::Number, "Frame bytes per second on one socket."),
+    ("rates.messages_per_connection", Kind::Number, "Messages published per second on one socket."),
+    ("rates.messages_per_user", Kind::Number, "Messages published per second by one user through this node."),
     (
         "rates.messages_per_room",
         Kind::Number,
-        "Messages a second published to one room, kept by the node that owns it: the same on every node.",
+        "Messages published per second to one room. The room's owner enforces it, so keep it the same on every node.",
     ),
 ];
 

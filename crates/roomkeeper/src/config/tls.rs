@@ -1,4 +1,4 @@
-//! What is encrypted: the section `tls`, `listen.plain`, and the certificates of `cluster`.
+//! Encryption: the `tls` section, `listen.plain`, and the certificates in `cluster`.
 
 use std::path::Path;
 
@@ -88,10 +88,10 @@ impl Config {
             let settings = open.iter().map(|name| format!("listen.{name}")).collect::<Vec<_>>().join(" and ");
             let quoted = open.iter().map(|name| format!("\"{name}\"")).collect::<Vec<_>>().join(", ");
             return wrong(format!(
-                "others can reach {settings}, and there is no certificate: tokens and messages could be read on the \
-                 way.\n\
+                "others can reach {settings}, and there is no certificate: tokens and messages could be read in \
+                 transit.\n\
                  Set tls.certificate and tls.key (ROOMKEEPER_TLS_CERTIFICATE and ROOMKEEPER_TLS_KEY) to files; `roomkeeper cert` \
-                 makes some if you have no authority.\n\
+                 creates them if you have no CA.\n\
                  If something else encrypts, such as a proxy or a VPN, allow plain HTTP with listen.plain = [{quoted}] \
                  (ROOMKEEPER_LISTEN_PLAIN={})",
                 open.join(",")
@@ -132,7 +132,7 @@ impl Config {
             .or_else(|| tls.certificate.as_deref().zip(tls.key.as_deref()))
     }
 
-    /// Reads what other nodes are shown, and known by.
+    /// Reads this node's peer certificate and the CAs of its peers.
     ///
     /// # Errors
     /// A file is not there, or something else is in it.

@@ -88,9 +88,9 @@ impl FromStr for Size {
         let known = UNITS.iter().find_map(|(name, unit)| Some((text.strip_suffix(name)?.trim_end(), *unit)));
         let (number, unit) = known.unwrap_or((text, 1));
         let bytes = number.parse::<u64>().ok().and_then(|number| number.checked_mul(unit));
-        bytes
-            .map(Self)
-            .ok_or_else(|| format!("'{text}' is no size: write bytes, or a number with KiB, MiB, GiB or TiB"))
+        bytes.map(Self).ok_or_else(|| {
+            format!("'{text}' is not a size: write bytes, or a number with KiB, MiB, GiB or TiB")
+        })
     }
 }
 

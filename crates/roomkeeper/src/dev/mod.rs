@@ -34,20 +34,20 @@ pub(crate) struct DevArgs {
     /// Number of nodes
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
     nodes: u16,
-    /// Client port of node 1, with its peers' on +1 and its operators' on +2; node 2 has those 10 higher, and so on
+    /// Client port of node 1. Its peer port is 1 higher and its admin port 2 higher; each further node adds 10
     #[arg(long, default_value_t = 7700, value_parser = clap::value_parser!(u16).range(1..=65_000))]
     port: u16,
-    /// Folder of the nodes' data and logs; a second run goes on where the first ended
+    /// Folder for the nodes' data and logs; a later run reuses the data
     #[arg(long, default_value = "roomkeeper-dev", value_name = "DIR", value_parser = input::path())]
     data: PathBuf,
-    /// Start a node that died again, on the same data, after this long (for example 5s)
+    /// Restart a dead node on the same data after this delay (for example 5s)
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     restart_after: Option<Duration>,
-    /// Deploy the apps of this folder, again whenever a file is saved, print what they log, and serve all its files but hidden
-    /// ones at /apps
+    /// Deploy the apps in this folder, redeploy them when a file changes, print their logs, and serve the folder's non-hidden
+    /// files at /apps
     #[arg(long, value_name = "PATH", value_parser = input::path())]
     apps: Option<PathBuf>,
-    /// Let the nodes know each other by certificates, of an authority that is made in the folder of the data
+    /// Use TLS between the nodes, with a CA created in the data folder
     #[arg(long)]
     certificates: bool,
 }
@@ -166,7 +166,7 @@ async fn enable_proofs(admin: Vec<String>) {
     println!("Rooms cannot have proofs yet (`roomkeeper audit enable-proofs`): {why}");
 }
 
-/// Whether a stranger is answered: the nodes take their settings from the environment.
+/// Whether a request without a token succeeds. The nodes take their settings from the environment.
 async fn asks_for_no_token(http: &reqwest::Client, plans: &[Plan]) -> bool {
     let Some(url) = plans.first().map(|plan| format!("{}/v1/cluster", plan.url())) else { return false };
     let answer = http.get(url).timeout(Duration::from_secs(1)).send().await;
@@ -223,7 +223,7 @@ fn show(plans: &[Plan], children: &[Child], open: bool, restart_after: Option<Du
          \x20 roomkeeper room publish hello 'Hello, world' --url {url}\n\
          \x20 curl -iL{bearer} {url}/v1/rooms/hello/messages\n\
          \x20 roomkeeper room tail hello --url {url}\n\
-         \x20 kill -9 {victim}        (a node dies; its rooms go on elsewhere)\n"
+         \x20 kill -9 {victim}        (a node dies; its rooms fail over)\n"
     );
     if open {
         println!(

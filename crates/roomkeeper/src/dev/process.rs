@@ -141,7 +141,8 @@ impl Child {
         // A group of its own: Ctrl-C in the terminal reaches us alone, and we stop the nodes in order.
         command.process_group(0).stdin(Stdio::piped()).stdout(log.try_clone()?).stderr(log);
         let mut child = Command::from(command).spawn().context("cannot start a node")?;
-        let pid = child.id().and_then(|pid| i32::try_from(pid).ok()).context("the node ended at once")?;
+        let pid =
+            child.id().and_then(|pid| i32::try_from(pid).ok()).context("the node exited immediately")?;
         let input = child.stdin.take();
         let (stopping, mut stopped) = oneshot::channel();
         let node = plan.node;

@@ -1,4 +1,4 @@
-//! How to add a node, for the cluster that there is.
+//! `roomkeeper node join`: prints the command that adds a node to this cluster.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -22,7 +22,7 @@ pub(super) async fn run(connect: &ConnectArgs) -> Result<u8> {
     let map = connect.map_with_nodes().await?;
     if map.nodes.iter().all(|node| node.peer.is_empty()) {
         bail!(
-            "the nodes tell peer addresses only to tokens with a cluster_role: `roomkeeper token create --role viewer` makes \
+            "the nodes reveal peer addresses only to tokens with a cluster_role: `roomkeeper token create --role viewer` makes \
              one"
         );
     }

@@ -1,4 +1,4 @@
-//! `roomkeeper node …`: who is in the cluster, and how nodes come and go.
+//! `roomkeeper node …`: lists, adds, drains and removes nodes.
 
 mod join;
 
@@ -26,40 +26,40 @@ pub(crate) struct NodeArgs {
 
 #[derive(Debug, Subcommand)]
 enum NodeCommand {
-    /// List the nodes: what each is, owns and holds
+    /// List the nodes with their state, owned shards and replicas
     List {
         /// Print one JSON array
         #[arg(long)]
         json: bool,
     },
-    /// Show how to add a node, and whether the cluster can be reached from here
+    /// Print the command that adds a node, and check that the peer ports are reachable from here
     Join,
-    /// Move everything off a node, so that it can be removed
+    /// Move all shards off a node, so that it can be removed
     Drain {
         /// The node, such as 3 or n3
         #[arg(value_parser = parse_node)]
         node: NodeId,
-        /// Return when it holds nothing any more
+        /// Wait until the node holds no replicas
         #[arg(long, conflicts_with = "undo")]
         wait: bool,
-        /// Drain even if shards are left with fewer copies
+        /// Drain even if shards are left with fewer replicas
         #[arg(long, conflicts_with = "undo")]
         force: bool,
-        /// Let it hold shards again
+        /// Cancel the drain, so that the node can hold shards again
         #[arg(long)]
         undo: bool,
         #[command(flatten)]
         admin: AdminArgs,
     },
-    /// Take a node out of the cluster for good
+    /// Remove a node from the cluster permanently
     Remove {
         /// The node, such as 3 or n3
         #[arg(value_parser = parse_node)]
         node: NodeId,
-        /// Give up what it still holds, since it never comes back. Start its replacement first
+        /// Abandon the replicas of a node that will never return. Start its replacement first
         #[arg(long)]
         force: bool,
-        /// With --force: even if shards then have fewer copies than cluster.replicas
+        /// With --force: remove the node even if shards are left with fewer replicas than cluster.replicas
         #[arg(long, requires = "force")]
         fewer_copies: bool,
         #[command(flatten)]
@@ -147,15 +147,15 @@ async fn drain(
         return Ok(refused(&why));
     }
     if !wait {
-        println!("{node} drains: `roomkeeper node list` shows what it still holds");
+        println!("{node} is draining: `roomkeeper node list` shows what it still holds");
         return Ok(FINE);
     }
     let mut last = None;
     loop {
         match Left::of(&connect.map().await?, node) {
-            None => bail!("{node} is no node of this cluster any more"),
+            None => bail!("{node} is no longer a member of this cluster"),
             Some(Left { draining: false, .. }) if last.is_some() => {
-                bail!("{node} does not drain any more: somebody changed that");
+                bail!("{node} is no longer draining: the drain was cancelled");
             }
             Some(left) if left.is_nothing() => break,
             // The node that answers may not have heard of it yet.
@@ -192,7 +192,7 @@ async fn remove(
     Ok(match admin.ask(connect, Method::DELETE, &path(node, &query)).await? {
         AdminReply::Refused(why) => refused(&why),
         AdminReply::Done => {
-            println!("{node} is removed. Its data directory is of no use to the cluster any more.");
+            println!("{node} is removed. The cluster no longer needs its data directory.");
             FINE
         }
     })

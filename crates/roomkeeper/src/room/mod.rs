@@ -1,4 +1,4 @@
-//! `roomkeeper room …`: rooms by hand.
+//! `roomkeeper room …`: manages, reads and writes rooms.
 
 mod publish;
 mod tail;
@@ -26,7 +26,7 @@ pub(crate) struct RoomArgs {
     command: RoomCommand,
     #[command(flatten)]
     connect: ConnectArgs,
-    /// Who you are
+    /// User name to act as
     #[arg(long, global = true, default_value = "cli")]
     user: String,
     /// Print JSON, one object per room or message
@@ -36,16 +36,16 @@ pub(crate) struct RoomArgs {
 
 #[derive(Debug, Subcommand)]
 enum RoomCommand {
-    /// List the rooms, in the order of their names
+    /// List the rooms, sorted by name
     List {
-        /// Only names that begin so
+        /// List only names with this prefix
         #[arg(long)]
         prefix: Option<String>,
-        /// At most this many
+        /// List at most this many rooms
         #[arg(long, default_value_t = 1_000)]
         limit: usize,
     },
-    /// Show a room's owner, options, offsets and copies
+    /// Show a room's owner, options, offsets and replicas
     #[command(alias = "info")]
     Show {
         /// The room
@@ -57,7 +57,7 @@ enum RoomCommand {
         room: RoomName,
         #[command(flatten)]
         options: OptionArgs,
-        /// Where to put it: by its name's hash, or where there is the least to do
+        /// How to choose the room's shard
         #[arg(long, value_enum, default_value = "hash")]
         placement: PlacementArg,
     },
@@ -65,19 +65,19 @@ enum RoomCommand {
     Delete {
         /// The room
         room: RoomName,
-        /// Do not ask
+        /// Do not ask for confirmation
         #[arg(long)]
         yes: bool,
     },
-    /// Print a room's messages as they come
+    /// Print a room's messages as they arrive
     Tail(tail::TailArgs),
     /// Append a message, or one per line of standard input
     Publish(publish::PublishArgs),
-    /// Append what was held, and print its offsets
+    /// Append the messages of a hold, and print their offsets
     Confirm(publish::HoldArgs),
-    /// Drop what was held
+    /// Discard the messages of a hold
     Rollback(publish::HoldArgs),
-    /// Tell those who are in the room now, without storing it
+    /// Send a signal to the room's current subscribers, without storing it
     Signal(publish::SignalArgs),
     /// Show who is in the room
     Presence {
@@ -86,11 +86,11 @@ enum RoomCommand {
     },
     /// Move a consumer's durable cursor, and print it
     Commit(CommitArgs),
-    /// Print a consumer's durable cursor; 0 where it has committed nothing
+    /// Print a consumer's durable cursor, or 0 if it has committed nothing
     Cursor(CursorArgs),
 }
 
-/// What a room is created with. What is left out is as the cluster's configuration says.
+/// Options of a new room. Omitted options come from the cluster's configuration.
 #[derive(Debug, Args)]
 struct OptionArgs {
     /// Trim messages older than this: 7d, 12h, 30m
@@ -102,13 +102,13 @@ struct OptionArgs {
     /// Keep only the newest messages, up to this many bytes of data
     #[arg(long, value_name = "BYTES")]
     retain_bytes: Option<u64>,
-    /// Refuse further users when the room has members of this many
+    /// Refuse new users once this many users are members
     #[arg(long, value_name = "N")]
     max_members: Option<u32>,
-    /// Do not count members, nor tell them of each other
+    /// Disable presence: members are neither counted nor announced
     #[arg(long)]
     no_presence: bool,
-    /// Let its messages be proven: `roomkeeper audit export`
+    /// Enable proofs of the room's messages, for `roomkeeper audit export`
     #[arg(long)]
     proofs: bool,
 }
@@ -132,7 +132,7 @@ impl From<OptionArgs> for RoomOptions {
 enum PlacementArg {
     /// On the shard that its name hashes to
     Hash,
-    /// On a shard of the node that has the least to do
+    /// On a shard of the least loaded node
     LeastLoaded,
 }
 
@@ -303,14 +303,14 @@ async fn create(
 async fn delete(client: &Client, room: RoomName, yes: bool) -> Result<()> {
     if !yes {
         if !std::io::stdin().is_terminal() {
-            bail!("deleting {room} loses all its messages: say --yes to do it without being asked");
+            bail!("deleting {room} loses all its messages: pass --yes to skip the confirmation");
         }
         print!("Delete {room} and all its messages? Type the room's name: ");
         std::io::stdout().flush()?;
         let mut typed = String::new();
         std::io::stdin().read_line(&mut typed)?;
         if typed.trim() != room.as_str() {
-            bail!("that is another name: nothing was deleted");
+            bail!("the name does not match: nothing was deleted");
         }
     }
     client.room(room.clone()).delete().await?;
@@ -325,7 +325,7 @@ struct CursorArgs {
     room: RoomName,
     /// The consumer's name
     consumer: ConsumerId,
-    /// Whose consumer it is, if not your own. Asks for the action manage
+    /// The consumer's user, if not you. Requires the manage action
     #[arg(long, value_name = "USER")]
     of: Option<UserId>,
 }
@@ -338,7 +338,7 @@ struct CommitArgs {
     /// The last message that counts as processed
     #[arg(value_parser = parse_offset)]
     offset: Offset,
-    /// Set the cursor there wherever it stands, also back; 0 removes it. Asks for the action manage
+    /// Set the cursor unconditionally, even backwards; 0 removes it. Requires the manage action
     #[arg(long, visible_alias = "back")]
     reset: bool,
 }
@@ -366,7 +366,7 @@ async fn move_cursor(client: &Client, args: CommitArgs, json: bool) -> Result<()
     let room = client.room(room);
     let committed = match (args.reset, args.offset) {
         (true, offset) => room.reset_cursor(of, consumer.clone(), offset).await?,
-        _ if of.is_some() => bail!("--of: another user's cursor is set with --reset only"),
+        _ if of.is_some() => bail!("--of: another user's cursor can be set only with --reset"),
         (false, Offset(0)) => bail!("OFFSET: expected 1 or more; with --reset, 0 removes the cursor"),
         (false, offset) => room.commit(consumer.clone(), offset).await?,
     };

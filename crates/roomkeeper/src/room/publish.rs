@@ -17,13 +17,13 @@ use crate::cli::input::{Stdin, json_fault};
 pub(super) struct PublishArgs {
     /// The room
     room: RoomName,
-    /// The text; without it, standard input is read
+    /// The text; defaults to standard input
     text: Option<String>,
-    /// The text is JSON already, instead of the content of a JSON string
+    /// Treat the text as JSON instead of wrapping it in a JSON string
     #[arg(long)]
     data: bool,
-    /// Hold it back, all lines as one, until it is confirmed or rolled back, or for this long (10s, 5m); prints
-    /// the ids for `room confirm` and `room rollback`
+    /// Publish all lines as one hold that stays open for at most this long (10s, 5m), and print the ids for `room confirm` and
+    /// `room rollback`
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     hold: Option<Duration>,
 }
@@ -33,7 +33,7 @@ pub(super) struct PublishArgs {
 pub(super) struct HoldArgs {
     /// The room
     room: RoomName,
-    /// The ids of all messages of the hold, as `room publish --hold` printed them
+    /// The ids of all messages in the hold, as printed by `room publish --hold`
     #[arg(required = true, value_name = "ID")]
     ids: Vec<MessageId>,
 }
@@ -45,7 +45,7 @@ pub(super) struct SignalArgs {
     room: RoomName,
     /// The text
     text: String,
-    /// The text is JSON already, instead of the content of a JSON string
+    /// Treat the text as JSON instead of wrapping it in a JSON string
     #[arg(long)]
     data: bool,
 }

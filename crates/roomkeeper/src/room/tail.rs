@@ -31,10 +31,10 @@ pub(super) struct TailArgs {
     /// Receive at most this many messages beyond the last committed (or printed) one
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     credit: Option<u64>,
-    /// Tell who comes and goes too
+    /// Also show members joining and leaving
     #[arg(long)]
     presence: bool,
-    /// Which messages: only those that have offsets, or open holds too
+    /// Whether to show open holds as well as stored messages
     #[arg(long, value_enum, default_value = "committed")]
     isolation: IsolationArg,
 }
@@ -42,7 +42,7 @@ pub(super) struct TailArgs {
 /// Which messages a reader sees.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum IsolationArg {
-    /// Only what has an offset
+    /// Only messages that have an offset
     Committed,
     /// Open holds too
     Uncommitted,

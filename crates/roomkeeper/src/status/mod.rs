@@ -1,7 +1,7 @@
-//! `roomkeeper status`: what the cluster's nodes say of themselves and of each other, put together.
+//! `roomkeeper status`: combines the views of all nodes.
 //!
-//! Every node is asked, since no single one knows the truth during a failover: a node may not answer, two
-//! may name different owners. [`picture`] judges what they say.
+//! No single node knows the truth during a failover: one may not answer, two may name different owners. [`survey`] asks every
+//! node, [`picture`] evaluates the answers, and [`text`] renders the result.
 
 mod picture;
 mod survey;
@@ -23,7 +23,7 @@ use crate::cli::{ConnectArgs, print};
 pub(crate) struct StatusArgs {
     #[command(flatten)]
     connect: ConnectArgs,
-    /// Show every shard, not only those with something to say
+    /// Show all shards, not only those with problems or notes
     #[arg(long)]
     shards: bool,
     /// Print one JSON object

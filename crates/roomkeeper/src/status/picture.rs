@@ -1,4 +1,4 @@
-//! What the nodes' views add up to: a pure function of them.
+//! Derives the cluster's state from the nodes' views. Does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -52,7 +52,7 @@ pub(super) fn show(picture: &Picture, all_shards: bool) {
     }
     if let Some(format) = picture.format_to_finish() {
         println!(
-            "\nAll nodes read format {format}. `roomkeeper upgrade finish` switches to it, and ends the way back."
+            "\nAll nodes read format {format}. `roomkeeper upgrade finish` switches to it, after which nodes cannot be downgraded."
         );
     }
     if let Some(warning) = open_nodes(picture) {
@@ -115,7 +115,7 @@ fn state(node: &NodeState) -> String {
                 seen => format!("still counted as alive by {}", seen.join(", ")),
             };
             let others = match node.standing() {
-                "lost" => format!("{others}; its replicas are replaced where there are nodes enough"),
+                "lost" => format!("{others}; its replicas are replaced if there are enough nodes"),
                 _ => others,
             };
             format!("does not answer: {reason}; {others}")
@@ -161,9 +161,12 @@ fn problem(problem: &Problem) -> String {
         Problem::ReplicaSilent(node) => format!("{node} does not answer"),
         Problem::ReplicaBehind(node, lag) => format!("{node} is {} entries behind", print::number(*lag)),
         Problem::ReplicaUnknown(node) => format!("the owner has not heard of {node}"),
-        Problem::ReplicaQuarantined(node) => format!("in quarantine on {node}, to be built anew"),
+        Problem::ReplicaQuarantined(node) => format!("in quarantine on {node}, to be rebuilt"),
         Problem::MajorityQuarantined(nodes) => {
-            format!("in quarantine on {}: too few are left to go on, an operator has to decide", list(nodes))
+            format!(
+                "in quarantine on {}: too few replicas are left to continue, an operator has to decide",
+                list(nodes)
+            )
         }
     }
 }
@@ -270,7 +273,7 @@ fn first_step(picture: &Picture) -> Option<String> {
     };
     Some(if !silent.is_empty() {
         format!(
-            "First start {silent} again. Only if too many never come back: `roomkeeper recover {recover}` goes on without them"
+            "First start {silent} again. Only if too many never come back: `roomkeeper recover {recover}` continues without them"
         )
     } else if picture.shards.is_empty() {
         let says = picture
@@ -279,8 +282,8 @@ fn first_step(picture: &Picture) -> Option<String> {
             .filter_map(|node| Some(format!(". {} says: {}", node.node, node.reason.as_ref()?)));
         format!("First start the other nodes{}", says.collect::<String>())
     } else if picture.shards.iter().flat_map(|shard| &shard.problems).any(is_lost) {
-        "First see `roomkeeper recover shards`: it shows the copies that are left, and goes on from the best ones".to_owned()
+        "First see `roomkeeper recover shards`: it shows the copies that are left, and recovers from the best ones".to_owned()
     } else {
-        "All nodes answer. If this lasts for more than some seconds, check that they reach each other's peer ports".to_owned()
+        "All nodes answer. If this lasts for more than a few seconds, check that they reach each other's peer ports".to_owned()
     })
 }

@@ -21,7 +21,7 @@ pub(super) struct ExplainArgs {
     /// The token
     #[arg(env = "ROOMKEEPER_TOKEN", hide_env_values = true, value_parser = input::token)]
     token: Token,
-    /// The node's configuration file. Its environment counts too
+    /// The node's configuration file. ROOMKEEPER_ environment variables also apply
     #[arg(long, env = "ROOMKEEPER_CONFIG", value_name = "FILE", value_parser = input::path())]
     config: Option<PathBuf>,
 }
@@ -32,7 +32,7 @@ pub(super) async fn run(args: ExplainArgs) -> Result<u8> {
     let config = load_with_environment(args.config.as_deref(), Vec::new())?;
     let Some(mut verifier) = config.auth.load()? else {
         println!(
-            "this configuration has neither auth.keys nor auth.providers: nodes with it look at no tokens"
+            "this configuration has neither auth.keys nor auth.providers: nodes that use it ignore tokens"
         );
         return Ok(NO);
     };

@@ -19,8 +19,7 @@ pub(super) struct InspectArgs {
     /// The token
     #[arg(env = "ROOMKEEPER_TOKEN", hide_env_values = true, value_parser = input::token)]
     token: Token,
-    /// What its signature is checked with: a public key in PEM or a secret, in a file or, with env: before it, a
-    /// variable
+    /// The key that verifies the signature (a PEM public key or a secret), as a file name or env:VARIABLE
     #[arg(long, value_name = "FILE|env:VARIABLE", value_parser = parse_source)]
     pub(super) key: Option<KeySource>,
 }
@@ -62,7 +61,7 @@ struct Verdict {
 }
 
 fn judge_unsigned(peek: &Peek) -> Verdict {
-    let not_checked = "its signature was not checked: --key says with what";
+    let not_checked = "its signature was not checked: pass --key to check it";
     match peek.claims() {
         Err(error) => Verdict { is_good: false, words: format!("not valid: {error}; {not_checked}") },
         Ok(claims) if now() >= claims.expires() => {
@@ -110,7 +109,10 @@ pub(super) fn tell(claims: &Claims, peek: &Peek) {
     }
     let unknown = unknown_actions(peek);
     if !unknown.is_empty() {
-        println!("unknown    {}: no actions of this release, which grant nothing", unknown.join(", "));
+        println!(
+            "unknown    {}: these actions are unknown to this release and grant nothing",
+            unknown.join(", ")
+        );
     }
 }
 

@@ -1,4 +1,4 @@
-//! `roomkeeper token …`: keys and tokens by hand. Only to revoke tokens a cluster is asked.
+//! `roomkeeper token …`: creates keys and tokens. Only revocations contact a cluster.
 
 mod explain;
 mod inspect;
@@ -33,19 +33,19 @@ pub(crate) struct TokenArgs {
 
 #[derive(Debug, Subcommand)]
 enum TokenCommand {
-    /// Make a token and print it
+    /// Create a token and print it
     Create(CreateArgs),
-    /// Print what a token says, and whether it is valid
+    /// Print a token's claims, and whether it is valid
     Inspect(InspectArgs),
-    /// Say what a node with this configuration allows a token, and by which rules
+    /// Show which permissions a node with this configuration grants a token, rule by rule
     Explain(ExplainArgs),
-    /// Make a key for tokens
+    /// Create a key for signing tokens
     Key(KeyArgs),
-    /// Take tokens back before they expire: nobody can use them any more, and open sockets are closed
+    /// Revoke tokens before they expire, and close the sockets that use them
     Revoke(Box<RevokeArgs>),
-    /// List which tokens are revoked
+    /// List the revocations
     Revocations(RevocationsArgs),
-    /// End a revocation
+    /// Lift a revocation
     Unrevoke(UnrevokeArgs),
 }
 
@@ -79,10 +79,10 @@ fn now() -> Timestamp {
 /// Flags of `token key`.
 #[derive(Debug, Args)]
 struct KeyArgs {
-    /// eddsa: a private key that makes tokens and a public one for the nodes; hs256: one secret, for development
+    /// eddsa: a private key that signs tokens and a public key for the nodes; hs256: one shared secret, for development
     #[arg(long, value_enum, ignore_case = true, default_value = "eddsa")]
     algorithm: AlgorithmArg,
-    /// The new file; a public key goes beside it, FILE.pub
+    /// The file to create; a public key is written to FILE.pub
     #[arg(long, value_name = "FILE", value_parser = input::path())]
     out: PathBuf,
 }
@@ -155,31 +155,31 @@ pub(crate) fn write_new(path: &Path, text: &str, mode: u32) -> Result<()> {
 /// Flags of `token create`.
 #[derive(Debug, Args)]
 struct CreateArgs {
-    /// The key that makes tokens: a private key in PEM or a secret, in a file or, with env: before it, a variable
+    /// The signing key (a PEM private key or a secret), as a file name or env:VARIABLE
     #[arg(long, value_name = "FILE|env:VARIABLE", value_parser = parse_source)]
     key: KeySource,
-    /// What the nodes call the key (auth.keys)
+    /// The key's id in auth.keys
     #[arg(long, value_name = "ID")]
     kid: KeyId,
     /// The user
     #[arg(long, value_name = "USER")]
     sub: UserId,
-    /// Rooms that it may use, by name; `*` stands for any characters. A user's own rooms need no mention
+    /// Rooms that the token may use; `*` matches any characters. The user's own rooms are always included
     #[arg(long, value_name = "PATTERN,…", value_delimiter = ',', requires = "actions")]
     rooms: Vec<RoomPattern>,
-    /// What it may do there: publish, subscribe, history, create, delete, presence, manage, or all
+    /// Actions allowed in those rooms: publish, subscribe, history, create, delete, presence, manage, or all
     #[arg(long, value_name = "ACTION,…", value_delimiter = ',', value_parser = parse_actions, requires = "rooms")]
     actions: Vec<Actions>,
-    /// What it may do with the cluster itself: viewer reads state, operator drains nodes too, admin also removes them
+    /// Cluster role: viewer reads state, operator also drains nodes, admin also removes them
     #[arg(long, value_name = "ROLE")]
     role: Option<Role>,
-    /// How long it is valid
+    /// How long the token is valid
     #[arg(long, default_value = "1h", value_name = "TIME", value_parser = humantime::parse_duration)]
     ttl: Duration,
-    /// Who issues it, where the nodes ask for that (auth.issuer)
+    /// Issuer, if the nodes require one (auth.issuer)
     #[arg(long, value_name = "NAME")]
     issuer: Option<String>,
-    /// Whom it is for, where the nodes ask for that (auth.audience)
+    /// Audience, if the nodes require one (auth.audience)
     #[arg(long, value_name = "NAME")]
     audience: Option<String>,
 }

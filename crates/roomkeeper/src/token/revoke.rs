@@ -1,4 +1,4 @@
-//! `roomkeeper token revoke`, `revocations` and `unrevoke`: tokens that are taken back before they expire.
+//! `roomkeeper token revoke`, `revocations` and `unrevoke`: invalidates tokens before they expire.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -19,13 +19,13 @@ const PATH: &str = "/v1/revocations";
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
 struct SubjectArgs {
-    /// All of this user, and the sessions of apps that it began
+    /// This user's tokens, and the app sessions that the user began
     #[arg(long, value_name = "USER")]
     user: Option<String>,
-    /// The one with this id (claim jti): `roomkeeper token inspect` shows it. corp/ID: only that of the provider corp
+    /// The token with this id (jti claim; see `roomkeeper token inspect`). corp/ID matches only a token from the provider corp
     #[arg(long, value_name = "ID")]
     id: Option<String>,
-    /// All that are signed with this key (kid). corp/ID: only with that of the provider corp; auth.keys/ID: only with your own
+    /// All tokens signed with this key (kid). corp/ID matches only the key of the provider corp, auth.keys/ID only your own key
     #[arg(long, value_name = "ID")]
     key: Option<String>,
 }
@@ -44,13 +44,14 @@ impl SubjectArgs {
 pub(super) struct RevokeArgs {
     #[command(flatten)]
     subject: SubjectArgs,
-    /// Only tokens issued before this time: `now`, or such as 2026-12-20T18:30:00Z. Without it also those that are still to be issued
+    /// Revoke only tokens issued before this time: `now`, or a time such as 2026-12-20T18:30:00Z. By default, future tokens are
+    /// revoked too
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     issued_before: Option<Timestamp>,
-    /// How long the revocation is kept: longer than any of these tokens lives
+    /// How long to keep the revocation; must exceed the lifetime of the affected tokens
     #[arg(long, default_value = "365d", value_name = "TIME", value_parser = humantime::parse_duration)]
     keep: Duration,
-    /// Only nodes of 89fa779 need it, to revoke while another node is silent
+    /// Revoke even if a node is unreachable; needed only by nodes of release 89fa779
     #[arg(long, hide = true)]
     force: bool,
     #[command(flatten)]
@@ -135,7 +136,7 @@ fn tell(answer: Result<impl AsRef<[u8]>, String>, done: &str) -> Result<u8> {
     if !unconfirmed.is_empty() {
         let nodes = unconfirmed.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
         eprintln!(
-            "not confirmed by {nodes}: that takes effect there as soon as the node reaches another one"
+            "not confirmed by {nodes}: the change takes effect there once the node reconnects to the cluster"
         );
     }
     Ok(FINE)
