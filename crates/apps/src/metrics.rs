@@ -11,11 +11,10 @@ use prometheus_client::encoding::{EncodeMetric, MetricEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::{Registry, Unit};
-use roomkeeper_types::ShardId;
-use tokio::time::Instant;
-
 use roomkeeper_rooms::label;
 use roomkeeper_rooms::metrics::{Histogram, PUBLISH_BOUNDS, Table};
+use roomkeeper_types::ShardId;
+use tokio::time::Instant;
 
 label! {
     /// What became of an event.

@@ -13,12 +13,10 @@ use http::uri::Scheme;
 use hyper::rt::{Read, ReadBufCursor, Write};
 use hyper_util::client::legacy::connect::{Connected, Connection};
 use hyper_util::rt::TokioIo;
-
+use roomkeeper_cluster::Owner;
 use roomkeeper_net::Connections;
 use roomkeeper_types::NodeId;
 use tower_service::Service;
-
-use roomkeeper_cluster::Owner;
 
 /// A node's peer port.
 pub struct PeerAddress {

@@ -14,6 +14,7 @@ use http::HeaderValue;
 use http::header::SEC_WEBSOCKET_PROTOCOL;
 use parking_lot::Mutex;
 use roomkeeper_auth::Behalf;
+use roomkeeper_cluster::Owner;
 use roomkeeper_net::Connection;
 use roomkeeper_net::Progress;
 use roomkeeper_protocol::{
@@ -26,8 +27,6 @@ use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::{WebSocketStream, client_async_with_config, tungstenite};
 use tokio_util::sync::CancellationToken;
-
-use roomkeeper_cluster::Owner;
 
 use super::http::{Peers, RelayError, Relayed, reason};
 

@@ -8,54 +8,37 @@ use std::process::Command;
 
 use serde_json::Value;
 
-/// For each crate of ours, which of ours it may use. A crate that is not listed fails the test: decide where
-/// it stands.
-const MAY_USE: &[(&str, &[&str])] = &[
-    ("sabotage", &[]),
-    ("model", &[]),
-    ("types", &[]),
-    ("net", &["tls"]),
-    ("text", &[]),
-    ("tls", &["text"]),
-    ("protocol", &["types"]),
-    ("auth", &["types"]),
-    ("ring", &["types"]),
-    ("sandbox", &["types"]),
-    ("room", &["types", "sabotage"]),
-    ("storage", &["types", "sabotage", "room"]),
-    ("consensus", &["types", "sabotage", "net", "tls", "room", "storage"]),
-    ("meta", &["types", "auth", "room", "storage", "consensus"]),
-    ("detector", &["types", "consensus", "net", "tls"]),
-    ("planner", &["protocol", "types", "ring", "consensus", "meta"]),
-    (
-        "cluster",
-        &[
-            "types",
-            "auth",
-            "sabotage",
-            "net",
-            "tls",
-            "ring",
-            "room",
-            "storage",
-            "consensus",
-            "protocol",
-            "meta",
-            "detector",
-            "planner",
-        ],
-    ),
-    ("gateway", &["types", "sabotage", "net", "tls", "protocol", "auth", "sandbox", "room", "cluster"]),
-    ("client", &["types", "text", "net", "tls", "protocol"]),
-    ("load", &["client"]),
+/// Our crates, from the bottom up, and those that each may use. A crate that is not listed fails the test: decide where it stands.
+const MAY_USE: &[(&str, &str)] = &[
+    ("sabotage", ""),
+    ("model", ""),
+    ("types", ""),
+    ("text", ""),
+    ("protocol", "types"),
+    ("auth", "types"),
+    ("ring", "types"),
+    ("room", "types sabotage"),
+    ("tls", "text"),
+    ("net", "tls"),
+    ("sandbox", "types"),
+    ("storage", "types sabotage room"),
+    ("consensus", "types sabotage tls net room storage"),
+    ("meta", "types auth room storage consensus"),
+    ("detector", "types tls net consensus"),
+    ("planner", "types protocol ring consensus meta"),
+    ("cluster", "types sabotage protocol auth ring room tls net storage consensus meta detector planner"),
+    ("identity", "types sabotage protocol auth cluster"),
+    ("relay", "types protocol auth tls net cluster identity"),
+    ("rooms", "types sabotage protocol auth room tls net cluster identity relay"),
+    ("apps", "types sabotage protocol auth room sandbox cluster identity rooms"),
+    ("gateway", "types protocol auth room tls net sandbox cluster identity relay rooms apps"),
+    ("client", "types text protocol tls net"),
+    ("bench", "text client"),
     (
         "roomkeeper",
-        &[
-            "types", "sabotage", "text", "net", "tls", "protocol", "auth", "sandbox", "cluster", "gateway",
-            "client", "load",
-        ],
+        "types sabotage text protocol auth tls net sandbox cluster identity rooms gateway client bench",
     ),
-    ("chaos-tests", &["types", "sabotage", "tls", "protocol", "auth", "client", "load"]),
+    ("chaos-tests", "types sabotage protocol auth tls client bench"),
 ];
 
 /// Crates from outside that only these of ours may name.
@@ -71,9 +54,11 @@ const ONLY: &[(&str, &[&str])] = &[
     ("aes-gcm-siv", &["auth"]),
     ("rustls", &["tls"]),
     ("rcgen", &["tls"]),
-    // The binary adds the paths for operators.
+    // Rooms and apps know neither frames nor HTTP.
+    ("tokio-tungstenite", &["gateway", "relay", "client", "bench", "chaos-tests"]),
+    ("http", &["gateway", "relay"]),
+    // The binary adds the console and the metrics.
     ("axum", &["gateway", "roomkeeper"]),
-    ("prometheus-client", &["gateway", "roomkeeper"]),
 ];
 
 /// What the pure crates must not have: a runtime, files, sockets, randomness.
@@ -110,7 +95,7 @@ fn arrows_point_one_way() {
             panic!("crate {name} is not in the dependency rules of {}", file!());
         });
         for other in used.iter().filter(|other| dependencies.contains_key(*other)) {
-            assert!(allowed.contains(&other.as_str()), "{name} must not use {other}");
+            assert!(allowed.split(' ').any(|allowed| allowed == other), "{name} must not use {other}");
         }
     }
 }
@@ -150,55 +135,70 @@ fn sources(folder: &Path) -> Vec<PathBuf> {
     found
 }
 
-/// The modules of the gateway. Each uses only those behind it in this list.
-const GATEWAY: &[&str] = &[
-    "serve",
-    "http",
-    "socket",
-    "lane",
-    "subscription",
-    "courier",
-    "room",
-    "edge",
-    "relay",
-    "sandbox",
-    "failure",
-    "hub",
-    "identity",
-    "audit",
-    "limits",
-    "route",
-    "config",
-    "host",
-    "metrics",
-    "origins",
-];
+/// The `src` folders of all crates.
+fn crate_sources() -> Vec<PathBuf> {
+    let crates = std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("..")).unwrap();
+    crates.map(|folder| folder.unwrap().path().join("src")).filter(|folder| folder.is_dir()).collect()
+}
 
 #[test]
-fn modules_of_the_gateway_use_only_those_below_them() {
-    let layer = |module: &str| {
-        let found = GATEWAY.iter().position(|listed| *listed == module);
-        found.unwrap_or_else(|| panic!("module {module} of the gateway is not in the list of {}", file!()))
-    };
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../gateway/src");
-    for file in sources(&folder) {
-        let module = file.strip_prefix(&folder).unwrap().iter().next().unwrap().to_str().unwrap();
-        let module = module.trim_end_matches(".rs");
-        if module == "lib" {
+fn no_crate_is_too_large_to_place_work_in() {
+    for folder in crate_sources() {
+        let lines: usize =
+            sources(&folder).iter().map(|file| std::fs::read_to_string(file).unwrap().lines().count()).sum();
+        assert!(lines <= 14_000, "{} has {lines} lines: split it", folder.display());
+    }
+}
+
+/// For each top-level module of a crate, the others that it names. Tests do not count.
+fn module_imports(folder: &Path) -> BTreeMap<String, BTreeSet<String>> {
+    let mut imports = BTreeMap::<_, BTreeSet<_>>::new();
+    for file in sources(folder) {
+        let path = file.strip_prefix(folder).unwrap().with_extension("");
+        let module = path.iter().next().unwrap().to_str().unwrap().to_owned();
+        let used = imports.entry(module.clone()).or_default();
+        if path.file_name().unwrap().to_str().unwrap().contains("test") {
             continue;
         }
         let text = std::fs::read_to_string(&file).unwrap();
-        for line in text.lines().filter(|line| !line.trim_start().starts_with("//")) {
-            for used in line.split("crate::").skip(1) {
-                // `crate::hub::Hub` names one module, `crate::{failure, identity}` several.
-                let several = used.strip_prefix('{').map(|group| group.split(',').map(str::trim).collect());
-                for used in several.unwrap_or_else(|| vec![used]) {
-                    let used = used.split(|c: char| !c.is_ascii_lowercase()).next().unwrap();
-                    assert!(layer(used) >= layer(module), "{}: {module} must not use {used}", file.display());
+        let code = text
+            .lines()
+            .take_while(|line| *line != "mod tests {")
+            .filter(|line| !line.trim_start().starts_with("//"));
+        for path in code.flat_map(|line| line.split("crate::").skip(1)) {
+            // `crate::fanout::Hub` names one module, `crate::{errors, audit}` several.
+            let several = path.strip_prefix('{').map(|group| group.split(',').map(str::trim).collect());
+            let first = |path: &str| {
+                path.split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap().to_owned()
+            };
+            used.extend(
+                several.unwrap_or_else(|| vec![path]).into_iter().map(first).filter(|other| *other != module),
+            );
+        }
+    }
+    imports
+}
+
+#[test]
+fn no_folder_is_part_of_an_import_cycle() {
+    let mut cycles = Vec::new();
+    for folder in crate_sources() {
+        let imports = module_imports(&folder);
+        for start in imports.keys().filter(|module| folder.join(module).is_dir()) {
+            let (mut paths, mut seen) = (std::collections::VecDeque::from([vec![start]]), BTreeSet::new());
+            while let Some(path) = paths.pop_front() {
+                for next in
+                    imports.get(*path.last().unwrap()).into_iter().flatten().filter(|next| seen.insert(*next))
+                {
+                    if next == start {
+                        cycles.push(format!("{}: {path:?}", folder.display()));
+                    }
+                    paths.push_back([&path[..], &[next]].concat());
                 }
             }
         }
     }
+    assert!(cycles.is_empty(), "{cycles:#?}");
 }
 
 /// What `docs/architecture.md` names is there. It leaves `crates/` and `src/` out of paths.

@@ -6,14 +6,14 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::read;
+use roomkeeper_rooms::host::{Owned, View};
+use roomkeeper_rooms::{AppRuntime, errors};
 use roomkeeper_sandbox::{Page, Range, Rows, Seen, Session, SessionPlace, View as Task};
 use roomkeeper_types::{AppLimits, AppName, AppVersion, NodeId, RoomName, UserId};
 use serde::Serialize;
 use serde_json::value::RawValue;
 
 use super::Executor;
-use roomkeeper_rooms::host::{Owned, View};
-use roomkeeper_rooms::{AppRuntime, errors};
 
 /// Bytes that an app keeps in a session at most: anybody may begin one.
 pub(crate) const SESSION_BYTES: u64 = 256 << 10;

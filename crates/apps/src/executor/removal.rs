@@ -7,10 +7,10 @@
 
 use roomkeeper_cluster::NEVER_RAN;
 use roomkeeper_room::read;
+use roomkeeper_rooms::host::Owned;
 use roomkeeper_types::{AppName, RefusalCause, RoomName, Timestamp};
 
 use super::Executor;
-use roomkeeper_rooms::host::Owned;
 
 /// Why an app's rooms refuse events instead of waiting for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

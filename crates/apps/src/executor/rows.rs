@@ -7,11 +7,10 @@ use futures::future::BoxFuture;
 use roomkeeper_cluster::Reads;
 use roomkeeper_room::RowsError;
 use roomkeeper_room::read::{self, AppRange};
+use roomkeeper_rooms::host::View;
 use roomkeeper_sandbox::{Page, Range, Rows};
 use roomkeeper_types::LifeId;
 use tokio::time::timeout;
-
-use roomkeeper_rooms::host::View;
 
 /// About how many bytes of rows the worker gets at a time.
 const PAGE_BYTES: usize = 1 << 20;

@@ -14,15 +14,15 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::read;
+use roomkeeper_rooms::errors;
+use roomkeeper_rooms::host::{Owned, Tenure, View};
+use roomkeeper_rooms::{AppRuntime, ChangedRows, FirstValue, NextValue, RowWatch, ViewId, Viewer};
 use roomkeeper_sandbox::{Reads, Seen, SessionPlace, TURN_MAX, View as Task};
 use roomkeeper_types::{AppName, AppVersion, LifeId, RoomName, UserId};
 use tokio::time::{sleep, timeout};
 
 use super::Executor;
 use super::rows::RoomRows;
-use roomkeeper_rooms::errors;
-use roomkeeper_rooms::host::{Owned, Tenure, View};
-use roomkeeper_rooms::{AppRuntime, ChangedRows, FirstValue, NextValue, RowWatch, ViewId, Viewer};
 
 /// Shortest pause between two rounds of one room's views.
 const PAUSE: Duration = Duration::from_millis(10);

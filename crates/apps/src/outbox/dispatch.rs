@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use roomkeeper_room::row::TellRow;
 use roomkeeper_room::{Due, RowsError, read};
+use roomkeeper_rooms::host::{Owned, Route, View};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{AppName, Apps, ShardId, Timestamp};
 use tokio::task::JoinSet;
@@ -17,7 +18,6 @@ use tokio::time::{Instant, sleep};
 
 use super::backoff::Backoff;
 use super::{Outbox, RETRY, between, sweep, waits};
-use roomkeeper_rooms::host::{Owned, Route, View};
 
 /// Longest pause between two scans of a shard: it may have a new owner.
 const SCAN_EVERY: Duration = Duration::from_secs(1);

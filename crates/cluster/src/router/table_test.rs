@@ -1,6 +1,5 @@
-use crate::shard::testing::Ownerships;
-
 use super::*;
+use crate::shard::testing::Ownerships;
 
 const ME: NodeId = NodeId(1);
 const OTHER: NodeId = NodeId(2);

@@ -7,9 +7,8 @@ use roomkeeper_room::{Delete, HoldRef, Refusal};
 use roomkeeper_types::{RoomName, Timestamp};
 use tokio::sync::oneshot;
 
-use crate::shard::completion::Sequence;
-
 use super::*;
+use crate::shard::completion::Sequence;
 
 type Answer = Result<Reply, ProposeError>;
 

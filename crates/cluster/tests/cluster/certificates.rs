@@ -5,7 +5,6 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use crate::common::*;
 use roomkeeper_cluster::{EnrolError, Invitation, Operation, StartError, accept_invitation};
 use roomkeeper_consensus::{PeerError, ask_address};
 use roomkeeper_net::Credentials;
@@ -14,6 +13,8 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
+
+use crate::common::*;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 /// "Which cluster, which node?", and "you were removed", as nodes write it: a version and the number of a message.

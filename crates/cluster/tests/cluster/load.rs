@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::common::*;
 use roomkeeper_cluster::Node;
 use roomkeeper_room::read;
 use roomkeeper_types::{NodeId, ShardId};
 use tokio::time::Instant;
+
+use crate::common::*;
 
 /// The shards that a node owns, as it says.
 fn owned(node: &Node) -> BTreeSet<ShardId> {

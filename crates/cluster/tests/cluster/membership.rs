@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crate::common::*;
 use parking_lot::Mutex;
 use roomkeeper_cluster::{Node, NodeState, OperateError, Operation, StartError, Tuning};
 use roomkeeper_room::{Outcome, read};
 use roomkeeper_types::{NodeId, Offset, RoomName};
+
+use crate::common::*;
 
 const SHARDS: u32 = 6;
 /// The load publishes at least this many messages to each room.

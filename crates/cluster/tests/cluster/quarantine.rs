@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::common::*;
 use roomkeeper_cluster::{EventKind, Node, Start};
 use roomkeeper_consensus::DurablePosition;
 use roomkeeper_types::{Offset, ReplicaId, RoomName};
+
+use crate::common::*;
 
 /// A cluster of three with messages in every room, all of them on every node.
 async fn three_with(rooms: &[RoomName]) -> [Site; 3] {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use roomkeeper_net::Credentials;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Code;
 
@@ -10,7 +11,6 @@ use super::link::connect_to;
 use super::{PeerError, header};
 use crate::wire::Body;
 use crate::wire::pb::Envelope;
-use roomkeeper_net::Credentials;
 
 /// Asks the node that listens at a peer address (`host:port`). Only messages of the layer above can be asked so.
 ///

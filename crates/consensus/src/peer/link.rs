@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
+use roomkeeper_net::Credentials;
 use roomkeeper_tls::{Protocol, explain};
 use roomkeeper_types::NodeId;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -24,7 +25,6 @@ use super::{
 use crate::GroupId;
 use crate::wire::pb::{Envelope, peer_client::PeerClient};
 use crate::wire::{Body, group_number};
-use roomkeeper_net::Credentials;
 
 /// Shortest time between two attempts to connect.
 const RECONNECT_MIN: Duration = Duration::from_millis(20);

@@ -12,11 +12,11 @@ mod server_test;
 pub(crate) mod snapshots;
 mod stream;
 
-use roomkeeper_net::Credentials;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use roomkeeper_net::Credentials;
 use roomkeeper_types::{ClusterId, NodeId};
 use tonic::Code;
 use tonic::metadata::MetadataMap;

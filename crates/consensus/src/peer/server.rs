@@ -9,6 +9,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{Stream, StreamExt};
 use openraft::raft::StreamAppendResult;
+use roomkeeper_net::Credentials;
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{ClusterId, NodeId};
 use tokio::net::TcpListener;
@@ -27,7 +28,6 @@ use super::{
 use crate::registry::{Local, Registry};
 use crate::wire::pb::{self, Envelope, peer_server};
 use crate::wire::{self, Body};
-use roomkeeper_net::Credentials;
 
 /// Maximum number of requests of one pipe in progress, not counting append streams. At the limit the pipe is not read,
 /// and its caller waits.

@@ -7,11 +7,11 @@ use axum::http::StatusCode;
 use axum::routing::{get, post, put};
 use axum::{Json, Router};
 use roomkeeper_cluster::{Deployment, Node, OperateError, Told};
+use roomkeeper_sandbox::{Options, Runner};
 use roomkeeper_types::{AppCode, AppLine, AppName, AppVersion, UserId};
 use serde::{Deserialize, Serialize};
 
 use super::{Note, Refused, after_each, not_operated, refused};
-use roomkeeper_sandbox::{Options, Runner};
 
 pub(super) fn router() -> Router<Node> {
     Router::new()

@@ -12,10 +12,9 @@ use axum::routing::{delete, get, post};
 use axum::{Json, Router};
 use roomkeeper_auth::Role;
 use roomkeeper_cluster::{LostShard, Node, OperateError, Operation, ProofKey, Recorded, Told, Upgrade};
+use roomkeeper_sandbox::Options;
 use roomkeeper_types::{NodeId, ReplicaId};
 use serde::{Deserialize, Serialize};
-
-use roomkeeper_sandbox::Options;
 
 pub(crate) use guard::{AdminPort, check_operator};
 pub use guard::{Note, Parameters};

@@ -8,11 +8,14 @@ use axum::response::Response;
 use bytes::Bytes;
 use http::{StatusCode, Uri};
 use roomkeeper_auth::{Action, Identity};
+use roomkeeper_identity::check;
 use roomkeeper_protocol::{
     Command, Error, From, History, Isolation, Limits, Placement, Presence, RoomRef, Watch,
     decode_commit_json, decode_create_json, decode_hold_json, decode_publish_json, decode_signal_json,
     validate,
 };
+use roomkeeper_rooms::limits::Publisher;
+use roomkeeper_rooms::{Attempt, LocalRoom, is_repeatable};
 use roomkeeper_types::{LifeId, Offset, RoomName};
 use serde::Deserialize;
 use tokio::time::Instant;
@@ -21,9 +24,6 @@ use super::forward::HttpCall;
 use super::request::{RoomRequest, life, param, query};
 use super::response::{Rejection, long_reply, reply};
 use crate::edge::Edge;
-use roomkeeper_identity::check;
-use roomkeeper_rooms::limits::Publisher;
-use roomkeeper_rooms::{Attempt, LocalRoom, is_repeatable};
 
 type Handled = Result<Response, Rejection>;
 

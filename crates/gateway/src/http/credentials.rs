@@ -7,16 +7,15 @@ use axum::extract::Query;
 use http::header::{AUTHORIZATION, SEC_WEBSOCKET_PROTOCOL};
 use http::{HeaderMap, HeaderName, request};
 use roomkeeper_auth::{Behalf, Identity, Role, TokenRef, UnknownVoucher, is_session_token};
+use roomkeeper_identity::{Access, Principal, invalid, missing};
 use roomkeeper_net::Party;
 use roomkeeper_protocol::{Error, ErrorCode};
-use roomkeeper_tls::Person;
-use roomkeeper_types::{Timestamp, UserId};
-use serde::Deserialize;
-
-use roomkeeper_identity::{Access, Principal, invalid, missing};
 use roomkeeper_relay::{RELAY_HEADER, USER_HEADER};
 use roomkeeper_rooms::Rooms;
 use roomkeeper_rooms::limits::Peer;
+use roomkeeper_tls::Person;
+use roomkeeper_types::{Timestamp, UserId};
+use serde::Deserialize;
 
 /// Prefix of the subprotocol by which a client offers a token.
 pub(crate) const TOKEN: &str = "roomkeeper.token.";

@@ -10,6 +10,7 @@ use http::StatusCode;
 use roomkeeper_auth::Action;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::TreeHash;
+use roomkeeper_rooms::{LocalRoom, Proven, Wanted};
 use roomkeeper_types::Offset;
 use serde::{Deserialize, Serialize};
 
@@ -18,7 +19,6 @@ use super::forward::HttpCall;
 use super::request::{RoomRequest, life, query};
 use super::response::{Rejection, json, long_json, text};
 use crate::edge::Edge;
-use roomkeeper_rooms::{LocalRoom, Proven, Wanted};
 
 /// `GET /v1/rooms/{room}/checkpoint`: the size and root hash of the room's log, signed (C2SP tlog-checkpoint).
 pub(crate) async fn checkpoint(

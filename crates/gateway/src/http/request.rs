@@ -9,6 +9,7 @@ use http::header::{AUTHORIZATION, ORIGIN};
 use http::{Request, Uri, request};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use roomkeeper_auth::{Action, Identity};
+use roomkeeper_identity::forbidden;
 use roomkeeper_protocol::{Error, SizeLimit};
 use roomkeeper_types::{LifeId, RoomName};
 use serde::Deserialize;
@@ -18,7 +19,6 @@ use super::credentials::{self, Caller};
 use super::redirect::{Ask, Query};
 use super::response::Rejection;
 use crate::edge::Edge;
-use roomkeeper_identity::forbidden;
 
 /// A request that names a room.
 pub(crate) struct RoomRequest {

@@ -8,14 +8,14 @@ use http::{HeaderValue, StatusCode, Uri};
 use roomkeeper_protocol::{
     Error, ErrorCode, OwnerHint, Reply, encode_error_json, encode_redirect_json, encode_reply_json,
 };
-use serde::Serialize;
-
-use super::redirect::location;
 use roomkeeper_relay::{APP_FAILED, CAUSE_HEADER, Misdirected, OwnerElsewhere, socket_url};
 use roomkeeper_rooms::host::{Host, Route, Tenure};
 use roomkeeper_rooms::limits::Charge;
 use roomkeeper_rooms::{Failure, errors};
 use roomkeeper_types::RefusalCause;
+use serde::Serialize;
+
+use super::redirect::location;
 
 /// `Retry-After` of `503` and `429`, in seconds.
 const RETRY_AFTER_SECONDS: &str = "1";

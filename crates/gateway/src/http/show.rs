@@ -10,8 +10,13 @@ use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode};
 use roomkeeper_auth::{Action, Behalf};
 use roomkeeper_cluster::{ClusterMap, process_id};
+use roomkeeper_identity::check;
 use roomkeeper_protocol::{Command, Commit, Error, ErrorCode, Reply, RoomRef, Rooms, validate};
+use roomkeeper_relay::Forwarded;
 use roomkeeper_room::{CursorId, RoomOptions, read};
+use roomkeeper_rooms::errors;
+use roomkeeper_rooms::host::{Owner, Route};
+use roomkeeper_rooms::{Cursor, LocalRoom};
 use roomkeeper_types::{ClusterId, Epoch, NodeId, Offset, ReplicaId, RoomName, ShardId};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -21,11 +26,6 @@ use super::forward::HttpCall;
 use super::request::{RoomRequest, ask, life, param, query};
 use super::response::{Rejection, json, long_reply, misdirected, passed_on};
 use crate::edge::Edge;
-use roomkeeper_identity::check;
-use roomkeeper_relay::Forwarded;
-use roomkeeper_rooms::errors;
-use roomkeeper_rooms::host::{Owner, Route};
-use roomkeeper_rooms::{Cursor, LocalRoom};
 
 /// Longest wait for the node that `?node=` names: shorter than `roomkeeper status` waits for this one.
 const RELAY_TIMEOUT: Duration = Duration::from_millis(1_500);

@@ -7,6 +7,7 @@ use axum::response::Response;
 use http::header::CACHE_CONTROL;
 use http::{HeaderValue, StatusCode};
 use roomkeeper_auth::Provider;
+use roomkeeper_identity::{ClientChoice, ProviderResponse, SignIn};
 use roomkeeper_protocol::Error;
 use serde::Serialize;
 use tokio::time::Instant;
@@ -15,7 +16,6 @@ use super::credentials;
 use super::request::{body, param};
 use super::response::{Rejection, json};
 use crate::edge::Edge;
-use roomkeeper_identity::{ClientChoice, ProviderResponse, SignIn};
 
 /// Longest request for tokens, in bytes. Some providers' codes and refresh tokens take several thousand.
 const REQUEST_MAX: u32 = 16 << 10;

@@ -17,19 +17,18 @@ use http::header::{
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, request};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
+use roomkeeper_identity::{Principal, forbidden};
 use roomkeeper_net::Connection;
 use roomkeeper_protocol::{CloseCode, Codec, Error, ErrorCode, Limits};
+use roomkeeper_rooms::host::{Owner, Route};
+use roomkeeper_rooms::limits::Peer;
+use roomkeeper_rooms::{Call, CallError, ClientSetup, Deadline};
 use roomkeeper_types::RoomName;
 use tokio::time::Instant;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use tokio_tungstenite::tungstenite::protocol::Role;
 use tracing::Instrument;
-
-use roomkeeper_identity::{Principal, forbidden};
-use roomkeeper_rooms::host::{Owner, Route};
-use roomkeeper_rooms::limits::Peer;
-use roomkeeper_rooms::{Call, CallError, ClientSetup, Deadline};
 
 use super::conn::Conn;
 use super::settled::settled;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use roomkeeper_protocol::{CloseCode, Command, DecodeError, Error, Frame, Request, SizeLimit};
+use roomkeeper_rooms::{Claim, Responder, units};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 use tokio_tungstenite::tungstenite;
@@ -12,7 +13,6 @@ use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::error::ProtocolError;
 
 use super::conn::Conn;
-use roomkeeper_rooms::{Claim, Responder, units};
 
 /// The reading half of a socket.
 pub(super) struct Reader<S> {

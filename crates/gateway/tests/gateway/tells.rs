@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
-
 use roomkeeper_room::RoomOptions;
 use roomkeeper_rooms::RateLimits;
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
 
 use crate::apps::{add, history, publish, with_sum};
 use crate::auth::asking;

@@ -7,10 +7,10 @@
 
 use std::io;
 
-use crate::Credentials;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::Connection;
+use crate::Credentials;
 
 /// How such a connection begins. As long as that of pings.
 pub const RELAY_MAGIC: &[u8; 4] = b"RKRL";

@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use crate::{Tracked, Traffic};
 use roomkeeper_tls::{Certificate, KeyId, NodeCertificate, Person, Protocol, Reception, Roots, Stream};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Sleep, sleep};
 
 use super::{Slot, SlotGuard};
+use crate::{Tracked, Traffic};
 
 /// Bytes that a socket takes before its client has authenticated: a `hello` with a long token, and some commands that
 /// follow at once.

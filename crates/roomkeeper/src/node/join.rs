@@ -1,4 +1,4 @@
-//! How to add a node, for the cluster that there is.
+//! `roomkeeper node join`: prints the command that adds a node to this cluster.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::cli::trouble::{FINE, NO};
 use crate::cli::{ConnectArgs, print};
 
 /// A port that is not there within this time is not reached.
-const PATIENCE: Duration = Duration::from_secs(2);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// More seeds than these help nobody.
 const SEEDS: usize = 3;
 
@@ -22,7 +22,7 @@ pub(super) async fn run(connect: &ConnectArgs) -> Result<u8> {
     let map = connect.map_with_nodes().await?;
     if map.nodes.iter().all(|node| node.peer.is_empty()) {
         bail!(
-            "the nodes tell peer addresses only to tokens with a cluster_role: `roomkeeper token create --role viewer` makes \
+            "the nodes reveal peer addresses only to tokens with a cluster_role: `roomkeeper token create --role viewer` makes \
              one"
         );
     }
@@ -54,10 +54,10 @@ pub(super) async fn run(connect: &ConnectArgs) -> Result<u8> {
 
 /// Why the node's peer port is not reached, if it is not.
 async fn reach(node: &NodeEntry) -> Option<String> {
-    match timeout(PATIENCE, TcpStream::connect(&node.peer)).await {
+    match timeout(PROBE_TIMEOUT, TcpStream::connect(&node.peer)).await {
         Ok(Ok(_)) => None,
         Ok(Err(error)) => Some(error.to_string()),
-        Err(_) => Some(format!("no answer within {PATIENCE:?}")),
+        Err(_) => Some(format!("no answer within {PROBE_TIMEOUT:?}")),
     }
 }
 

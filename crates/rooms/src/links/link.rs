@@ -8,6 +8,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use roomkeeper_auth::Behalf;
+use roomkeeper_identity::node_identity;
 use roomkeeper_protocol::{
     Command, Error, ErrorCode, From, Heartbeat, Hello, History, HistoryOk, Isolation, Join, JoinOk, Push,
     Reply, RoomRef,
@@ -24,7 +25,6 @@ use super::{Followed, Node};
 use crate::fanout::{Batch, Hub, SharedPush, Subscriber, Waiter};
 use crate::host::{Host, Owner};
 use crate::router::{Router, route_after};
-use roomkeeper_identity::node_identity;
 
 /// How long a room is followed after its last subscriber left, as clients come back.
 const LINGER: Duration = Duration::from_secs(1);

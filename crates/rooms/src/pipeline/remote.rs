@@ -13,10 +13,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use roomkeeper_auth::Behalf;
+use roomkeeper_identity::Hop;
 use roomkeeper_protocol::{
     Command, Error, ErrorCode, From, Heartbeat, Hello, Isolation, Join, JoinOk, OwnerHint, Publish, Push,
     Reply, RoomRef, Seen, SignalPush, ViewPush, Watch,
 };
+use roomkeeper_relay::{Done, Listener, Protobuf, RelaySocket, Relayed};
 use roomkeeper_types::{LifeId, NodeId, RoomName};
 use tokio::sync::{OnceCell, Semaphore, oneshot, watch};
 use tokio::time::Instant;
@@ -32,8 +34,6 @@ use crate::local::Span;
 use crate::metrics::RelayKind;
 use crate::router::route_after;
 use crate::subscription::{Credit, DeliveredFrom, Source, Subscription};
-use roomkeeper_identity::Hop;
-use roomkeeper_relay::{Done, Listener, Protobuf, RelaySocket, Relayed};
 
 /// The longest `timeout_ms` that a publish may have.
 const TIMEOUT_MS_MAX: u64 = 60_000;

@@ -12,13 +12,13 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use roomkeeper_room::{Outcome, Publish, Refusal};
+use roomkeeper_rooms::host::{Completion, Owned, SubmitError};
 use roomkeeper_types::{AppName, LifeId, MessageId, RoomName, UserId};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
 use super::Executor;
 use super::budget::{Budget, Reserved};
-use roomkeeper_rooms::host::{Completion, Owned, SubmitError};
 use round::Found;
 
 /// Publishes that wait for one room's app. Beyond that publishers wait.

@@ -16,6 +16,8 @@ use std::time::Duration;
 
 use roomkeeper_room::read::{self, RoomInfo};
 use roomkeeper_room::{Command, NewMessage, Outcome, PayloadKind, Publish, Ran, Refusal, RowsError};
+use roomkeeper_rooms::AppRuntime;
+use roomkeeper_rooms::host::{Completion, Sequence, SubmitError, View};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_sandbox::{
     Accepted, Error as RunError, Event, Outcome as Handling, Publish as Events, Refusal as AppRefusal, Run,
@@ -31,8 +33,6 @@ use super::{Job, Queue, WAITING_MAX, bytes_of};
 use crate::executor::removal::Absence;
 use crate::executor::rows::RoomRows;
 use crate::metrics::EventOutcome;
-use roomkeeper_rooms::AppRuntime;
-use roomkeeper_rooms::host::{Completion, Sequence, SubmitError, View};
 
 /// Bytes of data after which a round takes no more publishes.
 const ROUND_BYTES: usize = 4 << 20;

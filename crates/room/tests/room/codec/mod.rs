@@ -6,12 +6,7 @@ mod app;
 mod creating;
 mod frozen;
 
-use any::{
-    any_batch, any_cursor_row, any_hold_row, any_id_row, any_item, any_name_row, any_room_row, any_share_row,
-    any_tell_row, any_text,
-};
 use bytes::Bytes;
-use frozen::one_of_each;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use roomkeeper_room::message_log::KnownId;
@@ -26,6 +21,12 @@ use roomkeeper_types::{
     Epoch, LifeId, LogIndex, LogPosition, MessageId, Offset, RoomName, ShardCount, ShardId, Timestamp,
     UserId, Via,
 };
+
+use any::{
+    any_batch, any_cursor_row, any_hold_row, any_id_row, any_item, any_name_row, any_room_row, any_share_row,
+    any_tell_row, any_text,
+};
+use frozen::one_of_each;
 
 /// A command as it stands in an entry.
 fn encoded(command: Command) -> Vec<u8> {
