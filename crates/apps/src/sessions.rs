@@ -1,4 +1,7 @@
 //! Sessions: rooms that belong to one visitor. How one is placed, begins, is used and ends.
+//!
+//! A session is placed by drawing names until one hashes to the chosen node, because a forward would outlive the session. It has one
+//! timer, which is set again if the visitor was active, so that an event costs no new timer.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -3,6 +3,9 @@
 //! A short-lived token of the nodes' own: HS256 with a key made of a secret that only the nodes know, over who relays to whom,
 //! when, which request, and in whose name. It is no client's token, nor is a client's one of these: the kind
 //! (`typ`) differs, and so does the key.
+//!
+//! It may be used more than once: an attacker who can copy it from the wire can copy the client's token too. Certificates between
+//! nodes prevent both.
 
 use std::fmt;
 

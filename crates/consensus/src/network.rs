@@ -118,7 +118,7 @@ impl Client {
     ///
     /// openraft takes an ack for the answer to *all* requests that end at the acked entry, even to one without entries that it made
     /// later, and would confirm a read by it. So the next request is taken from `input` only if it is sure to have entries, or when
-    /// openraft has `handled` all answers (docs/decisions/0001-openraft-alpha.md).
+    /// openraft has `handled` all answers (docs/decisions/0002-openraft-alpha.md).
     async fn pump(
         link: Arc<Link>,
         group: GroupId,

@@ -1,4 +1,7 @@
 //! Snapshots in transit: SST files that are written when a peer needs them, and deleted afterwards.
+//!
+//! The files may therefore be newer than the snapshot that Raft asked for, and state their own position. The receiver skips entries
+//! that it has already applied.
 
 use std::io;
 use std::path::{Path, PathBuf};

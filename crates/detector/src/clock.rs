@@ -1,5 +1,5 @@
 //! The time that the cluster goes by. Nodes tell each other in their pings what their clocks show, and the majority counts,
-//! so that one wrong clock deletes nothing. See docs/decisions/0033-the-time-of-the-majority.md.
+//! so that one wrong clock deletes nothing. See docs/decisions/0007-the-time-of-the-majority.md.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

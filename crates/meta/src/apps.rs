@@ -7,6 +7,9 @@
 //! 02                            the list of versions
 //! 03 │ version u64 │ app        the code that came with a version
 //! ```
+//!
+//! A rollback adds a version that names earlier code. Without a version it goes further back each time, so that a second rollback
+//! does not restore the broken code.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

@@ -1,4 +1,4 @@
-//! How a shard begins (`docs/decisions/0015-births.md`), as a model that is checked in every reachable state.
+//! How a shard begins (`docs/decisions/0006-placement-through-meta.md`), as a model that is checked in every reachable state.
 //!
 //! Raft is taken as what it promises within one list of voters. A shard is placed on nodes 0, 1 and 2, then on 0, 3 and
 //! 4 as long as it was not born. Nodes hear of meta's state as late as they like, and one of them loses its disk. Each

@@ -2,6 +2,9 @@
 //!
 //! A room with an app is a fold over its log: the app's rows change only with an event that it handled, in the same
 //! command, and only if it saw them as they are. No app runs here.
+//!
+//! An answer is stored with its message's id: a retry finds it after the message is trimmed, and readers of the history never see it.
+//! Told events have their own table, so that an unreachable receiver cannot delay the shard's other dues, such as expiring holds.
 
 use std::sync::Arc;
 

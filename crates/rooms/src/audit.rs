@@ -3,6 +3,9 @@
 //! Each record becomes a line of the node's log at once, and then a message in the room `~cluster:audit`. It waits in memory while that
 //! room has no owner. Three kinds of record are only counted there, so that clients cannot fill disks or memory: refusals beyond
 //! `REFUSALS_MAX`, deletions beyond `DELETIONS_MAX`, and records that arrive while `WAITING_MAX` wait.
+//!
+//! A room survives the loss of a node, and existing tools can read it. No request waits for its record, because recovery must work
+//! while no room has an owner.
 
 use std::collections::{HashSet, VecDeque};
 use std::net::IpAddr;

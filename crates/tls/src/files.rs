@@ -1,4 +1,6 @@
 //! Values that are read from files, and read again when the files change.
+//!
+//! The files are polled, because inotify misses changes on network drives and the links that Kubernetes swaps.
 
 use std::fmt;
 use std::hash::{DefaultHasher, Hash, Hasher};

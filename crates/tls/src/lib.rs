@@ -81,7 +81,7 @@ pub use roots::Roots;
 pub use stream::Stream;
 
 /// The implementation of ciphers and signatures.
-#[allow(deprecated, reason = "it lacks post-quantum key exchange; decision 35 says why it is used")]
+#[allow(deprecated, reason = "it lacks post-quantum key exchange; decision 12 says why it is used")]
 fn provider() -> Arc<CryptoProvider> {
     static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| Arc::new(ring::default_provider()));
     PROVIDER.clone()

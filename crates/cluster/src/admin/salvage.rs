@@ -1,7 +1,7 @@
 //! Recovers shards that have permanently lost the majority of their voters, from a surviving copy.
 //!
 //! Nobody but an operator can know that a node never comes back. So the cluster only shows what is left, and an
-//! operator chooses the copy that each shard goes on from (`meta/recovery.rs`, `docs/decisions/0016-recovery.md`).
+//! operator chooses the copy that each shard goes on from (`meta/recovery.rs`, `docs/decisions/0004-damaged-replicas-are-replaced.md`).
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

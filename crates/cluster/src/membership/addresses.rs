@@ -6,6 +6,9 @@
 //!
 //! Nobody is taken at their word. An address counts when that very node answers there, by the process that this one
 //! speaks with or its successor. So neither an old address nor a copy of a data directory displaces the present one.
+//!
+//! Addresses have no version numbers, because a wrong address with a high number would stay. Nor is a connection's source address
+//! used: behind NAT or in a container it cannot be dialled.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;

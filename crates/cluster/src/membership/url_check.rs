@@ -1,5 +1,8 @@
 //! What clients find at a node's URL. Before clients are sent to a node, another node checks it: a wrong
 //! `advertise.client` would lead them to nowhere, or to another node.
+//!
+//! A node that checked itself would accept a loopback URL. The check looks for a random process id, because a joining node has
+//! neither a node id nor an incarnation yet.
 
 use std::error::Error;
 use std::net::IpAddr;

@@ -8,7 +8,7 @@
 //! 3. Until then meta may name other replicas instead, all of them new: nothing was served, so nothing is lost. Which
 //!    of the two comes first is decided by meta's log, and the replicas of the other group are deleted.
 //!
-//! `docs/decisions/0015-births.md` has the reasons.
+//! `docs/decisions/0006-placement-through-meta.md` has the reasons.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

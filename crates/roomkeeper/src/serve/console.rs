@@ -2,7 +2,10 @@
 //! that are made without a bundler. While an app is developed, also the pages beside it.
 //!
 //! The files are public. What they show comes from the paths beside them, which check who asks: the client port serves
-//! rooms, the admin port nodes and events. `docs/decisions/0019-a-console-on-each-port.md` has the reason for one page on each.
+//! rooms, the admin port nodes and events.
+//!
+//! Each port has its own page and origin, so that a flaw in the page that shows users' messages cannot reach an operator's token or
+//! the admin API. The client's path has no package version or hash, so that pages keep working when the cluster is upgraded.
 
 use std::net::IpAddr;
 use std::path::Path;

@@ -6,7 +6,7 @@
 //! | 2 | replica u64 |  →  | version u8 |                   tombstone: removed, never to come back
 //! ```
 //!
-//! First byte 3 was the node's own rows; they are files now (decision 6) and it is not used again.
+//! First byte 3 is retired. The node's identity is in a separate file, so that it survives the loss of this database.
 
 use roomkeeper_types::ReplicaId;
 
