@@ -38,7 +38,7 @@ label! {
     }
 }
 
-/// What is counted of the apps of rooms owned here.
+/// Metrics of the apps of rooms owned here.
 #[derive(Debug, Clone)]
 pub(crate) struct AppMetrics {
     pub(crate) events: Table<EventOutcome, Counter>,

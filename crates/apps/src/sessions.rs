@@ -70,7 +70,7 @@ impl Sessions {
         Ok(SessionGrant { room, user, expires, renewable_until, begins: true, issued, id, key, issuer })
     }
 
-    /// A name that nobody can guess, and that hashes to one of these shards, if there are any.
+    /// An unguessable name that hashes to one of these shards, if there are any.
     fn draw_name(&self, app: &AppName, shards: &[ShardId]) -> Result<RoomName, Error> {
         loop {
             let room: RoomName = name(format!("{app}:{:032x}", rand::random::<u128>()))?;

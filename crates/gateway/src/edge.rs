@@ -1,4 +1,4 @@
-//! What all requests and sockets of a gateway share.
+//! The state that all requests and sockets of a gateway share.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use crate::metrics::Metrics;
 use crate::origins::Origins;
 
-/// What all requests and sockets of a gateway share.
+/// The state that all requests and sockets of a gateway share.
 pub(crate) struct Edge {
     pub(crate) rooms: Arc<Rooms>,
     pub(crate) executor: Arc<Executor>,
@@ -24,8 +24,8 @@ pub(crate) struct Edge {
 }
 
 impl Edge {
-    /// What a socket's frames or a request's body are checked against. A relaying node has checked them against its own `max_frame`,
-    /// which may be higher than this node's.
+    /// The limits for a socket's frames or a request's body. A relaying node has checked them against its own `max_frame`, which may be
+    /// higher than this node's.
     pub(crate) fn limits(&self, relayed: bool) -> Limits {
         match relayed {
             true => Limits { max_frame: FRAME_MAX, ..self.rooms.config.limits },
@@ -34,7 +34,7 @@ impl Edge {
     }
 }
 
-/// How far a planned stop has come.
+/// The progress of a planned stop.
 #[derive(Default)]
 pub(crate) struct Draining {
     /// No new clients should come.

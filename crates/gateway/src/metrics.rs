@@ -46,7 +46,7 @@ label! {
         TooManySockets = "4504",
         /// The client closed it or was gone.
         Gone = "gone",
-        /// The client took nothing for `write_stall`.
+        /// The client read nothing for `write_stall`.
         Stalled = "stalled",
         /// The client answered no ping.
         Silent = "silent",

@@ -1,8 +1,8 @@
 //! Web pages, and requests that are trusted because they come from this machine.
 //!
-//! Where nobody is asked for a token, all that a client proves is that it connects from this machine. Two others do so
-//! as well: web pages of any site in a browser here, and clients anywhere whose requests a proxy here passes on. Their
-//! headers tell them from programs of this machine:
+//! Where tokens are not required, all that a client proves is that it connects from this machine. Two others do so as well: web pages of
+//! any site in a browser here, and clients anywhere whose requests a proxy here passes on. Their headers tell them from programs of this
+//! machine:
 //!
 //! - `Origin` names the site of a page.
 //! - `Host` is what the page called the node. A site can let its own name point to 127.0.0.1, so that its page counts as

@@ -92,7 +92,7 @@ pub(crate) fn admin(
         .merge(health(edge))
 }
 
-/// Where people get tokens: for everybody, as it is for those who have none.
+/// The sign-in paths. They need no authentication, because their callers have no token yet.
 fn sign_in_paths() -> Router<Arc<Edge>> {
     Router::new()
         .route("/v1/sign-in", get(sign_in::list))
@@ -118,7 +118,7 @@ async fn wrong_method() -> Response {
 /// Longest text of a refusal that is shown.
 const REFUSAL_MAX: usize = 4 << 10;
 
-/// Words refusals as the protocol does that come from the router or from a handler's arguments: those are plain text.
+/// Turns the plain-text rejections of the router and of extractors into errors of the protocol.
 pub(crate) async fn word_refusal(answer: Response) -> Response {
     let status = answer.status();
     let is_json = answer.headers().get(CONTENT_TYPE).is_some_and(|kind| kind == "application/json");

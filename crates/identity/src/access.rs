@@ -139,12 +139,12 @@ impl Access {
         }
     }
 
-    /// What checks tokens; `None`: nothing does.
+    /// The token verifier. `None`: tokens are not checked.
     pub(super) fn tokens(&self) -> Option<&Tokens> {
         self.tokens.as_ref()
     }
 
-    /// What opens the tokens of sessions, and from when on each seals new ones; oldest first. Never empty.
+    /// The keys that open session tokens, oldest first, each with the time from which it seals new ones. Never empty.
     fn session_keys(&self) -> Vec<(Timestamp, SessionKey)> {
         let secrets = self.session_secrets.borrow();
         match secrets.is_empty() {
@@ -187,9 +187,9 @@ impl Access {
     /// The identity that a token proves. `from`: the client's address, for the log.
     ///
     /// # Errors
-    /// Of a session's token as [`Access::open_session`], and `gone` if it has expired.
-    /// `unauthorized`: the token is not valid. The reason is only logged, unless it is a mistake of the token's
-    /// issuer, or it was revoked. `unavailable`: its provider does not say what to check it with.
+    /// Of a session's token as [`Access::open_session`], and `gone` if it has expired. `unauthorized`: the token is not valid. The reason
+    /// is only logged, unless it is a mistake of the token's issuer, or it was revoked. `unavailable`: its provider's keys cannot be
+    /// fetched.
     pub fn by_token(&self, token: &str, from: Option<IpAddr>) -> Result<Identity, Error> {
         if is_session_token(token) {
             let identity = self.open_session(token)?.identity();
@@ -243,7 +243,7 @@ impl Access {
     /// For whom another node vouches in a `hello`.
     ///
     /// # Errors
-    /// `unauthorized`: nobody of this cluster vouches for it.
+    /// `unauthorized`: no node of this cluster vouches for it.
     pub(super) fn by_voucher(&self, here: NodeId, voucher: &str) -> Result<Identity, Error> {
         match self.check_voucher(here, HELLO, voucher) {
             Ok(Behalf::Of(identity)) => Ok(identity),

@@ -19,7 +19,7 @@ pub struct Principal {
     device: Option<String>,
     /// Whether a command was taken in its name.
     settled: bool,
-    /// Counts how often what it may do has changed.
+    /// Counts the changes of the client's rights.
     changes: u64,
 }
 
@@ -120,7 +120,7 @@ impl Principal {
         }
     }
 
-    /// Whether it is believed without a token.
+    /// Whether the client named its user without a token.
     pub fn is_unverified(&self) -> bool {
         self.proof == Proof::Word
     }
@@ -135,7 +135,7 @@ impl Principal {
         matches!(self.proof, Proof::None | Proof::Word) || !self.identity.actions(room).is_empty()
     }
 
-    /// A command is taken in its name: from now on neither user nor device changes.
+    /// A command is accepted under this identity: from now on neither user nor device changes.
     pub fn settle(&mut self) {
         self.settled = true;
     }
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn client_without_a_token_awaits_token_until_it_brings_one() {
+    async fn client_is_unauthorized_until_it_presents_a_token() {
         let (access, mut who) = (asking(), Principal::unknown());
         assert_eq!(who.current(access.now()).unwrap_err().code, ErrorCode::Unauthorized);
         let refused = who.hello(&hello(Some("ann"), None), &access, HERE).unwrap_err();
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn client_awaits_token_again_when_its_token_has_run_out() {
+    fn client_is_unauthorized_once_its_token_has_expired() {
         let (access, mut who) = (asking(), Principal::unknown());
         who.hello(&hello(None, Some(token("ann", 60))), &access, HERE).unwrap();
         let later = Timestamp(access.now().millis() + 61_000);

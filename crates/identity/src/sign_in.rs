@@ -74,7 +74,8 @@ impl Access {
     /// Asks a provider for tokens, as one of its clients.
     ///
     /// # Errors
-    /// `not_found`: nobody signs in at such a provider; `bad_request`: not in this way; `unavailable`: it does not answer.
+    /// `not_found`: sign-in is not configured for this provider; `bad_request`: not with this grant; `unavailable`: the provider does not
+    /// answer.
     pub async fn get_tokens(
         &self,
         provider: &str,
@@ -124,7 +125,7 @@ pub type ClientChoice = fn(&Provider) -> Option<&Client>;
 /// Asks a provider as one of its clients.
 struct AsClient<'t> {
     tokens: &'t Tokens,
-    /// The provider's place among the verifier's.
+    /// The provider's index in the verifier.
     at: usize,
     provider: Provider,
     metadata: Metadata,

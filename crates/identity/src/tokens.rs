@@ -1,4 +1,4 @@
-//! Tokens are checked by keys that follow those which their providers publish.
+//! Verifies tokens, and keeps their providers' published keys up to date.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -15,13 +15,13 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::client_secret::SecretMethod;
 
-/// Gets what is at a URL, or what it answers to a form, whose fields are texts; [`AUTHORIZATION_FIELD`](crate::AUTHORIZATION_FIELD) is sent
-/// as a header. A refusal of the form (4xx) is an answer, too. Otherwise says why there is none. The answer must have a bound, and so must the time.
+/// Fetches a URL, or posts a form of text fields to it; [`AUTHORIZATION_FIELD`](crate::AUTHORIZATION_FIELD) is sent as a header. A 4xx
+/// response to a form counts as an answer; any other failure returns its reason. Implementations must bound the answer's size and the time.
 pub type Fetch = Arc<
     dyn Fn(String, Option<Map<String, Value>>) -> BoxFuture<'static, Result<Vec<u8>, String>> + Send + Sync,
 >;
 
-/// Providers are asked again after so long: withdrawn keys are forgotten then.
+/// Interval at which providers' keys are refreshed, which drops withdrawn keys.
 const FRESH: Duration = Duration::from_secs(300);
 /// Tokens with unknown keys make a node ask a provider once in so long …
 const ASK_EVERY: Duration = Duration::from_secs(10);
@@ -127,7 +127,7 @@ impl Tokens {
         }
     }
 
-    /// What a provider, the one at this place, says of itself. `None`: it has never answered.
+    /// The discovery document of the provider at this index. `None`: it has never answered.
     pub(super) async fn metadata(&self, provider: usize) -> Option<Metadata> {
         let known = &self.0.providers[provider].metadata;
         self.ask_for_client(provider, || known.lock().is_none()).await;
@@ -197,7 +197,7 @@ impl Tokens {
         }
     }
 
-    /// Fetches what a provider says of itself, and its keys. Once it is known where they are, the keys do not depend on the first.
+    /// Fetches a provider's discovery document and its keys. Once their URL is known, the keys are fetched even if discovery fails.
     async fn refresh(&self, at: usize, issuer: &str) {
         let asked = &self.0.providers[at];
         let known = asked.metadata.lock().as_ref().map(|metadata| metadata.jwks_uri.clone());
@@ -283,7 +283,7 @@ mod tests {
         Tokens::new(verifier, Arc::new(fetch))
     }
 
-    /// A token that names this key. Nobody looks at its signature here.
+    /// A token that names this key. These tests do not check its signature.
     fn token(kid: &str) -> String {
         let header = json!({ "alg": "EdDSA", "kid": kid }).to_string();
         let claims = json!({ "iss": "https://corp.example" }).to_string();

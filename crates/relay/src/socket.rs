@@ -62,7 +62,7 @@ pub trait Listener: Send + Sync + 'static {
     fn end(&self);
 }
 
-/// A socket to another node. Ends when nobody holds it any more, or the node is gone.
+/// A socket to another node. Ends when it is dropped, or the node is gone.
 pub struct RelaySocket {
     /// Unbounded by type; `permits` bounds the commands in it, but for those of [`RelaySocket::tell`].
     calls: mpsc::UnboundedSender<Call>,
@@ -74,16 +74,15 @@ pub struct RelaySocket {
 struct Call {
     command: Command,
     done: Done,
-    /// Goes back when the command is written.
+    /// Released when the command is written.
     permit: Option<OwnedSemaphorePermit>,
 }
 
 impl RelaySocket {
-    /// Opens a multiplexed socket to a node, which hears that it is a relay's, and in whose name; `hello` is the first
-    /// command.
+    /// Opens a multiplexed socket to a node, marked as relayed for `behalf`. `hello` is the first command.
     ///
     /// # Errors
-    /// No socket.
+    /// The node cannot be reached, or refuses the handshake.
     pub async fn open(
         peers: &Peers,
         owner: &Owner,
@@ -116,8 +115,8 @@ impl RelaySocket {
         self.send(Call { command, done, permit });
     }
 
-    /// Sends a command whose reply nobody waits for, behind those that were sent before. It waits for nothing itself: only
-    /// for what an upstream sends once, as when it is given up, so that as many wait as there are rooms.
+    /// Queues a command behind the earlier ones, and ignores its reply. There is no backpressure, so use it only for commands that an
+    /// upstream sends once, such as its last `leave`: the number of rooms then bounds the queue.
     pub fn tell(&self, command: Command) {
         self.send(Call { command, done: Box::new(drop), permit: None });
     }
@@ -139,19 +138,19 @@ impl RelaySocket {
     }
 }
 
-/// The owner, or the way to it, is gone.
+/// The owner, or the connection to it, is gone.
 fn lost() -> Error {
     Error::new(ErrorCode::Unavailable, "the room's owner is gone; try again")
 }
 
 struct Task<L> {
     listener: Arc<L>,
-    /// Sent and not answered. Bounded by who sends: the units of a client's socket, the rooms of a link.
+    /// Sent and not answered. Bounded by the sender: a client's units, or a link's rooms.
     calls: Mutex<HashMap<CommandId, Sent>>,
     opened: Instant,
     /// The node is to be asked for a sign of life.
     ping: Notify,
-    /// The listener has enough for now, so the node is not listened to.
+    /// The listener applies backpressure, so the socket is not read and the node's silence does not count.
     is_paused: AtomicBool,
 }
 
@@ -219,7 +218,7 @@ impl<L: Listener> Task<L> {
         }
     }
 
-    /// Gives the node up when it gives no sign of life though one is due: also while nothing can be written to it.
+    /// Ends when the node owes a sign of life and stays silent, even while writes to it are blocked.
     async fn check(&self, mut progress: Progress) -> Ended {
         let mut check = tokio::time::interval(CHECK_EVERY);
         check.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -249,7 +248,7 @@ impl<L: Listener> Task<L> {
         drop(permit);
         let sent = Sent { kind: command.kind(), done, at: Instant::now() };
         let forgotten = self.calls.lock().insert(id, sent);
-        // A number comes round after 2^32 commands; who then still has it was never answered.
+        // Numbers wrap after 2^32 commands. A command that still has this one was never answered.
         if let Some(forgotten) = forgotten {
             (forgotten.done)(Err(lost()));
         }
@@ -323,10 +322,10 @@ pub const FRAME_MAX: u32 = 16 << 20;
 type Dialled = WebSocketStream<Connection>;
 
 impl Peers {
-    /// Opens a multiplexed socket to the node; the handshake is marked as relayed on `behalf` of somebody.
+    /// Opens a multiplexed socket to the node; the handshake is marked as relayed for `behalf`.
     ///
     /// # Errors
-    /// No socket.
+    /// The node cannot be reached, or refuses the handshake.
     async fn dial(&self, to: &Owner, behalf: &Behalf) -> Relayed<Dialled> {
         match tokio::time::timeout(DIAL_TIMEOUT, self.open(to, behalf)).await {
             Ok(opened) => opened,

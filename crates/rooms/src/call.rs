@@ -17,7 +17,7 @@ use crate::local::LocalRoom;
 use crate::rooms::Rooms;
 use crate::router::route_after;
 
-/// How long an owner that has a successor may still take to answer. It may be stopped, or dead.
+/// How long an owner that has a successor may still take to answer. It may be paused, or dead.
 const FORMER_OWNER_GRACE: Duration = Duration::from_millis(400);
 /// An owner that has not answered after this time is probed for signs of life.
 const PROBE_AFTER: Duration = Duration::from_secs(1);
@@ -100,7 +100,7 @@ impl<'a> Call<'a> {
     }
 }
 
-/// What an operation knows of earlier attempts.
+/// The state of an operation's earlier attempts.
 #[derive(Debug, Clone, Copy)]
 pub struct Attempt {
     /// A former owner may have run the operation, so a definite refusal such as `rate_limited` would be wrong.

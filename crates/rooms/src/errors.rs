@@ -125,7 +125,7 @@ pub(crate) fn fenced() -> Error {
     fenced_by("an earlier publish to this room has no known outcome".to_owned())
 }
 
-/// A socket takes no more publishes to the room, for this reason.
+/// The client's pipeline to the room is fenced, for this reason.
 pub(crate) fn fenced_by(mut cause: String) -> Error {
     const ADVICE: &str = ": join the room again, then publish again with the same ids, in order";
     // The owner behind a relay has added it already.

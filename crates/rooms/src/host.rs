@@ -1,7 +1,7 @@
 //! The cluster as the gateway sees it.
 //!
-//! In production that is [`cluster::Node`]. The traits are the seam at which tests put a cluster in memory, to
-//! see what no real one does on demand: an outcome that stays unknown, an owner lost between two frames.
+//! In production that is [`cluster::Node`]. The traits are the seam at which tests put a cluster in memory, to cause faults on demand: an
+//! outcome that stays unknown, or an owner lost between two commands.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use roomkeeper_types::{
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
-/// One node of a cluster. What each method promises is said at [`cluster::Node`].
+/// One node of a cluster. [`cluster::Node`] documents each method's guarantees.
 pub trait Host: Send + Sync + 'static {
     /// Who this node is.
     fn identity(&self) -> &Identity;
@@ -75,10 +75,10 @@ pub trait Host: Send + Sync + 'static {
     /// What is missing, for people.
     fn ready(&self) -> Result<(), String>;
 
-    /// The shard that holds the room or would hold it, by the word of the owner of its name's hash shard.
+    /// The shard that holds the room or would hold it, according to the owner of its name's hash shard.
     fn locate<'a>(&'a self, room: &'a RoomName, deadline: Instant) -> Located<'a>;
 
-    /// Puts a name to which no room belongs so far on a shard with little to do; the shard that it was put on.
+    /// Places an unused room name on a shard with little load, and returns that shard.
     fn place<'a>(&'a self, room: &'a RoomName, deadline: Instant) -> Located<'a>;
 
     /// A shard with little to do, for a new room. `None`: no node is known to own one.
@@ -87,13 +87,13 @@ pub trait Host: Send + Sync + 'static {
     /// The apps that are deployed, and each change of them.
     fn apps(&self) -> watch::Receiver<Arc<Apps>>;
 
-    /// What the tokens of sessions are sealed with, oldest first. Empty: with what the nodes vouch for each other by.
+    /// The secrets that seal session tokens, oldest first. Empty: the secret with which nodes vouch for each other is used.
     fn session_secrets(&self) -> watch::Receiver<Arc<Vec<SessionSecret>>>;
 
     /// Which tokens are revoked, and each change of it.
     fn revocations(&self) -> watch::Receiver<Arc<Revocations>>;
 
-    /// What checkpoints are signed with, oldest first. Empty until an operator enables proofs.
+    /// The keys that sign checkpoints, oldest first. Empty until an operator enables proofs.
     fn proof_keys(&self) -> watch::Receiver<Arc<Vec<ProofKey>>>;
 
     /// The apps that were removed, and when.
@@ -119,7 +119,7 @@ pub enum Route {
     Electing(Tenure),
 }
 
-/// A node's ownership of a shard in one epoch. What each method promises is said at [`cluster::Ownership`].
+/// A node's ownership of a shard in one epoch. [`cluster::Ownership`] documents each method's guarantees.
 pub trait Ownership: Send + Sync + 'static {
     /// The shard.
     fn shard(&self) -> ShardId;

@@ -15,15 +15,15 @@ const RETRY: Duration = Duration::from_secs(1);
 const ATTEMPTS: u32 = 10;
 
 impl Executor {
-    /// Loads each version that is deployed, for as long as the node runs. Rooms go on with it between two events. Where one
-    /// does not load the version before it stays.
+    /// Loads each version that is deployed, for as long as the node runs. Rooms switch to it between two events. If a version does not
+    /// load, the previous one stays.
     pub async fn load(&self) -> Infallible {
         let mut deployed = self.deployed.clone();
         // The last version of each app, and the attempts that are left for it: none once it is loaded.
         let mut seen: BTreeMap<AppName, (AppVersion, u32)> = BTreeMap::new();
         loop {
             let apps = deployed.borrow_and_update().clone();
-            // One that was removed: what its rooms are sent waits.
+            // The app was removed: events for its rooms wait.
             seen.retain(|app, _| apps.contains_key(app));
             self.loaded.send_if_modified(|loaded| {
                 let before = loaded.len();

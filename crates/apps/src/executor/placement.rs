@@ -35,7 +35,7 @@ impl Executor {
     /// How the sessions of this app live. Waits for a moment if the node has just started.
     ///
     /// # Errors
-    /// `not_found`: there is no such app, or its rooms are no sessions; `unavailable`: it does not run here yet.
+    /// `not_found`: there is no such app, or its rooms are not sessions; `unavailable`: it does not run here yet.
     pub(crate) async fn session(&self, app: &AppName) -> Result<Session, Error> {
         if !self.is_deployed(app) {
             return Err(errors::no_app(app));
@@ -120,7 +120,7 @@ impl Executor {
     }
 }
 
-/// The rows of a room that is still to be created.
+/// The rows of a room that does not exist yet.
 struct NoRows;
 
 impl Rows for NoRows {

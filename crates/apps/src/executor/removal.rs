@@ -1,7 +1,7 @@
 //! Apps that were removed while they had rooms.
 //!
 //! For a while (`removed_app_grace`) the rooms wait: events are `unavailable`, and timers stay. If the app comes back by then, nothing is
-//! lost. After that its sessions end, and what is sent to its rooms is refused, so that nobody waits forever.
+//! lost. After that its sessions end, and its rooms refuse events, so that no sender waits forever.
 //!
 //! An app whose first deploy failed counts as removed at [`NEVER_RAN`]. Its new rooms refuse events until it is deployed.
 

@@ -26,8 +26,8 @@ use super::rows::RoomRows;
 
 /// Shortest pause between two rounds of one room's views.
 const PAUSE: Duration = Duration::from_millis(10);
-/// A round is followed by a pause of at least so many times its views' CPU time: the worker's time is for events first. How long it takes to
-/// show them to a thousand watchers is no matter.
+/// The pause after a round is at least this multiple of its views' CPU time, because events have priority in the worker. The time to push
+/// values to watchers does not count.
 const PAUSE_PART: u32 = 3;
 /// Most views of one room that wait for the worker at a time.
 const AT_ONCE_MAX: usize = 64;
@@ -107,7 +107,7 @@ struct Snapshot {
 struct Computed {
     value: Result<Bytes, Error>,
     reads: Reads,
-    /// What is wrong with the app, for its author.
+    /// The app's fault, for its log.
     fault: Option<(AppName, String)>,
     /// The worker's CPU time.
     time: Duration,
@@ -118,7 +118,7 @@ impl Computed {
         Self { value: Err(error), reads: Reads::everything(), fault: None, time: Duration::ZERO }
     }
 
-    /// Whether it may be another one soon, though no row changes.
+    /// Whether the result may change soon although no row does.
     fn is_to_be_repeated(&self) -> bool {
         self.value.as_ref().is_err_and(|error| error.retry)
     }
@@ -235,7 +235,7 @@ impl Executor {
 }
 
 impl RoomViews {
-    /// Until nobody watches, or the ownership is over.
+    /// Runs until the last watch or the ownership ends.
     async fn run(self: Arc<Self>, apps: Arc<Executor>) {
         let (mut lost, mut loaded) = (self.owned.lost(), apps.loaded.subscribe());
         loop {
@@ -266,7 +266,7 @@ impl RoomViews {
         }
     }
 
-    /// Runs the views that have to, and pauses. Returns whether everybody sees what there is.
+    /// Runs the views that have to, and pauses. Returns whether all watchers are up to date.
     async fn round(&self, apps: &Executor) -> bool {
         let (mut stale, is_again) = self.take_stale();
         if stale.is_empty() {
@@ -327,7 +327,7 @@ impl RoomViews {
         (stale.into_iter().map(|(view, viewers)| Stale { view, viewers }).collect(), is_again)
     }
 
-    /// Shows a value to those who have not seen it. `false`: not now, or it may be another one soon.
+    /// Sends a value to the watchers that have not seen it. `false`: it cannot be sent now, or may change soon.
     fn show(
         &self,
         apps: &Executor,

@@ -63,7 +63,7 @@ impl Backoff {
         self.pauses.get(&(to.clone(), stream)).is_some_and(|pause| pause.until >= at)
     }
 
-    /// Begins a pause, which is the longer the longer the obstacle has lasted.
+    /// Begins a pause that grows with the time that the obstacle has lasted.
     pub(super) fn pause(&mut self, to: RoomName, obstacle: Obstacle, now: Instant) {
         let (stream, length) = match obstacle {
             Obstacle::Unavailable { has_progressed } => {

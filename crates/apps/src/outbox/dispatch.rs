@@ -25,7 +25,8 @@ const SCAN_EVERY: Duration = Duration::from_secs(1);
 const PAGE_BYTES: usize = 256 << 10;
 /// An entry with a stamp this old, in milliseconds, is applied, or the shard has another owner by now.
 const IN_FLIGHT_MAX: u64 = 10 * 60_000;
-/// Each scan reads all events that wait. The next one is put off by this much for each event and each KiB: some 20 times what reading takes.
+/// Each scan reads all events that wait. The next one is put off by this much for each event and each KiB: about 20 times the cost of
+/// reading them.
 const DELAY_PER_WAITING: Duration = Duration::from_micros(20);
 /// Timers cannot wait for less.
 const DELAY_MIN: Duration = Duration::from_millis(1);
@@ -183,8 +184,8 @@ async fn pass(
     group: &Group,
     backoff: &mut Backoff,
 ) -> Result<(), Duration> {
-    // All of a pass goes by one moment, so that no pause ends and no room changes its group between an event and those that must not
-    // overtake it.
+    // A pass uses one point in time and one set of apps, so that no pause ends and no room changes its group between an event and those
+    // that must not overtake it.
     let (mut pages, started) = (Pages::new(owned, earliest), Instant::now());
     let apps = outbox.rooms.host.apps().borrow().clone();
     while let Some(mut page) = pages.next(outbox).await.map_err(|error| unreadable(owned.shard(), &error))? {

@@ -90,7 +90,7 @@ async fn serve_operator(port: AdminPort, request: Request, next: Next) -> Respon
     answer
 }
 
-/// Who asks, and what it may do, or why that is not known.
+/// The caller and its role, or why they are unknown.
 type Operator = Result<(Role, UserId), Error>;
 
 impl AdminPort {

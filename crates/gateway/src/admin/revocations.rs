@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Note, Refused, not_operated, refused};
 
-/// How long a revocation is kept if nobody says how long tokens live, in milliseconds: a year.
+/// How long a revocation is kept if the lifetime of tokens is unknown, in milliseconds: a year.
 const KEPT_MS: u64 = 365 * 24 * 3_600_000;
 
 pub(super) fn router() -> Router<Node> {

@@ -26,7 +26,7 @@ const SCHEME: &str = "bearer ";
 pub(crate) enum Caller {
     /// A client asks.
     Client,
-    /// So it says, but no node of this cluster vouches for it: a client's, which is not relayed any further.
+    /// The request claims to be relayed, but no node of this cluster vouches for it. It counts as a client's, and is not relayed further.
     Unproven,
     /// A node of this cluster relays it, but by a clock that disagrees with this node's. The client has done nothing wrong.
     Untimely,
@@ -102,7 +102,7 @@ pub(crate) fn of_request(
     Ok(identity)
 }
 
-/// Who a socket's client is, as far as its handshake says.
+/// The identity of a socket's client, according to its handshake.
 ///
 /// # Errors
 /// As [`of_request`].
@@ -120,7 +120,7 @@ pub(crate) fn of_handshake(access: &Access, credentials: Credentials<'_>) -> Res
     Ok(who)
 }
 
-/// Whose session a request begins. `None`: nobody's in particular, as a session needs no token.
+/// The visitor for whom a request begins a session. `None`: an anonymous one, as a session needs no token.
 ///
 /// # Errors
 /// `unauthorized`: there is a token that is not valid; `bad_request`: no user has such a name.
@@ -136,8 +136,7 @@ pub(crate) fn visitor(
     })
 }
 
-/// Whose the token of a request is, and what it grants with the cluster itaccess. `None`: there is no token, or none is looked
-/// at.
+/// The user of a request's token, and the cluster role that it grants. `None`: there is no token, or tokens are not checked.
 ///
 /// # Errors
 /// `unauthorized`: the token is not valid; `forbidden`: it grants nothing.
@@ -154,8 +153,8 @@ pub(crate) fn operator_by_token(
     Ok(Some((role, identity.user().clone())))
 }
 
-/// Whom the certificate of a request's connection is for, and the role that it grants. `None`: none was shown, or it grants nothing.
-/// It can be revoked like a token: by its user, or by its serial number as the id.
+/// The user of the connection's client certificate, and the role that it grants. `None`: none was shown, or it grants nothing. It can be
+/// revoked like a token: by its user, or by its serial number as the id.
 ///
 /// # Errors
 /// `unauthorized`: it has expired since, or was revoked; `forbidden`: there is no such role or user.
@@ -211,7 +210,7 @@ fn find(access: &Access, Credentials { parts, caller, offered }: Credentials<'_>
 /// Moves the request's connection to the slots of authenticated connections.
 ///
 /// # Errors
-/// `unavailable`: this node has no place for it; `rate_limited`: the user has too many.
+/// `unavailable`: this node has no free connection slot; `rate_limited`: the user has too many.
 fn authenticated(parts: &request::Parts, caller: &Caller, user: &UserId) -> Result<(), Error> {
     match parts.extensions.get::<Peer>() {
         Some(peer) => peer.authenticated(if caller.is_relay() { Party::Relay } else { Party::Client }, user),
@@ -245,7 +244,7 @@ enum Found {
 /// The token of an `Authorization`, if there is one.
 ///
 /// # Errors
-/// It is given twice, or is something else than a bearer token.
+/// The header is given twice, or is not a bearer token.
 pub(crate) fn bearer(headers: &HeaderMap) -> Result<Option<&str>, Error> {
     let mut values = headers.get_all(AUTHORIZATION).into_iter();
     let Some(value) = values.next() else { return Ok(None) };

@@ -37,7 +37,7 @@ impl HeadTimer {
         }))
     }
 
-    /// Whether nothing has come since the last answer.
+    /// Whether no byte has arrived since the last response.
     pub(crate) fn is_idle(&self) -> bool {
         self.0.is_idle.load(Ordering::Relaxed)
     }

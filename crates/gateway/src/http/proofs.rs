@@ -30,7 +30,7 @@ pub(crate) async fn checkpoint(
     let call = HttpCall::new(&edge, request).await?;
     // It returns only if this node has owned the room all the time: nothing else is signed.
     let read = |room: LocalRoom, _| async move {
-        // Before the last look at the ownership: an old tree has an old time.
+        // Before the last check of the ownership: an old tree has an old time.
         let now = room.owned.now();
         Ok::<_, Error>((room.checkpoint(life).await?, now))
     };

@@ -140,7 +140,7 @@ pub(crate) fn life(uri: &Uri) -> Result<Option<LifeId>, Error> {
     parsed.map_err(|error| Error::bad_request(format!("life: {error}")))
 }
 
-/// Reads a whole body. It may take any time, as long as some of it comes within `head_timeout` of the rest.
+/// Reads a whole body. There is no total time limit, but no pause may exceed `head_timeout`.
 ///
 /// # Errors
 /// `too_large` beyond `limit` bytes; `bad_request` where it breaks off.

@@ -31,10 +31,10 @@ use crate::edge::Edge;
 
 type Handled = Result<Response, Rejection>;
 
-/// What may stand in the query.
+/// The query parameters.
 #[derive(Debug, Clone, Copy, Default, Deserialize)]
 struct Options {
-    /// Of the event: sent again with the same one, it has the same answer.
+    /// The event's id. A retry with the same id gets the same answer.
     id: Option<MessageId>,
     /// How long the client waits for the answer.
     timeout_ms: Option<u64>,
@@ -59,7 +59,7 @@ struct AnswerBody {
     begun: Option<Begun>,
 }
 
-/// Of a session that has begun.
+/// The fields that only a new session's answer has.
 #[derive(Serialize)]
 struct Begun {
     room: RoomName,
@@ -140,7 +140,7 @@ fn granted(edge: &Edge, parts: &request::Parts) -> Result<SessionGrant, Error> {
     edge.rooms.access.open_session(token)
 }
 
-/// Reads a request's body: one event, which has to be what a message's data are.
+/// Reads a request's body: one event, which must be valid as a message's data.
 async fn read_event(edge: &Edge, unread: Body) -> Result<Bytes, Error> {
     let event = body(edge, edge.rooms.config.limits.max_frame, unread).await?;
     let wrong = |error: &dyn std::fmt::Display| {

@@ -32,7 +32,7 @@ where
 {
     let stop = &conn.client.stop;
     while !stop.is_cancelled() {
-        // In no order: a client that keeps the socket busy must not hold up the timeout of an earlier publish.
+        // Unbiased: a client that keeps the socket busy must not hold up the timeout of an earlier publish.
         let flow = tokio::select! {
             input = reader.next(), if pipeline.takes_commands() => match input {
                 Input::Command(command, responder) => match target(conn, command, Some(pipeline.room())) {

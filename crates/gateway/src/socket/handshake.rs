@@ -184,7 +184,7 @@ where
     F: Future<Output = ()> + Send,
 {
     let response = handshake.response();
-    // Kept until the end: it holds this client's place among the connections.
+    // Kept until the end: it holds this client's connection slot.
     let peer = parts.extensions.get::<Peer>().cloned();
     let address = peer.as_ref().map(|peer| peer.address);
     let span = tracing::info_span!("socket", peer = ?address, path = parts.uri.path());

@@ -126,7 +126,7 @@ async fn serve(socket: Socket, conn: Arc<Conn>, deliveries: Deliveries, purpose:
         }
     }
     let longest = conn.edge.rooms.config.write_stall;
-    // Frees the client's place and ends its presence now, however long its connection takes to end.
+    // Frees the client's connection slot and ends its presence now, however long its connection takes to end.
     drop(conn);
     if let Ok(socket) = writer.into_sink().reunite(reader.into_stream()) {
         Box::pin(close_gracefully(socket, longest)).await;

@@ -36,8 +36,8 @@ pub(crate) enum WriteError {
     /// The socket failed.
     #[error(transparent)]
     Socket(#[from] tungstenite::Error),
-    /// The client took nothing for too long.
-    #[error("the client takes nothing any more")]
+    /// The client read nothing for too long.
+    #[error("the client has stopped reading")]
     Stalled,
     /// The client answers no ping.
     #[error("the client is silent")]
@@ -54,7 +54,7 @@ pub(super) struct Writer<S> {
     unanswered: usize,
     /// Checks in a row that found the client silent.
     silent_checks: u32,
-    /// Whether anything moves between it and the client.
+    /// Tracks traffic to and from the client.
     progress: Progress,
 }
 
@@ -132,7 +132,7 @@ where
         } else {
             self.conn.edge.rooms.config.write_stall
         };
-        // One check is not enough: this node may have been stopped, and not have read what arrived meanwhile.
+        // One check is not enough: this node may have been paused, and not have read what arrived meanwhile.
         if silent >= longest && self.silent_checks > SILENT_CHECKS {
             return Err(WriteError::Silent);
         }

@@ -455,7 +455,7 @@ async fn event_whose_sender_has_given_up_does_not_run() {
     assert_eq!(hasty.ok("publish", event).await["answers"], json!([1_111]));
 }
 
-/// A client that has reconnected has copies under way, and goes on behind them.
+/// A client that has reconnected has copies in flight, and goes on behind them.
 #[tokio::test(start_paused = true)]
 async fn nothing_overtakes_what_ended_with_an_overdue_copy() {
     let (cluster, node, mut client) = with_sum().await;
@@ -504,7 +504,7 @@ async fn room_without_an_app_is_looked_up_once_for_each_socket() {
     for _ in 0..100 {
         client.ok("publish", publish(plain, &[add(1)])).await;
     }
-    // The courier looks there about once a second.
+    // The outbox scans the shard about once a second.
     let looks = cluster.looks(shard) - before;
     assert!(looks < 50, "{looks} looks at the rows for 100 publishes");
 

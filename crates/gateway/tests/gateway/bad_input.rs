@@ -116,7 +116,7 @@ async fn bad_frame_on_a_room_socket_is_refused_and_the_socket_lives_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn bad_frame_on_a_session_socket_is_refused_and_the_socket_lives_on() {
+async fn bad_frame_on_a_multiplexed_socket_is_refused_and_the_socket_lives_on() {
     let (_cluster, node) = one_node().await;
     let mut socket = node.client("/v1/ws").await;
     assert_each_is_refused(&mut socket).await;

@@ -1,4 +1,4 @@
-//! Rooms that move while something is under way: it goes to the new owner, and nobody hears of it.
+//! Rooms that move while commands are in flight: they go to the new owner, and the client sees no error.
 
 use std::time::Duration;
 
@@ -46,7 +46,7 @@ async fn stored(node: &Served) -> Vec<Value> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn publishes_under_way_on_a_room_socket_are_stored_by_the_new_owner_in_order() {
+async fn publishes_in_flight_on_a_room_socket_are_stored_by_the_new_owner_in_order() {
     let (cluster, first, second) = two_nodes().await;
     let mut socket = first.room("a").await;
     socket.ok("join", json!({})).await;
@@ -96,7 +96,7 @@ async fn socket_of_a_room_that_has_moved_is_closed_under_load_too() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn publishes_under_way_without_a_new_owner_are_each_answered_unknown() {
+async fn publishes_in_flight_without_a_new_owner_are_each_answered_unknown() {
     let (cluster, first, second) = two_nodes().await;
     let shard = cluster.shard_of("a");
     let mut socket = first.room("a").await;
@@ -117,7 +117,7 @@ async fn publishes_under_way_without_a_new_owner_are_each_answered_unknown() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn publishes_under_way_on_a_session_socket_are_stored_by_the_new_owner_in_order() {
+async fn publishes_in_flight_on_a_multiplexed_socket_are_stored_by_the_new_owner_in_order() {
     let (cluster, [first, second, third]) = three_nodes().await;
     // From its own node to another one, from there to a third, and back to its own.
     let mut socket = first.client("/v1/ws").await;
@@ -136,7 +136,7 @@ async fn publishes_under_way_on_a_session_socket_are_stored_by_the_new_owner_in_
 }
 
 #[tokio::test(start_paused = true)]
-async fn publishes_under_way_through_a_proxy_are_stored_by_the_new_owner_in_order() {
+async fn publishes_in_flight_through_a_proxy_are_stored_by_the_new_owner_in_order() {
     let (cluster, [first, second, third]) = three_nodes().await;
     let mut socket = second.client("/v1/rooms/a/ws?route=proxy").await;
     move_under_way(&cluster, &mut socket, (1..=5).map(one).collect(), &third).await;
@@ -163,7 +163,7 @@ async fn outcome_lost_with_its_owner_is_told_by_the_next_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn publish_over_http_under_way_is_sent_to_the_new_owner() {
+async fn publish_over_http_in_flight_is_sent_to_the_new_owner() {
     let (cluster, first, second) = two_nodes().await;
     let shard = cluster.shard_of("a");
     for (n, query) in [(1, ""), (2, "?route=proxy")] {
@@ -190,7 +190,7 @@ async fn publish_over_http_under_way_is_sent_to_the_new_owner() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn history_under_way_is_read_from_the_new_owner() {
+async fn history_in_flight_is_read_from_the_new_owner() {
     let (cluster, first, second) = two_nodes().await;
     let shard = cluster.shard_of("a");
     let mut socket = first.client("/v1/ws").await;

@@ -1,4 +1,4 @@
-//! What a client may have under way, and how long it may be silent.
+//! What a client may have in flight, and how long it may be silent.
 
 use std::time::Duration;
 
@@ -67,7 +67,7 @@ async fn silent_client_is_closed_and_one_that_answers_pings_is_not() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn session_socket_has_so_many_rooms_and_no_more() {
+async fn multiplexed_socket_is_limited_to_max_rooms() {
     let cluster = Cluster::new(4);
     let node = Served::start(&cluster, GatewayConfig { max_rooms_per_socket: 2, ..config() }).await;
     cluster.set_owner_of_all(node.id());

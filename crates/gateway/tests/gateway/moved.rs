@@ -91,7 +91,7 @@ async fn until_moved(socket: &mut Client, room: &str) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn session_socket_stays_when_a_room_moves_and_goes_on_after_a_join() {
+async fn multiplexed_socket_stays_when_a_room_moves_and_goes_on_after_a_join() {
     let (cluster, first, second) = two_nodes().await;
     let mut socket = first.client("/v1/ws").await;
     let joined = socket.ok("join", json!({ "room": "a" })).await;
@@ -106,7 +106,7 @@ async fn session_socket_stays_when_a_room_moves_and_goes_on_after_a_join() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn session_socket_takes_no_publish_behind_an_unknown_one_until_it_joins() {
+async fn multiplexed_socket_takes_no_publish_behind_an_unknown_one_until_it_joins() {
     let (cluster, node) = one_node().await;
     let shard = cluster.shard_of("a");
     let mut socket = node.client("/v1/ws").await;
@@ -135,7 +135,7 @@ async fn session_socket_takes_no_publish_behind_an_unknown_one_until_it_joins() 
 
 /// For clients that only publish, and may have no right to join.
 #[tokio::test(start_paused = true)]
-async fn session_socket_takes_publishes_again_after_a_leave() {
+async fn multiplexed_socket_takes_publishes_again_after_a_leave() {
     for way in [Way::Session, Way::FarSession] {
         let (cluster, owner, other) = two_nodes().await;
         let shard = cluster.shard_of("a");
@@ -181,7 +181,7 @@ async fn leave_that_ends_a_subscription_lets_no_publish_overtake() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn session_socket_waits_for_a_room_without_an_owner_and_others_go_on() {
+async fn multiplexed_socket_waits_for_a_room_without_an_owner_and_others_go_on() {
     let (cluster, node) = one_node().await;
     let shard = cluster.shard_of("a");
     let other = ["b", "c", "d", "e"].into_iter().find(|room| cluster.shard_of(room) != shard).unwrap();

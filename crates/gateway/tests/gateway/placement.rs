@@ -176,7 +176,7 @@ async fn room_socket_through_any_node_is_served() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn session_socket_at_any_node_serves_the_room_from_its_creation_to_its_end() {
+async fn multiplexed_socket_at_any_node_serves_the_room_from_its_creation_to_its_end() {
     for entry in 0..3 {
         let site = Site::new().await;
         let mut socket = site.nodes[entry].client("/v1/ws").await;

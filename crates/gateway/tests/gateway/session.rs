@@ -1,4 +1,4 @@
-//! A session socket with rooms on several nodes.
+//! A multiplexed socket with rooms on several nodes.
 
 use serde_json::{Value, json};
 
@@ -117,7 +117,7 @@ async fn remote_room_that_moves_here_is_joined_again_without_a_gap() {
 
 /// The client's own node becomes the owner.
 #[tokio::test(start_paused = true)]
-async fn remote_publishes_under_way_when_the_owner_is_lost_are_stored_by_the_next_one() {
+async fn remote_publishes_in_flight_when_the_owner_is_lost_are_stored_by_the_next_one() {
     let (cluster, first, second) = two_nodes().await;
     let shard = cluster.shard_of("a");
     let mut socket = second.client("/v1/ws").await;
@@ -139,7 +139,7 @@ async fn remote_publishes_under_way_when_the_owner_is_lost_are_stored_by_the_nex
 }
 
 #[tokio::test(start_paused = true)]
-async fn owner_that_stops_leaves_the_session_socket_open() {
+async fn owner_that_stops_leaves_the_multiplexed_socket_open() {
     let (cluster, first, second) = two_nodes().await;
     let mut socket = second.client("/v1/ws").await;
     socket.ok("join", json!({ "room": "a" })).await;
@@ -164,7 +164,7 @@ async fn join_through_a_stale_owner_finds_the_present_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn slow_session_socket_gets_all_of_a_remote_room() {
+async fn slow_multiplexed_socket_gets_all_of_a_remote_room() {
     const COUNT: usize = 2000;
     let (_cluster, owner, other) = two_nodes().await;
     let mut slow = other.client("/v1/ws").await;

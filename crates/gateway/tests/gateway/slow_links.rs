@@ -82,7 +82,7 @@ async fn relayed() -> (Cluster, Gate, [Served; 3]) {
     (cluster, gate, nodes)
 }
 
-/// More than buffers of the system take, in as many commands as a socket may have under way.
+/// More than buffers of the system take, in as many commands as a socket may have in flight.
 async fn fill(socket: &mut Client) -> usize {
     for _ in 0..1_000 {
         socket.send("publish", publish("a", 3_850)).await;

@@ -78,7 +78,7 @@ async fn new_transport_follows_a_room_with_the_public_interface_alone() {
 
 /// The publish waits 600 ms for an owner, whose log then stalls.
 #[tokio::test(start_paused = true)]
-async fn owner_gets_only_the_rest_of_a_publishs_timeout() {
+async fn owner_gets_only_the_time_left_of_a_relayed_publish() {
     for (is_socket, is_relayed) in [(true, true), (false, true), (false, false)] {
         let (cluster, owner, other) = two_nodes().await;
         let (shard, node) = (cluster.shard_of("a"), if is_relayed { &other } else { &owner });

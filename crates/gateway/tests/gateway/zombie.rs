@@ -121,7 +121,7 @@ async fn session_through_a_node_whose_owner_stops_goes_on_at_the_next_one() {
 
 /// The way to the owner was open before it stopped.
 #[tokio::test(start_paused = true)]
-async fn session_with_an_owner_that_stops_under_way_goes_on_at_the_next_one() {
+async fn multiplexed_socket_whose_owner_stalls_continues_at_the_next_one() {
     let (cluster, [first, second, third]) = three_nodes().await;
     let shard = cluster.shard_of("a");
     cluster.set_owner(shard, Some(second.id()));

@@ -32,7 +32,7 @@ pub(crate) struct Feed {
     pub(crate) life: LifeId,
     /// Whether it is in the hub's list of feeds whose subscribers must be woken.
     pub(super) dirty: AtomicBool,
-    /// Whether there are messages that nobody was woken for.
+    /// Whether there are messages for which subscribers were not woken yet.
     fresh: AtomicU64,
     listeners: Arc<Listeners>,
     state: Mutex<State>,
@@ -40,10 +40,10 @@ pub(crate) struct Feed {
     waiters: Mutex<HashMap<u64, Arc<Waiter>>>,
     /// Subscribers to wake for events.
     event_waiters: Mutex<HashMap<u64, Arc<Waiter>>>,
-    /// Whether there are events that nobody was woken for.
+    /// Whether there are events for which subscribers were not woken yet.
     has_messages: AtomicBool,
     has_events: AtomicBool,
-    /// Whether the life is over and nobody was woken for that.
+    /// Whether the life is over and subscribers were not woken yet.
     has_end: AtomicBool,
     pub(super) members: Mutex<Members>,
     /// Whether it is in the hub's list of feeds whose members have changed.

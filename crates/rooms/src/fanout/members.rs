@@ -1,8 +1,8 @@
 //! The members of a room, kept in memory by its owner, and what subscribers are told about them. Time is an argument.
 //!
-//! A member is a user on a device, with any number of sockets. Changes are numbered, and each subscriber remembers
-//! the last one that it was told; members who came and left in between are skipped. A new owner knows no members: it
-//! announces nobody until they have had time to come back, and then sends one full picture.
+//! A member is a user on a device, with any number of connections. Changes are numbered, and each subscriber remembers the last one that it
+//! was told; members who came and left in between are skipped. A new owner knows no members: it announces none until they have had time to
+//! reconnect, and then sends the full list once.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
@@ -17,7 +17,7 @@ use crate::limits::{REPLY_BYTES, member_size};
 
 /// Above this many members, only their number is sent.
 const SHOWN_MAX: usize = 100;
-/// Most changes that are kept. Subscribers that lag further get the full picture.
+/// Most changes that are kept. Subscribers that lag further get the full list.
 const CHANGES_MAX: usize = 1024;
 
 /// A user on a device.
@@ -98,8 +98,8 @@ struct Change {
 }
 
 impl Members {
-    /// Counts members under a new ownership, and forgets those of an earlier one. If there may have been some, the
-    /// picture is complete at `settles_at`. Returns whether the ownership is new.
+    /// Counts members under a new ownership, and forgets those of an earlier one. If there may have been some, the list is complete at
+    /// `settles_at`. Returns whether the ownership is new.
     pub(super) fn begin(&mut self, epoch: Epoch, settles_at: Option<Instant>) -> bool {
         if epoch <= self.epoch {
             return false;
@@ -119,7 +119,7 @@ impl Members {
         self.announced = self.next;
     }
 
-    /// Adds a member's socket.
+    /// Adds a member's connection.
     ///
     /// # Errors
     /// It is a new user's, and the room has members of `max` users: no user takes more than one place.
@@ -139,7 +139,7 @@ impl Members {
         Ok(())
     }
 
-    /// Removes a member's socket, unless it joined under an earlier ownership.
+    /// Removes a member's connection, unless it joined under an earlier ownership.
     pub(super) fn exit(&mut self, id: &MemberId, epoch: Epoch) {
         if epoch != self.epoch {
             return;

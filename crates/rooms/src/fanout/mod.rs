@@ -126,7 +126,7 @@ impl Hub {
     }
 
     fn unsubscribe(&self, feed: &Feed, id: u64) {
-        // Under the lock of `subscribe`, so that nobody joins a feed that is being removed.
+        // Under the lock of `subscribe`, so that no subscriber joins a feed that is being removed.
         let mut feeds = self.stripe(feed.life).lock();
         self.counts.subscriptions.dec();
         if feed.unregister(id) && feeds.remove(&feed.life).is_some() {

@@ -18,7 +18,7 @@ use super::{Hub, Subscriber};
 /// Pause between two batches of changes.
 pub(super) const LOOK_EVERY: Duration = Duration::from_millis(200);
 
-/// A member's socket in a room. Dropping it leaves.
+/// One connection of a room's member. Dropping it leaves the room.
 pub(crate) struct Membership {
     hub: Arc<Hub>,
     feed: Arc<Feed>,
@@ -102,7 +102,7 @@ impl Hub {
         if counting.settles_at.is_some_and(|at| Instant::now() < at) {
             return None;
         }
-        // Without a count, nobody has joined under this ownership.
+        // Without a count, no client has joined under this ownership.
         let feed = self.feed(life);
         let members = feed.as_ref().map(|feed| feed.members.lock());
         Some(members.filter(|members| members.is_of(counting.epoch)).map(|members| look(&members)))

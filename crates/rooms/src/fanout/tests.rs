@@ -1,4 +1,4 @@
-//! The hub without sockets: batches in, steps out.
+//! The hub without clients: batches in, steps out.
 
 use std::sync::Arc;
 use std::time::Duration;

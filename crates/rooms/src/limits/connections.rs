@@ -15,19 +15,19 @@ use roomkeeper_types::UserId;
 use super::{CONNECTIONS, Exceeded, Limiter, Meter};
 use crate::metrics::{Limit, Limited};
 
-/// A client that finds no place on this node is told to come back after this long.
+/// A client that finds no free slot on this node is told to come back after this long.
 const NO_PLACE_PAUSE_MS: u32 = 2_000;
 
-/// A connection's other end, and its place among the connections.
+/// A connection's other end, and its connection slot.
 #[derive(Clone)]
 pub struct Peer {
     /// The remote address.
     pub address: SocketAddr,
     /// Whether the other end may be a node that relays.
     pub may_relay: bool,
-    /// What the connection has asked for, before it is a socket.
+    /// The rate meter for the connection's plain requests.
     pub meter: Arc<Meter>,
-    /// Whom its certificate is for, if it has shown one.
+    /// The subject of its client certificate, if it has shown one.
     pub person: Option<Arc<Person>>,
     slot: Arc<Slot>,
     /// `None`: users may have any number.
@@ -61,7 +61,7 @@ impl Peer {
     /// others.
     ///
     /// # Errors
-    /// `rate_limited`: the user has too many connections; `unavailable`: this node has no place for it.
+    /// `rate_limited`: the user has too many connections; `unavailable`: this node has no free slot.
     pub fn authenticated(&self, party: Party, user: &UserId) -> Result<(), Error> {
         let mut counted = self.counted.lock();
         let is_counted = counted.as_ref().is_some_and(|counted| counted.user == *user);

@@ -84,7 +84,7 @@ const CONNECTIONS: Bound =
     Bound { kind: Limit::UserConnections, what: "connections of one user to this node" };
 const REPLIES: Bound =
     Bound { kind: Limit::UnreadBytes, what: "bytes of replies that clients have not read yet" };
-/// Without a setting, one user has at most this part of the places that a node has for clients.
+/// Without a setting, one user has at most this fraction of the connection slots that a node has for clients.
 const USER_PART: usize = 4;
 /// When to retry a request for a long reply that was refused.
 const REPLIES_WAIT: Duration = Duration::from_secs(1);

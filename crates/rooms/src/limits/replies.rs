@@ -18,9 +18,9 @@ use roomkeeper_types::UserId;
 pub(crate) const REPLY_BYTES: usize = 512 << 10;
 /// One user has at most this part of the budget, but always two replies.
 const USER_PART: u64 = 8;
-/// What a room of a list takes beside its name and messages, about.
+/// Approximate size of a listed room, without its name and messages.
 const ROOM_OVERHEAD: usize = 256;
-/// What a member takes beside its names, about.
+/// Approximate size of a member, without its names.
 const MEMBER_OVERHEAD: usize = 64;
 
 /// The budget.
@@ -37,11 +37,11 @@ struct Charged {
     users: HashMap<UserId, u64>,
 }
 
-/// What one reply takes of the budget. Dropping it gives that back.
+/// One reply's share of the budget. Dropping it releases the share.
 #[derive(Debug)]
 pub struct Charge {
     replies: Arc<Replies>,
-    /// `None`: nobody has said who it is, so it has no part of its own.
+    /// `None`: the user is anonymous, and has no share of its own.
     user: Option<UserId>,
     bytes: u64,
 }
@@ -120,7 +120,7 @@ impl Drop for Charge {
     }
 }
 
-/// Bytes that a reply takes, about; 0 for those that are always short.
+/// Approximate size of a reply in bytes; 0 for those that are always short.
 pub(crate) fn reply_size(reply: &Reply) -> usize {
     match reply {
         Reply::History(history) => history.items.iter().map(item_size).sum(),

@@ -1,4 +1,5 @@
-//! What strangers may begin: sessions, each of which takes room on the disks until it ends, and requests to identity providers.
+//! Rate limits for unauthenticated clients: on new sessions, each of which uses disk space until it ends, and on requests to identity
+//! providers.
 
 use std::collections::HashMap;
 use std::net::IpAddr;

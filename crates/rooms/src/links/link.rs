@@ -248,7 +248,7 @@ impl Link {
         match next {
             Next::Room(Ask::Leave(room)) => {
                 let room = RoomRef { room: Some(room), life: None };
-                // Nobody waits for the reply.
+                // The reply is ignored.
                 socket.call(Command::Leave(room), Box::new(drop)).await;
             }
             Next::Room(Ask::Join(room, life)) => {

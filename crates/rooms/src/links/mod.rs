@@ -7,8 +7,8 @@
 //! The link always reads, and a full feed drops its oldest batches. So a slow client holds up neither the link nor the
 //! owner.
 //!
-//! The owner decides where a subscriber begins, in its reply to the client's own join. Only recent answers prove that
-//! the owner is still the owner: a node that was stopped finds outdated messages in its sockets.
+//! The owner decides where a subscriber begins, in its reply to the client's own join. Only recent answers prove that the owner is still
+//! the owner: a node that was paused finds outdated messages in its sockets.
 
 mod link;
 mod pages;

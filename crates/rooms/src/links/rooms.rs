@@ -143,7 +143,7 @@ impl FollowedRooms {
         self.list_idle(&following.room, now);
     }
 
-    /// The next thing to ask. A room that nobody has needed for `linger` is left.
+    /// The next thing to ask. A room that has had no follower for `linger` is left.
     pub(crate) fn next_ask(&mut self, now: Instant, linger: Duration) -> Option<Ask> {
         while let Some(name) = self.due.pop_front() {
             let Some(room) = self.rooms.get_mut(&name) else { continue };
@@ -164,7 +164,7 @@ impl FollowedRooms {
                 continue;
             }
             if room.idle_since.is_some_and(|since| since > listed) {
-                // Somebody came and went meanwhile.
+                // A follower came and went meanwhile.
                 self.list_idle(&name, now);
             } else if self.rooms.remove(&name).is_some_and(|room| room.joined.is_some()) {
                 return Some(Ask::Leave(name));

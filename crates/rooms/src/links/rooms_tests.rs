@@ -130,7 +130,7 @@ fn follower_that_comes_behind_a_message_knows_that_it_is_in_the_log() {
 }
 
 #[test]
-fn room_that_nobody_needs_is_left_after_a_while_and_not_if_somebody_comes_back() {
+fn unused_room_is_left_after_a_while_unless_a_follower_returns() {
     let mut f = Fixture::new();
     let (following, ..) = f.follow(LIFE);
     f.asks();

@@ -43,7 +43,7 @@ pub struct LocalRoom {
     learned: Arc<Learned>,
 }
 
-/// What commands have learned of a room, shared by all clones.
+/// Facts about a room that commands have learned, shared by all clones.
 #[derive(Default)]
 struct Learned {
     /// The room is in another shard.

@@ -105,7 +105,7 @@ impl LocalRoom {
     pub(crate) async fn view(&self, user: &UserId, watch: &Watch) -> Result<WatchOk, Error> {
         self.info(watch.room.life).await?;
         let value = self.rooms.apps.view(&self.owned, &ViewId::new(&self.name, watch), user).await?;
-        // This node may have been stopped since it read.
+        // This node may have been paused since it read.
         if !self.owned.is_current() {
             return Err(errors::no_owner());
         }
@@ -143,8 +143,8 @@ impl LocalRoom {
     /// Members of the room by user and device, as many as fit in a reply. None if the room has no presence.
     ///
     /// # Errors
-    /// `not_found`, `recreated`; `bad_request`: `after` names no member; `unavailable`, also while members of a room that has a new owner may still be on
-    /// their way back.
+    /// `not_found`, `recreated`; `bad_request`: `after` names no member; `unavailable`, also while members may still be reconnecting to a
+    /// new owner.
     pub(crate) async fn presence(&self, ask: &Presence) -> Result<PresenceOk, Error> {
         let after = ask.after.as_deref().map(MemberId::read).transpose()?;
         let info = self.info(ask.room.life).await?;

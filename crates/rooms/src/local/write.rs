@@ -206,7 +206,7 @@ impl LocalRoom {
     async fn submit_until(&self, command: Command, deadline: Instant) -> Result<Outcome, Error> {
         let (done, outcome) = oneshot::channel();
         let ended = async {
-            // After a timeout nobody waits, and the client was told that the outcome is unknown.
+            // After a timeout the receiver is gone, and the client was told that the outcome is unknown.
             self.propose(command, deadline, Completion::new(move |outcome| drop(done.send(outcome)))).await;
             outcome.await
         };
@@ -217,8 +217,8 @@ impl LocalRoom {
         }
     }
 
-    /// Hands a command to the shard's log; a publish goes through the room's app before, if there is one. Waits while too much is
-    /// waiting. After `deadline` nobody waits for the outcome.
+    /// Hands a command to the shard's log; a publish goes through the room's app first, if there is one. Waits while the queue is full.
+    /// After `deadline` the outcome is ignored.
     pub(crate) async fn propose(&self, command: Command, deadline: Instant, done: Completion) {
         let (apps, has_no_app) = (&self.rooms.apps, &self.learned.has_no_app);
         if matches!(command, Command::Publish(_) | Command::Hold(_))

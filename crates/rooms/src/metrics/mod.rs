@@ -46,9 +46,9 @@ label! {
     pub RelayKind, "kind" {
         /// A plain HTTP request.
         Http = "http",
-        /// A room socket.
+        /// A bound client's relay socket.
         Room = "room",
-        /// A multiplexed socket's way to one owner.
+        /// A multiplexed client's relay socket to one owner.
         Session = "session",
     }
 }
@@ -80,7 +80,7 @@ label! {
         HeadTime = "head_time",
         /// `write_stall`, of the answer to a plain request: the connection was closed.
         WriteTime = "write_time",
-        /// A client that was asked for a token had none in time: its socket was closed.
+        /// A client that was asked for a token presented none in time, and was disconnected.
         TokenTime = "token_time",
         /// `limits.max_frame`, of a frame or a body.
         FrameBytes = "frame_bytes",

@@ -103,11 +103,11 @@ impl<L: Label, M: EncodeMetric + TypedMetric> EncodeMetric for Table<L, M> {
 pub enum Asked {
     /// A command of the protocol, over a socket or as plain HTTP.
     Command(CommandKind),
-    /// One room's description, which is no command.
+    /// One room's description, which is not a command.
     Room,
     /// How far a consumer has come, neither.
     Cursor,
-    /// A frame that was no command.
+    /// Input that was not a command.
     Unreadable,
 }
 

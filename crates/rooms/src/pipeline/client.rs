@@ -48,7 +48,7 @@ pub(crate) enum Outgoing {
     Push(Arc<SharedPush>),
     /// A push of another node to this client alone, and its room. The permit bounds how many wait.
     Relayed(RoomName, Arc<SharedPush>, OwnedSemaphorePermit),
-    /// A view that the client watches has a new value, which [`Watches`] have.
+    /// A view that the client watches has a new value, which is in [`Watches`].
     View(Arc<ViewId>),
     /// Serves a subscription, in place of an earlier one to the same room.
     Subscribe(Box<Subscription>),
@@ -64,14 +64,14 @@ pub(crate) enum Outgoing {
     Close(CloseCode, Cow<'static, str>),
 }
 
-/// What a command takes of its client's limits until its reply is written.
+/// A command's share of its client's limits, held until its reply is written.
 #[derive(Default)]
 pub struct Claim {
     /// Units of its connection.
     units: Option<OwnedSemaphorePermit>,
     /// Whether its reply may be long.
     is_long: bool,
-    /// Then, its part of what this node's clients may leave unread.
+    /// If so, its share of the node's budget for unread replies.
     charge: Option<Box<Charge>>,
 }
 
@@ -168,8 +168,8 @@ impl Client {
         }
     }
 
-    /// Waits for the units of the next command; the transport reads nothing meanwhile. This bounds what a client has under
-    /// way, including replies that it does not read, to 1,024 small commands or 4 MiB.
+    /// Waits for the units of the next command; the transport reads nothing meanwhile. This bounds what a client has in flight, including
+    /// replies that it does not read, to 1,024 small commands or 4 MiB.
     pub async fn admit(&self, units: u32) -> Option<OwnedSemaphorePermit> {
         // It is never closed.
         self.units.clone().acquire_many_owned(units).await.ok()
@@ -215,7 +215,7 @@ impl Client {
             ErrorCode::RateLimited => {
                 self.end(CloseCode::TooManySockets, "too many connections of this user")
             }
-            _ => self.end(CloseCode::Draining, "this node has no place for more clients"),
+            _ => self.end(CloseCode::Draining, "this node has no free connection slot"),
         })
     }
 
@@ -240,12 +240,12 @@ impl Client {
         self.peer.as_ref().filter(|_| !self.is_relay).map(|peer| peer.address.ip())
     }
 
-    /// What the client has asked for, if its limits are kept here.
+    /// The client's rate meter, if this node enforces its limits.
     pub fn meter(&self) -> Option<&Meter> {
         self.is_measured_here().then_some(&self.meter)
     }
 
-    /// Whether its client's limits are kept here, not by a node that relays for it.
+    /// Whether this node enforces the client's limits. A relaying node does so for its own clients.
     pub(crate) fn is_measured_here(&self) -> bool {
         !self.is_relay
     }
@@ -270,7 +270,7 @@ impl Client {
         self.who.lock().device().map(str::to_owned)
     }
 
-    /// Who commands are carried out for.
+    /// The identity under which commands run.
     pub fn identity(&self) -> Identity {
         self.who.lock().identity().clone()
     }
@@ -280,9 +280,8 @@ impl Client {
         self.who.lock().changes()
     }
 
-    /// Whether the client may send this command now, on a socket that is bound to `bound`. Does not tell whether the
-    /// room exists. The command is carried out under the client's present name: a later `hello` cannot change the
-    /// name of a client that has sent a command.
+    /// Whether the client may send this command now. `bound` is the room of a bound client. Does not tell whether the room exists. The
+    /// command is carried out under the client's present name: a later `hello` cannot change the name of a client that has sent a command.
     ///
     /// # Errors
     /// `unauthorized`, `forbidden`.
@@ -329,7 +328,7 @@ impl Client {
                     }
                     return match self.rooms.access.is_revoked(who.identity()) {
                         true => "the token was revoked: get a new one",
-                        false => "no token that is still valid",
+                        false => "the token is missing or no longer valid",
                     };
                 }
                 // In steps, as timers do not run while a machine sleeps.
@@ -345,7 +344,7 @@ impl Client {
         self.stop.cancel();
     }
 
-    /// Whether the client must get nothing more but replies.
+    /// Whether the client must receive only replies from now on.
     pub(crate) fn is_cut_off(&self) -> bool {
         self.end_reason.get().is_some()
     }

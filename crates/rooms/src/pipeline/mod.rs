@@ -63,7 +63,7 @@ pub enum PipelineEvent {
     Over,
     /// A publish may be overdue.
     Deadline,
-    /// The room has moved, and everything sent on this bound client is answered.
+    /// The room has moved, and every command of this bound client is answered.
     Left,
 }
 
@@ -77,7 +77,7 @@ pub struct Pipeline {
     joined: bool,
     /// The life that the client joined. Commands without a `life` mean this one, also under a new owner.
     life: Option<LifeId>,
-    /// From where the client receives messages, or did before the room moved.
+    /// The first offset delivered to the client, counting earlier owners.
     handed: Option<DeliveredFrom>,
     /// Whether the client joined with credit.
     has_credit: bool,
@@ -86,8 +86,8 @@ pub struct Pipeline {
     fence_told: bool,
     /// The client's relays to other owners.
     relays: Arc<RelayPool>,
-    /// The bound client knows that the room has moved. The socket is closed at this time, and after
-    /// everything in flight is answered.
+    /// Set once a bound client knows that the room has moved. It is closed at this time, or later when all publishes in flight are
+    /// answered.
     leaving: Option<Instant>,
     /// The limit that refused a publish, and until when. Later publishes are refused too, so that none overtakes it.
     limited: Option<(Exceeded, Instant)>,
@@ -181,11 +181,11 @@ impl Pipeline {
         }
     }
 
-    /// The same for a bound client, which is closed.
+    /// Disconnects a bound client whose new token does not allow its subscription or views.
     pub fn recheck_bound(&mut self) {
         let receives = self.joined || self.client.watches.has(&self.room);
         if receives && !self.client.may_receive(&self.room) {
-            self.client.end(CloseCode::Forbidden, "the fresh token does not allow to be subscribed");
+            self.client.end(CloseCode::Forbidden, "the new token does not allow this subscription");
         }
     }
 
@@ -235,7 +235,7 @@ impl Pipeline {
         }
     }
 
-    /// Does what an event asks for.
+    /// Handles an event of [`Pipeline::watch`].
     pub async fn react(&mut self, event: PipelineEvent) -> Flow {
         if event == PipelineEvent::Left {
             return self.close();
@@ -335,7 +335,7 @@ impl Pipeline {
         }
         let Err(error) = self.ensure_upstream(None, deadline).await else { return Ok(()) };
         self.window.fence();
-        // A relay, and the bound client that moved, were told where to go.
+        // A relay, or a bound client whose room has moved, has been told the new owner already.
         let is_told =
             std::mem::replace(&mut self.fence_told, true) || self.leaving.is_some() || self.client.is_relay;
         if !is_told {

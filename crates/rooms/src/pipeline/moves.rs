@@ -1,8 +1,7 @@
 //! How a pipeline finds its room's owner, and goes on when the room moves.
 //!
-//! The client is told where to go on. Publishes in flight go to the next owner from here, in their order: a planned move
-//! costs no publish its outcome. A bound client stays open for that, and a little longer for what its client sent before it
-//! heard of the move.
+//! The client is told where to go on. Publishes in flight go to the next owner from here, in their order: a planned move costs no publish
+//! its outcome. A bound client stays connected for that, and a little longer for commands that it sent before it heard of the move.
 
 use std::time::Duration;
 
@@ -133,7 +132,7 @@ impl Pipeline {
 
 /// How long to wait for the last outcomes of a lost ownership, and for the name of the new owner.
 const SETTLE_TIMEOUT: Duration = Duration::from_millis(50);
-/// How long a bound client stays open after `moved`.
+/// How long a bound client stays connected after `moved`.
 const LINGER: Duration = Duration::from_millis(250);
 /// How long to wait for the next owner once the node stops.
 const STOPPING: Duration = Duration::from_secs(1);

@@ -24,17 +24,17 @@ pub struct Multiplexer {
     running: TaskTracker,
 }
 
-/// The way into a pipeline.
+/// The sending side of a pipeline's queue.
 struct PipelineHandle {
     /// Unbounded by type; the client's units bound the commands in all pipelines together.
     work: UnboundedSender<Work>,
-    /// Whether a heartbeat is waiting. One at most does.
+    /// Whether a heartbeat is waiting. At most one waits.
     has_beat: Arc<AtomicBool>,
     /// Whether the pipeline was last told that its client may not have the room's messages.
     is_forbidden: bool,
 }
 
-/// What a pipeline is handed.
+/// An entry of a pipeline's queue.
 enum Work {
     Command(Command, Responder),
     Beat(Seen),
@@ -122,8 +122,8 @@ impl Multiplexer {
     }
 }
 
-/// A pipeline of a multiplexed socket: ends with the socket, or after a leave that leaves nothing behind. If the socket is
-/// closed by this node, what was handed to the pipeline before is still served, for up to [`LAST_OUTCOMES`].
+/// Runs a pipeline until its client is gone, or a leave makes it idle. If this node disconnects the client, queued commands are still
+/// served, for up to [`LAST_OUTCOMES`].
 async fn run_pipeline(mut pipeline: Pipeline, mut work: UnboundedReceiver<Work>, has_beat: Arc<AtomicBool>) {
     let stop = pipeline.client.stop.clone();
     {
@@ -139,7 +139,7 @@ async fn run_pipeline(mut pipeline: Pipeline, mut work: UnboundedReceiver<Work>,
     }
 }
 
-/// Serves a pipeline until it is handed nothing more.
+/// Serves a pipeline until its queue is closed and empty.
 async fn serve_pipeline(pipeline: &mut Pipeline, work: &mut UnboundedReceiver<Work>, has_beat: &AtomicBool) {
     let mut has_left = false;
     loop {

@@ -38,7 +38,7 @@ use crate::subscription::{Credit, DeliveredFrom, Source, Subscription};
 /// The longest `timeout_ms` that a publish may have.
 const TIMEOUT_MS_MAX: u64 = 60_000;
 
-/// A client's way to a room that another node owns.
+/// A client's upstream for a room that another node owns.
 pub(crate) struct RemoteUpstream {
     client: Arc<Client>,
     relay: Arc<Relay>,
@@ -73,7 +73,7 @@ impl RemoteUpstream {
         self.owner.node
     }
 
-    /// Loses the upstream, as the room is in another shard.
+    /// Marks the upstream as lost, because the room is in another shard.
     pub(crate) fn give_up(&mut self) {
         self.is_over = true;
     }
@@ -139,7 +139,7 @@ impl RemoteUpstream {
                     Ok(ok)
                 }
             };
-            // If nobody waits for it, the client's socket is gone.
+            // If the receiver is dropped, the client is gone.
             drop(joined.send(outcome));
         };
         let credit = if whole { join.credit } else { Some(0) };
@@ -184,7 +184,7 @@ impl RemoteUpstream {
         self.client.send(Outgoing::Subscribe(Box::new(subscription.with_past(past))));
     }
 
-    /// Whether the owner sends the client's messages over the client's own socket.
+    /// Whether the owner sends the client's messages over the client's own relay socket.
     pub(crate) fn is_served_whole(&self) -> bool {
         matches!(*self.state.borrow(), RelayState::Joined { whole: true })
     }
@@ -202,7 +202,7 @@ impl RemoteUpstream {
         };
         if let Some(told) = told {
             let heartbeat = Heartbeat { rooms: vec![(Some(self.room.clone()), told)] };
-            // Nobody waits for the reply.
+            // The reply is ignored.
             self.send(Command::Heartbeat(heartbeat), Box::new(drop)).await;
         }
     }
@@ -321,10 +321,10 @@ fn joined_with(reply: &Reply) -> Option<JoinOk> {
     }
 }
 
-/// Most pushes of an owner that wait to be written to the client. Then that owner's socket is not read.
+/// Most pushes of an owner that wait for delivery to the client. Beyond that, the relay socket is not read.
 const PUSHES_MAX: usize = 64;
 
-/// A client's sockets to other owners: one to each node it needs.
+/// A client's relay sockets: one to each node it needs.
 pub(crate) struct RelayPool {
     client: Arc<Client>,
     nodes: Mutex<HashMap<NodeId, Arc<OnceCell<Arc<Relay>>>>>,
@@ -356,7 +356,7 @@ impl RelayPool {
     }
 }
 
-/// A client's socket to an owner.
+/// A client's relay socket to an owner.
 pub(crate) struct Relay {
     client: Arc<Client>,
     node: NodeId,

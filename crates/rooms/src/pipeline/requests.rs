@@ -144,7 +144,7 @@ impl Pipeline {
     /// alone.
     async fn credit(&mut self, credit: Credit, responder: Responder) {
         if !self.joined && self.life.is_some() {
-            // It has crossed `moved`, which is no mistake of the client. The next join has its own credit.
+            // The command crossed `moved` in transit, which is not the client's mistake. The next join has its own credit.
             return responder.answer(Ok(Reply::Credit));
         }
         let refusal = match (credit.room.life, self.life) {

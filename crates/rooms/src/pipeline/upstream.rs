@@ -1,4 +1,4 @@
-//! Where a pipeline's commands go: to a room of this node, or to the room's owner through another socket.
+//! Where a pipeline's commands go: to a room of this node, or to the room's owner through a relay socket.
 
 use std::sync::Arc;
 
@@ -45,7 +45,7 @@ impl Upstream {
         }
     }
 
-    /// Loses the upstream, as the room is in another shard.
+    /// Marks the upstream as lost, because the room is in another shard.
     pub(crate) fn give_up(&mut self) {
         match self {
             Self::Local(upstream) => upstream.give_up(),
@@ -88,7 +88,7 @@ impl Upstream {
     /// Ends these views at the owner.
     pub(crate) fn end_views(&self, views: Vec<Arc<ViewId>>) {
         match self {
-            // They have ended with what lets the client watch.
+            // They ended when their guards were dropped.
             Self::Local(_) => {}
             Self::Remote(upstream) => views.iter().for_each(|view| upstream.end_view(view)),
         }
@@ -104,7 +104,7 @@ impl Upstream {
     }
 }
 
-/// The upstream in a room that this node owns.
+/// The upstream of a room that this node owns.
 pub(crate) struct LocalUpstream {
     /// Shared with publishes in flight.
     pub(super) room: Arc<LocalRoom>,
@@ -128,7 +128,7 @@ impl LocalUpstream {
         !self.is_over && !self.room.is_elsewhere() && self.room.owned.is_current()
     }
 
-    /// Loses the upstream, as the room is in another shard.
+    /// Marks the upstream as lost, because the room is in another shard.
     pub(crate) fn give_up(&mut self) {
         self.is_over = true;
     }
@@ -141,9 +141,9 @@ impl LocalUpstream {
         }
     }
 
-    /// Joins and answers; the client's deliveries then serves the subscription. `past` is where an earlier owner began to
-    /// deliver. Returns from where this subscription delivers, or `None` if the join was refused. Returns the responder
-    /// unanswered if the ownership is over, so that the next owner can be asked.
+    /// Joins and answers; the client's deliveries then serve the subscription. `past` is where an earlier owner began to deliver. Returns
+    /// from where this subscription delivers, or `None` if the join was refused. Returns the responder unanswered if the ownership is over,
+    /// so that the next owner can be asked.
     pub(crate) async fn join(
         &mut self,
         client: &Arc<Client>,
@@ -210,8 +210,8 @@ async fn subscribe(
     let id = client.next_subscription();
     let waiter = Waiter::new(id, client.ready.clone());
     let subscriber = room.rooms.hub.subscribe(&room.name, life, waiter.clone());
-    // A node that follows the room for its clients gets messages only. Each client gets the rest through its own
-    // socket to this node, whose join asks for no messages, or for held ones too.
+    // A node that follows the room for its clients gets messages only. Each client gets the rest through its own relay socket to this node,
+    // whose join asks for no messages, or for held ones too.
     let follows = client.is_relay && join.credit.is_none() && join.isolation == Isolation::Committed;
     let mut events = (!follows).then(|| {
         let event_waiter = Waiter::new(id, client.ready.clone());
@@ -268,7 +268,7 @@ async fn subscribe(
     Ok((ok, subscription))
 }
 
-/// How the client becomes a member of the room.
+/// Returns a function that makes the client a member of the room.
 fn enter_presence(
     room: &LocalRoom,
     info: &RoomInfo,

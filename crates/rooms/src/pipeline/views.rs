@@ -1,5 +1,5 @@
-//! Watching views of a room's app. Each client has its own way to the room's owner, as for presence: a view may depend on who
-//! watches. When the room moves the client is told so, and watches again.
+//! Watching views of a room's app. Each client watches at the room's owner itself, as for presence: a view may depend on who watches. When
+//! the room moves the client is told so, and watches again.
 
 use std::sync::Arc;
 
@@ -56,7 +56,7 @@ impl Pipeline {
         responder.answer(Ok(Reply::Unwatch));
     }
 
-    /// Ends all views of the room, which came by `upstream`. Returns whether there were any.
+    /// Ends all views of the room, which `upstream` served. Returns whether there were any.
     pub(super) fn end_views(&self, upstream: &Upstream) -> bool {
         let views = self.client.watches.end_all(&self.room);
         let has_any = !views.is_empty();
@@ -98,7 +98,7 @@ impl LocalUpstream {
                     None
                 }
             };
-            // If nobody waits for it, the responder answers itself.
+            // If the receiver is gone, the responder answers as it is dropped.
             drop(answered.send(unanswered));
         };
         let (to, its_view, owned) = (Arc::downgrade(client), view.clone(), room.owned.clone());

@@ -22,7 +22,7 @@ const COMPARED_MAX: u64 = 1_000;
 pub(crate) struct HeartbeatState {
     /// Where the subscription began.
     begin: Offset,
-    /// Messages below it were sent by another socket, if at all.
+    /// Messages below it were sent over another connection, if at all.
     since: Offset,
     /// The next offset to send at the previous heartbeat.
     handed: Option<Offset>,
@@ -36,7 +36,7 @@ pub(crate) struct Beat {
     /// … to here, exclusive.
     end: Offset,
     begin: Offset,
-    /// Whether the client resumes a session, and so was sent what is below `begin`.
+    /// Whether the client resumes an earlier connection, and so was sent what is below `begin`.
     resumed: bool,
     pub(crate) step: Step,
 }
@@ -92,8 +92,7 @@ impl Beat {
     pub(crate) fn compare(&mut self, entries: &[Entry], now: Timestamp) {
         let cutoff = now.millis().saturating_sub(WINDOW_MS);
         let window = || entries.iter().filter(|entry| entry.time.millis() >= cutoff);
-        // Below `begin`, a client can only miss messages after the first one that it lists, or those of the session
-        // that it resumes.
+        // Below `begin`, a client can only miss messages after the first one that it lists, or those of the connection that it resumes.
         let shown = window().find(|entry| self.seen.contains(&entry.id)).map(|entry| entry.offset);
         let floor = if self.resumed { Offset(0) } else { shown.unwrap_or(self.begin).min(self.begin) };
         let mut runs: VecDeque<(Offset, Offset)> = VecDeque::new();

@@ -116,7 +116,7 @@ impl Subscription {
         Self { credit, ..self }
     }
 
-    /// For a client that this socket sent everything from `past` on before the room moved.
+    /// For a client that received everything from `past` on over this connection before the room moved.
     pub(crate) fn with_past(self, since: Option<DeliveredFrom>) -> Self {
         let since = since.filter(|since| since.life == self.subscriber.life());
         Self { heartbeats: self.heartbeats.since(since.map(|since| since.from)), ..self }

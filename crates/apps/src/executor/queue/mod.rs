@@ -29,7 +29,7 @@ const IDLE_MAX: Duration = Duration::from_secs(30);
 /// The sending side of a room's queue.
 #[derive(Clone)]
 pub(super) struct QueueHandle {
-    /// Boxed: the channel of a room that rests has space for many.
+    /// Boxed, because even an idle room's channel allocates space for many.
     jobs: mpsc::Sender<Box<Job>>,
     failures: Arc<AtomicU64>,
 }
@@ -37,9 +37,9 @@ pub(super) struct QueueHandle {
 struct Job {
     publish: Publish,
     done: Completion,
-    /// How many failures there had been when it came.
+    /// The queue's failure count when the publish arrived.
     failures: u64,
-    /// After that its sender waits no more.
+    /// When its sender stops waiting.
     deadline: Instant,
     /// The room was found to know one of its ids.
     is_known: bool,
@@ -105,7 +105,7 @@ struct Queue {
     waiting: VecDeque<Box<Job>>,
     /// The last refusals by the app, each with the publish's ids: one of its messages alone may be fine.
     refusals: VecDeque<(Vec<MessageId>, Refusal)>,
-    /// The room as the last round left it. `None`: something went otherwise than the queue expected.
+    /// The room as the last round left it. `None`: the round did not go as expected.
     left: Option<Found>,
     /// The app that the worker has run for this queue last.
     app: Option<AppName>,
@@ -161,7 +161,7 @@ impl Queue {
         }
     }
 
-    /// Answers copies of what was refused as before: their sender may have been told.
+    /// Refuses copies of refused publishes in the same way, because their sender may have seen the refusal.
     fn refuse_copies(&mut self) {
         if self.refusals.is_empty() {
             return;
@@ -182,7 +182,7 @@ impl Queue {
         self.waiting = waiting;
     }
 
-    /// Ends everything that came before this failure was known: nothing may overtake what has failed.
+    /// Fails every publish that arrived before this failure was known, so that none overtakes the failed one.
     fn fail(&mut self, error: &SubmitError) {
         for job in self.waiting.drain(..) {
             job.done.complete(Err(error.clone()));
@@ -213,7 +213,7 @@ impl Queue {
         self.failures.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// Refuses what waits and is not stored yet: the room's app rests.
+    /// Refuses the waiting publishes that are not stored yet, because the room's app is throttled.
     fn refuse_new(&mut self, rest: Duration) {
         // Rounded up, or the retry would come too early.
         let ms = u32::try_from(rest.as_nanos().div_ceil(1_000_000)).unwrap_or(u32::MAX);

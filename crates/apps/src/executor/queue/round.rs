@@ -87,7 +87,7 @@ struct Proposed {
     settled: oneshot::Receiver<Settled>,
 }
 
-/// What the log made of a publish.
+/// The log's outcome for a publish.
 enum Settled {
     /// It is stored, and answered.
     Answered,
@@ -134,8 +134,8 @@ impl Queue {
         if verdicts.is_empty() {
             return Ok(());
         }
-        // Without a pause that tokio makes after some dozens: the shard would take what it has by then, and the rest would wait until
-        // that is committed.
+        // Without tokio's cooperative yield after a few dozen submissions: the shard would propose those, and the rest would wait for their
+        // commit.
         let (proposed, left) = unconstrained(self.propose(&app, found, now, verdicts)).await;
         // An entry of unknown outcome may have been applied since the room was read. Only a publish that the log stores as new
         // proves that none was.
@@ -149,7 +149,7 @@ impl Queue {
         Ok(())
     }
 
-    /// Reads what the room is, and which publishes it knows.
+    /// Reads the room's state, and which waiting publishes it has stored already.
     async fn look(&mut self) -> Result<Found, SubmitError> {
         let (view, name) = (self.owned.view(), self.room.clone());
         let ids = |job: &Job| job.publish.messages.iter().map(|new| new.id).collect::<Vec<_>>();
@@ -434,7 +434,7 @@ fn unreadable() -> SubmitError {
     SubmitError::Unknown("the room's rows cannot be read now".to_owned())
 }
 
-/// What needs no app to be decided.
+/// The verdict on a publish, if it does not depend on the app.
 fn before_the_app(job: &Job, absence: Option<Absence>) -> Option<Verdict> {
     if job.is_known {
         return Some(Verdict::Known);

@@ -175,7 +175,7 @@ async fn stream_of_messages_ends_before_the_reply_to_the_token_that_forbids_it()
     }
 }
 
-/// The room's lane, which is to let go of the room, waits for the outcome of a command.
+/// The room's pipeline, which is to let go of the room, waits for the outcome of a command.
 #[tokio::test(start_paused = true)]
 async fn room_ends_at_once_also_where_its_commands_are_held_up() {
     let (cluster, owner, other) = nodes().await;
@@ -201,7 +201,7 @@ async fn room_ends_at_once_also_where_its_commands_are_held_up() {
 
 /// It was allowed when it was sent, so it is answered; what it would bring is not allowed any more.
 #[tokio::test(start_paused = true)]
-async fn join_under_way_when_the_fresh_token_comes_brings_no_messages() {
+async fn join_in_flight_when_the_fresh_token_comes_brings_no_messages() {
     let (cluster, owner, other) = nodes().await;
     for (number, way) in Way::sessions().enumerate() {
         let room = format!("chat{number}");
