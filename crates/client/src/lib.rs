@@ -32,7 +32,7 @@
 //! The parts: [`session`] is the protocol's state without a socket or a clock, [`feed`] that of a subscription: how much it
 //! may be sent, where it stands ([`resume`]), who is there ([`roster`]). [`driver`] is the task that owns a socket and does
 //! what the session says; [`dial`] opens sockets and follows redirects; [`silence`] finds out about servers that say nothing
-//! any more. Heartbeats go by themselves. [`outbox`] and [`timeline`] are built on rooms. What this crate does not do yet: many rooms on one socket.
+//! any more. Heartbeats go by themselves. [`outbox`] and its timelines are built on rooms. What this crate does not do yet: many rooms on one socket.
 
 mod calls;
 mod client;
@@ -56,7 +56,6 @@ mod roster;
 mod session;
 mod silence;
 mod subscription;
-mod timeline;
 mod token;
 mod view;
 
@@ -67,13 +66,13 @@ pub use model::{
     ClusterMap, LocalCopy, NodeEntry, NodeLoad, NodeReport, NodeState, NodeVersion, ReplicaEntry, ReplicaLag,
     RoomInfo, ShardEntry,
 };
+pub use outbox::timeline::{Entry, Gap, GapReason, Message, Timeline, TimelineStatus, TimelineView};
 pub use outbox::{Delivery, Outbox, OutboxView, Receipt, StorageError, Unsent};
 pub use proofs::Proven;
 #[doc(hidden)]
 pub use proxy::http_builder;
 pub use room::{PublishTicket, Room, message};
 pub use subscription::{Event, Presence, SubscribeOptions, Subscription};
-pub use timeline::{Entry, Gap, GapReason, Message, Timeline, TimelineStatus, TimelineView};
 pub use token::TokenSource;
 pub use view::{ViewSnapshot, ViewStatus};
 

@@ -34,7 +34,7 @@ impl Data {
     /// JSON content: a text as a JSON string.
     #[must_use]
     pub fn json_string(text: &str) -> Self {
-        Self::Json(crate::codec::write(text.len(), text))
+        Self::Json(serde_json::Value::from(text).to_string().into())
     }
 }
 

@@ -9,7 +9,7 @@ use roomkeeper_protocol::{
     encode_command_json,
 };
 use roomkeeper_types::{RefusalCause, RoomName, ShardId};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use crate::http::{CAUSE_HEADER, Forwarded, Peers, Relayed, USER_HEADER, read, unanswered};
 
@@ -93,7 +93,7 @@ impl Peers {
         deadline: Instant,
     ) -> Relayed<Result<Reply, Failure>> {
         let (head, body) = self.send(to, request, deadline).await?.into_parts();
-        let body = read(body, REPLY_BYTES).await?;
+        let body = timeout_at(deadline, read(body, REPLY_BYTES)).await.map_err(unanswered)??;
         if head.status == StatusCode::OK {
             return decode_reply_json(kind, &body).map(Ok).map_err(unanswered);
         }

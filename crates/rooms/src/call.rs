@@ -178,7 +178,8 @@ impl Rooms {
                             // It may have lost the room, and the outcome, a moment ago.
                             attempt.may_be_done = true;
                         }
-                        Err(RelayError::Unsent(_)) => {}
+                        Err(RelayError::Unsent(_)) if deadline.allows_retry() => {}
+                        Err(RelayError::Unsent(_)) => return Err(errors::owner_unreachable().into()),
                         Err(RelayError::Unanswered(_)) if is_repeatable => attempt.may_be_done = true,
                         Err(RelayError::Unanswered(_)) => return Err(deadline.missed().into()),
                     },
@@ -213,7 +214,8 @@ impl Rooms {
         relayed
     }
 
-    /// Publishes as `identity`, for which this node vouches.
+    /// Publishes as `identity`, for which this node vouches. An owner that cannot be reached is not waited for: the caller retries,
+    /// and may have messages for other rooms.
     ///
     /// # Errors
     /// As the command `publish`.
@@ -231,12 +233,16 @@ impl Rooms {
             room.publish(identity, publish.clone(), deadline).await.map(|_| Ok(()))
         };
         let remote = |owner, Attempt { may_be_done }| async move {
-            Ok(match self.peers.publish(&owner, (room, identity), publish.clone(), deadline).await? {
-                Err(failure) if may_be_done && failure.error.code == ErrorCode::RateLimited => {
-                    Err(errors::no_owner().into())
+            match self.peers.publish(&owner, (room, identity), publish.clone(), deadline).await {
+                Ok(Err(failure)) if may_be_done && failure.error.code == ErrorCode::RateLimited => {
+                    Ok(Err(errors::no_owner().into()))
                 }
-                published => published.map(drop),
-            })
+                Err(error @ RelayError::Unsent(_)) => {
+                    tracing::info!(node = owner.node.0, %error, "cannot relay");
+                    Ok(Err(errors::owner_unreachable().into()))
+                }
+                relayed => relayed.map(|published| published.map(drop)),
+            }
         };
         self.call(call, local, remote).await?
     }

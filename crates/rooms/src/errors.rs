@@ -115,6 +115,11 @@ pub fn no_owner() -> Error {
     Error::new(ErrorCode::Unavailable, "the room has no owner at the moment; try again")
 }
 
+/// The room has an owner, and the request could not be sent to it.
+pub(crate) fn owner_unreachable() -> Error {
+    Error::new(ErrorCode::Unavailable, "the room's owner cannot be reached; try again")
+}
+
 /// Another node took this one for the owner.
 pub fn not_owner(node: NodeId) -> Error {
     Error::new(ErrorCode::Unavailable, format!("node {} does not own the room", node.0))

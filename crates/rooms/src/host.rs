@@ -1,4 +1,4 @@
-//! The cluster as the gateway sees it.
+//! The cluster as this crate sees it.
 //!
 //! In production that is [`cluster::Node`]. The traits are the seam at which tests put a cluster in memory, to cause faults on demand: an
 //! outcome that stays unknown, or an owner lost between two commands.

@@ -11,23 +11,23 @@
 //!                                          rows     turn: what an event reads and does
 //! ```
 //!
-//! Not here: which app a room has, when its events run and what becomes of the results. That is the gateway's and the log's.
+//! Not here: which app a room has, when its events run and what becomes of the results. See the crates `apps` and `room`.
 
 mod files;
 mod link;
 mod numbers;
 mod origins;
+mod penalty;
 mod process;
 mod promises;
 mod protocol;
-mod rota;
+mod round_robin;
 mod rows;
 mod runner;
 mod sandbox;
 mod time;
 mod turn;
 mod typescript;
-mod waste;
 mod web;
 mod worker;
 
@@ -39,3 +39,6 @@ pub use protocol::{
 };
 pub use runner::{Error, Options, Rows, Runner};
 pub use worker::TURN_MAX;
+
+/// Deepest stack of QuickJS, in bytes. The worker's thread has more.
+const STACK_MAX: usize = 1 << 20;

@@ -27,7 +27,7 @@ use crate::protocol::{FRAME_MAX, FromWorker, ToWorker};
 use crate::sandbox::MEMORY_MAX;
 use crate::worker::{CONTEXTS_MAX, serve};
 
-/// Stack of the worker's thread, in bytes: QuickJS stops code at [`crate::sandbox::STACK_MAX`].
+/// Stack of the worker's thread, in bytes: QuickJS stops code at [`crate::STACK_MAX`].
 const STACK: usize = 8 << 20;
 /// Address space of the process, in bytes: all contexts full, and 1 GiB for the rest.
 const SPACE_MAX: u64 = (CONTEXTS_MAX * MEMORY_MAX) as u64 + (1 << 30);

@@ -17,11 +17,11 @@ use roomkeeper_types::{AppCode, AppLimits, AppName, AppVersion, RoomName};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
+use crate::penalty::Penalties;
 use crate::process::{Process, Program};
 use crate::protocol::{About, FromWorker, Line, Load, Outcome, Page, Range, Run, Seen, ToWorker, View};
-use crate::rota::Rota;
+use crate::round_robin::RoundRobin;
 use crate::time::{KILL_AFTER, PublishLimit};
-use crate::waste::Waste;
 use job::{Job, Reply, suspect};
 
 /// The worker is killed when it takes this long to load an app.
@@ -98,10 +98,10 @@ impl Runner {
         let keeper = Keeper {
             options,
             apps: BTreeMap::new(),
-            waiting: Rota::new(),
+            waiting: RoundRobin::new(),
             process: None,
             suspects: LruCache::new(SUSPECTS),
-            waste: Waste::new(),
+            penalties: Penalties::new(),
             workers_lost: workers_lost.clone(),
         };
         tokio::spawn(keeper.run(queue));
@@ -157,11 +157,11 @@ struct Keeper {
     options: Options,
     apps: BTreeMap<AppName, Load>,
     /// By [`Job::needs`].
-    waiting: Rota<Option<AppName>, Job>,
+    waiting: RoundRobin<Option<AppName>, Job>,
     process: Option<Process>,
     /// Publishes, views and loads that may have ended a worker, by [`Job::suspects`].
     suspects: LruCache<u64, ()>,
-    waste: Waste,
+    penalties: Penalties,
     workers_lost: Arc<AtomicU64>,
 }
 
@@ -235,7 +235,7 @@ impl Keeper {
             *one_by_one = !self.suspects.is_empty() && run.publishes.iter().any(is_suspect);
         }
         let Some((app, room)) = job.needs().zip(job.room()) else { return Some(job) };
-        let error = match self.apps.get(app).map(|load| self.waste.rest((app, load.version), room)) {
+        let error = match self.apps.get(app).map(|load| self.penalties.rest((app, load.version), room)) {
             None => Error::NoApp(app.clone()),
             Some(Some(rest)) => Error::Rests(rest),
             Some(None) => return Some(job),
@@ -373,10 +373,10 @@ impl Keeper {
         }
     }
 
-    /// See [`Waste::add`].
+    /// See [`Penalties::add`].
     fn charge(&mut self, app: &AppName, room: Option<&RoomName>, time: (Duration, Duration)) {
         if let Some(load) = self.apps.get(app) {
-            self.waste.add((app, load.version), room, time);
+            self.penalties.add((app, load.version), room, time);
         }
     }
 

@@ -18,8 +18,6 @@ use crate::web;
 
 /// Most memory of a context, in bytes.
 pub(crate) const MEMORY_MAX: usize = 64 << 20;
-/// Deepest stack, in bytes. The worker's thread has more.
-pub(crate) const STACK_MAX: usize = 1 << 20;
 /// How long an app may take to load for the first time, types and all.
 pub(crate) const FIRST_LOAD_MAX: Duration = Duration::from_secs(1);
 /// How long it may take after that: an event may have to wait for it.
@@ -90,7 +88,7 @@ impl Sandbox {
         turn.borrow_mut().begin(Phase::Load);
         let runtime = Runtime::new().map_err(|error| error.to_string())?;
         runtime.set_memory_limit(MEMORY_MAX);
-        runtime.set_max_stack_size(STACK_MAX);
+        runtime.set_max_stack_size(crate::STACK_MAX);
         runtime.set_loader(files.clone(), files.clone());
         let watch = Rc::new(Watch::default());
         watch.start(limit);

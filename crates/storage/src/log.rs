@@ -73,7 +73,7 @@ pub struct LogOptions {
     /// aside on disk for its write-ahead log, and needed when it is flushed: a node's ballast has to hold both.
     pub write_buffer_bytes: usize,
     /// How long a write is retried while the disk is full. After that it fails like any other.
-    pub space_patience: Duration,
+    pub full_disk_timeout: Duration,
     /// Tables that are kept open. Others are opened when they are read.
     pub open_tables_max: u32,
 }
@@ -86,7 +86,7 @@ impl Default for LogOptions {
             queue_bytes: 64 << 20,
             run_bytes: 4 << 20,
             write_buffer_bytes: 32 << 20,
-            space_patience: Duration::from_secs(30),
+            full_disk_timeout: Duration::from_secs(30),
             open_tables_max: 1_024,
         }
     }

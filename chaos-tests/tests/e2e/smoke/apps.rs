@@ -51,7 +51,7 @@ async fn command_line_deploys_lists_and_rolls_back_apps() {
     assert_eq!(running(&cluster).await, all);
 
     assert_eq!(app(&cluster, &["rollback", "clock"], 0).await, "clock v3 runs");
-    assert!(app(&cluster, &["rollback", "clock"], 1).await.contains("nothing older"));
+    assert!(app(&cluster, &["rollback", "clock"], 1).await.contains("no version of clock older"));
     assert!(app(&cluster, &["rollback", "clock", "v9"], 1).await.contains("only v1, v2, v3"));
     assert_eq!(running(&cluster).await[0], "clock v3 runs,");
     assert_eq!(app(&cluster, &["logs", "clock"], 0).await, "");

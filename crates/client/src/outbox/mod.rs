@@ -7,6 +7,7 @@ mod identity;
 mod journal;
 mod queue;
 mod sender;
+pub(crate) mod timeline;
 mod writer;
 
 use std::collections::HashMap;
@@ -23,12 +24,12 @@ use roomkeeper_protocol::{Data, Item, PublishOk};
 use roomkeeper_types::{MessageId, Offset, RoomName, Timestamp, UserId, Via};
 use tokio::sync::{Notify, Semaphore, oneshot, watch};
 
-use crate::timeline::{Live, Timeline};
 use crate::{Client, Error};
 pub(crate) use identity::Identity;
 use identity::Users;
 pub use journal::StorageError;
 use queue::{Ended, Group, Queue};
+use timeline::{Live, Timeline};
 
 /// Unsent messages are in memory too. With this many bytes of them `send` refuses more.
 const BYTES_MAX: usize = 256 << 20;

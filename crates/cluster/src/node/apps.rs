@@ -246,7 +246,7 @@ mod tests {
             versions.push(Deployment { version, code_of, bytes: 1, by: "ann".into(), at_ms: 1 });
             before_the_present(&app, &[(app.clone(), versions.clone())].into()).map(|version| version.0)
         };
-        assert!(deployed(1, 1).unwrap_err().contains("nothing older than the code of clock v1"));
+        assert!(deployed(1, 1).unwrap_err().contains("no version of clock older than v1"));
         assert_eq!(deployed(2, 2), Ok(1));
         assert_eq!(deployed(3, 3), Ok(2));
         assert_eq!(deployed(4, 2), Ok(1));

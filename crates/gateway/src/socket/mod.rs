@@ -63,7 +63,7 @@ pub(crate) enum Purpose {
 }
 
 /// Serves a client's socket to its end. One task: reading and writing take turns in it.
-async fn serve(socket: Socket, conn: Arc<Conn>, deliveries: Deliveries, purpose: Purpose) {
+async fn serve(socket: Socket, conn: Arc<Conn>, deliveries: Box<Deliveries>, purpose: Purpose) {
     let traffic = socket.get_ref().traffic();
     let (sink, stream) = socket.split();
     let mut reader = Reader::new(stream, conn.clone());

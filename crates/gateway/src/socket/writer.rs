@@ -75,7 +75,7 @@ where
     ///
     /// # Errors
     /// The socket fails, or its client is given up.
-    pub(super) async fn run(&mut self, mut deliveries: Deliveries) -> Result<(), WriteError> {
+    pub(super) async fn run(&mut self, mut deliveries: Box<Deliveries>) -> Result<(), WriteError> {
         let conn = self.conn.clone();
         let mut check = pin!(tokio::time::sleep(conn.ping_timeouts().quiet));
         loop {

@@ -53,7 +53,7 @@ pub struct Deliveries {
 impl Rooms {
     /// Connects a client. It joins rooms, and sends all other commands, through a [`Multiplexer`](super::Multiplexer) or a single
     /// [`Pipeline`](super::Pipeline).
-    pub fn subscribe(self: &Arc<Self>, setup: ClientSetup) -> (Arc<Client>, Deliveries) {
+    pub fn subscribe(self: &Arc<Self>, setup: ClientSetup) -> (Arc<Client>, Box<Deliveries>) {
         let (out, queue) = mpsc::unbounded_channel();
         let client = Arc::new(Client::new(self.clone(), setup, out));
         let deliveries = Deliveries {
@@ -68,7 +68,8 @@ impl Rooms {
             suspended: Vec::new(),
             suspended_until: Instant::now(),
         };
-        (client, deliveries)
+        // Boxed: it is passed through several async functions, and each would reserve room for it.
+        (client, Box::new(deliveries))
     }
 }
 

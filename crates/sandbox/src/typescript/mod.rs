@@ -50,7 +50,7 @@ impl Sucrase {
     fn load() -> rquickjs::Result<Self> {
         let runtime = Runtime::new()?;
         runtime.set_memory_limit(MEMORY_MAX);
-        runtime.set_max_stack_size(crate::sandbox::STACK_MAX);
+        runtime.set_max_stack_size(crate::STACK_MAX);
         let context = Context::full(&runtime)?;
         let strip = context.with(|ctx| {
             let (module, done) =

@@ -54,7 +54,7 @@ pub(super) struct Writer<D> {
     pub cache: Arc<CacheShare>,
     pub counters: Arc<Counters>,
     pub run_bytes: usize,
-    pub space_patience: Duration,
+    pub full_disk_timeout: Duration,
 }
 
 impl<D: Disk> Writer<D> {
@@ -146,7 +146,7 @@ impl<D: Disk> Writer<D> {
     }
 
     fn may_wait_since(&self, begun: Instant) -> bool {
-        begun.elapsed() < self.space_patience && !self.gate.is_closing()
+        begun.elapsed() < self.full_disk_timeout && !self.gate.is_closing()
     }
 
     /// Writes what was queued behind the request to close.

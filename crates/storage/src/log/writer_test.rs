@@ -426,9 +426,9 @@ async fn write_that_finds_the_disk_full_is_tried_again_and_acknowledged_once() {
 }
 
 #[tokio::test]
-async fn disk_that_stays_full_is_fatal_after_the_patience() {
+async fn disk_that_stays_full_is_fatal_after_the_timeout() {
     let patience = Duration::from_millis(200);
-    let gated = Gated::new(&LogOptions { space_patience: patience, ..LogOptions::default() });
+    let gated = Gated::new(&LogOptions { full_disk_timeout: patience, ..LogOptions::default() });
     let log = gated.group(1);
     let (done, written) = recorder();
     for _ in 0..100 {
@@ -441,7 +441,7 @@ async fn disk_that_stays_full_is_fatal_after_the_patience() {
 
 #[tokio::test]
 async fn close_does_not_wait_for_room_on_the_disk() {
-    let gated = Gated::new(&LogOptions { space_patience: Duration::MAX, ..LogOptions::default() });
+    let gated = Gated::new(&LogOptions { full_disk_timeout: Duration::MAX, ..LogOptions::default() });
     let log = gated.group(1);
     let (done, written) = recorder();
     // The disk is full for 30 s. A writer that waits for room succeeds after that.

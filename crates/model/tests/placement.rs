@@ -27,7 +27,7 @@ enum Guard {
     FreshState,
 }
 
-struct Births {
+struct Placements {
     without: Option<Guard>,
 }
 
@@ -67,7 +67,7 @@ enum Step {
     LoseDisk { replica: usize },
 }
 
-impl Births {
+impl Placements {
     fn guarded(&self, guard: Guard) -> bool {
         self.without != Some(guard)
     }
@@ -101,7 +101,7 @@ impl Births {
     }
 }
 
-impl Model for Births {
+impl Model for Placements {
     type State = State;
     type Action = Step;
 
@@ -197,7 +197,7 @@ impl Model for Births {
 
 fn breaks(guard: Guard, property: &'static str) {
     let until = HasDiscoveries::AllOf([property].into());
-    let checker = Births { without: Some(guard) }.checker().finish_when(until).spawn_bfs().join();
+    let checker = Placements { without: Some(guard) }.checker().finish_when(until).spawn_bfs().join();
     let path = checker.discovery(property).unwrap_or_else(|| panic!("without {guard:?} there is no harm"));
     println!("without {guard:?}:");
     path.into_actions().iter().for_each(|step| println!("  {step:?}"));
@@ -205,7 +205,7 @@ fn breaks(guard: Guard, property: &'static str) {
 
 #[test]
 fn shard_is_born_once_and_keeps_what_it_acked() {
-    let checker = Births { without: None }.checker().threads(2).spawn_bfs().join();
+    let checker = Placements { without: None }.checker().threads(2).spawn_bfs().join();
     println!("{} states, {} of them different", checker.state_count(), checker.unique_state_count());
     checker.assert_properties();
     assert!(checker.is_done());

@@ -30,12 +30,12 @@ const REMEMBERED: NonZeroUsize = NonZeroUsize::new(4_096).expect("not zero");
 type Debtor = (AppName, AppVersion, Option<RoomName>);
 
 /// The time that rooms and apps have wasted.
-pub(crate) struct Waste {
+pub(crate) struct Penalties {
     /// When the wasted time will have been made up for.
     settled_at: LruCache<Debtor, Instant>,
 }
 
-impl Waste {
+impl Penalties {
     pub(crate) fn new() -> Self {
         Self { settled_at: LruCache::new(REMEMBERED) }
     }
@@ -104,33 +104,37 @@ mod tests {
 
     #[test]
     fn room_that_keeps_failing_rests_and_the_others_of_its_app_go_on() {
-        let (mut waste, now, app) = (Waste::new(), Instant::now(), "clock".parse().unwrap());
+        let (mut penalties, now, app) = (Penalties::new(), Instant::now(), "clock".parse().unwrap());
         let [bad, good] = ["clock:bad", "clock:good"].map(|room| room.parse().unwrap());
         for _ in 0..12 {
-            assert_eq!(waste.rest_at((&app, V1), &bad, now), None);
-            waste.add_at((&app, V1), Some(&bad), (LOOP, Duration::ZERO), now);
+            assert_eq!(penalties.rest_at((&app, V1), &bad, now), None);
+            penalties.add_at((&app, V1), Some(&bad), (LOOP, Duration::ZERO), now);
         }
-        assert_eq!(waste.rest_at((&app, V1), &bad, now), None, "the allowance is used up, not exceeded");
-        waste.add_at((&app, V1), Some(&bad), (LOOP, Duration::ZERO), now);
-        assert_eq!(waste.rest_at((&app, V1), &bad, now), Some(ms(1_000)));
-        assert_eq!(waste.rest_at((&app, V1), &good, now), None);
-        assert_eq!(waste.rest_at((&app, AppVersion(2)), &bad, now), None, "the new version may be better");
-        assert_eq!(waste.rest_at((&app, V1), &bad, now + ms(999)), Some(ms(1)));
-        assert_eq!(waste.rest_at((&app, V1), &bad, now + ms(1_000)), None);
+        assert_eq!(penalties.rest_at((&app, V1), &bad, now), None, "the allowance is used up, not exceeded");
+        penalties.add_at((&app, V1), Some(&bad), (LOOP, Duration::ZERO), now);
+        assert_eq!(penalties.rest_at((&app, V1), &bad, now), Some(ms(1_000)));
+        assert_eq!(penalties.rest_at((&app, V1), &good, now), None);
+        assert_eq!(
+            penalties.rest_at((&app, AppVersion(2)), &bad, now),
+            None,
+            "the new version may be better"
+        );
+        assert_eq!(penalties.rest_at((&app, V1), &bad, now + ms(999)), Some(ms(1)));
+        assert_eq!(penalties.rest_at((&app, V1), &bad, now + ms(1_000)), None);
     }
 
     #[test]
     fn app_that_keeps_wasting_time_gets_a_fifth_of_the_time_and_others_go_on() {
-        let (mut waste, begun) = (Waste::new(), Instant::now());
+        let (mut penalties, begun) = (Penalties::new(), Instant::now());
         let (app, other) = ("bad".parse().unwrap(), "good".parse().unwrap());
         let mut wasted = Duration::ZERO;
         for step in 0..60_000_u64 {
             let (now, room) = (begun + ms(step), format!("bad:{step}").parse().unwrap());
-            if waste.rest_at((&app, V1), &room, now).is_none() {
-                waste.add_at((&app, V1), None, (LOOP, Duration::ZERO), now);
+            if penalties.rest_at((&app, V1), &room, now).is_none() {
+                penalties.add_at((&app, V1), None, (LOOP, Duration::ZERO), now);
                 wasted += LOOP;
             }
-            assert_eq!(waste.rest_at((&other, V1), &room, now), None);
+            assert_eq!(penalties.rest_at((&other, V1), &room, now), None);
         }
         // And what it may waste at once.
         assert!((ms(13_900)..=ms(14_100)).contains(&wasted), "{wasted:?}");
@@ -138,22 +142,22 @@ mod tests {
 
     #[test]
     fn room_rests_as_soon_on_a_machine_that_hardly_lets_it_run() {
-        let (mut waste, mut now, app) = (Waste::new(), Instant::now(), "a".parse().unwrap());
+        let (mut penalties, mut now, app) = (Penalties::new(), Instant::now(), "a".parse().unwrap());
         let room = "a:1".parse().unwrap();
         for _ in 0..13 {
-            assert_eq!(waste.rest_at((&app, V1), &room, now), None);
+            assert_eq!(penalties.rest_at((&app, V1), &room, now), None);
             now += ms(2_000);
-            waste.add_at((&app, V1), Some(&room), (LOOP, ms(2_000)), now);
+            penalties.add_at((&app, V1), Some(&room), (LOOP, ms(2_000)), now);
         }
-        assert_eq!(waste.rest_at((&app, V1), &room, now), Some(ms(1_000)));
+        assert_eq!(penalties.rest_at((&app, V1), &room, now), Some(ms(1_000)));
     }
 
     #[test]
     fn time_that_was_made_up_for_is_forgotten() {
-        let (mut waste, now, app) = (Waste::new(), Instant::now(), "a".parse().unwrap());
+        let (mut penalties, now, app) = (Penalties::new(), Instant::now(), "a".parse().unwrap());
         let room = "a:1".parse().unwrap();
-        waste.add_at((&app, V1), Some(&room), (LOOP, Duration::ZERO), now);
-        waste.rest_at((&app, V1), &room, now + ms(1_000));
-        assert!(waste.settled_at.is_empty());
+        penalties.add_at((&app, V1), Some(&room), (LOOP, Duration::ZERO), now);
+        penalties.rest_at((&app, V1), &room, now + ms(1_000));
+        assert!(penalties.settled_at.is_empty());
     }
 }

@@ -3,12 +3,12 @@
 use std::collections::VecDeque;
 
 /// One queue for each key, served round robin. Made for few keys.
-pub(crate) struct Rota<K, T> {
+pub(crate) struct RoundRobin<K, T> {
     /// The first one has its turn.
     queues: VecDeque<(K, VecDeque<T>)>,
 }
 
-impl<K: PartialEq, T> Rota<K, T> {
+impl<K: PartialEq, T> RoundRobin<K, T> {
     pub(crate) fn new() -> Self {
         Self { queues: VecDeque::new() }
     }
