@@ -75,12 +75,75 @@ paths:
               schema: {$ref: "#/components/schemas/Created"}
         "307": {$ref: "#/components/responses/Elsewhere"}
         default: {$ref: "#/components/responses/Refused"}
+    patch:
+      operationId: setOptions
+      tags: [rooms]
+      summary: Changes a room's limits, and deletes the messages beyond them.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [options]
+              properties:
+                options:
+                  type: object
+                  description: A number sets a limit, and `null` removes it.
+                  additionalProperties: false
+                  properties:
+                    retain_ms: {type: [integer, "null"], minimum: 1, maximum: 9007199254740991}
+                    retain_messages: {type: [integer, "null"], minimum: 1, maximum: 9007199254740991}
+                    retain_bytes: {type: [integer, "null"], minimum: 1, maximum: 9007199254740991}
+                    max_members: {type: [integer, "null"], minimum: 1, maximum: 4294967295}
+      responses:
+        "200":
+          description: All options of the room.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [options]
+                properties:
+                  options: {$ref: "#/components/schemas/Options"}
+        "307": {$ref: "#/components/responses/Elsewhere"}
+        default: {$ref: "#/components/responses/Refused"}
     delete:
       operationId: delete
       tags: [rooms]
       summary: Deletes a room with its messages, cursors and holds.
       responses:
         "200": {$ref: "#/components/responses/Done"}
+        "307": {$ref: "#/components/responses/Elsewhere"}
+        default: {$ref: "#/components/responses/Refused"}
+  /v1/rooms/{room}/rows:
+    parameters:
+      - {$ref: "#/components/parameters/room"}
+      - {$ref: "#/components/parameters/life"}
+    get:
+      operationId: rows
+      tags: [rooms]
+      summary: Reads the rows of a room's app. Requires the role `admin`.
+      parameters:
+        - {name: table, in: query, schema: {type: string}}
+        - {name: after, in: query, description: "`next` of the previous page.", schema: {type: string}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+      responses:
+        "200":
+          description: Rows sorted by table and key. The last page is empty, and has no `next`.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [rows]
+                properties:
+                  rows:
+                    type: array
+                    items:
+                      type: object
+                      required: [table, key, value]
+                      properties: {table: {type: string}, key: {type: string}, value: {}}
+                  next: {type: string}
         "307": {$ref: "#/components/responses/Elsewhere"}
         default: {$ref: "#/components/responses/Refused"}
   /v1/rooms/{room}/messages:

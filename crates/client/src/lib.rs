@@ -44,6 +44,7 @@ mod feed;
 mod handle;
 mod heartbeat;
 mod link;
+mod manage;
 mod model;
 mod outbox;
 mod proofs;

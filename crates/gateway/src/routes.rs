@@ -23,7 +23,7 @@ use crate::edge::Edge;
 use crate::http::credentials::{Caller, find_key};
 use crate::http::redirect::{OF_CLIENTS, check_parameters};
 use crate::http::response::{error_with, refused};
-use crate::http::{commands, proofs, sessions, show, sign_in};
+use crate::http::{commands, manage, proofs, sessions, show, sign_in};
 use crate::origins::check_near;
 use crate::socket::handshake;
 
@@ -36,6 +36,7 @@ const CURSOR: &str = "/v1/rooms/{room}/cursors/{consumer}";
 const CONFIRM: &str = "/v1/rooms/{room}/confirm";
 const ROLLBACK: &str = "/v1/rooms/{room}/rollback";
 const VIEW: &str = "/v1/rooms/{room}/views/{view}";
+const ROWS: &str = "/v1/rooms/{room}/rows";
 const SIGNAL: &str = "/v1/rooms/{room}/signal";
 const CHECKPOINT: &str = "/v1/rooms/{room}/checkpoint";
 const PROOFS: &str = "/v1/rooms/{room}/proofs";
@@ -50,7 +51,10 @@ pub(crate) fn client(edge: Arc<Edge>) -> Router {
         .merge(sign_in_paths())
         .route("/v1/ws", get(handshake::multiplexed))
         .route(ROOMS, get(show::list))
-        .route(ROOM, get(show::show).put(commands::create).delete(commands::delete))
+        .route(
+            ROOM,
+            get(show::show).put(commands::create).patch(manage::set_options).delete(commands::delete),
+        )
         .route(MESSAGES, get(commands::history).post(commands::publish))
         .route(PRESENCE, get(commands::presence))
         .route(CURSORS, post(commands::commit))
@@ -59,6 +63,7 @@ pub(crate) fn client(edge: Arc<Edge>) -> Router {
         .route(ROLLBACK, post(commands::rollback))
         .route(SIGNAL, post(commands::signal))
         .route(VIEW, get(commands::view))
+        .route(ROWS, get(manage::rows))
         .route(CHECKPOINT, get(proofs::checkpoint))
         .route(PROOFS, get(proofs::proofs))
         .route(CONSISTENCY, get(proofs::consistency))
@@ -187,6 +192,7 @@ fn parameters(method: &Method, path: &str) -> &'static [&'static str] {
         (&Method::GET, MESSAGES) => &["from", "to", "last", "limit", "life"],
         (&Method::GET, PRESENCE) => &["after", "life"],
         (&Method::GET, VIEW) => &["args", "life"],
+        (&Method::GET, ROWS) => &["table", "after", "limit", "life"],
         (&Method::GET, PROOFS) => &["from", "limit", "size", "life"],
         (&Method::GET, CONSISTENCY) => &["from", "to", "life"],
         (_, SESSIONS) => &["id", "timeout_ms"],
@@ -201,7 +207,9 @@ fn parameters(method: &Method, path: &str) -> &'static [&'static str] {
 
 fn asked(method: &Method, path: &str) -> Option<Asked> {
     let command = match (method, path) {
-        (&Method::GET, ROOM | CHECKPOINT | CONSISTENCY) => return Some(Asked::Room),
+        (&Method::GET, ROOM | ROWS | CHECKPOINT | CONSISTENCY) | (&Method::PATCH, ROOM) => {
+            return Some(Asked::Room);
+        }
         (&Method::GET, CURSOR) => return Some(Asked::Cursor),
         (&Method::GET, ROOMS) => CommandKind::Rooms,
         (&Method::PUT, ROOM) => CommandKind::Create,
@@ -230,7 +238,7 @@ fn cors(edge: Arc<Edge>) -> CorsLayer {
     };
     CorsLayer::new()
         .allow_origin(AllowOrigin::predicate(allow))
-        .allow_methods([Method::GET, Method::POST, Method::PUT, Method::DELETE])
+        .allow_methods([Method::GET, Method::POST, Method::PUT, Method::PATCH, Method::DELETE])
         .allow_headers([AUTHORIZATION, CONTENT_TYPE, HeaderName::from_static(USER_HEADER)])
         .expose_headers([LOCATION, RETRY_AFTER, WWW_AUTHENTICATE])
         .allow_private_network(true)

@@ -50,9 +50,6 @@ impl Format {
     /// The format that a cluster of format 1 goes to at once, as it has no way back.
     pub const AFTER_1: Self = Self(3);
 
-    /// The first format that has private rooms of any user.
-    pub const EXTENDED_NAMES: Self = Self(3);
-
     /// Refuses a format that this code cannot read. `what` has that format.
     pub fn check(self, what: impl fmt::Display) -> Result<(), TooOld> {
         if self > FORMAT { Err(TooOld { what: what.to_string(), format: self.0 }) } else { Ok(()) }

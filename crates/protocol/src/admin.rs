@@ -1,7 +1,8 @@
-//! The parts of `GET /v1/cluster` that nodes and the client share.
+//! The replies for operators that nodes and the client share.
 
 use roomkeeper_types::{Epoch, NodeId, ReplicaId, ShardId};
 use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 
 /// What a node runs (`GET /v1/cluster`). Nodes also send it to each other with postcard, so its fields never change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,4 +76,43 @@ pub struct ReplicaEntry {
 
 fn is_zero(count: &usize) -> bool {
     *count == 0
+}
+
+/// A page of the rows of a room's app (`GET /v1/rooms/{room}/rows`).
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct AppRows {
+    /// Sorted by table and key.
+    pub rows: Vec<AppRow>,
+    /// `after` for the next page. `None` only on the empty page that follows the last row.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next: Option<String>,
+}
+
+impl AppRows {
+    /// A page with these rows.
+    #[must_use]
+    pub fn new(rows: Vec<AppRow>, next: Option<String>) -> Self {
+        Self { rows, next }
+    }
+}
+
+/// A row of a room's app.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct AppRow {
+    /// The name of the app's `table` or `value`. Empty for the clock of a session.
+    pub table: String,
+    /// Empty for a `value`.
+    pub key: String,
+    /// JSON, as stored.
+    pub value: Box<RawValue>,
+}
+
+impl AppRow {
+    /// A row of this table.
+    #[must_use]
+    pub fn new(table: String, key: String, value: Box<RawValue>) -> Self {
+        Self { table, key, value }
+    }
 }

@@ -5,13 +5,13 @@
 
 use bytes::Bytes;
 
-use roomkeeper_types::{Epoch, NodeId, ShardId};
-use serde::Serialize;
+use roomkeeper_types::{Epoch, NodeId, OptionsChange, ShardId};
+use serde::{Deserialize, Serialize};
 
 use crate::validate::{check_commit, check_create, check_hold, check_publish, check_signal};
 use crate::{
-    Command, CommandKind, Commit, Create, Error, HoldRef, Limits, OwnerHint, Publish, Reply, RoomSummary,
-    Signal, codec,
+    Command, CommandKind, Commit, Create, Error, HoldRef, Limits, OwnerHint, Publish, Reply, RoomOptions,
+    RoomSummary, Signal, codec,
 };
 
 /// Reads and checks the body of a publish. Message data are slices of the body, not copies.
@@ -35,6 +35,27 @@ pub fn decode_create_json(body: &Bytes) -> Result<Create, Error> {
     let create = codec::decode_body(body)?;
     check_create(&create)?;
     Ok(create)
+}
+
+/// Reads and checks the body of a change of options.
+///
+/// # Errors
+/// `bad_request`: an option is unknown, cannot be changed, or has a value that a create would refuse.
+pub fn decode_options_json(body: &Bytes) -> Result<OptionsChange, Error> {
+    #[derive(Deserialize)]
+    struct Body {
+        options: OptionsChange,
+    }
+    let Body { options: change } = codec::decode_body(body)?;
+    let options = RoomOptions {
+        retain_ms: change.retain_ms.flatten(),
+        retain_messages: change.retain_messages.flatten(),
+        retain_bytes: change.retain_bytes.flatten(),
+        max_members: change.max_members.flatten(),
+        ..RoomOptions::default()
+    };
+    check_create(&Create { options, ..Create::default() })?;
+    Ok(change)
 }
 
 /// Reads and checks the body of a signal. Its data are a slice of the body, not a copy.

@@ -136,6 +136,7 @@ impl<'r, R: Rows> Applier<'r, R> {
         match command {
             Command::Create(create) => self.create(stamp, create),
             Command::Delete(delete) => self.delete(delete, effects),
+            Command::SetOptions(set) => self.set_options(stamp.time, &set, effects),
             Command::Publish(publish) => self.publish(stamp, publish, effects),
             Command::Hold(hold) => self.hold(stamp, hold, effects),
             Command::Confirm(hold) => self.confirm(stamp, &hold, effects),
@@ -191,7 +192,7 @@ impl<'r, R: Rows> Applier<'r, R> {
         }
         let slot = self.enter(&publish.room, publish.placed)?;
         self.scratch.digest((&publish.from, publish.via), &publish.messages);
-        // What a room that is there was created with stays.
+        // An existing room keeps its options.
         let (next, options) = match self.overlay.open(slot) {
             Some((room, run)) => {
                 check_life(publish.life, room.life)?;

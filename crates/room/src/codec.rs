@@ -19,6 +19,7 @@
 //!                 │ via │ ran? │ messages                                                    publish, of apps
 //!           15 │ room │ from │ exclusive flag │ placed flag │ options │ app                  create, with an app
 //!           16                                      no command: options say since then whether a room has proofs
+//!           17 │ room │ life? │ retain_ms?? │ retain_messages?? │ retain_bytes?? │ max_members??    set options
 //!
 //! quotas                rooms, cursors, holds u32 each │ held bytes, ids u64 each
 //! messages, ids, dues   count u32, and as many
@@ -34,12 +35,12 @@
 //! command takes the next number, and is written only once the cluster's format has it (`docs/upgrades.md`).
 
 use bytes::{BufMut, Bytes};
-use roomkeeper_types::{LifeId, MessageId, ShardId, Via};
+use roomkeeper_types::{LifeId, MessageId, OptionsChange, ShardId, Via};
 
 use crate::wire::{Reader, Reason, WriteExt, messages_len, option_len, options_len};
 use crate::{
     Batch, Command, Commit, Create, CursorId, Delete, Due, DueKind, Forward, Hold, HoldRef, Publish, Quotas,
-    Ran, RoomOptions, TellId,
+    Ran, RoomOptions, SetOptions, TellId,
 };
 
 const V1: u8 = 1;
@@ -59,6 +60,7 @@ const PUBLISH_WITH: u8 = 12;
 pub(crate) const HOLD_WITH: u8 = 13;
 const PUBLISH_OF_APP: u8 = 14;
 const CREATE_FOR_APP: u8 = 15;
+const SET_OPTIONS: u8 = 17;
 
 const DUE_HOLD: u8 = 1;
 const DUE_ID: u8 = 2;
@@ -129,6 +131,7 @@ impl Command {
                 1 + create.from.as_str().len() + 1 + options + app
             }
             Self::Delete(delete) => life(delete.life),
+            Self::SetOptions(set) => life(set.life) + change_len(&set.change),
             Self::Publish(publish) => {
                 let create = if is_of_app(publish) {
                     let ran = publish.ran.as_ref().map_or(0, |ran| ran.encoded_len());
@@ -177,6 +180,10 @@ impl Command {
                 }
             }
             Self::Delete(delete) => out.put_option(delete.life, WriteExt::put_life),
+            Self::SetOptions(set) => {
+                out.put_option(set.life, WriteExt::put_life);
+                put_change(out, &set.change);
+            }
             Self::Publish(publish) => {
                 out.put_option(publish.life, WriteExt::put_life);
                 out.put_name(publish.from.as_str());
@@ -234,6 +241,7 @@ impl Command {
             Self::Create(create) if create.app.is_some() => CREATE_FOR_APP,
             Self::Create(_) => CREATE_WITH,
             Self::Delete(_) => DELETE,
+            Self::SetOptions(_) => SET_OPTIONS,
             Self::Publish(publish) if is_of_app(publish) => PUBLISH_OF_APP,
             Self::Publish(publish) if unusual(publish.create).is_some() => PUBLISH_WITH,
             Self::Publish(publish) if publish.placed => PUBLISH_PLACED,
@@ -302,6 +310,28 @@ fn read_quotas(entry: &mut Reader<'_>) -> Result<Quotas, Reason> {
     })
 }
 
+fn change_len(change: &OptionsChange) -> usize {
+    let limits = [change.retain_ms, change.retain_messages, change.retain_bytes];
+    let members = 1 + change.max_members.map_or(0, |limit| option_len(limit, 4));
+    limits.iter().map(|limit| 1 + limit.map_or(0, |limit| option_len(limit, 8))).sum::<usize>() + members
+}
+
+fn put_change(out: &mut Vec<u8>, change: &OptionsChange) {
+    for limit in [change.retain_ms, change.retain_messages, change.retain_bytes] {
+        out.put_option(limit, |out, limit| out.put_option(limit, BufMut::put_u64));
+    }
+    out.put_option(change.max_members, |out, limit| out.put_option(limit, BufMut::put_u32));
+}
+
+fn read_change(entry: &mut Reader<'_>) -> Result<OptionsChange, Reason> {
+    let mut change = OptionsChange::default();
+    for limit in [&mut change.retain_ms, &mut change.retain_messages, &mut change.retain_bytes] {
+        *limit = entry.option(|entry| entry.option(Reader::u64))?;
+    }
+    change.max_members = entry.option(|entry| entry.option(Reader::u32))?;
+    Ok(change)
+}
+
 fn read_command(entry: &mut Reader<'_>, bytes: &Bytes) -> Result<Command, Reason> {
     let number = entry.u8()?;
     read_numbered(entry, bytes, number)
@@ -331,6 +361,10 @@ pub(crate) fn read_numbered(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -
             Ok(Command::Publish(read_publish(entry, bytes, number)?))
         }
         number @ (HOLD | HOLD_WITH) => Ok(Command::Hold(read_hold(entry, bytes, number)?)),
+        SET_OPTIONS => {
+            let (room, life) = (entry.room()?, entry.option(Reader::life)?);
+            Ok(Command::SetOptions(SetOptions { room, life, change: read_change(entry)? }))
+        }
         CONFIRM => Ok(Command::Confirm(read_hold_ref(entry)?)),
         ROLLBACK => Ok(Command::Rollback(read_hold_ref(entry)?)),
         COMMIT => {

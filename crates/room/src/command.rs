@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use roomkeeper_types::{
-    AppName, ConsumerId, LifeId, MessageId, Offset, RoomName, ShardId, Timestamp, UserId, Via,
+    AppName, ConsumerId, LifeId, MessageId, Offset, OptionsChange, RoomName, ShardId, Timestamp, UserId, Via,
 };
 
 use crate::due::Due;
@@ -27,6 +27,8 @@ pub enum Command {
     Create(Create),
     /// Delete a room, its messages, cursors and holds.
     Delete(Delete),
+    /// Change a room's limits.
+    SetOptions(SetOptions),
     /// Append messages, all or none.
     Publish(Publish),
     /// Keep messages without offsets until they are confirmed, rolled back or run out, all or none.
@@ -50,6 +52,7 @@ impl Command {
         match self {
             Self::Create(create) => Some(&create.room),
             Self::Delete(delete) => Some(&delete.room),
+            Self::SetOptions(set) => Some(&set.room),
             Self::Publish(publish) => Some(&publish.room),
             Self::Hold(hold) => Some(&hold.room),
             Self::Confirm(hold) | Self::Rollback(hold) => Some(&hold.room),
@@ -60,7 +63,7 @@ impl Command {
     }
 }
 
-/// What a room is told at its creation, for its whole life.
+/// A room's options. `presence` and `proofs` are fixed at its creation; [`SetOptions`] changes the others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RoomOptions {
     /// Messages older than this many milliseconds are trimmed, the newest too; soon, not at once.
@@ -117,6 +120,17 @@ pub struct Delete {
     pub room: RoomName,
     /// Only this life of it.
     pub life: Option<LifeId>,
+}
+
+/// Change a room's limits, and trim the messages beyond them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SetOptions {
+    /// The room.
+    pub room: RoomName,
+    /// Only this life of it.
+    pub life: Option<LifeId>,
+    /// The new limits.
+    pub change: OptionsChange,
 }
 
 /// Append messages with neighbouring offsets, all or none.

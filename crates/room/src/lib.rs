@@ -40,7 +40,7 @@ pub use apply::{Applier, Effect, Outcome, Refusal};
 pub use codec::CommandError;
 pub use command::{
     Batch, Command, Commit, Create, CursorId, Delete, Forward, Hold, HoldRef, NewMessage, Payload,
-    PayloadKind, Publish, RoomOptions,
+    PayloadKind, Publish, RoomOptions, SetOptions,
 };
 pub use cursors::CURSOR_IDLE_MS;
 pub use due::{Due, DueKind, HoldId, TellId};

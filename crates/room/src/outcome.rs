@@ -8,7 +8,7 @@ use roomkeeper_types::{
     AppLimitError, AppName, AppVersion, Epoch, LifeId, MessageId, Offset, RoomName, ShardId, Timestamp,
 };
 
-use crate::{Item, QuotaError};
+use crate::{Item, QuotaError, RoomOptions};
 
 /// What became of one command.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,6 +25,8 @@ pub enum Outcome {
         /// The life that ended.
         life: LifeId,
     },
+    /// The room has these options now.
+    OptionsSet(RoomOptions),
     /// The messages stand in the log, since now or since an earlier publish of the same ids.
     Published {
         /// The life they are in.

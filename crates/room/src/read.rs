@@ -29,7 +29,7 @@ pub struct RoomInfo {
     pub bytes: u64,
     /// Rolling hash of the log up to `next`, trimmed messages included.
     pub hash: RoomHash,
-    /// What it was told at its creation.
+    /// Its options.
     pub options: RoomOptions,
     /// The app that handles all that is published there, if there is one. Its rows in the same view are those that `life`
     /// and `next` name.

@@ -6,14 +6,37 @@
 
 use roomkeeper_types::{MessageId, Offset, Timestamp};
 
+use crate::apply::{Applier, Stop, check_life};
 use crate::open::OpenRoom;
 use crate::overlay::Run;
 use crate::quotas::remembered_ms;
-use crate::{Due, DueKind, Effect, Rows, RowsError, keys};
+use crate::{Due, DueKind, Effect, Outcome, Refusal, Rows, RowsError, SetOptions, keys};
 
 /// How many messages a command trims or drops at most, beside as many as it appends: an entry must not hold up
 /// its shard.
 pub(crate) const TRIM_MAX: usize = 1_000;
+
+impl<R: Rows> Applier<'_, R> {
+    /// Changes a room's limits, and enforces them as the room's due would.
+    pub(crate) fn set_options(
+        &mut self,
+        now: Timestamp,
+        SetOptions { room, life, change }: &SetOptions,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Outcome, Stop> {
+        let slot = self.enter(room, false)?;
+        let (room, run) = self.overlay.open(slot).ok_or(Refusal::NotFound)?;
+        check_life(*life, room.life)?;
+        let options = &mut room.row.options;
+        options.retain_ms = change.retain_ms.unwrap_or(options.retain_ms);
+        options.retain_messages = change.retain_messages.unwrap_or(options.retain_messages);
+        options.retain_bytes = change.retain_bytes.unwrap_or(options.retain_bytes);
+        options.max_members = change.max_members.unwrap_or(options.max_members);
+        room.changed = true;
+        effects.extend(room.age(run, TRIM_MAX, now)?.1);
+        Ok(Outcome::OptionsSet(room.row.options))
+    }
+}
 
 impl OpenRoom {
     /// Enforces the count and byte limits after an append.

@@ -1,4 +1,4 @@
-//! The audit log: requests to the admin port that change something or are refused, and deletions of rooms.
+//! The audit log: requests to the admin port that change something or are refused, and deletions of rooms or changes of their options.
 //!
 //! Each record becomes a line of the node's log at once, and then a message in the room `~cluster:audit`. It waits in memory while that
 //! room has no owner. Three kinds of record are only counted there, so that clients cannot fill disks or memory: refusals beyond
@@ -61,7 +61,7 @@ pub enum AuditEvent {
     LeftOut(LeftOut),
 }
 
-/// A request to the admin port, or to delete a room.
+/// A request to the admin port, or to delete or change a room.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Act {
     /// Method, path and query.
@@ -92,14 +92,14 @@ pub struct LeftOut {
 }
 
 impl Act {
-    /// The deletion of a room, written as its HTTP request also if it came over a socket. A private room's name is left out: operators
+    /// A successful request about a room, written as its HTTP request also if it came over a socket. A private room's name is left out: operators
     /// cannot list those either.
-    pub(crate) fn deletion(room: &RoomName, by: &Identity, from: Option<IpAddr>, status: u16) -> Self {
+    pub(crate) fn on_room(method: &str, room: &RoomName, by: &Identity, from: Option<IpAddr>) -> Self {
         let request = match room.as_str().split_once(':') {
-            Some((owner, _)) if room.user().is_some() => format!("DELETE /v1/rooms/{owner}:…"),
-            _ => format!("DELETE /v1/rooms/{room}"),
+            Some((owner, _)) if room.user().is_some() => format!("{method} /v1/rooms/{owner}:…"),
+            _ => format!("{method} /v1/rooms/{room}"),
         };
-        Self { request, user: Some(by.user().clone()), role: by.role(), from, status, note: None }
+        Self { request, user: Some(by.user().clone()), role: by.role(), from, status: 200, note: None }
     }
 
     fn log(&self) {
@@ -209,7 +209,7 @@ impl Audit {
         self.more.notify_one();
     }
 
-    /// Records an [`Act::deletion`].
+    /// Records the deletion of a room, or a change of its options, which may delete messages.
     pub(crate) fn record_deletion(&self, act: Act) {
         act.log();
         let mut state = self.state.lock();

@@ -36,7 +36,7 @@ pub use app_runtime::{AppRuntime, FirstValue, NextValue, ViewId, Viewer, WatchGu
 pub use call::{Attempt, Call, CallError, Deadline, is_repeatable};
 pub use config::{ConfigError, GatewayConfig, RateLimits, RoomDefaults};
 pub use fanout::{ChangedRows, Hub, RowWatch, SharedPush};
-pub use local::{Cursor, LocalRoom, Proven, Wanted, publish_of};
+pub use local::{Cursor, LocalRoom, Proven, RowsQuery, Wanted, publish_of};
 pub use pipeline::{
     Claim, Client, ClientSetup, Deliveries, Delivery, Flow, Multiplexer, Pipeline, PipelineEvent, Responder,
     units,

@@ -7,6 +7,7 @@ mod app;
 mod ids;
 pub mod json;
 mod name;
+mod options;
 mod position;
 mod text;
 mod token;
@@ -17,5 +18,6 @@ pub use app::{
 };
 pub use ids::{ClusterId, LifeId, MessageId, NodeId, ParseIdError, ReplicaId, ShardCount, ShardId};
 pub use name::{ConsumerId, NameError, RoomName, UserId};
+pub use options::OptionsChange;
 pub use position::{Epoch, LogIndex, LogPosition, Offset, Timestamp};
 pub use token::Token;

@@ -56,3 +56,20 @@ async fn command_line_deploys_lists_and_rolls_back_apps() {
     assert_eq!(running(&cluster).await[0], "clock v3 runs,");
     assert_eq!(app(&cluster, &["logs", "clock"], 0).await, "");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn command_line_shows_rows_and_changes_limits() {
+    let cluster = Cluster::start(1).await.unwrap();
+    app(&cluster, &["deploy", "../examples/apps/clock.ts"], 0).await;
+    let room = async |args: &[&str]| cluster.roomkeeper(&[&["room"], args].concat()).await.unwrap();
+    let (code, said) =
+        room(&["publish", "clock:ann", "--data", r#"{"type":"start","entry":"a","at":1}"#]).await;
+    assert_eq!(code, 0, "{said}");
+    let rows = "entries[\"a\"] = {\"from\":1}\nnewest = {\"entry\":\"a\"}\n2 rows";
+    assert_eq!(app(&cluster, &["rows", "clock:ann"], 0).await, rows);
+
+    let set = room(&["set", "clock:ann", "--retain", "7d", "--retain-messages", "5"]).await;
+    assert_eq!(set, (0, "clock:ann keeps at most 7days, 5 messages".to_owned()));
+    let set = room(&["set", "clock:ann", "--retain", "none"]).await;
+    assert_eq!(set, (0, "clock:ann keeps at most 5 messages".to_owned()));
+}

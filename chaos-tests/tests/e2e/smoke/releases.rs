@@ -330,7 +330,13 @@ impl Opened {
             let client = self.client("ann@example.com");
             self.ask_at(&client, Method::PUT, "/v1/rooms/~ann@example.com:notes", &Value::Null).await
         };
+        let set_options = async || {
+            let body = json!({ "options": { "retain_messages": 1 } });
+            self.ask_at(&self.client("ann"), Method::PATCH, "/v1/rooms/chat", &body).await.body
+        };
         if before["format"] == 2 {
+            let refused = set_options().await.to_string();
+            assert!(refused.contains("upgrade finish"), "format 2 has no such command: {refused}");
             let refused = create().await.body.to_string();
             assert!(refused.contains("upgrade finish"), "format 2 cannot store this name: {refused}");
         }
@@ -341,6 +347,8 @@ impl Opened {
             self.expect(&map, &json!({ "format": before["newest_format"] }));
         }
         assert_eq!(create().await.code(), "", "{}", self.name);
+        self.expect(&set_options().await, &json!({ "options": { "retain_messages": 1 } }));
+        self.expect(&self.get("ann", "/v1/rooms/chat").await, &json!({ "messages": 1 }));
     }
 
     async fn delete_room(&self) {

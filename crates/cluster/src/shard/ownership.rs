@@ -136,8 +136,9 @@ impl Ownership {
     ///
     /// If this future is dropped before it returns, the command is not queued and `done` is not called.
     pub async fn submit(&self, command: Command, done: Completion) {
-        if command.has_extended_name() && self.inner.meta.borrow().format() < Format::EXTENDED_NAMES {
-            let why = "a private room of a user with such a name needs format 3: an operator has to run `roomkeeper upgrade finish`";
+        if let Some(why) = command.needs_format_3()
+            && self.inner.meta.borrow().format() == Format::UNMARKED
+        {
             // Not on the caller's stack.
             tokio::spawn(async move { done.complete(Ok(Outcome::Refused(Refusal::Malformed(why)))) });
             return;

@@ -4,6 +4,7 @@ pub(crate) mod commands;
 pub(crate) mod credentials;
 mod forward;
 mod keep_alive;
+pub(crate) mod manage;
 pub(crate) mod proofs;
 pub(crate) mod redirect;
 pub(crate) mod request;

@@ -159,9 +159,9 @@ struct RoomBody {
     replicas: Vec<ReplicaBody>,
 }
 
-/// What a room was told at its creation, its cluster's defaults included.
+/// A room's options, including those that it took from the cluster's defaults.
 #[derive(Serialize)]
-struct OptionsBody {
+pub(super) struct OptionsBody {
     #[serde(skip_serializing_if = "Option::is_none")]
     retain_ms: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -93,6 +93,34 @@ async fn clock_runs_one_entry_at_a_time_whichever_way_clients_come() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn rows_are_read_in_pages_and_by_table() {
+    let (cluster, owner, other) = two_nodes().await;
+    cluster.deploy("clock", CLOCK);
+    let events = [start("a", 1), stop("a", 2), start("a&b", 3)];
+    owner.client("/v1/ws").await.ok("publish", publish("clock:ann", &events)).await;
+    let rows =
+        async |query: &str| other.rest().get(&format!("/v1/rooms/clock:ann/rows?route=proxy&{query}")).await;
+    let expected = [
+        json!({ "table": "entries", "key": "a", "value": { "from": 1, "to": 2 } }),
+        json!({ "table": "entries", "key": "a&b", "value": { "from": 3 } }),
+        json!({ "table": "newest", "key": "", "value": { "entry": "a&b" } }),
+    ];
+    let mut query = "limit=1".to_owned();
+    for row in &expected {
+        let page = rows(&query).await.body;
+        assert_eq!(page["rows"], json!([row]));
+        let after = page["next"].as_str().unwrap().replace('\0', "%00").replace('&', "%26");
+        query = format!("limit=1&after={after}");
+    }
+    assert_eq!(rows(&query).await.body, json!({ "rows": [] }));
+    assert_eq!(rows("table=entries").await.body["rows"], json!(expected[..2]));
+    assert_eq!(rows("table=entr").await.body["rows"], json!([]));
+    assert_eq!(rows("limit=0").await.code(), "bad_request");
+    owner.rest().put("/v1/rooms/plain").await;
+    assert_eq!(owner.rest().get("/v1/rooms/plain/rows").await.code(), "bad_request");
+}
+
+#[tokio::test(start_paused = true)]
 async fn publish_over_http_is_answered_by_the_app() {
     let (cluster, owner, other) = two_nodes().await;
     cluster.deploy("sum", SUM);

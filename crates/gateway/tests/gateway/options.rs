@@ -1,4 +1,4 @@
-//! What rooms are created with.
+//! The options of rooms.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use http::{Method, StatusCode};
 use roomkeeper_rooms::{GatewayConfig, RoomDefaults};
 use serde_json::{Value, json};
 
-use crate::common::{Cluster, Served, config, one_node, uuid};
+use crate::common::{Cluster, Served, config, one_node, two_nodes, uuid};
 
 /// The options of a room, as its owner shows them.
 async fn options(node: &Served, room: &str) -> Value {
@@ -94,4 +94,31 @@ async fn room_that_a_publish_creates_from_afar_has_its_owners_options() {
         assert_eq!(session.publish(Some("session"), json!(n)).await, n);
     }
     assert_eq!(other.rest().get("/v1/rooms/session").await.body["first"], 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn change_at_any_node_sets_keeps_and_removes_limits() {
+    let (_cluster, owner, other) = two_nodes().await;
+    let body = json!({ "options": { "retain_ms": 60_000, "max_members": 7 } }).to_string();
+    owner.rest().send(Method::PUT, "/v1/rooms/a", &body).await;
+    let messages: Vec<_> = (0..3).map(|_| json!({ "id": uuid(), "data": 1 })).collect();
+    owner.rest().post("/v1/rooms/a/messages", json!({ "messages": messages })).await;
+    let patch = async |room: &str, options: Value| {
+        let body = json!({ "options": options }).to_string();
+        other.rest().send(Method::PATCH, &format!("/v1/rooms/{room}?route=proxy"), &body).await
+    };
+    let expected = json!({ "retain_messages": 1, "presence": true, "max_members": 7 });
+    assert_eq!(
+        patch("a", json!({ "retain_ms": null, "retain_messages": 1 })).await.body["options"],
+        expected
+    );
+    assert_eq!(owner.rest().get("/v1/rooms/a").await.body["first"], 3);
+
+    for wrong in
+        [json!({ "retain_messages": 0 }), json!({ "presence": false }), json!({ "retain": 1 }), json!(null)]
+    {
+        assert_eq!(patch("a", wrong.clone()).await.code(), "bad_request", "{wrong}");
+    }
+    assert_eq!(patch("b", json!({})).await.code(), "not_found");
+    assert_eq!(options(&owner, "a").await, expected);
 }

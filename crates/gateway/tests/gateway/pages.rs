@@ -95,7 +95,7 @@ async fn preflight_names_what_a_page_may_send() {
         for header in ["authorization", "content-type", "roomkeeper-user"] {
             assert!(headers.contains(header), "{headers}");
         }
-        for method in ["GET", "POST", "PUT", "DELETE"] {
+        for method in ["GET", "POST", "PUT", "PATCH", "DELETE"] {
             assert!(answer.header("access-control-allow-methods").contains(method), "{method}");
         }
         assert_eq!(ask(EVIL).await.header("access-control-allow-origin"), "");

@@ -148,7 +148,7 @@ async fn request_that_makes_no_sense_has_a_json_error() {
     let twice = publish(json!([{ "id": twice, "data": 1 }, { "id": twice, "data": 2 }]));
     let table = [
         (Method::GET, "/nothing", String::new(), 404, "not_found"),
-        (Method::PATCH, "/v1/rooms/a", String::new(), 405, "bad_request"),
+        (Method::POST, "/v1/rooms/a", String::new(), 405, "bad_request"),
         (Method::GET, "/v1/rooms/a%20b", String::new(), 400, "bad_request"),
         (Method::GET, "/v1/rooms/a%2Fb", String::new(), 400, "bad_request"),
         // As clients send them that do not look at paths.

@@ -34,10 +34,8 @@ pub(crate) struct MessageLog {
     life: LifeId,
     /// Ids that the run wrote; `None`: it forgot them.
     ids: HashMap<MessageId, Option<KnownId>>,
-    /// The messages that the run appended, by batch.
+    /// The messages that the run appended, by batch, in the order of their offsets. No batch is empty.
     appended: Vec<Arc<[Item]>>,
-    /// Their headers, if the room has a retention limit.
-    headers: HashMap<Offset, Header>,
     tree: TreeWriter,
 }
 
@@ -65,8 +63,7 @@ impl Header {
 
 impl MessageLog {
     pub(crate) fn new(life: LifeId) -> Self {
-        let (ids, headers) = (HashMap::new(), HashMap::new());
-        Self { life, ids, appended: Vec::new(), headers, tree: TreeWriter::default() }
+        Self { life, ids: HashMap::new(), appended: Vec::new(), tree: TreeWriter::default() }
     }
 
     /// Appends messages, whose offsets continue from `room.next`, indexes their ids and advances the room's counters.
@@ -86,14 +83,13 @@ impl MessageLog {
             writes.put(keys::message(self.life, item.offset), value);
             let state = IdState::Stored { offset: item.offset, epoch: item.epoch };
             self.put_id(writes, item.id, KnownId { digest, state, answer });
-            if room.may_trim() {
-                self.headers.insert(item.offset, Header::of(&item));
-            }
             room.append(&item);
             item
         });
         let items: Arc<[Item]> = items.collect();
-        self.appended.push(items.clone());
+        if !items.is_empty() {
+            self.appended.push(items.clone());
+        }
         if room.options.proofs {
             for item in &*items {
                 self.tree.add_leaf(rows, writes, (&room.name, self.life), item)?;
@@ -137,19 +133,26 @@ impl MessageLog {
 
     /// The payload of a message that is not trimmed.
     pub(crate) fn payload<R: Rows>(&self, rows: &R, offset: Offset) -> Result<Option<Payload>, RowsError> {
-        match self.appended.iter().flat_map(|items| &**items).find(|item| item.offset == offset) {
+        match self.appended_item(offset) {
             Some(item) => Ok(Some(item.payload.clone())),
             None => Ok(self.stored(rows, offset)?.map(|item| item.payload)),
         }
     }
 
-    /// The header of a message that is not trimmed, in a room with a retention limit.
+    /// The header of a message that is not trimmed.
     pub(crate) fn header<R: Rows>(&self, rows: &R, offset: Offset) -> Result<Header, RowsError> {
-        if let Some(header) = self.headers.get(&offset) {
-            return Ok(*header);
+        if let Some(item) = self.appended_item(offset) {
+            return Ok(Header::of(item));
         }
         let header = self.stored(rows, offset)?.as_ref().map(Header::of);
         header.ok_or_else(|| RowsError::missing(&keys::message(self.life, offset)))
+    }
+
+    /// The message at this offset, if the run appended it.
+    fn appended_item(&self, offset: Offset) -> Option<&Item> {
+        let later = self.appended.partition_point(|items| items[0].offset <= offset);
+        let items = &self.appended[later.checked_sub(1)?];
+        items.get(usize::try_from(offset.get() - items[0].offset.get()).ok()?)
     }
 
     fn stored<R: Rows>(&self, rows: &R, offset: Offset) -> Result<Option<Item>, RowsError> {
@@ -158,9 +161,8 @@ impl MessageLog {
     }
 
     /// Deletes the oldest messages, which the room's counters no longer include. Their ids and tree hashes stay.
-    pub(crate) fn trim(&mut self, writes: &mut WriteBuffer, offsets: Range<Offset>) {
+    pub(crate) fn trim(&self, writes: &mut WriteBuffer, offsets: Range<Offset>) {
         for offset in (offsets.start.get()..offsets.end.get()).map(Offset) {
-            self.headers.remove(&offset);
             writes.delete(keys::message(self.life, offset));
         }
     }

@@ -5,9 +5,21 @@ use roomkeeper_types::RoomName;
 use crate::Command;
 
 impl Command {
-    /// Whether it names a room that format 2 cannot store: its own, or one that its app tells.
+    /// Why format 2 cannot store the command, in words for its sender; `None` if it can.
     #[must_use]
-    pub fn has_extended_name(&self) -> bool {
+    pub fn needs_format_3(&self) -> Option<&'static str> {
+        if let Self::SetOptions(_) = self {
+            return Some(
+                "changing a room's options needs format 3: an operator has to run `roomkeeper upgrade finish`",
+            );
+        }
+        self.has_extended_name().then_some(
+            "a private room of a user with such a name needs format 3: an operator has to run `roomkeeper upgrade finish`",
+        )
+    }
+
+    /// Whether it names a room that format 2 cannot store: its own, or one that its app tells.
+    fn has_extended_name(&self) -> bool {
         let ran = if let Self::Publish(publish) = self { publish.ran.as_deref() } else { None };
         let told = ran.into_iter().flat_map(|ran| &ran.handled).flat_map(|handled| &handled.tells);
         self.room().into_iter().chain(told.map(|tell| &tell.room)).any(RoomName::is_extended)

@@ -91,7 +91,7 @@ pub struct RoomRow {
     pub hash: RoomHash,
     /// Ids that are known of messages which are trimmed or dropped. Below 2^56.
     pub gone: u64,
-    /// What it was told at its creation.
+    /// Its options.
     pub options: RoomOptions,
     /// Time of its [`DueKind::Age`](crate::DueKind::Age) in the due table, if it has one.
     pub age_due: Option<Timestamp>,

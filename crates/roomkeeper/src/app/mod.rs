@@ -3,6 +3,7 @@
 mod bundle;
 pub(crate) mod check;
 mod folder;
+mod rows;
 mod watch;
 
 use std::collections::BTreeMap;
@@ -67,6 +68,8 @@ enum AppCommand {
         #[command(flatten)]
         admin: AdminArgs,
     },
+    /// Show the rows that an app keeps in a room. Requires the role admin and the history action
+    Rows(rows::RowsArgs),
     /// Remove an app. Its rooms stay readable; its sessions end after gateway.removed_app_grace
     Remove {
         /// The app, such as clock
@@ -130,6 +133,7 @@ pub(crate) async fn run(AppArgs { command, connect }: AppArgs) -> Result<u8> {
             let source = Source::new(&connect, &admin, &path);
             source.print(last, follow, |lines, _| show_lines(lines, json)).await
         }
+        AppCommand::Rows(args) => rows::rows(&connect, args).await,
         AppCommand::Remove { app, force, admin } => remove(&connect, &admin, &app, force).await,
         AppCommand::RotateKey { end_sessions, admin } => rotate_key(&connect, &admin, end_sessions).await,
         AppCommand::Rollback { app, version, admin } => {

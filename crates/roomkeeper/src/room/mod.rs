@@ -1,7 +1,9 @@
 //! `roomkeeper room …`: manages, reads and writes rooms.
 
 mod publish;
+mod set;
 mod tail;
+mod top;
 
 use std::io::{IsTerminal, Write};
 use std::time::Duration;
@@ -61,6 +63,10 @@ enum RoomCommand {
         #[arg(long, value_enum, default_value = "hash")]
         placement: PlacementArg,
     },
+    /// Change a room's limits. Messages beyond the new limits are deleted for good
+    Set(set::SetArgs),
+    /// Show the busiest rooms and users
+    Top(top::TopArgs),
     /// Delete a room and all its messages
     Delete {
         /// The room
@@ -154,6 +160,8 @@ pub(crate) async fn run(args: RoomArgs) -> Result<()> {
         RoomCommand::Create { room, options, placement } => {
             create(&client, room, (options.into(), placement.into()), args.json).await
         }
+        RoomCommand::Set(set) => set::set(&client, set, args.json).await,
+        RoomCommand::Top(top) => top::top(&client, top, args.json).await,
         RoomCommand::Delete { room, yes } => delete(&client, room, yes).await,
         RoomCommand::Tail(tail) => tail::tail(&client, tail, args.json).await,
         RoomCommand::Publish(publish) => publish::publish(&client, publish).await,

@@ -1,5 +1,6 @@
 //! Rooms of shards that this node owns: the commands on them, whichever way they came.
 
+mod app_rows;
 mod list;
 mod proofs;
 mod read;
@@ -22,6 +23,7 @@ use crate::host::{Owned, View};
 use crate::rooms::Rooms;
 use crate::router::OWNERSHIP_ENDS;
 
+pub use app_rows::RowsQuery;
 pub(crate) use proofs::check_proofs_enabled;
 pub use proofs::{Proven, Wanted};
 pub(crate) use read::Span;

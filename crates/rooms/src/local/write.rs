@@ -13,10 +13,10 @@ use roomkeeper_room::read::RoomInfo;
 use roomkeeper_room::{
     Command, Commit as CommitEntry, Create as CreateEntry, CursorId, Delete as DeleteEntry,
     Hold as HoldEntry, HoldId, HoldRef as HoldRefEntry, NewMessage as NewEntry, Outcome, Payload,
-    PayloadKind, Publish as PublishEntry, Refusal, RoomOptions, RowsError, read,
+    PayloadKind, Publish as PublishEntry, Refusal, RoomOptions, RowsError, SetOptions, read,
 };
 use roomkeeper_sabotage::{self as sabotage, Bug};
-use roomkeeper_types::{AppName, LifeId, MessageId, Offset, RoomName, UserId, Via};
+use roomkeeper_types::{AppName, LifeId, MessageId, Offset, OptionsChange, RoomName, UserId, Via};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -93,19 +93,53 @@ impl LocalRoom {
         from: Option<IpAddr>,
         life: Option<LifeId>,
     ) -> Result<(), Error> {
-        let (room, identity) = (self.clone(), identity.clone());
+        let (room, act) = (self.clone(), audit::Act::on_room("DELETE", &self.name, identity, from));
+        self.audited(act, async move { room.delete(life).await }).await
+    }
+
+    /// Changes the room's limits for a client, records that in the audit log, and returns all options.
+    ///
+    /// # Errors
+    /// `not_found`, `recreated`; `bad_request`: the cluster has format 2; `unavailable`, …
+    pub async fn set_options(
+        &self,
+        (identity, from): (&Identity, Option<IpAddr>),
+        life: Option<LifeId>,
+        change: OptionsChange,
+    ) -> Result<RoomOptions, Error> {
+        let (room, act) = (self.clone(), audit::Act::on_room("PATCH", &self.name, identity, from));
+        let act = audit::Act { note: Some(serde_json::json!(change).to_string()), ..act };
+        let set = async move {
+            match room
+                .submit(Command::SetOptions(SetOptions { room: room.name.clone(), life, change }))
+                .await?
+            {
+                Outcome::OptionsSet(options) => Ok(options),
+                other => Err(unexpected(&other)),
+            }
+        };
+        self.audited(act, set).await
+    }
+
+    /// Runs an operation that deletes messages, and records `act` unless the operation is known not to have happened.
+    async fn audited<T: Send + 'static>(
+        &self,
+        act: audit::Act,
+        operation: impl Future<Output = Result<T, Error>> + Send + 'static,
+    ) -> Result<T, Error> {
+        let room = self.clone();
         // In a task, so that a client cannot avoid the record by disconnecting.
-        let deleting = self.rooms.spawn_for_client(async move {
-            let deleted = room.delete(life).await;
-            let status = match deleted.as_ref().map_err(|error| error.code) {
-                Ok(()) => 200,
+        let running = self.rooms.spawn_for_client(async move {
+            let result = operation.await;
+            let status = match result.as_ref().map_err(|error| error.code) {
+                Ok(_) => 200,
                 Err(ErrorCode::Unavailable | ErrorCode::Timeout) if !room.is_elsewhere() => 503,
-                Err(_) => return deleted,
+                Err(_) => return result,
             };
-            room.rooms.audit.record_deletion(audit::Act::deletion(&room.name, &identity, from, status));
-            deleted
+            room.rooms.audit.record_deletion(audit::Act { status, ..act });
+            result
         });
-        deleting.await.unwrap_or_else(|_| Err(Error::new(ErrorCode::Internal, "the deletion failed")))
+        running.await.unwrap_or_else(|_| Err(Error::new(ErrorCode::Internal, "the command's task failed")))
     }
 
     /// Whether this client creates the room by joining or publishing to it. Apps create only rooms with an app, so that a

@@ -15,7 +15,7 @@ use super::{asking, bearer, master, nodes, open, rest, token_with_role};
 use crate::common::{Cluster, Rest, apps, config};
 
 /// These fields of each act in the audit log of the node with this client URL.
-async fn acts(url: &str, fields: &[&str]) -> Value {
+pub(super) async fn acts(url: &str, fields: &[&str]) -> Value {
     // The clock advances only when the nodes have nothing left to do.
     sleep(Duration::from_secs(1)).await;
     let reader = Rest::new(url).with("authorization", bearer(&token_with_role(Some("viewer"))));

@@ -5,6 +5,7 @@ mod audit;
 mod life;
 mod limits;
 mod lists;
+mod manage;
 mod matrix;
 mod narrower;
 mod providers;

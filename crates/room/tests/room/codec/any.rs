@@ -9,11 +9,11 @@ use roomkeeper_room::message_log::{IdState, KnownId};
 use roomkeeper_room::row::{CursorRow, HoldRow, NameRow, RoomApp, RoomRow, ShareRow, TellRow};
 use roomkeeper_room::{
     Batch, Command, Commit, Create, CursorId, Delete, Due, DueKind, Forward, Hold, HoldId, HoldRef, Item,
-    NewMessage, Payload, PayloadKind, Publish, Quotas, Ran, RoomHash, RoomOptions, TellId,
+    NewMessage, Payload, PayloadKind, Publish, Quotas, Ran, RoomHash, RoomOptions, SetOptions, TellId,
 };
 use roomkeeper_types::{
-    AppLimits, AppName, AppVersion, Epoch, Handled, LifeId, MessageId, Offset, RoomName, RowWrite, ShardId,
-    Tell, Timestamp, UserId, Via,
+    AppLimits, AppName, AppVersion, Epoch, Handled, LifeId, MessageId, Offset, OptionsChange, RoomName,
+    RowWrite, ShardId, Tell, Timestamp, UserId, Via,
 };
 
 pub(crate) fn any_room() -> impl Strategy<Value = RoomName> {
@@ -117,8 +117,17 @@ pub(crate) fn any_command() -> impl Strategy<Value = Command> {
     );
     let forward =
         (any_room(), any::<u32>()).prop_map(|(room, to)| Command::Forward(Forward { room, to: ShardId(to) }));
+    let limit = || option::of(option::of(any::<u64>()));
+    let set = (any_room(), life(), [limit(), limit(), limit()], option::of(option::of(any::<u32>())))
+        .prop_map(|(room, life, limits, max_members)| {
+            let mut change = OptionsChange::default();
+            [change.retain_ms, change.retain_messages, change.retain_bytes] = limits;
+            change.max_members = max_members;
+            Command::SetOptions(SetOptions { room, life, change })
+        });
     prop_oneof![
         2 => create,
+        1 => set,
         1 => delete,
         4 => publish,
         4 => hold,

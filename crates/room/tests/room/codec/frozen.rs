@@ -290,3 +290,14 @@ fn digest_of_a_message_is_frozen() {
     let row = KnownId::decode(&key, &rows.get(&key).unwrap().unwrap()).unwrap();
     assert_eq!(hex(&row.digest.0), "363cfa21f28999dade6581d46ee915c9");
 }
+
+#[test]
+fn change_of_options_has_these_bytes() {
+    let mut change = roomkeeper_types::OptionsChange::default();
+    (change.retain_ms, change.retain_bytes, change.max_members) = (Some(Some(9)), Some(None), Some(Some(7)));
+    let set = roomkeeper_room::SetOptions { room: "a".parse().unwrap(), life: None, change };
+    let batch =
+        Batch { time: Timestamp(1000), quotas: Quotas::NONE, commands: vec![Command::SetOptions(set)] };
+    let expected = [17, 1, b'a', 0, 1, 1, 0, 0, 0, 0, 0, 0, 0, 9, 0, 1, 0, 1, 1, 0, 0, 0, 7];
+    assert_eq!(batch.encode()[Batch::HEADER_LEN..], expected);
+}

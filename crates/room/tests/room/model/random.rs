@@ -10,11 +10,11 @@ use proptest::prelude::*;
 use proptest::sample::{Index, select};
 use roomkeeper_room::{
     Batch, CURSOR_IDLE_MS, Command, Commit, Create, CursorId, DEDUPE_MIN_MS, Delete, Due, Forward, Hold,
-    HoldRef, Item, NewMessage, Payload, PayloadKind, Publish, Quotas, Ran, RoomOptions,
+    HoldRef, Item, NewMessage, Payload, PayloadKind, Publish, Quotas, Ran, RoomOptions, SetOptions,
 };
 use roomkeeper_types::{
     AppLimits, AppName, AppVersion, Epoch, Handled, LifeId, LogIndex, LogPosition, MessageId, Offset,
-    RoomName, RowWrite, ShardId, Tell, Timestamp, UserId, Via,
+    OptionsChange, RoomName, RowWrite, ShardId, Tell, Timestamp, UserId, Via,
 };
 
 use super::plain::{Model, SHARD};
@@ -142,7 +142,15 @@ fn any_command() -> impl Strategy<Value = Command> {
     let forward =
         (any_room(), 0..3_u32).prop_map(|(room, to)| Command::Forward(Forward { room, to: ShardId(to) }));
     let publish = any_publish().prop_map(Command::Publish);
-    prop_oneof![6 => create, 3 => delete, 16 => publish, 16 => hold, 10 => commit, 1 => forward]
+    let limit = || option::of(option::of(0..10_u64));
+    let set = (any_room(), any_life(), [limit(), limit(), limit()], option::of(option::of(any::<u32>())))
+        .prop_map(|(room, life, limits, max_members)| {
+            let mut change = OptionsChange::default();
+            [change.retain_ms, change.retain_messages, change.retain_bytes] = limits;
+            change.max_members = max_members;
+            Command::SetOptions(SetOptions { room, life, change })
+        });
+    prop_oneof![6 => create, 3 => delete, 3 => set, 16 => publish, 16 => hold, 10 => commit, 1 => forward]
 }
 
 fn any_publish() -> impl Strategy<Value = Publish> {
@@ -358,6 +366,7 @@ pub(crate) fn ids(command: &Command) -> usize {
         Command::Confirm(asked) | Command::Rollback(asked) => asked.ids.len(),
         Command::Create(_)
         | Command::Delete(_)
+        | Command::SetOptions(_)
         | Command::Commit(_)
         | Command::Forward(_)
         | Command::Sweep(_) => 0,

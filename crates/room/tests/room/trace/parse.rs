@@ -6,11 +6,11 @@ use std::str::{FromStr, SplitWhitespace};
 use bytes::Bytes;
 use roomkeeper_room::{
     Command, Commit, Create, CursorId, Delete, Due, DueKind, Forward, Hold, HoldId, HoldRef, NewMessage,
-    Payload, PayloadKind, Publish, Quotas, Ran, RoomOptions, TellId,
+    Payload, PayloadKind, Publish, Quotas, Ran, RoomOptions, SetOptions, TellId,
 };
 use roomkeeper_types::{
-    AppLimits, AppVersion, Handled, LifeId, MessageId, Offset, RowWrite, ShardId, Tell, Timestamp, UserId,
-    Via,
+    AppLimits, AppVersion, Handled, LifeId, MessageId, Offset, OptionsChange, RowWrite, ShardId, Tell,
+    Timestamp, UserId, Via,
 };
 
 /// The words of a line, one after the other, and `name=value` options among what is left.
@@ -58,6 +58,11 @@ pub(crate) fn command(line: &str) -> Command {
             app: words.value("app"),
         }),
         "delete" => Command::Delete(Delete { room: words.parse(), life: words.value("life") }),
+        "set" => Command::SetOptions(SetOptions {
+            room: words.parse(),
+            life: words.value("life"),
+            change: change(&words),
+        }),
         "publish" => Command::Publish(Publish {
             room: words.parse(),
             from: words.parse(),
@@ -178,6 +183,15 @@ fn options(words: &Words<'_>) -> RoomOptions {
         max_members: words.value("max_members"),
         proofs: words.flag("proofs"),
     }
+}
+
+fn change(words: &Words<'_>) -> OptionsChange {
+    let limit = |name| words.option(name).map(|value| (value != "none").then(|| value.parse().unwrap()));
+    let mut change = OptionsChange::default();
+    [change.retain_ms, change.retain_messages, change.retain_bytes] =
+        ["retain_ms", "retain_messages", "retain_bytes"].map(limit);
+    change.max_members = limit("max_members").map(|limit| limit.map(|limit| limit as u32));
+    change
 }
 
 fn hold_ref(mut words: Words<'_>) -> HoldRef {

@@ -38,6 +38,7 @@ pub(crate) fn outcome(outcome: &Outcome) -> String {
         Outcome::RolledBack { life } => format!("rolled back {life}"),
         Outcome::Committed { life, offset } => format!("committed {life} {offset}"),
         Outcome::Forwarded { to } => format!("forwarded to {to}"),
+        Outcome::OptionsSet(options) => format!("set {options:?}"),
         Outcome::Swept => String::from("swept"),
         Outcome::Refused(refusal) => match refusal {
             // Their texts have the whole UUID.

@@ -99,6 +99,15 @@ impl Model {
                 effects.push(Effect::Deleted { room: delete.room.clone(), life });
                 Ok(Outcome::Deleted { life })
             }
+            Command::SetOptions(set) => {
+                self.existing(&set.room, set.life)?;
+                Ok(self.rooms.get_mut(&set.room).unwrap().set_options(
+                    moment.now,
+                    &set.change,
+                    &mut self.dues,
+                    effects,
+                ))
+            }
             Command::Publish(publish) => self.publish(moment, publish, effects),
             Command::Hold(hold) => {
                 malformed(

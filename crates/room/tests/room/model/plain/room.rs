@@ -7,7 +7,7 @@ use roomkeeper_room::{
     CURSOR_IDLE_MS, Commit, CursorId, Due, DueKind, Effect, Hold, HoldId, HoldRef, Item, NewMessage, Outcome,
     Publish, QuotaError, Quotas, Refusal, RefusedIds, RoomOptions, quotas,
 };
-use roomkeeper_types::{Epoch, LifeId, MessageId, Offset, RoomName, Timestamp, UserId, Via};
+use roomkeeper_types::{Epoch, LifeId, MessageId, Offset, OptionsChange, RoomName, Timestamp, UserId, Via};
 
 use super::{App, Moment, Tells};
 
@@ -296,6 +296,31 @@ impl Room {
         self.known.remove(&id).unwrap();
     }
 
+    pub(crate) fn set_options(
+        &mut self,
+        now: Timestamp,
+        change: &OptionsChange,
+        dues: &mut BTreeSet<Due>,
+        effects: &mut Vec<Effect>,
+    ) -> Outcome {
+        let before = self.options;
+        self.options = RoomOptions {
+            retain_ms: change.retain_ms.unwrap_or(before.retain_ms),
+            retain_messages: change.retain_messages.unwrap_or(before.retain_messages),
+            retain_bytes: change.retain_bytes.unwrap_or(before.retain_bytes),
+            max_members: change.max_members.unwrap_or(before.max_members),
+            ..before
+        };
+        dues.retain(|due| (due.life, &due.what) != (self.life, &DueKind::Age));
+        let mut trims = Vec::new();
+        self.trim(self.excess(), now, dues, &mut trims);
+        if self.options.retain_ms.is_some() {
+            self.age(now, dues, &mut trims);
+        }
+        effects.extend(trims.pop());
+        Outcome::OptionsSet(self.options)
+    }
+
     /// What its due is for: drops what is too old, and says when the next is.
     pub(crate) fn age(&mut self, now: Timestamp, dues: &mut BTreeSet<Due>, effects: &mut Vec<Effect>) {
         let retain_ms = self.options.retain_ms.unwrap();
@@ -352,6 +377,10 @@ impl Room {
     }
 
     pub(super) fn retain(&mut self, moment: Moment, dues: &mut BTreeSet<Due>, effects: &mut Vec<Effect>) {
+        self.trim(self.excess(), moment.now, dues, effects);
+    }
+
+    fn excess(&self) -> usize {
         // As many of the newest as the limits allow, and always the newest.
         let (mut fit, mut bytes) = (0, 0);
         for item in self.kept().iter().rev() {
@@ -363,7 +392,7 @@ impl Room {
             }
             fit += 1;
         }
-        self.trim(self.kept().len() - fit as usize, moment.now, dues, effects);
+        self.kept().len() - fit as usize
     }
 
     fn takes_holds(&self) -> Result<(), Refusal> {

@@ -1,0 +1,46 @@
+//! Managing rooms over plain HTTP.
+
+use reqwest::Method;
+use roomkeeper_protocol::RoomOptions;
+use roomkeeper_protocol::admin::AppRows;
+use roomkeeper_types::{OptionsChange, RoomName};
+use serde::Deserialize;
+
+use crate::rest::json;
+use crate::{Client, Error};
+
+impl Client {
+    /// Changes a room's limits, and returns all its options. Messages beyond the new limits are deleted. Requires the actions
+    /// `manage` and `delete`.
+    ///
+    /// # Errors
+    /// `not_found`, `forbidden`; `bad_request` until the cluster has format 3; [`Error::Deadline`].
+    pub async fn set_options(&self, room: &RoomName, change: OptionsChange) -> Result<RoomOptions, Error> {
+        #[derive(Deserialize)]
+        struct Changed {
+            options: RoomOptions,
+        }
+        let body = serde_json::json!({ "options": change }).to_string().into();
+        let (url, body) =
+            self.send_any(Method::PATCH, &format!("/v1/rooms/{}", room.in_path()), &body).await?;
+        json(&url, &body).map(|Changed { options }| options)
+    }
+
+    /// A page of the rows of a room's app. `after` is `next` of the previous page. Requires the role `admin` and the action
+    /// `history`.
+    ///
+    /// # Errors
+    /// `not_found`, `forbidden`; `bad_request`: the room has no app; [`Error::Deadline`].
+    pub async fn app_rows(
+        &self,
+        room: &RoomName,
+        table: Option<&str>,
+        after: Option<&str>,
+    ) -> Result<AppRows, Error> {
+        let query = [("table", table), ("after", after), ("limit", Some("1000"))];
+        let query: Vec<_> =
+            query.iter().filter_map(|(name, value)| Some((*name, (*value)?.to_owned()))).collect();
+        let (url, body) = self.get_any(&format!("/v1/rooms/{}/rows", room.in_path()), &query).await?;
+        json(&url, &body)
+    }
+}

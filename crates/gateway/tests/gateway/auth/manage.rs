@@ -1,0 +1,42 @@
+//! Who may change a room's options, and read its app's rows.
+
+use http::Method;
+use roomkeeper_auth::SigningKey;
+use serde_json::json;
+
+use super::audit::acts;
+use super::{KEY, master, nodes, now, rest, scope, token};
+
+#[tokio::test(start_paused = true)]
+async fn change_of_options_needs_manage_and_delete_and_is_recorded() {
+    let (_cluster, node, _other) = nodes().await;
+    rest(&node, Some(&master("ann"))).put("/v1/rooms/chat").await;
+    let body = json!({ "options": { "retain_messages": 5 } }).to_string();
+    for (actions, status) in
+        [(&["manage", "create"], 403), (&["delete", "create"], 403), (&["manage", "delete"], 200)]
+    {
+        let bob = rest(&node, Some(&token("bob", scope("chat", actions))));
+        assert_eq!(bob.send(Method::PATCH, "/v1/rooms/chat", &body).await.status, status, "{actions:?}");
+    }
+    let expected = json!([["PATCH /v1/rooms/chat", "bob", r#"{"retain_messages":5}"#]]);
+    assert_eq!(acts(&node.url, &["request", "user", "note"]).await, expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn rows_need_the_role_admin_and_history_also_in_a_private_room() {
+    let (_cluster, node, _other) = nodes().await;
+    for (role, room, code) in [
+        (None, "~ann:quiz", "forbidden"),
+        (Some("operator"), "quiz:1", "forbidden"),
+        (Some("admin"), "poll:1", "forbidden"),
+        (Some("admin"), "~bob:quiz", "forbidden"),
+        (Some("admin"), "quiz:1", "not_found"),
+    ] {
+        let scopes = scope("quiz:*", &["history"]);
+        let claims = json!({ "sub": "ann", "exp": now() + 600, "cluster_role": role, "scopes": scopes });
+        let claims = serde_json::from_value(claims).unwrap();
+        let token = SigningKey::read(KEY).unwrap().sign(&"k".parse().unwrap(), &claims).unwrap();
+        let answer = rest(&node, Some(&token)).get(&format!("/v1/rooms/{room}/rows")).await;
+        assert_eq!(answer.code(), code, "{role:?} in {room}");
+    }
+}

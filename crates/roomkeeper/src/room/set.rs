@@ -1,0 +1,72 @@
+//! `roomkeeper room set`: changes the limits of an existing room.
+
+use std::fmt::Display;
+use std::num::{NonZeroU32, NonZeroU64};
+use std::str::FromStr;
+
+use anyhow::Result;
+use clap::Args;
+use roomkeeper_client::Client;
+use roomkeeper_client::types::{OptionsChange, RoomName};
+use serde_json::json;
+
+use super::options_in_words;
+use crate::cli::print;
+
+/// Flags of `room set`.
+#[derive(Debug, Args)]
+pub(super) struct SetArgs {
+    /// The room
+    room: RoomName,
+    #[command(flatten)]
+    limits: LimitArgs,
+}
+
+#[derive(Debug, Args)]
+#[group(required = true)]
+struct LimitArgs {
+    /// Trim messages older than this: 7d, 12h, 30m, or none
+    #[arg(long, value_name = "TIME")]
+    retain: Option<Limit<humantime::Duration>>,
+    /// Keep only the newest N messages, or none for no limit
+    #[arg(long, value_name = "N")]
+    retain_messages: Option<Limit<NonZeroU64>>,
+    /// Keep only the newest messages, up to this many bytes of data, or none for no limit
+    #[arg(long, value_name = "BYTES")]
+    retain_bytes: Option<Limit<NonZeroU64>>,
+    /// Refuse new users once this many users are members, or none for no limit
+    #[arg(long, value_name = "N")]
+    max_members: Option<Limit<NonZeroU32>>,
+}
+
+/// A limit, or the word `none`.
+#[derive(Debug, Clone)]
+struct Limit<T>(Option<T>);
+
+impl<T: FromStr<Err: Display>> FromStr for Limit<T> {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        if text == "none" {
+            return Ok(Self(None));
+        }
+        text.parse()
+            .map(|limit| Self(Some(limit)))
+            .map_err(|error| format!("{error}; `none` removes the limit"))
+    }
+}
+
+pub(super) async fn set(client: &Client, SetArgs { room, limits }: SetArgs, json: bool) -> Result<()> {
+    let millis = |time: humantime::Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+    let mut change = OptionsChange::default();
+    change.retain_ms = limits.retain.map(|limit| limit.0.map(millis));
+    change.retain_messages = limits.retain_messages.map(|limit| limit.0.map(NonZeroU64::get));
+    change.retain_bytes = limits.retain_bytes.map(|limit| limit.0.map(NonZeroU64::get));
+    change.max_members = limits.max_members.map(|limit| limit.0.map(NonZeroU32::get));
+    let options = client.set_options(&room, change).await?;
+    if json {
+        return print::json(&json!({ "room": room, "options": options }));
+    }
+    println!("{room} {}", options_in_words(&options));
+    Ok(())
+}
