@@ -73,6 +73,7 @@ traces! {
     history_with_gap
     rooms_listed
     rooms_listed_in_parts
+    set_options
     create_beyond_quota
     forward_room_absent
     forward_in_same_run
