@@ -14,6 +14,8 @@ use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
+/// A publisher goes on until it has made this many publishes, however slow the machine is.
+const PUBLISHES_MIN: usize = 50;
 /// A publisher's pause between two publishes.
 const PAUSE: Duration = Duration::from_millis(30);
 /// Redirects followed for one publish.
@@ -98,7 +100,7 @@ impl Publishers {
 async fn run(way: Way, room: String, mut publisher: impl Publisher, stop: Arc<AtomicBool>) -> Report {
     let (acked, failed) = (Vec::new(), Vec::new());
     let mut report = Report { way, room, acked, failed, followed: 0, again: 0, longest: Duration::ZERO };
-    while !stop.load(Ordering::Relaxed) {
+    while !stop.load(Ordering::Relaxed) || report.acked.len() + report.failed.len() < PUBLISHES_MIN {
         let message = Message::new(&report.room);
         let begun = Instant::now();
         match publisher.publish(&message, &mut report).await {
