@@ -27,7 +27,7 @@ const RELAXED: &[(&str, &str)] = &[
 
 impl Timers {
     /// The environment variables that give a node these timers.
-    pub(super) fn settings(self) -> impl Iterator<Item = (String, String)> {
+    pub fn settings(self) -> impl Iterator<Item = (String, String)> {
         let settings = match self {
             Self::Relaxed => RELAXED,
             Self::Production => &[],

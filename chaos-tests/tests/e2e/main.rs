@@ -13,6 +13,7 @@ mod backends;
 mod canary;
 mod clocks;
 mod connections;
+mod deployment;
 mod distance;
 mod documents;
 mod failover;

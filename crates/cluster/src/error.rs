@@ -50,7 +50,10 @@ pub enum StartError {
         entry: String,
     },
     /// The directory holds no node, and neither founding nor joining a cluster was asked for.
-    #[error("{path} holds no node: found a cluster with --bootstrap, or join one with --join")]
+    #[error(
+        "{path} holds no node. If it lost its data, run the line that `roomkeeper invite` prints on another node. Without `roomkeeper \
+         init`, found a new cluster with --bootstrap, or join one with --join"
+    )]
     NoIdentity {
         /// The data directory.
         path: PathBuf,

@@ -201,6 +201,7 @@ async fn assemble(
         shown: Identity { cluster, node, client_url: config.advertise.client_url },
         identity,
         binary_version: config.version,
+        description: Default::default(),
         nonce,
         connections: Connections::new(tuning.files.connections.clone())
             .with_encryption(config.encryption)

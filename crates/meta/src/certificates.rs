@@ -83,6 +83,11 @@ impl Certificates {
         self.keys.get(&key).is_some_and(|shown| shown.until >= until)
     }
 
+    /// Whether the invitation was used for another public key than this one.
+    pub fn is_used_by_another(&self, invitation: [u8; 16], public_key: &[u8]) -> bool {
+        self.invitations.get(&invitation).is_some_and(|redeemed| redeemed.by != public_key)
+    }
+
     /// Carries out an order. What is refused changes nothing.
     pub(crate) fn apply(&mut self, state: &MetaState, order: CertificateOrder) -> MetaReply {
         let (CertificateOrder::Show { at, .. } | CertificateOrder::Redeem { at, .. }) = &order;

@@ -155,7 +155,8 @@ fn init(args: &InitArgs) -> Result<()> {
     Ok(())
 }
 
-fn read(path: &Path) -> Result<String> {
+/// Reads a PEM file.
+pub(crate) fn read(path: &Path) -> Result<String> {
     let text = std::fs::read(path).and_then(|bytes| roomkeeper_text::decode_pem(&bytes));
     text.with_context(|| format!("cannot read {}", path.display()))
 }

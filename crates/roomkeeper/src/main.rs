@@ -12,6 +12,7 @@ mod config;
 mod dev;
 mod events;
 mod login;
+mod manual;
 mod metrics;
 mod node;
 mod provider;
@@ -19,15 +20,18 @@ mod recover;
 mod replay;
 mod room;
 mod serve;
+mod settings;
+mod setup;
 mod status;
 mod token;
 mod upgrade;
 mod version;
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 use nix::sys::signal::{SigHandler, SigSet, Signal, signal};
 use tokio::runtime::Builder;
 
@@ -48,13 +52,19 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// Set this machine up as the first node of a new cluster, and print the line that adds the others
+    Init(setup::InitArgs),
+    /// Set this machine up as a node, with the line that `init` or `invite` printed
+    Join(setup::JoinArgs),
+    /// On a node: print a line that adds or replaces a node
+    Invite(setup::InviteArgs),
     /// Run a node
     Serve(serve::ServeArgs),
     /// Run a local development cluster, one process per node
     Dev(dev::DevArgs),
-    /// Check or explain a node's configuration
+    /// Show, check or explain the nodes' configuration
     #[command(subcommand)]
-    Config(serve::ConfigCommand),
+    Config(ConfigCommand),
     /// Show the cluster's nodes, shards and problems
     Status(status::StatusArgs),
     /// Show ownership and replica events from all nodes
@@ -73,8 +83,11 @@ enum Command {
     Audit(audit::AuditArgs),
     /// Sign in with the cluster's OpenID Connect provider; other commands then use that token
     Login(login::LoginArgs),
-    /// Delete the token saved by `login`
+    /// Delete the token saved by `login`, or else your profile
     Logout(cli::ConnectArgs),
+    /// Create or import a profile: the cluster, authority and token that commands use by default
+    #[command(subcommand)]
+    Profile(setup::ProfileCommand),
     /// Create keys and tokens; inspect and revoke tokens
     Token(token::TokenArgs),
     /// Create node certificates, if you have no certificate authority (CA) of your own
@@ -84,9 +97,29 @@ enum Command {
     Replay(replay::ReplayArgs),
     /// Benchmark a cluster
     Bench(bench::BenchArgs),
+    /// Print a script that completes commands and flags in your shell
+    Completions {
+        /// The shell
+        shell: clap_complete::Shell,
+    },
+    /// Write the man pages into a folder
+    #[command(hide = true)]
+    ManPages {
+        /// The folder
+        #[arg(value_parser = cli::input::path())]
+        dir: PathBuf,
+    },
     /// Run apps for the node that started this process
     #[command(name = serve::APP_WORKER, hide = true)]
     AppWorker,
+}
+
+#[derive(Debug, Subcommand)]
+enum ConfigCommand {
+    /// Show the settings that the running nodes use, and where each value came from
+    Show(Box<settings::ShowArgs>),
+    #[command(flatten)]
+    Local(serve::ConfigCommand),
 }
 
 /// How long a process that ends waits for its databases to be closed.
@@ -140,7 +173,14 @@ fn end_when_output_closes() {
 async fn run(command: Command) -> ExitCode {
     let result = match command {
         Command::Serve(args) => return serve::exit(serve::run(args).await),
-        Command::Config(command) => return serve::exit(serve::config(command)),
+        Command::Config(ConfigCommand::Local(command)) => return serve::exit(serve::config(command)),
+        Command::Config(ConfigCommand::Show(args)) => settings::show(*args).await,
+        Command::Init(args) => setup::init(args).await,
+        Command::Join(args) => setup::join(args).await,
+        Command::Invite(args) => setup::invite(&args).map(|()| FINE),
+        Command::Profile(command) => setup::profile(command).map(|()| FINE),
+        Command::Completions { shell } => manual::completions(shell, Cli::command()).map(|()| FINE),
+        Command::ManPages { dir } => manual::man_pages(&dir, Cli::command()).map(|()| FINE),
         Command::Dev(args) => dev::run(args).await.map(|()| FINE),
         Command::Status(args) => status::run(args).await,
         Command::Events(args) => events::run(args).await,
@@ -151,7 +191,7 @@ async fn run(command: Command) -> ExitCode {
         Command::App(args) => app::run(args).await,
         Command::Audit(args) => audit::run(args).await,
         Command::Login(args) => login::run(args).await.map(|()| FINE),
-        Command::Logout(args) => login::forget(&args.urls).map(|()| FINE),
+        Command::Logout(args) => login::forget(&args).map(|()| FINE),
         Command::Token(args) => token::run(args).await,
         Command::Cert(command) => cert::run(command).await.map(|()| FINE),
         Command::Replay(args) => replay::run(args).await,

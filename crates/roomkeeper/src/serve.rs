@@ -1,6 +1,7 @@
 //! `roomkeeper serve`: one node.
 
 mod console;
+mod founding;
 mod panics;
 mod starting;
 
@@ -28,8 +29,10 @@ use tokio_util::sync::CancellationToken;
 
 use self::starting::{answer_clients, await_relay_key};
 use crate::cli::{input, print};
-use crate::config::{Config, ConfigError, LogFormat, Overrides, default_file, load};
-use crate::metrics;
+use crate::config::{
+    Config, ConfigError, LogFormat, Origins, Overrides, default_file, load, load_with_origins,
+};
+use crate::{metrics, settings};
 
 /// Why a node does not serve. Each kind has an exit code of its own, so that a supervisor can tell a mistake
 /// from an accident.
@@ -109,7 +112,7 @@ pub(crate) enum ConfigCommand {
 pub(crate) fn config(command: ConfigCommand) -> Result<(), ServeError> {
     match command {
         ConfigCommand::Check(args) => {
-            let config = args.config()?;
+            let (config, _) = args.config()?;
             let node = config.validate()?;
             config.auth.load()?;
             config.encryption()?;
@@ -171,7 +174,7 @@ pub(crate) struct ServeArgs {
 
 impl ServeArgs {
     /// The configuration that these flags, the environment and the file make.
-    pub(crate) fn config(&self) -> Result<Config, ConfigError> {
+    pub(crate) fn config(&self) -> Result<(Config, Origins), ConfigError> {
         let flags = [
             ("data_dir", &self.data_dir),
             ("zone", &self.zone),
@@ -188,15 +191,17 @@ impl ServeArgs {
         if self.bootstrap {
             given.push(("cluster.bootstrap", "true".to_owned()));
         }
-        load_with_environment(self.config.as_deref(), given)
+        load_with_origins(self.config.as_deref(), environment(), given)
     }
 }
 
 /// The configuration that a file, this process's environment and flags make.
 pub(crate) fn load_with_environment(file: Option<&Path>, flags: Overrides) -> Result<Config, ConfigError> {
-    let environment = std::env::vars_os()
-        .filter_map(|(name, text)| Some((name.into_string().ok()?, text.into_string().ok()?)));
-    load(file, environment, flags)
+    load(file, environment(), flags)
+}
+
+fn environment() -> impl Iterator<Item = (String, String)> {
+    std::env::vars_os().filter_map(|(name, text)| Some((name.into_string().ok()?, text.into_string().ok()?)))
 }
 
 /// Serves until a signal, a closed standard input (if asked for) or a failure. The first two let it leave in good
@@ -204,10 +209,12 @@ pub(crate) fn load_with_environment(file: Option<&Path>, flags: Overrides) -> Re
 pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     // What a node stores is nobody else's to read, whatever umask it is started with.
     umask(Mode::S_IRWXG | Mode::S_IRWXO);
-    let config = args.config()?;
+    let (config, origins) = args.config()?;
     let mut node_config = config.validate()?;
     let tokens = config.auth.load()?;
     node_config.encryption = config.encryption()?;
+    let description =
+        settings::describe(&config, &origins).map_err(|error| ConfigError(format!("{error:#}")))?;
     start_logging(&config)?;
     // Like a crash, which loses nothing that was acked. A shutdown could wait for the task that is gone.
     panics::on_panic(|| std::process::abort());
@@ -251,10 +258,16 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
         .then(|| answer_clients(&client, connections.clone()))
         .transpose()
         .map_err(|error| ServeError::System("cannot serve clients", error))?;
+    let start = async {
+        founding::decide(&config, &mut node_config).await?;
+        Ok::<_, ServeError>(Node::start(node_config, peer, hub.clone()).await?)
+    };
     let node = tokio::select! {
-        node = Node::start(node_config, peer, hub.clone()) => node?,
+        node = start => node?,
         () = asked.stop.cancelled() => return Ok(()),
     };
+    founding::finish(&config.data_dir);
+    node.describe(description);
     drop(starting);
     let relay_key = tokio::select! {
         key = await_relay_key(&node, &client, connections) => key.map(Some),
@@ -282,8 +295,9 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     let mut registry = metrics::registry(node.clone());
     gateway.register_metrics(&mut registry);
     let figures = metrics::router(registry);
-    let for_operators =
-        roomkeeper_gateway::admin::router(node.clone(), self::apps(false, |_| {})).merge(figures.clone());
+    let for_operators = roomkeeper_gateway::admin::router(node.clone(), self::apps(false, |_| {}))
+        .merge(figures.clone())
+        .merge(settings::router(node.clone()));
     let serving_admin =
         gateway.serve_admin(admin, for_operators, roomkeeper_gateway::admin::parameters, stop.clone());
     let serving_monitoring =

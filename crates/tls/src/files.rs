@@ -66,7 +66,15 @@ impl<T: Send + Sync + 'static> Watched<T> {
     /// # Errors
     /// One cannot be read or used.
     pub(crate) fn read(paths: Vec<PathBuf>, parse: Parse<T>) -> Result<Arc<Self>, FileError> {
-        let files = read(&paths);
+        Self::of(read(&paths), paths, parse)
+    }
+
+    /// The same for files that were read already.
+    pub(crate) fn of(
+        files: Result<Vec<File>, FileError>,
+        paths: Vec<PathBuf>,
+        parse: Parse<T>,
+    ) -> Result<Arc<Self>, FileError> {
         let fingerprint = fingerprint(&files);
         let value = Arc::new(parse(&files?)?);
         let state = State { value, problem: None, fingerprint };

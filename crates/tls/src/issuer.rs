@@ -16,6 +16,8 @@ pub struct Issuer {
     pub authority: Authority,
     /// All authorities that nodes trust, in PEM format.
     pub trusted: String,
+    /// The authority's private key, in PEM format.
+    pub key: String,
 }
 
 pub(crate) fn parse(files: &[File]) -> Result<Issuer, FileError> {
@@ -29,7 +31,7 @@ pub(crate) fn parse(files: &[File]) -> Result<Issuer, FileError> {
         }
         error => key.wrong(error),
     })?;
-    Ok(Issuer { authority, trusted: own.certificate })
+    Ok(Issuer { authority, trusted: own.certificate, key: own.key })
 }
 
 /// Shows the node's certificate with that of its authority behind it, as the other end knows no more than a fingerprint.

@@ -37,7 +37,16 @@ impl Roots {
     /// # Errors
     /// It cannot be read, or has no certificate.
     pub fn read(file: &Path) -> Result<Self, FileError> {
-        let file = Watched::read(vec![file.to_owned()], parse)?;
+        Self::parse(file, File::read(file)?.bytes)
+    }
+
+    /// Those in PEM text that was taken from the file `origin`, and no others.
+    ///
+    /// # Errors
+    /// It has no certificate.
+    pub fn parse(origin: &Path, bytes: Vec<u8>) -> Result<Self, FileError> {
+        let file = File { path: origin.to_owned(), bytes };
+        let file = Watched::of(Ok(vec![file]), vec![origin.to_owned()], parse)?;
         Ok(Self { config: Arc::new(config(Some(file.clone()))), file: Some(file) })
     }
 

@@ -8,6 +8,7 @@
 //! needs-roomkeeper-format-N-or-newer   empty: the format, see `format.rs`
 //! peers     what this node remembers of other nodes' replicas
 //! aside/    databases that could not be opened, with the time: for people to look at and delete
+//! bootstrap empty: `roomkeeper init` lets the next start found a cluster
 //! ballast   nothing: room that is given up when the disk is full
 //! scratch/  snapshots on their way; emptied at every start
 //! ```
@@ -33,11 +34,24 @@ const SCRATCH: &str = "scratch";
 const PEERS: &str = "peers";
 const ASIDE: &str = "aside";
 const BALLAST: &str = "ballast";
+/// Permits founding a cluster once. It is in the data directory, so that the permission is lost with the data.
+pub const BOOTSTRAP_FILE: &str = "bootstrap";
 /// An ext4 file system's own folder, where the data directory is a mount point.
 const LOST_AND_FOUND: &str = "lost+found";
 /// What a node's directory may hold.
-const OWN: [&str; 10] =
-    [LOCK, LOG, DATA, SCRATCH, IDENTITY_FILE, NONCE_FILE, PEERS, ASIDE, BALLAST, LOST_AND_FOUND];
+const OWN: [&str; 11] = [
+    LOCK,
+    LOG,
+    DATA,
+    SCRATCH,
+    IDENTITY_FILE,
+    NONCE_FILE,
+    PEERS,
+    ASIDE,
+    BALLAST,
+    BOOTSTRAP_FILE,
+    LOST_AND_FOUND,
+];
 
 const SETTLE_MAX: Duration = Duration::from_secs(5);
 const SETTLE_PAUSE: Duration = Duration::from_millis(20);

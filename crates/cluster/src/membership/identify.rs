@@ -20,7 +20,7 @@ use crate::error::StartError;
 use crate::membership::addresses::{find_as_non_member, unreached};
 use crate::membership::contacts::Contacts;
 use crate::membership::founding::check_no_cluster_calls;
-use crate::membership::join::{Membership, Seeds};
+use crate::membership::join::{JOINING, Membership, Seeds};
 use crate::membership::url_check::{URL_TIMEOUT, check_founder, visit};
 use crate::peer::message::{Answer, JoinRequest, Request};
 use crate::peer::released::answer_probe;
@@ -43,6 +43,14 @@ impl NodeConfig {
     /// The URL at which clients must reach this node before it is advertised, unless the operator says otherwise.
     fn checked_client_url(&self) -> Option<&str> {
         self.advertise.check_client.then_some(self.advertise.client_url.as_str())
+    }
+
+    /// Whether no cluster exists yet, because every seed says that it waits to join one. `false` as soon as one is a member.
+    ///
+    /// # Errors
+    /// [`StartError::FoundingTimeout`]: a seed stays silent, and may have a cluster's data.
+    pub async fn are_all_seeds_empty(&self) -> Result<bool, StartError> {
+        self.seeds(&self.credentials()).are_all_empty(self.tuning.join_timeout).await
     }
 
     /// Where to ask for the others, and how.
@@ -147,7 +155,7 @@ impl PeerHandler for Joining {
                     }
                 }
                 other => (other.ok().as_ref().and_then(answer_probe))
-                    .unwrap_or_else(|| Answer::Later("this node is joining a cluster itself".to_owned())),
+                    .unwrap_or_else(|| Answer::Later(JOINING.to_owned())),
             };
             Ok(answer.encode())
         })

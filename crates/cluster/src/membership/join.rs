@@ -21,6 +21,8 @@ const HOPS_MAX: usize = 4;
 /// Longer than the leader takes to dial this node back and to commit.
 const JOIN_ATTEMPT: Duration = Duration::from_secs(5);
 const WHO_TIMEOUT: Duration = Duration::from_secs(1);
+/// The answer of a node without an identity. The first of the initial peers compares it, so it must not change.
+pub(crate) const JOINING: &str = "this node is joining a cluster itself";
 
 /// Where and how to ask.
 pub(crate) struct Seeds<'a> {
@@ -195,6 +197,33 @@ impl Seeds<'_> {
             _ => None,
         };
         answers.into_iter().filter_map(cluster).collect()
+    }
+
+    /// Asks until one seed is a member of a cluster, or all wait to join one.
+    pub(crate) async fn are_all_empty(&self, within: Duration) -> Result<bool, StartError> {
+        let (begun, mut backoff, who) = (Instant::now(), Backoff::patient(), Request::WhoAreYou.encode());
+        loop {
+            let answers = join_all(self.others().map(|seed| self.ask(seed, who.clone(), JOIN_ATTEMPT))).await;
+            let mut unknown = Vec::new();
+            for (seed, answer) in self.others().zip(answers) {
+                match answer {
+                    Ok(Answer::Me { .. }) => return Ok(false),
+                    Ok(Answer::Later(why)) if why == JOINING => {}
+                    Ok(_) => unknown.push(format!("{seed} is starting")),
+                    Err(why) => unknown.push(format!("{seed}: {why}")),
+                }
+            }
+            if unknown.is_empty() {
+                return Ok(true);
+            }
+            let reason = unknown.join("; ");
+            tracing::info!(reason, "waiting for the other initial peers");
+            if begun.elapsed() > within {
+                let last = format!("all of cluster.initial_peers must answer first: {reason}");
+                return Err(StartError::FoundingTimeout { waited: within, last });
+            }
+            tokio::time::sleep(backoff.next()).await;
+        }
     }
 
     /// What anybody at these addresses, or a seed, says of the node and its replica of meta.

@@ -3,6 +3,7 @@
 pub(crate) mod app_log;
 pub(crate) mod apps;
 pub(crate) mod balance;
+pub(crate) mod description;
 pub(crate) mod forward;
 pub(crate) mod gossip;
 pub(crate) mod journals;
@@ -38,6 +39,7 @@ use crate::membership::contacts::Contacts;
 use crate::meta::Meta;
 use crate::node::app_log::AppLog;
 use crate::node::apps::DeployedApps;
+use crate::node::description::Description;
 use crate::node::forward::Forwards;
 use crate::node::map::ClusterMap;
 use crate::node::relays::Relayed;
@@ -66,6 +68,7 @@ pub(crate) struct Shared {
     pub(crate) identity: StoredIdentity,
     pub(crate) shown: Identity,
     pub(crate) binary_version: String,
+    pub(crate) description: std::sync::OnceLock<Description>,
     /// What this node joined with; a founder has none.
     pub(crate) nonce: Option<JoinNonce>,
     pub(crate) tuning: Arc<Tuning>,

@@ -88,6 +88,8 @@ pub(crate) enum Request {
     Members(Vec<ReplicaId>),
     /// What do you run? Anybody may ask.
     Version,
+    /// Which settings do you use? From format 3.
+    Settings,
 }
 
 /// A node that wants in.
@@ -141,7 +143,7 @@ pub(crate) enum Answer {
     Recalled(RememberedPositions),
     /// To `Locate`: the shard that holds the name's room, or would hold it.
     Located(ShardId),
-    /// To `Events` and `AppLines`: JSON, as the admin listener shows them.
+    /// To `Events`, `AppLines` and `Settings`: JSON, as the admin listener shows them.
     Events(Bytes),
     /// To `Copies`.
     Copies(Found),

@@ -7,6 +7,8 @@
 //! A node that wants a new certificate says nothing: it shows the one that it has, and gets one with the same names and the same key. So it
 //! has one file to replace, and when the node is removed, all of its certificates are refused by their key.
 //!
+//! A [join line](super::join_line) uses the same connection, with a request of another version.
+//!
 //! ```text
 //! invitation:  base64url of (versioned postcard of Invitation | 32 bytes of seal)
 //! each way:    length u32, big-endian | versioned postcard of Request or Answer
@@ -38,17 +40,18 @@ use crate::backoff::Backoff;
 use crate::events::{Event, EventKind};
 use crate::node::Shared;
 use crate::server::certificates::timestamp;
+use crate::server::join_line;
 
 const VERSION: u8 = 1;
-const SEAL_BYTES: usize = 32;
+pub(super) const SEAL_BYTES: usize = 32;
 /// Longest message, which has an invitation or some certificates.
 const MESSAGE_MAX: u32 = 256 << 10;
 /// Longest wait for meta. The connection is unauthenticated, and closed soon after.
-const META_MAX: Duration = Duration::from_secs(4);
+pub(super) const META_MAX: Duration = Duration::from_secs(4);
 /// Longest wait for one answer, and for a certificate.
 const ANSWER_MAX: Duration = Duration::from_secs(6);
 const TIMEOUT: Duration = Duration::from_secs(30);
-const NO_ISSUER: &str = "this node issues no certificates (cluster.authority_key)";
+pub(super) const NO_ISSUER: &str = "this node issues no certificates (cluster.authority_key)";
 /// Longest wait for meta's log to bring what the node that asks knows already.
 const LAG_MAX: Duration = Duration::from_secs(1);
 
@@ -74,6 +77,11 @@ pub enum EnrolError {
     /// Text that is no invitation.
     #[error("this is not an invitation: copy the whole line that `roomkeeper cert invite` has printed")]
     NoInvitation,
+    /// Text that is no join line, or was changed.
+    #[error(
+        "the join line is incomplete or mistyped: copy all that `roomkeeper init` or `roomkeeper invite` printed"
+    )]
+    NoJoinLine,
     /// A later attempt with the same invitation may succeed.
     #[error("{address} issues no certificate now: {why}")]
     Unavailable {
@@ -115,7 +123,7 @@ struct Request {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-enum Answer {
+pub(super) enum Answer {
     Issued {
         certificate: String,
         authorities: String,
@@ -124,6 +132,7 @@ enum Answer {
     Later(String),
     /// Asking again is of no use.
     Refused(String),
+    Welcome(join_line::Welcome),
 }
 
 impl Invitation {
@@ -158,17 +167,34 @@ pub async fn accept_invitation(invitation: &str) -> Result<Enrolled, EnrolError>
     let (Invitation { address, names, authority, .. }, ..) =
         Invitation::read(&bytes).ok_or(EnrolError::NoInvitation)?;
     let (key, public_key) = new_key()?;
-    let request = Request { invitation: bytes, public_key };
+    let request = versioned::encode(VERSION, &Request { invitation: bytes, public_key });
+    match ask_until_answered(&address, authority, &request).await? {
+        Answer::Issued { certificate, authorities } => {
+            Ok(Enrolled { names, issued: Issued { certificate, key }, authorities })
+        }
+        _ => Err(EnrolError::Unavailable { address, why: "it sent an unexpected answer".to_owned() }),
+    }
+}
+
+/// Repeats an encoded request until the node grants or refuses it, for [`TIMEOUT`] at most.
+pub(super) async fn ask_until_answered(
+    address: &str,
+    authority: [u8; 32],
+    request: &[u8],
+) -> Result<Answer, EnrolError> {
     let (begun, mut backoff) = (Instant::now(), Backoff::patient());
     loop {
-        let asked = timeout(ANSWER_MAX, ask(&address, authority, &request)).await;
+        let asked = timeout(ANSWER_MAX, ask(address, authority, request)).await;
+        let address = address.to_owned();
         let why = match asked.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
-            Ok(Answer::Issued { certificate, authorities }) => {
-                return Ok(Enrolled { names, issued: Issued { certificate, key }, authorities });
-            }
             Ok(Answer::Refused(why)) => return Err(EnrolError::Refused { address, why }),
             Ok(Answer::Later(why)) => why,
-            Err(error) => explain(&error, "that of the invitation").unwrap_or_else(|| error.to_string()),
+            Ok(granted) => return Ok(granted),
+            Err(error) => match explain(&error, "that of the invitation") {
+                // Another cluster or another service answers there.
+                Some(why) => return Err(EnrolError::Unavailable { address, why }),
+                None => error.to_string(),
+            },
         };
         if begun.elapsed() > TIMEOUT {
             return Err(EnrolError::Unavailable { address, why });
@@ -177,11 +203,11 @@ pub async fn accept_invitation(invitation: &str) -> Result<Enrolled, EnrolError>
     }
 }
 
-async fn ask(address: &str, authority: [u8; 32], request: &Request) -> io::Result<Answer> {
+async fn ask(address: &str, authority: [u8; 32], request: &[u8]) -> io::Result<Answer> {
     let tcp = TcpStream::connect(address).await?;
     let mut stream = connect_to_enrol(address, tcp, authority).await?;
     write(&mut stream, request).await?;
-    read(&mut stream).await
+    decode(VERSION, &read(&mut stream).await?)
 }
 
 /// Answers a machine that wants a certificate, or a node that shows the one that it wants renewed.
@@ -190,20 +216,24 @@ pub(crate) async fn issue(node: &Shared, mut connection: Connection, from: Socke
     let answer = match shown.zip(connection.key()) {
         Some((certificate, key)) => node.renew(&certificate, key).await,
         None => {
-            let answer = node.enrol(&read(&mut connection).await?, from).await;
+            let request = read(&mut connection).await?;
+            let answer = match request.first() {
+                Some(&join_line::VERSION) => node.welcome(decode(join_line::VERSION, &request)?, from).await,
+                _ => node.enrol(&decode(VERSION, &request)?, from).await,
+            };
             if let Answer::Refused(why) | Answer::Later(why) = &answer {
                 tracing::warn!(%from, why, "no certificate is issued");
             }
             answer
         }
     };
-    write(&mut connection, &answer).await?;
+    write(&mut connection, &versioned::encode(VERSION, &answer)).await?;
     connection.shutdown().await
 }
 
 async fn ask_to_renew(address: &str, certificate: &NodeCertificate) -> io::Result<Answer> {
     let tcp = TcpStream::connect(address).await?;
-    read(&mut certificate.connect(address, tcp, Protocol::Renew).await?).await
+    decode(VERSION, &read(&mut certificate.connect(address, tcp, Protocol::Renew).await?).await?)
 }
 
 impl Shared {
@@ -242,6 +272,7 @@ impl Shared {
                     return stored.map_err(|error| error.to_string())?.map_err(|error| error.to_string());
                 }
                 Answer::Later(why) => failure = Some(format!("{node} says: {why}")),
+                Answer::Welcome(_) => failure = Some(format!("{node} sent an unexpected answer")),
                 // Most nodes issue no certificates.
                 Answer::Refused(why) => tracing::debug!(%node, why, "a node does not renew the certificate"),
             }
@@ -249,7 +280,7 @@ impl Shared {
         failure.map_or(Ok(()), Err)
     }
 
-    fn issuer(&self) -> Option<Arc<Issuer>> {
+    pub(super) fn issuer(&self) -> Option<Arc<Issuer>> {
         self.connections.credentials().certificate.as_ref()?.issuer()
     }
 
@@ -322,19 +353,22 @@ impl Shared {
     }
 }
 
-async fn write(to: &mut (impl AsyncWrite + Unpin), message: &impl Serialize) -> io::Result<()> {
-    let body = versioned::encode(VERSION, message);
+async fn write(to: &mut (impl AsyncWrite + Unpin), body: &[u8]) -> io::Result<()> {
     let length = u32::try_from(body.len()).map_err(io::Error::other)?;
-    to.write_all(&[&length.to_be_bytes(), &body[..]].concat()).await?;
+    to.write_all(&[&length.to_be_bytes(), body].concat()).await?;
     to.flush().await
 }
 
-async fn read<T: DeserializeOwned>(from: &mut (impl AsyncRead + Unpin)) -> io::Result<T> {
+async fn read(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
     let length = from.read_u32().await?;
     if length > MESSAGE_MAX {
         return Err(io::Error::other("the message is too long"));
     }
     let mut body = vec![0; length as usize];
     from.read_exact(&mut body).await?;
-    versioned::decode(VERSION, &body).map_err(io::Error::other)
+    Ok(body)
+}
+
+fn decode<T: DeserializeOwned>(version: u8, body: &[u8]) -> io::Result<T> {
+    versioned::decode(version, body).map_err(io::Error::other)
 }

@@ -112,6 +112,7 @@ impl Shared {
                 let operated = self.operate_here(operation).await;
                 Ok(operated.map_or_else(|error| self.no_reply(error), |refused| Answer::Operated { refused }))
             }
+            Request::Settings => Ok(self.settings()),
             Request::Announce(facts) => {
                 self.learn(&facts);
                 Ok(Answer::Facts(Vec::new()))

@@ -3,4 +3,5 @@
 pub(crate) mod certificates;
 pub(crate) mod enrol;
 pub(crate) mod handler;
+pub(crate) mod join_line;
 pub(crate) mod port;

@@ -5,7 +5,9 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use roomkeeper_cluster::{EnrolError, Invitation, Operation, StartError, accept_invitation};
+use roomkeeper_cluster::{
+    Description, EnrolError, Invitation, JoinLine, Operation, StartError, accept_invitation,
+};
 use roomkeeper_consensus::{PeerError, ask_address};
 use roomkeeper_net::Credentials;
 use roomkeeper_tls::{Authority, Issued, NodeCertificate, NodeFiles, Protocol, Stream};
@@ -195,12 +197,35 @@ async fn invitation_gets_one_machine_a_certificate() {
     changed.replace_range(at..=at, other_letter);
     assert!(refusal(&changed).await.contains("was not written with the key"));
     // The node is not of that authority: it is told nothing.
-    let strange = timeout(Duration::from_secs(1), accept_invitation(&invite(&other, soon))).await;
-    assert!(strange.is_err() && matches!(accept_invitation("abc").await, Err(EnrolError::NoInvitation)));
+    let strange = accept_invitation(&invite(&other, soon)).await.unwrap_err().to_string();
+    assert!(strange.contains("an authority that is not among"), "{strange}");
+    assert!(matches!(accept_invitation("abc").await, Err(EnrolError::NoInvitation)));
 
     let mut b = Site::certified(issuer.store("b", enrolled.issued)).await;
     b.start(a.join()).await;
     b.stop().await;
+    a.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn join_line_admits_as_many_machines_as_it_says_until_it_expires() {
+    trace();
+    let issuer = Issuer::open();
+    let mut a = issuer.site("a").await;
+    a.start(bootstrap(1, 1)).await;
+    until_ready(&[a.node()]).await;
+    a.node().describe(Description { settings: "[]".into(), shared: "shared".to_owned() });
+    let line = |uses, until| JoinLine::new(a.address.to_string(), uses, until, &issuer.authority);
+    let join = async |line: &JoinLine| line.redeem(line.address(), vec!["127.0.0.1".to_owned()]).await;
+    let twice = line(2, SystemTime::now() + DAY);
+    for _ in 0..2 {
+        let (_, welcome) = join(&twice).await.unwrap();
+        assert_eq!((welcome.shared.as_str(), welcome.peers), ("shared", vec![a.address.to_string()]));
+    }
+    for (line, words) in [(twice, "used up"), (line(2, SystemTime::now() - DAY), "expired")] {
+        let refusal = join(&line).await.err().unwrap().to_string();
+        assert!(refusal.contains(words), "{refusal}");
+    }
     a.stop().await;
 }
 

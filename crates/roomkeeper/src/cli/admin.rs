@@ -1,7 +1,6 @@
 //! Requests to the admin API, sent to the first node that answers.
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
@@ -12,7 +11,7 @@ use roomkeeper_tls::explain;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::cli::{ConnectArgs, admin_answer, admin_url};
+use crate::cli::{ConnectArgs, admin_answer, admin_url, is_loopback};
 
 /// Longer than a node waits for meta's leader.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
@@ -87,11 +86,8 @@ impl AdminArgs {
         let addresses = match self.admin.as_slice() {
             [] => {
                 // One node's wrong setting must not have the token sent in the clear.
-                let is_safe = |at: &String| {
-                    !connect.is_encrypted()
-                        || at.starts_with("https://")
-                        || at.parse::<SocketAddr>().is_ok_and(|at| at.ip().is_loopback())
-                };
+                let is_safe =
+                    |at: &String| !connect.is_encrypted() || at.starts_with("https://") || is_loopback(at);
                 let nodes = connect.map_with_nodes().await?.nodes;
                 nodes.into_iter().filter_map(|node| node.admin).filter(is_safe).collect()
             }
@@ -99,13 +95,13 @@ impl AdminArgs {
         };
         // With loopback addresses, which is the default, all nodes advertise the same one.
         let addresses: BTreeSet<String> = addresses.into_iter().collect();
-        let http = connect.operator(REQUEST_TIMEOUT).await?;
         let (mut troubles, mut is_reached) = (Vec::new(), false);
         // A load balancer may serve the admin ports below the clients' URL (`docs/deployment.md`).
         let below = connect.urls.iter().filter(|url| self.admin.is_empty() && url.starts_with("http"));
         let below = below.map(|url| format!("{}/admin", url.trim_end_matches('/')));
         for address in addresses.iter().cloned().chain(below) {
             let is_guess = !addresses.contains(&address);
+            let http = connect.towards(&address).operator(REQUEST_TIMEOUT).await?;
             let request = http.request(method.clone(), admin_url(&address, path));
             let request = if method == Method::GET { request } else { request.json(body) };
             let sent = request.send().await;

@@ -188,6 +188,13 @@ impl Login {
     }
 }
 
+/// This user's configuration folder.
+pub(crate) fn user_folder() -> Result<PathBuf> {
+    let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+    let config = variable("XDG_CONFIG_HOME").or_else(|| Some(variable("HOME")?.join(".config")));
+    Ok(config.context("neither HOME nor XDG_CONFIG_HOME is set")?.join("roomkeeper"))
+}
+
 /// All logins of this user. Others wait until it is dropped.
 pub(crate) struct Store {
     pub(crate) logins: Vec<Login>,
@@ -195,14 +202,8 @@ pub(crate) struct Store {
 }
 
 impl Store {
-    fn folder() -> Result<PathBuf> {
-        let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-        let config = variable("XDG_CONFIG_HOME").or_else(|| Some(variable("HOME")?.join(".config")));
-        Ok(config.context("neither HOME nor XDG_CONFIG_HOME is set")?.join("roomkeeper"))
-    }
-
     fn file() -> Result<PathBuf> {
-        Ok(Self::folder()?.join("logins.json"))
+        Ok(user_folder()?.join("logins.json"))
     }
 
     fn read() -> Result<Vec<Login>> {
@@ -216,7 +217,7 @@ impl Store {
     }
 
     pub(crate) fn open() -> Result<Self> {
-        let folder = Self::folder()?;
+        let folder = user_folder()?;
         let context = || format!("cannot use {}", folder.display());
         DirBuilder::new().recursive(true).mode(0o700).create(&folder).with_context(context)?;
         let lock = Flock::lock(File::open(&folder).with_context(context)?, FlockArg::LockExclusive);

@@ -5,21 +5,23 @@ mod macros;
 
 pub(crate) mod admin;
 pub(crate) mod credentials;
+mod flags;
 pub(crate) mod input;
 pub(crate) mod print;
+pub(crate) mod profile;
 pub(crate) mod trouble;
 
-use std::convert::Infallible;
-use std::path::Path;
+use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::Args;
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderValue};
 use roomkeeper_client::types::{Token, UserId};
 use roomkeeper_client::{Client, ClientConfig, ClusterMap, Error, Roots, TokenSource};
 use roomkeeper_tls::Certificate;
 
 use self::credentials::Login;
+use self::profile::Profile;
 
 /// How long a command tries before it says that the cluster is not there.
 const FIRST_CONTACT: Duration = Duration::from_secs(3);
@@ -38,45 +40,22 @@ pub(crate) async fn admin_answer(answer: reqwest::Response) -> Result<reqwest::R
     Err(why.map_or_else(|| status.to_string(), str::to_owned))
 }
 
-/// Flags of every command that talks to a cluster.
-#[derive(Debug, Clone, Args)]
+/// Which cluster a command talks to, and as whom: from [flags], the environment and the [profile].
+#[derive(Debug, Clone)]
 pub(crate) struct ConnectArgs {
-    /// Client URLs of one or more nodes, comma-separated; the other nodes are discovered
-    #[arg(
-        long = "url",
-        env = "ROOMKEEPER_URL",
-        global = true,
-        value_delimiter = ',',
-        value_parser = url,
-        default_value = "http://127.0.0.1:7700",
-        value_name = "URL,…"
-    )]
     pub(crate) urls: Vec<String>,
-    /// Access token, if the cluster requires one; defaults to the token from `roomkeeper login`. Prefer the environment
-    /// variable: other users of this machine can see command lines
-    #[arg(long, env = "ROOMKEEPER_TOKEN", hide_env_values = true, global = true, value_parser = input::token)]
     pub(crate) token: Option<Token>,
-    /// PEM file with the CAs to trust instead of the system's
-    #[arg(long, env = "ROOMKEEPER_CA", global = true, value_name = "FILE", value_parser = read_roots)]
     pub(crate) ca: Option<Roots>,
-    /// PEM file with your operator certificate, for admin ports that accept one instead of a token. The key must be next to it:
-    /// ann.key for ann.crt
-    #[arg(long, env = "ROOMKEEPER_CERT", global = true, value_name = "FILE", value_parser = read_certificate)]
     pub(crate) cert: Option<Certificate>,
+    /// The profile of this cluster, and its file.
+    pub(crate) profile: Option<(PathBuf, Profile)>,
+    /// Then it is sent only over TLS, which proves that the other end belongs to the profile's cluster.
+    is_token_from_profile: bool,
 }
 
-/// One URL of a list, which may have quotes around all of it.
-fn url(text: &str) -> Result<String, Infallible> {
-    Ok(input::bare(text).trim_matches(['"', '\'']).to_owned())
-}
-
-fn read_certificate(path: &str) -> Result<Certificate, String> {
-    let path = input::resolve(Path::new(path))?;
-    Certificate::read(&path, &path.with_extension("key")).map_err(|error| error.to_string())
-}
-
-fn read_roots(path: &str) -> Result<Roots, String> {
-    Roots::read(&input::resolve(Path::new(path))?).map_err(|error| error.to_string())
+/// Whether an admin address is a loopback address without TLS.
+pub(crate) fn is_loopback(address: &str) -> bool {
+    address.parse::<SocketAddr>().is_ok_and(|address| address.ip().is_loopback())
 }
 
 /// An HTTP client that accepts these authorities' certificates.
@@ -93,7 +72,22 @@ pub(crate) fn admin_url(address: &str, path: &str) -> String {
 impl ConnectArgs {
     /// For admin ports of this machine, which are named and ask for no token.
     pub(crate) const fn nowhere() -> Self {
-        Self { urls: Vec::new(), token: None, ca: None, cert: None }
+        Self {
+            urls: Vec::new(),
+            token: None,
+            ca: None,
+            cert: None,
+            profile: None,
+            is_token_from_profile: false,
+        }
+    }
+
+    /// The same for this admin address: without the profile's token, unless it has TLS.
+    pub(crate) fn towards(&self, address: &str) -> Self {
+        match self.is_token_from_profile && !address.starts_with("https://") {
+            true => Self { token: None, is_token_from_profile: false, ..self.clone() },
+            false => self.clone(),
+        }
     }
 
     /// The settings of a client that starts from these URLs.
@@ -157,7 +151,8 @@ impl ConnectArgs {
             own.present(&mut tls);
         }
         let client = roomkeeper_client::http_builder().tls_backend_preconfigured(tls);
-        let client = client.connect_timeout(ADMIN_CONNECT).timeout(timeout);
+        let client =
+            client.https_only(self.is_token_from_profile).connect_timeout(ADMIN_CONNECT).timeout(timeout);
         Ok(client.default_headers(headers).build()?)
     }
 
@@ -211,9 +206,13 @@ impl ConnectArgs {
     /// The error of the last node tried.
     pub(crate) async fn map(&self) -> Result<ClusterMap, Error> {
         let client = Client::new(ClientConfig { deadline: FIRST_CONTACT, ..self.config() })?;
-        match client.cluster_map().await {
-            Err(Error::Deadline { last: Some(error), .. }) => Err(*error),
-            result => result,
+        let map = client.cluster_map().await.map_err(|error| match error {
+            Error::Deadline { last: Some(error), .. } => *error,
+            error => error,
+        })?;
+        if let Some((path, profile)) = &self.profile {
+            profile.follow(path, &map);
         }
+        Ok(map)
     }
 }

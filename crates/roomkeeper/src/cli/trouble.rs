@@ -75,7 +75,8 @@ fn explain(error: &anyhow::Error) -> String {
 fn next_step(error: &Error) -> Option<&'static str> {
     match error {
         Error::Unreachable { .. } => Some(
-            "Is the cluster running? `roomkeeper dev` starts one here; --url or ROOMKEEPER_URL names another.",
+            "Is the cluster running? `roomkeeper dev` starts one here; --url or ROOMKEEPER_URL names another. On a node, \
+             sudo uses its profile.",
         ),
         Error::Insecure { .. } => Some(
             "--ca FILE or ROOMKEEPER_CA names the CA of the nodes' certificates, if this system does not trust it. For nodes \

@@ -172,6 +172,12 @@ impl Auth {
         self.verifier(Vec::new(), |_| Ok("not read".to_owned())).map(drop)
     }
 
+    /// The same with only this key, so that no other file or variable is needed.
+    pub(crate) fn with_only(&self, id: &KeyId) -> Self {
+        let keys = self.keys.iter().filter(|key| key.id == *id).cloned().collect();
+        Self { keys, providers: Vec::new(), ..self.clone() }
+    }
+
     /// Reads the keys and the secrets.
     ///
     /// # Errors

@@ -7,16 +7,19 @@ use roomkeeper_sabotage as sabotage;
 use toml::{Table, Value};
 
 use super::settings::{KEYS, Kind};
-use super::{Config, ConfigError};
+use super::{Config, ConfigError, Origin, Origins};
 use crate::cli::input;
 
 /// Variables that are no settings: they name the file itself, what client commands use, and where the build keeps what it made.
-const OF_OTHERS: [&str; 6] = [
+const OF_OTHERS: [&str; 9] = [
     "ROOMKEEPER_CONFIG",
     "ROOMKEEPER_URL",
     "ROOMKEEPER_TOKEN",
     "ROOMKEEPER_CA",
     "ROOMKEEPER_CERT",
+    "ROOMKEEPER_PROFILE",
+    "ROOMKEEPER_SETUP_DIR",
+    "ROOMKEEPER_SETUP_HOST",
     "ROOMKEEPER_CACHE",
 ];
 
@@ -29,10 +32,21 @@ pub(crate) fn load(
     environment: impl IntoIterator<Item = (String, String)>,
     flags: Overrides,
 ) -> Result<Config, ConfigError> {
+    load_with_origins(file, environment, flags).map(|(config, _)| config)
+}
+
+/// The same, and where each setting came from.
+pub(crate) fn load_with_origins(
+    file: Option<&Path>,
+    environment: impl IntoIterator<Item = (String, String)>,
+    flags: Overrides,
+) -> Result<(Config, Origins), ConfigError> {
     let mut table = match file {
         Some(path) => read(path)?,
         None => Table::new(),
     };
+    let in_file = KEYS.iter().filter(|key| get(&table, &key.path).is_some());
+    let mut origins: Origins = in_file.map(|key| (key.path.clone(), Origin::File)).collect();
     let mut unknown_variables = Vec::new();
     for (name, text) in environment {
         if !name.starts_with("ROOMKEEPER_")
@@ -51,11 +65,13 @@ pub(crate) fn load(
         let value =
             value(&key.path, key.kind, &text).map_err(|why| ConfigError(format!("{name}={text}: {why}")))?;
         set(&mut table, &key.path, value)?;
+        origins.insert(key.path.clone(), Origin::Environment);
     }
     for (path, text) in flags {
         let kind = KEYS.iter().find(|key| key.path == path).map_or(Kind::Text, |key| key.kind);
         let value = value(path, kind, &text).map_err(|why| ConfigError(format!("{path} = {text}: {why}")))?;
         set(&mut table, path, value)?;
+        origins.insert(path.to_owned(), Origin::Flag);
     }
     resolve_paths(&mut table)?;
     let mut config = Config::deserialize_table(table)?;
@@ -66,7 +82,7 @@ pub(crate) fn load(
         Some(name) => Err(ConfigError(format!(
             "environment variable {name} is not a known setting; `roomkeeper config default` lists them all"
         ))),
-        None => Ok(config),
+        None => Ok((config, origins)),
     }
 }
 
@@ -203,7 +219,15 @@ fn value(path: &str, kind: Kind, text: &str) -> Result<Value, &'static str> {
     }
 }
 
-fn set(table: &mut Table, path: &str, value: Value) -> Result<(), ConfigError> {
+/// The value at a path such as `listen.client`.
+pub(super) fn get<'t>(table: &'t Table, path: &str) -> Option<&'t Value> {
+    let mut names = path.split('.');
+    let first = table.get(names.next()?)?;
+    names.try_fold(first, |value, name| value.get(name))
+}
+
+/// Sets the value at such a path.
+pub(crate) fn set(table: &mut Table, path: &str, value: Value) -> Result<(), ConfigError> {
     let (parents, name) = match path.rsplit_once('.') {
         Some((parents, name)) => (parents.split('.').collect(), name),
         None => (Vec::new(), path),

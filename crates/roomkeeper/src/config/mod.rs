@@ -3,7 +3,9 @@
 
 mod auth;
 mod load;
+mod origin;
 mod settings;
+mod shared;
 mod tls;
 mod values;
 
@@ -21,9 +23,11 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use auth::KeySource;
 use auth::KeySpec;
-pub(crate) use load::{Overrides, load};
+pub(crate) use load::{Overrides, load, load_with_origins, set};
+pub(crate) use origin::{Origin, Origins, Shown};
 pub(crate) use settings::default_file;
 use settings::{Setting, settings};
+pub(crate) use shared::{Shared, should_be_equal};
 use tls::HttpPort;
 use values::{Limit, Size, Time};
 
@@ -96,7 +100,7 @@ settings! {
         check_client: bool = true,
         /// host:port that other nodes connect to; unset: listen.peer.
         peer: Option<String>,
-        /// host:port that operators connect to, as published in the cluster map; unset: listen.admin.
+        /// host:port or https://host:port that operators connect to, as published in the cluster map; unset: listen.admin.
         admin: Option<String>,
     }
 
@@ -128,6 +132,9 @@ settings! {
         bootstrap_wait: Time => bootstrap_wait,
         /// Peer addresses (host:port) of the cluster to join. A node that has already joined also uses them to find its peers.
         join: Vec<String>,
+        /// Instead of bootstrap and join: peer addresses of the initial nodes, the same list on every node. The node whose
+        /// advertise.peer comes first creates the cluster, but only if all others answer that they have no data either.
+        initial_peers: Vec<String>,
         /// PEM file with the CAs of node certificates; enables TLS between nodes. Any certificate from these CAs grants cluster
         /// membership, so use them for nothing else. Changed files are reloaded without a restart.
         ca: Option<PathBuf>,
@@ -136,8 +143,8 @@ settings! {
         certificate: Option<PathBuf>,
         /// PEM file with the private key of cluster.certificate; unset: tls.key.
         key: Option<PathBuf>,
-        /// PEM file with the private key of a CA in cluster.ca. With it, this node issues certificates to machines invited by
-        /// `roomkeeper cert invite`.
+        /// PEM file with the private key of a CA in cluster.ca. With it, this node renews certificates and admits machines
+        /// invited by `roomkeeper invite` or `roomkeeper cert invite`.
         authority_key: Option<PathBuf>,
         /// Shared secret that authenticates nodes without cluster.ca: at least 32 bytes (`openssl rand -hex 32`), the same on
         /// every node. Remove it once all nodes have cluster.ca: while set, it is sent to nodes that present no certificate.
@@ -321,13 +328,20 @@ impl Config {
         Ok(node)
     }
 
-    fn node(&self) -> Result<NodeConfig, ConfigError> {
+    /// How this node would found a cluster.
+    pub(crate) fn bootstrap(&self) -> Result<Start, ConfigError> {
         let Cluster { shards, replicas, initial_nodes, .. } = self.cluster;
         let shards =
             ShardCount::try_from(shards).map_err(|why| ConfigError(format!("cluster.shards: {why}")))?;
-        let start = match (self.cluster.bootstrap, self.cluster.join.is_empty()) {
-            (true, _) => Start::Bootstrap { shards, replicas, initial_nodes },
-            (false, false) => Start::Join { seeds: self.cluster.join.clone() },
+        Ok(Start::Bootstrap { shards, replicas, initial_nodes })
+    }
+
+    fn node(&self) -> Result<NodeConfig, ConfigError> {
+        let (bootstrap, Cluster { join, initial_peers, .. }) = (self.bootstrap()?, &self.cluster);
+        let seeds = if join.is_empty() { initial_peers } else { join };
+        let start = match (self.cluster.bootstrap, seeds.is_empty()) {
+            (true, _) => bootstrap,
+            (false, false) => Start::Join { seeds: seeds.clone() },
             (false, true) => Start::Existing,
         };
         let Listen { client, peer, admin, .. } = self.listen;
@@ -348,7 +362,10 @@ impl Config {
                 peer: self.advertise.peer.clone().unwrap_or_else(|| peer.to_string()),
                 client_url: self.advertise.client.clone().unwrap_or_else(|| format!("{scheme}://{client}")),
                 check_client: self.advertise.check_client,
-                admin: admin_address.map(|address| format!("{admin_scheme}{address}")),
+                admin: admin_address.map(|address| match address.starts_with("https://") {
+                    true => address,
+                    false => format!("{admin_scheme}{address}"),
+                }),
             },
             zone: self.zone.clone(),
             weight: self.weight,

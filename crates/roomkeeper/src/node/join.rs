@@ -28,7 +28,8 @@ pub(super) async fn run(connect: &ConnectArgs) -> Result<u8> {
     }
     let tried = join_all(map.nodes.iter().map(reach)).await;
     println!(
-        "cluster {} has {}. A new one joins with an empty data directory, on its machine:\n",
+        "cluster {} has {}. If `roomkeeper init` set it up, `sudo roomkeeper invite` on a node prints the line that adds one.\n\
+         Otherwise a new node joins with an empty data directory, on its machine:\n",
         map.cluster,
         print::count(map.nodes.len() as u64, "node")
     );

@@ -42,11 +42,27 @@ pub(crate) async fn run(args: StatusArgs) -> Result<u8> {
             return Err(error.into());
         }
     };
-    let picture = Picture::of(&views);
+    let mut picture = Picture::of(&views);
+    match compare_settings(&args.connect, &views).await {
+        Ok(differences) => picture.different_settings = differences,
+        Err(error) => picture.settings_not_compared = Some(error.to_string()),
+    }
     if args.json {
         print::json(&picture)?
     } else {
         show(&picture, args.shards)
     }
     Ok(if picture.is_healthy() { FINE } else { NO })
+}
+
+/// Asks a node that answers which settings differ. Only tokens with a role see admin addresses, so others get no comparison.
+async fn compare_settings(connect: &ConnectArgs, views: &[View]) -> Result<Vec<String>> {
+    let reached =
+        views.iter().filter(|view| views.len() > 1 && view.version.is_some() && view.detour.is_none());
+    let mut places =
+        reached.filter_map(|view| Some((view.map.as_ref().ok()?.cluster, view.node.admin.as_ref()?)));
+    match places.next() {
+        Some((cluster, address)) => crate::settings::compare(connect, cluster, address).await,
+        None => Ok(Vec::new()),
+    }
 }

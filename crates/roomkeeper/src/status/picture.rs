@@ -22,6 +22,12 @@ pub(crate) struct Picture {
     pub(super) meta_has_majority: bool,
     pub(crate) nodes: Vec<NodeState>,
     pub(super) shards: Vec<ShardState>,
+    /// Settings that should be equal on all nodes and are not. They differ during every rolling change, so `status` stays as it is.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) different_settings: Vec<String>,
+    /// Why no admin port could say that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) settings_not_compared: Option<String>,
 }
 
 /// One node.
@@ -152,6 +158,8 @@ impl Picture {
             meta_has_majority,
             nodes,
             shards,
+            different_settings: Vec::new(),
+            settings_not_compared: None,
         }
     }
 

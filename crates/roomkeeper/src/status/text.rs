@@ -50,6 +50,12 @@ pub(super) fn show(picture: &Picture, all_shards: bool) {
             );
         }
     }
+    for difference in &picture.different_settings {
+        println!("\nWARNING: {difference}. `roomkeeper config show` says where each value comes from.");
+    }
+    if let Some(why) = &picture.settings_not_compared {
+        println!("\nThe nodes' settings were not compared: {why}");
+    }
     if let Some(format) = picture.format_to_finish() {
         println!(
             "\nAll nodes read format {format}. `roomkeeper upgrade finish` switches to it, after which nodes cannot be downgraded."

@@ -1,0 +1,206 @@
+//! `docs/deployment.md`, word for word, and the form of `init` for containers. The claim: both yield a cluster that survives the loss of
+//! its first machine, and that machine never founds a second cluster.
+//!
+//! Each machine is a folder and a loopback address. `sudo`, `ssh` and `systemctl` are stand-ins.
+
+use std::fs::{self, File};
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use chaos_tests::cluster::Timers;
+use chaos_tests::scratch::Scratch;
+use nix::sys::stat::Mode;
+
+const LIMIT: Duration = Duration::from_secs(180);
+const STAND_INS: &str = r#"
+exec 2>&1; set -o pipefail
+sudo() { "$@"; }
+ssh() { local machine=$MACHINE/../node${1##*.}; shift; HOME=$machine ROOMKEEPER_SETUP_DIR=$machine/etc "$@"; }
+"#;
+
+struct Site {
+    /// Nodes end when this pipe closes.
+    _alive: File,
+    scratch: Scratch,
+    /// The first three numbers of the machines' addresses.
+    network: String,
+    /// The join line that was printed last.
+    line: String,
+    /// The page's commands that have not run yet: machine and command.
+    page: Vec<(String, String)>,
+}
+
+impl Site {
+    fn new() -> Self {
+        let scratch = Scratch::new().unwrap();
+        let (bin, alive) = (scratch.path().join("bin"), scratch.path().join("alive"));
+        fs::create_dir(&bin).unwrap();
+        let binary = chaos_tests::binary::roomkeeper().unwrap().canonicalize().unwrap();
+        symlink(binary, bin.join("roomkeeper")).unwrap();
+        let systemctl = Path::new("tests/e2e/deployment/systemctl").canonicalize().unwrap();
+        symlink(systemctl, bin.join("systemctl")).unwrap();
+        nix::unistd::mkfifo(&alive, Mode::S_IRWXU).unwrap();
+        let [a, b] = rand::random::<[u8; 2]>();
+        Self {
+            _alive: File::options().read(true).write(true).open(alive).unwrap(),
+            scratch,
+            network: format!("127.{}.{b}", a.max(1)),
+            line: String::new(),
+            page: Vec::new(),
+        }
+    }
+
+    fn folder(&self, machine: &str) -> PathBuf {
+        self.scratch.path().join(machine)
+    }
+
+    /// A shell on the machine that runs this command, with this site's addresses, folders and join line.
+    fn shell(&self, machine: &str, command: &str) -> Command {
+        let folder = self.folder(machine);
+        fs::create_dir_all(&folder).unwrap();
+        let mut command = command.replace("rk1.…", &self.line).replace("/etc/roomkeeper", "$MACHINE/etc");
+        for number in 1..=5 {
+            command =
+                command.replace(&format!("node{number}.example"), &format!("{}.{number}", self.network));
+        }
+        let mut shell = Command::new("bash");
+        shell.arg("-c").arg(format!("{STAND_INS}{command}")).current_dir(&folder).stdin(Stdio::null());
+        shell.env_clear().env("PATH", format!("{}:/usr/bin:/bin", self.folder("bin").display()));
+        shell.envs([("HOME", &folder), ("MACHINE", &folder), ("ROOMKEEPER_SETUP_DIR", &folder.join("etc"))]);
+        // All connections over loopback come from 127.0.0.1, so a machine cannot find its own address.
+        shell
+            .env("ROOMKEEPER_SETUP_HOST", format!("{}.{}", self.network, machine.trim_start_matches("node")));
+        shell.envs(Timers::Relaxed.settings()).env("ROOMKEEPER_DISK_BALLAST", "0");
+        shell
+    }
+
+    fn run(&self, machine: &str, command: &str) -> (i32, String) {
+        let output = self.shell(machine, command).output().unwrap();
+        (output.status.code().unwrap(), String::from_utf8(output.stdout).unwrap())
+    }
+
+    /// Repeats a command until it succeeds, and returns its output.
+    fn until(&self, machine: &str, command: &str) -> String {
+        let begun = Instant::now();
+        loop {
+            match self.run(machine, command) {
+                (0, said) => return said,
+                (code, said) => assert!(begun.elapsed() < LIMIT, "{machine}$ {command}: {code}\n{said}"),
+            }
+            std::thread::sleep(Duration::from_millis(250));
+        }
+    }
+
+    /// Runs the page's commands up to and including the next one with these words, and returns the output of that one.
+    fn follow_page_to(&mut self, words: &str) -> String {
+        loop {
+            let (machine, command) = self.page.remove(0);
+            // A person takes a moment between commands, in which shards are placed.
+            let said = if command.contains("roomkeeper status") || command.contains("node remove") {
+                self.until(&machine, &command)
+            } else {
+                let (code, said) = self.run(&machine, &command);
+                assert_eq!(code, 0, "{machine}$ {command}\n{said}");
+                said
+            };
+            println!("{machine}$ {command}\n{said}");
+            if let Some(line) = said.split_whitespace().find(|word| word.starts_with("rk1.")) {
+                self.line = line.to_owned();
+            }
+            if command.contains(words) {
+                return said;
+            }
+        }
+    }
+}
+
+impl Drop for Site {
+    fn drop(&mut self) {
+        for number in 1..=5 {
+            self.run(&format!("node{number}"), "systemctl stop roomkeeper");
+        }
+    }
+}
+
+/// The first line of `status`.
+fn cluster_of(status: &str) -> &str {
+    status.lines().find(|line| line.starts_with("cluster ")).unwrap()
+}
+
+#[test]
+fn page_sets_up_three_machines_and_replaces_the_first() {
+    let mut site = Site::new();
+    let page = fs::read_to_string("../docs/deployment.md").unwrap();
+    let blocks = page.split("```console\n").skip(1).map(|block| block.split_once("```").unwrap().0);
+    let commands = blocks.flat_map(str::lines).map(|line| line.split_once("$ ").unwrap());
+    site.page = commands.map(|(machine, command)| (machine.to_owned(), command.to_owned())).collect();
+
+    let first = site.follow_page_to("status");
+    assert!(first.contains("3 of 3 nodes ready") && !first.contains("settings"), "{first}");
+    assert!(site.follow_page_to("room list").contains("chat.lobby"));
+    let token = site.follow_page_to("token create");
+    let (code, said) = site.run("laptop", &format!("roomkeeper room publish other hi --token {token}"));
+    assert!(code == 1 && said.contains("token inspect"), "--token wins over the profile: {said}");
+
+    // The first machine dies. Its line still works at another node, which also writes new ones.
+    site.until("node1", "systemctl stop roomkeeper");
+    site.until("node1", "roomkeeper room publish chat.lobby again");
+    let (code, said) = site.run("node5", "roomkeeper join rk1.… --at node2.example --no-start");
+    assert_eq!(code, 0, "{said}");
+    site.follow_page_to("--host node4.example");
+    let (code, said) = site.run("node5", "roomkeeper join rk1.… --dir other");
+    assert!(code == 2 && said.contains("it is used up"), "{said}");
+
+    // It returns with an empty disk, and with a setting that the others lack.
+    let change = r#"printf '[gateway.room_defaults]\nretain = "1h"\n' >>etc/roomkeeper.toml"#;
+    site.until("node1", &format!("rm -r etc/data && {change} && systemctl restart roomkeeper"));
+    assert_eq!(site.until("node1", "grep . code"), "5\n");
+    assert!(site.until("node1", "cat log").contains("roomkeeper invite"));
+    let last = site.follow_page_to("status");
+    assert!(last.contains("4 of 4 nodes ready") && cluster_of(&last) == cluster_of(&first), "{last}");
+    site.until("laptop", r#"roomkeeper status | grep 'retain is unset on n2 n3 n4, but "1h" on n5'"#);
+    site.until("laptop", "roomkeeper room show chat.lobby");
+
+    let shown = site.follow_page_to("config show gateway.room_defaults");
+    let has_row = |row: &str| shown.lines().any(|line| line.split_whitespace().eq(row.split(' ')));
+    assert!(has_row(r#"gateway.room_defaults.retain n5 file "1h""#), "{shown}");
+    assert_eq!(site.page, [], "the page has more commands");
+}
+
+/// A container's process.
+struct Container(Child);
+
+impl Drop for Container {
+    fn drop(&mut self) {
+        self.0.kill().and_then(|()| self.0.wait()).unwrap();
+    }
+}
+
+#[test]
+fn containers_run_one_command_and_the_first_founds_only_if_all_are_empty() {
+    let site = Site::new();
+    fs::create_dir(site.folder("keys")).unwrap();
+    let start = |number: u8| {
+        let peers = "--keys ../keys --peers node1.example,node2.example,node3.example";
+        let command = format!("exec roomkeeper init node{number}.example {peers} --serve >log 2>&1");
+        Container(site.shell(&format!("node{number}"), &command).spawn().unwrap())
+    };
+    let all = [3, 2, 1].map(start);
+    site.until("node3", "test -e etc/profile.toml");
+    let first = site.until("node3", "roomkeeper status");
+    site.until("node3", "roomkeeper room publish kept hello");
+
+    // Everything stops, and the first one starts alone with an empty volume.
+    drop(all);
+    site.until("node1", "rm -r etc log");
+    let _first = start(1);
+    site.until("node1", "grep 'waiting for the other initial peers' log");
+    assert!(!site.folder("node1/etc/data/identity").exists());
+    let _others = [2, 3].map(start);
+    site.until("node1", "test -e etc/data/identity && roomkeeper node remove 1 --force");
+    let last = site.until("node1", "roomkeeper status");
+    assert!(last.contains("3 of 3 nodes ready") && cluster_of(&last) == cluster_of(&first), "{last}");
+    site.until("node1", "roomkeeper room show kept");
+}

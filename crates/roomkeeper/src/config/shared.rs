@@ -1,0 +1,126 @@
+//! The settings that all nodes should have in common, and their transfer to a machine that joins.
+
+use std::path::PathBuf;
+
+use anyhow::{Context, Result};
+use serde::{Deserialize, Serialize};
+use toml::{Table, Value};
+
+use super::load::{get, set};
+use super::settings::KEYS;
+use super::{Config, KeySource};
+
+/// Sections and keys that should be equal on all nodes.
+const EQUAL: [&str; 6] = ["auth", "placement", "failover", "raft", "quotas", "gateway"];
+/// A new node starts with the same values, but they may differ with the machine.
+const INHERITED: [&str; 8] = [
+    "console",
+    "listen.plain",
+    "disk",
+    "connections",
+    "log",
+    "gateway.max_connections",
+    "gateway.max_connections_per_user",
+    "gateway.max_unread_bytes",
+];
+
+fn is_among(path: &str, list: &[&str]) -> bool {
+    list.iter().any(|it| path.strip_prefix(it).is_some_and(|rest| rest.is_empty() || rest.starts_with('.')))
+}
+
+/// Whether a difference between nodes deserves a warning.
+pub(crate) fn should_be_equal(path: &str) -> bool {
+    is_among(path, &EQUAL) && !is_among(path, &INHERITED)
+}
+
+/// A node's shared settings that differ from the defaults, with the files that `auth` names.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Shared {
+    /// Each `file:` source is an index into `files`.
+    settings: Table,
+    files: Vec<String>,
+}
+
+impl Shared {
+    /// Collects them, and reads the files.
+    pub(crate) fn of(config: &Config) -> Result<Self> {
+        let (own, defaults) = (Table::try_from(config)?, Table::try_from(Config::default())?);
+        let (mut settings, mut files) = (pick(&own, &defaults)?, Vec::new());
+        replace_files(&mut settings, |path| {
+            files.push(KeySource::File(path.into()).read().map_err(anyhow::Error::msg)?);
+            Ok((files.len() - 1).to_string())
+        })?;
+        Ok(Self { settings, files })
+    }
+
+    /// The settings for this machine. `store` takes a file's text and says where it will be.
+    pub(crate) fn unpack(self, mut store: impl FnMut(&str) -> PathBuf) -> Result<Table> {
+        let mut settings = pick(&self.settings, &Table::new())?;
+        replace_files(&mut settings, |index| {
+            let text = index.parse().ok().and_then(|index: usize| self.files.get(index));
+            Ok(store(text.context("the node sent settings without their files")?).display().to_string())
+        })?;
+        Ok(settings)
+    }
+}
+
+/// The shared settings whose value is not that in `defaults`.
+fn pick(all: &Table, defaults: &Table) -> Result<Table> {
+    let mut picked = Table::new();
+    for key in KEYS.iter().filter(|key| is_among(&key.path, &EQUAL) || is_among(&key.path, &INHERITED)) {
+        if let Some(value) = get(all, &key.path).filter(|&value| Some(value) != get(defaults, &key.path)) {
+            set(&mut picked, &key.path, value.clone())?;
+        }
+    }
+    Ok(picked)
+}
+
+/// Replaces the path of each key and secret in the `auth` section.
+fn replace_files(settings: &mut Table, mut replace: impl FnMut(&str) -> Result<String>) -> Result<()> {
+    let auth = settings.get_mut("auth").and_then(Value::as_table_mut).into_iter().flatten();
+    let entries = auth.filter_map(|(_, value)| value.as_array_mut()).flatten();
+    let sources = entries.flat_map(|entry| match entry {
+        Value::Table(provider) => {
+            provider.iter_mut().filter(|(name, _)| name.ends_with("secret")).map(|(_, it)| it).collect()
+        }
+        key => vec![key],
+    });
+    for source in sources {
+        if let Some((before, path)) = source.as_str().and_then(|text| text.split_once("file:")) {
+            *source = format!("{before}file:{}", replace(path)?).into();
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::load;
+
+    #[test]
+    fn new_machine_gets_shared_settings_and_their_files_but_nothing_of_the_other_machine() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = |name: &str| {
+            std::fs::write(folder.path().join(name), name).unwrap();
+            format!("file:{}", folder.path().join(name).display())
+        };
+        let provider = "name = 'corp', url = 'https://id.example', client_id = 'c'";
+        let flags = vec![
+            ("auth.keys", format!("main EdDSA {}, old HS256 env:OLD", file("public"))),
+            ("auth.providers", format!("[{{ {provider}, client_secret = '{}' }}]", file("secret"))),
+            ("gateway.room_defaults.retain", "1h".to_owned()),
+            ("zone", "a".to_owned()),
+            ("cluster.secret", "canary".to_owned()),
+        ];
+        let sent = toml::to_string(&Shared::of(&load(None, [], flags).unwrap()).unwrap()).unwrap();
+        assert!(!sent.contains("canary") && !sent.contains("zone") && !sent.contains("raft"), "{sent}");
+        let received: Shared = toml::from_str(&sent).unwrap();
+        let settings = received.unpack(|text| format!("/new/{text}").into()).unwrap();
+        let config: Config = settings.try_into().unwrap();
+        let keys: Vec<String> = config.auth.keys.into_iter().map(String::from).collect();
+        assert_eq!(keys, ["main EdDSA file:/new/public", "old HS256 env:OLD"]);
+        assert_eq!(config.auth.providers[0].client_secret.as_deref(), Some("file:/new/secret"));
+        assert_eq!(config.gateway.room_defaults.retain.unwrap().as_secs(), 3600);
+    }
+}

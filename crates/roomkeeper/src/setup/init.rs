@@ -1,0 +1,121 @@
+//! `roomkeeper init`: sets up the first node of a new cluster, or with `--peers` any node of a fixed set, such as a StatefulSet.
+
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use anyhow::{Context, Result, bail};
+use clap::Args;
+use roomkeeper_cluster::{BOOTSTRAP_FILE, JoinLine};
+
+use super::folder::{Access, CA_CERTIFICATE, CA_KEY};
+use super::join::{command, lifetime, terms};
+use super::keys::Keys;
+use super::machine::{Machine, MachineArgs, address, host, peer};
+use super::profile;
+use crate::cli::input;
+use crate::config::set;
+
+/// The first line has this many uses beyond the initial nodes, for mistakes and early replacements.
+const SPARE_USES: u8 = 3;
+
+/// Flags of `init`.
+#[derive(Debug, Args)]
+pub(crate) struct InitArgs {
+    /// Name or IP address by which clients and other nodes reach this machine
+    #[arg(value_parser = host)]
+    host: String,
+    /// Serve rooms once this many nodes have joined [default: 3, or the number of --peers]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..))]
+    nodes: Option<u8>,
+    /// How many machines may use the join line [default: the other nodes, and 3 more]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..), conflicts_with = "peers")]
+    uses: Option<u8>,
+    /// How long the join line is valid
+    #[arg(long, default_value = "24h", value_name = "TIME", value_parser = lifetime, conflicts_with = "peers")]
+    within: Duration,
+    /// Use the authority in this folder (ca.crt and ca.key) instead of creating one
+    #[arg(long, value_name = "DIR", value_parser = input::path())]
+    keys: Option<PathBuf>,
+    /// For containers: the initial nodes, which all run this command at every start and need no join line. The first one
+    /// founds the cluster if none of them has data
+    #[arg(long, value_name = "HOST[:PORT],…", value_delimiter = ',', value_parser = peer, requires = "keys")]
+    peers: Vec<(String, u16)>,
+    #[command(flatten)]
+    machine: MachineArgs,
+}
+
+/// Runs it. Exit code 1: the files are written, but the node did not start.
+pub(crate) async fn init(args: InitArgs) -> Result<u8> {
+    let machine = args.machine.machine(args.machine.open_folder()?, args.host.clone(), None)?;
+    if let Some(keys) = args.keys.as_deref().filter(|_| !args.peers.is_empty()) {
+        set_up_peer(&args, &machine, keys).await?;
+        return args.machine.start.run(&machine).await;
+    }
+    if let Some(file) = machine.folder.earlier_file() {
+        bail!(
+            "{} exists, so this machine is set up already; nothing was changed. `roomkeeper invite` prints a join line, and \
+             `roomkeeper join` brings back a node that lost its data. For a new cluster, move that folder and the data away first",
+            file.display()
+        );
+    }
+    machine.check_unused().await?;
+    let keys = args.keys.as_deref().map_or_else(Keys::generate, Keys::read_folder)?;
+    let nodes = args.nodes.unwrap_or(3);
+    let mut settings = machine.new_settings()?;
+    set(&mut settings, "cluster.initial_nodes", nodes.into())?;
+    machine.folder.create_for_node(&machine.data_dir)?;
+    let marker = machine.data_dir.join(BOOTSTRAP_FILE);
+    let marker = marker.to_str().context("--data-dir is not UTF-8")?.to_owned();
+    let files = [vec![(marker, String::new(), Access::NodeOwns)], keys.files()].concat();
+    machine.write(files, issue(&keys, &machine)?, settings)?;
+    profile::remember(&machine.folder, profile::store(&machine.folder)?);
+
+    let uses = args.uses.unwrap_or((nodes - 1).saturating_add(SPARE_USES));
+    let line = JoinLine::new(machine.peer_address(), uses, SystemTime::now() + args.within, &keys.authority);
+    let invite = || {
+        match nodes - 1 {
+            0 => println!("\nTo add a node, run this on its machine:"),
+            1 => println!("\nRooms are served once another node has joined. Run this on its machine:"),
+            more => {
+                println!("\nRooms are served once {more} more nodes have joined. Run this on each machine:")
+            }
+        }
+        println!("\n    {}\n\n{}", command(&line), terms(uses, args.within));
+        println!("`sudo roomkeeper invite` on any node prints a new one.");
+    };
+    if args.machine.start.serve {
+        invite();
+    }
+    let started = args.machine.start.run(&machine).await;
+    invite();
+    started
+}
+
+fn issue(keys: &Keys, machine: &Machine) -> Result<roomkeeper_tls::Issued> {
+    Ok(keys.authority.issue(&machine.names(), SystemTime::now() + JoinLine::CERTIFICATE_LIFE)?)
+}
+
+/// Writes the whole set-up again from the flags and the shared keys.
+async fn set_up_peer(args: &InitArgs, machine: &Machine, keys: &Path) -> Result<()> {
+    let with_port =
+        |(host, port): &(String, u16)| address(host, if *port == 0 { machine.port + 1 } else { *port });
+    let peers: Vec<String> = args.peers.iter().map(with_port).collect();
+    if let Some(twice) = peers.iter().find(|&peer| peers.iter().filter(|&other| other == peer).count() > 1) {
+        bail!("--peers names {twice} twice");
+    }
+    let keys = Keys::read_shared_folder(keys, peers.first() == Some(&machine.peer_address())).await?;
+    let folder = &machine.folder;
+    if let Some(file) = folder.earlier_file() {
+        let former = Keys::read(&folder.path(CA_CERTIFICATE), &folder.path(CA_KEY));
+        if !former.is_ok_and(|former| former.tokens.public_pem == keys.tokens.public_pem) {
+            bail!("{} belongs to a set-up with other keys than --keys; nothing was changed", file.display());
+        }
+    }
+    let mut settings = machine.new_settings()?;
+    let nodes = args.nodes.map_or(u32::try_from(peers.len())?, u32::from);
+    set(&mut settings, "cluster.initial_nodes", nodes.into())?;
+    set(&mut settings, "cluster.initial_peers", peers.into())?;
+    folder.create_for_node(&machine.data_dir)?;
+    machine.write(keys.files(), issue(&keys, machine)?, settings)?;
+    profile::store(folder).map(drop)
+}

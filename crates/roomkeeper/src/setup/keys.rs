@@ -1,0 +1,79 @@
+//! The cluster's keys. One secret, the authority's key, determines them all.
+
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+
+use anyhow::{Context, Result, ensure};
+use roomkeeper_auth::KeyPair;
+use roomkeeper_tls::{Authority, Issued, replace_files};
+use tokio::time::Instant;
+
+use super::folder::{Access, CA_CERTIFICATE, CA_KEY, File, TOKEN_KEY, TOKEN_PUBLIC_KEY};
+use crate::cert::read;
+
+/// The id of the token key in `auth.keys`.
+pub(super) const TOKEN_KEY_ID: &str = "main";
+/// Sealing this text yields the token key's seed. Invitations and join lines begin with a version byte, so none has this text.
+const TOKEN_KEY_LABEL: &[u8] = b"roomkeeper token key";
+const AUTHORITY_LIFE: Duration = Duration::from_secs(3650 * 24 * 3600);
+/// How long a node waits for the first peer to create the authority in a shared folder.
+const WAIT_MAX: Duration = Duration::from_secs(60);
+
+/// The authority and the token key.
+pub(super) struct Keys {
+    pub(super) authority: Authority,
+    pub(super) pem: Issued,
+    pub(super) tokens: KeyPair,
+}
+
+impl Keys {
+    pub(super) fn generate() -> Result<Self> {
+        Self::of(Authority::found("Roomkeeper", SystemTime::now() + AUTHORITY_LIFE)?.1)
+    }
+
+    pub(super) fn of(pem: Issued) -> Result<Self> {
+        let authority = Authority::read(&pem)?;
+        Ok(Self { tokens: KeyPair::of_seed(&authority.seal(TOKEN_KEY_LABEL))?, authority, pem })
+    }
+
+    pub(super) fn read(certificate: &Path, key: &Path) -> Result<Self> {
+        let pem = Issued { certificate: read(certificate)?, key: read(key)? };
+        Self::of(pem).with_context(|| format!("{} and {}", certificate.display(), key.display()))
+    }
+
+    /// Reads the folder of `--keys`.
+    pub(super) fn read_folder(dir: &Path) -> Result<Self> {
+        let hint =
+            || format!("--keys needs the files that `roomkeeper cert init --dir {}` creates", dir.display());
+        Self::read(&dir.join(CA_CERTIFICATE), &dir.join(CA_KEY)).with_context(hint)
+    }
+
+    /// The same for a folder that all initial peers share. If it is empty, the first peer fills it and the others wait.
+    pub(super) async fn read_shared_folder(dir: &Path, is_first: bool) -> Result<Self> {
+        ensure!(dir.is_dir(), "--keys: {} is not a folder", dir.display());
+        let (certificate, key) = (dir.join(CA_CERTIFICATE), dir.join(CA_KEY));
+        let is_empty = || !certificate.exists() && !key.exists();
+        if is_first && is_empty() {
+            let pem = Self::generate()?.pem;
+            replace_files(&[(&key, &pem.key, 0o600), (&certificate, &pem.certificate, 0o644)])?;
+        }
+        let begun = Instant::now();
+        if !is_first && !certificate.exists() {
+            eprintln!("waiting for the first peer to create {}", certificate.display());
+            while !certificate.exists() && begun.elapsed() < WAIT_MAX {
+                tokio::time::sleep(Duration::from_millis(200)).await;
+            }
+        }
+        Self::read_folder(dir)
+    }
+
+    pub(super) fn files(&self) -> Vec<File> {
+        let files = [
+            (CA_CERTIFICATE, &self.pem.certificate, Access::Public),
+            (CA_KEY, &self.pem.key, Access::NodeReads),
+            (TOKEN_PUBLIC_KEY, &self.tokens.public_pem, Access::Public),
+            (TOKEN_KEY, &self.tokens.private_pem, Access::Nobody),
+        ];
+        files.map(|(name, text, access)| (name.to_owned(), text.clone(), access)).into()
+    }
+}

@@ -1,0 +1,15 @@
+//! `roomkeeper init`, `join`, `invite` and `profile`: set a machine up as a node, with keys, configuration and a token.
+//!
+//! Every node gets the authority's key, so that any of them can admit a machine and renew certificates (decision 42).
+
+mod folder;
+mod init;
+mod join;
+mod keys;
+mod machine;
+mod profile;
+mod service;
+
+pub(crate) use init::{InitArgs, init};
+pub(crate) use join::{InviteArgs, JoinArgs, invite, join};
+pub(crate) use profile::{ProfileCommand, profile};

@@ -1,0 +1,143 @@
+//! `roomkeeper profile …`, and the profiles that `init` and `join` leave behind.
+
+use std::io::{Read, Write};
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use anyhow::{Context, Result, ensure};
+use clap::{Args, Subcommand};
+use nix::unistd::{Uid, User};
+use roomkeeper_auth::{Actions, Claims, Role, Scope, SigningKey};
+use roomkeeper_types::{Timestamp, UserId};
+
+use super::folder::{Access, DirArg, Folder, TOKEN_KEY};
+use super::keys::TOKEN_KEY_ID;
+use crate::cli::profile::{FILE, Profile};
+use crate::cli::{input, print};
+use crate::config::Config;
+
+const DEFAULT_USER: &str = "operator";
+const DEFAULT_TTL: &str = "365d";
+const PROFILE_MAX: u64 = 1 << 20;
+
+/// `roomkeeper profile`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum ProfileCommand {
+    /// On a node: print a profile with the cluster's URL, its authority and a new token
+    Create(CreateArgs),
+    /// Make a profile yours, so that commands need no --url, --ca or --token
+    Import {
+        /// The profile; defaults to standard input
+        #[arg(value_parser = input::path())]
+        file: Option<PathBuf>,
+    },
+}
+
+/// Flags of `profile create`.
+#[derive(Debug, Args)]
+pub(crate) struct CreateArgs {
+    /// The token's user, as the audit log records it
+    #[arg(long, default_value = DEFAULT_USER, value_name = "USER")]
+    sub: UserId,
+    /// The token's cluster role: viewer, operator or admin. Only an admin's token may also use all rooms
+    #[arg(long, default_value = "admin", value_name = "ROLE")]
+    role: Role,
+    /// How long the token is valid
+    #[arg(long, default_value = DEFAULT_TTL, value_name = "TIME", value_parser = humantime::parse_duration)]
+    ttl: Duration,
+    #[command(flatten)]
+    place: DirArg,
+}
+
+/// Runs it.
+pub(crate) fn profile(command: ProfileCommand) -> Result<()> {
+    match command {
+        ProfileCommand::Create(args) => {
+            let config = args.place.config()?;
+            let token = Some(token(&config, &args)?);
+            print::lines(&Profile { token, ..without_token(&config)? }.text()?);
+            Ok(())
+        }
+        ProfileCommand::Import { file } => {
+            let text = file.as_deref().map_or_else(read_standard_input, input::read)?;
+            Profile::parse(&text, file.as_deref().unwrap_or(Path::new("standard input")))?.import()
+        }
+    }
+}
+
+fn read_standard_input() -> Result<String> {
+    let mut bytes = Vec::new();
+    let read = std::io::stdin().take(PROFILE_MAX).read_to_end(&mut bytes);
+    read.and_then(|_| roomkeeper_text::decode(&bytes)).context("cannot read standard input")
+}
+
+fn without_token(config: &Config) -> Result<Profile> {
+    let url = config.validate()?.advertise.client_url;
+    ensure!(url.starts_with("https://"), "a profile needs TLS, but advertise.client is {url}");
+    let authority = config.tls.ca.as_deref().map(crate::cert::read).transpose()?;
+    Ok(Profile { urls: vec![url], token: None, authority })
+}
+
+/// Signs a token, and checks that the node would accept it.
+fn token(config: &Config, args: &CreateArgs) -> Result<String> {
+    ensure!(args.ttl >= Duration::from_secs(1), "--ttl: expected at least 1s");
+    let path = args.place.dir.join(TOKEN_KEY);
+    let key = SigningKey::read(&input::read(&path)?).with_context(|| path.display().to_string())?;
+    let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
+    let all_rooms = Scope { rooms: "*".parse()?, actions: Actions::ALL };
+    let claims = Claims {
+        sub: args.sub.clone(),
+        exp: now.saturating_add(args.ttl.as_secs()),
+        jti: Some(format!("{:032x}", rand::random::<u128>())),
+        nbf: None,
+        iat: Some(now),
+        iss: config.auth.issuer.clone(),
+        aud: config.auth.audience.clone().into(),
+        scopes: (args.role == Role::Admin).then_some(all_rooms).into_iter().collect(),
+        cluster_role: Some(args.role),
+    };
+    let id = TOKEN_KEY_ID.parse()?;
+    let token = key.sign(&id, &claims)?;
+    let verifier =
+        config.auth.with_only(&id).load()?.with_context(|| format!("auth.keys has no key {id}"))?;
+    let verified = verifier.verify(&token, Timestamp(now * 1_000));
+    verified
+        .with_context(|| format!("auth.keys does not have {} as the key {TOKEN_KEY_ID}", path.display()))?;
+    Ok(token)
+}
+
+/// Writes the operator's profile into a set-up folder that has everything else.
+pub(super) fn store(folder: &Folder) -> Result<Profile> {
+    let (place, ttl) = (DirArg { dir: folder.dir().to_owned() }, humantime::parse_duration(DEFAULT_TTL)?);
+    let config = place.config()?;
+    let mut profile = without_token(&config)?;
+    // The cluster may have changed to another token key since it was founded.
+    match token(&config, &CreateArgs { sub: DEFAULT_USER.parse()?, role: Role::Admin, ttl, place }) {
+        Ok(token) => profile.token = Some(token),
+        Err(error) => eprintln!("warning: commands on this machine need ROOMKEEPER_TOKEN, because {error:#}"),
+    }
+    folder.write(&[(FILE.to_owned(), profile.text()?, Access::Nobody)])?;
+    Ok(profile)
+}
+
+/// Gives the profile to the person who runs this command. The set-up is complete without that, so a failure is only a warning.
+pub(super) fn remember(folder: &Folder, profile: Profile) {
+    let caller = std::env::var("SUDO_USER").ok().filter(|name| name != "root" && Uid::effective().is_root());
+    if let Err(error) = caller.map_or_else(|| profile.import(), |name| import_as(&name, &profile)) {
+        eprintln!("warning: only {} has the profile: {error:#}", folder.path(FILE).display());
+    }
+}
+
+/// Imports it in a process of that user, so that root writes nothing in a folder that the user controls.
+fn import_as(name: &str, profile: &Profile) -> Result<()> {
+    let user = User::from_name(name)?.with_context(|| format!("SUDO_USER names {name}, who is unknown"))?;
+    let mut command = Command::new(std::env::current_exe()?);
+    command.args(["profile", "import"]).env_clear().env("HOME", &user.dir).current_dir(Path::new("/"));
+    let child = command.uid(user.uid.as_raw()).gid(user.gid.as_raw()).stdin(Stdio::piped()).spawn();
+    let mut child = child.with_context(|| format!("cannot run `roomkeeper profile import` as {name}"))?;
+    child.stdin.take().context("it has no standard input")?.write_all(profile.text()?.as_bytes())?;
+    ensure!(child.wait()?.success(), "`roomkeeper profile import` failed for {name}");
+    Ok(())
+}

@@ -1,0 +1,165 @@
+//! `init`, `join` and `profile` without a running node: the files that they write, and the input that they refuse.
+
+#![allow(clippy::unwrap_used, reason = "allowed in tests; clippy knows only functions with #[test] as such")]
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// A machine with its own loopback address, home and set-up folder.
+struct Machine {
+    root: tempfile::TempDir,
+    host: String,
+}
+
+impl Machine {
+    fn new() -> Self {
+        let [a, b] = rand::random::<[u8; 2]>();
+        Self { root: tempfile::tempdir().unwrap(), host: format!("127.{}.{b}.1", a.max(1)) }
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.root.path().join(name)
+    }
+
+    /// The exit code and all output of a shell command. Without a PATH, no service is started.
+    fn run(&self, line: &str) -> (i32, String) {
+        let script = format!("exec 2>&1; roomkeeper() {{ \"$0\" \"$@\"; }}; {line}");
+        let output = Command::new("/bin/sh")
+            .args(["-c", &script, env!("CARGO_BIN_EXE_roomkeeper")])
+            .current_dir(self.root.path())
+            .env_clear()
+            .envs([("HOME", self.path("home")), ("ROOMKEEPER_SETUP_DIR", self.path("etc"))])
+            .envs([("PATH", "/nonexistent"), ("HOST", &self.host)])
+            .output()
+            .unwrap();
+        (output.status.code().unwrap(), String::from_utf8(output.stdout).unwrap())
+    }
+
+    fn succeeds(&self, line: &str) -> String {
+        let (code, said) = self.run(line);
+        assert_eq!(code, 0, "{line}: {said}");
+        said
+    }
+
+    /// Runs `init`, and returns the join line.
+    fn init(&self, flags: &str) -> String {
+        let said = self.succeeds(&format!("roomkeeper init $HOST {flags}"));
+        said.split_whitespace().find(|word| word.starts_with("rk1.")).unwrap().to_owned()
+    }
+
+    /// The command fails with these words, and changes no file.
+    fn refuses(&self, line: &str, words: &str) {
+        let before = files(self.root.path());
+        let (code, said) = self.run(line);
+        assert!(code == 2 && said.contains(words), "{line}: {code}, {said}");
+        assert!(files(self.root.path()) == before, "{line} changed files");
+    }
+}
+
+fn files(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let paths = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    let below = |path: PathBuf| match path.is_dir() {
+        true => files(&path),
+        false => [(path.clone(), fs::read(path).unwrap())].into(),
+    };
+    paths.flat_map(below).collect()
+}
+
+#[test]
+fn keys_are_private_whatever_the_umask() {
+    for umask in ["000", "077"] {
+        let machine = Machine::new();
+        machine.succeeds(&format!("umask {umask}; roomkeeper init $HOST"));
+        for (names, mode) in [
+            ("etc", 0o755),
+            ("etc/ca.crt etc/token.key.pub", 0o644),
+            ("etc/certificates etc/data home/.config/roomkeeper", 0o700),
+            ("etc/ca.key etc/token.key etc/profile.toml etc/certificates/node.key", 0o600),
+            ("home/.config/roomkeeper/profile.toml", 0o600),
+        ] {
+            for name in names.split(' ') {
+                assert_eq!(machine.path(name).metadata().unwrap().mode() & 0o777, mode, "{name}");
+            }
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs root"]
+fn user_of_the_service_owns_only_its_data_and_certificates() {
+    let machine = Machine::new();
+    machine.init("--user nobody");
+    let user = nix::unistd::User::from_name("nobody").unwrap().unwrap();
+    let (uid, gid) = (user.uid.as_raw(), user.gid.as_raw());
+    for (names, expected) in [
+        ("roomkeeper.toml ca.key", (0, gid, 0o640)),
+        ("token.key profile.toml", (0, 0, 0o600)),
+        ("certificates data", (uid, gid, 0o700)),
+        ("certificates/node.crt certificates/node.key data/bootstrap", (uid, gid, 0o600)),
+    ] {
+        for name in names.split(' ') {
+            let file = machine.path("etc").join(name).metadata().unwrap();
+            assert_eq!((file.uid(), file.gid(), file.mode() & 0o777), expected, "{name}");
+        }
+    }
+}
+
+#[test]
+fn set_up_and_data_are_never_overwritten() {
+    let (machine, other) = (Machine::new(), Machine::new());
+    let (own, foreign) = (machine.init(""), other.init(""));
+    machine.refuses("roomkeeper init $HOST", "is set up already");
+    machine.refuses(&format!("roomkeeper join {own}"), "is a node already");
+    machine.refuses(&format!("roomkeeper join {foreign}"), "was not set up for the cluster of this line");
+    let keys = other.path("etc");
+    machine.refuses(&format!("roomkeeper init $HOST --peers $HOST --keys {}", keys.display()), "other keys");
+    machine.refuses("roomkeeper init $HOST --dir new --data-dir home", "is not empty");
+}
+
+#[test]
+fn bad_input_is_refused_before_anything_is_written() {
+    let (first, machine) = (Machine::new(), Machine::new());
+    let line = first.init("");
+    let expired = first.succeeds("roomkeeper invite --within 1ns");
+    machine.refuses(&format!("roomkeeper join {}", &line[..line.len() - 1]), "incomplete or mistyped");
+    machine.refuses("echo | roomkeeper join", "incomplete or mistyped");
+    machine.refuses(&format!("echo '{expired}' | roomkeeper join"), "the join line expired at");
+    machine.refuses("roomkeeper init $HOST:7700", "without a port");
+    machine.refuses("roomkeeper init $HOST --keys nowhere", "roomkeeper cert init");
+    machine.refuses("ROOMKEEPER_ZONNE=a roomkeeper init $HOST", "ROOMKEEPER_ZONNE");
+    machine.refuses("roomkeeper invite", "has no set-up");
+    machine.refuses("echo hello | roomkeeper profile import", "is not a profile");
+    let _taken = std::net::TcpListener::bind((machine.host.as_str(), 7701)).unwrap();
+    machine.refuses(&format!("roomkeeper join {line} --host $HOST"), "cannot listen on");
+}
+
+#[test]
+fn profile_of_another_cluster_is_kept_and_logout_deletes_the_current_one() {
+    let machine = Machine::new();
+    machine.init("");
+    let profile = |name: &str| fs::read_to_string(machine.path("home/.config/roomkeeper").join(name)).ok();
+    machine.succeeds("roomkeeper profile create --ttl 1h | roomkeeper profile import");
+    let renewed = profile("profile.toml");
+    assert!(renewed.is_some() && profile("profile.1.toml").is_none());
+    machine.init("--dir second");
+    machine.succeeds("roomkeeper logout");
+    assert_eq!((profile("profile.toml"), profile("profile.1.toml")), (None, renewed));
+}
+
+#[test]
+fn completions_and_man_pages_cover_the_visible_commands() {
+    let machine = Machine::new();
+    for shell in ["bash", "zsh", "fish"] {
+        assert!(
+            machine.succeeds(&format!("roomkeeper completions {shell}")).contains("fewer-copies"),
+            "{shell}"
+        );
+    }
+    machine.succeeds("roomkeeper man-pages man/man1");
+    let page = |name: &str| fs::read_to_string(machine.path("man/man1").join(name));
+    assert!(page("roomkeeper-room-publish.1").unwrap().contains("ROOMKEEPER_URL"));
+    assert!(page("roomkeeper.1").is_ok() && page("roomkeeper-man-pages.1").is_err());
+}
