@@ -123,7 +123,7 @@ fn set_up_and_data_are_never_overwritten() {
 fn bad_input_is_refused_before_anything_is_written() {
     let (first, machine) = (Machine::new(), Machine::new());
     let line = first.init("");
-    let expired = first.succeeds("roomkeeper invite --within 1ns");
+    let expired = first.succeeds("roomkeeper invite --within 1ns 2>/dev/null");
     machine.refuses(&format!("roomkeeper join {}", &line[..line.len() - 1]), "incomplete or mistyped");
     machine.refuses("echo | roomkeeper join", "incomplete or mistyped");
     machine.refuses(&format!("echo '{expired}' | roomkeeper join"), "the join line expired at");

@@ -1,6 +1,6 @@
 //! `roomkeeper init`, `join`, `invite` and `profile`: set a machine up as a node, with keys, configuration and a token.
 //!
-//! Every node gets the authority's key, so that any of them can admit a machine and renew certificates (decision 42).
+//! Every node gets the authority's key, so that any of them can admit a machine and renew certificates (decision 14).
 
 mod folder;
 mod init;
