@@ -19,7 +19,7 @@ DEV ?= --nodes 3 --port 7700 --data $(DATA) --apps examples/apps
 SEED ?= 1
 DURATION ?= 60m
 
-.PHONY: demo build test test-all prepare format lint programs rust rust-all doctests console sdk sdk-all chaos-short dependencies \
+.PHONY: demo build dist dist-npm dist-test test test-all prepare format lint programs rust rust-all doctests console sdk sdk-all chaos-short dependencies \
 	chaos soak soak-clients timing sabotage fix
 
 # A three-node cluster on this machine, with the example apps; prints the addresses to open. Built as the tests need it, with one small
@@ -33,6 +33,18 @@ build:
 	$(LOCK) sh -c '$(CARGO) build --locked --release --bin roomkeeper && install -CD -t target/release $(TARGET)/release/roomkeeper'
 	scripts/sbom.py target/release/roomkeeper >target/release/roomkeeper.cdx.json
 	@echo "built target/release/roomkeeper"
+
+# Everything that a release publishes, in target/dist: docs/install.md lists it. Uses sudo for the image.
+dist: build
+	scripts/dist/all.sh target/release/roomkeeper target/dist
+
+# Only the npm packages, which need no Rust.
+dist-npm:
+	scripts/dist/npm.sh target/dist
+
+# Installs and runs each package as a user would, in namespaces. Needs root.
+dist-test: dist
+	scripts/dist/test.sh target/dist
 
 # What every commit has to pass. The dependencies are last, as they may have to say that something was not checked.
 test:

@@ -1,13 +1,22 @@
 #!/usr/bin/env bash
 # Installs what the build needs beyond a Rust toolchain: a C and C++ compiler, clang for RocksDB and its bindings,
 # and the mold linker, and Python for the tests of the documents; for root also what chaos-tests cuts networks and disks with.
-# `setup.sh web` also installs Node.js, for the packages in clients/; `setup.sh browser` adds Chromium for their tests, and
-# `setup.sh sdk` Qt with cmake too, for those of examples/. Does nothing where they are there.
+# `setup.sh web` installs only Node.js, for the packages in clients/, which need no Rust. `setup.sh browser` installs all of these and
+# Chromium for their tests, and `setup.sh sdk` Qt with cmake too, for those of examples/. `setup.sh dist` adds what builds the packages,
+# and `setup.sh dist-test` what tests them. Does nothing where they are there.
 set -euo pipefail
 
 # Debian's packages that are missing.
 missing() {
     local need=()
+    if [ -n "${1:-}" ]; then
+        # For scripts/npm.sh, which brings a newer Node where this one is too old. Rust is built without.
+        command -v npm >/dev/null || need+=(nodejs npm)
+    fi
+    if [ "${1:-}" = web ]; then
+        echo "${need[@]}"
+        return
+    fi
     command -v g++ >/dev/null || need+=(g++)
     command -v mold >/dev/null || need+=(mold)
     command -v curl >/dev/null || need+=(curl)
@@ -21,11 +30,17 @@ missing() {
         command -v mkfs.ext4 >/dev/null || need+=(e2fsprogs)
         command -v strace >/dev/null || need+=(strace)
     fi
-    if [ -n "${1:-}" ]; then
-        # For scripts/npm.sh, which brings a newer Node where this one is too old. Rust is built without.
-        command -v npm >/dev/null || need+=(nodejs npm)
+    if [ "${1:-}" = dist ] || [ "${1:-}" = dist-test ]; then
+        command -v dpkg-shlibdeps >/dev/null || need+=(dpkg-dev)
+        command -v mmdebstrap >/dev/null || need+=(mmdebstrap)
+        command -v buildah >/dev/null || need+=(buildah)
     fi
-    if [ "${1:-}" = browser ] || [ "${1:-}" = sdk ]; then
+    if [ "${1:-}" = dist-test ]; then
+        command -v lintian >/dev/null || need+=(lintian)
+        command -v systemd-nspawn >/dev/null || need+=(systemd-container)
+        command -v umoci >/dev/null || need+=(umoci)
+    fi
+    if [ "${1:-}" = browser ] || [ "${1:-}" = sdk ] || [ "${1:-}" = dist-test ]; then
         command -v chromium >/dev/null || need+=(chromium)
     fi
     if [ "${1:-}" = sdk ]; then
@@ -52,6 +67,7 @@ if [ -n "$need" ]; then
     DEBIAN_FRONTEND=noninteractive $sudo apt-get install -y -qq $recommended $need >&2 9>&-
 fi
 
+[ "${1:-}" != web ] || exit 0
 wanted=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' "$(dirname "$0")/../Cargo.toml")
 command -v cargo >/dev/null || { echo "Please install Rust $wanted or newer: https://rustup.rs" >&2; exit 1; }
 have=$(rustc --version | cut -d' ' -f2)

@@ -1,6 +1,6 @@
 /** Follows docs/tutorial.md from top to bottom, with its commands and its files. */
 import { execFileSync } from "node:child_process";
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Browser, Page } from "playwright-core";
@@ -152,18 +152,6 @@ test("tokens from a backend in Node.js and one in Python, for pages and for the 
   } finally {
     await window.close();
   }
-});
-
-test("the packages can be installed in a project of one's own, without a second React", async () => {
-  const readme = readFileSync(join(repository, "clients/react/README.md"), "utf8");
-  const [command = ""] = /npm install .*/.exec(readme) ?? [];
-  const project = join(folder, "project");
-  mkdirSync(project);
-  writeFileSync(join(project, "package.json"), "{}");
-  // The project's React comes from the registry, which this test does without.
-  await new Program(command.replaceAll("PATH", repository), project, { npm_config_offline: "true", npm_config_legacy_peer_deps: "true" }).ends();
-  const installed = realpathSync(join(project, "node_modules/@roomkeeper/react/dist/index.js"));
-  expect(installed.startsWith(realpathSync(project)), installed).toBe(true);
 });
 
 test("no command on the page is left out here", () => {

@@ -1,0 +1,47 @@
+# Three nodes on one machine, with TLS and tokens: docker compose -f deploy/compose.yaml up --wait
+# docs/install.md explains the use. The nodes share this machine's fate, so production needs three machines.
+name: roomkeeper
+
+x-node: &node
+  image: roomkeeper:0.1.0
+  pull_policy: never
+  entrypoint:
+    - roomkeeper
+    - init
+    # node1 creates the cluster's authority in this shared volume.
+    - --keys=/var/lib/roomkeeper-keys
+    - --peers=node1,node2,node3
+    - --alias=localhost,127.0.0.1
+    - --serve
+  restart: unless-stopped
+  stop_grace_period: 60s
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+  healthcheck:
+    test: [CMD, roomkeeper, status]
+    interval: 10s
+    start_period: 2m
+
+services:
+  node1:
+    <<: *node
+    command: [node1]
+    ports: ["127.0.0.1:7700:7700", "127.0.0.1:7702:7702"]
+    volumes: ["node1:/var/lib/roomkeeper", "keys:/var/lib/roomkeeper-keys"]
+  node2:
+    <<: *node
+    command: [node2]
+    ports: ["127.0.0.1:7710:7700", "127.0.0.1:7712:7702"]
+    volumes: ["node2:/var/lib/roomkeeper", "keys:/var/lib/roomkeeper-keys:ro"]
+  node3:
+    <<: *node
+    command: [node3]
+    ports: ["127.0.0.1:7720:7700", "127.0.0.1:7722:7702"]
+    volumes: ["node3:/var/lib/roomkeeper", "keys:/var/lib/roomkeeper-keys:ro"]
+
+volumes:
+  keys:
+  node1:
+  node2:
+  node3:

@@ -1,0 +1,133 @@
+{{- $name := include "roomkeeper.name" . }}
+{{- $service := printf "%s.%s" $name .Release.Namespace }}
+{{- $domain := printf "%s-nodes.%s.svc.%s" $name .Release.Namespace .Values.clusterDomain }}
+{{- $peers := list }}
+{{- range until (int .Values.replicas) }}
+{{- $peers = append $peers (printf "%s-%d.%s" $name . $domain) }}
+{{- end }}
+{{- $aliases := list $name $service (printf "%s.svc" $service) (printf "%s.svc.%s" $service .Values.clusterDomain) "localhost" "127.0.0.1" }}
+{{- $defaults := dict "ROOMKEEPER_SETUP_DIR" "/run/roomkeeper/node" "ROOMKEEPER_LISTEN_METRICS" "0.0.0.0:7703" "ROOMKEEPER_LISTEN_PLAIN" "metrics" }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "roomkeeper.labels" . | nindent 4 }}
+spec:
+  serviceName: {{ $name }}-nodes
+  replicas: {{ .Values.replicas }}
+  # No node is ready without a majority, so all start at once. Updates still replace one at a time.
+  podManagementPolicy: Parallel
+  minReadySeconds: 10
+  selector:
+    matchLabels: {{- include "roomkeeper.selector" . | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "roomkeeper.labels" . | nindent 8 }}
+      annotations: {{- toYaml .Values.podAnnotations | nindent 8 }}
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: 60
+      imagePullSecrets: {{- toYaml .Values.imagePullSecrets | nindent 8 }}
+      nodeSelector: {{- toYaml .Values.nodeSelector | nindent 8 }}
+      tolerations: {{- toYaml .Values.tolerations | nindent 8 }}
+      priorityClassName: {{ .Values.priorityClassName | quote }}
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: {{ eq .Values.spread.zones "required" | ternary "DoNotSchedule" "ScheduleAnyway" }}
+          labelSelector:
+            matchLabels: {{- include "roomkeeper.selector" . | nindent 14 }}
+      # Not a second spread constraint: the scheduler would ignore both on machines without a zone.
+      affinity:
+        podAntiAffinity:
+          {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "roomkeeper.selector" . | fromYaml)) }}
+          {{- if eq .Values.spread.machines "required" }}
+          requiredDuringSchedulingIgnoredDuringExecution: {{- list $term | toYaml | nindent 12 }}
+          {{- else }}
+          preferredDuringSchedulingIgnoredDuringExecution: {{- list (dict "weight" 100 "podAffinityTerm" $term) | toYaml | nindent 12 }}
+          {{- end }}
+      containers:
+        - name: roomkeeper
+          image: "{{ required "image.repository: name the registry path to which you pushed the image" .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          args:
+            - init
+            - $(POD_NAME).{{ $domain }}
+            - --keys=/var/lib/roomkeeper-keys
+            - --peers={{ join "," $peers }}
+            - --alias={{ concat $aliases .Values.authority.extraNames | join "," }}
+            # A subfolder, because the volume's root belongs to root and may hold lost+found.
+            - --data-dir=/var/lib/roomkeeper/data
+            - --serve
+          env:
+            - name: POD_NAME
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            {{- if .Values.spread.replicasByZone }}
+            - name: ROOMKEEPER_ZONE
+              valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
+            {{- end }}
+            {{- range $variable, $value := mergeOverwrite $defaults .Values.settings }}
+            - { name: {{ $variable }}, value: {{ quote $value }} }
+            {{- end }}
+          envFrom: {{- toYaml .Values.envFrom | nindent 12 }}
+          ports:
+            - { name: client, containerPort: 7700 }
+            - { name: peer, containerPort: 7701 }
+            - { name: admin, containerPort: 7702 }
+            - { name: metrics, containerPort: 7703 }
+          # Allows ten minutes for finding the peers and opening the data.
+          startupProbe:
+            httpGet: { path: /healthz, port: metrics }
+            periodSeconds: 2
+            failureThreshold: 300
+          livenessProbe:
+            httpGet: { path: /healthz, port: metrics }
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { path: /readyz, port: metrics }
+            periodSeconds: 5
+            timeoutSeconds: 3
+          resources: {{- toYaml .Values.resources | nindent 12 }}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/roomkeeper }
+            - { name: authority, mountPath: /var/lib/roomkeeper-keys, readOnly: true }
+            - { name: setup, mountPath: /run/roomkeeper }
+            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+      volumes:
+        - name: authority
+          secret:
+            secretName: {{ include "roomkeeper.authority" . }}
+            # 0440
+            defaultMode: 288
+            items:
+              - { key: tls.crt, path: ca.crt }
+              - { key: tls.key, path: ca.key }
+        # `init` rewrites the keys and the configuration at each start, so they stay out of volume snapshots.
+        - name: setup
+          emptyDir: { medium: Memory, sizeLimit: 16Mi }
+        {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ .Values.storage.size }}

@@ -1,0 +1,59 @@
+image:
+  # Required: where you pushed the image from `make dist`.
+  repository: ""
+  # Empty: the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# Number of nodes. Before you lower it, drain and remove the nodes with the highest ordinals: docs/install.md.
+replicas: 3
+
+# The authority that issues the nodes' certificates. The key that signs tokens is derived from its key.
+authority:
+  # A Secret of type kubernetes.io/tls with the authority's certificate and its key in PKCS #8. Empty: Helm creates one, and keeps it across
+  # upgrades. Required with `helm template` and Argo CD, which cannot see the existing Secret and would replace it.
+  existingSecret: ""
+  # More names for the nodes' certificates, such as that of a load balancer.
+  extraNames: []
+
+# Settings as environment variables, with quoted values: docs/reference/settings.md. For example:
+#   ROOMKEEPER_GATEWAY_ROOM_DEFAULTS_RETAIN: "30d"
+settings: {}
+# Secrets and ConfigMaps with more variables, and files that settings name.
+envFrom: []
+extraVolumes: []
+extraVolumeMounts: []
+
+# One volume for each node. Kubernetes does not allow a change after the installation.
+storage:
+  size: 20Gi
+  # Empty: the default class.
+  className: ""
+
+# The Service for clients.
+service:
+  type: ClusterIP
+  port: 7700
+  annotations: {}
+
+# A CPU limit throttles a node, and its peers then take over its rooms.
+resources:
+  requests:
+    cpu: 500m
+    memory: 1Gi
+
+spread:
+  # "required" keeps a pod waiting rather than put it in a fuller zone, or on a machine with another node. Production should use it;
+  # "preferred" also works without zones and on one machine.
+  zones: preferred
+  machines: preferred
+  # Tells each node its zone, so that a shard's replicas stay in different zones with more than three nodes too. Nodes start only if their
+  # pods have the label topology.kubernetes.io/zone, which Kubernetes 1.35 and later copy from the machine.
+  replicasByZone: false
+
+podAnnotations: {}
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+clusterDomain: cluster.local

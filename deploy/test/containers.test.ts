@@ -1,0 +1,146 @@
+/** The image, with the commands, variables and volumes that Compose and Helm render. No container engine or Kubernetes takes part. */
+import { mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { beforeAll, expect, test } from "vitest";
+import { parseAllDocuments } from "yaml";
+
+import { expectAppRuns, expectConsole, expectHealthy, expectMessage, publish } from "./support/checks.js";
+import { Container, type Image, unpackImage } from "./support/container.js";
+import { artifact, DIST, repository, run, scratchFolder } from "./support/dist.js";
+import { Network } from "./support/network.js";
+
+const folder = scratchFolder();
+const chart = join(DIST, artifact(/^roomkeeper-chart-/));
+let image: Image;
+beforeAll(async () => {
+  image = await unpackImage(folder);
+});
+
+test("the image does not run as root", () => {
+  expect(image.config.User).toMatch(/^[1-9]\d*:[1-9]\d*$/);
+});
+
+interface ComposeService {
+  image: string;
+  entrypoint: string[];
+  command: string[];
+  healthcheck: { test: string[] };
+  volumes: { source: string; target: string; read_only?: boolean }[];
+}
+
+test("the Compose file runs a cluster that survives a restart", async () => {
+  const rendered = await run("docker-compose", "--file", join(repository, "deploy/compose.yaml"), "config", "--format", "json");
+  const services: Record<string, ComposeService> = JSON.parse(rendered).services;
+  const network = await Network.create(folder, Object.keys(services));
+  const containers: Container[] = [];
+  for (const [host, { image: tag, entrypoint, command, volumes }] of Object.entries(services)) {
+    expect(tag).toBe(image.tag);
+    const mounts = volumes.map(({ source, target, read_only }) => ({ source: join(folder, source), target, isReadOnly: !!read_only }));
+    // A new volume is a copy of the folder that it covers.
+    for (const { source, target } of mounts) await run("cp", "--archive", "--no-target-directory", image.root + target, source);
+    containers.push(new Container(image, network, { host, entrypoint, args: command, mounts }));
+  }
+  const [first, second] = containers as [Container, Container];
+  for (const container of containers) container.start();
+  await expectHealthy(first, 3);
+  await second.exec(...services["node2"]!.healthcheck.test.slice(1));
+  await publish(first, "hello from Compose");
+  await expectAppRuns(first);
+  await expectConsole(network, "https://node1:7700", join(folder, "keys/ca.crt"));
+
+  await Promise.all(containers.map((container) => container.stop()));
+  for (const container of containers) container.start();
+  await expectHealthy(second, 3);
+  await expectMessage(second, "hello from Compose");
+});
+
+async function render(...values: string[]) {
+  const flags = ["image.repository=roomkeeper", ...values].flatMap((value) => ["--set", value]);
+  const rendered = await run("helm", "template", "chat", chart, "--namespace", "apps", ...flags);
+  return parseAllDocuments(rendered).map((document) => document.toJS());
+}
+
+test("the chart runs a cluster, which its first pod rejoins after losing its volume", async () => {
+  const objects = await render("spread.replicasByZone=true");
+  const { metadata, spec } = objects.find(({ kind }) => kind === "StatefulSet");
+  const { securityContext, volumes, containers } = spec.template.spec;
+  const [container] = containers;
+  expect(container.image).toBe(image.tag);
+  const headless = objects.find(({ kind, metadata }) => kind === "Service" && metadata.name === spec.serviceName);
+  expect(headless.spec).toMatchObject({ clusterIP: "None", publishNotReadyAddresses: true });
+  const names = Array.from({ length: spec.replicas }, (_, ordinal) => `${metadata.name}-${ordinal}`);
+  const hostOf = (pod: string) => `${pod}.${spec.serviceName}.apps.svc.cluster.local`;
+  const network = await Network.create(folder, names.map(hostOf), ["chat-roomkeeper.apps.svc"]);
+
+  /** As the kubelet prepares it: owned by root, and open to the pod's group. */
+  async function createVolume(pod: string, name: string): Promise<string> {
+    const path = join(folder, pod, name);
+    await run("install", "-d", "-m", "2775", "-g", String(securityContext.fsGroup), path);
+    const volume = volumes.find((volume: { name: string }) => volume.name === name);
+    if (volume === undefined) mkdirSync(join(path, "lost+found"), { recursive: true, mode: 0o700 });
+    for (const { key, path: file } of volume?.secret?.items ?? []) {
+      const secret = objects.find(({ kind, metadata }) => kind === "Secret" && metadata.name === volume.secret.secretName);
+      writeFileSync(join(path, file), atob(secret.data[key]), { mode: volume.secret.defaultMode });
+    }
+    return path;
+  }
+
+  async function startPod(pod: string): Promise<Container> {
+    const fields: Record<string, string> = { "metadata.name": pod, "metadata.labels['topology.kubernetes.io/zone']": `zone-${pod}` };
+    const env: Record<string, string> = {};
+    for (const { name, value, valueFrom } of container.env) env[name] = value ?? fields[valueFrom.fieldRef.fieldPath];
+    const args = container.args.map((arg: string) => arg.replace(/\$\((\w+)\)/g, (text, name) => env[name] ?? text));
+    const mounts = [];
+    for (const { name, mountPath, readOnly } of container.volumeMounts) {
+      mounts.push({ source: await createVolume(pod, name), target: mountPath, isReadOnly: !!readOnly });
+    }
+    const user = `${securityContext.runAsUser}:${securityContext.runAsGroup}`;
+    const started = new Container(image, network, { host: hostOf(pod), args, env, user, mounts });
+    started.start();
+    return started;
+  }
+
+  async function passProbes(pod: string): Promise<void> {
+    for (const { httpGet } of [container.startupProbe, container.livenessProbe, container.readinessProbe]) {
+      const { containerPort } = container.ports.find(({ name }: { name: string }) => name === httpGet.port);
+      await expect.poll(() => network.get(`http://${network.address(hostOf(pod))}:${containerPort}${httpGet.path}`)).toBeTruthy();
+    }
+  }
+
+  const [first, second] = (await Promise.all(names.map(startPod))) as [Container, Container];
+  const [firstName, secondName] = names as [string, string];
+  for (const name of names) await passProbes(name);
+  await expectHealthy(first, 3);
+  await publish(first, "hello from the chart");
+  await expectAppRuns(first);
+  await expectConsole(network, "https://chat-roomkeeper.apps.svc:7700", join(folder, firstName, "authority/ca.crt"));
+
+  // A new pod keeps only the claimed volume.
+  await second.stop();
+  await run("rm", "-r", join(folder, secondName, "setup"));
+  const restarted = await startPod(secondName);
+  await passProbes(secondName);
+  await expectHealthy(restarted, 3);
+
+  await first.stop();
+  await run("rm", "-r", join(folder, firstName));
+  const emptied = await startPod(firstName);
+  await passProbes(firstName);
+  await expectMessage(emptied, "hello from the chart");
+  await emptied.roomkeeper("node", "remove", "1", "--force");
+  await expectHealthy(emptied, 3);
+});
+
+test("the chart uses an existing authority instead of creating one", async () => {
+  const objects = await render("authority.existingSecret=ours");
+  expect(objects.map(({ kind }) => kind).sort()).toEqual(["PodDisruptionBudget", "Service", "Service", "StatefulSet"]);
+  expect(objects.find(({ kind }) => kind === "StatefulSet").spec.template.spec.volumes[0].secret.secretName).toBe("ours");
+});
+
+test.each([
+  ["image.repository=", "image.repository: name the registry path"],
+  ["replica=5", "replica"],
+  ["settings.retain=1h", "retain"],
+])("the chart refuses %s", async (value, cause) => {
+  await expect(render(value)).rejects.toThrow(new RegExp(`Error: .*${cause}`, "s"));
+});

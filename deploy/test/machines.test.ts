@@ -1,0 +1,80 @@
+/** The Debian package and the tarball on clean machines, installed with the commands of docs/install.md. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { beforeAll, expect, test } from "vitest";
+
+import { expectAppRuns, expectConsole, expectHealthy, expectMessage, publish } from "./support/checks.js";
+import { artifact, DIST, repository, run, scratchFolder } from "./support/dist.js";
+import { installDebian, Machine } from "./support/machine.js";
+import { Network } from "./support/network.js";
+
+const folder = scratchFolder();
+const root = join(folder, "debian");
+beforeAll(() => installDebian(root));
+
+/** The first commands below a heading of the page. */
+function documented(heading: string): string {
+  const page = readFileSync(join(repository, "docs/install.md"), "utf8");
+  const [, commands] = new RegExp(`^## ${heading}\n.*?^\`\`\`sh\n(.*?)^\`\`\``, "ms").exec(page) ?? [];
+  if (commands === undefined) throw new Error(`docs/install.md has no commands below "${heading}"`);
+  return commands;
+}
+
+test("the checksums cover every file", async () => {
+  const checked = await run("env", "-C", DIST, "LC_ALL=C", "sha256sum", "--check", "SHA256SUMS");
+  const files = (await run("ls", DIST)).split("\n").filter((name) => name !== "" && name !== "SHA256SUMS");
+  expect(checked.trim().split("\n").sort()).toEqual(files.map((name) => `${name}: OK`).sort());
+});
+
+test("lintian finds no error in the Debian package", async () => {
+  await run("lintian", "--allow-root", "--fail-on", "error", join(DIST, artifact(/\.deb$/)));
+});
+
+test("three machines with the Debian package form a cluster, and keep their data through an upgrade and a purge", async () => {
+  const network = await Network.create(folder, ["node1", "node2", "node3"]);
+  const boot = async () => {
+    const machine = await Machine.boot(root, network);
+    expect(await machine.shell(documented("Debian and Ubuntu"))).toContain("roomkeeper init");
+    return machine;
+  };
+  const [first, second, third] = [await boot(), await boot(), await boot()];
+  const on = (host: string) => `--listen ${network.address(host)}`;
+  const [join = "no line to paste"] = /sudo roomkeeper join \S+/.exec(await first.shell(`roomkeeper init node1 ${on("node1")}`)) ?? [];
+  await second.shell(`${join} --host node2 ${on("node2")}`);
+  await third.shell(`${join} --host node3 ${on("node3")}`);
+  await expectHealthy(first, 3);
+  await publish(first, "hello from Debian");
+  await expectMessage(second, "hello from Debian");
+  await expectAppRuns(first);
+  await expectConsole(network, "https://node3:7700", first.path("/etc/roomkeeper/ca.crt"));
+
+  const process = () => third.shell("systemctl show roomkeeper --property=MainPID --value");
+  const before = await process();
+  expect(await third.shell(`stat --format=%U /proc/${before}`)).toBe("roomkeeper\n");
+  await third.shell("dpkg --install ./*.deb");
+  expect(["0\n", before]).not.toContain(await process());
+  await expectHealthy(third, 3);
+
+  await third.shell("apt-get purge --yes roomkeeper");
+  expect(await process()).toBe("0\n");
+  await third.shell("dpkg --install ./*.deb && systemctl enable --now roomkeeper");
+  await expectHealthy(third, 3);
+  await expectMessage(third, "hello from Debian");
+});
+
+test("the tarball runs a cluster, and has completions, man pages and licences", async () => {
+  const network = await Network.create(folder, ["node1"]);
+  const machine = await Machine.boot(root, network);
+  await machine.shell(documented("Other Linux systems"));
+  await machine.shell("roomkeeper init node1 --nodes 1");
+  await expectHealthy(machine, 1);
+  await publish(machine, "hello from the tarball");
+  await expectMessage(machine, "hello from the tarball");
+  await expectConsole(network, "https://node1:7700", machine.path("/etc/roomkeeper/ca.crt"));
+  expect(await machine.shell("systemctl is-active roomkeeper")).toBe("active\n");
+
+  const share = "/usr/local/share";
+  expect(await machine.shell(`. ${share}/bash-completion/completions/roomkeeper; complete -p roomkeeper`)).toContain("-F _roomkeeper");
+  expect(await machine.shell(`zcat ${share}/man/man1/roomkeeper-init.1.gz`)).toContain(".SH SYNOPSIS");
+  expect(await machine.shell(`cat ${share}/doc/roomkeeper/THIRD-PARTY-NOTICES`)).toContain("Fabrice Bellard");
+});

@@ -1,0 +1,38 @@
+/** What every kind of installation must do. */
+import { expect } from "vitest";
+
+import type { Network } from "./network.js";
+
+/** Runs the command line where a node runs, as its operator would. The repository's examples are in /mnt/examples. */
+export interface Operator {
+  roomkeeper(...args: string[]): Promise<string>;
+}
+
+/** Waits until `status` succeeds, which means healthy, with this many nodes. */
+export async function expectHealthy(operator: Operator, nodes: number): Promise<void> {
+  await expect.poll(async () => JSON.parse(await operator.roomkeeper("status", "--json")).nodes).toHaveLength(nodes);
+}
+
+export async function publish(operator: Operator, text: string): Promise<void> {
+  await operator.roomkeeper("room", "publish", "lobby", text);
+}
+
+export async function expectMessage(operator: Operator, text: string): Promise<void> {
+  expect(await operator.roomkeeper("room", "tail", "lobby", "--from", "beginning", "--count", "1")).toContain(text);
+}
+
+/** Apps run in a child process, which a sandbox could prevent. */
+export async function expectAppRuns(operator: Operator): Promise<void> {
+  await operator.roomkeeper("app", "deploy", "/mnt/examples/apps/clock.ts");
+  const start = (entry: string) =>
+    operator.roomkeeper("room", "publish", "clock:ann", "--data", JSON.stringify({ type: "start", entry, at: Date.now() }));
+  await start("first");
+  await expect(start("second")).rejects.toThrow("first is still running");
+}
+
+export async function expectConsole(network: Network, url: string, ca: string): Promise<void> {
+  const page = await network.get(`${url}/`, ca);
+  expect(page).toContain("<title>Roomkeeper</title>");
+  const [, script = "no script"] = /<script[^>]* src="([^"]+)"/.exec(page) ?? [];
+  expect(await network.get(new URL(script, url).href, ca)).toContain("WebSocket");
+}
