@@ -8,6 +8,8 @@ import { artifact, DIST, repository, run, scratchFolder } from "./support/dist.j
 import { installDebian, Machine } from "./support/machine.js";
 import { Network } from "./support/network.js";
 
+const MESSAGE = "hello from a machine";
+
 const folder = scratchFolder();
 const root = join(folder, "debian");
 beforeAll(() => installDebian(root));
@@ -18,6 +20,26 @@ function documented(heading: string): string {
   const [, commands] = new RegExp(`^## ${heading}\n.*?^\`\`\`sh\n(.*?)^\`\`\``, "ms").exec(page) ?? [];
   if (commands === undefined) throw new Error(`docs/install.md has no commands below "${heading}"`);
   return commands;
+}
+
+/** Installs three machines as that section of the page says, and checks that they take a message and serve the console. */
+async function installCluster(heading: string): Promise<[Machine, Machine, Machine]> {
+  const network = await Network.create(folder, ["node1", "node2", "node3"]);
+  const boot = async () => {
+    const machine = await Machine.boot(root, network);
+    await machine.shell(documented(heading));
+    return machine;
+  };
+  const [first, second, third] = [await boot(), await boot(), await boot()];
+  const on = (host: string) => `--listen ${network.address(host)}`;
+  const [join = "no line to paste"] = /sudo roomkeeper join \S+/.exec(await first.shell(`roomkeeper init node1 ${on("node1")}`)) ?? [];
+  await second.shell(`${join} --host node2 ${on("node2")}`);
+  await third.shell(`${join} --host node3 ${on("node3")}`);
+  await expectHealthy(first, 3);
+  await publish(first, MESSAGE);
+  await expectMessage(second, MESSAGE);
+  await expectConsole(network, "https://node3:7700", first.path("/etc/roomkeeper/ca.crt"));
+  return [first, second, third];
 }
 
 test("the checksums cover every file", async () => {
@@ -31,22 +53,8 @@ test("lintian finds no error in the Debian package", async () => {
 });
 
 test("three machines with the Debian package form a cluster, and keep their data through an upgrade and a purge", async () => {
-  const network = await Network.create(folder, ["node1", "node2", "node3"]);
-  const boot = async () => {
-    const machine = await Machine.boot(root, network);
-    expect(await machine.shell(documented("Debian and Ubuntu"))).toContain("roomkeeper init");
-    return machine;
-  };
-  const [first, second, third] = [await boot(), await boot(), await boot()];
-  const on = (host: string) => `--listen ${network.address(host)}`;
-  const [join = "no line to paste"] = /sudo roomkeeper join \S+/.exec(await first.shell(`roomkeeper init node1 ${on("node1")}`)) ?? [];
-  await second.shell(`${join} --host node2 ${on("node2")}`);
-  await third.shell(`${join} --host node3 ${on("node3")}`);
-  await expectHealthy(first, 3);
-  await publish(first, "hello from Debian");
-  await expectMessage(second, "hello from Debian");
+  const [first, , third] = await installCluster("Debian and Ubuntu");
   await expectAppRuns(first);
-  await expectConsole(network, "https://node3:7700", first.path("/etc/roomkeeper/ca.crt"));
 
   const process = () => third.shell("systemctl show roomkeeper --property=MainPID --value");
   const before = await process();
@@ -59,18 +67,11 @@ test("three machines with the Debian package form a cluster, and keep their data
   expect(await process()).toBe("0\n");
   await third.shell("dpkg --install ./*.deb && systemctl enable --now roomkeeper");
   await expectHealthy(third, 3);
-  await expectMessage(third, "hello from Debian");
+  await expectMessage(third, MESSAGE);
 });
 
 test("the tarball runs a cluster, and has completions, man pages and licences", async () => {
-  const network = await Network.create(folder, ["node1"]);
-  const machine = await Machine.boot(root, network);
-  await machine.shell(documented("Other Linux systems"));
-  await machine.shell("roomkeeper init node1 --nodes 1");
-  await expectHealthy(machine, 1);
-  await publish(machine, "hello from the tarball");
-  await expectMessage(machine, "hello from the tarball");
-  await expectConsole(network, "https://node1:7700", machine.path("/etc/roomkeeper/ca.crt"));
+  const [machine] = await installCluster("Other Linux systems");
   expect(await machine.shell("systemctl is-active roomkeeper")).toBe("active\n");
 
   const share = "/usr/local/share";

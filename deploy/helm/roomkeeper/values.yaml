@@ -6,7 +6,8 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# Number of nodes. Before you lower it, drain and remove the nodes with the highest ordinals: docs/install.md.
+# Number of nodes; fewer than three run, but as a degraded cluster.
+# Before you lower it, drain and remove the nodes with the highest ordinals: docs/install.md.
 replicas: 3
 
 # The authority that issues the nodes' certificates. The key that signs tokens is derived from its key.
