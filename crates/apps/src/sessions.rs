@@ -1,4 +1,7 @@
 //! Sessions: rooms that belong to one visitor. How one is placed, begins, is used and ends.
+//!
+//! A session is placed by drawing names until one hashes to the chosen node, because a forward would outlive the session. It has one
+//! timer, which is set again if the visitor was active, so that an event costs no new timer.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -70,7 +73,7 @@ impl Sessions {
         Ok(SessionGrant { room, user, expires, renewable_until, begins: true, issued, id, key, issuer })
     }
 
-    /// A name that nobody can guess, and that hashes to one of these shards, if there are any.
+    /// An unguessable name that hashes to one of these shards, if there are any.
     fn draw_name(&self, app: &AppName, shards: &[ShardId]) -> Result<RoomName, Error> {
         loop {
             let room: RoomName = name(format!("{app}:{:032x}", rand::random::<u128>()))?;
