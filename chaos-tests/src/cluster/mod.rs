@@ -76,6 +76,8 @@ pub struct Cluster {
     office: Option<Office>,
     /// Environment of every node.
     settings: Vec<(String, String)>,
+    /// The place with the backup that the cluster is founded from.
+    restore: Option<String>,
     logs: PathBuf,
     scratch: Scratch,
 }
@@ -121,6 +123,16 @@ impl Cluster {
         Self::start_prepared(cluster, settings).await
     }
 
+    /// Starts a new cluster from the newest backup in `place`.
+    ///
+    /// # Errors
+    /// As [`Cluster::start_with`].
+    pub async fn start_restored(setup: Setup, place: &str, settings: &[(&str, &str)]) -> Result<Self> {
+        let mut cluster = Self::prepare(setup, None)?;
+        cluster.restore = Some(place.to_owned());
+        Self::start_prepared(cluster, settings).await
+    }
+
     /// A new cluster of which no node was started yet.
     ///
     /// # Errors
@@ -150,8 +162,19 @@ impl Cluster {
         let settings = Vec::new();
         let office = Office::find();
         let has_secret = office.is_none();
-        let mut cluster =
-            Self { nodes, net, client, setup, secret, has_secret, office, settings, logs, scratch };
+        let mut cluster = Self {
+            nodes,
+            net,
+            client,
+            setup,
+            secret,
+            has_secret,
+            office,
+            settings,
+            restore: None,
+            logs,
+            scratch,
+        };
         for _ in 0..setup.size {
             cluster.place_node()?;
         }
@@ -372,6 +395,7 @@ impl Cluster {
         if self.nodes[k].founds {
             args.push("--bootstrap".to_owned());
             args.push(format!("--initial-nodes={}", self.setup.size));
+            args.extend(self.restore.iter().map(|place| format!("--restore={place}")));
         } else {
             let seeds = self.nodes.iter().map(|node| node.addresses.peer.to_string());
             let others: Vec<String> =

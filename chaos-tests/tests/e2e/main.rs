@@ -10,6 +10,7 @@ mod trial;
 
 mod administration;
 mod backends;
+mod backup;
 mod canary;
 mod clocks;
 mod connections;

@@ -335,7 +335,8 @@ impl Tuning {
             number(what, moves as u64, (1..=1_000).contains(&moves), "1 to 1000")?;
         }
         let commands = self.queue_commands_max as u64;
-        number("queue_commands_max", commands, self.queue_commands_max >= 1, "1 or more")?;
+        let fits = (1..=roomkeeper_room::restore::ENTRY_COMMANDS_MAX).contains(&self.queue_commands_max);
+        number("queue_commands_max", commands, fits, "1 to 4096")?;
         let bytes = self.queue_bytes_max;
         number(
             "queue_bytes_max",

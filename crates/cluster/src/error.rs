@@ -41,6 +41,24 @@ pub enum StartError {
         /// The seeds' cluster.
         expected: ClusterId,
     },
+    /// A backup was to be restored into a directory that is in use.
+    #[error(
+        "--restore needs an empty data directory, but {entry} exists: move {path} aside, or start without --restore"
+    )]
+    RestoreIntoData {
+        /// The data directory.
+        path: PathBuf,
+        /// What is in it.
+        entry: PathBuf,
+    },
+    /// A restore into the directory was interrupted.
+    #[error(
+        "{path} holds an unfinished restore: run `serve --bootstrap --restore` again, or empty the directory"
+    )]
+    RestoreUnfinished {
+        /// The data directory.
+        path: PathBuf,
+    },
     /// The directory holds no node, but something else.
     #[error("{path} holds no node but is not empty (it contains '{entry}'): choose another data directory")]
     DataDirNotEmpty {

@@ -206,6 +206,7 @@ async fn assemble(
             .with_encryption(config.encryption)
             .with_credentials(credentials),
         relays: Default::default(),
+        backups: Default::default(),
         tuning,
         dir,
         contacts,

@@ -116,7 +116,7 @@ pub fn commands_behind_rows(log: &LogEngine, data: &DataStore, replica: ReplicaI
 }
 
 /// A membership with the heir alone.
-fn members_of(heir: Member) -> io::Result<Membership> {
+pub(crate) fn members_of(heir: Member) -> io::Result<Membership> {
     let homes = BTreeMap::from([(heir.replica.0, Home(heir.node))]);
     Membership::new(vec![[heir.replica.0].into()], homes).map_err(io::Error::other)
 }

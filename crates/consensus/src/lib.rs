@@ -19,6 +19,7 @@ mod peer;
 mod raft_types;
 mod registry;
 mod removal;
+mod seed;
 mod snapshot;
 #[cfg(test)]
 mod suite_test;
@@ -38,3 +39,4 @@ pub use peer::{
     Incarnation, Incarnations, OnAuthenticated, PeerConnection, PeerError, PeerHandler, PeerIdentity,
     answer_non_members, ask_address,
 };
+pub use seed::{FIRST_MACHINE_KEY, applied_position, seed_group};

@@ -320,7 +320,25 @@ impl Consensus {
     /// # Errors
     /// The node cannot be reached, does not answer in time, or refuses.
     pub async fn ask(&self, node: NodeId, body: Bytes, timeout: Duration) -> Result<Bytes, PeerError> {
-        let link = self.links.to(node, Lane::Ping);
+        self.ask_on(Lane::Ping, node, body, timeout).await
+    }
+
+    /// As [`Consensus::ask`], for a large answer that must not delay heartbeats.
+    ///
+    /// # Errors
+    /// As of [`Consensus::ask`].
+    pub async fn ask_bulk(&self, node: NodeId, body: Bytes, timeout: Duration) -> Result<Bytes, PeerError> {
+        self.ask_on(Lane::Bulk, node, body, timeout).await
+    }
+
+    async fn ask_on(
+        &self,
+        lane: Lane,
+        node: NodeId,
+        body: Bytes,
+        timeout: Duration,
+    ) -> Result<Bytes, PeerError> {
+        let link = self.links.to(node, lane);
         match link.ask(GroupId::Meta, 0, Body::Ask(body), timeout).await? {
             Body::Answered(answer) => Ok(answer),
             _ => Err(PeerError::Refused(node.to_string(), "its answer does not fit the request".to_owned())),

@@ -69,6 +69,14 @@ impl Certificates {
         versioned::decode(VERSION, &row).map_err(|error| RowsError::Io(Box::new(error)))
     }
 
+    /// What a cluster that is restored from `former` keeps: used invitations, and the keys of removed nodes. These go to node 0, which
+    /// counts as removed in every cluster.
+    pub(crate) fn for_new_cluster(mut self, former: &MetaState) -> Self {
+        self.keys.retain(|_, shown| shown.by.iter().all(|node| former.was_removed(*node)));
+        self.keys.values_mut().for_each(|shown| shown.by = [NodeId(0)].into());
+        self
+    }
+
     pub(crate) fn write(&self) -> Write {
         Write::Put(Bytes::from_static(KEY), versioned::encode(VERSION, self))
     }

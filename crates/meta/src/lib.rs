@@ -17,6 +17,7 @@ mod plans;
 mod proof_keys;
 mod recovery;
 mod released;
+mod restore;
 mod revocations;
 #[cfg(test)]
 mod script_test;
@@ -37,6 +38,7 @@ pub use identity::{
 pub use machine::{MetaMachine, Published, read_state};
 pub use proof_keys::{NewProofKey, ProofKey};
 pub use recovery::Recovery;
+pub use restore::refound;
 pub use revocations::RevocationOrder;
 pub use secrets::{Rotation, SessionSecret};
 pub use shard::{Plan, PlanVersion, ShardRecord, voters};

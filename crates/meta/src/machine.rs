@@ -22,7 +22,7 @@ use crate::state::MetaState;
 
 /// Key of the state's row. Table 0x00 is the consensus adapter's, 0x02 and 0x03 are those of apps, 0x04 of secrets, 0x05 of
 /// revocations, 0x06 of certificates, 0x08 of proof keys.
-const STATE_KEY: &[u8] = &[0x01];
+pub(crate) const STATE_KEY: &[u8] = &[0x01];
 
 /// An entry that this node cannot carry out. The replica stops: going on would lose what the entry says.
 #[derive(Debug, thiserror::Error)]

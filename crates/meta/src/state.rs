@@ -185,6 +185,11 @@ impl MetaState {
             && self.founded.as_ref().is_some_and(|it| self.nodes.len() >= initial_nodes(it))
     }
 
+    /// Whether fewer than `initial_nodes` have ever joined. A restored cluster has its shards by then, but does not serve them yet.
+    pub fn awaits_initial_nodes(&self) -> bool {
+        self.founded.is_some_and(|founded| self.next_node.0 <= founded.initial_nodes)
+    }
+
     /// Carries out a command. What is refused changes nothing.
     pub fn apply(&mut self, command: MetaCommand) -> MetaReply {
         let done = match command {
@@ -342,7 +347,7 @@ impl MetaState {
         Ok(MetaReply::Done)
     }
 
-    fn add_node(&mut self, spec: NodeSpec, nonce: Option<JoinNonce>) -> NodeId {
+    pub(crate) fn add_node(&mut self, spec: NodeSpec, nonce: Option<JoinNonce>) -> NodeId {
         let node = self.next_node;
         self.next_node = NodeId(node.0 + 1);
         let meta_replica = self.next_replica();

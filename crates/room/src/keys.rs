@@ -51,6 +51,8 @@ pub const CURSOR_TABLE: u8 = 0x05;
 pub const HOLD_TABLE: u8 = 0x06;
 /// What is to be done later, by its time.
 pub const DUE_TABLE: u8 = 0x07;
+/// The shard's last time stamp, which the crate `cluster` writes.
+pub const STAMP_TABLE: u8 = 0x08;
 /// Life and user → what the user has in the room.
 pub const SHARE_TABLE: u8 = 0x09;
 /// User → how many rooms of the shard it created.

@@ -30,6 +30,7 @@ mod open;
 mod outcome;
 mod overlay;
 pub mod read;
+pub mod restore;
 mod retention;
 mod sweep;
 

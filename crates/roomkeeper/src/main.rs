@@ -6,6 +6,7 @@ mod cli;
 
 mod app;
 mod audit;
+mod backup;
 mod bench;
 mod cert;
 mod config;
@@ -63,6 +64,9 @@ enum Command {
     Node(node::NodeArgs),
     /// Show which versions the nodes run, and finish an upgrade
     Upgrade(upgrade::UpgradeArgs),
+    /// Create, list, verify and prune backups; `serve --restore` restores one
+    #[command(subcommand)]
+    Backup(backup::BackupCommand),
     /// Recover after permanently losing a majority of nodes
     Recover(recover::RecoverArgs),
     /// List, show, create, delete, read and write rooms
@@ -146,6 +150,7 @@ async fn run(command: Command) -> ExitCode {
         Command::Events(args) => events::run(args).await,
         Command::Node(args) => node::run(args).await,
         Command::Upgrade(args) => upgrade::run(args).await,
+        Command::Backup(command) => backup::run(command).await,
         Command::Recover(args) => recover::run(args).await,
         Command::Room(args) => room::run(args).await.map(|()| FINE),
         Command::App(args) => app::run(args).await,

@@ -1,5 +1,6 @@
 //! `roomkeeper serve`: one node.
 
+mod backups;
 mod console;
 mod panics;
 mod starting;
@@ -14,6 +15,7 @@ use clap::{Args, Subcommand};
 use futures::future::OptionFuture;
 use nix::sys::stat::{Mode, umask};
 use roomkeeper_auth::Vouching;
+use roomkeeper_backup::{Error as BackupError, Metrics as BackupMetrics, Service};
 use roomkeeper_cluster::{Node, StartError, has_identity};
 use roomkeeper_gateway::{Drain, Gateway};
 use roomkeeper_net::{Connections, FileBudget, Party, TooFewFiles, raise_file_limit};
@@ -26,6 +28,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use self::backups::RestoreArgs;
 use self::starting::{answer_clients, await_relay_key};
 use crate::cli::{input, print};
 use crate::config::{Config, ConfigError, LogFormat, Overrides, default_file, load};
@@ -53,6 +56,9 @@ pub(crate) enum ServeError {
     /// The data directory or the cluster refuses this node.
     #[error(transparent)]
     Start(#[from] StartError),
+    /// A backup was not restored.
+    #[error(transparent)]
+    Restore(BackupError),
     /// The node could not go on.
     #[error("the node stopped: {0}")]
     Failed(String),
@@ -89,7 +95,7 @@ impl ServeError {
             Self::Config(_) | Self::Files(_) | Self::Start(StartError::ClientUrl(_)) => 3,
             Self::Port { .. } => 4,
             Self::Start(error) if error.may_pass() => 6,
-            Self::Start(_) => 5,
+            Self::Start(_) | Self::Restore(_) => 5,
             Self::Failed(_) => 6,
             Self::System(..) => 1,
         })
@@ -113,6 +119,10 @@ pub(crate) fn config(command: ConfigCommand) -> Result<(), ServeError> {
             let node = config.validate()?;
             config.auth.load()?;
             config.encryption()?;
+            if let Some(file) = &config.backup.key_file {
+                roomkeeper_backup::Key::read(file)
+                    .map_err(|error| ConfigError(format!("backup: {error}")))?;
+            }
             let asked = if config.auth.is_token_needed() { "with a token" } else { "without a token" };
             let url = node.advertise.client_url;
             println!("The configuration is valid: clients reach this node at {url}, {asked}");
@@ -154,6 +164,8 @@ pub(crate) struct ServeArgs {
     /// Create a new cluster (ignored once the data directory belongs to a node)
     #[arg(long)]
     bootstrap: bool,
+    #[command(flatten)]
+    restore: RestoreArgs,
     /// With --bootstrap: serve rooms once this many nodes have joined
     #[arg(long, value_name = "N")]
     initial_nodes: Option<String>,
@@ -188,7 +200,8 @@ impl ServeArgs {
         if self.bootstrap {
             given.push(("cluster.bootstrap", "true".to_owned()));
         }
-        load_with_environment(self.config.as_deref(), given)
+        let config = load_with_environment(self.config.as_deref(), given)?;
+        self.restore.validate(&config).map(|()| config)
     }
 }
 
@@ -208,6 +221,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     let mut node_config = config.validate()?;
     let tokens = config.auth.load()?;
     node_config.encryption = config.encryption()?;
+    let schedule = config.schedule()?;
     start_logging(&config)?;
     // Like a crash, which loses nothing that was acked. A shutdown could wait for the task that is gone.
     panics::on_panic(|| std::process::abort());
@@ -251,6 +265,12 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
         .then(|| answer_clients(&client, connections.clone()))
         .transpose()
         .map_err(|error| ServeError::System("cannot serve clients", error))?;
+    match args.restore.run(&config, &node_config, &peer, &asked.stop).await {
+        Ok(()) => {}
+        Err(BackupError::Interrupted) => return Ok(()),
+        Err(BackupError::Start(error)) => return Err(error.into()),
+        Err(error) => return Err(ServeError::Restore(error)),
+    }
     let node = tokio::select! {
         node = Node::start(node_config, peer, hub.clone()) => node?,
         () = asked.stop.cancelled() => return Ok(()),
@@ -281,9 +301,14 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
         .with_pages(for_clients.merge(console::sdk()).merge(pages_beside_apps), for_operators);
     let mut registry = metrics::registry(node.clone());
     gateway.register_metrics(&mut registry);
+    let (backups, backup_metrics) = (Service::new(node.clone()), BackupMetrics::default());
+    backup_metrics.register(&mut registry);
+    let scheduled = schedule
+        .map(|it| tokio::spawn(it.run(node.clone(), backups.clone(), backup_metrics, asked.stop.clone())));
     let figures = metrics::router(registry);
-    let for_operators =
-        roomkeeper_gateway::admin::router(node.clone(), self::apps(false, |_| {})).merge(figures.clone());
+    let for_operators = roomkeeper_gateway::admin::router(node.clone(), self::apps(false, |_| {}))
+        .merge(backups::router(backups))
+        .merge(figures.clone());
     let serving_admin =
         gateway.serve_admin(admin, for_operators, roomkeeper_gateway::admin::parameters, stop.clone());
     let serving_monitoring =
@@ -317,6 +342,12 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     let (served, served_admin, monitored, failure) =
         tokio::join!(serving, serving_admin, serving_monitoring, ending);
     tracing::info!(node = %identity.node, "stopping");
+    asked.stop.cancel();
+    if let Some(scheduled) = scheduled
+        && tokio::time::timeout(UNLOCK_MAX, scheduled).await.is_err()
+    {
+        tracing::warn!("a scheduled backup did not end in time: its lock stays until it expires");
+    }
     node.shutdown().await;
     served
         .and(served_admin)
@@ -379,6 +410,8 @@ fn start_logging(config: &Config) -> Result<(), ConfigError> {
 /// How long a node that owns nothing any more still takes requests: other nodes may have redirected them to it
 /// before they heard, and load balancers look at `/readyz` only now and then.
 const LINGER: Duration = Duration::from_millis(500);
+/// How long a node that stops waits for a scheduled backup to release its lock.
+const UNLOCK_MAX: Duration = Duration::from_secs(3);
 /// What is left for closing sockets when handing over took all the time.
 const DISMISS_MIN: Duration = Duration::from_millis(500);
 

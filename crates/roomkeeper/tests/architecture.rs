@@ -27,6 +27,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("detector", "types tls net consensus"),
     ("planner", "types protocol ring consensus meta"),
     ("cluster", "types sabotage protocol auth ring room tls net storage consensus meta detector planner"),
+    ("backup", "types text room storage consensus meta cluster"),
     ("identity", "types sabotage protocol auth cluster"),
     ("relay", "types protocol auth tls net cluster identity"),
     ("rooms", "types sabotage protocol auth room tls net cluster identity relay"),
@@ -36,7 +37,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("bench", "text client"),
     (
         "roomkeeper",
-        "types sabotage text protocol auth tls net sandbox cluster identity rooms gateway client bench",
+        "types sabotage text protocol auth tls net sandbox cluster backup identity rooms gateway client bench",
     ),
     ("chaos-tests", "types sabotage protocol auth tls client bench"),
 ];
@@ -52,6 +53,7 @@ const ONLY: &[(&str, &[&str])] = &[
     ("jsonwebtoken", &["auth"]),
     ("ed25519-dalek", &["auth"]),
     ("aes-gcm-siv", &["auth"]),
+    ("object_store", &["backup"]),
     ("rustls", &["tls"]),
     ("rcgen", &["tls"]),
     // Rooms and apps know neither frames nor HTTP.

@@ -45,6 +45,11 @@ pub trait Host: Send + Sync + 'static {
         false
     }
 
+    /// Resolves when no backup pauses the outbox.
+    fn outbox_resumed(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
+
     /// The cluster's time. By default that of this node alone.
     fn clock(&self) -> Clock {
         Clock::default()
@@ -217,6 +222,10 @@ impl Host for cluster::Node {
 
     fn has_format_2(&self) -> bool {
         self.has_format_2()
+    }
+
+    fn outbox_resumed(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.outbox_resumed())
     }
 
     fn identity(&self) -> &Identity {

@@ -191,6 +191,7 @@ async fn pass(
         page.retain(|(_, tell)| group_of(tell, &apps) == *group);
         let count = page.len();
         let done = outbox.deliver_page(page, (pages.now, started), backoff).await;
+        outbox.rooms.host.outbox_resumed().await;
         if !sweep(owned, &done).await {
             return Err(RETRY);
         }

@@ -6,6 +6,8 @@
 //! An event that its destination refuses is dropped. One that the destination fails at is retried for up to `removed_app_grace`, since
 //! a deploy may fix the fault. Later events of the same sender wait behind it, unless they are a room's own timers.
 //!
+//! A backup pauses the start of deliveries and sweeps for a moment, so that its views of the shards agree on each event.
+//!
 //! `dispatch` decides when to deliver, `backoff` when to retry, and `to_room` is the destination for rooms.
 
 mod backoff;
@@ -126,6 +128,7 @@ impl Outbox {
         let batches = events.chunk_by(|before, next| destination.may_batch(before, next));
         let mut waiting: VecDeque<&[Pending]> = batches.flat_map(|batch| batch.chunks(BATCH_MAX)).collect();
         while let Some(batch @ [(due, tell), ..]) = waiting.pop_front() {
+            self.rooms.host.outbox_resumed().await;
             let overdue = between(due.time, now);
             let left = self.rooms.config.removed_app_grace.saturating_sub(overdue);
             match destination.deliver(batch, left).await {

@@ -1,5 +1,6 @@
 //! Operations that operators request, and the figures that they monitor.
 
+mod backup;
 pub(crate) mod counts;
 pub(crate) mod drain;
 pub(crate) mod operate;

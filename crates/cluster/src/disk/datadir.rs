@@ -7,6 +7,7 @@
 //! identity  which node this is; join-nonce: what it asked to join as
 //! needs-roomkeeper-format-N-or-newer   empty: the format, see `format.rs`
 //! peers     what this node remembers of other nodes' replicas
+//! restored  the backup that the node was restored from, see `restoring.rs`
 //! aside/    databases that could not be opened, with the time: for people to look at and delete
 //! ballast   nothing: room that is given up when the disk is full
 //! scratch/  snapshots on their way; emptied at every start
@@ -26,18 +27,20 @@ use tokio::time::Instant;
 use crate::disk::peer_positions::Memory;
 use crate::error::StartError;
 
-const LOCK: &str = "LOCK";
+pub(super) const LOCK: &str = "LOCK";
 const LOG: &str = "log";
 const DATA: &str = "data";
 const SCRATCH: &str = "scratch";
 const PEERS: &str = "peers";
 const ASIDE: &str = "aside";
 const BALLAST: &str = "ballast";
+pub(super) const RESTORED: &str = "restored";
+pub(super) const UNFINISHED_RESTORE: &str = "unfinished-restore";
 /// An ext4 file system's own folder, where the data directory is a mount point.
-const LOST_AND_FOUND: &str = "lost+found";
+pub(super) const LOST_AND_FOUND: &str = "lost+found";
 /// What a node's directory may hold.
-const OWN: [&str; 10] =
-    [LOCK, LOG, DATA, SCRATCH, IDENTITY_FILE, NONCE_FILE, PEERS, ASIDE, BALLAST, LOST_AND_FOUND];
+const OWN: [&str; 11] =
+    [LOCK, LOG, DATA, SCRATCH, IDENTITY_FILE, NONCE_FILE, PEERS, ASIDE, BALLAST, RESTORED, LOST_AND_FOUND];
 
 const SETTLE_MAX: Duration = Duration::from_secs(5);
 const SETTLE_PAUSE: Duration = Duration::from_millis(20);
@@ -59,10 +62,21 @@ impl DataDir {
         // First, since a newer format may have files that are unknown here.
         let format = Format::of_directory(path).map_err(|source| io(path, source))?;
         format.check(path.display())?;
+        if path.join(UNFINISHED_RESTORE).exists() {
+            return Err(StartError::RestoreUnfinished { path: path.to_owned() });
+        }
         if let Some(entry) = foreign_entry(path).map_err(|source| io(path, source))? {
             return Err(StartError::DataDirNotEmpty { path: path.to_owned(), entry });
         }
-        let lock = take_lock(path)?;
+        Self::open_locked(path, files, format, take_lock(path)?)
+    }
+
+    pub(super) fn open_locked(
+        path: &Path,
+        files: &FileBudget,
+        format: Format,
+        lock: File,
+    ) -> Result<Self, StartError> {
         // A volume may belong to somebody else, who has decided who may enter it.
         if let Err(error) = fs::set_permissions(path, fs::Permissions::from_mode(0o700)) {
             tracing::warn!(path = %path.display(), %error, "other users of this machine may be able to read the data");
@@ -127,6 +141,18 @@ impl DataDir {
         self.path.join(SCRATCH)
     }
 
+    /// Whether a node's directory may have an entry of this name.
+    pub(super) fn creates(name: &str) -> bool {
+        let is_named =
+            |own: &&str| name.strip_prefix(own).is_some_and(|end| ["", ".next", ".damaged"].contains(&end));
+        OWN.iter().any(is_named) || Format::of_marker(name).is_some()
+    }
+
+    /// Drops the databases, and keeps the directory locked.
+    pub(super) fn into_lock(self) -> Option<File> {
+        self.lock.into_inner()
+    }
+
     /// Unlocks the directory for other processes. The databases' groups must be closed.
     pub(crate) fn unlock(&self) {
         // Closing the file gives the lock back.
@@ -138,10 +164,7 @@ impl DataDir {
 fn foreign_entry(path: &Path) -> std::io::Result<Option<String>> {
     for entry in fs::read_dir(path)? {
         let name = entry?.file_name().to_string_lossy().into_owned();
-        let own = OWN
-            .iter()
-            .any(|own| name.strip_prefix(own).is_some_and(|end| ["", ".next", ".damaged"].contains(&end)));
-        if !own && Format::of_marker(&name).is_none() {
+        if !DataDir::creates(&name) {
             return Ok(Some(name));
         }
     }
@@ -198,7 +221,7 @@ fn set_aside(dir: &Path, database: &Path, name: &str, error: &StorageError) -> R
     moved.map_err(|source| io(&to, source))
 }
 
-fn take_lock(path: &Path) -> Result<File, StartError> {
+pub(super) fn take_lock(path: &Path) -> Result<File, StartError> {
     let file_path = path.join(LOCK);
     let file = File::create(&file_path).map_err(|source| io(&file_path, source))?;
     match file.try_lock() {
@@ -208,7 +231,7 @@ fn take_lock(path: &Path) -> Result<File, StartError> {
     }
 }
 
-fn io(path: &Path, source: std::io::Error) -> StartError {
+pub(crate) fn io(path: &Path, source: std::io::Error) -> StartError {
     StartError::DataDir { path: path.to_owned(), source }
 }
 

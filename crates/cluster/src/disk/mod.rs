@@ -4,4 +4,5 @@ pub(crate) mod ballast;
 pub(crate) mod datadir;
 pub(crate) mod files;
 pub(crate) mod peer_positions;
+pub(crate) mod restoring;
 pub(crate) mod space;

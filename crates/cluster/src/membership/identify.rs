@@ -55,6 +55,15 @@ impl NodeConfig {
     }
 }
 
+/// Checks that this node may found a cluster.
+pub(crate) async fn check_founding(config: &NodeConfig, listener: &TcpListener) -> Result<(), StartError> {
+    if let Some(url) = config.checked_client_url() {
+        let roots = &config.encryption.roots;
+        check_founder(url, &config.advertise.peer, roots).await.map_err(StartError::ClientUrl)?;
+    }
+    check_no_cluster_calls(listener, config.credentials(), config.tuning.bootstrap_wait).await
+}
+
 /// Who this node is: from disk if it says so, else as the configuration wants.
 pub(crate) async fn settle_identity(
     config: &NodeConfig,
@@ -77,11 +86,7 @@ pub(crate) async fn settle_identity(
     let identity = match config.start {
         Start::Existing => return Err(StartError::NoIdentity { path: dir.path().to_owned() }),
         Start::Bootstrap { shards, replicas, initial_nodes } => {
-            if let Some(url) = config.checked_client_url() {
-                let roots = &config.encryption.roots;
-                check_founder(url, &config.advertise.peer, roots).await.map_err(StartError::ClientUrl)?;
-            }
-            check_no_cluster_calls(listener, credentials, config.tuning.bootstrap_wait).await?;
+            check_founding(config, listener).await?;
             StoredIdentity {
                 cluster: ClusterId::generate(),
                 node: FOUNDER,

@@ -2,6 +2,7 @@
 
 pub(crate) mod app_log;
 pub(crate) mod apps;
+pub(crate) mod backups;
 pub(crate) mod balance;
 pub(crate) mod forward;
 pub(crate) mod gossip;
@@ -38,6 +39,7 @@ use crate::membership::contacts::Contacts;
 use crate::meta::Meta;
 use crate::node::app_log::AppLog;
 use crate::node::apps::DeployedApps;
+use crate::node::backups::Backups;
 use crate::node::forward::Forwards;
 use crate::node::map::ClusterMap;
 use crate::node::relays::Relayed;
@@ -96,6 +98,7 @@ pub(crate) struct Shared {
     pub(crate) observer: Arc<dyn Observer>,
     pub(crate) connections: Connections,
     pub(crate) relays: Relays,
+    pub(crate) backups: Backups,
 
     // Its end.
     pub(crate) tasks: Arc<Tasks>,
@@ -298,7 +301,7 @@ impl Shared {
             return Err("too few of the other nodes have reported their time".to_owned());
         }
         let state = self.meta.state();
-        if state.shards.is_empty() {
+        if state.shards.is_empty() || state.awaits_initial_nodes() {
             let expected = state.founded.map_or(1, |founded| founded.initial_nodes);
             return Err(format!("{} of {expected} nodes have joined", state.nodes.len()));
         }

@@ -44,6 +44,7 @@ pub(crate) async fn open_shards(shared: Arc<Shared>) {
         remove_dropped(&shared, &state).await;
         let missing: Vec<(ShardId, Member)> = state
             .shards()
+            .filter(|_| !state.awaits_initial_nodes())
             .filter_map(|(shard, record)| Some((shard, record.on(shared.identity.node)?)))
             .filter(|(shard, member)| {
                 shared.shards.get(*shard).is_none() && !shared.quarantine.holds(member.replica)

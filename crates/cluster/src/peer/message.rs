@@ -88,6 +88,8 @@ pub(crate) enum Request {
     Members(Vec<ReplicaId>),
     /// What do you run? Anybody may ask.
     Version,
+    /// For the node's `BackupHandler`. From format 3 on.
+    Backup(Bytes),
 }
 
 /// A node that wants in.
@@ -161,6 +163,8 @@ pub(crate) enum Answer {
     Members(Vec<LoggedMembers>),
     /// To `Version`.
     Version(Version),
+    /// To `Backup`.
+    Backup(Bytes),
 }
 
 impl Request {

@@ -180,6 +180,10 @@ impl Shared {
                 Ok(Answer::Recalled(self.quarantine.recall(meta, &replicas)))
             }
             Request::Members(replicas) => Ok(Answer::Members(self.quarantine.members_of(&replicas))),
+            Request::Backup(request) => Ok(match self.backups.handler.get().and_then(Weak::upgrade) {
+                Some(handler) => Answer::Backup(handler.answer(request).await),
+                None => Answer::Later("the node is starting or stopping".to_owned()),
+            }),
             Request::FreshState => {
                 let state = self.meta.fresh_here().await;
                 Ok(state.map_or_else(|error| self.no_reply(error), |state| Answer::State(state.encode())))

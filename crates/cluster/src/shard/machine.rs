@@ -14,7 +14,7 @@ use crate::shard::traffic::Traffic;
 
 /// Key of the shard's last stamp: a table byte that the room core does not use. Value: version u8 = 1, then
 /// milliseconds u64, big-endian.
-const STAMP_KEY: &[u8] = &[0x08];
+const STAMP_KEY: &[u8] = &[roomkeeper_room::keys::STAMP_TABLE];
 const STAMP_VERSION: u8 = 1;
 
 /// An entry that this node cannot carry out. The replica stops: going on would lose what the entry says.

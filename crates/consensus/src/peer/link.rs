@@ -38,7 +38,7 @@ pub(crate) enum Lane {
     Raft,
     /// Heartbeats and the messages of the layer above.
     Ping,
-    /// Snapshots.
+    /// Snapshots and backups.
     Bulk,
 }
 

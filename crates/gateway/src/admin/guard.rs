@@ -37,6 +37,10 @@ impl Note {
     }
 }
 
+/// Marks the successful response to a request that only continues a recorded one, which keeps it out of the audit log.
+#[derive(Debug, Clone, Copy)]
+pub struct Continuation;
+
 /// Says which query parameters a path takes, as its router has it: `/v1/nodes/{node}`.
 pub type Parameters = fn(path: &str) -> &'static [&'static str];
 
@@ -84,6 +88,7 @@ async fn serve_operator(port: AdminPort, request: Request, next: Next) -> Respon
         Err(error) => refused(&error),
     };
     let extensions = answer.extensions();
+    let changes = changes && extensions.get::<Continuation>().is_none();
     let note = extensions.get::<Note>().map(|note| note.0.clone());
     let note = note.or_else(|| extensions.get::<Error>().map(|error| error.message.clone()));
     port.edge.rooms.audit.record(Act { status: answer.status().as_u16(), note, ..act }, changes);

@@ -17,7 +17,7 @@ use roomkeeper_types::{NodeId, ReplicaId};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use guard::{AdminPort, check_operator};
-pub use guard::{Note, Parameters};
+pub use guard::{Continuation, Note, Parameters};
 pub use revocations::{Revoke, Revoked};
 
 /// The routes for [`Gateway::serve_admin`](crate::Gateway::serve_admin). An app is tried in a `sandbox` of its own before it is deployed.

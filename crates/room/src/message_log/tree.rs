@@ -13,6 +13,7 @@ use roomkeeper_types::{LifeId, Offset, RoomName, Via};
 use sha2::{Digest, Sha256};
 
 use super::{TreeRow, keys};
+use crate::restore::original_life;
 use crate::rows::WriteBuffer;
 use crate::{Item, PayloadKind, Rows, RowsError};
 
@@ -21,11 +22,12 @@ pub type TreeHash = [u8; 32];
 
 /// A message as the tree has it: one line of JSON, without a line break at its end.
 ///
-/// These are the fields that readers see, in the order in which they see them, behind the room and its life. Line breaks within
-/// the data, which mean nothing in JSON, are spaces. A stored format: never change it.
+/// These are the fields that readers see, in the order in which they see them, behind the room and its original life. Line
+/// breaks within the data, which mean nothing in JSON, are spaces. A stored format: never change it.
 #[must_use]
 pub fn leaf(room: &RoomName, life: LifeId, item: &Item) -> Vec<u8> {
     let Item { offset, epoch, id, from, time, sent, payload, via } = item;
+    let life = original_life(life);
     // Names have no control characters.
     let from = from.as_str().replace('\\', r"\\").replace('"', r#"\""#);
     let (offset, epoch, time) = (offset.get(), epoch.get(), time.millis());

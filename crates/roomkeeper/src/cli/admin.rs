@@ -84,6 +84,20 @@ impl AdminArgs {
         path: &str,
         body: &(impl Serialize + Sync),
     ) -> Result<Result<Bytes, String>> {
+        Ok(self.send_to_any(connect, method, path, body).await?.map(|(_, answer)| answer))
+    }
+
+    /// The same, and also returns the address that answered.
+    ///
+    /// # Errors
+    /// As [`AdminArgs::send`].
+    pub(crate) async fn send_to_any(
+        &self,
+        connect: &ConnectArgs,
+        method: Method,
+        path: &str,
+        body: &(impl Serialize + Sync),
+    ) -> Result<Result<(String, Bytes), String>> {
         let addresses = match self.admin.as_slice() {
             [] => {
                 // One node's wrong setting must not have the token sent in the clear.
@@ -121,7 +135,7 @@ impl AdminArgs {
             };
             let status = answer.status();
             match (status, admin_answer(answer).await) {
-                (_, Ok(answer)) => return Ok(Ok(answer.bytes().await?)),
+                (_, Ok(answer)) => return Ok(Ok((address, answer.bytes().await?))),
                 (StatusCode::CONFLICT, Err(why)) => return Ok(Err(why)),
                 (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN, Err(why)) => {
                     is_reached = true;

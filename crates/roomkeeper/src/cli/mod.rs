@@ -4,6 +4,7 @@
 mod macros;
 
 pub(crate) mod admin;
+pub(crate) mod backups;
 pub(crate) mod credentials;
 pub(crate) mod input;
 pub(crate) mod print;

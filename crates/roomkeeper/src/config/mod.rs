@@ -2,6 +2,7 @@
 //! from low to high. Unknown keys are refused, and everything is validated before a port is opened.
 
 mod auth;
+mod backup;
 mod load;
 mod settings;
 mod tls;
@@ -49,6 +50,7 @@ settings! {
         failover: Failover,
         raft: Raft,
         disk: Disk,
+        backup: Backup,
         connections: Connections,
         gateway: GatewayConfig,
         quotas: Quotas,
@@ -210,6 +212,20 @@ settings! {
         stall_max: Time => disk_stall_max,
     }
 
+    /// Scheduled backups.
+    Backup {
+        /// Folder or s3://BUCKET/PREFIX that this node backs the cluster up to; unset: it creates no backups. Nodes that share a place
+        /// create one backup between them.
+        place: Option<String>,
+        /// Interval between scheduled backups.
+        every: Time = Duration::from_secs(24 * 3_600).into(),
+        /// Number of backups of each cluster that stay in backup.place. Older ones are deleted after each scheduled backup.
+        keep: usize = 7,
+        /// File with the key that encrypts scheduled backups and decrypts a restored one, from `openssl rand -hex 32`; unset: no
+        /// encryption.
+        key_file: Option<PathBuf>,
+    }
+
     /// Limits on unauthenticated connections, across all ports.
     Connections {
         /// Maximum number of unauthenticated connections from one IPv4 address or IPv6 /64, capped at half of the pool for such
@@ -314,6 +330,7 @@ impl Config {
             }
         }
         self.validate_tls()?;
+        self.validate_backup()?;
         self.connections.addresses()?;
         self.gateway.validate().map_err(|error| ConfigError(format!("gateway.{error}")))?;
         let node = self.node()?;

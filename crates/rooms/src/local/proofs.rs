@@ -7,6 +7,7 @@ use roomkeeper_auth::{Checkpoint, NoteSigner};
 use roomkeeper_cluster::ProofKey;
 use roomkeeper_protocol::Error;
 use roomkeeper_room::read::{self, RoomInfo};
+use roomkeeper_room::restore::original_life;
 use roomkeeper_room::{RowsError, Tree, TreeHash, leaf};
 use roomkeeper_types::{ClusterId, LifeId, Offset};
 use tokio::time::timeout;
@@ -71,7 +72,7 @@ impl LocalRoom {
         let size = info.next.get() - 1;
         let root = self.wait_for_rows(move || Tree::new(&view, info.life, size).root()).await?;
         let log = log_name(self.rooms.host.identity().cluster);
-        Ok(Checkpoint { origin: format!("{log}/{}/{}", self.name, info.life), size, root })
+        Ok(Checkpoint { origin: format!("{log}/{}/{}", self.name, original_life(info.life)), size, root })
     }
 
     /// Messages in the order of their offsets, each with the proof that it is in the room's log. All of them are trimmed, or none.
@@ -127,7 +128,11 @@ impl LocalRoom {
 
     async fn provable(&self, life: Option<LifeId>) -> Result<(View, RoomInfo), Error> {
         let view = self.current_view().await?;
-        let info = self.find_in(&view, life).await?.ok_or_else(|| errors::not_found(&self.name))?;
+        let info = self.find_in(&view, None).await?.ok_or_else(|| errors::not_found(&self.name))?;
+        // A restored room's checkpoints name its original life.
+        if life.is_some_and(|life| life != info.life && life != original_life(info.life)) {
+            return Err(errors::recreated(info.life));
+        }
         match info.options.proofs {
             true => Ok((view, info)),
             false => {

@@ -21,6 +21,7 @@ use crate::rocks::{self, Db};
 pub struct View {
     cell: Arc<Cell>,
     pinned: Pinned,
+    fills_cache: bool,
 }
 
 /// What keeps the rows of that moment. Borrows the database that it comes with.
@@ -45,7 +46,13 @@ impl View {
             snapshot: database.db.snapshot(),
             family: family.and_then(|name| database.db.cf_handle(name)),
         });
-        Self { cell: Arc::clone(cell), pinned }
+        Self { cell: Arc::clone(cell), pinned, fills_cache: true }
+    }
+
+    /// The same view for reading many rows once: its reads do not evict others from the cache.
+    #[must_use]
+    pub fn uncached(self) -> Self {
+        Self { fills_cache: false, ..self }
     }
 
     /// Writes all rows of the view into files below `dir` (emptied first), fsynced. Blocks.
@@ -70,6 +77,7 @@ impl View {
     fn read_options(&self) -> ReadOptions {
         let mut options = ReadOptions::default();
         options.set_snapshot(&self.pinned.borrow_dependent().snapshot);
+        options.fill_cache(self.fills_cache);
         options
     }
 }

@@ -1,0 +1,209 @@
+//! Backups of a cluster under load. The claims: **a restore onto one node or five has every message that was acked before the backup,
+//! with equal hashes; consumers go on; purses that were paying each other hold their sum; and a client that is ahead is told so.**
+
+use std::time::Duration;
+
+use chaos_tests::check::PURSE;
+use chaos_tests::cluster::{Cluster, Setup};
+use chaos_tests::probe::{Socket, socket_url, text_at};
+use chaos_tests::scratch::Scratch;
+use futures::future::join_all;
+use parking_lot::Mutex;
+use roomkeeper_client::{Client, SubscribeOptions, message};
+use roomkeeper_protocol::{Data, From, NewMessage};
+use roomkeeper_types::{MessageId, Offset, RoomName};
+use serde_json::{Value, json};
+use tokio::time::{sleep, timeout};
+
+const PURSES: usize = 8;
+const LIMIT: Duration = Duration::from_secs(120);
+const POLL: Duration = Duration::from_millis(50);
+
+async fn run(cluster: &Cluster, args: &[&str]) -> String {
+    let (code, said) = cluster.roomkeeper(args).await.unwrap();
+    assert_eq!(code, 0, "{args:?}: {said}");
+    said
+}
+
+fn name(text: &str) -> RoomName {
+    text.parse().unwrap()
+}
+
+fn event(value: &Value) -> NewMessage {
+    message(Data::json(value.to_string()).unwrap())
+}
+
+async fn until(what: &str, is_so: impl AsyncFn() -> bool) {
+    let waiting = async {
+        while !is_so().await {
+            sleep(POLL).await;
+        }
+    };
+    timeout(LIMIT, waiting).await.unwrap_or_else(|_| panic!("waited in vain for {what}"));
+}
+
+/// Pays the other purses in turn. Every fourth payment is a timer.
+async fn pay(client: &Client, purse: usize) {
+    for turn in 0.. {
+        let to = format!("purse:{}", (purse + 1 + turn % (PURSES - 1)) % PURSES);
+        let after = if turn % 4 == 0 { 300 } else { 0 };
+        let payment = event(&json!({"type": "pay", "to": to, "amount": 1 + turn % 7, "after": after}));
+        client.publish(&name(&format!("purse:{purse}")), vec![payment]).await.unwrap();
+    }
+}
+
+async fn sum_of_purses(cluster: &Cluster) -> i64 {
+    let mut socket = Socket::open(&socket_url(&cluster.url(0), "/v1/ws"), &[]).await.unwrap();
+    socket.ok("hello", json!({"user": "auditor"})).await.unwrap();
+    let mut sum = 0;
+    for purse in 0..PURSES {
+        let view =
+            socket.ok("watch", json!({"room": format!("purse:{purse}"), "view": "left"})).await.unwrap();
+        sum += view["value"].as_i64().unwrap();
+    }
+    sum
+}
+
+/// The payments that the purses have made, and those that they have received.
+async fn payments(client: &Client) -> (usize, usize) {
+    let (mut all, mut received) = (0, 0);
+    for purse in 0..PURSES {
+        let items = history(client, &format!("purse:{purse}")).await;
+        all += items.len();
+        received += items.iter().filter(|item| item.data.bytes().starts_with(br#"{"type":"paid""#)).count();
+    }
+    // A payment that is received is two messages: the event, and what the app sent.
+    (all - 2 * received, received)
+}
+
+async fn history(client: &Client, room: &str) -> Vec<roomkeeper_protocol::Item> {
+    let (room, mut items) = (client.room(name(room)), Vec::new());
+    loop {
+        let page = room.history(From::Offset(Offset(items.len() as u64 + 1)), 1_000).await.unwrap();
+        if page.items.is_empty() {
+            return items;
+        }
+        items.extend(page.items);
+    }
+}
+
+async fn hashes(cluster: &Cluster, room: &str) -> Vec<String> {
+    let mut hashes = Vec::new();
+    for url in cluster.urls() {
+        hashes.extend(cluster.client().local_copy(&url, &name(room)).await.unwrap().map(|copy| copy.hash));
+    }
+    hashes
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn backup_under_load_is_restored_onto_one_node_and_onto_five() {
+    let (cluster, scratch) = (Cluster::start(3).await.unwrap(), Scratch::new().unwrap());
+    let (client, place) = (cluster.client(), scratch.path().join("backups"));
+    let place = place.to_str().unwrap();
+    run(&cluster, &["app", "deploy", "src/workload/purse.ts"]).await;
+    run(&cluster, &["room", "create", "still", "--placement", "least_loaded"]).await;
+    client.publish(&name("still"), (0..100).map(|n| event(&json!(n))).collect()).await.unwrap();
+    client.commit(&name("still"), "billing".parse().unwrap(), Offset(60)).await.unwrap();
+    let held = event(&json!("held"));
+    client.hold(&name("waiting"), vec![held.clone()], Duration::from_secs(600)).await.unwrap();
+
+    let acked = Mutex::new(Vec::<MessageId>::new());
+    let chat = async {
+        loop {
+            let said = event(&json!("hello"));
+            client.publish(&name("chat"), vec![said.clone()]).await.unwrap();
+            acked.lock().push(said.id);
+        }
+    };
+    let backing_up = async {
+        let mut before = Vec::new();
+        for _ in 0..2 {
+            until("load", async || acked.lock().len() >= before.len() + 30).await;
+            before.clone_from(&acked.lock());
+            run(&cluster, &["backup", "create", place]).await;
+        }
+        let behind = acked.lock().len();
+        until("messages after the backup", async || acked.lock().len() >= behind + 5).await;
+        before
+    };
+    let before = tokio::select! {
+        before = backing_up => before,
+        () = chat => unreachable!(),
+        _ = join_all((0..PURSES).map(|purse| pay(client, purse))) => unreachable!(),
+    };
+    let (ahead, hash) =
+        (client.room_info(&name("chat")).await.unwrap(), hashes(&cluster, "still").await.remove(0));
+    run(&cluster, &["backup", "prune", place, "--keep", "1"]).await;
+    run(&cluster, &["backup", "verify", place]).await;
+    drop(cluster);
+
+    let mut lives = vec![ahead.life.unwrap()];
+    for (size, copies) in [(1, 1), (5, 3)] {
+        let mut cluster = Cluster::start_restored(Setup::plain(size), place, &[]).await.unwrap();
+        let client = &cluster.client().clone();
+        let chat: Vec<_> = history(client, "chat").await.iter().map(|item| item.id).collect();
+        assert!(chat.starts_with(&before) && (chat.len() as u64) < ahead.next.get() - 1);
+        until("all copies", async || hashes(&cluster, "still").await == vec![hash.clone(); copies]).await;
+        let consumer = SubscribeOptions::consumer("billing".parse().unwrap());
+        assert_eq!(client.room(name("still")).subscribe(consumer).await.unwrap().joined().from, Offset(61));
+        assert_eq!(client.confirm(&name("waiting"), vec![held.id]).await.unwrap().offsets, [Offset(1)]);
+        until(
+            "each payment to arrive once",
+            async || matches!(payments(client).await, (made, received) if made == received),
+        )
+        .await;
+        assert_eq!(sum_of_purses(&cluster).await, PURSES as i64 * PURSE);
+
+        // The new log grows past the client's position.
+        while client.publish(&name("chat"), vec![event(&json!("new"))]).await.unwrap().offsets[0] < ahead.next
+        {
+        }
+        let mut socket = Socket::open(&socket_url(&cluster.url(0), "/v1/ws"), &[]).await.unwrap();
+        socket.ok("hello", json!({"user": "ann"})).await.unwrap();
+        for life in &lives {
+            let join = json!({"room": "chat", "life": life, "from": {"offset": ahead.next}});
+            assert_eq!(socket.call("join", join).await.unwrap().unwrap_err()["code"], "recreated");
+        }
+        let info = client.room_info(&name("chat")).await.unwrap();
+        assert!(info.epoch > ahead.epoch);
+        lives.extend(info.life);
+
+        // The first node restarts with the same flags, and keeps what it has acked.
+        cluster.kill9(0).await.unwrap();
+        cluster.start_node(0).await.unwrap();
+        assert_eq!(client.room_info(&name("chat")).await.unwrap().next, info.next);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nodes_that_share_a_schedule_keep_the_newest_backups_and_go_on_when_one_stops() {
+    let scratch = Scratch::new().unwrap();
+    let place = scratch.path().to_str().unwrap();
+    let settings = [
+        ("ROOMKEEPER_BACKUP_PLACE", place),
+        ("ROOMKEEPER_BACKUP_EVERY", "2s"),
+        ("ROOMKEEPER_BACKUP_KEEP", "2"),
+    ];
+    let mut cluster = Cluster::start_with_settings(Setup::plain(3), &settings).await.unwrap();
+    let ids = || -> Vec<_> {
+        std::fs::read_dir(scratch.path().join("backups"))
+            .unwrap()
+            .map(|entry| entry.unwrap().file_name())
+            .collect()
+    };
+    until("two backups", async || ids().len() >= 2).await;
+    cluster.stop(0).await.unwrap();
+    let first = ids();
+    until(
+        "two newer backups",
+        async || matches!(&ids()[..], now @ [_, _] if now.iter().all(|id| !first.contains(id))),
+    )
+    .await;
+    let metrics = format!("http://{}/metrics", cluster.addresses(1).admin);
+    until("the metric", async || {
+        let text = text_at(&metrics).await.unwrap();
+        text.contains("\nroomkeeper_backup_interval_seconds 2\n")
+            && !text.contains("\nroomkeeper_backup_newest_timestamp_seconds 0\n")
+    })
+    .await;
+}

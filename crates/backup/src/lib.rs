@@ -1,0 +1,33 @@
+//! Backs up a running cluster, and founds a new one from a backup (`docs/backup.md`).
+//!
+//! A backup holds the rows of every shard and of meta, not the database's files, so it fits any number of nodes. Each node runs a
+//! [`Service`], which takes consistent views and cuts their rows into chunks. A [`Repository`] asks for the chunks that it lacks, from
+//! the command line or from a node's [`Schedule`].
+//!
+//! Not here yet: restoring one room into a running cluster.
+
+// Operations on a repository.
+mod create;
+mod prune;
+mod restore;
+mod schedule;
+mod settle;
+#[cfg(test)]
+mod tests;
+
+// The two sides: a place with backups, and a node with rows.
+mod node;
+mod store;
+
+// Shared parts.
+mod chunk;
+mod error;
+mod protocol;
+
+pub use create::Created;
+pub use error::Error;
+pub use node::Service;
+pub use protocol::{Cut, Source};
+pub use prune::{Pruned, Selection};
+pub use schedule::{Metrics, Schedule};
+pub use store::{BackupId, Key, Listed, Manifest, OnProgress, Place, Progress, Repository};

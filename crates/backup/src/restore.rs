@@ -1,0 +1,163 @@
+//! Fills an empty data directory with the first node of a new cluster, which holds every shard. Nodes that join get their share as in
+//! any cluster that grows.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use bytes::Bytes;
+use futures::TryStreamExt;
+use roomkeeper_cluster::{ReplicaStore, RestoreDir};
+use roomkeeper_consensus::{Member, seed_group};
+use roomkeeper_meta::{FORMAT, FOUNDER, FOUNDER_META, Founded, RelayKey, StoredIdentity, refound};
+use roomkeeper_room::Write;
+use roomkeeper_room::restore::RestoreTag;
+use roomkeeper_storage::Error as StorageError;
+use roomkeeper_types::{ClusterId, Epoch, LogIndex, LogPosition, ShardCount, Timestamp};
+use tokio_util::sync::CancellationToken;
+
+use crate::chunk;
+use crate::error::{Error, blocking};
+use crate::settle::settle;
+use crate::store::{Index, Manifest, OnProgress, PACKS, Progress, Repository};
+
+/// Pause before a write is repeated while the database flushes.
+const STALL_PAUSE: Duration = Duration::from_millis(5);
+
+impl Repository {
+    /// Restores a backup as a new cluster that keeps `replicas` copies of each shard, and serves once `initial_nodes` have joined.
+    ///
+    /// # Errors
+    /// The directory is empty again, or else marked as unfinished.
+    pub async fn restore(
+        &self,
+        manifest: &Manifest,
+        dir: RestoreDir,
+        (replicas, initial_nodes): (u32, u32),
+        on_progress: OnProgress<'_>,
+        stop: &CancellationToken,
+    ) -> Result<(), Error> {
+        let filling = async {
+            let shards = ShardCount::try_from(manifest.shards.len() as u32).map_err(Error::Input)?;
+            let (cluster, relay_key) = (ClusterId::generate(), RelayKey::draw());
+            let founded = Founded { cluster, format: FORMAT, shards, relay_key, replicas, initial_nodes };
+            self.fill(manifest, &dir, founded, on_progress).await.map(|()| founded)
+        };
+        match stop.run_until_cancelled(filling).await.unwrap_or(Err(Error::Interrupted)) {
+            Ok(Founded { cluster, format, shards, relay_key, .. }) => {
+                let identity = StoredIdentity {
+                    cluster,
+                    node: FOUNDER,
+                    format,
+                    shards,
+                    relay_key,
+                    meta_replica: FOUNDER_META,
+                    founding: None,
+                    surviving: None,
+                    peers: Vec::new(),
+                };
+                blocking(move || Ok(dir.finish(&identity)?)).await
+            }
+            // A write may still be running, so the directory stays marked.
+            Err(Error::Interrupted) => Err(Error::Interrupted),
+            Err(error) => {
+                if let Err(error) = blocking(move || Ok(dir.abandon()?)).await {
+                    tracing::warn!(%error, "cannot empty the data directory after a failed restore");
+                }
+                Err(error)
+            }
+        }
+    }
+
+    async fn fill(
+        &self,
+        manifest: &Manifest,
+        dir: &RestoreDir,
+        founded: Founded,
+        on_progress: OnProgress<'_>,
+    ) -> Result<(), Error> {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let tag = RestoreTag::at(Timestamp(now.as_millis() as u64));
+        let stored = self.objects_in(PACKS).await?;
+        let mut progress = Progress { total: manifest.parts().count(), ..Progress::default() };
+        let mut advance = |done, bytes| {
+            (progress.done, progress.bytes) = (progress.done + done, progress.bytes + bytes);
+            on_progress(progress);
+        };
+
+        let meta = dir.data().replica(FOUNDER_META).map_err(Error::restore)?;
+        self.load(&self.complete_index(&manifest.meta, &stored).await?, &meta, None, &mut advance).await?;
+        let (rows, founder) = (meta.clone(), dir.founder().clone());
+        let state = blocking(move || {
+            let (state, writes) = refound(&rows, founded, founder).map_err(Error::restore)?;
+            write(&rows, &writes).map(|()| state)
+        })
+        .await?;
+
+        let mut shards = Vec::new();
+        for (part, record) in manifest.shards.iter().zip(&state.shards) {
+            let member = record.replicas[0];
+            let rows = dir.data().replica(member.replica).map_err(Error::restore)?;
+            self.load(&self.complete_index(part, &stored).await?, &rows, Some(tag), &mut advance).await?;
+            shards.push((rows, member, beyond(part.at, now)));
+        }
+        let stores: Vec<_> = shards.iter().map(|(rows, ..)| rows.clone()).collect();
+        blocking(move || settle(&stores, founded.shards, write)).await?;
+
+        let founder = Member { replica: FOUNDER_META, node: FOUNDER };
+        for (rows, member, at) in shards.into_iter().chain([(meta, founder, manifest.meta.at)]) {
+            seed_group(dir.log(), rows, member, at).await.map_err(Error::restore)?;
+        }
+        Ok(())
+    }
+
+    /// Writes a group's rows. With a `tag`, they are a shard's.
+    async fn load(
+        &self,
+        index: &Index,
+        store: &ReplicaStore,
+        tag: Option<RestoreTag>,
+        advance: &mut (impl FnMut(usize, u64) + Send),
+    ) -> Result<(), Error> {
+        let mut reads = self.chunks(index);
+        while let Some(chunks) = reads.try_next().await? {
+            let (store, bytes) = (store.clone(), chunks.iter().map(|chunk| chunk.len() as u64).sum());
+            blocking(move || write(&store, &writes(chunks, tag)?)).await?;
+            advance(0, bytes);
+        }
+        advance(1, 0);
+        Ok(())
+    }
+}
+
+fn writes(chunks: Vec<Bytes>, tag: Option<RestoreTag>) -> Result<Vec<Write>, Error> {
+    let mut writes = Vec::new();
+    for chunk in chunks {
+        for (key, value) in chunk::rows(chunk).ok_or_else(|| Error::restore("a chunk is malformed"))? {
+            let (key, value) = match tag {
+                Some(tag) => tag.row(key, value).map_err(Error::restore)?,
+                None => (key, value),
+            };
+            writes.push(Write::Put(key, value));
+        }
+    }
+    Ok(writes)
+}
+
+/// Blocks.
+fn write(store: &ReplicaStore, writes: &[Write]) -> Result<(), Error> {
+    loop {
+        match store.write(writes) {
+            Err(StorageError::Stalled { .. }) => std::thread::sleep(STALL_PAUSE),
+            written => return written.map_err(Error::restore),
+        }
+    }
+}
+
+/// Where a restored shard's log continues: beyond all that the former cluster, or an earlier restore, may have reached after the
+/// backup. Otherwise a new room could get a life that a client knows, and a fencing token could fall. No shard has an election every
+/// second or an entry every microsecond, so the time since 1970 is such a position.
+fn beyond(backed_up: LogPosition, now: Duration) -> LogPosition {
+    LogPosition {
+        epoch: backed_up.epoch.next().max(Epoch(now.as_secs())),
+        index: backed_up.index.next().max(LogIndex(now.as_micros() as u64)),
+    }
+}

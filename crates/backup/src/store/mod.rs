@@ -1,0 +1,129 @@
+//! A place with backups, and its stored format (`docs/backup.md`).
+//!
+//! ```text
+//! backups/ID      a manifest, which is written last and names an index for each group
+//! packs/NAME      an index, or a pack of chunks; never changed, and shared between backups
+//! locks/NAME      empty: a backup or a prune is running
+//! ```
+
+mod lock;
+mod manifest;
+mod place;
+mod read;
+mod s3;
+mod seal;
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::TryStreamExt;
+use object_store::path::Path;
+use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
+
+pub(crate) use self::lock::Lock;
+pub use self::manifest::{BackupId, Manifest};
+pub(crate) use self::manifest::{Chunk, Index, Pack, Part};
+pub use self::place::Place;
+pub use self::read::Listed;
+pub use self::seal::Key;
+pub(crate) use self::seal::Seal;
+use crate::error::Error;
+
+pub(crate) const BACKUPS: &str = "backups";
+pub(crate) const PACKS: &str = "packs";
+pub(crate) const LOCKS: &str = "locks";
+
+/// How far an operation is.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Progress {
+    /// Shards that are done; meta counts as one.
+    pub done: usize,
+    /// All of them.
+    pub total: usize,
+    /// Bytes of rows so far.
+    pub bytes: u64,
+}
+
+/// Is told of each step.
+pub type OnProgress<'a> = &'a (dyn Fn(Progress) + Send + Sync);
+
+/// An open place. Cheap to clone.
+#[derive(Clone)]
+pub struct Repository {
+    objects: Arc<dyn ObjectStore>,
+    /// The place, for messages.
+    name: String,
+    key: Option<Key>,
+}
+
+pub(crate) fn path(folder: &str, name: &str) -> Path {
+    Path::from_iter([folder, name])
+}
+
+impl Repository {
+    pub(crate) fn new(objects: Arc<dyn ObjectStore>, name: String, key: Option<Key>) -> Self {
+        Self { objects, name, key }
+    }
+
+    /// The place, as people write it.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    pub(crate) fn seal(&self, path: &Path) -> Seal {
+        Seal::new(self.key.as_ref(), path.as_ref())
+    }
+
+    pub(crate) fn show(&self, path: &Path) -> String {
+        format!("{}/{path}", self.name)
+    }
+
+    fn failed(&self, action: &'static str, path: &Path, error: &object_store::Error) -> Error {
+        Error::Storage { action, object: self.show(path), reason: error.to_string() }
+    }
+
+    fn unread(&self, path: &Path, error: &object_store::Error) -> Error {
+        match error {
+            object_store::Error::NotFound { .. } => Error::damaged(self.show(path), "it is missing"),
+            _ => self.failed("read", path, error),
+        }
+    }
+
+    /// Stores an object durably, as a whole or not at all.
+    pub(crate) async fn put(&self, path: &Path, bytes: Bytes) -> Result<(), Error> {
+        self.objects
+            .put(path, bytes.into())
+            .await
+            .map(drop)
+            .map_err(|error| self.failed("write", path, &error))
+    }
+
+    async fn get(&self, path: &Path) -> Result<Bytes, Error> {
+        let get = async { self.objects.get(path).await?.bytes().await };
+        get.await.map_err(|error| self.unread(path, &error))
+    }
+
+    pub(crate) async fn delete(&self, path: &Path) -> Result<(), Error> {
+        match self.objects.delete(path).await {
+            Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
+            Err(error) => Err(self.failed("delete", path, &error)),
+        }
+    }
+
+    /// The objects directly in a folder, by name.
+    pub(crate) async fn objects_in(&self, folder: &str) -> Result<HashMap<String, ObjectMeta>, Error> {
+        let prefix = Path::from(folder);
+        let listed = self.objects.list(Some(&prefix)).try_collect::<Vec<_>>().await;
+        let named = |object: ObjectMeta| {
+            let name = object.location.filename()?.to_owned();
+            (object.location == path(folder, &name)).then_some((name, object))
+        };
+        Ok(listed
+            .map_err(|error| self.failed("list", &prefix, &error))?
+            .into_iter()
+            .filter_map(named)
+            .collect())
+    }
+}

@@ -1,0 +1,201 @@
+//! `roomkeeper backup …`: creates, lists, verifies and prunes backups (`docs/backup.md`).
+
+mod remote;
+
+use std::num::NonZeroUsize;
+use std::path::PathBuf;
+use std::time::{Duration, UNIX_EPOCH};
+
+use anyhow::Result;
+use clap::{Args, Subcommand};
+use indicatif::HumanBytes;
+use roomkeeper_backup::{BackupId, Created, Error, Listed, Manifest, Place, Pruned, Repository, Selection};
+use serde_json::json;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio_util::sync::CancellationToken;
+
+use self::remote::Remote;
+use crate::cli::admin::AdminArgs;
+use crate::cli::backups::{Bar, open, place};
+use crate::cli::trouble::{FINE, NO};
+use crate::cli::{ConnectArgs, input, print};
+
+/// `roomkeeper backup`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum BackupCommand {
+    /// Back up a running cluster, copying only what has changed since its last backup in PLACE
+    Create {
+        #[command(flatten)]
+        place: PlaceArgs,
+        /// Copy everything, and share nothing with earlier backups
+        #[arg(long)]
+        full: bool,
+        #[command(flatten)]
+        connect: Box<ConnectArgs>,
+        #[command(flatten)]
+        admin: AdminArgs,
+    },
+    /// List the backups in PLACE, oldest first
+    List {
+        #[command(flatten)]
+        place: PlaceArgs,
+        /// Print one JSON object
+        #[arg(long)]
+        json: bool,
+    },
+    /// Read the newest backup in PLACE, and check every checksum
+    Verify {
+        #[command(flatten)]
+        place: PlaceArgs,
+        /// Verify this backup instead
+        #[arg(long, value_name = "ID", value_parser = input::value::<BackupId>)]
+        backup: Option<BackupId>,
+        /// Verify every backup
+        #[arg(long, conflicts_with = "backup")]
+        all: bool,
+    },
+    /// Delete old backups in PLACE, and the data that no other backup needs
+    Prune {
+        #[command(flatten)]
+        place: PlaceArgs,
+        /// Keep this many newest backups of each cluster
+        #[arg(long, value_name = "N", required_unless_present = "delete")]
+        keep: Option<NonZeroUsize>,
+        /// Delete these backups, comma-separated
+        #[arg(long, value_name = "ID,…", value_delimiter = ',', value_parser = input::value::<BackupId>)]
+        delete: Vec<BackupId>,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct PlaceArgs {
+    /// A folder, or s3://BUCKET/PREFIX with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION or AWS_ENDPOINT_URL
+    #[arg(value_parser = place)]
+    place: Place,
+    /// File with the key that encrypts the backups, from `openssl rand -hex 32`
+    #[arg(long, env = "ROOMKEEPER_BACKUP_KEY_FILE", value_name = "FILE", value_parser = input::path())]
+    key_file: Option<PathBuf>,
+}
+
+impl PlaceArgs {
+    fn open(&self) -> Result<Repository, Error> {
+        open(&self.place, self.key_file.as_deref(), false)
+    }
+}
+
+/// Runs it. Exit code 1: a backup is damaged.
+pub(crate) async fn run(command: BackupCommand) -> Result<u8> {
+    match command {
+        BackupCommand::Create { place, full, connect, admin } => {
+            let repository = open(&place.place, place.key_file.as_deref(), true)?;
+            let (source, bar, stop) = (Remote::new(*connect, admin), Bar::new(), stop_on_signal()?);
+            let Created { id, manifest } =
+                repository.create(&source, full, &|at| bar.show(at), &stop).await?;
+            drop(bar);
+            let (bytes, added) = (HumanBytes(manifest.bytes()), HumanBytes(manifest.added_bytes));
+            println!("Created backup {id} in {}: {bytes} of data, {added} newly stored.", place.place);
+            Ok(FINE)
+        }
+        BackupCommand::List { place, json } => list(&place.open()?, json).await,
+        BackupCommand::Verify { place, backup, all } => verify(&place.open()?, backup, all).await,
+        BackupCommand::Prune { place, keep, delete } => {
+            let selection = Selection { keep, delete };
+            let Pruned { deleted, kept, freed_bytes } =
+                place.open()?.prune(&selection, &stop_on_signal()?).await?;
+            deleted.iter().for_each(|id| println!("Deleted backup {id}."));
+            println!(
+                "Kept {kept} of {} backups, and freed {}.",
+                kept + deleted.len(),
+                HumanBytes(freed_bytes)
+            );
+            Ok(FINE)
+        }
+    }
+}
+
+/// The first SIGINT or SIGTERM lets the command release its lock. The second one ends the process.
+fn stop_on_signal() -> Result<CancellationToken> {
+    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    let stop = CancellationToken::new();
+    let stopping = stop.clone();
+    tokio::spawn(async move {
+        loop {
+            tokio::select! {
+                _ = interrupt.recv() => {}
+                _ = terminate.recv() => {}
+            }
+            if stopping.is_cancelled() {
+                std::process::exit(130);
+            }
+            stopping.cancel();
+        }
+    });
+    Ok(stop)
+}
+
+async fn list(repository: &Repository, as_json: bool) -> Result<u8> {
+    let listed = repository.list().await?;
+    let code = if listed.iter().all(|listed| listed.manifest.is_ok()) { FINE } else { NO };
+    if as_json {
+        let show = |Listed { id, manifest }: &Listed| match manifest {
+            Ok(manifest @ Manifest { cluster, time, added_bytes, .. }) => {
+                json!({ "id": id.to_string(), "cluster": cluster, "time": time, "bytes": manifest.bytes(), "added_bytes": added_bytes })
+            }
+            Err(error) => json!({ "id": id.to_string(), "error": error.to_string() }),
+        };
+        print::json(&json!({ "backups": listed.iter().map(show).collect::<Vec<_>>() }))?;
+    } else if listed.is_empty() {
+        println!("{} holds no backup.", repository.name());
+    } else {
+        let mut table = print::table(["BACKUP", ">AGE", ">DATA", ">NEWLY STORED", "CLUSTER"]);
+        for Listed { id, manifest } in &listed {
+            table.add_row(match manifest {
+                Ok(manifest) => [
+                    id.to_string(),
+                    age(manifest),
+                    HumanBytes(manifest.bytes()).to_string(),
+                    HumanBytes(manifest.added_bytes).to_string(),
+                    manifest.cluster.to_string(),
+                ],
+                Err(_) => [&id.to_string(), "-", "-", "-", "damaged"].map(str::to_owned),
+            });
+        }
+        print::show(&table);
+    }
+    Ok(code)
+}
+
+fn age(manifest: &Manifest) -> String {
+    let age = (UNIX_EPOCH + Duration::from_millis(manifest.time.millis())).elapsed().unwrap_or_default();
+    indicatif::HumanDuration(age).to_string()
+}
+
+async fn verify(repository: &Repository, id: Option<BackupId>, all: bool) -> Result<u8> {
+    let mut ids = vec![id];
+    if all && let listed @ [_, ..] = &repository.list().await?[..] {
+        ids = listed.iter().map(|listed| Some(listed.id)).collect();
+    }
+    let mut code = FINE;
+    for id in ids {
+        let (id, verified) = match repository.choose(id).await {
+            Ok((id, manifest)) => {
+                let bar = Bar::new();
+                (Some(id), repository.verify(&manifest, &|at| bar.show(at)).await.map(|()| manifest.bytes()))
+            }
+            Err(error) => (id, Err(error)),
+        };
+        let name = id.map_or("The newest backup".to_owned(), |id| format!("Backup {id}"));
+        match verified {
+            Ok(bytes) => println!("{name} is intact: {} of data.", HumanBytes(bytes)),
+            Err(error @ Error::Damaged { .. }) => {
+                println!("{name} cannot be restored: {error}.");
+                code = NO;
+            }
+            Err(error) => return Err(error.into()),
+        }
+    }
+    if code == NO {
+        println!("Later backups may share the damage: create the next one with --full.");
+    }
+    Ok(code)
+}
