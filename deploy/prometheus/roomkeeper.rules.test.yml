@@ -230,3 +230,32 @@ tests:
             exp_annotations:
               summary: "stuck keeps losing the process that runs apps"
               description: An app crashes it or takes too long. `roomkeeper app logs APP` has the event. All apps of the node wait meanwhile.
+
+  - name: an old backup raises an alert, unless another node has a newer one or there is no schedule
+    interval: 1m
+    input_series:
+      - series: 'roomkeeper_backup_newest_timestamp_seconds{cluster="old",instance="a"}'
+        values: "600x240"
+      - series: 'roomkeeper_backup_interval_seconds{cluster="old",instance="a"}'
+        values: "3600x240"
+      - series: 'roomkeeper_backup_newest_timestamp_seconds{cluster="fine",instance="b"}'
+        values: "0x240"
+      - series: 'roomkeeper_backup_newest_timestamp_seconds{cluster="fine",instance="c"}'
+        values: "0+60x240"
+      - series: 'roomkeeper_backup_interval_seconds{cluster="fine",instance="c"}'
+        values: "3600x240"
+      - series: 'roomkeeper_backup_newest_timestamp_seconds{cluster="unscheduled",instance="d"}'
+        values: "0x240"
+      - series: 'roomkeeper_backup_interval_seconds{cluster="unscheduled",instance="d"}'
+        values: "0x240"
+    alert_rule_test:
+      - eval_time: 3h
+        alertname: RoomkeeperBackupOld
+        exp_alerts: []
+      - eval_time: 4h
+        alertname: RoomkeeperBackupOld
+        exp_alerts:
+          - exp_labels: {severity: ticket, cluster: old}
+            exp_annotations:
+              summary: The newest backup is older than two intervals, or there is none
+              description: The log of a node with backup.place says why backups fail.

@@ -27,6 +27,16 @@ groups:
           summary: "{{ $value }} node(s) have been silent for more than 3 s"
           description: Dead, stopped or cut off. After placement.replace_after other nodes get their replicas.
 
+      - alert: RoomkeeperBackupOld
+        expr: |
+          time() - max by (cluster) (roomkeeper_backup_newest_timestamp_seconds)
+            > 2 * max by (cluster) (roomkeeper_backup_interval_seconds > 0)
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: The newest backup is older than two intervals, or there is none
+          description: The log of a node with backup.place says why backups fail.
+
       - alert: RoomkeeperClockWrong
         expr: abs(roomkeeper_clock_ahead_seconds) > 10
         for: 1m

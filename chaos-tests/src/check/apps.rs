@@ -10,7 +10,7 @@ use crate::history::event::Seen;
 use crate::history::{History, Room};
 
 /// What is in a purse in the beginning.
-pub(crate) const PURSE: i64 = 100_000;
+pub const PURSE: i64 = 100_000;
 
 /// What a room's app keeps. The load's entries are all of the same minute, in which the clock does not compare times.
 #[derive(Debug, Clone, PartialEq, Eq)]

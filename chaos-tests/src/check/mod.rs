@@ -44,7 +44,7 @@ mod verdict;
 #[cfg(test)]
 pub(crate) mod sample;
 
-pub(crate) use apps::PURSE;
+pub use apps::PURSE;
 pub use counts::THROTTLE;
 pub use findings::{Findings, Violation};
 pub use i14_durable::POWER_CUT;

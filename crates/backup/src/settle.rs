@@ -3,6 +3,7 @@
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
+use roomkeeper_room::message_log::{self, KnownId};
 use roomkeeper_room::row::{NameRow, TellRow};
 use roomkeeper_room::{Applier, Batch, Command, Quotas, Rows, RowsError, Write, keys, read};
 use roomkeeper_types::{LogPosition, RoomName, ShardCount, ShardId, Timestamp};
@@ -11,6 +12,9 @@ use crate::error::Error;
 
 /// Bytes of events that are read at a time.
 const PAGE_BYTES: usize = 256 << 10;
+
+/// What an app answers to the event that ends its session.
+const SESSION_OVER: &[u8] = b"\"over\"";
 
 /// Settles all `shards`, which `write` changes. Blocks.
 pub(crate) fn settle<R: Rows>(
@@ -92,7 +96,11 @@ impl<R: Rows> Shards<'_, R> {
             Some(NameRow::Forward { shard, .. }) => self.rows(shard),
             _ => self.rows(home),
         };
-        read::room(rows, &tell.to)?.map_or(Ok(false), |room| read::knows(rows, room.life, tell.id))
+        let Some(room) = read::room(rows, &tell.to)? else { return Ok(false) };
+        let key = message_log::keys::id(room.life, tell.id);
+        let known = rows.get(&key)?.map(|value| KnownId::decode(&key, &value)).transpose()?;
+        // The outbox still has to delete the room of a session that a timer has ended.
+        Ok(known.is_some_and(|known| tell.from != tell.to || known.answer.as_deref() != Some(SESSION_OVER)))
     }
 }
 
@@ -100,7 +108,7 @@ impl<R: Rows> Shards<'_, R> {
 mod tests {
     use parking_lot::Mutex;
     use roomkeeper_room::hash::Digest;
-    use roomkeeper_room::message_log::{self, IdState, KnownId};
+    use roomkeeper_room::message_log::IdState;
     use roomkeeper_room::row::RoomRow;
     use roomkeeper_room::{Due, DueKind, MemRows, RoomApp, RoomOptions, TellId, Visitor};
     use roomkeeper_types::{Epoch, LifeId, MessageId, Offset};

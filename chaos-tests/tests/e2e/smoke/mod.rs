@@ -4,6 +4,7 @@
 
 mod access;
 mod apps;
+mod backups;
 mod balancer;
 mod clients;
 mod failover;

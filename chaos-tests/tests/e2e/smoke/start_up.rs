@@ -178,3 +178,42 @@ async fn data_dir_of_a_running_node_or_another_cluster_is_refused_with_code_5() 
     one.start_node(0).await.unwrap();
     assert_eq!(one.map(0).await.unwrap().cluster, cluster);
 }
+
+#[tokio::test]
+async fn restore_is_refused_without_bootstrap_without_its_key_into_data_and_when_damaged() {
+    let with_key = || {
+        let mut place = Place::new();
+        place.env.push(("ROOMKEEPER_BACKUP_KEY_FILE".to_owned(), "tests/backups/1.key".to_owned()));
+        place.env.push(("ROOMKEEPER_CLUSTER_BOOTSTRAP_WAIT".to_owned(), "0s".to_owned()));
+        place
+    };
+    let restore = ["--bootstrap", "--restore=tests/backups/1"];
+    with_key().refuses(&restore[1..], CONFIG, "needs --bootstrap").await;
+    Place::new().refuses(&restore, DATA, "is encrypted").await;
+
+    let place = with_key();
+    let own = place.data().join("log/mine");
+    std::fs::create_dir_all(&own).unwrap();
+    let _scratch = place.refuses(&restore, DATA, "needs an empty data directory").await;
+    assert!(own.exists());
+
+    // What a killed restore leaves.
+    let (place, copy) = (with_key(), Scratch::new().unwrap());
+    let data = place.data();
+    std::fs::create_dir_all(data.join("data")).unwrap();
+    std::fs::write(data.join("unfinished-restore"), "").unwrap();
+    let _scratch = place.refuses(&["--bootstrap"], DATA, "holds an unfinished restore").await;
+
+    for folder in ["backups", "packs"] {
+        std::fs::create_dir(copy.path().join(folder)).unwrap();
+        for file in std::fs::read_dir(format!("tests/backups/1/{folder}")).unwrap().map(Result::unwrap) {
+            let mut bytes = std::fs::read(file.path()).unwrap();
+            bytes[9] ^= u8::from(file.file_name().to_str().unwrap().ends_with("s1-0.pack"));
+            std::fs::write(copy.path().join(folder).join(file.file_name()), bytes).unwrap();
+        }
+    }
+    let damaged = format!("--restore={}", copy.path().display());
+    with_key().refuses_data(&data, &["--bootstrap", &damaged], DATA, "s1-0.pack is damaged").await;
+    let left: Vec<_> = std::fs::read_dir(&data).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+    assert_eq!(left, ["LOCK"]);
+}
