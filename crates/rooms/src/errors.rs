@@ -115,6 +115,11 @@ pub fn no_owner() -> Error {
     Error::new(ErrorCode::Unavailable, "the room has no owner at the moment; try again")
 }
 
+/// The room has an owner, and the request could not be sent to it.
+pub(crate) fn owner_unreachable() -> Error {
+    Error::new(ErrorCode::Unavailable, "the room's owner cannot be reached; try again")
+}
+
 /// Another node took this one for the owner.
 pub fn not_owner(node: NodeId) -> Error {
     Error::new(ErrorCode::Unavailable, format!("node {} does not own the room", node.0))
@@ -125,7 +130,7 @@ pub(crate) fn fenced() -> Error {
     fenced_by("an earlier publish to this room has no known outcome".to_owned())
 }
 
-/// A socket takes no more publishes to the room, for this reason.
+/// The client's pipeline to the room is fenced, for this reason.
 pub(crate) fn fenced_by(mut cause: String) -> Error {
     const ADVICE: &str = ": join the room again, then publish again with the same ids, in order";
     // The owner behind a relay has added it already.
