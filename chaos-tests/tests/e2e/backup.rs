@@ -101,7 +101,7 @@ async fn backup_under_load_is_restored_onto_one_node_and_onto_five() {
     let (client, place) = (cluster.client(), scratch.path().join("backups"));
     let place = place.to_str().unwrap();
     run(&cluster, &["app", "deploy", "src/workload/purse.ts"]).await;
-    run(&cluster, &["room", "create", "still", "--placement", "least_loaded"]).await;
+    run(&cluster, &["room", "create", "still", "--placement", "least-loaded"]).await;
     client.publish(&name("still"), (0..100).map(|n| event(&json!(n))).collect()).await.unwrap();
     client.commit(&name("still"), "billing".parse().unwrap(), Offset(60)).await.unwrap();
     let held = event(&json!("held"));

@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::create::Created;
-use crate::error::Error;
+use crate::error::{Error, blocking};
 use crate::node::Service;
 use crate::prune::Selection;
 use crate::store::{Lock, Repository};
@@ -50,8 +50,8 @@ impl Metrics {
 
 /// When and where a node creates backups.
 pub struct Schedule {
-    /// Where.
-    pub repository: Repository,
+    /// Opens the place, and may block. It is called for each attempt, so that a missing disk fails backups and not the node.
+    pub open: Arc<dyn Fn() -> Result<Repository, Error> + Send + Sync>,
     /// The age of the newest backup at which the next one is due.
     pub every: Duration,
     /// How many stay.
@@ -96,21 +96,23 @@ impl Schedule {
         if node.ready().is_err() {
             return Ok(READY_POLL);
         }
-        let looking = stop.run_until_cancelled(self.until_due(node, metrics));
+        let open = self.open.clone();
+        let repository =
+            &stop.run_until_cancelled(blocking(move || open())).await.ok_or(Error::Interrupted)??;
+        let looking = stop.run_until_cancelled(self.until_due(repository, node, metrics));
         let until_due = looking.await.ok_or(Error::Interrupted)??;
         if !until_due.is_zero() {
             return Ok(until_due);
         }
-        let lock =
-            stop.run_until_cancelled(Lock::take(&self.repository)).await.ok_or(Error::Interrupted)??;
+        let lock = stop.run_until_cancelled(Lock::take(repository)).await.ok_or(Error::Interrupted)??;
         let done = async {
             // Another node may have just finished one.
-            if lock.during(stop, self.until_due(node, metrics)).await?.is_zero() {
-                let Created { id, manifest } = self.repository.create_locked(&lock, service, false, &|_| {}, stop).await?;
+            if lock.during(stop, self.until_due(repository, node, metrics)).await?.is_zero() {
+                let Created { id, manifest } = repository.create_locked(&lock, service, false, &|_| {}, stop).await?;
                 tracing::info!(%id, bytes = manifest.bytes(), added_bytes = manifest.added_bytes, "created a backup");
                 metrics.newest.set(seconds(manifest.time));
                 let selection = Selection { keep: Some(self.keep), delete: Vec::new() };
-                lock.during(stop, self.repository.prune_locked(&lock, &selection)).await?;
+                lock.during(stop, repository.prune_locked(&lock, &selection)).await?;
             }
             Ok(Duration::ZERO)
         }
@@ -119,8 +121,13 @@ impl Schedule {
         done
     }
 
-    async fn until_due(&self, node: &Node, metrics: &Metrics) -> Result<Duration, Error> {
-        let listed = self.repository.list().await?;
+    async fn until_due(
+        &self,
+        repository: &Repository,
+        node: &Node,
+        metrics: &Metrics,
+    ) -> Result<Duration, Error> {
+        let listed = repository.list().await?;
         let mut manifests = listed.into_iter().rev().filter_map(|listed| listed.manifest.ok());
         let newest = manifests.find(|manifest| manifest.cluster == node.identity().cluster).map(|it| it.time);
         metrics.newest.set(newest.map_or(0, seconds));

@@ -81,7 +81,7 @@ impl Repository {
     }
 
     fn failed(&self, action: &'static str, path: &Path, error: &object_store::Error) -> Error {
-        Error::Storage { action, object: self.show(path), reason: error.to_string() }
+        Error::Storage { action, object: self.show(path), reason: s3::reason(error) }
     }
 
     fn unread(&self, path: &Path, error: &object_store::Error) -> Error {

@@ -85,7 +85,8 @@ impl Place {
                 Arc::new(files.with_fsync(true))
             }
             Self::S3 { bucket, prefix } => {
-                let bucket = s3::open(bucket, http).map_err(|why| Error::Input(format!("{self}: {why}")))?;
+                let bucket = s3::open(bucket, http, |name| std::env::var(name).ok())
+                    .map_err(|why| Error::Input(format!("{self}: {why}")))?;
                 Arc::new(PrefixStore::new(bucket, prefix.clone()))
             }
         };

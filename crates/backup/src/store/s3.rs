@@ -19,9 +19,13 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 const RETRIES_MAX: usize = 6;
 
 /// Opens a bucket with the usual variables. Credentials must be given: no metadata service is asked for them.
-pub(super) fn open(bucket: &str, http: reqwest::ClientBuilder) -> Result<AmazonS3, String> {
+pub(super) fn open(
+    bucket: &str,
+    http: reqwest::ClientBuilder,
+    environment: impl Fn(&str) -> Option<String>,
+) -> Result<AmazonS3, String> {
     let variable = |name: &str| {
-        let value = std::env::var(name).ok()?;
+        let value = environment(name)?;
         Some(roomkeeper_text::trim(&value).to_owned()).filter(|value| !value.is_empty())
     };
     // They become parts of a header or of a host name.
@@ -61,6 +65,16 @@ pub(super) fn open(bucket: &str, http: reqwest::ClientBuilder) -> Result<AmazonS
     builder.build().map_err(|error| error.to_string())
 }
 
+/// The words of the server or the system in an error, without the XML and the request around them.
+pub(super) fn reason(error: &object_store::Error) -> String {
+    let text = error.to_string();
+    let within = |tag: &str| Some(text.split_once(&format!("<{tag}>"))?.1.split_once('<')?.0);
+    match within("Code").zip(within("Message")) {
+        Some((code, message)) => format!("{code}: {message}"),
+        None => error.source().map_or(text.clone(), ToString::to_string),
+    }
+}
+
 #[derive(Debug, Clone)]
 struct Transport(reqwest::Client);
 
@@ -95,4 +109,59 @@ fn classify(error: reqwest::Error) -> HttpError {
     };
     let cause = std::iter::successors(error.source(), |cause| (*cause).source()).last();
     HttpError::new_boxed(kind, cause.map_or_else(|| error.to_string(), ToString::to_string).into())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+    use tokio::net::TcpListener;
+
+    use super::*;
+    use crate::store::Repository;
+
+    fn response(status: u16, body: &str) -> String {
+        format!("HTTP/1.1 {status} -\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}", body.len())
+    }
+
+    fn page(name: &str, more: &str) -> String {
+        let object =
+            format!("<Key>packs/{name}</Key><Size>1</Size><LastModified>2026-01-01T00:00:00Z</LastModified>");
+        response(200, &format!("<ListBucketResult><Contents>{object}</Contents>{more}</ListBucketResult>"))
+    }
+
+    #[tokio::test]
+    async fn list_is_paged_and_retried_and_a_refusal_is_told_in_the_servers_words() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let endpoint = format!("http://{}", listener.local_addr().unwrap());
+        let last = page("b", "");
+        let responses = [
+            response(503, "<Error><Code>SlowDown</Code></Error>"),
+            page("a", "<NextContinuationToken>more</NextContinuationToken>"),
+            last[..last.len() - 9].to_owned(),
+            last,
+            response(403, "<Error><Code>AccessDenied</Code><Message>not yours</Message></Error>"),
+        ];
+        tokio::spawn(async move {
+            for response in responses {
+                let mut lines = BufReader::new(listener.accept().await.unwrap().0).lines();
+                while !lines.next_line().await.unwrap().unwrap().is_empty() {}
+                lines.get_mut().write_all(response.as_bytes()).await.unwrap();
+            }
+        });
+        let environment = |name: &str| match name {
+            "AWS_ACCESS_KEY_ID" | "AWS_SECRET_ACCESS_KEY" => Some("test\r\n".to_owned()),
+            "AWS_ENDPOINT_URL" => Some(endpoint.clone()),
+            _ => None,
+        };
+        let tls = roomkeeper_tls::Roots::anybody().client_config();
+        let http = reqwest::Client::builder().no_proxy().tls_backend_preconfigured(tls);
+        let repository =
+            Repository::new(Arc::new(open("b", http, environment).unwrap()), "s3://b".to_owned(), None);
+        let listed = repository.objects_in("packs").await.unwrap();
+        assert!(listed.len() == 2 && listed.contains_key("a") && listed.contains_key("b"));
+        let refused = repository.objects_in("packs").await.unwrap_err();
+        assert_eq!(refused.to_string(), "cannot list s3://b/packs: AccessDenied: not yours");
+    }
 }

@@ -59,7 +59,7 @@ pub(crate) enum BackupCommand {
         #[command(flatten)]
         place: PlaceArgs,
         /// Keep this many newest backups of each cluster
-        #[arg(long, value_name = "N", required_unless_present = "delete")]
+        #[arg(long, value_name = "N", required_unless_present = "delete", value_parser = count)]
         keep: Option<NonZeroUsize>,
         /// Delete these backups, comma-separated
         #[arg(long, value_name = "ID,…", value_delimiter = ',', value_parser = input::value::<BackupId>)]
@@ -81,6 +81,10 @@ impl PlaceArgs {
     fn open(&self) -> Result<Repository, Error> {
         open(&self.place, self.key_file.as_deref(), false)
     }
+}
+
+fn count(text: &str) -> Result<NonZeroUsize, &'static str> {
+    input::value(text).map_err(|_| "expected 1 or more; to delete the last backup, name it with --delete")
 }
 
 /// Runs it. Exit code 1: a backup is damaged.

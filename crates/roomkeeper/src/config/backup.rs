@@ -2,20 +2,26 @@
 
 use std::num::NonZeroUsize;
 use std::path::absolute;
+use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_backup::{Place, Schedule};
+use roomkeeper_backup::{Key, Place, Schedule};
 
 use super::{Config, ConfigError};
 use crate::cli::backups::{open, place};
 
 impl Config {
-    /// The schedule of backups, if there is one. Reads its key, and creates its folder.
+    /// The schedule of backups, if there is one. Checks the key and the environment, but does not touch the place.
     pub(crate) fn schedule(&self) -> Result<Option<Schedule>, ConfigError> {
         let Some((place, keep)) = self.validate_backup()? else { return Ok(None) };
-        let repository = open(&place, self.backup.key_file.as_deref(), true);
-        let repository = repository.map_err(|error| ConfigError(format!("backup: {error}")))?;
-        Ok(Some(Schedule { repository, every: self.backup.every.into(), keep }))
+        let key_file = self.backup.key_file.clone();
+        let checked = match place {
+            Place::Folder(_) => key_file.as_deref().map(Key::read).transpose().map(drop),
+            Place::S3 { .. } => open(&place, key_file.as_deref(), false).map(drop),
+        };
+        checked.map_err(|error| ConfigError(format!("backup: {error}")))?;
+        let open = Arc::new(move || open(&place, key_file.as_deref(), true));
+        Ok(Some(Schedule { open, every: self.backup.every.into(), keep }))
     }
 
     pub(super) fn validate_backup(&self) -> Result<Option<(Place, NonZeroUsize)>, ConfigError> {
