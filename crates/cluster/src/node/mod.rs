@@ -2,6 +2,7 @@
 
 pub(crate) mod app_log;
 pub(crate) mod apps;
+pub(crate) mod backups;
 pub(crate) mod balance;
 pub(crate) mod description;
 pub(crate) mod forward;
@@ -39,6 +40,7 @@ use crate::membership::contacts::Contacts;
 use crate::meta::Meta;
 use crate::node::app_log::AppLog;
 use crate::node::apps::DeployedApps;
+use crate::node::backups::Backups;
 use crate::node::description::Description;
 use crate::node::forward::Forwards;
 use crate::node::map::ClusterMap;
@@ -99,6 +101,7 @@ pub(crate) struct Shared {
     pub(crate) observer: Arc<dyn Observer>,
     pub(crate) connections: Connections,
     pub(crate) relays: Relays,
+    pub(crate) backups: Backups,
 
     // Its end.
     pub(crate) tasks: Arc<Tasks>,
@@ -301,7 +304,7 @@ impl Shared {
             return Err("too few of the other nodes have reported their time".to_owned());
         }
         let state = self.meta.state();
-        if state.shards.is_empty() {
+        if state.shards.is_empty() || state.awaits_initial_nodes() {
             let expected = state.founded.map_or(1, |founded| founded.initial_nodes);
             return Err(format!("{} of {expected} nodes have joined", state.nodes.len()));
         }

@@ -90,6 +90,8 @@ pub(crate) enum Request {
     Version,
     /// Which settings do you use? From format 3.
     Settings,
+    /// For the node's `BackupHandler`. From format 3 on.
+    Backup(Bytes),
 }
 
 /// A node that wants in.
@@ -163,6 +165,8 @@ pub(crate) enum Answer {
     Members(Vec<LoggedMembers>),
     /// To `Version`.
     Version(Version),
+    /// To `Backup`.
+    Backup(Bytes),
 }
 
 impl Request {
