@@ -27,7 +27,8 @@ const MAY_USE: &[(&str, &str)] = &[
     ("detector", "types tls net consensus"),
     ("planner", "types protocol ring consensus meta"),
     ("cluster", "types sabotage protocol auth ring room tls net storage consensus meta detector planner"),
-    ("backup", "types text room storage consensus meta cluster"),
+    // Its `ring` is the library of ciphers, which has the name of ours.
+    ("backup", "types text ring room storage consensus meta cluster"),
     ("identity", "types sabotage protocol auth cluster"),
     ("relay", "types protocol auth tls net cluster identity"),
     ("rooms", "types sabotage protocol auth room tls net cluster identity relay"),
