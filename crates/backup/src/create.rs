@@ -16,7 +16,8 @@ use crate::chunk::{self, Hash};
 use crate::error::{Error, blocking};
 use crate::protocol::{Answer, Cut, Request, Source, Step, UNEXPECTED, Viewed, notify};
 use crate::store::{
-    BackupId, Chunk, Index, Lock, Manifest, OnProgress, PACKS, Pack, Part, Progress, Repository, path,
+    BACKUPS, BackupId, Chunk, Index, Lock, Manifest, OnProgress, PACKS, Pack, Part, Progress, Repository,
+    path,
 };
 
 /// Groups that are copied at the same time. Each holds a page and a pack in memory.
@@ -93,7 +94,7 @@ impl Repository {
         };
         notify(source, cut.id, &nodes, Step::End).await;
         match copied.and_then(|manifest| lock.check().map(|()| manifest)) {
-            Ok(manifest) => self.put_manifest(id, &manifest).await.map(|()| Created { id, manifest }),
+            Ok(manifest) => self.commit(lock, id, manifest).await,
             Err(error) => {
                 if let Err(error) = attempt.undo().await {
                     tracing::warn!(%error, "the packs of a failed backup stay until the next prune");
@@ -101,6 +102,17 @@ impl Repository {
                 Err(error)
             }
         }
+    }
+
+    /// Writes the manifest, which makes the backup visible. Not interruptible, so that the outcome is known.
+    async fn commit(&self, lock: &Lock<'_>, id: BackupId, manifest: Manifest) -> Result<Created, Error> {
+        lock.during(&CancellationToken::new(), self.put_manifest(id, &manifest)).await?;
+        if let Err(lost) = lock.check() {
+            // A prune may have taken the lock, and deleted the packs.
+            self.delete(&path(BACKUPS, &id.to_string())).await?;
+            return Err(lost);
+        }
+        Ok(Created { id, manifest })
     }
 }
 

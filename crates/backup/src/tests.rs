@@ -310,3 +310,15 @@ async fn prune_spares_other_clusters_other_files_and_the_last_whole_backup() {
     assert_eq!(prune(&repository, 1).await.unwrap(), 2);
     verify_newest(&repository).await.unwrap();
 }
+
+#[tokio::test]
+async fn restore_needs_an_id_where_several_clusters_have_backups() {
+    let dir = TempDir::new().unwrap();
+    let repository = open(&dir, None);
+    let real = create(&repository, &Fake::with(1, 10)).await.unwrap().id;
+    assert_eq!(repository.choose_to_restore(None).await.unwrap().0, real);
+    create(&repository, &Fake::with(0, 0)).await.unwrap();
+    let error = repository.choose_to_restore(None).await.unwrap_err().to_string();
+    assert!(error.contains("--backup ID") && error.contains(&real.to_string()), "{error}");
+    assert_eq!(repository.choose_to_restore(Some(real)).await.unwrap().0, real);
+}

@@ -55,8 +55,21 @@ impl Service {
         service
     }
 
+    /// Passes an operator's encoded request to the node that it names, and returns the encoded answer. The request can only read or
+    /// end a cut: taking one is a request of its own, which the audit log records.
+    pub async fn relay_for_operator(&self, encoded: Bytes) -> Bytes {
+        match decode_request(&encoded).map(|request| request.step) {
+            Ok(Step::Scan { .. } | Step::Fetch { .. } | Step::Touch | Step::End) | Err(_) => {
+                self.relay(encoded).await
+            }
+            Ok(Step::Pause(_) | Step::View | Step::Resume | Step::ViewMeta) => {
+                encode(&Err("only nodes may take the views of a backup".to_owned()))
+            }
+        }
+    }
+
     /// Passes an encoded request of a backup to the node that it names, and returns the encoded answer.
-    pub async fn relay(&self, encoded: Bytes) -> Bytes {
+    async fn relay(&self, encoded: Bytes) -> Bytes {
         let answer = match decode_request(&encoded) {
             Ok(Request { node, cut, step }) if node == self.node.identity().node => {
                 self.step(cut, step).await

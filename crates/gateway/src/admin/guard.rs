@@ -26,6 +26,9 @@ const ADMIN_HEADER: &str = "roomkeeper-admin";
 const PATHS_BEFORE_ADMIN_HEADER: [&str; 3] =
     ["/v1/nodes/{node}", "/v1/nodes/{node}/drain", "/v1/nodes/{node}/undrain"];
 
+/// Paths that begin so return every room and the cluster's keys. Where clients need tokens, they need one too, even on loopback.
+const BACKUP_PATHS: &str = "/v1/backup";
+
 /// A handler's remark for the audit log: what the request was about, or why it was refused.
 #[derive(Debug, Clone)]
 pub struct Note(pub String);
@@ -48,7 +51,7 @@ pub type Parameters = fn(path: &str) -> &'static [&'static str];
 #[derive(Clone)]
 pub(crate) struct AdminPort {
     pub(crate) edge: Arc<Edge>,
-    /// Only this machine can reach it, so its programs may do everything.
+    /// Only this machine can reach it, so its programs need no token, except for [`BACKUP_PATHS`].
     pub(crate) is_on_loopback: bool,
     /// Of the paths that the binary adds.
     pub(crate) parameters: Parameters,
@@ -118,7 +121,9 @@ impl AdminPort {
 
     fn operator(&self, parts: &request::Parts) -> Operator {
         let text = "expected a token with a cluster_role, as `Authorization: Bearer …`, or a client certificate with a role";
-        let near = if self.is_on_loopback {
+        let is_private =
+            self.edge.rooms.access.is_token_needed() && parts.uri.path().starts_with(BACKUP_PATHS);
+        let near = if self.is_on_loopback && !is_private {
             // With keys, the advice to make one would mislead.
             check_near(&parts.headers, &[&self.edge.rooms.host.identity().client_url]).map_err(|error| {
                 if self.edge.rooms.access.is_token_needed() { Error::new(error.code, text) } else { error }

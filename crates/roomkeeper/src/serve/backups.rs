@@ -64,7 +64,7 @@ impl RestoreArgs {
         }
         let repository = open(place, config.backup.key_file.as_deref(), false)?;
         let begin = async {
-            let (id, manifest) = repository.choose(self.backup).await?;
+            let (id, manifest) = repository.choose_to_restore(self.backup).await?;
             Ok::<_, Error>((id, manifest, node.begin_restore(peers, format!("{id} {place}\n")).await?))
         };
         let (id, manifest, dir) = stop.run_until_cancelled(begin).await.ok_or(Error::Interrupted)??;
@@ -97,7 +97,7 @@ async fn step(
     if role < Role::Admin {
         return forbidden(role);
     }
-    (Extension(Continuation), service.relay(request).await).into_response()
+    (Extension(Continuation), service.relay_for_operator(request).await).into_response()
 }
 
 fn forbidden(role: Role) -> Response {
