@@ -10,9 +10,9 @@ use serde::Deserialize;
 use serde_json::json;
 use tokio::time::Instant;
 
+use crate::cli::ConnectArgs;
 use crate::cli::credentials::{Granted, Login, Store, TokenKind, ask, trimmed};
 use crate::cli::print::harmless;
-use crate::cli::{ConnectArgs, profile};
 
 /// Pause between two questions whether the user has signed in, where the provider names none.
 const POLL_EVERY: u64 = 5;
@@ -95,17 +95,8 @@ pub(crate) async fn run(args: LoginArgs) -> Result<()> {
     Ok(())
 }
 
-/// Forgets the cluster's login or, if there is none, the user's profile for it.
-pub(crate) fn forget(connect: &ConnectArgs) -> Result<()> {
-    let urls = &connect.urls;
-    if let Some((path, _)) = &connect.profile
-        && Login::at(urls).is_none()
-        && *path == profile::user_file()?
-    {
-        std::fs::remove_file(path).with_context(|| format!("cannot delete {}", path.display()))?;
-        println!("Deleted the profile {}.", path.display());
-        return Ok(());
-    }
+/// Forgets the tokens for the cluster with these URLs.
+pub(crate) fn forget(urls: &[String]) -> Result<()> {
     let mut store = Store::open()?;
     let before = store.logins.len();
     store.logins.retain(|login| !login.is_for(urls));

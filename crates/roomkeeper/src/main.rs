@@ -83,9 +83,9 @@ enum Command {
     Audit(audit::AuditArgs),
     /// Sign in with the cluster's OpenID Connect provider; other commands then use that token
     Login(login::LoginArgs),
-    /// Delete the token saved by `login`, or else your profile
+    /// Delete the token saved by `login`
     Logout(cli::ConnectArgs),
-    /// Create or import a profile: the cluster, authority and token that commands use by default
+    /// Create, import or delete a profile: the cluster, authority and token that commands use by default
     #[command(subcommand)]
     Profile(setup::ProfileCommand),
     /// Create keys and tokens; inspect and revoke tokens
@@ -191,7 +191,7 @@ async fn run(command: Command) -> ExitCode {
         Command::App(args) => app::run(args).await,
         Command::Audit(args) => audit::run(args).await,
         Command::Login(args) => login::run(args).await.map(|()| FINE),
-        Command::Logout(args) => login::forget(&args).map(|()| FINE),
+        Command::Logout(args) => login::forget(&args.urls).map(|()| FINE),
         Command::Token(args) => token::run(args).await,
         Command::Cert(command) => cert::run(command).await.map(|()| FINE),
         Command::Replay(args) => replay::run(args).await,

@@ -114,6 +114,11 @@ fn set_up_and_data_are_never_overwritten() {
     machine.refuses("roomkeeper init $HOST", "is set up already");
     machine.refuses(&format!("roomkeeper join {own}"), "is a node already");
     machine.refuses(&format!("roomkeeper join {foreign}"), "was not set up for the cluster of this line");
+    machine.refuses(&format!("roomkeeper join {own} --data-dir new"), "is a node already");
+    machine.refuses("roomkeeper init $HOST --peers $HOST --keys etc", "was not written by `init --peers`");
+    fs::create_dir(machine.path("client")).unwrap();
+    fs::copy(other.path("etc/ca.crt"), machine.path("client/ca.crt")).unwrap();
+    machine.refuses("roomkeeper init $HOST --dir client", "ca.crt exists");
     let keys = other.path("etc");
     machine.refuses(&format!("roomkeeper init $HOST --peers $HOST --keys {}", keys.display()), "other keys");
     machine.refuses("roomkeeper init $HOST --dir new --data-dir home", "is not empty");
@@ -137,7 +142,7 @@ fn bad_input_is_refused_before_anything_is_written() {
 }
 
 #[test]
-fn profile_of_another_cluster_is_kept_and_logout_deletes_the_current_one() {
+fn profile_of_another_cluster_is_kept_and_only_the_current_one_is_deleted() {
     let machine = Machine::new();
     machine.init("");
     let profile = |name: &str| fs::read_to_string(machine.path("home/.config/roomkeeper").join(name)).ok();
@@ -145,7 +150,7 @@ fn profile_of_another_cluster_is_kept_and_logout_deletes_the_current_one() {
     let renewed = profile("profile.toml");
     assert!(renewed.is_some() && profile("profile.1.toml").is_none());
     machine.init("--dir second");
-    machine.succeeds("roomkeeper logout");
+    machine.succeeds("roomkeeper profile delete");
     assert_eq!((profile("profile.toml"), profile("profile.1.toml")), (None, renewed));
 }
 

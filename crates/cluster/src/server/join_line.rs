@@ -51,6 +51,15 @@ pub(super) struct Request {
     line: JoinLine,
     names: Vec<String>,
     public_key: Vec<u8>,
+    /// Tells a retry from a replay. The public key cannot, because the node later shows it to everybody.
+    secret: [u8; 32],
+}
+
+impl Request {
+    /// Whom meta records for a use.
+    fn user(&self) -> Vec<u8> {
+        blake3::keyed_hash(&self.secret, &self.public_key).as_bytes().to_vec()
+    }
 }
 
 /// What a machine receives for a join line. Certificates and keys are in PEM format.
@@ -112,7 +121,8 @@ impl JoinLine {
     /// [`EnrolError`].
     pub async fn redeem(&self, address: &str, names: Vec<String>) -> Result<(String, Welcome), EnrolError> {
         let (key, public_key) = new_key()?;
-        let request = versioned::encode(VERSION, &Request { line: self.clone(), names, public_key });
+        let request = Request { line: self.clone(), names, public_key, secret: rand::random() };
+        let request = versioned::encode(VERSION, &request);
         match ask_until_answered(address, self.terms.authority, &request).await? {
             Answer::Welcome(welcome) => Ok((key, welcome)),
             _ => Err(EnrolError::Unavailable {
@@ -148,7 +158,8 @@ impl FromStr for JoinLine {
 
 impl Shared {
     pub(super) async fn welcome(&self, request: Request, from: SocketAddr) -> Answer {
-        let Request { line, names, public_key } = request;
+        let by = request.user();
+        let Request { line, names, public_key, .. } = request;
         let refused =
             |why: &str| Answer::Refused(format!("{why}; `roomkeeper invite` on a node prints a new line"));
         let Some(issuer) = self.issuer() else { return Answer::Refused(NO_ISSUER.to_owned()) };
@@ -169,15 +180,15 @@ impl Shared {
             Err(error) => return Answer::Refused(error.to_string()),
         };
         let deadline = Instant::now() + META_MAX;
-        // A machine that lost the answer finds its own use again: meta accepts the same key twice.
+        // A machine that lost the answer finds its own use again: meta accepts the same user twice.
         for number in 0..uses {
             let mut invitation = [number; 16];
             invitation[1..].copy_from_slice(&id);
             let known = self.published.certificates.borrow().clone();
-            if known.is_used_by_another(invitation, &public_key) {
+            if known.is_used_by_another(invitation, &by) {
                 continue;
             }
-            let order = CertificateOrder::Redeem { invitation, by: public_key.clone(), until, at };
+            let order = CertificateOrder::Redeem { invitation, by: by.clone(), until, at };
             match self.apps.certify(order, deadline).await {
                 Ok(MetaReply::Done) => {}
                 Ok(MetaReply::Refused(Refusal::InvitationUsed)) => continue,

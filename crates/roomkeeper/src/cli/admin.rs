@@ -101,7 +101,7 @@ impl AdminArgs {
         let below = below.map(|url| format!("{}/admin", url.trim_end_matches('/')));
         for address in addresses.iter().cloned().chain(below) {
             let is_guess = !addresses.contains(&address);
-            let http = connect.towards(&address).operator(REQUEST_TIMEOUT).await?;
+            let http = connect.towards(&address, self.admin.is_empty()).operator(REQUEST_TIMEOUT).await?;
             let request = http.request(method.clone(), admin_url(&address, path));
             let request = if method == Method::GET { request } else { request.json(body) };
             let sent = request.send().await;

@@ -157,10 +157,12 @@ mod tests {
             assert_eq!(token(connect(flags)), None);
         }
         assert!(connect(at(&["https://c.test:7700"])).ca.is_none());
-        assert_eq!(token(connect(at(&[])).towards("https://a.test:7702")).unwrap(), "stored");
-        assert_eq!(token(connect(at(&[])).towards("127.0.0.1:7702")), None);
+        assert_eq!(token(connect(at(&[])).towards("https://a.test:7702", false)).unwrap(), "stored");
+        assert_eq!(token(connect(at(&[])).towards("127.0.0.1:7702", false)), None);
+        assert_eq!(token(connect(at(&[])).towards("https://c.test:7702", false)), None);
+        assert_eq!(token(connect(at(&[])).towards("https://c.test:7702", true)).unwrap(), "stored");
         let given = Flags { token: Some("given".to_owned().into()), ..at(&[]) };
-        assert_eq!(token(connect(given).towards("127.0.0.1:7702")).unwrap(), "given");
+        assert_eq!(token(connect(given).towards("127.0.0.1:7702", false)).unwrap(), "given");
         assert_eq!(at(&[]).with(None).unwrap().urls, [DEFAULT_URL]);
     }
 }

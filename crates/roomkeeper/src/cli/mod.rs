@@ -49,7 +49,7 @@ pub(crate) struct ConnectArgs {
     pub(crate) cert: Option<Certificate>,
     /// The profile of this cluster, and its file.
     pub(crate) profile: Option<(PathBuf, Profile)>,
-    /// Then it is sent only over TLS, which proves that the other end belongs to the profile's cluster.
+    /// Then it is sent only over TLS, and only to the profile's cluster.
     is_token_from_profile: bool,
 }
 
@@ -82,9 +82,13 @@ impl ConnectArgs {
         }
     }
 
-    /// The same for this admin address: without the profile's token, unless it has TLS.
-    pub(crate) fn towards(&self, address: &str) -> Self {
-        match self.is_token_from_profile && !address.starts_with("https://") {
+    /// The same for this admin address. The profile's token needs TLS, and an address that the cluster advertises or a host of the
+    /// profile: its authority may be public, and vouch for other clusters too.
+    pub(crate) fn towards(&self, address: &str, is_advertised: bool) -> Self {
+        let host = |url: &str| Some(reqwest::Url::parse(url).ok()?.host_str()?.to_owned());
+        let mut own = self.profile.iter().flat_map(|(_, profile)| &profile.urls).filter_map(|url| host(url));
+        let is_own = is_advertised || own.any(|own| Some(own) == host(address));
+        match self.is_token_from_profile && !(is_own && address.starts_with("https://")) {
             true => Self { token: None, is_token_from_profile: false, ..self.clone() },
             false => self.clone(),
         }

@@ -113,7 +113,10 @@ impl Folder {
 
     /// A file of an earlier set-up that must not be lost.
     pub(super) fn earlier_file(&self) -> Option<PathBuf> {
-        [CONFIG, CA_KEY, TOKEN_KEY].into_iter().map(|name| self.path(name)).find(|path| path.exists())
+        [CONFIG, CA_KEY, TOKEN_KEY, CA_CERTIFICATE, TOKEN_PUBLIC_KEY]
+            .into_iter()
+            .map(|name| self.path(name))
+            .find(|path| path.exists())
     }
 
     /// Creates a folder that only the node may enter. An existing one, such as a mount point, becomes the node's.

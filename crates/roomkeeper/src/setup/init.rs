@@ -7,13 +7,13 @@ use anyhow::{Context, Result, bail};
 use clap::Args;
 use roomkeeper_cluster::{BOOTSTRAP_FILE, JoinLine};
 
-use super::folder::{Access, CA_CERTIFICATE, CA_KEY};
+use super::folder::{Access, CA_CERTIFICATE, CA_KEY, CONFIG};
 use super::join::{command, lifetime, terms};
 use super::keys::Keys;
 use super::machine::{Machine, MachineArgs, address, host, peer};
 use super::profile;
 use crate::cli::input;
-use crate::config::set;
+use crate::config::{load, set};
 
 /// The first line has this many uses beyond the initial nodes, for mistakes and early replacements.
 const SPARE_USES: u8 = 3;
@@ -109,6 +109,13 @@ async fn set_up_peer(args: &InitArgs, machine: &Machine, keys: &Path) -> Result<
         let former = Keys::read(&folder.path(CA_CERTIFICATE), &folder.path(CA_KEY));
         if !former.is_ok_and(|former| former.tokens.public_pem == keys.tokens.public_pem) {
             bail!("{} belongs to a set-up with other keys than --keys; nothing was changed", file.display());
+        }
+        let config = folder.path(CONFIG);
+        if config.exists() && load(Some(&config), [], Vec::new())?.cluster.initial_peers.is_empty() {
+            bail!(
+                "{} was not written by `init --peers`, which would replace it; nothing was changed",
+                config.display()
+            );
         }
     }
     let mut settings = machine.new_settings()?;

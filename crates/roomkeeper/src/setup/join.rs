@@ -14,7 +14,7 @@ use super::folder::{
     check_writable,
 };
 use super::keys::Keys;
-use super::machine::{DEFAULT_PORT, MachineArgs, address, host, peer};
+use super::machine::{DEFAULT_PORT, MachineArgs, address, check_no_node, host, peer};
 use super::profile;
 use crate::cli::{input, print};
 use crate::config::{Config, Shared, set};
@@ -170,7 +170,11 @@ pub(crate) async fn join(args: JoinArgs) -> Result<u8> {
     };
     let machine = args.machine.machine(folder, host, earlier.as_ref())?;
     let (folder, mut names) = (&machine.folder, machine.names());
-    machine.check_no_node()?;
+    check_no_node(&machine.data_dir)?;
+    if let Some(earlier) = earlier.as_ref().filter(|earlier| earlier.data_dir != machine.data_dir) {
+        check_no_node(&earlier.data_dir)?;
+        machine.check_empty()?;
+    }
     match &earlier {
         None => machine.check_unused().await?,
         // The new certificate keeps the aliases, if the former one can still be read.

@@ -83,6 +83,17 @@ pub(super) fn address(host: &str, port: u16) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
+/// Refuses a data directory that a node uses, or is about to found a cluster in.
+pub(super) fn check_no_node(data_dir: &Path) -> Result<()> {
+    ensure!(
+        !has_identity(data_dir) && !data_dir.join(BOOTSTRAP_FILE).exists(),
+        "this machine is a node already, with its data in {}; nothing was changed. If the node was removed or its data is \
+             worthless, stop it, empty that folder and run this again",
+        data_dir.display()
+    );
+    Ok(())
+}
+
 /// This machine as a node.
 pub(super) struct Machine {
     pub(super) folder: Folder,
@@ -146,19 +157,8 @@ impl Machine {
         address(&self.host, self.port + 1)
     }
 
-    /// Refuses a data directory that a node uses, or is about to found a cluster in.
-    pub(super) fn check_no_node(&self) -> Result<()> {
-        ensure!(
-            !has_identity(&self.data_dir) && !self.data_dir.join(BOOTSTRAP_FILE).exists(),
-            "this machine is a node already, with its data in {}; nothing was changed. If the node was removed or its data is \
-             worthless, stop it, empty that folder and run this again",
-            self.data_dir.display()
-        );
-        Ok(())
-    }
-
-    /// Checks that a new node could start here.
-    pub(super) async fn check_unused(&self) -> Result<()> {
+    /// Refuses a data directory with anything in it.
+    pub(super) fn check_empty(&self) -> Result<()> {
         let dir = self.data_dir.display();
         match std::fs::read_dir(&self.data_dir) {
             Ok(entries) => {
@@ -173,6 +173,12 @@ impl Machine {
             Err(error) if error.kind() == ErrorKind::NotFound => {}
             Err(error) => return Err(error).with_context(|| format!("--data-dir: cannot read {dir}")),
         }
+        Ok(())
+    }
+
+    /// Checks that a new node could start here.
+    pub(super) async fn check_unused(&self) -> Result<()> {
+        self.check_empty()?;
         for port in self.port..=self.port + 2 {
             let address = SocketAddr::new(self.listen, port);
             if let Err(error) = TcpListener::bind(address) {

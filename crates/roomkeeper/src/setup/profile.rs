@@ -14,7 +14,7 @@ use roomkeeper_types::{Timestamp, UserId};
 
 use super::folder::{Access, DirArg, Folder, TOKEN_KEY};
 use super::keys::TOKEN_KEY_ID;
-use crate::cli::profile::{FILE, Profile};
+use crate::cli::profile::{FILE, Profile, user_file};
 use crate::cli::{input, print};
 use crate::config::Config;
 
@@ -33,6 +33,8 @@ pub(crate) enum ProfileCommand {
         #[arg(value_parser = input::path())]
         file: Option<PathBuf>,
     },
+    /// Delete your profile. Its token stays valid until it expires or is revoked
+    Delete,
 }
 
 /// Flags of `profile create`.
@@ -58,6 +60,12 @@ pub(crate) fn profile(command: ProfileCommand) -> Result<()> {
             let config = args.place.config()?;
             let token = Some(token(&config, &args)?);
             print::lines(&Profile { token, ..without_token(&config)? }.text()?);
+            Ok(())
+        }
+        ProfileCommand::Delete => {
+            let path = user_file()?;
+            std::fs::remove_file(&path).with_context(|| format!("cannot delete {}", path.display()))?;
+            println!("Deleted the profile {}.", path.display());
             Ok(())
         }
         ProfileCommand::Import { file } => {
