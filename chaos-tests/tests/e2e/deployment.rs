@@ -97,8 +97,9 @@ impl Site {
     fn follow_page_to(&mut self, words: &str) -> String {
         loop {
             let (machine, command) = self.page.remove(0);
-            // A person takes a moment between commands, in which shards are placed.
-            let said = if command.contains("roomkeeper status") || command.contains("node remove") {
+            // These fail while shards are being placed, or while a node is slow to answer.
+            let waits = ["roomkeeper status", "node remove", "config show"];
+            let said = if waits.iter().any(|words| command.contains(words)) {
                 self.until(&machine, &command)
             } else {
                 let (code, said) = self.run(&machine, &command);
@@ -138,7 +139,7 @@ fn page_sets_up_three_machines_and_replaces_the_first() {
     site.page = commands.map(|(machine, command)| (machine.to_owned(), command.to_owned())).collect();
 
     let first = site.follow_page_to("status");
-    assert!(first.contains("3 of 3 nodes ready") && !first.contains("settings"), "{first}");
+    assert!(first.contains("3 of 3 nodes ready") && !first.contains("WARNING"), "{first}");
     assert!(site.follow_page_to("room list").contains("chat.lobby"));
     let token = site.follow_page_to("token create");
     let (code, said) = site.run("laptop", &format!("roomkeeper room publish other hi --token {token}"));
