@@ -6,14 +6,17 @@
 //!
 //! Every call that reads or waits for the disk blocks its thread, unless it is `async` or made in [`from_memory`].
 
+mod ballast;
 mod checked_file;
 mod data;
 mod error;
 mod log;
+pub mod open_files;
 mod reads;
 mod released;
 mod rocks;
 
+pub use ballast::Ballast;
 pub use checked_file::{read_checked, write_checked};
 pub use data::{DataOptions, DataStore, ReplicaStore, SnapshotFiles, View};
 pub use error::Error;

@@ -63,7 +63,7 @@ impl Service {
                 self.relay(encoded).await
             }
             Ok(Step::Pause(_) | Step::View | Step::Resume | Step::ViewMeta) => {
-                encode(&Err("only nodes may take the views of a backup".to_owned()))
+                encode(&Err::<Answer, _>("only nodes may take the views of a backup".to_owned()))
             }
         }
     }

@@ -1,8 +1,6 @@
 //! The data directory: its lock, its free space, and the positions that other nodes have reported.
 
-pub(crate) mod ballast;
 pub(crate) mod datadir;
-pub(crate) mod files;
 pub(crate) mod peer_positions;
 pub(crate) mod restoring;
 pub(crate) mod space;

@@ -26,10 +26,10 @@ use roomkeeper_types::NodeId;
 use tokio::sync::Notify;
 
 use crate::config::Tuning;
-use crate::disk::ballast::Ballast;
 use crate::disk::datadir::DataDir;
-use crate::disk::files;
 use crate::events::{Event, EventKind, Events};
+use roomkeeper_storage::Ballast;
+use roomkeeper_storage::open_files;
 
 /// How often the disk is asked.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -131,8 +131,8 @@ pub(crate) async fn watch_space(watch: SpaceWatch) {
 impl SpaceWatch {
     /// Blocks.
     fn observe(&self) -> io::Result<()> {
-        let left_files = files::left()?;
-        if self.space.observe_reserve(&self.space.few_files, left_files, files::RESERVE) {
+        let left_files = open_files::left()?;
+        if self.space.observe_reserve(&self.space.few_files, left_files, open_files::RESERVE) {
             self.tell_files(left_files);
         }
         let path = self.dir.path();
@@ -149,7 +149,7 @@ impl SpaceWatch {
         let logs = LOG_BYTES_MAX.min(total / LOG_PART) / if full { SHORT_LOG_PART } else { 1 };
         self.consensus.set_log_room(LogRoom { bytes: logs, is_short: full });
         let starved = full && !there && free < ballast.bytes() / 2;
-        self.space.starved.store(starved || left_files < files::RESERVE / 2, Ordering::Release);
+        self.space.starved.store(starved || left_files < open_files::RESERVE / 2, Ordering::Release);
         if full {
             return ballast.drop_it();
         }
@@ -167,7 +167,7 @@ impl SpaceWatch {
     }
 
     fn tell_files(&self, left: u64) {
-        let reserve = files::RESERVE;
+        let reserve = open_files::RESERVE;
         let reason = match self.space.few_files.load(Ordering::Acquire) {
             true => format!(
                 "this process may open only {left} more files, writes are refused below {reserve}: raise its limit \

@@ -19,8 +19,8 @@ use crate::recovery::admission::{Candidate, Verdict};
 use crate::shard::batcher::Turn;
 use crate::shard::local::LocalShard;
 use crate::shard::machine::ShardMachine;
-use crate::shard::stamps::Stamps;
 use crate::shard::traffic::Traffic;
+use roomkeeper_detector::Stamps;
 
 /// Replicas that are opened at the same time.
 const OPEN_AT_ONCE: usize = 8;

@@ -23,7 +23,7 @@ use crate::config::Tuning;
 use crate::disk::space::Space;
 use crate::shard::completion::Completion;
 use crate::shard::ownership::SubmitError;
-use crate::shard::stamps::Stamps;
+use roomkeeper_detector::Stamps;
 
 /// When ownership ends, how long the batch in flight may still turn out to be committed.
 const GRACE: Duration = Duration::from_millis(500);

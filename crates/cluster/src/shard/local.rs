@@ -9,8 +9,8 @@ use roomkeeper_types::{LogPosition, ReplicaId, ShardCount, ShardId};
 use tokio_util::sync::CancellationToken;
 
 use crate::shard::batcher::Turn;
-use crate::shard::stamps::Stamps;
 use crate::shard::traffic::Traffic;
+use roomkeeper_detector::Stamps;
 
 /// This node's own copy of a shard, regardless of its owner.
 pub struct LocalCopy {

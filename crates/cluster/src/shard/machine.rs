@@ -9,8 +9,8 @@ use roomkeeper_storage::ReplicaStore;
 use roomkeeper_types::{LogPosition, ShardCount, ShardId, Timestamp};
 
 use crate::observer::Observer;
-use crate::shard::stamps::Stamps;
 use crate::shard::traffic::Traffic;
+use roomkeeper_detector::Stamps;
 
 /// Key of the shard's last stamp: a table byte that the room core does not use. Value: version u8 = 1, then
 /// milliseconds u64, big-endian.

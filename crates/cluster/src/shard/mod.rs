@@ -8,7 +8,6 @@ pub(crate) mod ownership;
 pub(crate) mod reads;
 #[cfg(feature = "sabotage")]
 pub(crate) mod sabotaged;
-pub(crate) mod stamps;
 pub(crate) mod sweeper;
 #[cfg(test)]
 pub(crate) mod testing;

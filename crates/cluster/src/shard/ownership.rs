@@ -19,7 +19,7 @@ use crate::config::Tuning;
 use crate::disk::space::Space;
 use crate::shard::batcher::{Batcher, Queue, ShardGroup, Turn};
 use crate::shard::completion::Completion;
-use crate::shard::stamps::Stamps;
+use roomkeeper_detector::Stamps;
 
 /// Why a command got no outcome.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

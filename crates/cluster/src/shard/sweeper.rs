@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use crate::shard::completion::Completion;
 use crate::shard::machine::read_stamp;
 use crate::shard::ownership::{Ownership, SubmitError};
-use crate::shard::stamps::Stamps;
+use roomkeeper_detector::Stamps;
 
 /// How long after a poll that found nothing the next one is.
 const IDLE_PAUSE: Duration = Duration::from_millis(250);

@@ -11,24 +11,24 @@ use nix::fcntl::posix_fallocate;
 
 /// The file, there or not.
 #[derive(Debug, Clone)]
-pub(crate) struct Ballast {
+pub struct Ballast {
     path: PathBuf,
     bytes: u64,
 }
 
 impl Ballast {
     /// A file of `bytes` bytes; 0: none is kept.
-    pub(crate) fn new(path: PathBuf, bytes: u64) -> Self {
+    pub fn new(path: PathBuf, bytes: u64) -> Self {
         Self { path, bytes }
     }
 
     /// What deleting it brings.
-    pub(crate) fn bytes(&self) -> u64 {
+    pub fn bytes(&self) -> u64 {
         self.bytes
     }
 
     /// Whether its room is taken.
-    pub(crate) fn is_there(&self) -> bool {
+    pub fn is_there(&self) -> bool {
         fs::metadata(&self.path).is_ok_and(|file| file.len() >= self.bytes)
     }
 
@@ -36,7 +36,7 @@ impl Ballast {
     ///
     /// # Errors
     /// The disk has less space, or the file cannot be created; nothing of it remains then.
-    pub(crate) fn make(&self) -> io::Result<()> {
+    pub fn make(&self) -> io::Result<()> {
         if self.bytes == 0 {
             return Ok(());
         }
@@ -53,7 +53,7 @@ impl Ballast {
     ///
     /// # Errors
     /// The file cannot be deleted.
-    pub(crate) fn drop_it(&self) -> io::Result<()> {
+    pub fn drop_it(&self) -> io::Result<()> {
         match fs::remove_file(&self.path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use roomkeeper_detector::Clock;
+use crate::Clock;
 use roomkeeper_types::Timestamp;
 
 /// A shard whose time is further ahead of the cluster's than this is set right. Owners' clocks differ by less.
@@ -12,7 +12,7 @@ const AHEAD_MS_MAX: u64 = 60_000;
 /// Time as one shard replica sees it: the cluster's, or the last stamp if that is later. So a room's times do not run
 /// backwards when ownership goes to a node whose clock is a little behind.
 #[derive(Default)]
-pub(crate) struct Stamps {
+pub struct Stamps {
     clock: Clock,
     last: AtomicU64,
     /// How many runs were applied.
@@ -20,23 +20,24 @@ pub(crate) struct Stamps {
 }
 
 impl Stamps {
-    pub(crate) fn new(clock: Clock) -> Self {
+    /// The stamps of a shard that has applied nothing yet.
+    pub fn new(clock: Clock) -> Self {
         Self { clock, ..Self::default() }
     }
 
     /// A run of entries was applied and can be read; its newest stamp is this.
-    pub(crate) fn applied(&self, time: Timestamp) {
+    pub fn applied(&self, time: Timestamp) {
         self.last.fetch_max(time.millis(), Ordering::AcqRel);
         self.runs.fetch_add(1, Ordering::AcqRel);
     }
 
     /// A number that changes with every run that is applied.
-    pub(crate) fn runs(&self) -> u64 {
+    pub fn runs(&self) -> u64 {
         self.runs.load(Ordering::Acquire)
     }
 
     /// The stamp of the next entry.
-    pub(crate) fn next(&self) -> Timestamp {
+    pub fn next(&self) -> Timestamp {
         self.next_at(self.clock.now().millis())
     }
 
@@ -46,12 +47,12 @@ impl Stamps {
     }
 
     /// How long ago an entry was stamped; zero if its owner's clock is ahead of this node's.
-    pub(crate) fn age(&self, time: Timestamp) -> Duration {
+    pub fn age(&self, time: Timestamp) -> Duration {
         Duration::from_millis(self.clock.now().millis().saturating_sub(time.millis()))
     }
 
     /// Whether the shard's time was far ahead once. It would stand still until the cluster's has caught up.
-    pub(crate) fn is_ahead(&self) -> bool {
+    pub fn is_ahead(&self) -> bool {
         self.is_ahead_at(self.clock.now().millis())
     }
 
@@ -61,7 +62,7 @@ impl Stamps {
 
     /// Sets the shard's time back to the cluster's. Only between two ownerships, as an owner relies on time that does not run
     /// backwards.
-    pub(crate) fn set_right(&self) {
+    pub fn set_right(&self) {
         self.last.store(self.clock.now().millis(), Ordering::Release);
     }
 }

@@ -6,13 +6,13 @@ use nix::sys::resource::{Resource, getrlimit};
 
 /// With fewer left, writes are refused: what is left is for the databases, which open some files to end what they have
 /// begun.
-pub(crate) const RESERVE: u64 = 64;
+pub const RESERVE: u64 = 64;
 
 /// How many more files this process may open. Blocks for a moment.
 ///
 /// # Errors
 /// The system does not say.
-pub(crate) fn left() -> io::Result<u64> {
+pub fn left() -> io::Result<u64> {
     let (limit, _) = getrlimit(Resource::RLIMIT_NOFILE)?;
     Ok(limit.saturating_sub(open()?))
 }
