@@ -40,7 +40,7 @@ const REMOVED: Mark = &["an operator removed it"];
 const COPY_INHERITED: Mark = &["a new group begins with the copy"];
 const META_RECOVERED: Mark = &["meta goes on from this node's copy"];
 const RECOVERY_ORDERED: Mark = &["an operator recovered it from the copy"];
-const SHARD_RECOVERED: Mark = &["kind=Repair", "shard=\"s", "goes on from this node's copy"];
+const SHARD_RECOVERED: Mark = &["kind=Repair", "shard=\"s", "recovered from this node's copy"];
 
 /// Between two looks at the logs. A step lasts at least for one sync and one round trip.
 const LOOK: Duration = Duration::from_micros(200);
