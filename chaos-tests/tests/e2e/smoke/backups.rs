@@ -63,6 +63,7 @@ async fn event_that_is_told_during_a_backups_pause_is_delivered_after_it() {
     // The version, node 1, cut 7 and the step, as crates/backup/src/protocol.rs encodes them.
     const PAUSE: &[u8] = &[1, 1, 7, 0, 0];
     const RESUME: &[u8] = &[1, 1, 7, 2];
+    const VIEW_META: &[u8] = &[1, 1, 7, 3];
     const DONE: &[u8] = &[1, 0, 0];
     let cluster = Cluster::start(1).await.unwrap();
     run(&cluster, &["app", "deploy", "src/workload/purse.ts"]).await;
@@ -72,6 +73,8 @@ async fn event_that_is_told_during_a_backups_pause_is_delivered_after_it() {
         let answer = http.post(&url).header("roomkeeper-admin", "test").body(step).send().await.unwrap();
         answer.error_for_status().unwrap().bytes().await.unwrap() == DONE
     };
+    let view = http.post(&url).header("roomkeeper-admin", "test").body(VIEW_META).send().await.unwrap();
+    assert!(view.text().await.unwrap().contains("only nodes may take the views"));
     let mut socket = Socket::open(&socket_url(&cluster.url(0), "/v1/ws"), &[]).await.unwrap();
     socket.ok("hello", json!({"user": "ann"})).await.unwrap();
     // On a slow machine the pause may expire, which proves nothing.

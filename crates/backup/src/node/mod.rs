@@ -55,17 +55,13 @@ impl Service {
         service
     }
 
-    /// Passes an operator's encoded request to the node that it names, and returns the encoded answer. The request can only read or
-    /// end a cut: taking one is a request of its own, which the audit log records.
+    /// Passes an operator's encoded request to the node that it names, and returns the encoded answer. The request cannot take a
+    /// view: only [`Service::cut`] does, which the audit log records.
     pub async fn relay_for_operator(&self, encoded: Bytes) -> Bytes {
-        match decode_request(&encoded).map(|request| request.step) {
-            Ok(Step::Scan { .. } | Step::Fetch { .. } | Step::Touch | Step::End) | Err(_) => {
-                self.relay(encoded).await
-            }
-            Ok(Step::Pause(_) | Step::View | Step::Resume | Step::ViewMeta) => {
-                encode(&Err::<Answer, _>("only nodes may take the views of a backup".to_owned()))
-            }
+        if let Ok(Request { step: Step::View | Step::ViewMeta, .. }) = decode_request(&encoded) {
+            return encode(&Err::<Answer, _>("only nodes may take the views of a backup".to_owned()));
         }
+        self.relay(encoded).await
     }
 
     /// Passes an encoded request of a backup to the node that it names, and returns the encoded answer.
