@@ -191,6 +191,7 @@ async fn nodes_that_share_a_schedule_keep_the_newest_backups_and_go_on_when_one_
             .map(|entry| entry.unwrap().file_name())
             .collect()
     };
+    until("the folder of backups", async || scratch.path().join("backups").exists()).await;
     until("two backups", async || ids().len() >= 2).await;
     cluster.stop(0).await.unwrap();
     let first = ids();
