@@ -16,6 +16,7 @@ mod clocks;
 mod connections;
 mod deployment;
 mod distance;
+mod doctor;
 mod documents;
 mod failover;
 mod first_install;

@@ -19,10 +19,16 @@ async fn scrape(cluster: &Cluster) -> String {
 
 /// The same of a node that owns all it holds. One that was just started may know so before it serves them all.
 async fn scrape_of_an_owner(cluster: &Cluster) -> String {
+    let owns_all =
+        |text: &str| value(text, "roomkeeper_shards_owned") == value(text, "roomkeeper_shards_held");
+    scrape_until(cluster, owns_all).await
+}
+
+async fn scrape_until(cluster: &Cluster, is_so: impl Fn(&str) -> bool) -> String {
     let patience = Instant::now() + Duration::from_secs(20);
     loop {
         let text = scrape(cluster).await;
-        if value(&text, "roomkeeper_shards_owned") == value(&text, "roomkeeper_shards_held") {
+        if is_so(&text) {
             return text;
         }
         assert!(Instant::now() < patience, "{text}");
@@ -109,8 +115,8 @@ fn asked<'q>(query: &'q str, name: &str) -> Vec<(&'q str, &'q str)> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rules_and_dashboard_ask_for_what_a_node_shows() {
-    let cluster = Cluster::start(1).await.unwrap();
-    let text = scrape(&cluster).await;
+    let cluster = Cluster::start(2).await.unwrap();
+    let text = scrape_until(&cluster, |text| text.contains("\nroomkeeper_round_trip_seconds{")).await;
     let samples: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();
     let shown: BTreeSet<&str> = samples.iter().filter_map(|line| line.split(['{', ' ']).next()).collect();
     let queries = queries();

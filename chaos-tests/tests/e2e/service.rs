@@ -1,4 +1,4 @@
-//! A node under a service manager. The claims: neither SIGHUP nor a log that cannot be written ends it, and it starts on a full disk by giving up its ballast.
+//! A node under a service manager. The claims: a log that cannot be written does not end it, and it starts on a full disk by giving up its ballast.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -7,19 +7,8 @@ use chaos_tests::cluster::{Cluster, READY_LIMIT, Setup};
 use chaos_tests::disk::DiskKind;
 use chaos_tests::ports::Reserved;
 use chaos_tests::probe::Http;
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
 
 use crate::lost_majority::until_said;
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn node_outlives_sighup() {
-    let mut cluster = Cluster::start(1).await.unwrap();
-    kill(Pid::from_raw(cluster.pid(0).unwrap()), Signal::SIGHUP).unwrap();
-    until_said(&cluster, &["room", "publish", "hello", "after"], 0, &[]).await;
-    cluster.stop(0).await.unwrap();
-    assert!(std::fs::read_to_string(cluster.log(0)).unwrap().contains("SIGHUP is ignored"));
-}
 
 #[tokio::test]
 async fn node_serves_although_its_log_cannot_be_written() {

@@ -12,7 +12,8 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::{Registry, Unit};
 use roomkeeper_rooms::label;
-use roomkeeper_rooms::metrics::{Histogram, PUBLISH_BOUNDS, Table};
+use roomkeeper_rooms::metrics::{PUBLISH_BOUNDS, Table};
+use roomkeeper_telemetry::Histogram;
 use roomkeeper_types::ShardId;
 use tokio::time::Instant;
 

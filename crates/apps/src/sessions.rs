@@ -149,7 +149,7 @@ impl Sessions {
     }
 
     fn room_options(&self) -> RoomOptions {
-        let defaults = RoomOptions::from(self.rooms.config.room_defaults);
+        let defaults = RoomOptions::from(self.rooms.config().room_defaults);
         let least = |default: Option<u64>, most| Some(default.map_or(most, |default| default.min(most)));
         RoomOptions {
             retain_messages: least(defaults.retain_messages, MESSAGES_MAX),

@@ -1,6 +1,6 @@
 //! Verifies tokens and derives identities from them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jsonwebtoken::dangerous::insecure_decode_claims;
 use jsonwebtoken::{Header, Validation, decode, decode_header};
@@ -30,6 +30,8 @@ const KINDS: [&str; 4] = ["JWT", "at+jwt", "application/jwt", "application/at+jw
 #[derive(Debug, Clone)]
 pub struct Verifier {
     keys: BTreeMap<KeyId, VerifyingKey>,
+    /// Configured keys that a reload has removed. A key that was never here may be one that only other nodes have loaded yet.
+    removed: BTreeSet<KeyId>,
     issuer: Option<String>,
     audience: Option<String>,
     providers: Vec<Provider>,
@@ -126,7 +128,7 @@ impl Verifier {
             }
             by_id.insert(id, key);
         }
-        Ok(Self { keys: by_id, issuer, audience, providers: Vec::new() })
+        Ok(Self { keys: by_id, removed: BTreeSet::new(), issuer, audience, providers: Vec::new() })
     }
 
     /// Accepts tokens of these providers too.
@@ -166,6 +168,14 @@ impl Verifier {
             *provider = provider.with_keys(keys);
         }
         changed
+    }
+
+    /// The same with the configured keys, the issuer and the audience of `newer`.
+    #[must_use]
+    pub fn with_configured_keys_of(&self, newer: Self) -> Self {
+        let known = self.keys.keys().chain(&self.removed);
+        let removed = known.filter(|id| !newer.keys.contains_key(*id)).cloned().collect();
+        Self { removed, providers: self.providers.clone(), ..newer }
     }
 
     /// The place of the provider whose token this claims to be.
@@ -253,10 +263,13 @@ impl Verifier {
         }
     }
 
-    /// Whether a provider has withdrawn the key of a token that was valid before.
+    /// Whether a provider or a reload has withdrawn the key of a token that was valid before.
     #[must_use]
     pub fn is_withdrawn(&self, token: &TokenRef) -> bool {
         let (Some(issuer), Some(key)) = (&token.issuer, &token.key) else { return false };
+        if issuer == OWN_KEYS {
+            return self.removed.contains(key.as_str());
+        }
         self.providers.iter().any(|provider| provider.config().name == *issuer && !provider.has_key(key))
     }
 

@@ -29,5 +29,5 @@ pub use error::Error;
 pub use node::Service;
 pub use protocol::{Cut, Source};
 pub use prune::{Pruned, Selection};
-pub use schedule::{Metrics, Schedule};
+pub use schedule::{Metrics, Schedule, ScheduleState};
 pub use store::{BackupId, Key, Listed, Manifest, OnProgress, Place, Progress, Repository};

@@ -4,11 +4,13 @@ use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Registry, Unit};
 use roomkeeper_cluster::Node;
 use roomkeeper_types::Timestamp;
+use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -30,9 +32,32 @@ pub struct Metrics {
     newest: Gauge,
     interval: Gauge,
     failures: Counter,
+    last_error: Arc<Mutex<Option<String>>>,
+}
+
+/// How a node's schedule is doing.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ScheduleState {
+    /// The setting `backup.every`.
+    pub every_s: u64,
+    /// The age of the newest backup; `None` if none is known.
+    pub age_s: Option<u64>,
+    /// Why the last attempt failed, if it did.
+    pub error: Option<String>,
 }
 
 impl Metrics {
+    /// `None`: the node has no schedule.
+    #[must_use]
+    pub fn state(&self, now: Timestamp) -> Option<ScheduleState> {
+        let (newest, every) = (self.newest.get(), self.interval.get());
+        (every > 0).then(|| ScheduleState {
+            every_s: every.unsigned_abs(),
+            age_s: (newest > 0).then(|| seconds(now).abs_diff(newest)),
+            error: self.last_error.lock().clone(),
+        })
+    }
+
     /// Registers them as `roomkeeper_backup_…`.
     pub fn register(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("roomkeeper_backup");
@@ -67,12 +92,14 @@ impl Schedule {
             let pause = match self.step(&node, &service, &metrics, &stop).await {
                 Ok(until_due) => {
                     backoff = PAUSE_MIN;
+                    *metrics.last_error.lock() = None;
                     until_due
                 }
                 Err(Error::Interrupted) => return,
                 Err(error) => {
                     if !matches!(error, Error::Locked(_)) {
                         metrics.failures.inc();
+                        *metrics.last_error.lock() = Some(error.to_string());
                         tracing::error!(%error, "a scheduled backup or prune failed");
                     }
                     let next = (backoff * 2).min(PAUSE_MAX);

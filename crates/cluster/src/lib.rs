@@ -39,8 +39,6 @@ mod disk;
 
 mod peer;
 
-mod events;
-
 mod error;
 
 mod backoff;
@@ -49,7 +47,7 @@ mod observer;
 mod tasks;
 
 pub use roomkeeper_consensus::Timing;
-pub use roomkeeper_detector::Clock;
+pub use roomkeeper_detector::{Clock, Pauses, RoundTrip};
 pub use roomkeeper_meta::{
     Deployment, Identity, NEVER_RAN, NEWEST_FORMAT, NodeState, ProofKey, RelayKey, SessionSecret, TooOld,
     has_identity,
@@ -57,9 +55,10 @@ pub use roomkeeper_meta::{
 pub use roomkeeper_planner::Load;
 pub use roomkeeper_protocol::admin::{NodeLoad, NodeVersion as Version, ReplicaEntry, ShardEntry};
 pub use roomkeeper_room::Quotas;
-pub use roomkeeper_storage::{ReplicaStore, SyncTimes, from_memory, wait_until_closed};
+pub use roomkeeper_storage::{ReplicaStore, from_memory, wait_until_closed};
+pub use roomkeeper_telemetry::{Event, EventKind, Recorded, Told};
 
-pub use admin::counts::Counts;
+pub use admin::counts::{Counts, StageTimes};
 pub use admin::drain::Drained;
 pub use admin::salvage::LostShard;
 pub use admin::upgrade::{NodeVersion, Upgrade};
@@ -67,13 +66,11 @@ pub use config::{Advertise, ConfigError, NodeConfig, Start, Tuning};
 pub use disk::datadir::BOOTSTRAP_FILE;
 pub use disk::restoring::RestoreDir;
 pub use error::{OperateError, StartError};
-pub use events::journal::{Recorded, Told};
-pub use events::{Event, EventKind};
 pub use membership::url_check::process_id;
 pub use node::Node;
 pub use node::app_log::AppLog;
 pub use node::backups::{BackupHandler, OutboxPause};
-pub use node::description::Description;
+pub use node::description::{Description, Reporter};
 pub use node::forward::LocateError;
 pub use node::map::{ClusterMap, NodeEntry};
 pub use node::relays::Relayed;

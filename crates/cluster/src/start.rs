@@ -19,6 +19,7 @@ use roomkeeper_meta::{
 use roomkeeper_net::{Connections, Listener, Port};
 use roomkeeper_planner::Loads;
 use roomkeeper_sabotage::{self as sabotage, Bug};
+use roomkeeper_telemetry::{Event, EventKind};
 use tokio::net::TcpListener;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
@@ -27,9 +28,9 @@ use crate::admin::upgrade::follow_format;
 use crate::backoff::Backoff;
 use crate::config::NodeConfig;
 use crate::disk::datadir::DataDir;
+use crate::disk::event_file;
 use crate::disk::space::{Space, SpaceWatch, watch_space};
 use crate::error::StartError;
-use crate::events::{Event, EventKind, Events};
 use crate::failover::Failover;
 use crate::failover::leadership::Leadership;
 use crate::failover::offers::offer_shards;
@@ -63,6 +64,7 @@ use crate::server::handler::Handler;
 use crate::server::port::split_incoming;
 use crate::shard::local::Shards;
 use crate::shard::reads::Reads;
+use crate::shard::write_path::WritePath;
 use crate::tasks::{Failure, Tasks};
 
 /// How long a start waits for other nodes before it returns all the same.
@@ -150,7 +152,7 @@ async fn assemble(
     );
     let (spec, tuning, dir) = (config.spec(), Arc::new(config.tuning), Arc::new(dir));
     let (shards, table) = (Arc::new(Shards::new(identity.shards)), Arc::new(Table::new(identity.shards)));
-    let (space, events) = (Arc::<Space>::default(), Arc::<Events>::default());
+    let (space, events) = (Arc::<Space>::default(), Arc::new(event_file::load(&dir)));
     let (tasks, failure) = (Arc::<Tasks>::default(), Arc::<Failure>::default());
     let contacts = Arc::new(Contacts {
         cluster,
@@ -202,6 +204,8 @@ async fn assemble(
         identity,
         binary_version: config.version,
         description: Default::default(),
+        reporter: Default::default(),
+        write_path: WritePath::new(space.clone(), tuning.quotas),
         nonce,
         connections: Connections::new(tuning.files.connections.clone())
             .with_encryption(config.encryption)
@@ -268,6 +272,7 @@ impl Shared {
 
     /// Opens the replica of meta, and starts everything that follows it.
     async fn take_part(self: &Arc<Self>, states: watch::Sender<Arc<MetaState>>) -> Result<(), StartError> {
+        self.tasks.spawn_loop(event_file::keep_saved(self.dir.clone(), self.events.clone()));
         self.tasks.spawn(report_positions(self.quarantine.clone()));
         let Some(group) = self.open_meta(states).await? else { return Ok(()) };
         self.meta.set_group(group);

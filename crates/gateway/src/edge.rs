@@ -3,6 +3,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use parking_lot::RwLock;
 use roomkeeper_apps::{Executor, Sessions};
 use roomkeeper_protocol::Limits;
 use roomkeeper_relay::FRAME_MAX;
@@ -19,7 +20,7 @@ pub(crate) struct Edge {
     pub(crate) sessions: Sessions,
     pub(crate) metrics: Metrics,
     /// Which web pages may use the node.
-    pub(crate) origins: Origins,
+    pub(crate) origins: RwLock<Origins>,
     pub(crate) draining: Draining,
 }
 
@@ -28,8 +29,8 @@ impl Edge {
     /// higher than this node's.
     pub(crate) fn limits(&self, relayed: bool) -> Limits {
         match relayed {
-            true => Limits { max_frame: FRAME_MAX, ..self.rooms.config.limits },
-            false => self.rooms.config.limits,
+            true => Limits { max_frame: FRAME_MAX, ..self.rooms.config().limits },
+            false => self.rooms.config().limits,
         }
     }
 }

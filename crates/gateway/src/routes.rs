@@ -15,6 +15,7 @@ use roomkeeper_protocol::{CommandKind, Error};
 use roomkeeper_relay::USER_HEADER;
 use roomkeeper_rooms::limits::Peer;
 use roomkeeper_rooms::metrics::{Asked, Outcome, ServedBy};
+use roomkeeper_telemetry::{TRACEPARENT_HEADER, Trace};
 use tokio::time::Instant;
 use tower_http::cors::{AllowOrigin, CorsLayer};
 
@@ -150,7 +151,13 @@ async fn count(State(edge): State<Arc<Edge>>, request: Request, next: Next) -> R
         return next.run(request).await;
     };
     let taken = Instant::now();
-    let (parts, body) = request.into_parts();
+    let (mut parts, body) = request.into_parts();
+    let is_publish = asked == Asked::Command(CommandKind::Publish);
+    let parent = parts.headers.get(TRACEPARENT_HEADER).and_then(|header| header.to_str().ok());
+    let trace = if is_publish { edge.rooms.tracer.begin(taken, parent) } else { Trace::default() };
+    if trace.is_sampled() {
+        parts.extensions.insert(trace.clone());
+    }
     let response = match admit(&edge, &parts, taken) {
         Ok(()) => next.run(Request::from_parts(parts, body)).await,
         Err(error) => refused(&error),
@@ -164,9 +171,13 @@ async fn count(State(edge): State<Arc<Edge>>, request: Request, next: Next) -> R
         (None, status) if status.is_success() => edge.rooms.metrics.answered(asked, None),
         (None, _) => edge.rooms.metrics.answered_as(asked, Outcome::RefusedThere),
     }
-    if asked == Asked::Command(CommandKind::Publish) {
+    if is_publish {
         let served_by = response.extensions().get().copied().unwrap_or(ServedBy::Here);
         edge.rooms.metrics.publish_took(served_by, taken.elapsed());
+        served_by.note_in(&trace);
+        let code = response.extensions().get::<Error>().map(|error| error.code.name().to_owned());
+        let status = response.status();
+        trace.finish(code.or_else(|| (!status.is_success()).then(|| status.as_str().to_owned())));
     }
     response
 }
@@ -234,12 +245,13 @@ const PREFLIGHT_AGE: Duration = Duration::from_secs(600);
 /// Lets pages that may use the node read its answers, errors and redirects.
 fn cors(edge: Arc<Edge>) -> CorsLayer {
     let allow = move |origin: &http::HeaderValue, parts: &request::Parts| {
-        edge.origins.allow(origin.as_bytes(), &parts.headers)
+        edge.origins.read().allow(origin.as_bytes(), &parts.headers)
     };
+    let [user, traceparent] = [USER_HEADER, TRACEPARENT_HEADER].map(HeaderName::from_static);
     CorsLayer::new()
         .allow_origin(AllowOrigin::predicate(allow))
         .allow_methods([Method::GET, Method::POST, Method::PUT, Method::PATCH, Method::DELETE])
-        .allow_headers([AUTHORIZATION, CONTENT_TYPE, HeaderName::from_static(USER_HEADER)])
+        .allow_headers([AUTHORIZATION, CONTENT_TYPE, user, traceparent])
         .expose_headers([LOCATION, RETRY_AFTER, WWW_AUTHENTICATE])
         .allow_private_network(true)
         .max_age(PREFLIGHT_AGE)
@@ -253,7 +265,7 @@ async fn check_client(State(edge): State<Arc<Edge>>, request: Request, next: Nex
     let near = if edge.rooms.access.is_token_needed() { Ok(()) } else { check_near(headers, &own) };
     let path = request.extensions().get::<MatchedPath>().map_or("", MatchedPath::as_str);
     let known = parameters(request.method(), path);
-    let allowed = near.and_then(|()| edge.origins.check(headers));
+    let allowed = near.and_then(|()| edge.origins.read().check(headers));
     match allowed.and_then(|()| check_parameters(request.uri(), &[known, OF_CLIENTS])) {
         Ok(()) => {
             find_key(&edge.rooms.access, headers).await;

@@ -77,7 +77,14 @@ impl Gateway {
         let clients_max = rooms.connections.limits().parties[Party::Client as usize];
         metrics.connections_max.set(i64::try_from(clients_max).unwrap_or(i64::MAX));
         let sessions = Sessions::new(rooms.clone(), executor.clone());
-        let edge = Edge { rooms, executor, sessions, metrics, origins, draining: Draining::default() };
+        let edge = Edge {
+            rooms,
+            executor,
+            sessions,
+            metrics,
+            origins: origins.into(),
+            draining: Draining::default(),
+        };
         Self { edge: Arc::new(edge), pages: Pages::default() }
     }
 
@@ -92,6 +99,16 @@ impl Gateway {
     #[must_use]
     pub fn rooms(&self) -> Arc<Rooms> {
         self.edge.rooms.clone()
+    }
+
+    /// Returns a function that replaces the settings, as [`Rooms::reconfigure`] does.
+    pub fn reconfigurer(&self) -> impl Fn(GatewayConfig) + Send + Sync + use<> {
+        let edge = self.edge.clone();
+        move |config| {
+            *edge.origins.write() =
+                Origins::new(&config.allowed_origins, edge.rooms.access.is_token_needed());
+            edge.rooms.reconfigure(config);
+        }
     }
 
     /// Leads a planned stop.
@@ -171,7 +188,8 @@ impl Gateway {
                 .await;
             edge.rooms.stop.cancel();
             edge.rooms.tasks.close();
-            if tokio::time::timeout(edge.rooms.config.drain_timeout, edge.rooms.tasks.wait()).await.is_err() {
+            if tokio::time::timeout(edge.rooms.config().drain_timeout, edge.rooms.tasks.wait()).await.is_err()
+            {
                 tracing::warn!(connections = edge.rooms.tasks.len(), "connections are cut off");
             }
             Ok(())
@@ -228,7 +246,7 @@ async fn accept_until(
     shutdown: CancellationToken,
 ) {
     let router = router.layer(map_response(routes::word_refusal));
-    let write_stall = edge.rooms.config.write_stall;
+    let write_stall = edge.rooms.config().write_stall;
     let mut listener = Listener::new(listener, port, edge.rooms.connections.clone(), Some(write_stall));
     // Without a sender it has nothing.
     let mut relays = relays.unwrap_or_else(|| mpsc::channel(1).1);
@@ -273,11 +291,14 @@ async fn serve_connection(edge: Arc<Edge>, connection: Connection, peer: Peer, r
             Ok::<_, Infallible>(answer)
         }
     });
-    let timer =
-        HeadTimer::new(connection.traffic(), edge.rooms.config.head_timeout, edge.rooms.config.keep_alive);
+    let timer = HeadTimer::new(
+        connection.traffic(),
+        edge.rooms.config().head_timeout,
+        edge.rooms.config().keep_alive,
+    );
     let connection = http1::Builder::new()
         .timer(timer.clone())
-        .header_read_timeout(edge.rooms.config.head_timeout)
+        .header_read_timeout(edge.rooms.config().head_timeout)
         .max_buf_size(HTTP_BUFFER)
         .serve_connection(TokioIo::new(connection), service)
         .with_upgrades();

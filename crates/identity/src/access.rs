@@ -92,12 +92,19 @@ impl Access {
         self.revocations.borrow().revokes(identity, self.now())
     }
 
-    /// Changes whenever a provider's keys are replaced. `None`: no tokens are checked.
+    /// Takes the configured keys, the issuer and the audience from `newer`, if tokens are checked. Clients whose key is gone lose access.
+    pub fn replace_configured_keys(&self, newer: Verifier) {
+        if let Some(tokens) = &self.tokens {
+            tokens.replace_configured_keys(newer);
+        }
+    }
+
+    /// Changes whenever keys are replaced. `None`: no tokens are checked.
     pub fn key_changes(&self) -> Option<watch::Receiver<Arc<Verifier>>> {
         self.tokens.as_ref().map(Tokens::key_changes)
     }
 
-    /// Whether the provider of a client's token has withdrawn its key since. Sessions outlast the key that began them.
+    /// Whether the key of a client's token was withdrawn since. Sessions outlast the key that began them.
     pub(super) fn is_withdrawn(&self, identity: &Identity) -> bool {
         let known = self.tokens.as_ref().zip(identity.token());
         !identity.is_of_session()

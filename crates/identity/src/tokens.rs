@@ -97,7 +97,12 @@ impl Tokens {
         self.0.verifier.borrow().clone()
     }
 
-    /// Changes whenever a provider's keys are replaced.
+    /// See [`Verifier::with_configured_keys_of`].
+    pub(super) fn replace_configured_keys(&self, newer: Verifier) {
+        self.0.verifier.send_modify(|verifier| *verifier = Arc::new(verifier.with_configured_keys_of(newer)));
+    }
+
+    /// Changes whenever keys are replaced.
     pub(super) fn key_changes(&self) -> watch::Receiver<Arc<Verifier>> {
         self.0.verifier.subscribe()
     }

@@ -15,6 +15,7 @@ use roomkeeper_cluster::Owner;
 use roomkeeper_identity::{Access, Hop};
 use roomkeeper_net::{Connections, Party};
 use roomkeeper_protocol::Error;
+use roomkeeper_telemetry::TRACEPARENT_HEADER;
 use roomkeeper_tls::explain;
 use roomkeeper_types::{Epoch, NodeId, ShardId};
 use serde::{Deserialize, Serialize};
@@ -38,8 +39,13 @@ const IDLE_SHARE: usize = 64;
 /// Longest body of a `421`.
 const MISDIRECTED_BYTES: usize = 16 << 10;
 /// Headers of a client that are passed on to the room's owner.
-const REQUEST_HEADERS: [HeaderName; 4] =
-    [ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderName::from_static(USER_HEADER)];
+const REQUEST_HEADERS: [HeaderName; 5] = [
+    ACCEPT,
+    AUTHORIZATION,
+    CONTENT_TYPE,
+    HeaderName::from_static(USER_HEADER),
+    HeaderName::from_static(TRACEPARENT_HEADER),
+];
 
 /// The client for all other nodes.
 pub struct Peers {

@@ -11,10 +11,10 @@ mod bench;
 mod cert;
 mod config;
 mod dev;
+mod doctor;
 mod events;
 mod login;
 mod manual;
-mod metrics;
 mod node;
 mod provider;
 mod recover;
@@ -68,6 +68,8 @@ enum Command {
     Config(ConfigCommand),
     /// Show the cluster's nodes, shards and problems
     Status(status::StatusArgs),
+    /// Find slow disks, slow links, frozen nodes and other trouble, and say what to do
+    Doctor(doctor::DoctorArgs),
     /// Show ownership and replica events from all nodes
     Events(events::EventsArgs),
     /// List, add, drain and remove nodes
@@ -187,6 +189,7 @@ async fn run(command: Command) -> ExitCode {
         Command::ManPages { dir } => manual::man_pages(&dir, Cli::command()).map(|()| FINE),
         Command::Dev(args) => dev::run(args).await.map(|()| FINE),
         Command::Status(args) => status::run(args).await,
+        Command::Doctor(args) => doctor::run(args).await,
         Command::Events(args) => events::run(args).await,
         Command::Node(args) => node::run(args).await,
         Command::Upgrade(args) => upgrade::run(args).await,

@@ -4,6 +4,7 @@ mod backups;
 mod console;
 mod founding;
 mod panics;
+mod reload;
 mod starting;
 
 use std::net::SocketAddr;
@@ -19,6 +20,8 @@ use roomkeeper_auth::Vouching;
 use roomkeeper_backup::{Error as BackupError, Metrics as BackupMetrics, Service};
 use roomkeeper_cluster::{Node, StartError, has_identity};
 use roomkeeper_gateway::{Drain, Gateway};
+use roomkeeper_monitoring::doctor::Monitor;
+use roomkeeper_monitoring::{Log, export_traces, metrics};
 use roomkeeper_net::{Connections, FileBudget, Party, TooFewFiles, raise_file_limit};
 use roomkeeper_rooms::Hub;
 use roomkeeper_sandbox::Program;
@@ -30,12 +33,13 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use self::backups::RestoreArgs;
+use self::reload::Reloader;
 use self::starting::{answer_clients, await_relay_key};
 use crate::cli::{input, print};
 use crate::config::{
     Config, ConfigError, LogFormat, Origins, Overrides, default_file, load, load_with_origins,
 };
-use crate::{metrics, settings};
+use crate::settings;
 
 /// Why a node does not serve. Each kind has an exit code of its own, so that a supervisor can tell a mistake
 /// from an accident.
@@ -228,8 +232,8 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     node_config.encryption = config.encryption()?;
     let description =
         settings::describe(&config, &origins).map_err(|error| ConfigError(format!("{error:#}")))?;
-    let schedule = config.schedule()?;
-    start_logging(&config)?;
+    let (schedule, collector) = (config.schedule()?, config.collector()?);
+    let log = Log::start(config.log_filter()?, config.log.format == LogFormat::Json);
     // Like a crash, which loses nothing that was acked. A shutdown could wait for the task that is gone.
     panics::on_panic(|| std::process::abort());
     node_config.encryption.follow();
@@ -262,8 +266,10 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
         );
     }
 
-    let asked = Asked::listen(args.until_stdin_closes)
-        .map_err(|error| ServeError::System("cannot handle signals", error))?;
+    let no_signals = |error| ServeError::System("cannot handle signals", error);
+    let asked = Asked::listen(args.until_stdin_closes).map_err(no_signals)?;
+    // One that arrives while the node starts is handled afterwards.
+    let hangup = signal(SignalKind::hangup()).map_err(no_signals)?;
     let hub = Hub::new();
     // A node that restarts is served in a moment: its clients wait.
     let connections = Connections::new(node_config.tuning.files.connections.clone());
@@ -316,13 +322,34 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     gateway.register_metrics(&mut registry);
     let (backups, backup_metrics) = (Service::new(node.clone()), BackupMetrics::default());
     backup_metrics.register(&mut registry);
+    let rooms = gateway.rooms();
+    if let Some((collector, one_in)) = collector {
+        tokio::spawn(export_traces(
+            rooms.tracer.enable(one_in),
+            collector,
+            (identity.cluster, identity.node),
+        ));
+    }
+    let monitor = Monitor::start(node.clone(), rooms.clone(), backup_metrics.clone());
     let scheduled = schedule
         .map(|it| tokio::spawn(it.run(node.clone(), backups.clone(), backup_metrics, asked.stop.clone())));
     let figures = metrics::router(registry);
     let for_operators = roomkeeper_gateway::admin::router(node.clone(), self::apps(false, |_| {}))
         .merge(backups::router(backups))
         .merge(figures.clone())
+        .merge(monitor.router())
         .merge(settings::router(node.clone()));
+    let (current, reconfigure_gateway) = ((config.clone(), origins), Box::new(gateway.reconfigurer()));
+    let reloader = Reloader {
+        args,
+        current,
+        log,
+        node: node.clone(),
+        rooms: rooms.clone(),
+        reconfigure_gateway,
+        monitor,
+    };
+    tokio::spawn(stop.clone().run_until_cancelled_owned(reloader.run(hangup)));
     let serving_admin =
         gateway.serve_admin(admin, for_operators, roomkeeper_gateway::admin::parameters, stop.clone());
     let serving_monitoring =
@@ -338,7 +365,8 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     let ending = async {
         let in_good_order = async {
             asked.stop.cancelled().await;
-            leave(&node, &drain, config.gateway.drain_timeout).await;
+            let longest = rooms.config().drain_timeout;
+            leave(&node, &drain, longest).await;
         };
         let failure = tokio::select! {
             why = node.failed() => Some(why),
@@ -406,21 +434,6 @@ fn share_out_files(config: &Config) -> Result<FileBudget, ServeError> {
     Ok(files)
 }
 
-fn start_logging(config: &Config) -> Result<(), ConfigError> {
-    let filter = tracing_subscriber::EnvFilter::try_new(&config.log.filter)
-        .map_err(|error| ConfigError(format!("log.filter: {error}")))?;
-    // A failed write to the log would be reported with `eprintln!`, which then panics: a closed terminal must not stop the node.
-    let builder = tracing_subscriber::fmt().log_internal_errors(false);
-    let builder = builder.with_env_filter(filter).with_writer(std::io::stderr);
-    match config.log.format {
-        LogFormat::Text => builder.with_ansi(std::io::IsTerminal::is_terminal(&std::io::stderr())).init(),
-        LogFormat::Json => builder.json().init(),
-    }
-    // What the WebSocket library writes at `trace` is every frame and handshake, with the tokens in them.
-    log::set_max_level(log::max_level().min(log::LevelFilter::Debug));
-    Ok(())
-}
-
 /// How long a node that owns nothing any more still takes requests: other nodes may have redirected them to it
 /// before they heard, and load balancers look at `/readyz` only now and then.
 const LINGER: Duration = Duration::from_millis(500);
@@ -440,19 +453,13 @@ struct Asked {
 
 impl Asked {
     /// Listens to SIGINT and SIGTERM, of which a second one means at once, and to the end of standard input if
-    /// that is wanted. SIGHUP is ignored.
+    /// that is wanted.
     ///
     /// # Errors
     /// Signals cannot be handled.
     fn listen(until_stdin_closes: bool) -> std::io::Result<Self> {
         let (mut interrupt, mut terminate) =
             (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
-        let mut hangup = signal(SignalKind::hangup())?;
-        tokio::spawn(async move {
-            while hangup.recv().await.is_some() {
-                tracing::info!("SIGHUP is ignored: restart the node to change its settings");
-            }
-        });
         let asked = Self::default();
         let told = asked.clone();
         tokio::spawn(async move {

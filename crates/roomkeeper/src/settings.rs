@@ -164,6 +164,11 @@ pub(crate) async fn compare(connect: &ConnectArgs, cluster: ClusterId, address: 
     Ok(differences(&report.nodes))
 }
 
+/// The same for any node that answers.
+pub(crate) async fn differences_at(admin: &AdminArgs, connect: &ConnectArgs) -> Result<Vec<String>> {
+    Ok(differences(&admin.get::<Report>(connect, ROUTE).await?.nodes))
+}
+
 fn differences(nodes: &[NodeSettings]) -> Vec<String> {
     let values = grouped(nodes, |it| text(it.value.clone().map(without_places).as_ref()));
     let different = values.into_iter().filter(|(key, groups)| should_be_equal(key) && groups.len() > 1);

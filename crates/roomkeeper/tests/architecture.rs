@@ -14,6 +14,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("model", ""),
     ("types", ""),
     ("text", ""),
+    ("telemetry", "types"),
     ("protocol", "types"),
     ("auth", "types"),
     ("ring", "types"),
@@ -21,24 +22,28 @@ const MAY_USE: &[(&str, &str)] = &[
     ("tls", "text"),
     ("net", "tls"),
     ("sandbox", "types"),
-    ("storage", "types sabotage room"),
+    ("storage", "types sabotage telemetry room"),
     ("consensus", "types sabotage tls net room storage"),
     ("meta", "types auth room storage consensus"),
     ("detector", "types tls net consensus"),
     ("planner", "types protocol ring consensus meta"),
-    ("cluster", "types sabotage protocol auth ring room tls net storage consensus meta detector planner"),
+    (
+        "cluster",
+        "types sabotage telemetry protocol auth ring room tls net storage consensus meta detector planner",
+    ),
     // Its `ring` is the library of ciphers, which has the name of ours.
     ("backup", "types text ring room storage consensus meta cluster"),
     ("identity", "types sabotage protocol auth cluster"),
-    ("relay", "types protocol auth tls net cluster identity"),
-    ("rooms", "types sabotage protocol auth room tls net cluster identity relay"),
-    ("apps", "types sabotage protocol auth room sandbox cluster identity rooms"),
-    ("gateway", "types protocol auth room tls net sandbox cluster identity relay rooms apps"),
+    ("relay", "types telemetry protocol auth tls net cluster identity"),
+    ("rooms", "types sabotage telemetry protocol auth room tls net cluster identity relay"),
+    ("apps", "types sabotage telemetry protocol auth room sandbox cluster identity rooms"),
+    ("gateway", "types telemetry protocol auth room tls net sandbox cluster identity relay rooms apps"),
+    ("monitoring", "types telemetry net cluster backup rooms"),
     ("client", "types text protocol tls net"),
     ("bench", "text client"),
     (
         "roomkeeper",
-        "types sabotage text protocol auth tls net sandbox cluster backup identity rooms gateway client bench",
+        "types sabotage text protocol auth tls net sandbox cluster backup identity rooms gateway monitoring client bench",
     ),
     ("chaos-tests", "types sabotage protocol auth tls client bench"),
 ];
@@ -55,13 +60,14 @@ const ONLY: &[(&str, &[&str])] = &[
     ("ed25519-dalek", &["auth"]),
     ("aes-gcm-siv", &["auth"]),
     ("object_store", &["backup"]),
+    ("opentelemetry", &["monitoring"]),
     ("rustls", &["tls"]),
     ("rcgen", &["tls"]),
     // Rooms and apps know neither frames nor HTTP.
     ("tokio-tungstenite", &["gateway", "relay", "client", "bench", "chaos-tests"]),
     ("http", &["gateway", "relay"]),
-    // The binary adds the console and the metrics.
-    ("axum", &["gateway", "roomkeeper"]),
+    // The binary adds the console and some admin routes.
+    ("axum", &["gateway", "monitoring", "roomkeeper"]),
 ];
 
 /// What the pure crates must not have: a runtime, files, sockets, randomness.

@@ -23,13 +23,13 @@ impl Rooms {
         let (room, identity) = (RoomName::audit(), node_identity(self.host.identity().node));
         loop {
             let mut next = self.audit.next();
-            next.truncate(self.config.limits.max_batch as usize);
+            next.truncate(self.config().limits.max_batch as usize);
             if next.is_empty() {
                 self.audit.more().await;
                 continue;
             }
             let (records, mut pause) = (publish_of(next.iter().cloned(), None), RETRY);
-            let call = || Call::new(&room, Deadline::of_publish(&self.config, Instant::now(), None));
+            let call = || Call::new(&room, Deadline::of_publish(&self.config(), Instant::now(), None));
             // The same records again: together with new ones, those that are stored already would be refused.
             while let Err(Failure { error, .. }) = self.publish(call(), &identity, &records).await {
                 // Nodes have no token, so `unauthorized` means that the owner does not trust this node yet.

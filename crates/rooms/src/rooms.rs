@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
+use arc_swap::{ArcSwap, Guard};
 use roomkeeper_cluster::Reads;
 use roomkeeper_identity::Access;
 use roomkeeper_net::{ConnectionLimits, Connections, Party};
 use roomkeeper_protocol::{Error, OwnerHint};
 use roomkeeper_relay::{PeerAddress, Peers};
 use roomkeeper_room::RowsError;
+use roomkeeper_telemetry::Tracer;
 use roomkeeper_types::RoomName;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -28,8 +30,9 @@ use crate::router::{Router, spread};
 pub struct Rooms {
     /// This node of the cluster.
     pub host: Arc<dyn Host>,
-    /// The settings of the section `gateway`.
-    pub config: GatewayConfig,
+    config: ArcSwap<GatewayConfig>,
+    /// Samples publishes.
+    pub tracer: Tracer,
     /// The counters that all transports share.
     pub metrics: Metrics,
     /// The node's connection slots.
@@ -95,7 +98,8 @@ impl Rooms {
         let audit = Audit::new(node, host.clock());
         Arc::new(Self {
             host,
-            config,
+            config: ArcSwap::from_pointee(config),
+            tracer: Tracer::default(),
             metrics,
             connections,
             limiter,
@@ -110,6 +114,18 @@ impl Rooms {
             links,
             apps,
         })
+    }
+
+    /// The current settings of the section `gateway`.
+    pub fn config(&self) -> Guard<Arc<GatewayConfig>> {
+        self.config.load()
+    }
+
+    /// Replaces the settings, except `max_connections` and `removed_app_grace`, which must not differ. Open sockets keep their `limits`
+    /// and their `ping_interval`.
+    pub fn reconfigure(&self, config: GatewayConfig) {
+        self.limiter.configure(&config);
+        self.config.store(Arc::new(config));
     }
 
     /// Tells a client where a room's owner is.
@@ -146,7 +162,7 @@ impl Rooms {
         &self,
         read: impl FnOnce() -> Result<T, RowsError> + Send + 'static,
     ) -> Result<T, Error> {
-        match tokio::time::timeout(self.config.command_timeout, self.reads.wait(read)).await {
+        match tokio::time::timeout(self.config().command_timeout, self.reads.wait(read)).await {
             Ok(rows) => rows.map_err(|error| errors::unreadable(&error)),
             Err(_) => Err(errors::timed_out()),
         }

@@ -20,6 +20,6 @@ pub use ballast::Ballast;
 pub use checked_file::{read_checked, write_checked};
 pub use data::{DataOptions, DataStore, ReplicaStore, SnapshotFiles, View};
 pub use error::Error;
-pub use log::{Done, GroupLog, LogEngine, LogOptions, LogState, SyncTimes};
+pub use log::{Done, GroupLog, LogEngine, LogOptions, LogState};
 pub use reads::from_memory;
 pub use rocks::wait_until_closed;

@@ -17,7 +17,6 @@ mod queue;
 mod recover;
 mod sizes;
 mod tail;
-mod times;
 mod writer;
 
 #[cfg(test)]
@@ -36,7 +35,6 @@ use crate::Error;
 
 pub use engine::LogEngine;
 pub use group::GroupLog;
-pub use times::SyncTimes;
 
 /// Called once, on the writer thread, when the write is on disk (fsynced) or has failed. Must not block: all
 /// groups wait for it.

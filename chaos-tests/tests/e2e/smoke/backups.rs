@@ -74,7 +74,7 @@ async fn event_that_is_told_during_a_backups_pause_is_delivered_after_it() {
         answer.error_for_status().unwrap().bytes().await.unwrap() == DONE
     };
     let view = http.post(&url).header("roomkeeper-admin", "test").body(VIEW_META).send().await.unwrap();
-    assert!(view.text().await.unwrap().contains("only nodes may take the views"));
+    assert!(view.text().await.unwrap().contains("only nodes may"));
     let mut socket = Socket::open(&socket_url(&cluster.url(0), "/v1/ws"), &[]).await.unwrap();
     socket.ok("hello", json!({"user": "ann"})).await.unwrap();
     // On a slow machine the pause may expire, which proves nothing.

@@ -12,6 +12,7 @@ mod input;
 mod interface;
 mod redirects;
 mod releases;
+mod reload;
 mod start_up;
 mod tls;
 mod views;

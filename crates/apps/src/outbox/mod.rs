@@ -130,7 +130,7 @@ impl Outbox {
         while let Some(batch @ [(due, tell), ..]) = waiting.pop_front() {
             self.rooms.host.outbox_resumed().await;
             let overdue = between(due.time, now);
-            let left = self.rooms.config.removed_app_grace.saturating_sub(overdue);
+            let left = self.rooms.config().removed_app_grace.saturating_sub(overdue);
             match destination.deliver(batch, left).await {
                 Ok(()) => drop(tells.of(TellOutcome::Delivered).inc_by(batch.len() as u64)),
                 Err(Undelivered::Unavailable(error)) => {

@@ -43,7 +43,7 @@ impl Destination for ToRoom {
             let code = failure.error.code;
             // The owner creates the room once it has heard of the app that was just deployed.
             let owner_lacks_app = code == ErrorCode::NotFound
-                && self.rooms.config.auto_create
+                && self.rooms.config().auto_create
                 && self.executor.named_by(&tell.to).is_some()
                 && !left.is_zero();
             // Apps have no token, so `unauthorized` means that the owner does not trust this node yet.
@@ -72,7 +72,7 @@ impl ToRoom {
         // A timer is for the life that set it.
         let is_timer = tell.via() == Via::Timer;
         let publish = &publish_of(events.iter().map(event), is_timer.then_some(due.life));
-        let deadline = Deadline::of_publish(&self.rooms.config, Instant::now(), None);
+        let deadline = Deadline::of_publish(&self.rooms.config(), Instant::now(), None);
         let deadline = Deadline { owner: deadline.owner.min(Instant::now() + OWNER_TIMEOUT), ..deadline };
         let call = Call::new(&tell.to, deadline);
         if !is_timer {

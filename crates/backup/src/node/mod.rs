@@ -55,11 +55,15 @@ impl Service {
         service
     }
 
-    /// Passes an operator's encoded request to the node that it names, and returns the encoded answer. The request cannot take a
-    /// view: only [`Service::cut`] does, which the audit log records.
+    /// Passes an operator's encoded request to the node that it names, and returns the encoded answer. The request cannot pause
+    /// the outbox or take a view: only [`Service::cut`] does, which the audit log records.
     pub async fn relay_for_operator(&self, encoded: Bytes) -> Bytes {
-        if let Ok(Request { step: Step::View | Step::ViewMeta, .. }) = decode_request(&encoded) {
-            return encode(&Err::<Answer, _>("only nodes may take the views of a backup".to_owned()));
+        if let Ok(Request { step: Step::Pause(_) | Step::View | Step::ViewMeta, .. }) =
+            decode_request(&encoded)
+        {
+            return encode(&Err::<Answer, _>(
+                "only nodes may pause an outbox and take the views of a backup".to_owned(),
+            ));
         }
         self.relay(encoded).await
     }

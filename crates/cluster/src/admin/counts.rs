@@ -1,11 +1,14 @@
 //! A node's counters, as plain numbers. The metrics endpoint names and formats them.
 
-use roomkeeper_consensus::Role;
-use roomkeeper_storage::SyncTimes;
+use std::path::PathBuf;
 
-use crate::events::EventKind;
+use roomkeeper_consensus::Role;
+use roomkeeper_detector::{Pauses, RoundTrip};
+use roomkeeper_telemetry::{EventKind, Times};
+
 use crate::node::map::lag;
 use crate::node::{Node, Shared};
+use crate::shard::write_path::WritePath;
 
 /// Figures of a node: counted since its start, or as they are now.
 #[derive(Debug, Clone)]
@@ -34,15 +37,50 @@ pub struct Counts {
     pub nodes_alive: usize,
     /// Writes are refused, as the disk is full or too many files are open.
     pub disk_full: bool,
-    /// Synced writes of the raft log.
-    pub syncs: SyncTimes,
+    /// The steps of a write.
+    pub stages: StageTimes,
+    /// The recent round trips of its pings.
+    pub round_trips: Vec<RoundTrip>,
+    /// How long the process did not run lately.
+    pub pauses: Pauses,
     /// By how many seconds this node's clock is ahead of the majority's; negative if it is behind.
     pub clock_ahead_seconds: f64,
     /// How long the disk has not answered a read, write or sync that waits for it, in seconds; 0 without one.
     pub disk_stalled_seconds: f64,
 }
 
+/// The times of the steps of a write, since the node started. Each counts batches, not commands.
+#[derive(Debug, Clone)]
+pub struct StageTimes {
+    /// The wait of a batch's oldest command for the previous batch, in shards owned here.
+    pub queue: Times,
+    /// From proposing a batch until a majority has synced it and this node has applied it.
+    pub commit: Times,
+    /// Synced writes of the Raft log.
+    pub sync: Times,
+    /// Computing the rows of committed entries, on all replicas here.
+    pub apply: Times,
+}
+
 impl Node {
+    /// The same as in [`Node::counts`], but cheap.
+    #[must_use]
+    pub fn stage_times(&self) -> StageTimes {
+        self.shared.stage_times()
+    }
+
+    /// Trouble with the node's disk space or certificates, in words.
+    #[must_use]
+    pub fn resource_warnings(&self) -> Vec<String> {
+        self.shared.space.warning().into_iter().chain(self.connections().encryption().warnings()).collect()
+    }
+
+    /// A folder on the data directory's disk for temporary files.
+    #[must_use]
+    pub fn scratch_folder(&self) -> PathBuf {
+        self.shared.dir.scratch()
+    }
+
     /// What the node counts. Costs about as much as [`Node::map`].
     #[must_use]
     pub fn counts(&self) -> Counts {
@@ -51,6 +89,16 @@ impl Node {
 }
 
 impl Shared {
+    fn stage_times(&self) -> StageTimes {
+        let WritePath { queue, commit, apply, .. } = &*self.write_path;
+        StageTimes {
+            queue: queue.read(),
+            commit: commit.read(),
+            sync: self.dir.log.sync_times(),
+            apply: apply.read(),
+        }
+    }
+
     fn counts(&self) -> Counts {
         let held = self.shards.all();
         let (mut apply_lag_max, mut replication_lag_max, mut unflushed_bytes) = (0, 0, 0);
@@ -88,7 +136,9 @@ impl Shared {
             nodes,
             nodes_alive: state.nodes.keys().filter(|node| self.pings.is_alive(**node)).count().max(1),
             disk_full: self.space.is_full(),
-            syncs: self.dir.log.sync_times(),
+            stages: self.stage_times(),
+            round_trips: self.pings.round_trips(),
+            pauses: self.pings.pauses(),
             clock_ahead_seconds: self.pings.clock().ahead_ms() as f64 / 1_000.0,
             disk_stalled_seconds: self.consensus.disk_stalled_for().as_secs_f64(),
         }

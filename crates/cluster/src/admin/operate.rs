@@ -8,11 +8,11 @@ use roomkeeper_consensus::Member;
 use roomkeeper_meta::{
     Format, MetaCommand, MetaReply, MetaState, NodeRecord, NodeState, RevocationOrder, ShardRecord,
 };
+use roomkeeper_telemetry::{Event, EventKind};
 use roomkeeper_types::{NodeId, ShardId};
 use tokio::time::Instant;
 
 use crate::error::OperateError;
-use crate::events::{Event, EventKind};
 use crate::meta::MetaError;
 use crate::node::{Node, Shared};
 use crate::peer::message::{Answer, Request};

@@ -10,12 +10,12 @@ use std::time::Duration;
 use futures::future::join_all;
 use roomkeeper_consensus::Member;
 use roomkeeper_meta::{MetaCommand, MetaReply, MetaState, ShardRecord};
+use roomkeeper_telemetry::{Event, EventKind};
 use roomkeeper_types::{LogPosition, NodeId, ReplicaId, ShardId};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::error::OperateError;
-use crate::events::{Event, EventKind};
 use crate::meta::MetaError;
 use crate::node::{Node, Shared};
 use crate::peer::message::{Answer, Request};

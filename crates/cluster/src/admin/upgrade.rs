@@ -7,12 +7,12 @@ use std::time::Duration;
 use futures::future::join_all;
 use roomkeeper_consensus::PeerError;
 use roomkeeper_meta::{Format, MetaState, NEWEST_FORMAT};
+use roomkeeper_telemetry::{Event, EventKind};
 use roomkeeper_types::NodeId;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::error::OperateError;
-use crate::events::{Event, EventKind};
 use crate::node::{Node, Shared};
 use crate::peer::message::{Answer, Request};
 use crate::peer::payload::{Operation, Version};

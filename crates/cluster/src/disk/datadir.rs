@@ -7,6 +7,7 @@
 //! identity  which node this is; join-nonce: what it asked to join as
 //! needs-roomkeeper-format-N-or-newer   empty: the format, see `format.rs`
 //! peers     what this node remembers of other nodes' replicas
+//! events    the last events, from format 3 on
 //! restored  the backup that the node was restored from, see `restoring.rs`
 //! aside/    databases that could not be opened, with the time: for people to look at and delete
 //! bootstrap empty: `roomkeeper init` lets the next start found a cluster
@@ -33,6 +34,7 @@ const LOG: &str = "log";
 const DATA: &str = "data";
 const SCRATCH: &str = "scratch";
 const PEERS: &str = "peers";
+pub(super) const EVENTS: &str = "events";
 const ASIDE: &str = "aside";
 const BALLAST: &str = "ballast";
 /// Permits founding a cluster once. It is in the data directory, so that the permission is lost with the data.
@@ -42,7 +44,7 @@ pub(super) const UNFINISHED_RESTORE: &str = "unfinished-restore";
 /// An ext4 file system's own folder, where the data directory is a mount point.
 pub(super) const LOST_AND_FOUND: &str = "lost+found";
 /// What a node's directory may hold.
-const OWN: [&str; 12] = [
+const OWN: [&str; 13] = [
     LOCK,
     LOG,
     DATA,
@@ -50,6 +52,7 @@ const OWN: [&str; 12] = [
     IDENTITY_FILE,
     NONCE_FILE,
     PEERS,
+    EVENTS,
     ASIDE,
     BALLAST,
     BOOTSTRAP_FILE,
@@ -166,6 +169,11 @@ impl DataDir {
     /// Drops the databases, and keeps the directory locked.
     pub(super) fn into_lock(self) -> Option<File> {
         self.lock.into_inner()
+    }
+
+    /// Whether this process still holds the directory.
+    pub(super) fn is_locked(&self) -> bool {
+        self.lock.lock().is_some()
     }
 
     /// Unlocks the directory for other processes. The databases' groups must be closed.

@@ -10,10 +10,10 @@
 use std::time::Duration;
 
 use roomkeeper_consensus::{Group, GroupId, Member, Role, Status};
+use roomkeeper_telemetry::{Event, EventKind};
 use roomkeeper_types::{Epoch, NodeId, ShardId};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::events::{Event, EventKind};
 use crate::failover::leadership::Leadership;
 use crate::peer::message::{Answer, Request};
 

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use roomkeeper_consensus::{Consensus, Group, GroupId};
 use roomkeeper_detector::Pings;
+use roomkeeper_telemetry::Events;
 use roomkeeper_types::NodeId;
 
 use crate::disk::space::Space;
-use crate::events::Events;
 use crate::failover::Failover;
 use crate::meta::Meta;
 use crate::router::table::Table;

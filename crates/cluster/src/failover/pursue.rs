@@ -10,10 +10,10 @@ use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use roomkeeper_consensus::GroupId;
 use roomkeeper_detector::{SuspectBackoff, Suspicion, Verdict, judge};
+use roomkeeper_telemetry::{Event, EventKind};
 use roomkeeper_types::NodeId;
 use tokio::time::Instant;
 
-use crate::events::{Event, EventKind};
 use crate::failover::accuse::Led;
 use crate::failover::leadership::Leadership;
 

@@ -20,11 +20,11 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use roomkeeper_consensus::ask_address;
 use roomkeeper_net::Credentials;
+use roomkeeper_telemetry::{Event, EventKind};
 use roomkeeper_types::{ClusterId, NodeId};
 
 use crate::backoff::Backoff;
 use crate::error::StartError;
-use crate::events::{Event, EventKind};
 use crate::membership::contacts::Contacts;
 use crate::peer::message::{Answer, Request};
 

@@ -7,12 +7,12 @@ use roomkeeper_consensus::{Consensus, Role, ask_address};
 use roomkeeper_detector::Pings;
 use roomkeeper_meta::{JoinNonce, NodeSpec, StoredIdentity};
 use roomkeeper_net::Credentials;
+use roomkeeper_telemetry::Events;
 use roomkeeper_tls::Roots;
 use roomkeeper_types::{ClusterId, NodeId};
 
 use crate::config::Tuning;
 use crate::disk::datadir::DataDir;
-use crate::events::Events;
 use crate::membership::addresses::{Addresses, DIAL_BACK, INTRODUCED_WITHIN, Trouble, unreached};
 use crate::meta::Meta;
 use crate::peer::message::{Answer, Request};

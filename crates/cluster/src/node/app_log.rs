@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
+use roomkeeper_telemetry::{Journal, Recorded, Told};
 use roomkeeper_types::{AppLine, AppName, NodeId};
 
-use crate::events::journal::{Journal, Recorded, Told};
 use crate::node::Node;
 use crate::peer::message::Request;
 

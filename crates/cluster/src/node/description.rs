@@ -1,17 +1,19 @@
-//! A node's settings, as the program describes them for operators and for machines that join. This crate does not read them.
+//! A node's settings and its report for `doctor`, as the program describes them. This crate does not read them.
 
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use roomkeeper_meta::Format;
+use roomkeeper_room::Quotas;
 use roomkeeper_types::NodeId;
 
 use crate::node::{Node, Shared};
 use crate::peer::message::{Answer, Request};
 
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
-/// The first format whose nodes know [`Request::Settings`].
+/// The first format whose nodes know [`Request::Settings`] and [`Request::Report`].
 const SINCE: Format = Format(3);
 
 /// See [`Node::describe`].
@@ -22,40 +24,66 @@ pub struct Description {
     pub shared: String,
 }
 
+/// Answers [`Node::reports_of_all`].
+pub trait Reporter: Send + Sync {
+    /// This node's report. It must take well under two seconds.
+    fn report(&self) -> BoxFuture<'_, Bytes>;
+}
+
 impl Shared {
-    pub(crate) fn settings(&self) -> Answer {
-        match self.description.get() {
-            Some(description) => Answer::Events(description.settings.clone()),
-            None => Answer::Later("it is starting".to_owned()),
-        }
+    /// Answers [`Request::Settings`] or [`Request::Report`].
+    pub(crate) async fn describe(&self, request: &Request) -> Answer {
+        let json = match (request, self.reporter.get().and_then(Weak::upgrade)) {
+            (Request::Report, Some(reporter)) => Some(reporter.report().await),
+            (Request::Report, None) => None,
+            _ => self.description.read().as_ref().map(|description| description.settings.clone()),
+        };
+        json.map_or_else(|| Answer::Later("it is starting".to_owned()), Answer::Events)
     }
 }
 
 impl Node {
-    /// Sets the description, once. Until then the node accepts no join line.
+    /// Sets or replaces the description. Until then the node accepts no join line.
     pub fn describe(&self, description: Description) {
-        if self.shared.description.set(description).is_err() {
-            tracing::error!("the node was described twice");
-        }
+        *self.shared.description.write() = Some(Arc::new(description));
+    }
+
+    /// Replaces the quotas for the shards that this node owns.
+    pub fn set_quotas(&self, quotas: Quotas) {
+        *self.shared.write_path.quotas.write() = quotas;
+    }
+
+    /// Answers with this reporter while it lives. Only the first call counts.
+    pub fn serve_reports(&self, reporter: Weak<dyn Reporter>) {
+        self.shared.reporter.get_or_init(|| reporter);
     }
 
     /// Each node's [`Description::settings`], or why they are unknown. Takes two seconds at most.
     pub async fn settings_of_all(&self) -> Vec<(NodeId, Result<Bytes, String>)> {
+        self.ask_all(&Request::Settings).await
+    }
+
+    /// Each node's [`Reporter::report`], or why it is unknown. Takes two seconds at most.
+    pub async fn reports_of_all(&self) -> Vec<(NodeId, Result<Bytes, String>)> {
+        self.ask_all(&Request::Report).await
+    }
+
+    async fn ask_all(&self, request: &Request) -> Vec<(NodeId, Result<Bytes, String>)> {
         let shared = &self.shared;
         let ask = async |node: NodeId| {
             let answer = if node == shared.identity.node {
-                shared.settings()
+                shared.describe(request).await
             } else if shared.meta.state().format() < SINCE {
                 return Err("other nodes are asked only after `roomkeeper upgrade finish`".to_owned());
             } else if !shared.pings.is_alive(node) {
                 return Err("it is silent".to_owned());
             } else {
-                let asked = shared.consensus.ask(node, Request::Settings.encode(), ASK_TIMEOUT).await;
+                let asked = shared.consensus.ask(node, request.encode(), ASK_TIMEOUT).await;
                 Answer::decode(&asked.map_err(|error| error.to_string())?)
                     .map_err(|error| error.to_string())?
             };
             match answer {
-                Answer::Events(settings) => Ok(settings),
+                Answer::Events(json) => Ok(json),
                 Answer::Later(why) => Err(why),
                 _ => Err("it sent an unexpected answer".to_owned()),
             }

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::join_all;
+use roomkeeper_telemetry::{Recorded, Told};
 use roomkeeper_types::NodeId;
 use serde::de::DeserializeOwned;
 
-use crate::events::journal::{Recorded, Told};
 use crate::node::Node;
 use crate::peer::message::{Answer, Request};
 

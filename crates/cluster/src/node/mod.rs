@@ -16,15 +16,16 @@ pub(crate) mod relay_key;
 pub(crate) mod relays;
 pub(crate) mod replicas;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use roomkeeper_consensus::Consensus;
 use roomkeeper_detector::{Cause, Clock, PingThread, Pings};
 use roomkeeper_meta::{Identity, JoinNonce, Published, StoredIdentity};
 use roomkeeper_net::Connections;
 use roomkeeper_planner::Loads;
+use roomkeeper_telemetry::{Events, Recorded};
 use roomkeeper_types::{Epoch, NodeId, RoomName, ShardCount, ShardId};
 use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinHandle;
@@ -32,16 +33,15 @@ use tokio::time::Instant;
 
 use crate::config::Tuning;
 use crate::disk::datadir::DataDir;
+use crate::disk::event_file;
 use crate::disk::space::Space;
-use crate::events::Events;
-use crate::events::journal::Recorded;
 use crate::failover::leadership::Leadership;
 use crate::membership::contacts::Contacts;
 use crate::meta::Meta;
 use crate::node::app_log::AppLog;
 use crate::node::apps::DeployedApps;
 use crate::node::backups::Backups;
-use crate::node::description::Description;
+use crate::node::description::{Description, Reporter};
 use crate::node::forward::Forwards;
 use crate::node::map::ClusterMap;
 use crate::node::relays::Relayed;
@@ -55,6 +55,7 @@ use crate::router::table::{Known, Table};
 use crate::router::{Owner, Route};
 use crate::shard::local::{LocalCopy, Shards};
 use crate::shard::reads::Reads;
+use crate::shard::write_path::WritePath;
 use crate::tasks::{Failure, Tasks};
 
 /// How long the peer service may take to end once all groups have stopped: peers may hold streams open.
@@ -70,7 +71,8 @@ pub(crate) struct Shared {
     pub(crate) identity: StoredIdentity,
     pub(crate) shown: Identity,
     pub(crate) binary_version: String,
-    pub(crate) description: std::sync::OnceLock<Description>,
+    pub(crate) description: RwLock<Option<Arc<Description>>>,
+    pub(crate) reporter: OnceLock<Weak<dyn Reporter>>,
     /// What this node joined with; a founder has none.
     pub(crate) nonce: Option<JoinNonce>,
     pub(crate) tuning: Arc<Tuning>,
@@ -93,6 +95,7 @@ pub(crate) struct Shared {
     /// Woken when a replica here leads a shard that was never served.
     pub(crate) bootstraps: Arc<Notify>,
     pub(crate) space: Arc<Space>,
+    pub(crate) write_path: Arc<WritePath>,
     pub(crate) events: Arc<Events>,
     pub(crate) app_log: Arc<AppLog>,
     pub(crate) loads: Loads,
@@ -336,6 +339,7 @@ impl Shared {
             tracing::debug!("peers still hold connections to the stopped node");
             serving.abort();
         }
+        event_file::save_last(&self.dir, &self.events).await;
         self.dir.unlock();
     }
 }

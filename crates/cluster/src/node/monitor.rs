@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roomkeeper_consensus::{Member, Role, Status};
+use roomkeeper_telemetry::{Event, EventKind};
 use roomkeeper_types::{Epoch, NodeId};
 use tokio::time::Instant;
 
-use crate::events::{Event, EventKind};
 use crate::node::Shared;
 use crate::peer::message::Fact;
 use crate::shard::batcher::ShardGroup;
@@ -161,7 +161,7 @@ fn take(
         store,
         (local.stamps.clone(), local.turn.clone()),
         &shared.tuning,
-        (shared.space.clone(), shared.meta.states()),
+        (shared.write_path.clone(), shared.meta.states()),
     );
     let me = shared.identity.node;
     if !shared.table.hold(me, ownership.clone()) {

@@ -92,6 +92,8 @@ pub(crate) enum Request {
     Settings,
     /// For the node's `BackupHandler`. From format 3 on.
     Backup(Bytes),
+    /// What is your report for `doctor`? From format 3 on.
+    Report,
 }
 
 /// A node that wants in.
@@ -145,7 +147,7 @@ pub(crate) enum Answer {
     Recalled(RememberedPositions),
     /// To `Locate`: the shard that holds the name's room, or would hold it.
     Located(ShardId),
-    /// To `Events`, `AppLines` and `Settings`: JSON, as the admin listener shows them.
+    /// To `Events`, `AppLines`, `Settings` and `Report`: JSON, as the admin listener shows them.
     Events(Bytes),
     /// To `Copies`.
     Copies(Found),

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use roomkeeper_meta::{MetaCommand, MetaReply, MetaState, NodeState, Refusal};
 use roomkeeper_planner::{Bounds, NewPlan, Watch, new_beginnings, next_plans};
+use roomkeeper_telemetry::{Event, EventKind};
 use roomkeeper_types::NodeId;
 use tokio::time::Instant;
 
 use crate::backoff::Backoff;
 use crate::config::Tuning;
-use crate::events::{Event, EventKind};
 use crate::failover::leadership::Leadership;
 
 /// How often the leader checks the nodes.

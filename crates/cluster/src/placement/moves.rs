@@ -12,11 +12,11 @@ use futures::stream::FuturesUnordered;
 use roomkeeper_consensus::Member;
 use roomkeeper_meta::{MetaCommand, MetaReply, Plan, PlanVersion, Refusal, ShardRecord};
 use roomkeeper_planner::{Step, next_step, wanted};
+use roomkeeper_telemetry::{Event, EventKind};
 use roomkeeper_types::{NodeId, ShardId};
 use tokio::time::Instant;
 
 use crate::backoff::Backoff;
-use crate::events::{Event, EventKind};
 use crate::failover::leadership::Leadership;
 use crate::shard::ownership::Ownership;
 

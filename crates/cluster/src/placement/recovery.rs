@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roomkeeper_meta::{MetaCommand, MetaReply, MetaState, ShardRecord};
+use roomkeeper_telemetry::{Event, EventKind};
 use roomkeeper_types::ShardId;
 use tokio::time::Instant;
 
-use crate::events::{Event, EventKind};
 use crate::failover::leadership::Leadership;
 
 /// How often to check whether a new group has its owner.

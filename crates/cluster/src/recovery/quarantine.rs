@@ -20,11 +20,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use roomkeeper_consensus::{Consensus, GroupId};
+use roomkeeper_telemetry::Events;
 use roomkeeper_types::{NodeId, ReplicaId};
 
 use crate::config::Tuning;
 use crate::disk::peer_positions::Memory;
-use crate::events::Events;
 use crate::membership::contacts::Contacts;
 use crate::meta::Meta;
 use crate::peer::payload::LoggedMembers;

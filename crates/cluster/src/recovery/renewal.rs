@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use roomkeeper_consensus::GroupId;
 use roomkeeper_meta::{MetaCommand, MetaReply};
+use roomkeeper_telemetry::{Event, EventKind};
 use roomkeeper_types::ReplicaId;
 use tokio::time::Instant;
 
 use crate::backoff::Backoff;
-use crate::events::{Event, EventKind};
 use crate::recovery::quarantine::Quarantine;
 use crate::shard::local::LocalShard;
 

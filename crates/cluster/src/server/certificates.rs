@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use roomkeeper_meta::{CertificateOrder, MetaReply};
+use roomkeeper_telemetry::{Event, EventKind};
 use roomkeeper_tls::KeyId;
 use roomkeeper_types::Timestamp;
 use tokio::time::Instant;
 
 use crate::backoff::Backoff;
-use crate::events::{Event, EventKind};
 use crate::node::Shared;
 
 /// How often this node checks whether its certificate has another key.

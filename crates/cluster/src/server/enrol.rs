@@ -24,6 +24,7 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use roomkeeper_consensus::versioned;
 use roomkeeper_meta::{CertificateOrder, MetaReply};
 use roomkeeper_net::Connection;
+use roomkeeper_telemetry::{Event, EventKind};
 use roomkeeper_tls::{
     Authority, Issued, Issuer, KeyId, NodeCertificate, Protocol, connect_to_enrol, expiry, explain, names_in,
     new_key,
@@ -37,7 +38,6 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
 
 use crate::backoff::Backoff;
-use crate::events::{Event, EventKind};
 use crate::node::Shared;
 use crate::server::certificates::timestamp;
 use crate::server::join_line;

@@ -7,10 +7,10 @@ use futures::future::BoxFuture;
 use roomkeeper_consensus::PeerHandler;
 use roomkeeper_meta::{CertificateOrder, MetaCommand, MetaReply, MetaState, Refusal};
 use roomkeeper_planner::Report;
+use roomkeeper_telemetry::{Event, EventKind};
 use roomkeeper_types::{NodeId, ReplicaId};
 use serde::Serialize;
 
-use crate::events::{Event, EventKind};
 use crate::membership::addresses::unreached;
 use crate::membership::url_check::{URL_TIMEOUT, visit};
 use crate::meta::MetaError;
@@ -112,7 +112,7 @@ impl Shared {
                 let operated = self.operate_here(operation).await;
                 Ok(operated.map_or_else(|error| self.no_reply(error), |refused| Answer::Operated { refused }))
             }
-            Request::Settings => Ok(self.settings()),
+            Request::Settings | Request::Report => Ok(self.describe(&request).await),
             Request::Announce(facts) => {
                 self.learn(&facts);
                 Ok(Answer::Facts(Vec::new()))

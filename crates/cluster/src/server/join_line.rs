@@ -15,12 +15,12 @@ use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use roomkeeper_consensus::versioned;
 use roomkeeper_meta::{CertificateOrder, MetaReply, Refusal};
+use roomkeeper_telemetry::{Event, EventKind};
 use roomkeeper_tls::{Authority, new_key};
 use roomkeeper_types::Timestamp;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::events::{Event, EventKind};
 use crate::node::Shared;
 use crate::server::certificates::timestamp;
 use crate::server::enrol::{Answer, EnrolError, META_MAX, NO_ISSUER, SEAL_BYTES, ask_until_answered};
@@ -170,7 +170,7 @@ impl Shared {
         if at > until {
             return refused("it has expired");
         }
-        let Some(description) = self.description.get() else {
+        let Some(description) = self.description.read().clone() else {
             return Answer::Later("it is starting".to_owned());
         };
         // First, so that a name that no certificate can have costs no use.

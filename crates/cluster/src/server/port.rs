@@ -14,11 +14,11 @@ use parking_lot::Mutex;
 use roomkeeper_consensus::PeerConnection;
 use roomkeeper_detector::{PING_MAGIC, Pings};
 use roomkeeper_net::{Connection, Connections, Listener, Party, RELAY_MAGIC};
+use roomkeeper_telemetry::{Event, EventKind, Events};
 use roomkeeper_tls::{Protocol, explain};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use crate::events::{Event, EventKind, Events};
 use crate::node::Shared;
 use crate::node::relays::{Relayed, WAITING_MAX};
 use crate::server::enrol::issue;

@@ -13,16 +13,17 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use roomkeeper_consensus::{Group, GroupError, ProposeError, Reply};
-use roomkeeper_room::{Batch, Command, Outcome, Quotas};
+use roomkeeper_room::{Batch, Command, Outcome};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::Epoch;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Tuning;
-use crate::disk::space::Space;
 use crate::shard::completion::Completion;
 use crate::shard::ownership::SubmitError;
+use crate::shard::write_path::WritePath;
 use roomkeeper_detector::Stamps;
 
 /// When ownership ends, how long the batch in flight may still turn out to be committed.
@@ -67,6 +68,7 @@ struct Job {
     command: Command,
     done: Pending,
     generation: u64,
+    submitted: Instant,
     _bytes: OwnedSemaphorePermit,
 }
 
@@ -74,6 +76,10 @@ struct Job {
 struct Pending(Option<Completion>);
 
 impl Pending {
+    fn end_stage(&self, name: &'static str) {
+        self.0.iter().for_each(|done| done.trace().end_stage(name));
+    }
+
     fn complete(mut self, result: Result<Outcome, SubmitError>) {
         if let Some(done) = self.0.take() {
             done.complete(result);
@@ -127,7 +133,7 @@ impl Queue {
     /// Queues a command; waits while the queue is full by number or bytes. If this future is dropped while it waits,
     /// the command is not queued and its completion is not called.
     pub(crate) async fn submit(&self, command: Command, done: Completion) {
-        let generation = self.verdicts.current.load(Ordering::Acquire);
+        let (generation, submitted) = (self.verdicts.current.load(Ordering::Acquire), Instant::now());
         let len = u32::try_from(command.encoded_len()).unwrap_or(u32::MAX).min(self.bytes_max);
         let place = async {
             let bytes = self.bytes.clone().acquire_many_owned(len).await.ok()?;
@@ -135,7 +141,7 @@ impl Queue {
         };
         match place.await {
             Some((bytes, slot)) => {
-                slot.send(Job { command, done: Pending(Some(done)), generation, _bytes: bytes });
+                slot.send(Job { command, done: Pending(Some(done)), generation, submitted, _bytes: bytes });
             }
             None => {
                 let error = self.verdicts.of_unproposed(generation);
@@ -161,8 +167,7 @@ pub(crate) struct Batcher {
     answer_timeout: Duration,
     entry_bytes_max: usize,
     entry_commands_max: usize,
-    quotas: Quotas,
-    space: Arc<Space>,
+    path: Arc<WritePath>,
 }
 
 impl Batcher {
@@ -172,7 +177,7 @@ impl Batcher {
         group: Arc<dyn ShardGroup>,
         (stamps, turn): (Arc<Stamps>, Turn),
         tuning: &Tuning,
-        space: Arc<Space>,
+        path: Arc<WritePath>,
         ended: CancellationToken,
     ) -> (Queue, Self) {
         let (sender, jobs) = mpsc::channel(tuning.queue_commands_max);
@@ -198,8 +203,7 @@ impl Batcher {
             answer_timeout: tuning.answer_timeout,
             entry_bytes_max: tuning.entry_bytes_max,
             entry_commands_max: tuning.queue_commands_max,
-            quotas: tuning.quotas,
-            space,
+            path,
         };
         (queue, batcher)
     }
@@ -213,6 +217,7 @@ impl Batcher {
             if ended.is_cancelled() {
                 self.refuse(first);
             } else if let Some(first) = self.still_wanted(first) {
+                self.path.queue.observe(first.submitted.elapsed());
                 let (commands, waiting) = self.collect(first);
                 self.propose(commands, waiting).await;
             }
@@ -233,7 +238,7 @@ impl Batcher {
     /// The job, unless it was submitted before a failure was known: then it ends like that. While the disk is full, only what
     /// makes room is proposed, and at once: behind publishes that are refused all the time, it would never be.
     fn still_wanted(&self, job: Job) -> Option<Job> {
-        let is_full = self.space.is_full();
+        let is_full = self.path.space.is_full();
         if is_full && makes_room(&job.command) {
             return Some(job);
         }
@@ -277,7 +282,9 @@ impl Batcher {
     }
 
     async fn propose(&mut self, commands: Vec<Command>, waiting: Vec<Pending>) {
-        let payload = Batch { time: self.stamps.next(), quotas: self.quotas, commands }.encode();
+        waiting.iter().for_each(|done| done.end_stage("queue"));
+        let (proposed, quotas) = (Instant::now(), *self.path.quotas.read());
+        let payload = Batch { time: self.stamps.next(), quotas, commands }.encode();
         let unknown = |why: String| Err(ProposeError::Unknown(why));
         let answer = tokio::select! {
             biased;
@@ -288,6 +295,8 @@ impl Batcher {
                 unknown(format!("no answer within {:?}", self.answer_timeout))
             }
         };
+        self.path.commit.observe(proposed.elapsed());
+        waiting.iter().for_each(|done| done.end_stage("commit"));
         let error = match answer {
             Ok(Reply::Outcomes(outcomes)) if outcomes.len() == waiting.len() => {
                 for (done, outcome) in waiting.into_iter().zip(outcomes) {

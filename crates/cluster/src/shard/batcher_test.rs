@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use parking_lot::Mutex;
 use roomkeeper_room::{Delete, HoldRef, Refusal};
+use roomkeeper_telemetry::Tracer;
 use roomkeeper_types::{RoomName, Timestamp};
 use tokio::sync::oneshot;
 
@@ -39,7 +40,7 @@ struct Bench {
     group: Arc<FakeGroup>,
     queue: Queue,
     ended: CancellationToken,
-    space: Arc<Space>,
+    path: Arc<WritePath>,
     said: Said,
 }
 
@@ -52,11 +53,11 @@ impl Bench {
         let mut tuning = Tuning::default();
         change(&mut tuning);
         let (group, ended) = (Arc::new(FakeGroup::default()), CancellationToken::new());
-        let (stamps, space) = (Arc::<Stamps>::default(), Arc::<Space>::default());
+        let (stamps, path) = (Arc::<Stamps>::default(), WritePath::new(Arc::default(), tuning.quotas));
         let (queue, batcher) =
-            Batcher::new(Epoch(7), group.clone(), (stamps, turn), &tuning, space.clone(), ended.clone());
+            Batcher::new(Epoch(7), group.clone(), (stamps, turn), &tuning, path.clone(), ended.clone());
         tokio::spawn(batcher.run());
-        Self { group, queue, ended, space, said: Arc::default() }
+        Self { group, queue, ended, path, said: Arc::default() }
     }
 
     fn submission(&self, room: &str) -> impl Future<Output = ()> + Send + 'static {
@@ -334,7 +335,7 @@ async fn command_dropped_with_its_batcher_ends_unknown() {
         group.clone(),
         Default::default(),
         &tuning,
-        Arc::default(),
+        WritePath::new(Arc::default(), tuning.quotas),
         CancellationToken::new(),
     );
     let running = tokio::spawn(batcher.run());
@@ -350,7 +351,7 @@ async fn disk_full_refuses_what_is_not_proposed_until_there_is_room_again() {
     let bench = Bench::new(|_| {});
     bench.submit("a").await;
     bench.submit("b").await;
-    assert!(bench.space.observe(0, 100));
+    assert!(bench.path.space.observe(0, 100));
     bench.submit("c").await;
     // What was proposed before goes on; what waits behind it is refused as a whole.
     assert_eq!(bench.commit().await, ["a"]);
@@ -364,7 +365,7 @@ async fn disk_full_refuses_what_is_not_proposed_until_there_is_room_again() {
     settle().await;
     assert_eq!(bench.commit().await, ["old"], "what makes room is stored");
     assert_eq!(bench.said(), "d:full old:ok");
-    assert!(bench.space.observe(1000, 100));
+    assert!(bench.path.space.observe(1000, 100));
     bench.submit("e").await;
     assert_eq!(bench.commit().await, ["e"]);
     assert_eq!(bench.said(), "e:ok");
@@ -390,5 +391,25 @@ async fn command_behind_a_failed_one_of_its_sequence_is_not_proposed() {
     assert!(bench.group.proposed.lock().is_empty());
     for result in [first, second] {
         assert_eq!(result.await.unwrap(), Err(SubmitError::NotProposed));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn wait_for_the_previous_batch_and_the_commit_are_timed_apart() {
+    let (bench, tracer, ms) = (Bench::new(|_| ()), Tracer::default(), Duration::from_millis);
+    let mut finished = tracer.enable(std::num::NonZeroU32::MIN);
+    bench.submit("first").await;
+    let trace = tracer.begin(Instant::now(), None);
+    bench.queue.submit(confirm("second"), Completion::new(drop).traced(trace.clone())).await;
+    for wait in [300, 60] {
+        tokio::time::advance(ms(wait)).await;
+        bench.commit().await;
+    }
+    trace.finish(None::<&str>);
+    let trace = finished.try_recv().unwrap();
+    let [("queue", proposed), ("commit", committed)] = trace.stages[..] else { panic!("{trace:?}") };
+    assert!(proposed - trace.start >= ms(300) && (ms(60)..ms(100)).contains(&(committed - proposed)));
+    for times in [bench.path.queue.read(), bench.path.commit.read()] {
+        assert_eq!((times.count(), times.count_above(ms(250))), (2, 1));
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use roomkeeper_room::Outcome;
+use roomkeeper_telemetry::Trace;
 
 use crate::shard::ownership::SubmitError;
 
@@ -18,18 +19,31 @@ pub struct Sequence {
 pub struct Completion {
     report: Box<dyn FnOnce(Result<Outcome, SubmitError>) + Send>,
     sequence: Option<Sequence>,
+    trace: Trace,
 }
 
 impl Completion {
     /// `report` must not block.
     pub fn new(report: impl FnOnce(Result<Outcome, SubmitError>) + Send + 'static) -> Self {
-        Self { report: Box::new(report), sequence: None }
+        Self { report: Box::new(report), sequence: None, trace: Trace::default() }
     }
 
     /// Makes the command the next one of a sequence.
     #[must_use]
     pub fn in_sequence(self, sequence: Sequence) -> Self {
         Self { sequence: Some(sequence), ..self }
+    }
+
+    /// Has the command's stages recorded in this trace.
+    #[must_use]
+    pub fn traced(self, trace: Trace) -> Self {
+        Self { trace, ..self }
+    }
+
+    /// The command's trace.
+    #[must_use]
+    pub fn trace(&self) -> &Trace {
+        &self.trace
     }
 
     /// Whether an earlier command of its sequence has failed, so that this one must not be proposed.

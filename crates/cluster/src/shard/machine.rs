@@ -6,7 +6,9 @@ use bytes::Bytes;
 use roomkeeper_consensus::{Committed, Machine, Reply, Run};
 use roomkeeper_room::{Applier, CommandError, Effect, IdFilter, Rows, RowsError, StoredBatch, Write};
 use roomkeeper_storage::ReplicaStore;
+use roomkeeper_telemetry::Histogram;
 use roomkeeper_types::{LogPosition, ShardCount, ShardId, Timestamp};
+use tokio::time::Instant;
 
 use crate::observer::Observer;
 use crate::shard::traffic::Traffic;
@@ -34,6 +36,7 @@ pub(crate) struct ShardMachine {
     stamps: Arc<Stamps>,
     traffic: Arc<Traffic>,
     observer: Arc<dyn Observer>,
+    apply_times: Histogram,
 }
 
 impl ShardMachine {
@@ -43,8 +46,9 @@ impl ShardMachine {
         stamps: Arc<Stamps>,
         traffic: Arc<Traffic>,
         observer: Arc<dyn Observer>,
+        apply_times: Histogram,
     ) -> Self {
-        Self { shard, shards, id_filter: IdFilter::default(), stamps, traffic, observer }
+        Self { shard, shards, id_filter: IdFilter::default(), stamps, traffic, observer, apply_times }
     }
 
     /// Applies a run over any rows.
@@ -90,7 +94,9 @@ impl Machine for ShardMachine {
     }
 
     fn apply(&mut self, store: &ReplicaStore, entries: &[Committed]) -> Result<Run, RowsError> {
+        let begun = Instant::now();
         let Applied { writes, replies, effects, time } = self.run(&self.id_filter.over(store), entries)?;
+        self.apply_times.observe(begun.elapsed());
         self.id_filter.wrote(&writes);
         if let Some(time) = time {
             self.traffic.applied(&effects, self.stamps.age(time));
@@ -146,7 +152,14 @@ mod tests {
 
     fn machine() -> ShardMachine {
         let shards = ShardCount::new(1).unwrap();
-        ShardMachine::new(ShardId(0), shards, Arc::default(), Arc::default(), Arc::new(Seen::default()))
+        ShardMachine::new(
+            ShardId(0),
+            shards,
+            Arc::default(),
+            Arc::default(),
+            Arc::new(Seen::default()),
+            Histogram::default(),
+        )
     }
 
     fn entry(index: u64, payload: Option<Bytes>) -> Committed {

@@ -12,3 +12,4 @@ pub(crate) mod sweeper;
 #[cfg(test)]
 pub(crate) mod testing;
 pub(crate) mod traffic;
+pub(crate) mod write_path;

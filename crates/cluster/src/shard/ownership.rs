@@ -16,9 +16,9 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Tuning;
-use crate::disk::space::Space;
 use crate::shard::batcher::{Batcher, Queue, ShardGroup, Turn};
 use crate::shard::completion::Completion;
+use crate::shard::write_path::WritePath;
 use roomkeeper_detector::Stamps;
 
 /// Why a command got no outcome.
@@ -78,11 +78,11 @@ impl Ownership {
         store: ReplicaStore,
         (stamps, turn): (Arc<Stamps>, Turn),
         tuning: &Tuning,
-        (space, meta): (Arc<Space>, watch::Receiver<Arc<MetaState>>),
+        (path, meta): (Arc<WritePath>, watch::Receiver<Arc<MetaState>>),
     ) -> (Self, Batcher) {
         let ended = CancellationToken::new();
         let (queue, batcher) =
-            Batcher::new(epoch, group.clone(), (stamps.clone(), turn), tuning, space, ended.clone());
+            Batcher::new(epoch, group.clone(), (stamps.clone(), turn), tuning, path, ended.clone());
         let until = Until::new(until);
         let read_timeout = tuning.answer_timeout;
         let begun = Instant::now();

@@ -57,7 +57,10 @@ impl Ownerships {
             store,
             Default::default(),
             &tuning,
-            (Arc::default(), tokio::sync::watch::channel(Arc::default()).1),
+            (
+                super::write_path::WritePath::new(Arc::default(), tuning.quotas),
+                tokio::sync::watch::channel(Arc::default()).1,
+            ),
         )
         .0
     }

@@ -28,6 +28,26 @@ async fn cluster_of_one_restarts_with_the_same_command_and_everything_acked() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn events_survive_a_restart_and_their_damage_does_not_prevent_one() {
+    let mut site = one().await;
+    let file = site.data_dir().join("events");
+    until(|| file.exists().then_some(()).ok_or_else(|| "a running node has not saved its events".to_owned()))
+        .await;
+    let before = site.node().events(0);
+    site.stop().await;
+    site.start(bootstrap(2, 1)).await;
+    until_owned(&[site.node()]).await;
+    let after = site.node().events(0);
+    assert!(after.starts_with(&before) && after.iter().zip(1..).all(|(it, number)| it.number == number));
+    site.stop().await;
+
+    std::fs::write(&file, "damaged").unwrap();
+    site.start(bootstrap(2, 1)).await;
+    assert!(!site.node().events(0).starts_with(&before));
+    site.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ownership_of_a_node_that_stops_is_lost_and_takes_nothing() {
     let mut site = one().await;
     let ownership = owner(&[site.node()], ShardId(0)).unwrap();

@@ -23,7 +23,7 @@ async fn cluster_of_three_starts_with_the_preferred_owners() {
     for counts in &counts {
         assert_eq!((counts.shards_held, counts.shards_without_owner), (8, 0));
         assert_eq!((counts.nodes, counts.nodes_alive), (3, 3));
-        assert!(counts.epoch_changes >= 8 && counts.syncs.count() > 0, "{counts:?}");
+        assert!(counts.epoch_changes >= 8 && counts.stages.sync.count() > 0, "{counts:?}");
         let elections = counts.events.iter().find(|(kind, _)| *kind == EventKind::Election);
         assert!(elections.unwrap().1 >= counts.shards_owned as u64, "{counts:?}");
     }

@@ -69,7 +69,7 @@ async fn connect(inner: &Inner, node: NodeId, address: &str) -> io::Result<(Stre
         let error = format!("{} of cluster {} answers there", hello.from, hello.cluster);
         return Err(io::Error::other(error));
     }
-    inner.slow_links.lock().measured(node, sent, Instant::now());
+    inner.measured(node, sent);
     Ok((stream, hello))
 }
 
@@ -94,7 +94,7 @@ async fn converse(inner: &Inner, stream: Stream<TcpStream>, hello: Hello) -> io:
             let frame = timeout(inner.timing.silence_max, Frame::read(&mut input)).await;
             inner.heard(&hello, frame.map_err(|_| io::Error::other("silent for too long"))??)?;
             if let Ok(sent) = answered.try_recv() {
-                inner.slow_links.lock().measured(hello.from, sent, Instant::now());
+                inner.measured(hello.from, sent);
             }
         }
     };

@@ -24,6 +24,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::clock::{Clock, Reading};
 use crate::frame::{Frame, Hello, Kind};
+use crate::recent::{Pauses, Recent, RoundTrip};
 use crate::slow_links::SlowLinks;
 use crate::suspicion::{Cause, Detector, Health, Opinion, PingTiming, Suspicion, Tick};
 
@@ -53,6 +54,7 @@ pub(crate) struct Inner {
     timing: PingTiming,
     detector: Mutex<Detector>,
     slow_links: Mutex<SlowLinks>,
+    recent: Mutex<Recent>,
     clock: Clock,
     /// Counts suspicions that have begun or ended.
     changes: watch::Sender<u64>,
@@ -80,6 +82,7 @@ impl Pings {
             timing,
             detector: Mutex::new(Detector::new(timing, Instant::now())),
             slow_links: Mutex::default(),
+            recent: Mutex::default(),
             clock: Clock::default(),
             changes: watch::Sender::default(),
             unfit: AtomicBool::new(false),
@@ -100,6 +103,16 @@ impl Pings {
     /// Names the nodes that are too far away, for operators.
     pub fn warning(&self) -> Option<String> {
         self.inner.slow_links.lock().warning(Instant::now())
+    }
+
+    /// The recent round trips to each node that has answered a ping lately.
+    pub fn round_trips(&self) -> Vec<RoundTrip> {
+        self.inner.recent.lock().round_trips(Instant::now())
+    }
+
+    /// The recent pauses of this process.
+    pub fn pauses(&self) -> Pauses {
+        self.inner.recent.lock().pauses(Instant::now())
     }
 
     /// All nodes that are suspected not to lead any more.
@@ -230,6 +243,13 @@ impl Inner {
             detector.heard(hello.from, hello.incarnation, frame.health, now)
         });
         Ok(())
+    }
+
+    /// A node has answered what was sent at this time.
+    fn measured(&self, node: NodeId, sent: Instant) {
+        let now = Instant::now();
+        self.slow_links.lock().measured(node, sent, now);
+        self.recent.lock().pong(node, sent, now);
     }
 
     /// Changes what is known, and wakes its followers if that was news.

@@ -89,6 +89,7 @@ async fn watch_pace(pings: Pings) {
     loop {
         sleep(SLEEP).await;
         let before = std::mem::replace(&mut woken, Instant::now());
+        pings.inner.recent.lock().woke((woken - before).saturating_sub(SLEEP), woken);
         let throttled = pace.woke(woken - before);
         if pings.set_throttled(throttled) {
             match throttled {

@@ -112,10 +112,10 @@ async fn execute(
 ) -> Handled {
     let identity = request.allow_any(&edge, actions)?;
     let mut call = HttpCall::new(&edge, request).await?;
-    let mut command = read(&call.parts.uri, &call.body, &edge.rooms.config.limits)?;
+    let mut command = read(&call.parts.uri, &call.body, &edge.rooms.config().limits)?;
     bind(&mut command, &call.room, life(&call.parts.uri)?)?;
     check(&identity, &command, Some(&call.room))?;
-    validate(&command, &edge.rooms.config.limits)?;
+    validate(&command, &edge.rooms.config().limits)?;
     let is_long = matches!(command, Command::History(_) | Command::Presence(_));
     let charge =
         if is_long { Some(edge.rooms.limiter.reply(identity.user()).map_err(Error::from)?) } else { None };

@@ -14,6 +14,7 @@ use roomkeeper_relay::{Forwarded, Relayed, TIMEOUT_HEADER};
 use roomkeeper_rooms::host::{Owner, Route};
 use roomkeeper_rooms::metrics::{RelayKind, ServedBy};
 use roomkeeper_rooms::{Attempt, Call, CallError, Deadline, Failure, LocalRoom, errors};
+use roomkeeper_telemetry::Trace;
 use roomkeeper_types::RoomName;
 use tokio::time::Instant;
 
@@ -42,14 +43,14 @@ impl HttpCall {
     pub(crate) async fn new(edge: &Arc<Edge>, request: RoomRequest) -> Result<Self, Error> {
         let RoomRequest { room, ask, parts, body: unread, .. } = request;
         let body = body(edge, edge.limits(ask.relayed).max_frame, unread).await?;
-        let deadline = Deadline::of_command(&edge.rooms.config, Instant::now());
+        let deadline = Deadline::of_command(&edge.rooms.config(), Instant::now());
         Ok(Self { edge: edge.clone(), room, ask, parts, body, deadline })
     }
 
     /// Gives the call the deadline of a publish. A relayed one gets no more time than the relaying node has left.
     pub(crate) fn limit_as_publish(&mut self, timeout_ms: Option<u64>) {
         let now = Instant::now();
-        self.deadline = Deadline::of_publish(&self.edge.rooms.config, now, timeout_ms);
+        self.deadline = Deadline::of_publish(&self.edge.rooms.config(), now, timeout_ms);
         let left = self.parts.headers.get(TIMEOUT_HEADER).filter(|_| self.ask.relayed);
         let left = left.and_then(|ms| ms.to_str().ok()?.parse().ok()).map(Duration::from_millis);
         if let Some(end) = left.and_then(|left| now.checked_add(left)) {
@@ -88,7 +89,10 @@ impl HttpCall {
         F: Future<Output = Result<T, E>>,
     {
         let served_by = &Mutex::new(ServedBy::Nobody);
-        let local = |room: LocalRoom, attempt| {
+        let trace = self.parts.extensions.get::<Trace>().cloned().unwrap_or_default();
+        trace.set("roomkeeper.room", &self.room);
+        let local = |mut room: LocalRoom, attempt| {
+            room.trace = trace.clone();
             *served_by.lock() = ServedBy::Here;
             let running = local(room.clone(), attempt);
             async move { Ok::<_, E>(Ok((room, running.await?))) }

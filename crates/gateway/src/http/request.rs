@@ -148,7 +148,7 @@ pub(crate) async fn body(edge: &Edge, limit: u32, body: Body) -> Result<Bytes, E
     let mut body = Limited::new(body, limit as usize);
     let (mut first, mut rest) = (Bytes::new(), BytesMut::new());
     loop {
-        let frame = match tokio::time::timeout(edge.rooms.config.head_timeout, body.frame()).await {
+        let frame = match tokio::time::timeout(edge.rooms.config().head_timeout, body.frame()).await {
             Ok(Some(Ok(frame))) => frame,
             Ok(None) => break,
             Ok(Some(Err(error))) if error.is::<LengthLimitError>() => {

@@ -142,13 +142,13 @@ fn granted(edge: &Edge, parts: &request::Parts) -> Result<SessionGrant, Error> {
 
 /// Reads a request's body: one event, which must be valid as a message's data.
 async fn read_event(edge: &Edge, unread: Body) -> Result<Bytes, Error> {
-    let event = body(edge, edge.rooms.config.limits.max_frame, unread).await?;
+    let event = body(edge, edge.rooms.config().limits.max_frame, unread).await?;
     let wrong = |error: &dyn std::fmt::Display| {
         Error::bad_request(format!("body: expected one event, for example {{\"type\": \"login\"}}: {error}"))
     };
     let event: &RawValue = serde_json::from_slice(&event).map_err(|error| wrong(&error))?;
     let signal = format!("{{\"data\":{event}}}").into();
-    Ok(decode_signal_json(&signal, &edge.rooms.config.limits)?.data.bytes().clone())
+    Ok(decode_signal_json(&signal, &edge.rooms.config().limits)?.data.bytes().clone())
 }
 
 /// Whether the session is over, or did not answer.

@@ -242,7 +242,7 @@ fn replicas(edge: &Edge, room: &LocalRoom) -> Vec<ReplicaBody> {
 async fn local_copy(edge: &Edge, room: &RoomName) -> Result<Response, Rejection> {
     let missing =
         |what| Error::new(ErrorCode::NotFound, format!("node {} {what}", edge.rooms.host.identity().node.0));
-    let shard = edge.rooms.router.locate(room, Instant::now() + edge.rooms.config.hold).await;
+    let shard = edge.rooms.router.locate(room, Instant::now() + edge.rooms.config().hold).await;
     let copy = edge.rooms.host.local(shard).ok_or_else(|| missing("has no replica of the room"))?;
     let name = room.clone();
     let info = edge.rooms.reads.read(&copy.view, move |view| read::room(view, &name)).await;
@@ -319,7 +319,7 @@ pub(crate) async fn list(
     let query: ListQuery = query(&parts.uri)?;
     let rooms = Rooms { prefix: query.prefix, after: query.after, limit: query.limit, page: query.page };
     let command = Command::Rooms(rooms.clone());
-    validate(&command, &edge.rooms.config.limits)?;
+    validate(&command, &edge.rooms.config().limits)?;
     let charge = edge.rooms.limiter.reply(identity.user()).map_err(Error::from)?;
     if !ask.relayed {
         let listed = edge.rooms.list(&identity, &rooms).await?;

@@ -41,7 +41,7 @@ impl Conn {
             session: format!("{:032x}", self.id),
             time: rooms.access.now(),
             heartbeat_ms: HEARTBEAT_MS,
-            limits: rooms.config.limits,
+            limits: rooms.config().limits,
             features: vec!["apps".to_owned(), "views".to_owned()],
             expires: principal.identity().expires(),
         }
@@ -60,7 +60,7 @@ impl Conn {
 
     pub(super) fn ping_timeouts(&self) -> PingTimeouts {
         PingTimeouts::with(
-            self.edge.rooms.config.ping_interval,
+            self.edge.rooms.config().ping_interval,
             self.sends_heartbeats.load(Ordering::Relaxed),
         )
     }

@@ -73,7 +73,7 @@ pub(crate) async fn room(State(edge): State<Arc<Edge>>, request: RoomRequest) ->
     let rooms = &edge.rooms;
     let call = Call {
         is_relayed: ask.relayed,
-        ..Call::new(&room, Deadline::of_command(&rooms.config, Instant::now()))
+        ..Call::new(&room, Deadline::of_command(&rooms.config(), Instant::now()))
     };
     let found =
         rooms.call(call, |here, _| async { Ok::<_, Error>(Ok(here)) }, |owner, _| async { Ok(Err(owner)) });

@@ -125,7 +125,7 @@ async fn serve(socket: Socket, conn: Arc<Conn>, deliveries: Box<Deliveries>, pur
             return tracing::debug!(%error, "a socket ended");
         }
     }
-    let longest = conn.edge.rooms.config.write_stall;
+    let longest = conn.edge.rooms.config().write_stall;
     // Frees the client's connection slot and ends its presence now, however long its connection takes to end.
     drop(conn);
     if let Ok(socket) = writer.into_sink().reunite(reader.into_stream()) {

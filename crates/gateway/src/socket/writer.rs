@@ -84,7 +84,7 @@ where
                 () = deliveries.ready() => {}
                 () = &mut check => {
                     let pause = self.keep_alive().await?;
-                    check.as_mut().reset(Instant::now() + together(pause, conn.edge.rooms.config.ping_interval));
+                    check.as_mut().reset(Instant::now() + together(pause, conn.edge.rooms.config().ping_interval));
                 }
             }
             while let Some(delivery) = deliveries.next().await {
@@ -130,7 +130,7 @@ where
         let longest = if self.unanswered < BACKLOG_BYTES {
             quiet + answer
         } else {
-            self.conn.edge.rooms.config.write_stall
+            self.conn.edge.rooms.config().write_stall
         };
         // One check is not enough: this node may have been paused, and not have read what arrived meanwhile.
         if silent >= longest && self.silent_checks > SILENT_CHECKS {
@@ -172,7 +172,7 @@ where
         &mut self,
         mut poll: impl FnMut(&mut S, &mut Context<'_>) -> Poll<Result<(), tungstenite::Error>>,
     ) -> Result<(), WriteError> {
-        let stall = self.conn.edge.rooms.config.write_stall;
+        let stall = self.conn.edge.rooms.config().write_stall;
         let Self { sink, progress, .. } = self;
         progress.wait(stall, poll_fn(|cx| poll(sink, cx))).await.ok_or(WriteError::Stalled)??;
         self.conn.note_alive();

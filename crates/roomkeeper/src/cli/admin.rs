@@ -23,6 +23,9 @@ pub(crate) struct AdminArgs {
     /// that the nodes advertise
     #[arg(long, value_delimiter = ',', value_name = "HOST:PORT|URL,…", value_parser = crate::cli::input::value::<String>)]
     admin: Vec<String>,
+    /// Advertised addresses that are not asked.
+    #[arg(skip)]
+    skipped: Vec<String>,
 }
 
 /// The result of a requested change.
@@ -37,7 +40,12 @@ pub(crate) enum AdminReply {
 impl AdminArgs {
     /// These addresses.
     pub(crate) fn at(admin: Vec<String>) -> Self {
-        Self { admin }
+        Self { admin, skipped: Vec::new() }
+    }
+
+    /// The same without these advertised addresses.
+    pub(crate) fn except(self, addresses: impl Iterator<Item = String>) -> Self {
+        Self { skipped: addresses.collect(), ..self }
     }
 
     /// Asks for a change.
@@ -103,7 +111,11 @@ impl AdminArgs {
                 let is_safe =
                     |at: &String| !connect.is_encrypted() || at.starts_with("https://") || is_loopback(at);
                 let nodes = connect.map_with_nodes().await?.nodes;
-                nodes.into_iter().filter_map(|node| node.admin).filter(is_safe).collect()
+                nodes
+                    .into_iter()
+                    .filter_map(|node| node.admin)
+                    .filter(|at| is_safe(at) && !self.skipped.contains(at))
+                    .collect()
             }
             named => named.to_vec(),
         };

@@ -4,7 +4,9 @@
 mod auth;
 mod backup;
 mod load;
+mod monitoring;
 mod origin;
+mod reload;
 mod settings;
 mod shared;
 mod tls;
@@ -26,6 +28,7 @@ pub(crate) use auth::KeySource;
 use auth::KeySpec;
 pub(crate) use load::{Overrides, load, load_with_origins, set};
 pub(crate) use origin::{Origin, Origins, Shown};
+pub(crate) use reload::Reloaded;
 pub(crate) use settings::default_file;
 use settings::{Setting, settings};
 pub(crate) use shared::{Shared, should_be_equal};
@@ -59,6 +62,7 @@ settings! {
         gateway: GatewayConfig,
         quotas: Quotas,
         log: Log,
+        traces: Traces,
     }
 
     /// Listening addresses.
@@ -265,6 +269,14 @@ settings! {
         /// Log format: "text" or "json".
         format: LogFormat = LogFormat::Text,
     }
+
+    /// Traces of publishes, sent by OTLP.
+    Traces {
+        /// Base URL of an OpenTelemetry collector that accepts OTLP over HTTP, such as http://localhost:4318; unset: no traces.
+        url: Option<String>,
+        /// One in this many publishes is traced. For an HTTP request with a traceparent header, the caller decides.
+        one_in: u32 = 100,
+    }
 }
 
 /// A loopback address.
@@ -338,6 +350,8 @@ impl Config {
         }
         self.validate_tls()?;
         self.validate_backup()?;
+        self.validate_traces()?;
+        self.log_filter()?;
         self.connections.addresses()?;
         self.gateway.validate().map_err(|error| ConfigError(format!("gateway.{error}")))?;
         let node = self.node()?;

@@ -13,18 +13,19 @@ use super::{Config, KeySource};
 /// Sections and keys that should be equal on all nodes.
 const EQUAL: [&str; 6] = ["auth", "placement", "failover", "raft", "quotas", "gateway"];
 /// A new node starts with the same values, but they may differ with the machine.
-const INHERITED: [&str; 8] = [
+const INHERITED: [&str; 9] = [
     "console",
     "listen.plain",
     "disk",
     "connections",
     "log",
+    "traces",
     "gateway.max_connections",
     "gateway.max_connections_per_user",
     "gateway.max_unread_bytes",
 ];
 
-fn is_among(path: &str, list: &[&str]) -> bool {
+pub(super) fn is_among(path: &str, list: &[&str]) -> bool {
     list.iter().any(|it| path.strip_prefix(it).is_some_and(|rest| rest.is_empty() || rest.starts_with('.')))
 }
 

@@ -168,6 +168,13 @@ impl Picture {
         self.status != "down"
     }
 
+    /// It is healthy, apart from the nodes' warnings.
+    pub(crate) fn is_whole(&self) -> bool {
+        self.is_served()
+            && self.nodes.iter().all(|it| it.ready)
+            && self.shards.iter().all(|it| it.problems.is_empty())
+    }
+
     /// The format that all nodes read, if the cluster has an older one.
     pub(super) fn format_to_finish(&self) -> Option<u32> {
         let versions: Vec<_> = self.nodes.iter().map(|node| node.version.as_ref()).collect::<Option<_>>()?;

@@ -33,6 +33,14 @@ pub(crate) struct View {
     pub(super) other_cluster: Option<ClusterId>,
 }
 
+impl View {
+    /// The node's admin address, if neither it nor another node with that address has answered.
+    pub(crate) fn admin_if_silent(&self, all: &[Self]) -> Option<String> {
+        let answers = all.iter().any(|view| view.node.admin == self.node.admin && view.map.is_ok());
+        self.node.admin.clone().filter(|_| !answers)
+    }
+}
+
 /// Finds the nodes through whichever one answers, and asks each.
 ///
 /// # Errors

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::hash::{BuildHasher, Hash, RandomState};
 use std::num::NonZeroU32;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -30,6 +31,20 @@ impl Rate {
     fn time_of(self, amount: u64) -> Duration {
         let nanos = u128::from(amount) * 1_000_000_000 / u128::from(self.0.get());
         Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
+    }
+}
+
+/// A rate that a reload of the settings may change.
+#[derive(Debug, Default)]
+pub(crate) struct CurrentRate(AtomicU32);
+
+impl CurrentRate {
+    pub(crate) fn get(&self) -> Option<Rate> {
+        Rate::new(self.0.load(Ordering::Relaxed))
+    }
+
+    pub(crate) fn set(&self, per_second: u32) {
+        self.0.store(per_second, Ordering::Relaxed);
     }
 }
 
@@ -87,45 +102,39 @@ const SLACK: usize = 8;
 
 type Stripe<K> = Mutex<HashMap<K, Bucket, RandomState>>;
 
-/// A bucket for each key, all with one rate. Full buckets are dropped, so there is one for each key used within about
+/// A bucket for each key. Full buckets are dropped, so there is one for each key used within about
 /// the last second.
 pub(crate) struct Buckets<K> {
-    rate: Rate,
     hasher: RandomState,
     stripes: [Stripe<K>; STRIPES],
 }
 
 impl<K: Hash + Eq + Clone> Buckets<K> {
-    pub(crate) fn new(rate: Rate) -> Self {
+    pub(crate) fn new() -> Self {
         let hasher = RandomState::new();
         let stripes = std::array::from_fn(|_| Mutex::new(HashMap::with_hasher(hasher.clone())));
-        Self { rate, hasher, stripes }
-    }
-
-    /// The rate of each.
-    pub(crate) fn rate(&self) -> Rate {
-        self.rate
+        Self { hasher, stripes }
     }
 
     /// Takes an amount from a key's bucket.
     ///
     /// # Errors
     /// As [`Bucket::take`].
-    pub(crate) fn take(&self, key: &K, amount: u64, now: Instant) -> Result<(), Duration> {
+    pub(crate) fn take(&self, key: &K, rate: Rate, amount: u64, now: Instant) -> Result<(), Duration> {
         let mut stripe = self.stripe(key).lock();
         if let Some(bucket) = stripe.get_mut(key) {
-            return bucket.take(self.rate, amount, now);
+            return bucket.take(rate, amount, now);
         }
         let mut bucket = Bucket::default();
-        bucket.take(self.rate, amount, now)?;
+        bucket.take(rate, amount, now)?;
         stripe.insert(key.clone(), bucket);
         Ok(())
     }
 
     /// Puts back what was taken for nothing.
-    pub(crate) fn put_back(&self, key: &K, amount: u64) {
+    pub(crate) fn put_back(&self, key: &K, rate: Rate, amount: u64) {
         if let Some(bucket) = self.stripe(key).lock().get_mut(key) {
-            bucket.put_back(self.rate, amount);
+            bucket.put_back(rate, amount);
         }
     }
 
@@ -240,38 +249,37 @@ mod tests {
         assert_eq!(Rate::new(0), None);
     }
 
-    fn buckets(per_second: u32) -> Buckets<u64> {
-        Buckets::new(Rate::new(per_second).unwrap())
-    }
-
     #[test]
     fn each_key_has_a_bucket_of_its_own() {
-        let (buckets, now) = (buckets(2), Instant::now());
+        let (buckets, now) = (Buckets::new(), Instant::now());
         for key in 0..100 {
-            assert_eq!(buckets.take(&key, 2, now), Ok(()));
+            assert_eq!(buckets.take(&key, rate(2), 2, now), Ok(()));
         }
-        assert!((0..100).all(|key| buckets.take(&key, 1, now).is_err()));
-        buckets.put_back(&7, 1);
-        assert_eq!((0..100).filter(|key| buckets.take(key, 1, now).is_ok()).collect::<Vec<_>>(), [7]);
+        assert!((0..100).all(|key| buckets.take(&key, rate(2), 1, now).is_err()));
+        buckets.put_back(&7, rate(2), 1);
+        assert_eq!(
+            (0..100).filter(|key| buckets.take(key, rate(2), 1, now).is_ok()).collect::<Vec<_>>(),
+            [7]
+        );
     }
 
     #[test]
     fn bucket_that_is_not_full_outlives_a_sweep() {
-        let (buckets, now) = (buckets(10), Instant::now());
-        buckets.take(&1, 10, now).unwrap();
+        let (buckets, now) = (Buckets::new(), Instant::now());
+        buckets.take(&1, rate(10), 10, now).unwrap();
         buckets.sweep(now + Duration::from_millis(500));
-        assert!(buckets.take(&1, 6, now + Duration::from_millis(500)).is_err());
+        assert!(buckets.take(&1, rate(10), 6, now + Duration::from_millis(500)).is_err());
         buckets.sweep(now + Duration::from_secs(1));
         assert_eq!(buckets.kept().0, 0);
     }
 
     #[test]
     fn million_keys_that_pass_through_leave_nothing_behind() {
-        let buckets = buckets(100);
+        let buckets = Buckets::new();
         let begun = Instant::now();
         let at = |key: u64| begun + Duration::from_micros(10 * key);
         for key in 0..1_000_000 {
-            buckets.take(&key, 1, at(key)).unwrap();
+            buckets.take(&key, rate(100), 1, at(key)).unwrap();
             if key % 100_000 == 99_999 {
                 buckets.sweep(at(key));
                 let (len, capacity) = buckets.kept();

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::net::SocketAddr;
-use std::num::NonZeroU32;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use parking_lot::Mutex;
 use roomkeeper_net::{Connection, Connections, Party, Slot};
@@ -30,8 +30,7 @@ pub struct Peer {
     /// The subject of its client certificate, if it has shown one.
     pub person: Option<Arc<Person>>,
     slot: Arc<Slot>,
-    /// `None`: users may have any number.
-    users: Option<Arc<UserConnections>>,
+    users: Arc<UserConnections>,
     /// Counts the connection among those of the user who spoke last over it.
     counted: Arc<Mutex<Option<UserConnection>>>,
     limited: Limited,
@@ -67,11 +66,11 @@ impl Peer {
         let is_counted = counted.as_ref().is_some_and(|counted| counted.user == *user);
         // Nodes count their own clients, and anonymous clients have nothing in common.
         let is_limited = party == Party::Client && *user != UserId::anonymous();
-        let taken = match &self.users {
-            Some(users) if is_limited && !is_counted => Some(users.open(user).inspect_err(|_| {
+        let taken = match is_limited && !is_counted {
+            true => Some(self.users.open(user).inspect_err(|_| {
                 self.limited.of(CONNECTIONS.kind).inc();
             })?),
-            _ => None,
+            false => None,
         };
         self.slot.authenticated(party).map_err(|error| {
             self.limited.of(Limit::Connections).inc();
@@ -86,9 +85,10 @@ impl Peer {
 }
 
 /// Counts the connections of each user, up to a number.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct UserConnections {
-    most: NonZeroU32,
+    /// 0: any number.
+    most: AtomicU32,
     /// Users without a connection are not kept.
     users: Mutex<HashMap<UserId, u32>>,
 }
@@ -101,8 +101,8 @@ pub(super) struct UserConnection {
 }
 
 impl UserConnections {
-    pub(super) fn new(most: NonZeroU32) -> Arc<Self> {
-        Arc::new(Self { most, users: Mutex::default() })
+    pub(super) fn set_most(&self, most: u32) {
+        self.most.store(most, Ordering::Relaxed);
     }
 
     /// Counts a user's connection.
@@ -110,10 +110,10 @@ impl UserConnections {
     /// # Errors
     /// The user has too many.
     pub(super) fn open(self: &Arc<Self>, user: &UserId) -> Result<UserConnection, Exceeded> {
-        let mut users = self.users.lock();
+        let (most, mut users) = (self.most.load(Ordering::Relaxed), self.users.lock());
         match users.entry(user.clone()) {
-            Entry::Occupied(open) if *open.get() >= self.most.get() => {
-                return Err(Exceeded { bound: CONNECTIONS, most: self.most.get(), wait: None });
+            Entry::Occupied(open) if most > 0 && *open.get() >= most => {
+                return Err(Exceeded { bound: CONNECTIONS, most, wait: None });
             }
             Entry::Occupied(mut open) => *open.get_mut() += 1,
             Entry::Vacant(none) => {
@@ -142,7 +142,8 @@ mod tests {
 
     #[test]
     fn user_has_so_many_connections_and_room_for_another_when_one_goes() {
-        let connections = UserConnections::new(NonZeroU32::new(2).unwrap());
+        let connections = Arc::<UserConnections>::default();
+        connections.set_most(2);
         let [ann, bob]: [UserId; 2] = ["ann", "bob"].map(|user| user.parse().unwrap());
         let first = connections.open(&ann).unwrap();
         let second = connections.open(&ann).unwrap();

@@ -9,7 +9,6 @@ mod connections;
 mod replies;
 mod starts;
 
-use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,7 +19,7 @@ use tokio::time::Instant;
 
 use crate::config::GatewayConfig;
 use crate::metrics::{Limit, Limited};
-use bucket::Buckets;
+use bucket::{Buckets, CurrentRate};
 use connections::UserConnections;
 use replies::Replies;
 use starts::Starts;
@@ -35,12 +34,16 @@ const SWEEP_EVERY: Duration = Duration::from_secs(1);
 
 /// The limits, and what clients have used of them.
 pub struct Limiter {
-    commands: Option<Rate>,
-    bytes: Option<Rate>,
-    messages: Option<Rate>,
-    users: Option<Buckets<UserId>>,
-    rooms: Option<Buckets<RoomName>>,
-    connections: Option<Arc<UserConnections>>,
+    commands: CurrentRate,
+    bytes: CurrentRate,
+    messages: CurrentRate,
+    user_messages: CurrentRate,
+    room_messages: CurrentRate,
+    users: Buckets<UserId>,
+    rooms: Buckets<RoomName>,
+    /// How many clients may be connected at once.
+    places: usize,
+    connections: Arc<UserConnections>,
     replies: Arc<Replies>,
     sessions: Starts,
     sign_ins: Starts,
@@ -101,21 +104,37 @@ pub struct Exceeded {
 impl Limiter {
     /// `places`: how many clients may be connected at once.
     pub(crate) fn new(config: &GatewayConfig, places: usize, limited: Limited) -> Self {
-        let rates = &config.rates;
-        let part = || u32::try_from((places / USER_PART).max(1)).unwrap_or(u32::MAX);
-        let connections = config.max_connections_per_user.unwrap_or_else(part);
-        Self {
-            commands: Rate::new(rates.commands_per_connection),
-            bytes: Rate::new(rates.bytes_per_connection),
-            messages: Rate::new(rates.messages_per_connection),
-            users: Rate::new(rates.messages_per_user).map(Buckets::new),
-            rooms: Rate::new(rates.messages_per_room).map(Buckets::new),
-            connections: NonZeroU32::new(connections).map(UserConnections::new),
+        let (commands, bytes, messages, user_messages, room_messages) = Default::default();
+        let limiter = Self {
+            commands,
+            bytes,
+            messages,
+            user_messages,
+            room_messages,
+            users: Buckets::new(),
+            rooms: Buckets::new(),
+            places,
+            connections: Arc::default(),
             replies: Replies::new(config.max_unread_bytes),
             sessions: Starts::of_sessions(config.max_sessions_per_address, config.max_sessions_per_node),
             sign_ins: Starts::of_sign_ins(),
             limited,
-        }
+        };
+        limiter.configure(config);
+        limiter
+    }
+
+    /// Changes the limits. What clients have used so far still counts, and nothing that they hold is taken away.
+    pub(crate) fn configure(&self, config: &GatewayConfig) {
+        self.commands.set(config.rates.commands_per_connection);
+        self.bytes.set(config.rates.bytes_per_connection);
+        self.messages.set(config.rates.messages_per_connection);
+        self.user_messages.set(config.rates.messages_per_user);
+        self.room_messages.set(config.rates.messages_per_room);
+        let part = || u32::try_from((self.places / USER_PART).max(1)).unwrap_or(u32::MAX);
+        self.connections.set_most(config.max_connections_per_user.unwrap_or_else(part));
+        self.replies.set_most(config.max_unread_bytes);
+        self.sessions.set_most(config.max_sessions_per_address, config.max_sessions_per_node);
     }
 
     /// Counts a command of `bytes` against the rates of its connection.
@@ -123,11 +142,11 @@ impl Limiter {
     /// # Errors
     /// A rate is exceeded.
     pub fn command(&self, meter: &Meter, bytes: usize, now: Instant) -> Result<(), Exceeded> {
-        if let Some(rate) = self.commands {
+        if let Some(rate) = self.commands.get() {
             let taken = meter.commands.lock().take(rate, 1, now);
             taken.map_err(|wait| self.exceeded(COMMANDS, rate, wait))?;
         }
-        if let Some(rate) = self.bytes {
+        if let Some(rate) = self.bytes.get() {
             let taken = meter.bytes.lock().take(rate, bytes as u64, now);
             taken.map_err(|wait| self.exceeded(BYTES, rate, wait))?;
         }
@@ -140,9 +159,9 @@ impl Limiter {
     /// A rate is exceeded.
     pub fn publish(&self, by: Publisher<'_>, messages: usize, now: Instant) -> Result<(), Exceeded> {
         let amount = messages as u64;
-        let own = by.meter.zip(self.messages);
-        let user = by.user.zip(self.users.as_ref());
-        let room = by.room.zip(self.rooms.as_ref());
+        let own = by.meter.zip(self.messages.get());
+        let user = by.user.zip(self.user_messages.get());
+        let room = by.room.zip(self.room_messages.get());
         let put_back_own = || {
             if let Some((meter, rate)) = own {
                 meter.messages.lock().put_back(rate, amount);
@@ -152,27 +171,27 @@ impl Limiter {
             let taken = meter.messages.lock().take(rate, amount, now);
             taken.map_err(|wait| self.exceeded(MESSAGES, rate, wait))?;
         }
-        if let Some((user, users)) = user
-            && let Err(wait) = users.take(user, amount, now)
+        if let Some((user, rate)) = user
+            && let Err(wait) = self.users.take(user, rate, amount, now)
         {
             put_back_own();
-            return Err(self.exceeded(USER, users.rate(), wait));
+            return Err(self.exceeded(USER, rate, wait));
         }
-        if let Some((room, rooms)) = room
-            && let Err(wait) = rooms.take(room, amount, now)
+        if let Some((room, rate)) = room
+            && let Err(wait) = self.rooms.take(room, rate, amount, now)
         {
             put_back_own();
-            if let Some((user, users)) = user {
-                users.put_back(user, amount);
+            if let Some((user, rate)) = user {
+                self.users.put_back(user, rate, amount);
             }
-            return Err(self.exceeded(ROOM, rooms.rate(), wait));
+            return Err(self.exceeded(ROOM, rate, wait));
         }
         Ok(())
     }
 
     /// Whether any rate limits messages.
     pub(crate) fn limits_messages(&self) -> bool {
-        self.messages.is_some() || self.users.is_some() || self.rooms.is_some()
+        [&self.messages, &self.user_messages, &self.room_messages].iter().any(|rate| rate.get().is_some())
     }
 
     /// The same limit, which is still exceeded for `wait`.
@@ -183,7 +202,7 @@ impl Limiter {
 
     /// Whether any rate limits commands.
     pub fn limits_commands(&self) -> bool {
-        self.commands.is_some() || self.bytes.is_some()
+        self.commands.get().is_some() || self.bytes.get().is_some()
     }
 
     /// Charges a user for a reply that may be long, before it is made.
@@ -205,12 +224,8 @@ impl Limiter {
             let now = Instant::now();
             self.sessions.sweep(now);
             self.sign_ins.sweep(now);
-            if let Some(users) = &self.users {
-                users.sweep(now);
-            }
-            if let Some(rooms) = &self.rooms {
-                rooms.sweep(now);
-            }
+            self.users.sweep(now);
+            self.rooms.sweep(now);
         }
     }
 
@@ -302,10 +317,25 @@ mod tests {
             let said = text(limiter.publish(by, 1, now));
             assert!(said.contains(words), "{said}");
         }
-        let connections = limiter.connections.unwrap();
+        let connections = limiter.connections;
         let _open: Vec<_> = (0..25).map(|_| connections.open(&user).unwrap()).collect();
         let said = Error::from(connections.open(&user).unwrap_err()).message;
         assert_eq!(said, "connections of one user to this node: at most 25; close another one first");
+    }
+
+    #[test]
+    fn changed_limits_count_what_was_used_before() {
+        let limiter =
+            limiter(|config| (config.rates, config.max_connections_per_user) = (RateLimits::NONE, Some(0)));
+        let (user, now) = ("ann".parse().unwrap(), Instant::now());
+        let _open = limiter.connections.open(&user).unwrap();
+        assert!(!limiter.limits_messages());
+        let rates = RateLimits { messages_per_user: 5, ..RateLimits::NONE };
+        limiter.configure(&GatewayConfig { rates, max_connections_per_user: Some(1), ..Default::default() });
+        assert!(limiter.connections.open(&user).is_err());
+        let by = Publisher { user: Some(&user), ..Publisher::default() };
+        limiter.publish(by, 5, now).unwrap();
+        assert_eq!(limiter.publish(by, 1, now).unwrap_err().most, 5);
     }
 
     #[test]

@@ -7,6 +7,7 @@
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -26,7 +27,7 @@ const MEMBER_OVERHEAD: usize = 64;
 /// The budget.
 #[derive(Debug)]
 pub(super) struct Replies {
-    most: u64,
+    most: AtomicU64,
     charged: Mutex<Charged>,
 }
 
@@ -48,17 +49,21 @@ pub struct Charge {
 
 impl Replies {
     pub(super) fn new(most: u64) -> Arc<Self> {
-        Arc::new(Self { most, charged: Mutex::default() })
+        Arc::new(Self { most: most.into(), charged: Mutex::default() })
     }
 
     /// The whole budget, bytes.
     pub(super) fn most(&self) -> u64 {
-        self.most
+        self.most.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn set_most(&self, most: u64) {
+        self.most.store(most, Ordering::Relaxed);
     }
 
     /// What one user may have of it.
     fn most_of_user(&self) -> u64 {
-        (self.most / USER_PART).max(2 * REPLY_BYTES as u64)
+        (self.most() / USER_PART).max(2 * REPLY_BYTES as u64)
     }
 
     /// Charges a user for the longest reply. `None`: the budget, or the user's part of it, is used up.
@@ -67,7 +72,7 @@ impl Replies {
         let user = Some(user).filter(|user| **user != UserId::anonymous()).cloned();
         let mut charged = self.charged.lock();
         let of_user = user.as_ref().and_then(|user| charged.users.get(user)).copied().unwrap_or_default();
-        if charged.all + bytes > self.most || of_user + bytes > self.most_of_user() {
+        if charged.all + bytes > self.most() || of_user + bytes > self.most_of_user() {
             return None;
         }
         charged.all += bytes;

@@ -3,6 +3,7 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -30,8 +31,8 @@ pub(super) struct Starts {
     /// The time for which the limits are meant.
     period: Duration,
     /// How many within that time; 0: any number.
-    per_address: (Bound, u32),
-    per_node: (Bound, u32),
+    per_address: (Bound, AtomicU32),
+    per_node: (Bound, AtomicU32),
     used: Mutex<Used>,
 }
 
@@ -55,18 +56,25 @@ impl Starts {
     }
 
     fn new(period: Duration, per_address: (Bound, u32), per_node: (Bound, u32)) -> Self {
+        let [per_address, per_node] = [per_address, per_node].map(|(bound, most)| (bound, most.into()));
         Self { period, per_address, per_node, used: Mutex::default() }
+    }
+
+    pub(super) fn set_most(&self, per_address: u32, per_node: u32) {
+        self.per_address.1.store(per_address, Ordering::Relaxed);
+        self.per_node.1.store(per_node, Ordering::Relaxed);
     }
 
     /// Counts one more, or nothing if there were too many.
     fn take(&self, address: Option<IpAddr>, now: Instant) -> Result<(), Exceeded> {
         let mut used = self.used.lock();
-        let take = |free_at, (bound, most)| {
+        let take = |free_at, (bound, most): &(Bound, AtomicU32)| {
+            let (bound, most) = (*bound, most.load(Ordering::Relaxed));
             take(free_at, (most, self.period), now).map_err(|wait| Exceeded { bound, most, wait: Some(wait) })
         };
-        let node = take(used.node, self.per_node)?;
+        let node = take(used.node, &self.per_node)?;
         if let Some(address) = address
-            && let Some(free_at) = take(used.addresses.get(&address).copied(), self.per_address)?
+            && let Some(free_at) = take(used.addresses.get(&address).copied(), &self.per_address)?
         {
             used.addresses.insert(address, free_at);
         }

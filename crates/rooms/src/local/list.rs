@@ -48,7 +48,7 @@ async fn own_rooms(
     let limit = ask.limit.unwrap_or(LIMIT_DEFAULT) as usize;
     let views = try_join_all(shards.iter().map(|owned| current_view(rooms, owned))).await?;
     let (reader, ask, hub) = (reader.clone(), ask.clone(), rooms.hub.clone());
-    let (shards, settling) = (shards.to_vec(), rooms.config.presence_settling);
+    let (shards, settling) = (shards.to_vec(), rooms.config().presence_settling);
     let read = move || {
         let mut found = Vec::new();
         let mut next: Option<RoomName> = None;
@@ -172,7 +172,7 @@ impl Rooms {
     /// # Errors
     /// `unavailable`: a shard has no owner, or the owner did not answer in time. A list must not silently leave out rooms.
     pub async fn list(self: &Arc<Self>, reader: &Identity, ask: &ListRooms) -> Result<RoomsOk, Error> {
-        let split = split(self, Instant::now() + self.config.hold).await?;
+        let split = split(self, Instant::now() + self.config().hold).await?;
         let here = own_rooms(self, reader, &split.here, ask);
         let there = split.there.values().map(|(owner, shards)| ask_owner(self, reader, owner, shards, ask));
         let (here, there) = join(here, try_join_all(there)).await;
@@ -221,7 +221,7 @@ async fn ask_owner(
     shards: &[ShardId],
     ask: &ListRooms,
 ) -> Result<Page, Error> {
-    let deadline = Instant::now() + rooms.config.command_timeout;
+    let deadline = Instant::now() + rooms.config().command_timeout;
     let why = match rooms.peers.list(owner, (shards, reader), ask, deadline).await {
         Ok(Ok(Reply::Rooms(ok))) => return Ok(Page { rooms: ok.rooms, next: ok.next }),
         Ok(Err(failure)) => return Err(failure.error),

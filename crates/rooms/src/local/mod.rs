@@ -15,6 +15,7 @@ use roomkeeper_cluster::from_memory;
 use roomkeeper_protocol::{Command, Error, ErrorCode, Reply};
 use roomkeeper_relay::Failure;
 use roomkeeper_room::{Refusal, RowsError};
+use roomkeeper_telemetry::Trace;
 use roomkeeper_types::{RoomName, ShardId};
 use tokio::time::{Instant, timeout};
 
@@ -42,6 +43,8 @@ pub struct LocalRoom {
     pub owned: Owned,
     /// The room's name.
     pub name: RoomName,
+    /// Records the stages of the command of a single request.
+    pub trace: Trace,
     learned: Arc<Learned>,
 }
 
@@ -57,7 +60,7 @@ struct Learned {
 impl LocalRoom {
     /// The room of this name. `owned` is the shard that holds it, or would.
     pub(crate) fn new(rooms: Arc<Rooms>, owned: Owned, name: RoomName) -> Self {
-        Self { rooms, owned, name, learned: Arc::default() }
+        Self { rooms, owned, name, trace: Trace::default(), learned: Arc::default() }
     }
 
     /// Whether it was placed on this shard, and does not belong there by its name's hash.
@@ -153,7 +156,7 @@ impl LocalRoom {
 /// # Errors
 /// `unavailable` without a quorum, `timeout`.
 async fn current_view(rooms: &Rooms, owned: &Owned) -> Result<View, Error> {
-    match tokio::time::timeout(rooms.config.command_timeout, owned.read()).await {
+    match tokio::time::timeout(rooms.config().command_timeout, owned.read()).await {
         Ok(view) => view.map_err(|error| errors::unsubmitted(&error)),
         Err(_) => Err(errors::timed_out()),
     }

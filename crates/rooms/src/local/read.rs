@@ -131,7 +131,7 @@ pub(crate) fn counting(owned: &Owned, info: &RoomInfo, settling: Duration) -> Co
 impl LocalRoom {
     /// Under which ownership the room's members are counted.
     pub(crate) fn counting(&self, info: &RoomInfo) -> Counting {
-        counting(&self.owned, info, self.rooms.config.presence_settling)
+        counting(&self.owned, info, self.rooms.config().presence_settling)
     }
 
     /// The number of members. `None`: the room has no presence, or the number is not known yet.

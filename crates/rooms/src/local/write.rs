@@ -63,7 +63,7 @@ impl LocalRoom {
                 return Err(Error::bad_request(text));
             }
         }
-        let options = self.rooms.config.room_defaults.with(options);
+        let options = self.rooms.config().room_defaults.with(options);
         if options.proofs {
             check_proofs_enabled(&self.rooms).await?;
         }
@@ -145,7 +145,7 @@ impl LocalRoom {
     /// Whether this client creates the room by joining or publishing to it. Apps create only rooms with an app, so that a
     /// misspelt name is an error.
     pub(crate) fn may_be_created_by(&self, identity: &Identity) -> bool {
-        (self.rooms.config.auto_create || self.name.is_audit())
+        (self.rooms.config().auto_create || self.name.is_audit())
             && identity.allows(Action::Create, &self.name)
             && (identity.via() == Via::Client || self.rooms.apps.named_by(&self.name).is_some())
     }
@@ -153,8 +153,8 @@ impl LocalRoom {
     /// The options of a room that creates itself.
     fn own_options(&self) -> RoomOptions {
         match self.name.is_audit() {
-            true => audit::room_options(&self.rooms.config),
-            false => self.rooms.config.room_defaults.into(),
+            true => audit::room_options(&self.rooms.config()),
+            false => self.rooms.config().room_defaults.into(),
         }
     }
 
@@ -231,7 +231,7 @@ impl LocalRoom {
     }
 
     async fn submit(&self, command: Command) -> Result<Outcome, Error> {
-        match self.submit_until(command, Instant::now() + self.rooms.config.command_timeout).await {
+        match self.submit_until(command, Instant::now() + self.rooms.config().command_timeout).await {
             Ok(Outcome::Refused(refusal)) => Err(self.refused(&refusal)),
             other => other,
         }
@@ -241,7 +241,8 @@ impl LocalRoom {
         let (done, outcome) = oneshot::channel();
         let ended = async {
             // After a timeout the receiver is gone, and the client was told that the outcome is unknown.
-            self.propose(command, deadline, Completion::new(move |outcome| drop(done.send(outcome)))).await;
+            let done = Completion::new(move |outcome| drop(done.send(outcome)));
+            self.propose(command, deadline, done.traced(self.trace.clone())).await;
             outcome.await
         };
         match tokio::time::timeout_at(deadline, ended).await {
@@ -254,6 +255,7 @@ impl LocalRoom {
     /// Hands a command to the shard's log; a publish goes through the room's app first, if there is one. Waits while the queue is full.
     /// After `deadline` the outcome is ignored.
     pub(crate) async fn propose(&self, command: Command, deadline: Instant, done: Completion) {
+        done.trace().end_stage("route");
         let (apps, has_no_app) = (&self.rooms.apps, &self.learned.has_no_app);
         if matches!(command, Command::Publish(_) | Command::Hold(_))
             && apps.may_have_app(&self.name, has_no_app)

@@ -3,7 +3,6 @@
 //! Each counter is an atomic at a fixed position, so a message takes no lock and no look-up by label. Rooms and users are never
 //! labels, because there may be millions of them.
 
-mod histogram;
 mod publish_times;
 mod table;
 
@@ -14,10 +13,10 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Registry, Unit};
 use roomkeeper_protocol::{Error, PublishOk, SizeLimit};
 use roomkeeper_room::QuotaError;
+use roomkeeper_telemetry::Times;
 use roomkeeper_types::NodeId;
 
 use crate::label;
-pub use histogram::Histogram;
 use publish_times::PublishTimes;
 pub use publish_times::ServedBy;
 use table::Answers;
@@ -190,6 +189,12 @@ impl Metrics {
     /// Records how long a publish took until its reply.
     pub fn publish_took(&self, served_by: ServedBy, time: Duration) {
         self.publish_duration.observe(served_by, time);
+    }
+
+    /// How long the publishes to rooms that this node owns have taken.
+    #[must_use]
+    pub fn publish_times(&self) -> Times {
+        self.publish_duration.here()
     }
 
     /// Counts that a client reached a limit.

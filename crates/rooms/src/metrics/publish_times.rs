@@ -8,9 +8,8 @@ use std::time::Duration;
 use parking_lot::RwLock;
 use prometheus_client::encoding::{EncodeMetric, MetricEncoder};
 use prometheus_client::metrics::MetricType;
+use roomkeeper_telemetry::{Histogram, Times, Trace};
 use roomkeeper_types::NodeId;
-
-use super::Histogram;
 
 /// Who answered a command, or was asked last.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,6 +20,15 @@ pub enum ServedBy {
     Other(NodeId),
     /// No owner was found in time.
     Nobody,
+}
+
+impl ServedBy {
+    /// Names the owner in a publish's trace, if it is another node.
+    pub fn note_in(self, trace: &Trace) {
+        if let Self::Other(node) = self {
+            trace.set("roomkeeper.owner", node);
+        }
+    }
 }
 
 /// A histogram for each owner. What this node owns itself is counted without a lock.
@@ -41,6 +49,11 @@ impl PublishTimes {
     pub(crate) fn new(me: NodeId, bounds: &'static [Duration]) -> Self {
         let (here, nobody) = (Histogram::new(bounds), Histogram::new(bounds));
         Self(Arc::new(Inner { me, bounds, here, nobody, others: RwLock::default() }))
+    }
+
+    /// The times of rooms that this node owns.
+    pub(crate) fn here(&self) -> Times {
+        self.0.here.read()
     }
 
     /// Counts a publish that took so long.

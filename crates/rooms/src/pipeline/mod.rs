@@ -284,8 +284,9 @@ impl Pipeline {
     }
 
     async fn publish(&mut self, publish: Publish, mut responder: Responder) {
-        let limits = Deadline::of_publish(&self.client.rooms.config, responder.taken(), publish.timeout_ms);
+        let limits = Deadline::of_publish(&self.client.rooms.config(), responder.taken(), publish.timeout_ms);
         let deadline = limits.reply;
+        responder.trace.set("roomkeeper.room", &self.room);
         if self.upstream.is_none()
             && let Err(error) = Box::pin(self.connect_for_publish(limits)).await
         {

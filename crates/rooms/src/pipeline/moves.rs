@@ -202,7 +202,7 @@ impl Pipeline {
     /// Hands publishes in flight to the next owner. They end unknown if there is none before the first deadline.
     async fn resend(&mut self, former: Tenure) {
         let first = self.window.first_deadline().unwrap_or_else(Instant::now);
-        let deadline = Deadline::of_command(&self.client.rooms.config, Instant::now()).capped(first);
+        let deadline = Deadline::of_command(&self.client.rooms.config(), Instant::now()).capped(first);
         let stop = self.client.stop.clone();
         loop {
             let found = tokio::select! {

@@ -62,11 +62,12 @@ impl Multiplexer {
             },
         };
         self.rooms.remove(&room);
-        if self.rooms.len() >= self.client.rooms.config.max_rooms_per_socket {
+        if self.rooms.len() >= self.client.rooms.config().max_rooms_per_socket {
             self.rooms.retain(|_, pipeline| !pipeline.work.is_closed());
         }
         // A relaying node limits its clients itself; its link has the rooms of all of them.
-        if self.rooms.len() >= self.client.rooms.config.max_rooms_per_socket && self.client.is_measured_here()
+        if self.rooms.len() >= self.client.rooms.config().max_rooms_per_socket
+            && self.client.is_measured_here()
         {
             self.client.rooms.metrics.limited(Limit::SocketRooms);
             let text = "too many rooms on one socket: leave some first";

@@ -18,7 +18,7 @@ pub(super) type Unanswered = Option<Responder>;
 
 impl Pipeline {
     pub(super) async fn request(&mut self, command: Command, responder: Responder) {
-        let deadline = Deadline::of_command(&self.client.rooms.config, responder.taken());
+        let deadline = Deadline::of_command(&self.client.rooms.config(), responder.taken());
         let (mut command, mut responder) = match command {
             Command::Leave(_) => return self.leave(responder).await,
             Command::Credit(credit) => return self.credit(credit, responder).await,

@@ -180,12 +180,12 @@ impl LocalUpstream {
         let identity = client.identity();
         let create = self.room.options_if_missing(&identity, &publish);
         let command = self.room.publish_command(&identity, publish, create);
-        let room = self.room.clone();
+        let (room, trace) = (self.room.clone(), answer.trace.clone());
         let done = Completion::new(move |outcome| {
             let outcome = outcome.map_err(|error| errors::unsubmitted(&error));
             answer.give(outcome.and_then(|outcome| room.published(outcome, count)).map(Reply::Publish));
         });
-        self.room.propose(command, deadline, done.in_sequence(sequence)).await;
+        self.room.propose(command, deadline, done.in_sequence(sequence).traced(trace)).await;
     }
 
     /// As [`LocalRoom::execute`].

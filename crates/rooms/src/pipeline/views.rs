@@ -22,7 +22,7 @@ impl Pipeline {
     pub(super) async fn begin_view(&mut self, watch: Watch, responder: Responder) -> Unanswered {
         let view = ViewId::new(&self.room, &watch);
         let most = match self.client.is_measured_here() {
-            true => self.client.rooms.config.max_watches_per_socket,
+            true => self.client.rooms.config().max_watches_per_socket,
             // The relaying node limits its clients itself.
             false => usize::MAX,
         };
@@ -108,7 +108,7 @@ impl LocalUpstream {
             }
         };
         let viewer = Viewer { user: client.user(), first: Box::new(first), show: Arc::new(show) };
-        let most = room.rooms.config.max_watches_per_room;
+        let most = room.rooms.config().max_watches_per_room;
         match room.rooms.apps.clone().watch(&room.owned, view.clone(), viewer, most) {
             Some(watching) => client.watches.hold(view, watching),
             None => room.rooms.metrics.limited(Limit::RoomWatches),

@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use roomkeeper_protocol::{CommandId, CommandKind, Commit, Error, ErrorCode, Publish, Reply};
+use roomkeeper_telemetry::Trace;
 use roomkeeper_types::RoomName;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -79,9 +80,10 @@ impl Window {
         let number = state.next;
         state.next += 1;
         let handed = u32::from(!state.broken);
+        let trace = responder.trace.clone();
         state.pending.insert(number, Pending { responder, deadline, publish, handed, cause: None });
         let (round, sequence) = (state.round, state.sequence.clone());
-        (!state.broken).then(|| InFlight { window: self.clone(), number, round, deadline, sequence })
+        (!state.broken).then(|| InFlight { window: self.clone(), number, round, deadline, sequence, trace })
     }
 
     /// Everything in flight, in order, for the next owner.
@@ -95,7 +97,8 @@ impl Window {
             pending.handed += 1;
             pending.cause = None;
             let (deadline, sequence) = (pending.deadline, sequence.clone());
-            let answer = InFlight { window: self.clone(), number: *number, round, deadline, sequence };
+            let trace = pending.responder.trace.clone();
+            let answer = InFlight { window: self.clone(), number: *number, round, deadline, sequence, trace };
             (pending.publish.clone(), answer)
         });
         again.collect()
@@ -252,6 +255,7 @@ pub(crate) struct InFlight {
     /// After this time the client is told `timeout`.
     pub(super) deadline: Instant,
     pub(super) sequence: Sequence,
+    pub(super) trace: Trace,
 }
 
 impl InFlight {
@@ -273,6 +277,7 @@ pub struct Responder {
     /// `None`: the input was not a command.
     kind: Option<CommandKind>,
     taken: Instant,
+    pub(super) trace: Trace,
     /// Which node it went to.
     served_by: ServedBy,
     client: Arc<Client>,
@@ -291,7 +296,19 @@ impl Responder {
         client: Arc<Client>,
         claim: Claim,
     ) -> Self {
-        Self { id, kind, taken, served_by: ServedBy::Nobody, client, claim, answered: false, credit: None }
+        let is_publish = kind == Some(CommandKind::Publish);
+        let trace = if is_publish { client.rooms.tracer.begin(taken, None) } else { Trace::default() };
+        Self {
+            id,
+            kind,
+            taken,
+            trace,
+            served_by: ServedBy::Nobody,
+            client,
+            claim,
+            answered: false,
+            credit: None,
+        }
     }
 
     /// When the command arrived. Its timeouts count from then.
@@ -322,6 +339,8 @@ impl Responder {
         metrics.answered(asked, result.as_ref().err());
         if self.kind == Some(CommandKind::Publish) {
             metrics.publish_took(self.served_by, self.taken.elapsed());
+            self.served_by.note_in(&self.trace);
+            self.trace.finish(result.as_ref().err().map(|error| error.code.name()));
         }
         let granted = self.credit.take().filter(|_| result.is_ok());
         let mut claim = std::mem::take(&mut self.claim);

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use roomkeeper_sabotage::{self as sabotage, Bug};
+use roomkeeper_telemetry::Times;
 use roomkeeper_types::ReplicaId;
 
 use super::disk::{self, Disk, RocksDisk};
@@ -18,7 +19,7 @@ use super::marks::Marks;
 use super::queue::{Ack, Op, Queue, queue};
 use super::tail::Recovered;
 use super::writer::{Counters, Writer};
-use super::{GroupLog, LogOptions, SyncTimes, recover};
+use super::{GroupLog, LogOptions, recover};
 use crate::Error;
 use crate::rocks::Db;
 
@@ -190,7 +191,7 @@ impl LogEngine {
 
     /// How long each of them took, the write included.
     #[must_use]
-    pub fn sync_times(&self) -> SyncTimes {
+    pub fn sync_times(&self) -> Times {
         self.engine.counters.syncs.read()
     }
 

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use roomkeeper_sabotage::{self as sabotage, Bug};
+use roomkeeper_telemetry::Histogram;
 use tokio::time::Instant;
 
 use super::disk::Disk;
 use super::group::CacheShare;
 use super::marks::Marks;
 use super::queue::{Gate, Job, Message, Op};
-use super::times;
 use crate::Error;
 
 /// Between two attempts of a write that finds the disk full.
@@ -21,7 +21,7 @@ const SPACE_PAUSE: Duration = Duration::from_millis(50);
 /// What other threads can see of the writer.
 #[derive(Debug, Default)]
 pub(super) struct Counters {
-    pub syncs: times::Counted,
+    pub syncs: Histogram,
     /// When the present write began; `None` between writes.
     busy_since: Mutex<Option<Instant>>,
 }
@@ -109,7 +109,7 @@ impl<D: Disk> Writer<D> {
         self.write_when_there_is_space(run, sync)?;
         if sync {
             self.marks.after(run)?;
-            self.counters.syncs.add(begun.elapsed());
+            self.counters.syncs.observe(begun.elapsed());
         }
         for job in run.iter() {
             if matches!(job.op, Op::Append { .. }) {

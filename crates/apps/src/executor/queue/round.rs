@@ -325,6 +325,8 @@ impl Queue {
             are_accepted &= is_accepted;
             let (settle, settled) = oneshot::channel();
             let (apps, shard) = (self.apps.clone(), self.owned.shard());
+            let trace = job.done.trace().clone();
+            trace.end_stage("app");
             let done = move |outcome: Result<Outcome, SubmitError>| {
                 let is_new = is_new(&outcome);
                 if is_new {
@@ -343,9 +345,8 @@ impl Queue {
                 // The queue may have ended with its node.
                 drop(settle.send(settled));
             };
-            self.owned
-                .submit(Command::Publish(publish), Completion::new(done).in_sequence(sequence.clone()))
-                .await;
+            let done = Completion::new(done).in_sequence(sequence.clone()).traced(trace);
+            self.owned.submit(Command::Publish(publish), done).await;
             proposed.push(Proposed { upon: before, is_accepted, refusal, settled });
         }
         (proposed, found)

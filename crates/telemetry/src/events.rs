@@ -1,15 +1,14 @@
 //! What happened to ownership and replicas, for operators: each event is a line in the log, and the last of them
-//! are kept for `GET /v1/events` of the admin listener and for `roomkeeper status`.
-
-pub(crate) mod journal;
+//! are kept for `GET /v1/events` of the admin listener and for `roomkeeper events`.
 
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use roomkeeper_types::{Epoch, NodeId, ShardId};
 use serde::{Deserialize, Serialize};
+use tokio::sync::Notify;
 
-use crate::events::journal::{Journal, Recorded};
+use crate::journal::{Journal, Recorded};
 
 /// Events that are kept; older ones are only in the log.
 const KEPT: usize = 2_048;
@@ -95,33 +94,48 @@ impl EventKind {
 
 impl Event {
     /// An event of this kind with a reason and nothing else.
-    pub(crate) fn new(kind: EventKind, reason: impl Into<String>) -> Self {
+    pub fn new(kind: EventKind, reason: impl Into<String>) -> Self {
         let reason = reason.into();
         Self { kind, shard: None, epoch: None, from: None, to: None, reason, duration: None }
     }
 
     /// The same, about a shard in an epoch.
-    pub(crate) fn of(kind: EventKind, shard: ShardId, epoch: Epoch, reason: impl Into<String>) -> Self {
+    pub fn of(kind: EventKind, shard: ShardId, epoch: Epoch, reason: impl Into<String>) -> Self {
         Self { shard: Some(shard), epoch: Some(epoch), ..Self::new(kind, reason) }
     }
 }
 
 /// The last events of this node.
 #[derive(Default)]
-pub(crate) struct Events {
+pub struct Events {
     kept: Mutex<Kept>,
+    recorded: Notify,
 }
 
 #[derive(Default)]
 struct Kept {
-    /// By kind, those that are not kept any more included.
+    /// By kind, since the node started.
     counts: [u64; EventKind::ALL.len()],
     ring: Journal<Event>,
 }
 
 impl Events {
+    /// Continues the events of earlier runs, which are oldest first.
+    #[must_use]
+    pub fn resume(earlier: Vec<Recorded>) -> Self {
+        Self {
+            kept: Mutex::new(Kept { ring: Journal::resume(earlier), ..Kept::default() }),
+            ..Self::default()
+        }
+    }
+
+    /// Returns when an event was recorded since the previous call returned. For one caller only.
+    pub async fn changed(&self) {
+        self.recorded.notified().await;
+    }
+
     /// Keeps the event, and logs it.
-    pub(crate) fn record(&self, event: Event) {
+    pub fn record(&self, event: Event) {
         let Event { kind, shard, epoch, from, to, reason, duration } = &event;
         let text = |id: &dyn std::fmt::Display| id.to_string();
         tracing::info!(
@@ -138,17 +152,18 @@ impl Events {
         let mut kept = self.kept.lock();
         kept.counts[event.kind as usize] += 1;
         kept.ring.push(event, KEPT);
+        self.recorded.notify_one();
     }
 
     /// How many events of each kind there were.
-    pub(crate) fn counts(&self) -> Vec<(EventKind, u64)> {
+    pub fn counts(&self) -> Vec<(EventKind, u64)> {
         let counts = self.kept.lock().counts;
         EventKind::ALL.into_iter().map(|kind| (kind, counts[kind as usize])).collect()
     }
 
     /// Events after this number that are still kept, oldest first. A number that this node has not come to is of an
     /// earlier run: then all.
-    pub(crate) fn after(&self, number: u64) -> Vec<Recorded> {
+    pub fn after(&self, number: u64) -> Vec<Recorded> {
         let mut events: Vec<Recorded> = self.kept.lock().ring.newest_after(number).cloned().collect();
         events.reverse();
         events

@@ -17,11 +17,11 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, prometheus_text};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::{Registry, Unit};
-use roomkeeper_cluster::{Counts, Node, SyncTimes};
+use roomkeeper_cluster::{Counts, Node, StageTimes};
 use roomkeeper_net::{Connections, Port, Usage};
 
 /// The metrics of a node; the gateway's are to be added by itself.
-pub(crate) fn registry(node: Node) -> Registry {
+pub fn registry(node: Node) -> Registry {
     let mut registry = Registry::default();
     let connections = node.connections().clone();
     let source = move || (node.counts(), node.ready().is_ok());
@@ -32,7 +32,7 @@ pub(crate) fn registry(node: Node) -> Registry {
 }
 
 /// `GET /metrics`.
-pub(crate) fn router(registry: Registry) -> Router {
+pub fn router(registry: Registry) -> Router {
     Router::new().route("/metrics", get(show)).with_state(Arc::new(registry))
 }
 
@@ -107,7 +107,15 @@ fn show_node(counts: &Counts, ready: bool, encoder: DescriptorEncoder<'_>) -> fm
     show.seconds("log_sync_stalled", help, counts.disk_stalled_seconds)?;
     let help = "Seconds by which this node's clock is ahead of the majority's; negative if behind";
     show.seconds("clock_ahead", help, counts.clock_ahead_seconds)?;
-    show.syncs(&counts.syncs)
+    let help = "Seconds of the last minute for which the process did not run, in pauses of 50 ms or more";
+    show.seconds("paused", help, counts.pauses.total.as_secs_f64())?;
+    let (help, unit) =
+        ("Median round trip of the pings of the last 10 s, to the node in the label `to`", Unit::Seconds);
+    let mut trips = show.0.encode_descriptor("round_trip", help, Some(&unit), MetricType::Gauge)?;
+    for trip in &counts.round_trips {
+        trips.encode_family(&[("to", trip.node.to_string())])?.encode_gauge(&trip.median.as_secs_f64())?;
+    }
+    show.stages(&counts.stages)
 }
 
 /// Writes metrics one by one.
@@ -133,13 +141,15 @@ impl Show<'_> {
         encoder.encode_counter::<NoLabelSet, _, u64>(&value, None)
     }
 
-    fn syncs(&mut self, times: &SyncTimes) -> fmt::Result {
-        let help = "Duration of synced writes to the Raft log";
-        let ends = SyncTimes::BOUNDS.iter().map(std::time::Duration::as_secs_f64).chain([f64::INFINITY]);
-        let buckets: Vec<_> = ends.zip(times.counts).collect();
-        self.0
-            .encode_descriptor("log_sync", help, Some(&Unit::Seconds), MetricType::Histogram)?
-            .encode_histogram::<NoLabelSet>(times.sum.as_secs_f64(), times.count(), &buckets, None)
+    fn stages(&mut self, times: &StageTimes) -> fmt::Result {
+        let (help, unit) = ("Duration of synced writes to the Raft log", Some(&Unit::Seconds));
+        times.sync.encode(self.0.encode_descriptor("log_sync", help, unit, MetricType::Histogram)?)?;
+        let help = "Time of a batch of commands, by stage. `queue`: waiting for the previous batch; `commit`: from the proposal until a \
+                    majority has synced it and it is applied; `apply`: computing its rows, on every replica";
+        let mut family = self.0.encode_descriptor("write_stage", help, unit, MetricType::Histogram)?;
+        [("queue", &times.queue), ("commit", &times.commit), ("apply", &times.apply)]
+            .into_iter()
+            .try_for_each(|(stage, times)| times.encode(family.encode_family(&[("stage", stage)])?))
     }
 }
 
@@ -307,13 +317,18 @@ mod process_tests {
 
 #[cfg(test)]
 mod tests {
-    use roomkeeper_cluster::EventKind;
+    use roomkeeper_cluster::{EventKind, Pauses, RoundTrip};
+    use roomkeeper_telemetry::Histogram;
+    use roomkeeper_types::NodeId;
 
     use super::*;
 
     fn counts() -> Counts {
-        let mut syncs = SyncTimes::default();
-        syncs.counts[3] = 7;
+        let times = |count, ms| {
+            let histogram = Histogram::default();
+            (0..count).for_each(|_| histogram.observe(Duration::from_millis(ms)));
+            histogram.read()
+        };
         Counts {
             shards_owned: 11,
             shards_held: 32,
@@ -327,7 +342,19 @@ mod tests {
             nodes: 3,
             nodes_alive: 2,
             disk_full: true,
-            syncs,
+            stages: StageTimes {
+                queue: times(2, 1),
+                commit: times(3, 4),
+                sync: times(7, 1),
+                apply: times(4, 1),
+            },
+            round_trips: vec![RoundTrip {
+                node: NodeId(2),
+                median: Duration::from_millis(80),
+                p90: Duration::MAX,
+                age: Duration::ZERO,
+            }],
+            pauses: Pauses { total: Duration::from_secs(2), ..Pauses::default() },
             disk_stalled_seconds: 0.5,
             clock_ahead_seconds: -3.5,
         }
@@ -362,6 +389,9 @@ mod tests {
             "roomkeeper_log_sync_seconds_bucket{le=\"0.0005\"} 0",
             "roomkeeper_log_sync_seconds_bucket{le=\"0.001\"} 7",
             "roomkeeper_log_sync_seconds_count 7",
+            "roomkeeper_write_stage_seconds_count{stage=\"commit\"} 3",
+            "roomkeeper_round_trip_seconds{to=\"n2\"} 0.08",
+            "roomkeeper_paused_seconds 2.0",
         ] {
             assert!(text.lines().any(|found| found == line), "{line} is not in\n{text}");
         }

@@ -1,8 +1,8 @@
 //! A bounded list of recent events or log lines, each with a sequence number and a time.
 
 use std::collections::VecDeque;
+use std::time::UNIX_EPOCH;
 
-use roomkeeper_detector::now_ms;
 use roomkeeper_types::NodeId;
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +11,7 @@ use crate::events::Event;
 /// An event with its place in this node's list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recorded<T = Event> {
-    /// From 1, ascending, without gaps since the node started.
+    /// From 1, ascending, without gaps. App logs start again when the node does.
     pub number: u64,
     /// Wall clock, milliseconds since 1970.
     pub at_ms: u64,
@@ -33,7 +33,7 @@ pub struct Told<T = Event> {
 }
 
 /// Keeps the newest entries.
-pub(crate) struct Journal<T> {
+pub struct Journal<T> {
     last: u64,
     kept: VecDeque<Recorded<T>>,
 }
@@ -45,17 +45,23 @@ impl<T> Default for Journal<T> {
 }
 
 impl<T> Journal<T> {
+    /// A journal that continues these entries, which are oldest first.
+    pub(crate) fn resume(entries: Vec<Recorded<T>>) -> Self {
+        Self { last: entries.last().map_or(0, |last| last.number), kept: entries.into() }
+    }
+
     /// Adds an entry. Of more than `kept_max` the oldest goes.
-    pub(crate) fn push(&mut self, event: T, kept_max: usize) {
+    pub fn push(&mut self, event: T, kept_max: usize) {
         self.last += 1;
         if self.kept.len() >= kept_max {
             self.kept.pop_front();
         }
-        self.kept.push_back(Recorded { number: self.last, at_ms: now_ms(), event });
+        let at_ms = UNIX_EPOCH.elapsed().map_or(0, |time| time.as_millis() as u64);
+        self.kept.push_back(Recorded { number: self.last, at_ms, event });
     }
 
     /// Entries after this number, newest first. A number that this node has not come to is of an earlier run: then all.
-    pub(crate) fn newest_after(&self, number: u64) -> impl Iterator<Item = &Recorded<T>> {
+    pub fn newest_after(&self, number: u64) -> impl Iterator<Item = &Recorded<T>> {
         let number = if number > self.last { 0 } else { number };
         self.kept.iter().rev().take_while(move |recorded| recorded.number > number)
     }

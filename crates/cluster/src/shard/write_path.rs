@@ -1,0 +1,26 @@
+//! The state that the batchers and state machines of all shards on a node share.
+
+use std::sync::Arc;
+
+use parking_lot::RwLock;
+use roomkeeper_room::Quotas;
+use roomkeeper_telemetry::Histogram;
+
+use crate::disk::space::Space;
+
+/// The histograms are described at [`StageTimes`](crate::StageTimes).
+pub(crate) struct WritePath {
+    pub(crate) space: Arc<Space>,
+    /// Each entry carries those that are current when it is proposed.
+    pub(crate) quotas: RwLock<Quotas>,
+    pub(crate) queue: Histogram,
+    pub(crate) commit: Histogram,
+    pub(crate) apply: Histogram,
+}
+
+impl WritePath {
+    pub(crate) fn new(space: Arc<Space>, quotas: Quotas) -> Arc<Self> {
+        let (queue, commit, apply) = Default::default();
+        Arc::new(Self { space, quotas: RwLock::new(quotas), queue, commit, apply })
+    }
+}

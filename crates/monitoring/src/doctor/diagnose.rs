@@ -1,0 +1,361 @@
+//! Compares the nodes' reports, and says what is wrong and what to do.
+//!
+//! One fault has many symptoms: a node that is paused also measures a slow disk and slow links, and any fault slows publishes down. So
+//! the rules go from causes to symptoms, and a symptom is named only where no cause explains it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use roomkeeper_types::NodeId;
+use serde::Serialize;
+
+use super::report::{Examination, HEARD_WITHIN, NodeReport, Port, Report, millis};
+
+/// A node whose pauses of the last minute add up to this is frozen or throttled.
+const PAUSED_MS: f64 = 1_000.0;
+/// A CPU limit stops a process for less than its period, which is 100 ms by default.
+const THROTTLED_PAUSE_MS: f64 = 150.0;
+/// A sync takes about a millisecond on an SSD, and 10 to 30 ms on a hard disk.
+const SLOW_SYNC_MS: f64 = 50.0;
+/// Fewer slow times in a minute count as chance.
+const SLOW_COUNT: u64 = 3;
+/// A longer round trip is a problem within a zone, and worth a note between zones.
+const SLOW_LINK_MS: f64 = 20.0;
+/// The longest round trip that is supported.
+const ROUND_TRIP_MAX_MS: f64 = 200.0;
+/// NTP keeps clocks far closer.
+const CLOCK_OFF_MS: f64 = 1_000.0;
+/// A mean time of publishes that needs an explanation.
+const SLOW_PUBLISH_MS: f64 = 100.0;
+
+/// What a finding is about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+#[allow(missing_docs, reason = "the names say it")]
+pub enum Topic {
+    Frozen,
+    Throttled,
+    Stopped,
+    Unreachable,
+    NoReport,
+    Disk,
+    Link,
+    Overload,
+    Clock,
+    SpaceOrCertificate,
+    Settings,
+    Backup,
+    Suspicions,
+    Availability,
+}
+
+/// Something that an operator should know.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Finding {
+    /// Whether it needs attention. Otherwise it is a note.
+    pub is_problem: bool,
+    /// What it is about.
+    pub topic: Topic,
+    /// The nodes at fault.
+    pub nodes: Vec<NodeId>,
+    /// What is wrong.
+    pub text: String,
+    /// What to do. Empty if the text says so.
+    pub advice: String,
+}
+
+impl Finding {
+    /// A problem of these nodes.
+    pub fn problem(topic: Topic, nodes: &[NodeId], text: String, advice: impl Into<String>) -> Self {
+        Self { is_problem: true, topic, nodes: nodes.to_vec(), text, advice: advice.into() }
+    }
+
+    /// The same as a note.
+    #[must_use]
+    pub fn into_note(self) -> Self {
+        Self { is_problem: false, ..self }
+    }
+}
+
+type Reports<'r> = BTreeMap<NodeId, &'r Report>;
+
+/// The findings, causes first.
+#[must_use]
+pub fn diagnose(examination: &Examination) -> Vec<Finding> {
+    let all: Reports =
+        examination.nodes.iter().filter_map(|it| Some((it.node, it.report.as_ref()?))).collect();
+    let unreported = examination.nodes.iter().filter(|it| it.report.is_none());
+    let mut findings: Vec<_> = unreported.map(|node| no_report(node, examination.asked, &all)).collect();
+    findings.extend(all.iter().filter_map(|(node, report)| pauses(*node, report)));
+    let mut running = all.clone();
+    running.retain(|_, report| report.paused_ms < PAUSED_MS);
+    findings.extend(running.iter().filter_map(|(node, report)| disk(*node, report)));
+    findings.extend(links(examination, &running));
+    if !findings.iter().any(|finding| finding.is_problem) {
+        findings.extend(running.iter().filter_map(|(node, report)| overload(*node, report)));
+    }
+    let explained: BTreeSet<NodeId> = findings.iter().flat_map(|finding| finding.nodes.clone()).collect();
+    for (&node, report) in &all {
+        findings.extend(clock(node, report));
+        let warn =
+            |warning| Finding::problem(Topic::SpaceOrCertificate, &[node], format!("{node}: {warning}"), "");
+        findings.extend(report.warnings.iter().map(warn));
+        let reload = |trouble| Finding::problem(Topic::Settings, &[node], format!("{node}: {trouble}"), "");
+        findings.extend(report.reload.as_ref().map(reload));
+    }
+    findings.extend(backup(&all, all.len() == examination.nodes.len()));
+    let others = examination.nodes.iter().map(|it| it.node).filter(|node| !explained.contains(node));
+    findings.extend(others.filter_map(|node| suspicions(node, &all)));
+    findings
+}
+
+fn no_report(silent: &NodeReport, asked: NodeId, reports: &Reports) -> Finding {
+    let node = silent.node;
+    let problem = |topic, text: String, advice: &str| Finding::problem(topic, &[node], text, advice);
+    let hears =
+        |report: &Report, within| report.links.iter().any(|it| it.node == node && it.age_ms < millis(within));
+    // A node that has stopped just now was heard by all at about the same time.
+    let is_cut = reports.get(&asked).is_some_and(|report| !hears(report, 2 * HEARD_WITHIN));
+    let witness = reports.iter().find(|(_, report)| is_cut && hears(report, HEARD_WITHIN));
+    match (silent.port, witness) {
+        (None, _) => {
+            let why = silent.error.as_deref().unwrap_or("no reason given");
+            problem(
+                Topic::NoReport,
+                format!("{node} was not examined: {why}."),
+                "Run this command again, or on that node.",
+            )
+        }
+        (Some(_), Some((witness, _))) => Finding::problem(
+            Topic::Link,
+            &[asked, node],
+            format!(
+                "The link between {asked} and {node} is cut: {witness} reaches {node}, but {asked} does not."
+            ),
+            "Check routes and firewalls between their peer ports.",
+        ),
+        (Some(Port::Open), None) => problem(
+            Topic::Frozen,
+            format!("{node} is frozen: its machine accepts connections, but its process does not answer."),
+            "Check whether the process is stopped (state T in `ps`), its container is paused, or its machine is swapping. \
+             If you find nothing, restart the node.",
+        ),
+        (Some(Port::Closed), None) => problem(
+            Topic::Stopped,
+            format!("{node} is not running: its machine refuses connections to the peer port."),
+            "Read its log (`journalctl -u roomkeeper`), and start it.",
+        ),
+        (Some(Port::Unreachable), None) => problem(
+            Topic::Unreachable,
+            format!("{node} cannot be reached: its machine is off, frozen or cut off."),
+            &format!(
+                "Check the machine and its network. If it will not return, add a node and run `roomkeeper node remove {} --force`.",
+                node.0
+            ),
+        ),
+    }
+}
+
+fn pauses(node: NodeId, report: &Report) -> Option<Finding> {
+    if report.paused_ms < PAUSED_MS {
+        return None;
+    }
+    let (total, longest) = (duration_text(report.paused_ms), duration_text(report.longest_pause_ms));
+    let evidence = match report.pauses {
+        1 => format!("its process did not run for {total} in the last minute"),
+        count => format!(
+            "its process did not run for {total} of the last minute, in {count} pauses of up to {longest}"
+        ),
+    };
+    Some(match report.paused_ms / (report.pauses as f64) < THROTTLED_PAUSE_MS {
+        true => Finding::problem(
+            Topic::Throttled,
+            &[node],
+            format!("{node} is throttled: {evidence}."),
+            "Raise its CPU limit, or give it a machine that is less busy.",
+        ),
+        false => Finding::problem(
+            Topic::Frozen,
+            &[node],
+            format!("{node} was frozen: {evidence}."),
+            "Look for swapping, and for snapshots or migrations of its virtual machine.",
+        ),
+    })
+}
+
+fn disk(node: NodeId, report: &Report) -> Option<Finding> {
+    let sync = report.stages.sync;
+    let text = match (&report.disk_error, report.disk_test_ms) {
+        (Some(error), _) => format!("{node}'s disk fails: a test file cannot be written: {error}."),
+        (None, None) => {
+            format!("{node}'s disk is slow or hangs: a small test file was not synced within a second.")
+        }
+        (None, Some(ms)) if ms >= SLOW_SYNC_MS => {
+            format!("{node}'s disk is slow: syncing a small test file takes {}.", duration_text(ms))
+        }
+        _ if sync.slow >= SLOW_COUNT || (sync.count >= SLOW_COUNT && sync.mean_ms >= SLOW_SYNC_MS) => {
+            format!(
+                "{node}'s disk was slow in the last minute: syncs of its log took {} on average, and {} of {} took over 250 ms.",
+                duration_text(sync.mean_ms),
+                sync.slow,
+                sync.count
+            )
+        }
+        _ => return None,
+    };
+    let advice = format!(
+        "Look for other users of the disk (`iostat -x 1`), a volume's IOPS limit, and errors in `dmesg`. To move the node's rooms away, \
+         run `roomkeeper node drain {}`.",
+        node.0
+    );
+    Some(Finding::problem(Topic::Disk, &[node], text, advice))
+}
+
+fn links(examination: &Examination, running: &Reports) -> Vec<Finding> {
+    let zone = |node| examination.nodes.iter().find(|it| it.node == node).and_then(|it| it.zone.as_ref());
+    let (mut slow, mut far) = (BTreeMap::new(), BTreeMap::new());
+    for (&from, report) in running {
+        for link in report.links.iter().filter(|link| running.contains_key(&link.node)) {
+            let takes = format!("a round trip takes {}", duration_text(link.median_ms));
+            let (list, evidence) = match link.median_ms {
+                ms if ms > ROUND_TRIP_MAX_MS || (ms > SLOW_LINK_MS && zone(from) == zone(link.node)) => {
+                    (&mut slow, takes)
+                }
+                ms if link.p90_ms > ms + ROUND_TRIP_MAX_MS => {
+                    let p90 = duration_text(link.p90_ms);
+                    (
+                        &mut slow,
+                        format!("one round trip in ten takes {p90} or more, as when packets are lost"),
+                    )
+                }
+                ms if ms > SLOW_LINK_MS => (&mut far, takes),
+                _ => continue,
+            };
+            list.entry([from.min(link.node), from.max(link.node)]).or_insert(evidence);
+        }
+    }
+    far.retain(|ends, _| !slow.contains_key(ends));
+    let advice = "Test the route with `ping` or `mtr`, and look for a saturated interface. If nodes are far apart on purpose, give them \
+                  different zones; up to 200 ms are supported.";
+    let expected =
+        "That is expected if their zones are far apart. Otherwise, test the route with `ping` or `mtr`.";
+    let notes = blame_links(far, expected).into_iter().map(Finding::into_note);
+    blame_links(slow, advice).into_iter().chain(notes).collect()
+}
+
+/// Names the node that all these links have in common, or else each link.
+fn blame_links(slow: BTreeMap<[NodeId; 2], String>, advice: &str) -> Vec<Finding> {
+    let common =
+        slow.keys().flatten().find(|node| slow.len() > 1 && slow.keys().all(|ends| ends.contains(node)));
+    if let Some(&node) = common {
+        let each = slow
+            .iter()
+            .map(|([a, b], evidence)| format!("to {}, {evidence}", if *a == node { b } else { a }));
+        let text = format!("{node}'s links are slow: {}.", each.collect::<Vec<_>>().join("; "));
+        return vec![Finding::problem(Topic::Link, &[node], text, advice)];
+    }
+    let describe = |(ends @ [a, b], evidence): ([NodeId; 2], String)| {
+        Finding::problem(
+            Topic::Link,
+            &ends,
+            format!("The link between {a} and {b} is slow: {evidence}."),
+            advice,
+        )
+    };
+    slow.into_iter().map(describe).collect()
+}
+
+fn overload(node: NodeId, report: &Report) -> Option<Finding> {
+    let (stages, publish) = (report.stages, report.stages.publish);
+    // A publish waits for the previous batch and then for its own, each a round trip.
+    let distance = 2.0 * report.links.iter().map(|link| link.median_ms).fold(0.0, f64::max);
+    (publish.count >= SLOW_COUNT && publish.mean_ms >= SLOW_PUBLISH_MS + distance).then(|| {
+        let [publish, queue, commit] = [publish, stages.queue, stages.commit].map(|it| duration_text(it.mean_ms));
+        let text = format!(
+            "{node} seems overloaded: its publishes took {publish} on average in the last minute (queue {queue}, commit {commit}), \
+             although disks and links are fine."
+        );
+        let advice = "Find the busiest rooms with `roomkeeper room top`, and slow apps with `roomkeeper app logs`. Check the node's CPU, or \
+                      add a node.";
+        Finding::problem(Topic::Overload, &[node], text, advice)
+    })
+}
+
+fn clock(node: NodeId, report: &Report) -> Option<Finding> {
+    let (off, side) =
+        (report.clock_ahead_ms.abs(), if report.clock_ahead_ms > 0.0 { "ahead of" } else { "behind" });
+    let text = format!("{node}'s clock is {} {side} the majority's.", duration_text(off));
+    let advice = "Check its time service (`timedatectl`). The node needs no restart.";
+    (off >= CLOCK_OFF_MS).then(|| Finding::problem(Topic::Clock, &[node], text, advice))
+}
+
+fn backup(reports: &Reports, are_all: bool) -> Option<Finding> {
+    let schedules: Vec<_> =
+        reports.iter().filter_map(|(node, it)| Some((*node, it.backup.as_ref()?))).collect();
+    let Some(every_s) = schedules.iter().map(|(_, schedule)| schedule.every_s).max() else {
+        let (text, advice) = (
+            "No node schedules backups.",
+            "Set backup.place, unless you run `roomkeeper backup create` yourself.",
+        );
+        return are_all.then(|| Finding::problem(Topic::Backup, &[], text.to_owned(), advice).into_note());
+    };
+    let age_s = schedules.iter().filter_map(|(_, schedule)| schedule.age_s).min();
+    let failed = schedules.iter().find_map(|(node, schedule)| Some((*node, schedule.error.as_ref()?)));
+    let is_old = age_s.is_some_and(|age_s| age_s > 2 * every_s);
+    let seconds = |seconds: u64| duration_text(seconds as f64 * 1_000.0);
+    let age = age_s.map_or_else(
+        || "There is no backup yet.".to_owned(),
+        |age_s| {
+            format!("The newest backup is {} old, and one is due every {}.", seconds(age_s), seconds(every_s))
+        },
+    );
+    match failed {
+        Some((node, error)) => {
+            let text = format!("{age} The last attempt of {node} failed: {error}.");
+            Some(Finding::problem(
+                Topic::Backup,
+                &[node],
+                text,
+                "Remove the cause. The node tries again within ten minutes.",
+            ))
+        }
+        None if is_old => Some(Finding::problem(
+            Topic::Backup,
+            &[],
+            age,
+            "Check whether backups take longer than backup.every.",
+        )),
+        None => age_s.is_none().then(|| {
+            Finding::problem(Topic::Backup, &[], age, "The first one is being created.").into_note()
+        }),
+    }
+}
+
+fn suspicions(node: NodeId, reports: &Reports) -> Option<Finding> {
+    let count = |report: &&Report| report.suspected.iter().filter(|suspect| **suspect == node).count();
+    let times = match reports.values().map(count).max()? {
+        0 => return None,
+        1 => "once".to_owned(),
+        times => format!("{times} times"),
+    };
+    let text = format!("{node} was suspected to be dead {times} in the last hour.");
+    Some(
+        Finding::problem(Topic::Suspicions, &[node], text, "`roomkeeper events` shows when and why.")
+            .into_note(),
+    )
+}
+
+/// Milliseconds in the largest unit that fits, with about two digits.
+#[must_use]
+pub fn duration_text(ms: f64) -> String {
+    let seconds = Duration::try_from_secs_f64(ms / 1_000.0).unwrap_or_default().as_secs();
+    match seconds {
+        0 if ms < 9.95 => format!("{ms:.1} ms"),
+        0 => format!("{ms:.0} ms"),
+        1..10 => format!("{:.1} s", ms / 1_000.0),
+        10..120 => format!("{seconds} s"),
+        120..7_200 => format!("{} min", seconds / 60),
+        7_200..172_800 => format!("{} h", seconds / 3_600),
+        _ => format!("{} days", seconds / 86_400),
+    }
+}

@@ -1,0 +1,142 @@
+//! Each fault is given with the symptoms that it causes elsewhere, and must be the only finding.
+
+use roomkeeper_backup::ScheduleState;
+use roomkeeper_types::{ClusterId, NodeId};
+
+use super::*;
+
+struct Cluster(Examination);
+
+impl Cluster {
+    /// Three nodes without a fault.
+    fn new() -> Self {
+        let node = |node| {
+            let others = (1..=3).filter(|other| *other != node);
+            let links = others
+                .map(|other| Link { node: NodeId(other), median_ms: 0.3, p90_ms: 0.9, age_ms: 50.0 })
+                .collect();
+            let backup = Some(ScheduleState { every_s: 86_400, age_s: Some(100_000), error: None });
+            let report = Report { disk_test_ms: Some(2.0), links, backup, ..Report::default() };
+            NodeReport { node: NodeId(node), report: Some(report), ..NodeReport::default() }
+        };
+        Self(Examination {
+            cluster: ClusterId([1; 16]),
+            asked: NodeId(1),
+            nodes: (1..=3).map(node).collect(),
+        })
+    }
+
+    fn report(&mut self, node: usize) -> &mut Report {
+        self.0.nodes[node - 1].report.as_mut().unwrap()
+    }
+
+    fn link(&mut self, a: usize, b: usize, median_ms: f64, p90_ms: f64) {
+        for (from, to) in [(a, b), (b, a)] {
+            let link = self.report(from).links.iter_mut().find(|link| link.node.0 as usize == to).unwrap();
+            (link.median_ms, link.p90_ms) = (median_ms, p90_ms);
+        }
+    }
+
+    fn with_slow_publishes() -> Self {
+        let mut cluster = Self::new();
+        cluster.report(1).stages.publish = Latency { count: 90, mean_ms: 400.0, slow: 60 };
+        cluster
+    }
+
+    #[track_caller]
+    fn assert_only(&self, topic: Topic, nodes: &[u32], words: &str) {
+        let findings = diagnose(&self.0);
+        let [finding] = &findings[..] else { panic!("{findings:#?}") };
+        let nodes: Vec<_> = nodes.iter().copied().map(NodeId).collect();
+        assert_eq!((finding.topic, &finding.nodes), (topic, &nodes));
+        assert!(finding.text.contains(words), "{}", finding.text);
+    }
+}
+
+#[test]
+fn healthy_cluster_has_no_findings_and_distant_regions_are_a_note() {
+    let mut cluster = Cluster::new();
+    assert_eq!(diagnose(&cluster.0), []);
+    cluster.0.nodes[2].zone = Some("far".to_owned());
+    cluster.link(1, 3, 150.0, 160.0);
+    cluster.report(1).stages.publish = Latency { count: 90, mean_ms: 300.0, slow: 60 };
+    cluster.assert_only(Topic::Link, &[1, 3], "150 ms");
+    assert!(!diagnose(&cluster.0)[0].is_problem);
+}
+
+#[test]
+fn slow_disk_is_found_by_the_test_or_by_the_syncs_of_the_last_minute() {
+    let mut cluster = Cluster::with_slow_publishes();
+    cluster.report(2).disk_test_ms = Some(180.0);
+    cluster.assert_only(Topic::Disk, &[2], "takes 180 ms");
+    cluster.report(2).disk_test_ms = None;
+    cluster.assert_only(Topic::Disk, &[2], "hangs");
+    cluster.report(2).disk_test_ms = Some(2.0);
+    cluster.report(2).stages.sync = Latency { count: 9_000, mean_ms: 3.0, slow: 12 };
+    cluster.assert_only(Topic::Disk, &[2], "12 of 9000");
+}
+
+#[test]
+fn slow_links_are_blamed_on_the_node_that_they_share() {
+    let mut cluster = Cluster::with_slow_publishes();
+    cluster.link(2, 3, 0.4, 420.0);
+    cluster.assert_only(Topic::Link, &[2, 3], "packets are lost");
+    cluster.link(1, 3, 80.0, 85.0);
+    cluster.assert_only(Topic::Link, &[3], "to n1, a round trip takes 80 ms");
+}
+
+#[test]
+fn paused_node_is_not_taken_for_a_slow_disk_or_link() {
+    let mut cluster = Cluster::with_slow_publishes();
+    cluster.link(1, 3, 60.0, 330.0);
+    cluster.report(1).suspected = vec![NodeId(3)];
+    let paused = cluster.report(3);
+    (paused.disk_test_ms, paused.pauses, paused.paused_ms) = (Some(350.0), 80, 28_000.0);
+    cluster.assert_only(Topic::Frozen, &[3], "28 s of the last minute");
+    cluster.report(3).pauses = 400;
+    cluster.assert_only(Topic::Throttled, &[3], "400 pauses");
+}
+
+#[test]
+fn silent_node_is_judged_by_its_port_and_by_other_nodes() {
+    let mut cluster = Cluster::new();
+    cluster.0.nodes[2].report = None;
+    for (port, topic) in
+        [(Port::Open, Topic::Frozen), (Port::Closed, Topic::Stopped), (Port::Unreachable, Topic::Unreachable)]
+    {
+        cluster.0.nodes[2].port = Some(port);
+        cluster.assert_only(topic, &[3], "n3");
+    }
+    cluster.report(1).links.pop();
+    cluster.assert_only(Topic::Link, &[1, 3], "n2 reaches n3");
+}
+
+#[test]
+fn slow_publishes_without_a_cause_are_overload() {
+    Cluster::with_slow_publishes().assert_only(Topic::Overload, &[1], "400 ms");
+}
+
+#[test]
+fn wrong_clock_and_warnings_are_named() {
+    let mut cluster = Cluster::new();
+    cluster.report(2).clock_ahead_ms = -4_200.0;
+    cluster.assert_only(Topic::Clock, &[2], "4.2 s behind");
+    let mut cluster = Cluster::new();
+    cluster.report(3).warnings = vec!["its certificate expires".to_owned()];
+    cluster.assert_only(Topic::SpaceOrCertificate, &[3], "n3: its certificate expires");
+}
+
+#[test]
+fn backup_is_old_only_if_no_node_knows_a_newer_one() {
+    let mut cluster = Cluster::new();
+    let old = ScheduleState { every_s: 86_400, age_s: Some(300_000), error: None };
+    (1..=2).for_each(|node| cluster.report(node).backup = Some(old.clone()));
+    assert_eq!(diagnose(&cluster.0), []);
+    cluster.report(3).backup = None;
+    cluster.assert_only(Topic::Backup, &[], "3 days old");
+    cluster.report(2).backup = Some(ScheduleState { error: Some("no space".to_owned()), ..old });
+    cluster.assert_only(Topic::Backup, &[2], "failed: no space");
+    (1..=2).for_each(|node| cluster.report(node).backup = None);
+    cluster.assert_only(Topic::Backup, &[], "No node schedules");
+    assert!(!diagnose(&cluster.0)[0].is_problem);
+}

@@ -1,0 +1,17 @@
+//! Finds out what slows a cluster down or endangers it.
+//!
+//! Each node's [`Monitor`] measures it and writes a [`Report`]. Any node collects all reports as an [`Examination`], and [`diagnose`]
+//! compares them, without I/O.
+
+mod diagnose;
+#[cfg(test)]
+mod diagnose_test;
+mod monitor;
+mod report;
+
+pub use diagnose::{Finding, Topic, diagnose, duration_text};
+pub use monitor::Monitor;
+pub use report::{Examination, Latency, Link, NodeReport, Port, Report, Stages};
+
+/// The admin route that answers with an [`Examination`].
+pub const ROUTE: &str = "/v1/cluster/doctor";

@@ -1,0 +1,191 @@
+//! Measures a node for the doctor, and collects the reports of all nodes.
+
+use std::collections::VecDeque;
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use axum::extract::State;
+use axum::routing::get;
+use axum::{Json, Router};
+use bytes::Bytes;
+use futures::future::{BoxFuture, join_all};
+use parking_lot::Mutex;
+use roomkeeper_backup::Metrics as BackupMetrics;
+use roomkeeper_cluster::{EventKind, Node, Reporter, StageTimes};
+use roomkeeper_rooms::Rooms;
+use roomkeeper_telemetry::Times;
+use roomkeeper_types::NodeId;
+use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::ROUTE;
+use super::report::{Examination, HEARD_WITHIN, Link, NodeReport, Port, Report, Stages, millis};
+
+/// The histograms are read at this interval, and reports cover the time since the oldest reading that is kept.
+const READING_INTERVAL: Duration = Duration::from_secs(5);
+const READINGS_KEPT: usize = 12;
+/// Longest wait for the disk test. A report must arrive within two seconds.
+const DISK_TEST_MAX: Duration = Duration::from_millis(1_200);
+/// Longest wait for a silent node's port.
+const CONNECT_MAX: Duration = Duration::from_secs(1);
+const HOUR: Duration = Duration::from_secs(3_600);
+
+/// A node's publish times and their stages at one moment.
+type Reading = (Times, StageTimes);
+
+/// Measures one node.
+pub struct Monitor {
+    node: Node,
+    rooms: Arc<Rooms>,
+    backups: BackupMetrics,
+    /// Oldest first.
+    readings: Mutex<VecDeque<Reading>>,
+    /// Held during a disk test, so that a disk that hangs blocks only one thread.
+    disk_test: Arc<tokio::sync::Mutex<()>>,
+    reload: Mutex<Option<String>>,
+}
+
+impl Monitor {
+    /// Starts to measure, and to answer other nodes, until the monitor is dropped.
+    #[must_use]
+    pub fn start(node: Node, rooms: Arc<Rooms>, backups: BackupMetrics) -> Arc<Self> {
+        let (readings, disk_test, reload) = Default::default();
+        let monitor = Arc::new(Self { node, rooms, backups, readings, disk_test, reload });
+        let weak: Weak<Self> = Arc::downgrade(&monitor);
+        monitor.node.serve_reports(weak.clone());
+        tokio::spawn(async move {
+            while weak.upgrade().map(|monitor| monitor.keep_reading()).is_some() {
+                sleep(READING_INTERVAL).await;
+            }
+        });
+        monitor
+    }
+
+    /// The admin route.
+    pub fn router(self: &Arc<Self>) -> Router {
+        let examine = async |State(monitor): State<Arc<Self>>| Json(monitor.examine().await);
+        Router::new().route(ROUTE, get(examine)).with_state(self.clone())
+    }
+
+    /// Sets [`Report::reload`].
+    pub fn set_reload_trouble(&self, trouble: Option<String>) {
+        *self.reload.lock() = trouble;
+    }
+
+    fn read(&self) -> Reading {
+        (self.rooms.metrics.publish_times(), self.node.stage_times())
+    }
+
+    fn keep_reading(&self) {
+        let mut readings = self.readings.lock();
+        if readings.len() == READINGS_KEPT {
+            readings.pop_front();
+        }
+        readings.push_back(self.read());
+    }
+
+    fn recent_stages(&self) -> Stages {
+        let oldest = self.readings.lock().front().cloned();
+        let ((publish, now), Some((publish_then, then))) = (self.read(), oldest) else {
+            return Stages::default();
+        };
+        Stages {
+            publish: publish.since(&publish_then).into(),
+            queue: now.queue.since(&then.queue).into(),
+            commit: now.commit.since(&then.commit).into(),
+            sync: now.sync.since(&then.sync).into(),
+            apply: now.apply.since(&then.apply).into(),
+        }
+    }
+
+    async fn measure(&self) -> Report {
+        let (folder, only_test) = (self.node.scratch_folder(), self.disk_test.clone());
+        let test = async {
+            let only_test = only_test.lock_owned().await;
+            tokio::task::spawn_blocking(move || (test_disk(&folder), only_test).0).await?
+        };
+        let disk = timeout(DISK_TEST_MAX, test).await.ok().transpose();
+        // After the disk test, which a pause may have lengthened.
+        let counts = self.node.counts();
+        let expires = self.node.connections().encryption().expires();
+        Report {
+            stages: self.recent_stages(),
+            disk_error: disk.as_ref().err().map(ToString::to_string),
+            disk_test_ms: disk.ok().flatten().map(millis),
+            pauses: counts.pauses.count,
+            paused_ms: millis(counts.pauses.total),
+            longest_pause_ms: millis(counts.pauses.longest),
+            links: counts.round_trips.iter().map(Link::from).collect(),
+            clock_ahead_ms: counts.clock_ahead_seconds * 1_000.0,
+            certificate_left_s: expires
+                .map(|at| at.duration_since(SystemTime::now()).unwrap_or_default().as_secs()),
+            backup: self.backups.state(self.node.clock().now()),
+            warnings: self.node.resource_warnings(),
+            reload: self.reload.lock().clone(),
+            suspected: self.suspected_lately(),
+        }
+    }
+
+    fn suspected_lately(&self) -> Vec<NodeId> {
+        let since = UNIX_EPOCH.elapsed().unwrap_or_default().saturating_sub(HOUR);
+        let recent = self.node.events(0).into_iter().filter(|it| Duration::from_millis(it.at_ms) >= since);
+        // The event that ends a suspicion has a duration.
+        let begun = recent.filter(|it| it.event.kind == EventKind::Suspicion && it.event.duration.is_none());
+        begun.filter_map(|it| it.event.from).filter(|node| *node != self.node.identity().node).collect()
+    }
+
+    async fn examine(&self) -> Examination {
+        let answers = self.node.reports_of_all().await;
+        let (map, links) = (self.node.map(), self.node.counts().round_trips);
+        let describe = async |(node, json): (NodeId, Result<Bytes, String>)| {
+            let entry = map.nodes.iter().find(|entry| entry.node == node);
+            let report =
+                json.and_then(|json| serde_json::from_slice(&json).map_err(|error| error.to_string()));
+            let is_heard =
+                node == map.node || links.iter().any(|link| link.node == node && link.age < HEARD_WITHIN);
+            let silent = entry.filter(|_| report.is_err() && !is_heard);
+            let port = match silent.and_then(|entry| entry.peer.as_deref()) {
+                Some(address) => Some(try_port(address).await),
+                None => None,
+            };
+            let (zone, error) = (entry.and_then(|entry| entry.zone.clone()), report.as_ref().err().cloned());
+            NodeReport { node, zone, report: report.ok(), error, port }
+        };
+        Examination {
+            cluster: map.cluster,
+            asked: map.node,
+            nodes: join_all(answers.into_iter().map(describe)).await,
+        }
+    }
+}
+
+impl Reporter for Monitor {
+    fn report(&self) -> BoxFuture<'_, Bytes> {
+        Box::pin(async { serde_json::json!(self.measure().await).to_string().into() })
+    }
+}
+
+/// The median time of three synced writes, or of fewer if they use up half of [`DISK_TEST_MAX`]. Blocks.
+fn test_disk(folder: &Path) -> io::Result<Duration> {
+    let file = tempfile::tempfile_in(folder)?;
+    let mut times = Vec::new();
+    while times.len() < 3 && times.iter().sum::<Duration>() < DISK_TEST_MAX / 2 {
+        let begun = Instant::now();
+        file.write_all_at(&[0x5a; 4096], 4096 * times.len() as u64)?;
+        file.sync_data()?;
+        times.push(begun.elapsed());
+    }
+    times.sort_unstable();
+    Ok(times[times.len() / 2])
+}
+
+async fn try_port(address: &str) -> Port {
+    match timeout(CONNECT_MAX, TcpStream::connect(address)).await {
+        Ok(Ok(_)) => Port::Open,
+        Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => Port::Closed,
+        Ok(Err(_)) | Err(_) => Port::Unreachable,
+    }
+}

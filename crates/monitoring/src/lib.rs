@@ -1,0 +1,11 @@
+//! What operators see of a node: its [`metrics`], its [`Log`], its [traces](export_traces), and the [`doctor`]'s diagnosis.
+//!
+//! Absent here: recording (the crate `telemetry`), and the command line.
+
+pub mod doctor;
+mod log;
+pub mod metrics;
+mod otlp;
+
+pub use log::{Log, LogFilter};
+pub use otlp::{Collector, export_traces};

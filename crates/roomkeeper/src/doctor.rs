@@ -1,0 +1,99 @@
+//! `roomkeeper doctor`: prints the nodes' measurements, what is wrong, and what to do.
+
+use anyhow::Result;
+use clap::Args;
+use roomkeeper_monitoring::doctor::{Examination, Finding, Latency, ROUTE, Topic, diagnose, duration_text};
+use serde_json::json;
+
+use crate::cli::admin::AdminArgs;
+use crate::cli::trouble::{FINE, NO};
+use crate::cli::{ConnectArgs, print};
+use crate::settings;
+use crate::status::{Picture, ask_everyone, summary};
+
+/// Flags of `doctor`.
+#[derive(Debug, Args)]
+pub(crate) struct DoctorArgs {
+    #[command(flatten)]
+    connect: ConnectArgs,
+    #[command(flatten)]
+    admin: AdminArgs,
+    /// Print one JSON object
+    #[arg(long)]
+    json: bool,
+}
+
+/// Exit code 1: there is a problem.
+pub(crate) async fn run(args: DoctorArgs) -> Result<u8> {
+    let views = ask_everyone(&args.connect).await?;
+    let picture = Picture::of(&views);
+    // A frozen node accepts connections, so asking it would take a whole timeout.
+    let admin = args.admin.except(views.iter().filter_map(|view| view.admin_if_silent(&views)));
+    let (examination, differences) = tokio::join!(
+        admin.get::<Examination>(&args.connect, ROUTE),
+        settings::differences_at(&admin, &args.connect)
+    );
+    let examination = examination?;
+    let mut findings = diagnose(&examination);
+    let advice = "Make it equal, and reload or restart the nodes. `roomkeeper config show` says where each value comes from.";
+    findings.extend(
+        differences?.into_iter().map(|text| Finding::problem(Topic::Settings, &[], text + ".", advice)),
+    );
+    if !picture.is_whole() {
+        let summary = summary(&picture);
+        let (state, step) =
+            summary.split_once('\n').unwrap_or((&summary, "`roomkeeper status` has the details"));
+        findings.push(Finding::problem(
+            Topic::Availability,
+            &[],
+            format!("The cluster is {state}."),
+            format!("{step}."),
+        ));
+    }
+    findings.sort_by_key(|finding| !finding.is_problem);
+    match args.json {
+        true => print::json(&json!({ "findings": findings, "nodes": examination.nodes }))?,
+        false => show(&examination, &findings),
+    }
+    Ok(if findings.iter().any(|finding| finding.is_problem) { NO } else { FINE })
+}
+
+fn show(examination: &Examination, findings: &[Finding]) {
+    let mut table = print::table([
+        "NODE",
+        ">PUBLISHES",
+        ">PUBLISH",
+        ">QUEUE",
+        ">COMMIT",
+        ">SYNC",
+        ">APPLY",
+        ">DISK TEST",
+        ">CERTIFICATE",
+        "ROUND TRIPS",
+    ]);
+    let text = |ms: Option<f64>| ms.map_or_else(|| "-".to_owned(), duration_text);
+    for node in &examination.nodes {
+        let report = node.report.clone().unwrap_or_default();
+        let stages = report.stages;
+        let mean = |latency: Latency| text((latency.count > 0).then_some(latency.mean_ms));
+        let links =
+            report.links.iter().map(|link| format!("{} {}", link.node, duration_text(link.median_ms)));
+        let count =
+            node.report.as_ref().map_or_else(|| "-".to_owned(), |_| print::number(stages.publish.count));
+        let means = [stages.publish, stages.queue, stages.commit, stages.sync, stages.apply].map(mean);
+        let certificate = text(report.certificate_left_s.map(|seconds| seconds as f64 * 1_000.0));
+        let rest = [text(report.disk_test_ms), certificate, links.collect::<Vec<_>>().join(", ")];
+        table.add_row([node.node.to_string(), count].into_iter().chain(means).chain(rest));
+    }
+    print::show(&table);
+    println!("PUBLISH to APPLY are means of the last minute.");
+    for finding in findings {
+        println!("\n{}: {}", if finding.is_problem { "PROBLEM" } else { "Note" }, finding.text);
+        if !finding.advice.is_empty() {
+            println!("  {}", finding.advice);
+        }
+    }
+    if !findings.iter().any(|finding| finding.is_problem) {
+        println!("\nNo problem found with nodes, disks, links, clocks, certificates, settings or backups.");
+    }
+}
