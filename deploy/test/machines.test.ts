@@ -52,13 +52,18 @@ test("lintian finds no error in the Debian package", async () => {
   await run("lintian", "--allow-root", "--fail-on", "error", join(DIST, artifact(/\.deb$/)));
 });
 
-test("three machines with the Debian package form a cluster, and keep their data through an upgrade and a purge", async () => {
+test("three machines with the Debian package form a cluster, reload their settings, and keep their data through an upgrade and a purge", async () => {
   const [first, , third] = await installCluster("Debian and Ubuntu");
   await expectAppRuns(first);
 
   const process = () => third.shell("systemctl show roomkeeper --property=MainPID --value");
   const before = await process();
   expect(await third.shell(`stat --format=%U /proc/${before}`)).toBe("roomkeeper\n");
+  await third.shell(`printf '[quotas]\\nrooms_per_user = 77\\n' >>/etc/roomkeeper/roomkeeper.toml; systemctl reload roomkeeper`);
+  await expect.poll(() => third.roomkeeper("config", "show", "quotas.rooms_per_user")).toMatch(/file +77/);
+  await expect(first.roomkeeper("doctor")).rejects.toThrow(/PROBLEM: quotas.rooms_per_user is .* but 77/);
+  expect(await process()).toBe(before);
+
   await third.shell("dpkg --install ./*.deb");
   expect(["0\n", before]).not.toContain(await process());
   await expectHealthy(third, 3);
