@@ -22,7 +22,7 @@ use tokio::time::Instant;
 
 use crate::executor::{Executor, SessionNode};
 
-/// What an app answers to the event that ended its room's session. Same text in clients/app/src/library.js and crates/backup/src/settle.rs.
+/// What an app answers to the event that ended its room's session. Same text in clients/app/src/library.js and crates/room/src/transfer/mod.rs.
 const OVER: &[u8] = b"\"over\"";
 /// Messages that a session keeps, and bytes of their data: anybody may begin one.
 const MESSAGES_MAX: u64 = 1_000;

@@ -1,15 +1,14 @@
-//! Backs up a running cluster, and founds a new one from a backup (`docs/backup.md`).
+//! Backs up a running cluster, and founds a new one from a backup or reads one room of it (`docs/backup.md`).
 //!
 //! A backup holds the rows of every shard and of meta, not the database's files, so it fits any number of nodes. Each node runs a
 //! [`Service`], which takes consistent views and cuts their rows into chunks. A [`Repository`] asks for the chunks that it lacks, from
 //! the command line or from a node's [`Schedule`].
-//!
-//! Not here yet: restoring one room into a running cluster.
 
 // Operations on a repository.
 mod create;
 mod prune;
 mod restore;
+mod room;
 mod schedule;
 mod settle;
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 use roomkeeper_room::message_log::{self, KnownId};
 use roomkeeper_room::row::{NameRow, TellRow};
+use roomkeeper_room::transfer::SESSION_OVER;
 use roomkeeper_room::{Applier, Batch, Command, Quotas, Rows, RowsError, Write, keys, read};
 use roomkeeper_types::{LogPosition, RoomName, ShardCount, ShardId, Timestamp};
 
@@ -12,9 +13,6 @@ use crate::error::Error;
 
 /// Bytes of events that are read at a time.
 const PAGE_BYTES: usize = 256 << 10;
-
-/// What an app answers to the event that ends its session.
-const SESSION_OVER: &[u8] = b"\"over\"";
 
 /// Settles all `shards`, which `write` changes. Blocks.
 pub(crate) fn settle<R: Rows>(

@@ -211,6 +211,14 @@ impl Error {
         }
     }
 
+    /// The error of a request that the node may have received.
+    pub(crate) fn into_unknown(self) -> Self {
+        match self {
+            Self::Unreachable { url, reason } => Self::disconnected(url, reason),
+            other => other,
+        }
+    }
+
     pub(crate) fn disconnected(url: impl ToString, reason: impl ToString) -> Self {
         Self::Disconnected { url: url.to_string(), reason: reason.to_string() }
     }

@@ -58,6 +58,7 @@ mod session;
 mod silence;
 mod subscription;
 mod token;
+mod transfer;
 mod view;
 
 pub use client::{Client, ClientConfig, Counts, Metrics, Route};
@@ -75,6 +76,7 @@ pub use proxy::http_builder;
 pub use room::{PublishTicket, Room, message};
 pub use subscription::{Event, Presence, SubscribeOptions, Subscription};
 pub use token::TokenSource;
+pub use transfer::Imported;
 pub use view::{ViewSnapshot, ViewStatus};
 
 /// Which authorities are trusted, and why a file of theirs cannot be used.

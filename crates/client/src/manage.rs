@@ -14,7 +14,8 @@ impl Client {
     /// `manage` and `delete`.
     ///
     /// # Errors
-    /// `not_found`, `forbidden`; `bad_request` until the cluster has format 3; [`Error::Deadline`].
+    /// `not_found`, `forbidden`; `bad_request` until the cluster has format 3. After an [unknown](Error::is_unknown) outcome the change
+    /// is not sent again, because that could undo another client's: read the options, and decide.
     pub async fn set_options(&self, room: &RoomName, change: OptionsChange) -> Result<RoomOptions, Error> {
         #[derive(Deserialize)]
         struct Changed {
@@ -22,7 +23,7 @@ impl Client {
         }
         let body = serde_json::json!({ "options": change }).to_string().into();
         let (url, body) =
-            self.send_any(Method::PATCH, &format!("/v1/rooms/{}", room.in_path()), &body).await?;
+            self.send_once(Method::PATCH, &format!("/v1/rooms/{}", room.in_path()), body).await?;
         json(&url, &body).map(|Changed { options }| options)
     }
 

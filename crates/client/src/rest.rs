@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use reqwest::header::CONTENT_TYPE;
-use reqwest::{Method, Response, StatusCode, Url};
+use reqwest::{Method, RequestBuilder, Response, StatusCode, Url};
 use roomkeeper_protocol::{
     Command, CommandKind, Commit, Create, CreateOk, ErrorCode, HoldOk, HoldRef, Member, NewMessage,
     Placement, Publish, PublishOk, Reply, RoomOptions, RoomRef, Rooms, RoomsOk, decode_error_json,
@@ -326,13 +326,33 @@ impl Client {
         .await
     }
 
+    /// Has a command carried out that must not be repeated. It is sent once, to a seed that has just answered.
+    pub(crate) async fn send_once(
+        &self,
+        method: Method,
+        path: &str,
+        body: Bytes,
+    ) -> Result<(Url, Bytes), Error> {
+        let url = at(&self.live_seed().await?, path, &[]);
+        let body = self.answer(method, &url, Some(body)).await.map_err(Error::into_unknown)?;
+        Ok((url, body))
+    }
+
+    /// A seed that answers, and accepts this client's token.
+    pub(crate) async fn live_seed(&self) -> Result<Url, Error> {
+        self.until_answered(|base, _| {
+            async move { self.get(&at(&base, "/v1/cluster", &[])).await.map(|_| base) }.boxed()
+        })
+        .await
+    }
+
     /// Asks that node, once.
     pub(crate) async fn get(&self, url: &Url) -> Result<Bytes, Error> {
         self.answer(Method::GET, url, None).await
     }
 
     /// Asks seeds, each with the one that comes after it, until the deadline.
-    async fn until_answered<'a, T>(
+    pub(crate) async fn until_answered<'a, T>(
         &'a self,
         ask: impl Fn(Url, Option<Url>) -> BoxFuture<'a, Result<T, Error>>,
     ) -> Result<T, Error> {
@@ -375,15 +395,28 @@ impl Client {
         }
     }
 
-    /// One request and its answer, which may take any time, as long as bytes keep arriving.
+    /// One request and its answer.
     async fn exchange(&self, method: Method, url: &Url, body: Option<Bytes>) -> Result<Bytes, Error> {
-        let config = self.config();
         let sends = body.as_ref().map_or(0, Bytes::len);
         let request = self.http.request(method, url.clone());
         let request = match body {
             Some(body) => request.header(CONTENT_TYPE, "application/json").body(body),
             None => request,
         };
+        let sending = self.config().handshake_timeout + Duration::from_secs(sends as u64 / SLOWEST);
+        // Lazily: the time begins once there is a token.
+        let response = self.respond(url, request, async { sleep(sending).await }).await?;
+        self.read_body(url, response).await
+    }
+
+    /// Sends a request as this client's user, and returns the head of a successful response unless `given_up` resolves first.
+    pub(crate) async fn respond(
+        &self,
+        url: &Url,
+        request: RequestBuilder,
+        given_up: impl Future<Output = ()>,
+    ) -> Result<Response, Error> {
+        let config = self.config();
         let request = match &config.user {
             Some(user) => request.header(USER_HEADER, user.as_str()),
             None => request,
@@ -396,30 +429,35 @@ impl Client {
             Some(token) => request.bearer_auth(token),
             None => request,
         };
-        let patience = config.handshake_timeout;
-        let sending = patience + Duration::from_secs(sends as u64 / SLOWEST);
-        let sent = timeout(sending, request.send()).await.map_err(|_| late(url))?;
-        let mut response = sent.map_err(|error| unreachable(url, error))?;
-        let status = response.status();
-        let retry_after = retry_after(&response);
-        let mut body = BytesMut::new();
-        while let Some(chunk) = timeout(patience, response.chunk())
-            .await
-            .map_err(|_| late(url))?
-            .map_err(|error| unreachable(url, error))?
-        {
-            body.extend_from_slice(&chunk);
-        }
-        let body = body.freeze();
+        let response = tokio::select! {
+            biased;
+            sent = request.send() => sent.map_err(|error| unreachable(url, error))?,
+            () = given_up => return Err(late(url)),
+        };
+        let (status, retry_after) = (response.status(), retry_after(&response));
         if status.is_success() {
-            return Ok(body);
+            return Ok(response);
         }
+        let body = self.read_body(url, response).await?;
         if let Ok(error) = decode_error_json(&body) {
             let is_about_token = error.code == ErrorCode::Unauthorized;
             let blame = token.filter(|_| is_about_token).and_then(|token| blame_source(config, &token));
             return Err(blame.unwrap_or_else(|| error.into()));
         }
         Err(Error::Refused { url: origin(url), status: status.as_u16(), message: words(&body), retry_after })
+    }
+
+    /// A whole body, which may take any time, as long as bytes keep arriving.
+    pub(crate) async fn read_body(&self, url: &Url, mut response: Response) -> Result<Bytes, Error> {
+        let mut body = BytesMut::new();
+        while let Some(chunk) = timeout(self.config().handshake_timeout, response.chunk())
+            .await
+            .map_err(|_| late(url))?
+            .map_err(|error| unreachable(url, error))?
+        {
+            body.extend_from_slice(&chunk);
+        }
+        Ok(body.freeze())
     }
 }
 
@@ -448,11 +486,11 @@ pub(crate) fn unreadable(url: &Url, reason: impl ToString) -> Error {
     Error::Unreadable { url: origin(url), reason: reason.to_string() }
 }
 
-fn late(url: &Url) -> Error {
+pub(crate) fn late(url: &Url) -> Error {
     Error::unreachable(origin(url), std::io::Error::new(std::io::ErrorKind::TimedOut, "no answer in time"))
 }
 
-fn unreachable(url: &Url, error: reqwest::Error) -> Error {
+pub(crate) fn unreachable(url: &Url, error: reqwest::Error) -> Error {
     let error = error.without_url();
     if url.scheme() == "http" && error.is_builder() {
         let reason = "its URL is http://, and this client uses only nodes with https://".to_owned();

@@ -23,7 +23,7 @@ use crate::edge::Edge;
 use crate::http::credentials::{Caller, find_key};
 use crate::http::redirect::{OF_CLIENTS, check_parameters};
 use crate::http::response::{error_with, refused};
-use crate::http::{commands, manage, proofs, sessions, show, sign_in};
+use crate::http::{commands, manage, proofs, sessions, show, sign_in, transfer};
 use crate::origins::check_near;
 use crate::socket::handshake;
 
@@ -37,6 +37,8 @@ const CONFIRM: &str = "/v1/rooms/{room}/confirm";
 const ROLLBACK: &str = "/v1/rooms/{room}/rollback";
 const VIEW: &str = "/v1/rooms/{room}/views/{view}";
 const ROWS: &str = "/v1/rooms/{room}/rows";
+const EXPORT: &str = "/v1/rooms/{room}/export";
+const IMPORT: &str = "/v1/rooms/{room}/import";
 const SIGNAL: &str = "/v1/rooms/{room}/signal";
 const CHECKPOINT: &str = "/v1/rooms/{room}/checkpoint";
 const PROOFS: &str = "/v1/rooms/{room}/proofs";
@@ -64,6 +66,8 @@ pub(crate) fn client(edge: Arc<Edge>) -> Router {
         .route(SIGNAL, post(commands::signal))
         .route(VIEW, get(commands::view))
         .route(ROWS, get(manage::rows))
+        .route(EXPORT, get(transfer::export))
+        .route(IMPORT, post(transfer::import))
         .route(CHECKPOINT, get(proofs::checkpoint))
         .route(PROOFS, get(proofs::proofs))
         .route(CONSISTENCY, get(proofs::consistency))
@@ -195,6 +199,8 @@ fn parameters(method: &Method, path: &str) -> &'static [&'static str] {
         (&Method::GET, ROWS) => &["table", "after", "limit", "life"],
         (&Method::GET, PROOFS) => &["from", "limit", "size", "life"],
         (&Method::GET, CONSISTENCY) => &["from", "to", "life"],
+        (_, EXPORT) => &["life"],
+        (_, IMPORT) => &["replace"],
         (_, SESSIONS) => &["id", "timeout_ms"],
         (&Method::POST, SESSION) => &["id", "timeout_ms", "else"],
         (_, SESSION) => &["id", "timeout_ms"],
@@ -207,7 +213,9 @@ fn parameters(method: &Method, path: &str) -> &'static [&'static str] {
 
 fn asked(method: &Method, path: &str) -> Option<Asked> {
     let command = match (method, path) {
-        (&Method::GET, ROOM | ROWS | CHECKPOINT | CONSISTENCY) | (&Method::PATCH, ROOM) => {
+        (&Method::GET, ROOM | ROWS | EXPORT | CHECKPOINT | CONSISTENCY)
+        | (&Method::PATCH, ROOM)
+        | (&Method::POST, IMPORT) => {
             return Some(Asked::Room);
         }
         (&Method::GET, CURSOR) => return Some(Asked::Cursor),

@@ -1,6 +1,6 @@
 //! The replies for operators that nodes and the client share.
 
-use roomkeeper_types::{Epoch, NodeId, ReplicaId, ShardId};
+use roomkeeper_types::{Epoch, NodeId, ReplicaId, ShardId, Timestamp};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
@@ -87,13 +87,39 @@ pub struct AppRows {
     /// `after` for the next page. `None` only on the empty page that follows the last row.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
+    /// The room's next timers, the earliest first. Only the first page has them.
+    #[serde(default)]
+    pub timers: Vec<AppTimer>,
+    /// Whether the room has later timers than these.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub more_timers: bool,
 }
 
 impl AppRows {
     /// A page with these rows.
     #[must_use]
     pub fn new(rows: Vec<AppRow>, next: Option<String>) -> Self {
-        Self { rows, next }
+        Self { rows, next, timers: Vec::new(), more_timers: false }
+    }
+}
+
+/// An event that a room's app has told the room itself, and that is not delivered yet.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct AppTimer {
+    /// The id of the message that it will become.
+    pub key: String,
+    /// When it is due.
+    pub at: Timestamp,
+    /// JSON, as stored.
+    pub event: Box<RawValue>,
+}
+
+impl AppTimer {
+    /// A timer that is due at this time.
+    #[must_use]
+    pub fn new(key: String, at: Timestamp, event: Box<RawValue>) -> Self {
+        Self { key, at, event }
     }
 }
 

@@ -64,6 +64,29 @@ impl Peers {
         self.reply(to, CommandKind::Publish, &request, deadline).await
     }
 
+    /// Has the room's owner carry out one step of an import that this node has authorised.
+    ///
+    /// # Errors
+    /// As [`Peers::send`].
+    pub async fn import_step<T: serde::de::DeserializeOwned>(
+        &self,
+        to: &Owner,
+        (room, identity): (&RoomName, &Identity),
+        step: Bytes,
+        deadline: Instant,
+    ) -> Relayed<Result<T, Error>> {
+        let path = format!("/v1/rooms/{}/import", room.in_path());
+        // A long import may outlast its token.
+        let behalf = Behalf::Of(identity.clone().without_end());
+        let request = Forwarded { method: Method::POST, path, headers: HeaderMap::new(), body: step, behalf };
+        let (head, body) = self.send(to, &request, deadline).await?.into_parts();
+        let body = timeout_at(deadline, read(body, REPLY_BYTES)).await.map_err(unanswered)??;
+        match head.status {
+            StatusCode::OK => serde_json::from_slice(&body).map(Ok).map_err(unanswered),
+            _ => decode_error_json(&body).map(Err).map_err(unanswered),
+        }
+    }
+
     /// Has the owner of `shards` list their rooms for `reader`.
     ///
     /// # Errors

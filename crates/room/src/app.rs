@@ -138,7 +138,7 @@ impl<R: Rows> Applier<'_, R> {
 
 impl OpenRoom {
     /// Bytes of a row of the app with its key; 0: there is none. One get, unless the run itself wrote it.
-    fn app_row_len<R: Rows>(&self, run: &Run<'_, R>, key: &Bytes) -> Result<u64, RowsError> {
+    pub(crate) fn app_row_len<R: Rows>(&self, run: &Run<'_, R>, key: &Bytes) -> Result<u64, RowsError> {
         if let Some(row) = self.app_rows.get(key) {
             return Ok(row.as_ref().map_or(0, |row| row_len(key, row)));
         }

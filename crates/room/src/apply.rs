@@ -18,6 +18,7 @@ use crate::open::OpenRoom;
 use crate::outcome::RefusedIds;
 use crate::overlay::{Overlay, Place, Run, Slot, Stamp};
 use crate::row::{RoomApp, RoomRow};
+use crate::transfer::Stagings;
 use crate::{
     Batch, Command, Create, Delete, Forward, NewMessage, Publish, RoomOptions, Rows, RowsError, Write,
 };
@@ -28,6 +29,7 @@ pub struct Applier<'r, R> {
     shard: ShardId,
     shards: ShardCount,
     pub(crate) overlay: Overlay<'r, R>,
+    pub(crate) stagings: Stagings,
     pub(crate) scratch: Scratch,
     failed: bool,
 }
@@ -63,7 +65,14 @@ impl From<RowsError> for Stop {
 impl<'r, R: Rows> Applier<'r, R> {
     /// An applier for `shard` of `shards` over `rows`, which nobody may change meanwhile.
     pub fn new(rows: &'r R, shard: ShardId, shards: ShardCount) -> Self {
-        Self { shard, shards, overlay: Overlay::new(rows), scratch: Scratch::default(), failed: false }
+        Self {
+            shard,
+            shards,
+            overlay: Overlay::new(rows),
+            stagings: Stagings::new(),
+            scratch: Scratch::default(),
+            failed: false,
+        }
     }
 
     /// Applies one entry. One outcome per command, in order; effects are appended to `effects` in log order.
@@ -82,11 +91,12 @@ impl<'r, R: Rows> Applier<'r, R> {
     /// - A hold counts as dropped from its time on: nothing but effects depends on when it is swept.
     /// - The rows of a room's app follow from the room's log: they change only with an event that the app handled, in
     ///   the same command, and only if it saw them as they are.
-    /// - A room's offsets are dense from 1. A life is never used again: entries are applied once each, in
-    ///   the order of their index.
+    /// - A room's offsets are dense, from 1 or from where its import began. A life is never used again: entries are
+    ///   applied once each, in the order of their index.
     /// - Rows are read by `get` only: at most two per room of the run, one per level of its tree if it has proofs, one
     ///   per message and per cursor, one per message trimmed, one per row of an app that is written, one per user who has
-    ///   a hold or cursor made or ended or a room created or deleted, and of a sweep three more per due.
+    ///   a hold or cursor made or ended or a room created or deleted, of a sweep three more per due, and of an
+    ///   import two per record.
     ///
     /// # Errors
     /// The rows could not be read. The run must be dropped as a whole, its outcomes and effects too.
@@ -137,6 +147,7 @@ impl<'r, R: Rows> Applier<'r, R> {
             Command::Create(create) => self.create(stamp, create),
             Command::Delete(delete) => self.delete(delete, effects),
             Command::SetOptions(set) => self.set_options(stamp.time, &set, effects),
+            Command::Import(import) => self.import(stamp, &import, effects),
             Command::Publish(publish) => self.publish(stamp, publish, effects),
             Command::Hold(hold) => self.hold(stamp, hold, effects),
             Command::Confirm(hold) => self.confirm(stamp, &hold, effects),

@@ -20,12 +20,13 @@
 //!           15 │ room │ from │ exclusive flag │ placed flag │ options │ app                  create, with an app
 //!           16                                      no command: options say since then whether a room has proofs
 //!           17 │ room │ life? │ retain_ms?? │ retain_messages?? │ retain_bytes?? │ max_members??    set options
+//!           18 │ room │ placed flag │ len u64, step: see `transfer/codec.rs`                 import
 //!
 //! quotas                rooms, cursors, holds u32 each │ held bytes, ids u64 each
 //! messages, ids, dues   count u32, and as many
 //! due                   time u64 │ life │ 1 │ hold id      or 2 │ message id (16)      or 3
 //!                                       or 4 │ consumer, 00      or 5 │ user, 00 │ consumer, 00
-//!                                       or 6 │ at: offset u64 │ place u32
+//!                                       or 6 │ at: offset u64 │ place u32      or 7      or 8 │ timer u32
 //! expect                offset u64                         life   16 bytes        ran   see `ran.rs`
 //! ```
 //!
@@ -39,8 +40,8 @@ use roomkeeper_types::{LifeId, MessageId, OptionsChange, ShardId, Via};
 
 use crate::wire::{Reader, Reason, WriteExt, messages_len, option_len, options_len};
 use crate::{
-    Batch, Command, Commit, Create, CursorId, Delete, Due, DueKind, Forward, Hold, HoldRef, Publish, Quotas,
-    Ran, RoomOptions, SetOptions, TellId,
+    Batch, Command, Commit, Create, CursorId, Delete, Due, DueKind, Forward, Hold, HoldRef, Import, Publish,
+    Quotas, Ran, RoomOptions, SetOptions, TellId,
 };
 
 const V1: u8 = 1;
@@ -61,6 +62,7 @@ pub(crate) const HOLD_WITH: u8 = 13;
 const PUBLISH_OF_APP: u8 = 14;
 const CREATE_FOR_APP: u8 = 15;
 const SET_OPTIONS: u8 = 17;
+const IMPORT: u8 = 18;
 
 const DUE_HOLD: u8 = 1;
 const DUE_ID: u8 = 2;
@@ -68,6 +70,8 @@ const DUE_AGE: u8 = 3;
 const DUE_FORMER_CURSOR: u8 = 4;
 const DUE_CURSOR: u8 = 5;
 const DUE_TELL: u8 = 6;
+const DUE_IMPORT: u8 = 7;
+const DUE_TIMERS: u8 = 8;
 
 /// Bytes of the smallest command (a delete of a room with a name of one character), and of the smallest due: no
 /// count can be larger than the bytes left divided by these.
@@ -132,6 +136,7 @@ impl Command {
             }
             Self::Delete(delete) => life(delete.life),
             Self::SetOptions(set) => life(set.life) + change_len(&set.change),
+            Self::Import(import) => 1 + 8 + import.step.len(),
             Self::Publish(publish) => {
                 let create = if is_of_app(publish) {
                     let ran = publish.ran.as_ref().map_or(0, |ran| ran.encoded_len());
@@ -183,6 +188,10 @@ impl Command {
             Self::SetOptions(set) => {
                 out.put_option(set.life, WriteExt::put_life);
                 put_change(out, &set.change);
+            }
+            Self::Import(import) => {
+                out.put_flag(import.placed);
+                out.put_long_bytes(&import.step);
             }
             Self::Publish(publish) => {
                 out.put_option(publish.life, WriteExt::put_life);
@@ -242,6 +251,7 @@ impl Command {
             Self::Create(_) => CREATE_WITH,
             Self::Delete(_) => DELETE,
             Self::SetOptions(_) => SET_OPTIONS,
+            Self::Import(_) => IMPORT,
             Self::Publish(publish) if is_of_app(publish) => PUBLISH_OF_APP,
             Self::Publish(publish) if unusual(publish.create).is_some() => PUBLISH_WITH,
             Self::Publish(publish) if publish.placed => PUBLISH_PLACED,
@@ -365,6 +375,11 @@ pub(crate) fn read_numbered(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -
             let (room, life) = (entry.room()?, entry.option(Reader::life)?);
             Ok(Command::SetOptions(SetOptions { room, life, change: read_change(entry)? }))
         }
+        IMPORT => Ok(Command::Import(Import {
+            room: entry.room()?,
+            placed: entry.flag()?,
+            step: entry.text(bytes)?,
+        })),
         CONFIRM => Ok(Command::Confirm(read_hold_ref(entry)?)),
         ROLLBACK => Ok(Command::Rollback(read_hold_ref(entry)?)),
         COMMIT => {
@@ -447,6 +462,11 @@ pub(crate) fn put_due(out: &mut Vec<u8>, due: &Due) {
             out.put_u64(tell.at.get());
             out.put_u32(tell.place);
         }
+        DueKind::Import => out.put_u8(DUE_IMPORT),
+        DueKind::Timers(number) => {
+            out.put_u8(DUE_TIMERS);
+            out.put_u32(*number);
+        }
     }
 }
 
@@ -461,6 +481,8 @@ pub(crate) fn read_due(bytes: &mut Reader<'_>) -> Result<Due, Reason> {
             DueKind::Cursor(CursorId { user: bytes.ended_user()?, consumer: bytes.ended_consumer()? })
         }
         DUE_TELL => DueKind::Tell(TellId { at: bytes.offset()?, place: bytes.u32()? }),
+        DUE_IMPORT => DueKind::Import,
+        DUE_TIMERS => DueKind::Timers(bytes.u32()?),
         _ => return Err("unknown kind of scheduled task"),
     };
     Ok(Due { time, life, what })
@@ -470,7 +492,8 @@ pub(crate) fn due_len(due: &Due) -> usize {
     let what = match &due.what {
         DueKind::Hold(_) => 12,
         DueKind::Id(_) => 16,
-        DueKind::Age => 0,
+        DueKind::Age | DueKind::Import => 0,
+        DueKind::Timers(_) => 4,
         DueKind::FormerCursor(consumer) => consumer.as_str().len() + 1,
         DueKind::Cursor(cursor) => cursor.user.as_str().len() + 1 + cursor.consumer.as_str().len() + 1,
         DueKind::Tell(_) => 12,

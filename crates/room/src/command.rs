@@ -29,6 +29,8 @@ pub enum Command {
     Delete(Delete),
     /// Change a room's limits.
     SetOptions(SetOptions),
+    /// Carry out a step of importing a room.
+    Import(Import),
     /// Append messages, all or none.
     Publish(Publish),
     /// Keep messages without offsets until they are confirmed, rolled back or run out, all or none.
@@ -53,6 +55,7 @@ impl Command {
             Self::Create(create) => Some(&create.room),
             Self::Delete(delete) => Some(&delete.room),
             Self::SetOptions(set) => Some(&set.room),
+            Self::Import(import) => Some(&import.room),
             Self::Publish(publish) => Some(&publish.room),
             Self::Hold(hold) => Some(&hold.room),
             Self::Confirm(hold) | Self::Rollback(hold) => Some(&hold.room),
@@ -131,6 +134,17 @@ pub struct SetOptions {
     pub life: Option<LifeId>,
     /// The new limits.
     pub change: OptionsChange,
+}
+
+/// Carry out a step of importing a room.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Import {
+    /// The name that the room will have.
+    pub room: RoomName,
+    /// As [`Create::placed`].
+    pub placed: bool,
+    /// An encoded [`Step`](crate::transfer::Step). Any other bytes are refused.
+    pub step: Bytes,
 }
 
 /// Append messages with neighbouring offsets, all or none.

@@ -41,7 +41,8 @@ impl<R: Rows> Applier<'_, R> {
                 Some(start) if !reset && offset <= start => start,
                 None if reads => offset,
                 Some(_) | None => {
-                    room.add_cursor(run, &id, (offset, now))?;
+                    let most = run.quotas.cursors_per_user;
+                    room.add_cursor(run, &id, (offset, now), most)?;
                     offset
                 }
             },
@@ -69,13 +70,15 @@ impl OpenRoom {
         self.cursors.insert(id.clone(), Some(cursor));
     }
 
-    fn add_cursor<R: Rows>(
+    /// Adds a cursor, unless its user has `most` of them.
+    pub(crate) fn add_cursor<R: Rows>(
         &mut self,
         run: &mut Run<'_, R>,
         id: &CursorId,
         (offset, time): (Offset, Timestamp),
+        most: u32,
     ) -> Result<(), Stop> {
-        let (share, most) = (self.share(run, &id.user)?, run.quotas.cursors_per_user);
+        let share = self.share(run, &id.user)?;
         if share.cursors >= most {
             return Err(Refusal::Quota(QuotaError::Cursors(id.user.clone(), share.cursors)).into());
         }

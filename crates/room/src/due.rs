@@ -57,4 +57,8 @@ pub enum DueKind {
     /// Deliver an event that the room's app told. Unlike the others it is for the shard's owner to do, who then sweeps
     /// it; and it outlives its room. These have a table of their own.
     Tell(TellId),
+    /// Discard a staged room if its import was abandoned.
+    Import,
+    /// Give the outbox the parked timers of an imported room, from this number on.
+    Timers(u32),
 }

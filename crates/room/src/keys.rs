@@ -18,9 +18,11 @@
 //! app       0b │ life (16)                 │ key, 1 to 1,024 bytes                       a row of the room's app
 //! tell      0c │ as due                                                                → TellRow
 //! tree      0d │ see `message_log/keys.rs`
+//! staging   0e │ life (16)                 │ nothing, or timer u32                       see `transfer/staging.rs`
 //!
 //! kinds and rests of dues      1 │ hold: index u64, ordinal u32     2 │ message id (16)     3 │ nothing
 //!                              4 │ consumer, 00 (nothing is done)   5 │ user, 00 │ consumer, 00
+//!                              7 │ nothing                          8 │ timer u32
 //! kind and rest of tells       6 │ at: offset u64, place u32
 //! ```
 //!
@@ -64,6 +66,8 @@ pub const APP_TABLE: u8 = 0x0b;
 pub const TELL_TABLE: u8 = 0x0c;
 /// The message log's Merkle trees.
 pub const TREE_TABLE: u8 = 0x0d;
+/// Life → a room that is being imported, and its timers.
+pub const STAGING_TABLE: u8 = 0x0e;
 
 pub(crate) const LIFE_END: usize = 1 + LifeId::LEN;
 
@@ -86,6 +90,16 @@ pub fn name_prefix(prefix: &str) -> Vec<u8> {
 #[must_use]
 pub fn room(life: LifeId) -> [u8; LIFE_END] {
     of_life(ROOM_TABLE, life)
+}
+
+/// Key of a staged room's counters.
+pub(crate) fn staging(life: LifeId) -> [u8; LIFE_END] {
+    of_life(STAGING_TABLE, life)
+}
+
+/// Key of an imported timer that the outbox does not have yet.
+pub(crate) fn parked_timer(life: LifeId, number: u32) -> Vec<u8> {
+    [&staging(life)[..], &number.to_be_bytes()].concat()
 }
 
 /// Key of a consumer's cursor.
@@ -244,6 +258,8 @@ pub(crate) mod tests {
             (0..3_u64, any::<u32>()).prop_map(|(index, ordinal)| DueKind::Hold(HoldId { index, ordinal })),
             any::<[u8; 16]>().prop_map(|id| DueKind::Id(MessageId(id))),
             Just(DueKind::Age),
+            Just(DueKind::Import),
+            any::<u32>().prop_map(DueKind::Timers),
             "[a-c]{1,3}".prop_map(|name| DueKind::FormerCursor(name.parse().unwrap())),
             any_cursor().prop_map(DueKind::Cursor),
             (0..3_u64, any::<u32>()).prop_map(|(at, place)| DueKind::Tell(TellId { at: Offset(at), place })),

@@ -33,6 +33,7 @@ pub mod read;
 pub mod restore;
 mod retention;
 mod sweep;
+pub mod transfer;
 
 // Formats of earlier releases.
 mod released;
@@ -40,7 +41,7 @@ mod released;
 pub use apply::{Applier, Effect, Outcome, Refusal};
 pub use codec::CommandError;
 pub use command::{
-    Batch, Command, Commit, Create, CursorId, Delete, Forward, Hold, HoldRef, NewMessage, Payload,
+    Batch, Command, Commit, Create, CursorId, Delete, Forward, Hold, HoldRef, Import, NewMessage, Payload,
     PayloadKind, Publish, RoomOptions, SetOptions,
 };
 pub use cursors::CURSOR_IDLE_MS;

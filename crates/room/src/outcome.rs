@@ -27,6 +27,18 @@ pub enum Outcome {
     },
     /// The room has these options now.
     OptionsSet(RoomOptions),
+    /// The step of an import is done, since now or since before.
+    Staged {
+        /// The life of the imported room.
+        life: LifeId,
+    },
+    /// A record of an import is invalid, so the staged room is gone.
+    Discarded {
+        /// The record's place in the step, from 0.
+        index: usize,
+        /// What is wrong with it.
+        reason: String,
+    },
     /// The messages stand in the log, since now or since an earlier publish of the same ids.
     Published {
         /// The life they are in.

@@ -42,6 +42,8 @@ pub(crate) struct Run<'r, R> {
     pub(crate) writes: WriteBuffer,
     /// What the run put into the due and tell tables, with the length of its value, or took out of them.
     dues: HashMap<Due, Option<usize>>,
+    /// The timers that the run's imports parked, by life and number.
+    pub(crate) parked: HashMap<(LifeId, u32), Bytes>,
 }
 
 /// What a command leaves on what it makes.
@@ -74,6 +76,7 @@ impl<'r, R: Rows> Overlay<'r, R> {
             is_format_1: false,
             writes: WriteBuffer::new(),
             dues: HashMap::new(),
+            parked: HashMap::new(),
         };
         let (places, lives) = (HashMap::new(), HashMap::new());
         Self { places, lives, rooms: Vec::new(), created: HashMap::new(), run }
@@ -164,6 +167,18 @@ impl<'r, R: Rows> Overlay<'r, R> {
         (room, run)
     }
 
+    /// Gives an imported room its name, which no room has. No quota refuses it.
+    pub(crate) fn adopt(&mut self, slot: Slot, room: OpenRoom) -> Result<(), RowsError> {
+        if let Some(creator) = &room.row.creator {
+            self.created_by(creator)?;
+            count_rooms(&mut self.run, &mut self.created, creator, |count| count + 1);
+        }
+        self.run.writes.put(keys::name(&room.row.name), NameRow::Life(room.life).encode());
+        self.lives.insert(room.life, slot);
+        self.rooms[slot.0] = Some(room);
+        Ok(())
+    }
+
     /// Removes the room there and everything under its life. What is due in it finds it gone.
     pub(crate) fn delete(&mut self, slot: Slot, name: &RoomName, life: LifeId) -> Result<(), RowsError> {
         let has = |has: fn(&RoomRow) -> bool| self.room(slot).is_some_and(|room| has(&room.row));
@@ -178,11 +193,7 @@ impl<'r, R: Rows> Overlay<'r, R> {
         self.rooms[slot.0] = None;
         self.run.writes.delete(keys::name(name));
         self.run.writes.delete(keys::room(life));
-        MessageLog::delete_all(&mut self.run.writes, life, has_proofs);
-        let tables = [keys::CURSOR_TABLE, keys::HOLD_TABLE, keys::SHARE_TABLE];
-        for table in tables.into_iter().chain(has_app.then_some(keys::APP_TABLE)) {
-            self.run.writes.delete_range(keys::life_range(table, life));
-        }
+        self.run.delete_content(life, (has_app, has_proofs));
         Ok(())
     }
 
@@ -235,6 +246,15 @@ fn count_rooms<R: Rows>(
 }
 
 impl<R: Rows> Run<'_, R> {
+    /// Deletes the rows under a life, except for its counters.
+    pub(crate) fn delete_content(&mut self, life: LifeId, (has_app, has_proofs): (bool, bool)) {
+        MessageLog::delete_all(&mut self.writes, life, has_proofs);
+        let tables = [keys::CURSOR_TABLE, keys::HOLD_TABLE, keys::SHARE_TABLE];
+        for table in tables.into_iter().chain(has_app.then_some(keys::APP_TABLE)) {
+            self.writes.delete_range(keys::life_range(table, life));
+        }
+    }
+
     /// The length of the value with which this stands in its table, if it does.
     pub(crate) fn due(&self, due: &Due) -> Result<Option<usize>, RowsError> {
         if let Some(len) = self.dues.get(due) {

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
-use roomkeeper_types::{LifeId, MessageId, Offset, RoomName, ShardId, Timestamp};
+use roomkeeper_types::{LifeId, MessageId, Offset, RoomName, ShardId, Timestamp, Via};
 
 use crate::message_log::MessageLog;
 use crate::row::{self, CursorRow, HoldRow, NameRow, RoomApp, RoomRow, TellRow};
@@ -292,6 +292,33 @@ pub fn tells<R: Rows>(
         }
         Ok(Some((keys::read_due_key(key)?, tell)))
     })
+}
+
+/// The first timers of a life, the earliest first: at most `limit`, and `max_bytes` of events, but at least one. Also returns whether
+/// there are more. May read everything that the shard's apps have told.
+///
+/// # Errors
+/// The rows could not be read.
+pub fn timers<R: Rows>(
+    rows: &R,
+    life: LifeId,
+    limit: usize,
+    max_bytes: usize,
+) -> Result<(Vec<(Timestamp, TellRow)>, bool), RowsError> {
+    let (from, to) = keys::due_range(keys::TELL_TABLE, Timestamp(0)..=Timestamp(u64::MAX));
+    let (mut found, mut budget, mut has_more) = (Vec::new(), Budget::of(max_bytes), false);
+    scan_while(rows, (&from, &to), Order::Forward, |key, value| {
+        let due = keys::read_due_key(key)?;
+        if due.life == life {
+            let tell = TellRow::decode(key, &Bytes::copy_from_slice(value))?;
+            if tell.via() == Via::Timer {
+                has_more = found.len() == limit || !budget.takes(value.len());
+                found.extend((!has_more).then_some((due.time, tell)));
+            }
+        }
+        Ok(!has_more)
+    })?;
+    Ok((found, has_more))
 }
 
 /// A row of a life's app.

@@ -10,7 +10,7 @@ use roomkeeper_types::{LifeId, Timestamp};
 use crate::RowsError;
 use crate::keys::{
     APP_TABLE, CURSOR_TABLE, DUE_TABLE, HOLD_TABLE, ID_TABLE, MESSAGE_TABLE, NAME_TABLE, ROOM_TABLE,
-    ROOMS_TABLE, SHARE_TABLE, STAMP_TABLE, TELL_TABLE, TREE_TABLE,
+    ROOMS_TABLE, SHARE_TABLE, STAGING_TABLE, STAMP_TABLE, TELL_TABLE, TREE_TABLE,
 };
 use crate::row::NameRow;
 
@@ -59,7 +59,7 @@ impl RestoreTag {
             Some(STAMP_TABLE | ROOMS_TABLE) => return Ok((key, value)),
             Some(
                 ROOM_TABLE | MESSAGE_TABLE | ID_TABLE | CURSOR_TABLE | HOLD_TABLE | SHARE_TABLE | APP_TABLE
-                | TREE_TABLE,
+                | TREE_TABLE | STAGING_TABLE,
             ) => 1,
             Some(DUE_TABLE | TELL_TABLE) => 9,
             _ => return Err(RowsError::corrupt(&key, "its table is unknown")),

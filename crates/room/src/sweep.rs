@@ -20,15 +20,14 @@ impl<R: Rows> Applier<'_, R> {
     ) -> Result<Outcome, RowsError> {
         let mut left = TRIM_MAX;
         for due in dues {
-            let waits = left == 0 && matches!(due.what, DueKind::Hold(_) | DueKind::Age);
+            let waits = left == 0 && matches!(due.what, DueKind::Hold(_) | DueKind::Age | DueKind::Timers(_));
             if waits || due.time > now {
                 continue;
             }
             let Some(len) = self.overlay.run().due(due)? else { continue };
             let slot = self.overlay.find_life(due.life)?;
             let Some((room, run)) = slot.and_then(|slot| self.overlay.open(slot)) else {
-                // What was due went with its room.
-                self.overlay.run().delete_due(due.clone());
+                self.sweep_without_room(due, now)?;
                 continue;
             };
             if let DueKind::Tell(_) = due.what {
@@ -70,9 +69,13 @@ fn carry_out<R: Rows>(
         }
         // It takes its own due out, or moves it.
         DueKind::Age if room.row.age_due == Some(due.time) => return room.age(run, limit, now),
-        // A tell was delivered, or refused for good.
-        DueKind::Age | DueKind::FormerCursor(_) | DueKind::Tell(_) => {}
-        // The same.
+        DueKind::Timers(from) => {
+            run.delete_due(due.clone());
+            return Ok((run.release_timers(room.life, *from, now)?, None));
+        }
+        // A tell was delivered, or refused for good. An import has finished.
+        DueKind::Age | DueKind::FormerCursor(_) | DueKind::Tell(_) | DueKind::Import => {}
+        // It takes its own due out, or moves it.
         DueKind::Cursor(id) => {
             if room.cursor(run, id)?.is_some_and(|cursor| cursor.due == due.time) {
                 room.look_at_cursor(run, id, now)?;

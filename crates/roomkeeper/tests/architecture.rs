@@ -18,6 +18,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("auth", "types"),
     ("ring", "types"),
     ("room", "types sabotage"),
+    ("export", "types text room"),
     ("tls", "text"),
     ("net", "tls"),
     ("sandbox", "types"),
@@ -28,12 +29,12 @@ const MAY_USE: &[(&str, &str)] = &[
     ("planner", "types protocol ring consensus meta"),
     ("cluster", "types sabotage protocol auth ring room tls net storage consensus meta detector planner"),
     // Its `ring` is the library of ciphers, which has the name of ours.
-    ("backup", "types text ring room storage consensus meta cluster"),
+    ("backup", "types text ring room export storage consensus meta cluster"),
     ("identity", "types sabotage protocol auth cluster"),
     ("relay", "types protocol auth tls net cluster identity"),
-    ("rooms", "types sabotage protocol auth room tls net cluster identity relay"),
+    ("rooms", "types sabotage protocol auth room export tls net cluster identity relay"),
     ("apps", "types sabotage protocol auth room sandbox cluster identity rooms"),
-    ("gateway", "types protocol auth room tls net sandbox cluster identity relay rooms apps"),
+    ("gateway", "types protocol auth room export tls net sandbox cluster identity relay rooms apps"),
     ("client", "types text protocol tls net"),
     ("bench", "text client"),
     (
@@ -66,7 +67,7 @@ const ONLY: &[(&str, &[&str])] = &[
 
 /// What the pure crates must not have: a runtime, files, sockets, randomness.
 const IMPURE: &[&str] = &["tokio", "futures", "rand", "rocksdb", "openraft", "tonic", "hyper", "tracing"];
-const PURE: &[&str] = &["types", "protocol", "auth", "ring", "room"];
+const PURE: &[&str] = &["types", "protocol", "auth", "ring", "room", "export"];
 
 fn dependencies() -> BTreeMap<String, BTreeSet<String>> {
     let output = Command::new(env!("CARGO"))

@@ -1,4 +1,5 @@
-//! The audit log: requests to the admin port that change something or are refused, and deletions of rooms or changes of their options.
+//! The audit log: requests to the admin port that change something or are refused, and deletions or imports of rooms and changes of
+//! their options.
 //!
 //! Each record becomes a line of the node's log at once, and then a message in the room `~cluster:audit`. It waits in memory while that
 //! room has no owner. Three kinds of record are only counted there, so that clients cannot fill disks or memory: refusals beyond

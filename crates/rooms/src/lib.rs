@@ -10,6 +10,7 @@
 
 // The operations.
 mod audit_writer;
+mod import;
 mod pipeline;
 mod subscription;
 
@@ -36,7 +37,8 @@ pub use app_runtime::{AppRuntime, FirstValue, NextValue, ViewId, Viewer, WatchGu
 pub use call::{Attempt, Call, CallError, Deadline, is_repeatable};
 pub use config::{ConfigError, GatewayConfig, RateLimits, RoomDefaults};
 pub use fanout::{ChangedRows, Hub, RowWatch, SharedPush};
-pub use local::{Cursor, LocalRoom, Proven, RowsQuery, Wanted, publish_of};
+pub use import::{Import, Imported};
+pub use local::{Cursor, LocalRoom, Proven, RowsQuery, StepOutcome, Wanted, publish_of};
 pub use pipeline::{
     Claim, Client, ClientSetup, Deliveries, Delivery, Flow, Multiplexer, Pipeline, PipelineEvent, Responder,
     units,

@@ -94,6 +94,11 @@ impl<R: BufRead> Lines<R> {
         Self { input, encoding: None, count: 0, has_text: false, has_ended: false, ready: VecDeque::new() }
     }
 
+    /// The input, to add to it.
+    pub fn get_mut(&mut self) -> &mut R {
+        &mut self.input
+    }
+
     /// Reads up to the next line feed or the end of the input, in UTF-8.
     fn read_to_line_feed(&mut self) -> io::Result<Vec<u8>> {
         let mut bytes = Vec::new();

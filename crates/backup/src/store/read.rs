@@ -1,6 +1,7 @@
 //! Lists, reads and verifies backups. None of this takes the lock, so a place may be read-only.
 
 use std::collections::HashMap;
+use std::ops::Range;
 
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
@@ -145,7 +146,16 @@ impl Repository {
 
     /// The checked chunks of an index, in order, several at a time.
     pub(crate) fn chunks<'a>(&'a self, index: &'a Index) -> BoxStream<'a, Result<Vec<Bytes>, Error>> {
-        let mut rest = index.chunks.as_slice();
+        self.some_chunks(index, 0..index.chunks.len())
+    }
+
+    /// The same for a range of the index's chunks.
+    pub(crate) fn some_chunks<'a>(
+        &'a self,
+        index: &'a Index,
+        range: Range<usize>,
+    ) -> BoxStream<'a, Result<Vec<Bytes>, Error>> {
+        let mut rest = &index.chunks[range];
         let reads = std::iter::from_fn(move || {
             let first = rest.first()?;
             let follows = |pair: &&[Chunk]| {

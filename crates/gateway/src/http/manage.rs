@@ -5,9 +5,9 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::response::Response;
 use http::StatusCode;
-use roomkeeper_auth::{Action, Role};
+use roomkeeper_auth::Action;
 use roomkeeper_identity::forbidden;
-use roomkeeper_protocol::{Error, ErrorCode, decode_options_json};
+use roomkeeper_protocol::{Error, decode_options_json};
 use roomkeeper_rooms::{LocalRoom, RowsQuery};
 use serde::Serialize;
 
@@ -43,11 +43,8 @@ pub(crate) async fn set_options(
 
 /// `GET /v1/rooms/{room}/rows?table=&after=&limit=`.
 pub(crate) async fn rows(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Result<Response, Rejection> {
-    let identity = request.allow_any(&edge, &[Action::History])?;
     // Rows may hold data that the app hides from the room's readers, even in their private rooms.
-    if edge.rooms.access.is_token_needed() && identity.role() != Some(Role::Admin) {
-        return Err(Error::new(ErrorCode::Forbidden, "reading an app's rows requires the role admin").into());
-    }
+    let identity = request.allow_admin(&edge, Action::History, "reading an app's rows")?;
     let life = life(&request.parts.uri)?;
     let wanted: &RowsQuery = &query(&request.parts.uri)?;
     let charge = edge.rooms.limiter.reply(identity.user()).map_err(Error::from)?;

@@ -12,5 +12,6 @@ pub(crate) mod response;
 pub(crate) mod sessions;
 pub(crate) mod show;
 pub(crate) mod sign_in;
+pub(crate) mod transfer;
 
 pub(crate) use keep_alive::HeadTimer;

@@ -8,9 +8,9 @@ use bytes::{Bytes, BytesMut};
 use http::header::{AUTHORIZATION, ORIGIN};
 use http::{Request, Uri, request};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
-use roomkeeper_auth::{Action, Identity};
+use roomkeeper_auth::{Action, Identity, Role};
 use roomkeeper_identity::forbidden;
-use roomkeeper_protocol::{Error, SizeLimit};
+use roomkeeper_protocol::{Error, ErrorCode, SizeLimit};
 use roomkeeper_types::{LifeId, RoomName};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -36,6 +36,18 @@ impl RoomRequest {
     /// `unauthorized`, `forbidden`.
     pub(crate) fn allow_any(&self, edge: &Edge, actions: &[Action]) -> Result<Identity, Error> {
         self.allow_if(edge, |identity| actions.iter().any(|action| identity.allows(*action, &self.room)))
+    }
+
+    /// Who sent the request, if the client is allowed this action in the room and has the role `admin`. `what` names the operation.
+    ///
+    /// # Errors
+    /// `unauthorized`, `forbidden`.
+    pub(crate) fn allow_admin(&self, edge: &Edge, action: Action, what: &str) -> Result<Identity, Error> {
+        let identity = self.allow_any(edge, &[action])?;
+        if edge.rooms.access.is_token_needed() && identity.role() != Some(Role::Admin) {
+            return Err(Error::new(ErrorCode::Forbidden, format!("{what} requires the role admin")));
+        }
+        Ok(identity)
     }
 
     /// Who sent the request, if the client may see the room.

@@ -98,6 +98,17 @@ impl MessageLog {
         Ok(items)
     }
 
+    /// Adds the leaf of a message that was trimmed before the room was imported. Offsets continue from 1.
+    pub(crate) fn add_trimmed_leaf<R: Rows>(
+        &mut self,
+        rows: &R,
+        writes: &mut WriteBuffer,
+        offset: Offset,
+        hash: TreeHash,
+    ) -> Result<(), RowsError> {
+        self.tree.add_hash(rows, writes, (self.life, offset), hash)
+    }
+
     /// Reads the start of a range of stored messages: at most `limit`, and at most `max_bytes` by [`Item::size`], but at
     /// least one. The range must lie within the room's `first..next`; a gap is an error.
     pub(crate) fn read<R: Rows>(

@@ -85,8 +85,18 @@ impl TreeWriter {
         (room, life): (&RoomName, LifeId),
         item: &Item,
     ) -> Result<(), RowsError> {
-        let (offset, levels) = (item.offset.get(), item.offset.get().trailing_zeros());
-        let mut hash = leaf_hash(&leaf(room, life, item));
+        self.add_hash(rows, writes, (life, item.offset), leaf_hash(&leaf(room, life, item)))
+    }
+
+    /// The same for the hash of a leaf.
+    pub(super) fn add_hash<R: Rows>(
+        &mut self,
+        rows: &R,
+        writes: &mut WriteBuffer,
+        (life, at): (LifeId, Offset),
+        mut hash: TreeHash,
+    ) -> Result<(), RowsError> {
+        let (offset, levels) = (at.get(), at.get().trailing_zeros());
         let mut completed = vec![hash];
         for level in 0..levels {
             // The left sibling ends where the subtree that was just completed begins.
@@ -99,7 +109,7 @@ impl TreeWriter {
             completed.push(hash);
         }
         self.subtrees.insert(levels, hash);
-        writes.put(keys::tree(life, item.offset), TreeRow(completed).encode());
+        writes.put(keys::tree(life, at), TreeRow(completed).encode());
         Ok(())
     }
 }

@@ -8,15 +8,14 @@
 //!              2, 3, 5 to 8 and 10 to 13 as in `codec.rs`
 //! ```
 
-use bytes::{BufMut, Bytes};
+use bytes::Bytes;
 use roomkeeper_types::{ConsumerId, LifeId, LogPosition, Offset, RoomName, Timestamp, UserId};
 
-use super::format_1_rows::cursor_key;
 use crate::apply::{Stop, check_life};
 use crate::codec::{self, COMMAND_MIN, COMMIT, CREATE, CREATE_WITH, HOLD_WITH};
 use crate::overlay::Stamp;
 use crate::row::V1;
-use crate::wire::{Reader, Reason, WriteExt};
+use crate::wire::{Reader, Reason};
 use crate::{
     Applier, Batch, Command, CommandError, Create, Effect, Outcome, Quotas, Refusal, RoomOptions, Rows,
     RowsError,
@@ -150,11 +149,7 @@ impl<R: Rows> Applier<'_, R> {
         }
         let cursor = room.format_1_cursor(run, &commit.consumer)?.unwrap_or_default();
         if commit.offset > cursor {
-            let mut value = vec![V1];
-            value.put_u64(commit.offset.get());
-            value.put_time(stamp.time);
-            run.writes.put(cursor_key(life, &commit.consumer), value.into());
-            room.format_1_cursors.insert(commit.consumer, commit.offset);
+            room.put_format_1_cursor(run, commit.consumer, commit.offset, stamp.time);
         }
         Ok(Outcome::Committed { life, offset: commit.offset.max(cursor) })
     }

@@ -9,7 +9,7 @@
 use std::ops::Sub;
 
 use bytes::{BufMut, Bytes};
-use roomkeeper_types::{ConsumerId, LifeId, Offset};
+use roomkeeper_types::{ConsumerId, LifeId, Offset, Timestamp};
 
 use crate::open::OpenRoom;
 use crate::overlay::Run;
@@ -21,6 +21,20 @@ use crate::{RoomHash, RoomOptions, Rows, RowsError, keys};
 const ROOM_NAME_AT: usize = 1 + 5 * 8 + 32;
 
 impl OpenRoom {
+    pub(crate) fn put_format_1_cursor<R: Rows>(
+        &mut self,
+        run: &mut Run<'_, R>,
+        consumer: ConsumerId,
+        offset: Offset,
+        time: Timestamp,
+    ) {
+        let mut value = vec![V1];
+        value.put_u64(offset.get());
+        value.put_time(time);
+        run.writes.put(cursor_key(self.life, &consumer), value.into());
+        self.format_1_cursors.insert(consumer, offset);
+    }
+
     /// The cursor that format 1 kept for all users' consumers of this name.
     pub(crate) fn format_1_cursor<R: Rows>(
         &self,
@@ -35,7 +49,7 @@ impl OpenRoom {
 }
 
 /// No present key is equal to it: those have a zero behind the user, and names have no control characters.
-pub(super) fn cursor_key(life: LifeId, consumer: &ConsumerId) -> Vec<u8> {
+fn cursor_key(life: LifeId, consumer: &ConsumerId) -> Vec<u8> {
     keys::named(keys::CURSOR_TABLE, life, consumer.as_str())
 }
 

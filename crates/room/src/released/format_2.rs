@@ -13,6 +13,9 @@ impl Command {
                 "changing a room's options needs format 3: an operator has to run `roomkeeper upgrade finish`",
             );
         }
+        if let Self::Import(_) = self {
+            return Some(crate::transfer::NEEDS_FORMAT_3);
+        }
         self.has_extended_name().then_some(
             "a private room of a user with such a name needs format 3: an operator has to run `roomkeeper upgrade finish`",
         )

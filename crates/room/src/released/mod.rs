@@ -7,7 +7,8 @@
 //! A room of format 1 has no creator. Later entries count its new holds and ids, so its counts may be too low until the
 //! old ones are gone. Its old cursors never change again: they are where each user's consumer of that name starts.
 //!
-//! **Format 2** has the present layouts and needs no reader, but it allows fewer room names and cannot change a room's options.
+//! **Format 2** has the present layouts and needs no reader, but it allows fewer room names, and cannot change a room's options or
+//! import a room.
 
 mod format_1_entries;
 mod format_1_rows;

@@ -1,4 +1,4 @@
-//! `roomkeeper backup …`: creates, lists, verifies and prunes backups (`docs/backup.md`).
+//! `roomkeeper backup …`: creates, lists, verifies and prunes backups, and restores single rooms (`docs/backup.md`).
 
 mod remote;
 
@@ -6,10 +6,12 @@ use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
+use futures::TryStreamExt;
 use indicatif::HumanBytes;
 use roomkeeper_backup::{BackupId, Created, Error, Listed, Manifest, Place, Pruned, Repository, Selection};
+use roomkeeper_client::types::RoomName;
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
@@ -19,6 +21,7 @@ use crate::cli::admin::AdminArgs;
 use crate::cli::backups::{Bar, open, place};
 use crate::cli::trouble::{FINE, NO};
 use crate::cli::{ConnectArgs, input, print};
+use crate::room::transfer::upload;
 
 /// `roomkeeper backup`.
 #[derive(Debug, Subcommand)]
@@ -54,6 +57,8 @@ pub(crate) enum BackupCommand {
         #[arg(long, conflicts_with = "backup")]
         all: bool,
     },
+    /// Restore one room into a running cluster. `serve --bootstrap --restore` restores a whole cluster
+    Restore(Box<RestoreArgs>),
     /// Delete old backups in PLACE, and the data that no other backup needs
     Prune {
         #[command(flatten)]
@@ -75,6 +80,26 @@ pub(crate) struct PlaceArgs {
     /// File with the key that encrypts the backups, from `openssl rand -hex 32`
     #[arg(long, env = "ROOMKEEPER_BACKUP_KEY_FILE", value_name = "FILE", value_parser = input::path())]
     key_file: Option<PathBuf>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct RestoreArgs {
+    #[command(flatten)]
+    place: PlaceArgs,
+    /// The room, as the backup names it
+    #[arg(long)]
+    room: RoomName,
+    /// Restore from this backup instead of the newest
+    #[arg(long, value_name = "ID", value_parser = input::value::<BackupId>)]
+    backup: Option<BackupId>,
+    /// Give the restored room this name
+    #[arg(long = "as", value_name = "NAME")]
+    name: Option<RoomName>,
+    /// Delete an existing room of that name, once the restored one is complete
+    #[arg(long)]
+    replace: bool,
+    #[command(flatten)]
+    connect: ConnectArgs,
 }
 
 impl PlaceArgs {
@@ -102,6 +127,7 @@ pub(crate) async fn run(command: BackupCommand) -> Result<u8> {
         }
         BackupCommand::List { place, json } => list(&place.open()?, json).await,
         BackupCommand::Verify { place, backup, all } => verify(&place.open()?, backup, all).await,
+        BackupCommand::Restore(args) => restore(*args).await,
         BackupCommand::Prune { place, keep, delete } => {
             let selection = Selection { keep, delete };
             let Pruned { deleted, kept, freed_bytes } =
@@ -115,6 +141,20 @@ pub(crate) async fn run(command: BackupCommand) -> Result<u8> {
             Ok(FINE)
         }
     }
+}
+
+async fn restore(RestoreArgs { place, room, backup, name, replace, connect }: RestoreArgs) -> Result<u8> {
+    let (repository, client) = (place.open()?, connect.client("cli").await?);
+    let (id, manifest) = repository.choose_to_restore(backup).await?;
+    let export = repository.export_room(&manifest, &room).await?;
+    let export = export
+        .with_context(|| format!("backup {id} has no room {room}: choose another one with --backup ID"))?;
+    let name = name.as_ref().unwrap_or(&room);
+    let imported = upload(&client, name, export.err_into(), replace)
+        .await
+        .with_context(|| format!("cannot restore {room}"))?;
+    println!("Restored {name} from backup {id}, with {}.", print::count(imported.messages, "message"));
+    Ok(FINE)
 }
 
 /// The first SIGINT or SIGTERM lets the command release its lock. The second one ends the process.

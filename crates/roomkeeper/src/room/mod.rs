@@ -4,6 +4,7 @@ mod publish;
 mod set;
 mod tail;
 mod top;
+pub(crate) mod transfer;
 
 use std::io::{IsTerminal, Write};
 use std::time::Duration;
@@ -65,6 +66,10 @@ enum RoomCommand {
     },
     /// Change a room's limits. Messages beyond the new limits are deleted for good
     Set(set::SetArgs),
+    /// Write a room with its messages, cursors and app state as JSON Lines
+    Export(transfer::ExportArgs),
+    /// Create a room from an export, with the same ids, authors, times and offsets
+    Import(transfer::ImportArgs),
     /// Show the busiest rooms and users
     Top(top::TopArgs),
     /// Delete a room and all its messages
@@ -161,6 +166,8 @@ pub(crate) async fn run(args: RoomArgs) -> Result<()> {
             create(&client, room, (options.into(), placement.into()), args.json).await
         }
         RoomCommand::Set(set) => set::set(&client, set, args.json).await,
+        RoomCommand::Export(export) => transfer::export(&client, export).await,
+        RoomCommand::Import(import) => transfer::import(&client, import, args.json).await,
         RoomCommand::Top(top) => top::top(&client, top, args.json).await,
         RoomCommand::Delete { room, yes } => delete(&client, room, yes).await,
         RoomCommand::Tail(tail) => tail::tail(&client, tail, args.json).await,

@@ -1,10 +1,11 @@
 //! The rows of a room's app, in pages, for operators.
 
 use bytes::Bytes;
-use roomkeeper_protocol::admin::{AppRow, AppRows};
+use roomkeeper_protocol::admin::{AppRow, AppRows, AppTimer};
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::read::{self, AppRange};
-use roomkeeper_types::LifeId;
+use roomkeeper_room::row::TellRow;
+use roomkeeper_types::{LifeId, Timestamp};
 use serde::Deserialize;
 
 use super::LocalRoom;
@@ -28,7 +29,8 @@ pub struct RowsQuery {
 }
 
 impl LocalRoom {
-    /// A page of the app's rows, sorted by table and key. It includes everything acked before the call.
+    /// A page of the app's rows, sorted by table and key. It includes everything acked before the call. The first page also has
+    /// the room's next timers.
     ///
     /// # Errors
     /// `not_found`, `recreated`; `bad_request`: the room has no app; `unavailable`, …
@@ -58,8 +60,22 @@ impl LocalRoom {
         };
         let stored = self.read(&view, read).await?;
         let next = stored.last().map(|(key, _)| String::from_utf8_lossy(key).into_owned());
-        Ok(AppRows::new(stored.iter().map(app_row).collect::<Result<_, _>>()?, next))
+        let mut page = AppRows::new(stored.iter().map(app_row).collect::<Result<_, _>>()?, next);
+        if query.after.is_none() {
+            let (timers, has_more) = self
+                .wait_for_rows(move || read::timers(&view, info.life, LIMIT_MAX, REPLY_BYTES / 6))
+                .await?;
+            page.timers = timers.iter().map(app_timer).collect::<Result<_, _>>()?;
+            page.more_timers = has_more;
+        }
+        Ok(page)
     }
+}
+
+fn app_timer((at, TellRow { id, event, .. }): &(Timestamp, TellRow)) -> Result<AppTimer, Error> {
+    let event = serde_json::from_slice(event)
+        .map_err(|error| Error::new(ErrorCode::Internal, format!("the timer {id} is not JSON: {error}")))?;
+    Ok(AppTimer::new(id.to_string(), *at, event))
 }
 
 fn app_row((key, value): &(Bytes, Bytes)) -> Result<AppRow, Error> {

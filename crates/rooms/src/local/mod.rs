@@ -4,6 +4,7 @@ mod app_rows;
 mod list;
 mod proofs;
 mod read;
+mod transfer;
 mod write;
 
 use std::net::IpAddr;
@@ -27,8 +28,9 @@ pub use app_rows::RowsQuery;
 pub(crate) use proofs::check_proofs_enabled;
 pub use proofs::{Proven, Wanted};
 pub(crate) use read::Span;
-pub(crate) use write::open_holds;
+pub use transfer::StepOutcome;
 pub use write::{Cursor, publish_of};
+pub(crate) use write::{check_app, open_holds};
 
 /// A room, existing or not, of a shard that this node owns. Each command checks whether it still does.
 ///

@@ -26,6 +26,7 @@ use crate::audit;
 use crate::errors;
 use crate::fanout::to_protocol;
 use crate::host::{Completion, SubmitError, View};
+use crate::rooms::Rooms;
 
 /// A publish of these JSON events.
 pub fn publish_of(events: impl IntoIterator<Item = (MessageId, Bytes)>, life: Option<LifeId>) -> Publish {
@@ -53,15 +54,7 @@ impl LocalRoom {
         app: Option<AppName>,
     ) -> Result<CreateOk, Error> {
         if let Some(app) = &app {
-            if !self.rooms.apps.is_deployed(app) {
-                return Err(errors::no_app(app));
-            }
-            if let Some(named) = self.rooms.apps.named_by(&self.name).filter(|named| named != app) {
-                let text = format!(
-                    "app: the rooms {named}:… have the app {named}; choose another name for a room of {app}"
-                );
-                return Err(Error::bad_request(text));
-            }
+            check_app(&self.rooms, &self.name, app)?;
         }
         let options = self.rooms.config.room_defaults.with(options);
         if options.proofs {
@@ -230,7 +223,7 @@ impl LocalRoom {
         }
     }
 
-    async fn submit(&self, command: Command) -> Result<Outcome, Error> {
+    pub(super) async fn submit(&self, command: Command) -> Result<Outcome, Error> {
         match self.submit_until(command, Instant::now() + self.rooms.config.command_timeout).await {
             Ok(Outcome::Refused(refusal)) => Err(self.refused(&refusal)),
             other => other,
@@ -322,6 +315,19 @@ impl LocalRoom {
         };
         self.rooms.metrics.published(&ok);
         Ok(ok)
+    }
+}
+
+/// Checks that a new room may have this app.
+pub(crate) fn check_app(rooms: &Rooms, room: &RoomName, app: &AppName) -> Result<(), Error> {
+    if !rooms.apps.is_deployed(app) {
+        return Err(errors::no_app(app));
+    }
+    match rooms.apps.named_by(room).filter(|named| named != app) {
+        Some(named) => Err(Error::bad_request(format!(
+            "app: the rooms {named}:… have the app {named}; choose another name for a room of {app}"
+        ))),
+        None => Ok(()),
     }
 }
 

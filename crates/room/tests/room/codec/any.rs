@@ -126,17 +126,20 @@ pub(crate) fn any_command() -> impl Strategy<Value = Command> {
             Command::SetOptions(SetOptions { room, life, change })
         });
     prop_oneof![
-        2 => create,
-        1 => set,
-        1 => delete,
-        4 => publish,
-        4 => hold,
-        1 => asked().prop_map(Command::Confirm),
-        1 => asked().prop_map(Command::Rollback),
-        1 => commit,
-        1 => forward,
-        2 => vec(any_due(), 0..5).prop_map(Command::Sweep),
-    ]
+           2 => create,
+           1 => set,
+           1 => (any_room(), any::<bool>(), any::<Vec<u8>>()).prop_map(|(room, placed, step)| {
+    Command::Import(roomkeeper_room::Import { room, placed, step: step.into() })
+    }),
+           1 => delete,
+           4 => publish,
+           4 => hold,
+           1 => asked().prop_map(Command::Confirm),
+           1 => asked().prop_map(Command::Rollback),
+           1 => commit,
+           1 => forward,
+           2 => vec(any_due(), 0..5).prop_map(Command::Sweep),
+       ]
 }
 
 pub(crate) fn any_quotas() -> impl Strategy<Value = Quotas> {

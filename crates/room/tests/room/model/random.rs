@@ -367,6 +367,7 @@ pub(crate) fn ids(command: &Command) -> usize {
         Command::Create(_)
         | Command::Delete(_)
         | Command::SetOptions(_)
+        | Command::Import(_)
         | Command::Commit(_)
         | Command::Forward(_)
         | Command::Sweep(_) => 0,

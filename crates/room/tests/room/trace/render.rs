@@ -39,6 +39,8 @@ pub(crate) fn outcome(outcome: &Outcome) -> String {
         Outcome::Committed { life, offset } => format!("committed {life} {offset}"),
         Outcome::Forwarded { to } => format!("forwarded to {to}"),
         Outcome::OptionsSet(options) => format!("set {options:?}"),
+        Outcome::Staged { life } => format!("staged {life}"),
+        Outcome::Discarded { index, reason } => format!("discarded at record {index}: {reason}"),
         Outcome::Swept => String::from("swept"),
         Outcome::Refused(refusal) => match refusal {
             // Their texts have the whole UUID.
@@ -140,6 +142,8 @@ pub(crate) fn due(due: &Due) -> String {
         DueKind::FormerCursor(consumer) => format!("former_cursor-{consumer}"),
         DueKind::Cursor(id) => format!("cursor-{}-{}", id.user, id.consumer),
         DueKind::Age => String::from("age"),
+        DueKind::Import => String::from("import"),
+        DueKind::Timers(from) => format!("timers-{from}"),
         DueKind::Tell(tell) => format!("tell-{}-{}", tell.at.get(), tell.place),
     };
     format!("{}:{}:{what}\n", due.time.millis(), due.life)

@@ -1,0 +1,149 @@
+//! Reads one room of a backup as an export, which a running cluster can import.
+//!
+//! An index does not say which keys a chunk has, but its chunks are sorted. So each range of the room's rows is found by a binary search.
+
+use std::collections::HashMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt, TryStreamExt};
+use parking_lot::Mutex;
+use roomkeeper_export::Writer;
+use roomkeeper_room::{Rows, RowsError, Visitor, read};
+use roomkeeper_types::{RoomName, ShardCount, ShardId};
+use tokio::runtime::Handle;
+
+use crate::chunk;
+use crate::error::{Error, blocking};
+use crate::store::{Index, Manifest, Repository};
+
+/// Bytes of rows in one piece of the export.
+const PAGE_BYTES: usize = 4 << 20;
+/// A scan reads one chunk, then twice as many each time, up to this number.
+const READ_AHEAD_MAX: usize = 64;
+
+impl Repository {
+    /// The export of a room as a backup has it. `None`: the backup has no such room.
+    ///
+    /// # Errors
+    /// The storage failed, or what the room needs of the backup is damaged. The stream fails for the same reasons.
+    pub async fn export_room(
+        &self,
+        manifest: &Manifest,
+        room: &RoomName,
+    ) -> Result<Option<BoxStream<'static, Result<Bytes, Error>>>, Error> {
+        let shards = ShardCount::try_from(manifest.shards.len() as u32).map_err(Error::Input)?;
+        let mut shard = self.shard(manifest, room.hash_shard(shards)).await?;
+        let name = room.clone();
+        if let Some(placed) = shard.read(move |rows| read::forward(rows, &name)).await? {
+            shard = self.shard(manifest, placed).await?;
+        }
+        let name = room.clone();
+        let Some(writer) = shard.read(move |rows| Writer::open(rows, &name)).await? else { return Ok(None) };
+        let pages = stream::try_unfold(writer, move |mut writer| {
+            shard.read(move |rows| Ok(writer.page(rows, PAGE_BYTES)?.map(|page| (page, writer))))
+        });
+        Ok(Some(pages.boxed()))
+    }
+
+    async fn shard(&self, manifest: &Manifest, shard: ShardId) -> Result<Arc<Shard>, Error> {
+        let part = manifest.shards.get(shard.0 as usize);
+        let index = self
+            .index(part.ok_or_else(|| Error::damaged(self.name(), format!("it has no shard {shard}")))?)
+            .await?;
+        let (repository, runtime) = (self.clone(), Handle::current());
+        Ok(Arc::new(Shard { repository, index, runtime, first_keys: Mutex::default() }))
+    }
+}
+
+/// The rows of one shard of a backup. Reading them blocks.
+struct Shard {
+    repository: Repository,
+    index: Index,
+    runtime: Handle,
+    /// Of the chunks that searches have read.
+    first_keys: Mutex<HashMap<usize, Bytes>>,
+}
+
+impl Shard {
+    fn read<T, F>(self: &Arc<Self>, read: F) -> impl Future<Output = Result<T, Error>> + use<T, F>
+    where
+        T: Send + 'static,
+        F: FnOnce(&Self) -> Result<T, RowsError> + Send + 'static,
+    {
+        let shard = self.clone();
+        blocking(move || {
+            let damaged = |reason: &dyn std::fmt::Display| Error::damaged(shard.repository.name(), reason);
+            read(&shard).map_err(|error| match error {
+                RowsError::Io(source) => {
+                    source.downcast().map_or_else(|other| damaged(&other), |error| *error)
+                }
+                other => damaged(&other),
+            })
+        })
+    }
+
+    /// The rows of these chunks.
+    fn rows(&self, chunks: Range<usize>) -> Result<Vec<(Bytes, Bytes)>, RowsError> {
+        let reads = self.repository.some_chunks(&self.index, chunks).try_concat();
+        let chunks = self.runtime.block_on(reads).map_err(|error| RowsError::Io(error.into()))?;
+        let rows: Option<Vec<_>> = chunks.into_iter().map(chunk::rows).collect();
+        Ok(rows.ok_or_else(|| RowsError::Io("a chunk is malformed".into()))?.concat())
+    }
+
+    fn first_key(&self, chunk: usize) -> Result<Bytes, RowsError> {
+        if let Some(key) = self.first_keys.lock().get(&chunk) {
+            return Ok(key.clone());
+        }
+        let rows = self.rows(chunk..chunk + 1)?;
+        let (key, _) = rows.first().ok_or_else(|| RowsError::Io("a chunk is empty".into()))?;
+        Ok(self.first_keys.lock().entry(chunk).or_insert(Bytes::copy_from_slice(key)).clone())
+    }
+
+    /// The last chunk that begins at or before `key`, or else the first one.
+    fn chunk_of(&self, key: &[u8]) -> Result<usize, RowsError> {
+        let (mut low, mut high) = (0, self.index.chunks.len());
+        while low + 1 < high {
+            let middle = low.midpoint(high);
+            if self.first_key(middle)? <= key { low = middle } else { high = middle }
+        }
+        Ok(low)
+    }
+}
+
+impl Rows for Shard {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, RowsError> {
+        let mut found = None;
+        self.scan(key, &[key, &[0]].concat(), &mut |_, value| {
+            found = Some(Bytes::copy_from_slice(value));
+            std::ops::ControlFlow::Break(())
+        })?;
+        Ok(found)
+    }
+
+    fn scan(&self, from: &[u8], to: &[u8], visit: Visitor<'_>) -> Result<(), RowsError> {
+        let (mut next, mut count) = (self.chunk_of(from)?, 1);
+        let end = self.index.chunks.len().min(self.chunk_of(to)? + 1);
+        while next < end {
+            for (key, value) in self.rows(next..end.min(next + count))? {
+                if key >= to || (key >= from && visit(&key, &value).is_break()) {
+                    return Ok(());
+                }
+            }
+            (next, count) = (next + count, READ_AHEAD_MAX.min(2 * count));
+        }
+        Ok(())
+    }
+
+    fn scan_back(&self, from: &[u8], to: &[u8], visit: Visitor<'_>) -> Result<(), RowsError> {
+        for chunk in (self.chunk_of(from)?..self.index.chunks.len().min(self.chunk_of(to)? + 1)).rev() {
+            let mut rows = self.rows(chunk..chunk + 1)?.into_iter().rev();
+            if rows.any(|(key, value)| key >= from && key < to && visit(&key, &value).is_break()) {
+                break;
+            }
+        }
+        Ok(())
+    }
+}

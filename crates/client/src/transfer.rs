@@ -1,0 +1,81 @@
+//! Exporting and importing rooms. The client passes the bytes on without reading them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::{Stream, StreamExt, stream};
+use reqwest::header::CONTENT_TYPE;
+use reqwest::{Body, Method};
+use roomkeeper_types::{LifeId, RoomName};
+use serde::{Deserialize, Serialize};
+use tokio::sync::Notify;
+use tokio::time::timeout;
+
+use crate::rest::{at, json, late, unreachable};
+use crate::{Client, Error, Route};
+
+/// How long a transfer may make no progress. Longer than a node waits for an owner, or for the sender of an import.
+const STALL_MAX: Duration = Duration::from_secs(120);
+
+/// A room that was imported.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Imported {
+    /// Its name.
+    pub room: RoomName,
+    /// Its life, which no room had before.
+    pub life: LifeId,
+    /// The messages of the export. The room's retention may trim some at once.
+    pub messages: u64,
+}
+
+impl Client {
+    /// The export of a room, as JSON Lines in pieces of any size. It is complete if the stream ends without an error. Requires the
+    /// role `admin` and the action `history`.
+    ///
+    /// # Errors
+    /// `not_found`, `forbidden`; [`Error::Deadline`].
+    pub async fn export_room(
+        &self,
+        room: &RoomName,
+    ) -> Result<impl Stream<Item = Result<Bytes, Error>> + Send + use<>, Error> {
+        let path = &format!("/v1/rooms/{}/export", room.in_path());
+        let open = |base, _| -> futures::future::BoxFuture<'_, _> {
+            Box::pin(async move {
+                let url = at(&base, path, &[("route", Route::Proxy.name().to_owned())]);
+                let request = self.http.get(url.clone());
+                let response = self.respond(&url, request, tokio::time::sleep(STALL_MAX)).await?;
+                Ok((url, response))
+            })
+        };
+        Ok(stream::try_unfold(self.until_answered(open).await?, async |(url, mut response)| {
+            let chunk = timeout(STALL_MAX, response.chunk()).await.map_err(|_| late(&url))?;
+            let chunk = chunk.map_err(|error| unreachable(&url, error).into_unknown())?;
+            Ok(chunk.map(|chunk| (chunk, (url, response))))
+        }))
+    }
+
+    /// Creates a room from an export, all of it or nothing. With `replace`, it takes the place of an existing room. Requires the
+    /// role `admin` and the action `create`, and `delete` to replace.
+    ///
+    /// # Errors
+    /// `already_exists`, `forbidden`; `bad_request` names the export's line. Nothing is retried, since `export` is read once.
+    pub async fn import_room(
+        &self,
+        room: &RoomName,
+        export: impl Stream<Item = std::io::Result<Bytes>> + Send + 'static,
+        replace: bool,
+    ) -> Result<Imported, Error> {
+        let path = format!("/v1/rooms/{}/import", room.in_path());
+        let url = at(&self.live_seed().await?, &path, &[("replace", replace.to_string())]);
+        let progress = Arc::new(Notify::new());
+        let sent = progress.clone();
+        let body = Body::wrap_stream(export.inspect(move |_| sent.notify_one()));
+        let request =
+            self.http.request(Method::POST, url.clone()).header(CONTENT_TYPE, "application/x-ndjson");
+        let stalled = async { while timeout(STALL_MAX, progress.notified()).await.is_ok() {} };
+        let response = self.respond(&url, request.body(body), stalled).await.map_err(Error::into_unknown)?;
+        json(&url, &self.read_body(&url, response).await.map_err(Error::into_unknown)?)
+    }
+}

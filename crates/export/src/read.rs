@@ -1,0 +1,204 @@
+//! Reads an export that arrives in pieces.
+
+use std::collections::VecDeque;
+use std::io::{self, BufRead, Read};
+
+use roomkeeper_room::transfer::{Header, Record};
+use roomkeeper_text::Lines;
+use roomkeeper_types::Offset;
+use serde::Deserialize;
+
+use crate::lines::{Line, VERSION};
+
+/// Largest record: a publish has at most 4 MiB.
+const RECORD_MAX: usize = 4_400 << 10;
+/// Longest line: escapes double the size of a record.
+const LINE_MAX: usize = 10 << 20;
+
+/// Why an export cannot be read.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("line {line}: {reason}")]
+pub struct Error {
+    /// Counted from 1.
+    pub line: usize,
+    /// What is wrong there.
+    pub reason: String,
+}
+
+/// What an export consists of, in this order.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Part {
+    /// The first line.
+    Header(Header),
+    /// Any number of these.
+    Record(Record),
+    /// The input has ended, and nothing is missing.
+    End {
+        /// How many messages there were.
+        messages: u64,
+    },
+}
+
+/// Input that is not parsed yet. [`Lines`] cannot wait for more, so it reads only while the longest line is here, or all the rest.
+#[derive(Default)]
+struct Buffer {
+    bytes: VecDeque<u8>,
+    has_ended: bool,
+}
+
+impl BufRead for Buffer {
+    fn fill_buf(&mut self) -> io::Result<&[u8]> {
+        if self.bytes.is_empty() && !self.has_ended {
+            return Err(io::Error::other(format!("it is longer than {} MiB", LINE_MAX >> 20)));
+        }
+        self.bytes.fill_buf()
+    }
+
+    fn consume(&mut self, count: usize) {
+        self.bytes.consume(count);
+    }
+}
+
+impl Read for Buffer {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        self.fill_buf()?;
+        self.bytes.read(out)
+    }
+}
+
+/// Checks the syntax of an export, and that it is complete. Whether its records fit together is decided when they are applied.
+pub struct Reader {
+    lines: Lines<Buffer>,
+    line: usize,
+    /// The header's `first` and `next`.
+    offsets: Option<(Offset, Offset)>,
+    records: u64,
+    messages: u64,
+    has_trailer: bool,
+}
+
+impl Default for Reader {
+    fn default() -> Self {
+        let lines = Lines::new(Buffer::default());
+        Self { lines, line: 0, offsets: None, records: 0, messages: 0, has_trailer: false }
+    }
+}
+
+impl Reader {
+    /// Takes more input; `None` at its end.
+    pub fn feed(&mut self, input: Option<&[u8]>) {
+        let buffer = self.lines.get_mut();
+        match input {
+            Some(bytes) => buffer.bytes.extend(bytes),
+            None => buffer.has_ended = true,
+        }
+    }
+
+    /// The number of the last line that was read.
+    #[must_use]
+    pub fn line(&self) -> usize {
+        self.line
+    }
+
+    /// The next part. `None`: call [`Reader::feed`] first.
+    ///
+    /// # Errors
+    /// The input is no export, is of a newer release, or is damaged or incomplete.
+    pub fn read(&mut self) -> Result<Option<Part>, Error> {
+        self.next_part().map_err(|reason| Error { line: self.line.max(1), reason })
+    }
+
+    fn next_part(&mut self) -> Result<Option<Part>, String> {
+        loop {
+            let buffer = self.lines.get_mut();
+            if !buffer.has_ended && buffer.bytes.len() < LINE_MAX {
+                return Ok(None);
+            }
+            let Some(line) = self.lines.next() else { return self.end().map(Some) };
+            self.line += 1;
+            let line = line.map_err(|error| error.to_string())?;
+            if !line.is_blank()
+                && let Some(part) = self.parse(&line.bytes)?
+            {
+                return Ok(Some(part));
+            }
+        }
+    }
+
+    fn end(&self) -> Result<Part, String> {
+        match (self.offsets, self.has_trailer) {
+            (None, _) => {
+                Err("the input is empty: expected the output of `roomkeeper room export`".to_owned())
+            }
+            (_, false) => Err("the export is cut short after this line: export or copy it again".to_owned()),
+            (_, true) => Ok(Part::End { messages: self.messages }),
+        }
+    }
+
+    fn parse(&mut self, text: &[u8]) -> Result<Option<Part>, String> {
+        if self.has_trailer {
+            return Err("the export has ended before this line: a file holds one room".to_owned());
+        }
+        if self.offsets.is_none() {
+            check_version(text)?;
+        }
+        let line = serde_json::from_slice(text).map_err(|error| match error.is_eof() {
+            true => "it is cut short: export or copy the file again".to_owned(),
+            false => error.to_string().replace(" at line 1 column ", " at column "),
+        })?;
+        match (line, self.offsets) {
+            (Line::Export(line), None) => {
+                let (next, header) = (line.next, line.into_header());
+                self.offsets = Some((header.first, next));
+                Ok(Some(Part::Header(header)))
+            }
+            (Line::End { records }, Some((first, next))) => {
+                if records != self.records {
+                    return Err(format!(
+                        "the export should have {records} records, but has {}",
+                        self.records
+                    ));
+                }
+                if next.get().checked_sub(first.get()) != Some(self.messages) {
+                    return Err(format!(
+                        "{} messages do not fit first and next of the header",
+                        self.messages
+                    ));
+                }
+                self.has_trailer = true;
+                Ok(None)
+            }
+            (line, _) => {
+                let record = line.into_record()?;
+                if record.size() > RECORD_MAX {
+                    return Err("it holds more than 4 MiB of data".to_owned());
+                }
+                self.records += 1;
+                self.messages += u64::from(matches!(record, Record::Message(_)));
+                Ok(Some(Part::Record(record)))
+            }
+        }
+    }
+}
+
+/// Every version begins with `{"export":{"version":N`.
+fn check_version(text: &[u8]) -> Result<(), String> {
+    #[derive(Deserialize)]
+    struct First {
+        export: Versioned,
+    }
+    #[derive(Deserialize)]
+    struct Versioned {
+        version: u64,
+    }
+    match serde_json::from_slice(text).map(|first: First| first.export.version) {
+        Ok(VERSION) => Ok(()),
+        Ok(version) if version > VERSION => Err(format!(
+            "the export has version {version}, and this release reads version {VERSION}: upgrade the cluster"
+        )),
+        _ => {
+            Err("it is not the header of an export: expected the output of `roomkeeper room export`"
+                .to_owned())
+        }
+    }
+}

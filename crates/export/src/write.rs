@@ -1,0 +1,58 @@
+//! Writes an export.
+
+use bytes::Bytes;
+use roomkeeper_room::transfer::Records;
+use roomkeeper_room::{Rows, RowsError};
+use roomkeeper_types::RoomName;
+
+use crate::lines::{HeaderLine, Line};
+
+/// The export of one room, a page at a time. Every call must get the same view of the rows.
+pub struct Writer {
+    /// `None` once it is written.
+    header: Option<HeaderLine>,
+    /// `None` once the trailer is written.
+    records: Option<Records>,
+    count: u64,
+}
+
+impl Writer {
+    /// `None`: the rows have no room of this name.
+    ///
+    /// # Errors
+    /// The rows could not be read.
+    pub fn open(rows: &impl Rows, room: &RoomName) -> Result<Option<Self>, RowsError> {
+        Ok(Records::open(rows, room)?.map(|records| {
+            let header = HeaderLine::new(room, records.header(), records.next_offset());
+            Self { header: Some(header), records: Some(records), count: 0 }
+        }))
+    }
+
+    /// The lines for about the next `max_bytes` of rows, which may be none. `None`: the export is complete.
+    ///
+    /// # Errors
+    /// The rows could not be read.
+    pub fn page(&mut self, rows: &impl Rows, max_bytes: usize) -> Result<Option<Bytes>, RowsError> {
+        let Some(records) = &mut self.records else { return Ok(None) };
+        let mut out = Vec::new();
+        let mut write = |line: Line| {
+            serde_json::to_writer(&mut out, &line)
+                .map(|()| out.push(b'\n'))
+                .map_err(|error| RowsError::Io(error.into()))
+        };
+        self.header.take().map(Line::Export).into_iter().try_for_each(&mut write)?;
+        match records.page(rows, max_bytes)? {
+            Some(page) => {
+                for record in page {
+                    write(Line::of(record).map_err(|reason| RowsError::Io(reason.into()))?)?;
+                    self.count += 1;
+                }
+            }
+            None => {
+                write(Line::End { records: self.count })?;
+                self.records = None;
+            }
+        }
+        Ok(Some(out.into()))
+    }
+}

@@ -1,0 +1,171 @@
+//! The bytes of a [`Step`]. Stored in logs, and sent between nodes.
+//!
+//! ```text
+//! step     1 │ created u64 │ creator? │ first u64 │ options │ (app │ version u64)? │ replace flag     begin
+//!          2 │ life │ before u64 │ count u32 │ record …                                               add
+//!          3 │ life │ replace flag                                                                    finish
+//!          4 │ life                                                                                   abort
+//! record   1 │ hash (32)                                  leaf
+//!          2 │ offset u64 │ value                         message
+//!          3 │ value                                      hold
+//!          4 │ message id (16) │ value                    id
+//!          5 │ user? │ consumer │ offset u64              cursor
+//!          6 │ key │ JSON                                 row of the app
+//!          7 │ message id (16) │ at u64 │ JSON            timer
+//!
+//! value, key, JSON    len u64, bytes; a value has the layout of its row
+//! ```
+
+use bytes::{BufMut, Bytes};
+use roomkeeper_types::AppVersion;
+
+use super::{Header, Record, Step};
+use crate::message_log::KnownId;
+use crate::row::HoldRow;
+use crate::wire::{Reader, Reason, WriteExt, messages_len};
+use crate::{Item, RowsError};
+
+/// Bytes of the smallest record.
+const RECORD_MIN: usize = 9;
+/// No record has more bytes than this, apart from those that [`Record::size`] adds.
+const RECORD_FIXED: usize = 64;
+
+impl Step {
+    /// The step as [`Import::step`](crate::Import::step).
+    #[must_use]
+    pub fn encode(&self) -> Bytes {
+        let mut out = Vec::new();
+        match self {
+            Self::Begin { header, replace } => {
+                out.put_u8(1);
+                out.put_time(header.created);
+                out.put_option(header.creator.as_ref(), |out, user| out.put_name(user.as_str()));
+                out.put_u64(header.first.get());
+                out.put_options(&header.options);
+                out.put_option(header.app.as_ref(), |out, (app, version)| {
+                    out.put_name(app.as_str());
+                    out.put_u64(version.0);
+                });
+                out.put_flag(*replace);
+            }
+            Self::Add { life, before, records } => {
+                out.put_u8(2);
+                out.put_life(*life);
+                out.put_u64(*before);
+                out.put_list(records, put_record);
+            }
+            Self::Finish { life, replace } => {
+                out.put_u8(3);
+                out.put_life(*life);
+                out.put_flag(*replace);
+            }
+            Self::Abort(life) => {
+                out.put_u8(4);
+                out.put_life(*life);
+            }
+        }
+        out.into()
+    }
+
+    pub(super) fn decode(bytes: &Bytes) -> Result<Self, Reason> {
+        let mut step = Reader::new(bytes);
+        let read = match step.u8()? {
+            1 => {
+                let (created, creator) = (step.time()?, step.option(Reader::user)?);
+                let (first, options) = (step.offset()?, step.options()?);
+                let app = step.option(|step| Ok((step.app()?, AppVersion(step.u64()?))))?;
+                Self::Begin {
+                    header: Header { created, creator, first, options, app },
+                    replace: step.flag()?,
+                }
+            }
+            2 => {
+                let (life, before) = (step.life()?, step.u64()?);
+                Self::Add { life, before, records: step.list(RECORD_MIN, |step| read_record(step, bytes))? }
+            }
+            3 => Self::Finish { life: step.life()?, replace: step.flag()? },
+            4 => Self::Abort(step.life()?),
+            _ => return Err("unknown step of an import"),
+        };
+        step.end().map(|()| read)
+    }
+}
+
+impl Record {
+    /// An upper bound of the bytes that it adds to a step.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        RECORD_FIXED
+            + match self {
+                Self::Leaf(_) => 0,
+                Self::Message(item) => item.from.as_str().len() + item.payload.bytes.len(),
+                Self::Hold(hold) => hold.from.as_str().len() + messages_len(&hold.messages),
+                Self::Id(_, known) => 8 + known.answer.as_ref().map_or(0, Bytes::len),
+                Self::Cursor { user, consumer, .. } => {
+                    user.as_ref().map_or(0, |user| user.as_str().len()) + consumer.as_str().len()
+                }
+                Self::Row { key, value } => key.len() + value.len(),
+                Self::Timer { event, .. } => event.len(),
+            }
+    }
+}
+
+fn put_record(out: &mut Vec<u8>, record: &Record) {
+    match record {
+        Record::Leaf(hash) => {
+            out.put_u8(1);
+            out.put_slice(hash);
+        }
+        Record::Message(item) => {
+            out.put_u8(2);
+            out.put_u64(item.offset.get());
+            out.put_long_bytes(&item.encode());
+        }
+        Record::Hold(hold) => {
+            out.put_u8(3);
+            out.put_long_bytes(&hold.encode());
+        }
+        Record::Id(id, known) => {
+            out.put_u8(4);
+            out.put_slice(&id.0);
+            out.put_long_bytes(&known.encode());
+        }
+        Record::Cursor { user, consumer, offset } => {
+            out.put_u8(5);
+            out.put_option(user.as_ref(), |out, user| out.put_name(user.as_str()));
+            out.put_name(consumer.as_str());
+            out.put_u64(offset.get());
+        }
+        Record::Row { key, value } => {
+            out.put_u8(6);
+            out.put_long_bytes(key);
+            out.put_long_bytes(value);
+        }
+        Record::Timer { id, at, event } => {
+            out.put_u8(7);
+            out.put_slice(&id.0);
+            out.put_time(*at);
+            out.put_long_bytes(event);
+        }
+    }
+}
+
+fn read_record(step: &mut Reader<'_>, whole: &Bytes) -> Result<Record, Reason> {
+    let reason = |error| match error {
+        RowsError::Corrupt { reason, .. } => reason,
+        RowsError::Io(_) | RowsError::NotInMemory => "a record is unreadable",
+    };
+    Ok(match step.u8()? {
+        1 => Record::Leaf(step.array()?),
+        2 => Record::Message(Item::decode(&[], step.offset()?, &step.text(whole)?).map_err(reason)?),
+        3 => Record::Hold(HoldRow::decode(&[], &step.text(whole)?).map_err(reason)?),
+        4 => Record::Id(step.message_id()?, KnownId::decode(&[], step.long_bytes()?).map_err(reason)?),
+        5 => {
+            let user = step.option(Reader::user)?;
+            Record::Cursor { user, consumer: step.consumer()?, offset: step.offset()? }
+        }
+        6 => Record::Row { key: step.text(whole)?, value: step.text(whole)? },
+        7 => Record::Timer { id: step.message_id()?, at: step.time()?, event: step.text(whole)? },
+        _ => return Err("unknown kind of record"),
+    })
+}

@@ -1,0 +1,113 @@
+//! Moves a whole room out of a shard and into one: for exports, imports, and restores of single rooms.
+//!
+//! A room is a [`Header`] and a sequence of [`Record`]s. [`Records`] reads them from rows. An import writes them in [`Step`]s, each a
+//! log command of bounded size, under a new life that no name points to. The last step gives that life its name.
+//!
+//! Records are not rows: applying derives every key, counter, index and due from them. So no record can reach another room's rows,
+//! or leave rows that contradict each other.
+
+mod codec;
+mod read;
+mod records;
+mod staging;
+
+use bytes::Bytes;
+use roomkeeper_types::{AppName, AppVersion, ConsumerId, LifeId, MessageId, Offset, Timestamp, UserId};
+
+pub use read::Records;
+pub use staging::IMPORT_IDLE_MS;
+pub(crate) use staging::Stagings;
+
+use crate::message_log::KnownId;
+use crate::row::HoldRow;
+use crate::{Item, RoomOptions, TreeHash};
+
+/// What an app answers to the event that ends its session.
+pub const SESSION_OVER: &[u8] = b"\"over\"";
+
+/// The refusal of an import while the cluster has format 2.
+pub const NEEDS_FORMAT_3: &str =
+    "importing a room needs format 3: an operator has to run `roomkeeper upgrade finish`";
+
+/// What a room is, apart from its name and content.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Header {
+    /// When it was created.
+    pub created: Timestamp,
+    /// Who created it; `None` for a room of format 1.
+    pub creator: Option<UserId>,
+    /// The offset of its first message.
+    pub first: Offset,
+    /// Its options.
+    pub options: RoomOptions,
+    /// Its app, and the version that last changed the app's rows.
+    pub app: Option<(AppName, AppVersion)>,
+}
+
+/// A part of a room's content, in the order in which a room lists them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Record {
+    /// The leaf hash of the next trimmed message, in a room with proofs.
+    Leaf(TreeHash),
+    /// The next message.
+    Message(Item),
+    /// An open hold.
+    Hold(HoldRow),
+    /// An id that the messages do not explain: its message is trimmed or dropped, or the app answered it or withheld its data.
+    Id(MessageId, KnownId),
+    /// A consumer's cursor.
+    Cursor {
+        /// Whose it is; `None` for a cursor of format 1.
+        user: Option<UserId>,
+        /// The consumer.
+        consumer: ConsumerId,
+        /// The last offset that it has processed.
+        offset: Offset,
+    },
+    /// A row of the room's app.
+    Row {
+        /// Its table and key.
+        key: Bytes,
+        /// JSON.
+        value: Bytes,
+    },
+    /// An event that the room's app told the room itself.
+    Timer {
+        /// The id under which it is published.
+        id: MessageId,
+        /// When it is due.
+        at: Timestamp,
+        /// JSON.
+        event: Bytes,
+    },
+}
+
+/// One command of an import. Each may be repeated after an unknown outcome.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Step {
+    /// Stage an empty room. The outcome names its life.
+    Begin {
+        /// The room.
+        header: Header,
+        /// Whether a room of this name may exist.
+        replace: bool,
+    },
+    /// Add records. If one is invalid, the staged room is discarded.
+    Add {
+        /// The staged room.
+        life: LifeId,
+        /// How many records earlier steps have added.
+        before: u64,
+        /// The next ones.
+        records: Vec<Record>,
+    },
+    /// Give the staged room its name.
+    Finish {
+        /// The staged room.
+        life: LifeId,
+        /// Whether a room of this name is deleted.
+        replace: bool,
+    },
+    /// Discard the staged room.
+    Abort(LifeId),
+}

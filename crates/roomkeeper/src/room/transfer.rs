@@ -1,0 +1,129 @@
+//! `roomkeeper room export` and `import`. The nodes write and read the format.
+
+use std::io::IsTerminal;
+use std::path::{Path, PathBuf};
+use std::pin::pin;
+
+use anyhow::{Context, Result, anyhow, bail};
+use bytes::{Bytes, BytesMut};
+use clap::Args;
+use futures::{Stream, TryStreamExt, stream};
+use roomkeeper_client::protocol::ErrorCode;
+use roomkeeper_client::types::RoomName;
+use roomkeeper_client::{Client, Imported};
+use tokio::fs::File;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+
+use crate::cli::{input, print};
+
+/// Bytes that are read from a file at a time.
+const READ_BYTES: usize = 256 << 10;
+
+/// Flags of `room export`.
+#[derive(Debug, Args)]
+pub(super) struct ExportArgs {
+    /// The room
+    room: RoomName,
+    /// The file to write, once the export is complete [default: standard output]
+    #[arg(value_parser = input::path())]
+    file: Option<PathBuf>,
+}
+
+/// Flags of `room import`.
+#[derive(Debug, Args)]
+pub(super) struct ImportArgs {
+    /// The name of the new room
+    room: RoomName,
+    /// The output of `roomkeeper room export` [default: standard input]
+    #[arg(value_parser = input::path())]
+    file: Option<PathBuf>,
+    /// Delete an existing room of this name, once the import is complete
+    #[arg(long)]
+    replace: bool,
+}
+
+fn named(file: Option<PathBuf>) -> Option<PathBuf> {
+    file.filter(|file| file != Path::new("-"))
+}
+
+pub(super) async fn export(client: &Client, ExportArgs { room, file }: ExportArgs) -> Result<()> {
+    let export = client.export_room(&room).await?;
+    let Some(path) = named(file) else { return copy(export, &mut tokio::io::stdout()).await };
+    let write = async {
+        // A pipe or device cannot be replaced.
+        if path.metadata().is_ok_and(|file| !file.is_file()) {
+            return copy(export, &mut File::create(&path).await?).await;
+        }
+        let target = path.canonicalize().or_else(|_| std::path::absolute(&path))?;
+        let (file, partial) =
+            tempfile::NamedTempFile::new_in(target.parent().unwrap_or(&target))?.into_parts();
+        let mut file = File::from_std(file);
+        copy(export, &mut file).await?;
+        file.sync_all().await?;
+        Ok(partial.persist(target)?)
+    };
+    write.await.with_context(|| format!("cannot export {room} to {}", path.display()))?;
+    eprintln!("Exported {room} to {}.", path.display());
+    Ok(())
+}
+
+async fn copy(
+    export: impl Stream<Item = Result<Bytes, roomkeeper_client::Error>>,
+    out: &mut (impl AsyncWrite + Unpin),
+) -> Result<()> {
+    let mut export = pin!(export);
+    while let Some(piece) = export.try_next().await.context("the export is incomplete: run it again")? {
+        out.write_all(&piece).await?;
+    }
+    Ok(out.flush().await?)
+}
+
+pub(super) async fn import(
+    client: &Client,
+    ImportArgs { room, file, replace }: ImportArgs,
+    json: bool,
+) -> Result<()> {
+    let (source, name): (Box<dyn AsyncRead + Send + Unpin>, _) = match named(file) {
+        Some(path) => {
+            let name = path.display().to_string();
+            (Box::new(File::open(&path).await.with_context(|| format!("cannot read {name}"))?), name)
+        }
+        None if std::io::stdin().is_terminal() => {
+            bail!("name the file to import, or pipe an export into this command")
+        }
+        None => (Box::new(tokio::io::stdin()), "standard input".to_owned()),
+    };
+    let pieces = stream::try_unfold(source, async |mut source| {
+        let mut piece = BytesMut::with_capacity(READ_BYTES);
+        Ok((source.read_buf(&mut piece).await? > 0).then(|| (piece.freeze(), source)))
+    });
+    let imported =
+        upload(client, &room, pieces, replace).await.with_context(|| format!("cannot import {name}"))?;
+    if json {
+        return print::json(&imported);
+    }
+    println!("Imported {} into {room}.", print::count(imported.messages, "message"));
+    Ok(())
+}
+
+/// Imports an export. If reading it fails, that is the error, and not the broken request.
+pub(crate) async fn upload(
+    client: &Client,
+    room: &RoomName,
+    export: impl Stream<Item = Result<Bytes>> + Send + 'static,
+    replace: bool,
+) -> Result<Imported> {
+    let (failed, mut failure) = tokio::sync::mpsc::channel(1);
+    let export = export.map_err(move |error| {
+        // The first error is enough.
+        drop(failed.try_send(error));
+        std::io::Error::other("the input failed")
+    });
+    client.import_room(room, export, replace).await.map_err(|error| match failure.try_recv() {
+        Ok(unread) => unread,
+        Err(_) if error.code() == Some(ErrorCode::AlreadyExists) => {
+            anyhow::Error::from(error).context(anyhow!("choose another name than {room}, or add --replace"))
+        }
+        Err(_) => error.into(),
+    })
+}

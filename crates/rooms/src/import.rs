@@ -1,0 +1,177 @@
+//! Imports a room. The node that receives the export parses it, and makes one call for each step. So the input is read once,
+//! and the import follows a room that moves.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::{Stream, TryStreamExt};
+use roomkeeper_auth::Identity;
+use roomkeeper_export::{Part, Reader};
+use roomkeeper_protocol::{Error, ErrorCode};
+use roomkeeper_room::transfer::{Header, Record, Step};
+use roomkeeper_types::{LifeId, RoomName};
+use serde::Serialize;
+use tokio::time::Instant;
+
+use crate::audit::Act;
+use crate::call::{Call, Deadline};
+use crate::errors;
+use crate::local::{LocalRoom, StepOutcome, check_app, check_proofs_enabled};
+use crate::rooms::Rooms;
+
+/// A step ends before it exceeds these, so that it does not hold up the shard's other rooms.
+const STEP_BYTES: usize = 256 << 10;
+const STEP_RECORDS: usize = 1_000;
+
+/// An import that the caller has authorised.
+pub struct Import {
+    /// The node.
+    pub rooms: Arc<Rooms>,
+    /// The name that the room gets.
+    pub room: RoomName,
+    /// Whether it replaces a room of that name.
+    pub replace: bool,
+    /// Who asks, for the audit log.
+    pub identity: Identity,
+    /// From which address.
+    pub from: Option<IpAddr>,
+}
+
+/// A room that was imported.
+#[derive(Debug, Serialize)]
+pub struct Imported {
+    room: RoomName,
+    life: LifeId,
+    messages: u64,
+}
+
+/// Records that wait for the next step.
+#[derive(Default)]
+struct Batch {
+    /// Records of earlier steps.
+    before: u64,
+    records: Vec<Record>,
+    lines: Vec<usize>,
+    bytes: usize,
+}
+
+impl Import {
+    /// Imports the export in `input`, and records that in the audit log. Run it to its end: otherwise there may be no record.
+    ///
+    /// # Errors
+    /// `already_exists`; `bad_request`, which names the line; `not_found`: the room's app is not deployed; `unavailable`, …
+    pub async fn run(
+        &self,
+        input: &mut (impl Stream<Item = Result<Bytes, Error>> + Unpin),
+    ) -> Result<Imported, Error> {
+        if self.rooms.host.has_format_2() {
+            return Err(Error::bad_request(roomkeeper_room::transfer::NEEDS_FORMAT_3));
+        }
+        let mut reader = Reader::default();
+        let Part::Header(header) = next_part(&mut reader, input).await? else {
+            return Err(Error::new(ErrorCode::Internal, "the export has no header"));
+        };
+        let header = self.adapt(header).await?;
+        let life = self.step(Step::Begin { header, replace: self.replace }, &[]).await?;
+        let imported = self.complete(life, &mut reader, input).await;
+        if imported.is_err()
+            && let Err(error) = self.step(Step::Abort(life), &[]).await
+        {
+            tracing::debug!(room = %self.room, %error, "a failed import is discarded already, or will be swept");
+        }
+        imported
+    }
+
+    /// Checks that this cluster can serve the room.
+    async fn adapt(&self, mut header: Header) -> Result<Header, Error> {
+        if header.options.proofs {
+            check_proofs_enabled(&self.rooms).await?;
+        }
+        if let Some((app, version)) = &mut header.app {
+            check_app(&self.rooms, &self.room, app)?;
+            // Another cluster counts versions separately, and a room waits for a version that is not deployed yet.
+            let deployed = self.rooms.host.apps().borrow().get(app).map(|release| release.version);
+            *version = deployed.ok_or_else(|| errors::no_app(app))?.min(*version);
+        }
+        Ok(header)
+    }
+
+    async fn complete(
+        &self,
+        life: LifeId,
+        reader: &mut Reader,
+        input: &mut (impl Stream<Item = Result<Bytes, Error>> + Unpin),
+    ) -> Result<Imported, Error> {
+        let mut batch = Batch::default();
+        let messages = loop {
+            match next_part(reader, input).await? {
+                Part::Record(record) => {
+                    if batch.records.len() == STEP_RECORDS || batch.bytes + record.size() > STEP_BYTES {
+                        batch = self.add(life, batch).await?;
+                    }
+                    batch.bytes += record.size();
+                    batch.lines.push(reader.line());
+                    batch.records.push(record);
+                }
+                Part::End { messages } => break messages,
+                Part::Header(_) => return Err(Error::new(ErrorCode::Internal, "the export has two headers")),
+            }
+        };
+        self.add(life, batch).await?;
+        let finished = self.step(Step::Finish { life, replace: self.replace }, &[]).await;
+        match &finished {
+            Ok(_) => self.record(200, messages),
+            Err(error) if error.code.is_unknown() => self.record(503, messages),
+            Err(_) => {}
+        }
+        finished.map(|life| Imported { room: self.room.clone(), life, messages })
+    }
+
+    /// Stages a batch, and returns the next one.
+    async fn add(&self, life: LifeId, Batch { before, records, lines, .. }: Batch) -> Result<Batch, Error> {
+        if !records.is_empty() {
+            self.step(Step::Add { life, before, records }, &lines).await?;
+        }
+        Ok(Batch { before: before + lines.len() as u64, ..Batch::default() })
+    }
+
+    /// Has the room's owner carry out a step. `lines` has the line number of each of its records.
+    async fn step(&self, step: Step, lines: &[usize]) -> Result<LifeId, Error> {
+        let (rooms, step) = (&self.rooms, &step.encode());
+        let deadline = Deadline::of_command(&rooms.config, Instant::now());
+        let call = Call { is_repeatable: true, ..Call::new(&self.room, deadline) };
+        let local = |room: LocalRoom, _| async move { room.import_step(step.clone()).await.map(Ok) };
+        let remote = |owner, _| async move {
+            rooms.peers.import_step(&owner, (&self.room, &self.identity), step.clone(), deadline.reply).await
+        };
+        let outcome =
+            rooms.call(call, local, remote).await.map_err(|error| crate::Failure::from(error).error)?;
+        match outcome? {
+            StepOutcome::Staged(life) => Ok(life),
+            StepOutcome::Discarded { index, reason } => {
+                Err(Error::bad_request(format!("line {}: {reason}", lines.get(index).unwrap_or(&0))))
+            }
+        }
+    }
+
+    fn record(&self, status: u16, messages: u64) {
+        let act = Act::on_room("POST", &self.room, &self.identity, self.from);
+        let request = format!("{}/import{}", act.request, if self.replace { "?replace=true" } else { "" });
+        self.rooms
+            .audit
+            .record(Act { request, status, note: Some(format!("messages: {messages}")), ..act }, true);
+    }
+}
+
+async fn next_part(
+    reader: &mut Reader,
+    input: &mut (impl Stream<Item = Result<Bytes, Error>> + Unpin),
+) -> Result<Part, Error> {
+    loop {
+        match reader.read().map_err(|error| Error::bad_request(error.to_string()))? {
+            Some(part) => return Ok(part),
+            None => reader.feed(input.try_next().await?.as_deref()),
+        }
+    }
+}
