@@ -144,7 +144,54 @@ paths:
                       required: [table, key, value]
                       properties: {table: {type: string}, key: {type: string}, value: {}}
                   next: {type: string}
+                  timers:
+                    type: array
+                    description: The room's next timers, the earliest first. Empty on later pages.
+                    items:
+                      type: object
+                      required: [key, at, event]
+                      properties: {key: {type: string}, at: {type: integer, description: Unix time in milliseconds.}, event: {}}
+                  more_timers: {type: boolean}
         "307": {$ref: "#/components/responses/Elsewhere"}
+        default: {$ref: "#/components/responses/Refused"}
+  /v1/rooms/{room}/export:
+    parameters:
+      - {$ref: "#/components/parameters/room"}
+      - {$ref: "#/components/parameters/life"}
+    get:
+      operationId: export
+      tags: [rooms]
+      summary: Streams the whole room as of one moment. Requires the role `admin`.
+      responses:
+        "200":
+          description: JSON Lines, as export.md describes them. The last line is `end`.
+          content: {application/x-ndjson: {schema: {}}}
+        "307": {$ref: "#/components/responses/Elsewhere"}
+        default: {$ref: "#/components/responses/Refused"}
+  /v1/rooms/{room}/import:
+    parameters:
+      - {$ref: "#/components/parameters/room"}
+    post:
+      operationId: import
+      tags: [rooms]
+      summary: Creates the room from an export, all of it or nothing. Requires the role `admin`.
+      parameters:
+        - {name: replace, in: query, description: Delete an existing room once the import is complete., schema: {type: boolean, default: false}}
+      requestBody:
+        required: true
+        content: {application/x-ndjson: {schema: {type: string, format: binary}}}
+      responses:
+        "200":
+          description: The room exists, with a new life.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [room, life, messages]
+                properties:
+                  room: {$ref: "#/components/schemas/RoomName"}
+                  life: {type: string}
+                  messages: {type: integer, minimum: 0}
         default: {$ref: "#/components/responses/Refused"}
   /v1/rooms/{room}/messages:
     parameters:

@@ -208,3 +208,39 @@ async fn nodes_that_share_a_schedule_keep_the_newest_backups_and_go_on_when_one_
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_room_is_restored_into_its_running_cluster_and_its_export_is_imported() {
+    let (cluster, scratch) = (Cluster::start(3).await.unwrap(), Scratch::new().unwrap());
+    let [place, file] = ["backups", "chat.jsonl"].map(|name| scratch.path().join(name).display().to_string());
+    let (client, chat) = (cluster.client(), name("chat"));
+    run(&cluster, &["room", "create", "chat", "--placement", "least-loaded"]).await;
+    client.publish(&chat, (0..100).map(|n| event(&json!(n))).collect()).await.unwrap();
+    client.commit(&chat, "billing".parse().unwrap(), Offset(60)).await.unwrap();
+    let (backed_up, life) = (history(client, "chat").await, client.room_info(&chat).await.unwrap().life);
+    run(&cluster, &["backup", "create", &place]).await;
+    client.publish(&chat, vec![event(&json!("later"))]).await.unwrap();
+
+    let restore = ["backup", "restore", &place, "--room", "chat", "--replace"];
+    let (code, said) = cluster.roomkeeper(&restore[..5]).await.unwrap();
+    assert!(code != 0 && said.contains("--replace"), "{said}");
+    run(&cluster, &restore).await;
+    assert_ne!(client.room_info(&chat).await.unwrap().life, life);
+    run(&cluster, &["room", "export", "chat", &file]).await;
+    run(&cluster, &["room", "import", "copy", &file]).await;
+    let ids = |items: &[roomkeeper_protocol::Item]| {
+        items.iter().map(|item| (item.id, item.time)).collect::<Vec<_>>()
+    };
+    for room in ["chat", "copy"] {
+        assert_eq!(ids(&history(client, room).await), ids(&backed_up));
+        assert_eq!(
+            client.commit(&name(room), "billing".parse().unwrap(), Offset(0)).await.unwrap(),
+            Offset(60)
+        );
+        until(
+            "equal copies",
+            async || matches!(&hashes(&cluster, room).await[..], [a, b, c] if a == b && b == c),
+        )
+        .await;
+    }
+}

@@ -12,8 +12,11 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use roomkeeper_meta::NEWEST_FORMAT;
 use roomkeeper_room::message_log::keys::message;
-use roomkeeper_room::{MemRows, Write};
-use roomkeeper_types::{ClusterId, LifeId, LogPosition, NodeId, Offset, ShardId, Timestamp};
+use roomkeeper_room::row::{NameRow, RoomRow};
+use roomkeeper_room::{Item, MemRows, Payload, PayloadKind, Write, keys};
+use roomkeeper_types::{
+    ClusterId, Epoch, LifeId, LogPosition, MessageId, NodeId, Offset, ShardId, Timestamp, Via,
+};
 use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
 
@@ -321,4 +324,50 @@ async fn restore_needs_an_id_where_several_clusters_have_backups() {
     let error = repository.choose_to_restore(None).await.unwrap_err().to_string();
     assert!(error.contains("--backup ID") && error.contains(&real.to_string()), "{error}");
     assert_eq!(repository.choose_to_restore(Some(real)).await.unwrap().0, real);
+}
+
+#[tokio::test]
+async fn one_room_is_read_as_its_export_from_a_small_part_of_the_backup() {
+    // The messages of three rooms, of which the second has a name.
+    let (dir, mut fake) = (TempDir::new().unwrap(), Fake::with(3, 0));
+    let (room, life) = ("chat".parse().unwrap(), LifeId { shard: ShardId(0), index: 1, ordinal: 0 });
+    fake.publish(3, 1..6_000);
+    let empty =
+        RoomRow::new("chat".parse().unwrap(), "ann".parse().unwrap(), Timestamp(1), Default::default());
+    let mut rows = vec![
+        (keys::name(&room), NameRow::Life(life).encode()),
+        (keys::room(life).to_vec(), RoomRow { next: Offset(500), ..empty }.encode()),
+    ];
+    rows.extend((1..500).map(Offset).map(|offset| {
+        let payload = Payload { kind: PayloadKind::Binary, bytes: vec![7; 1 << 10].into() };
+        let (id, from, time) = (MessageId::generate(), "ann".parse().unwrap(), Timestamp(2));
+        let item = Item { offset, epoch: Epoch(1), id, from, time, sent: None, payload, via: Via::Client };
+        (message(life, offset).to_vec(), item.encode())
+    }));
+    fake.rows.apply_writes(
+        &rows.into_iter().map(|(key, value)| Write::Put(key.into(), value)).collect::<Vec<_>>(),
+    );
+    let repository = open(&dir, Some(1));
+    let Created { manifest, .. } = create(&repository, &fake).await.unwrap();
+    assert!(repository.export_room(&manifest, &"other".parse().unwrap()).await.unwrap().is_none());
+
+    let mut writer = roomkeeper_export::Writer::open(&fake.rows, &room).unwrap().unwrap();
+    let expected: Vec<_> = std::iter::from_fn(|| writer.page(&fake.rows, 1 << 20).unwrap()).collect();
+    let export = async || {
+        let pages = repository.export_room(&manifest, &room).await?.unwrap();
+        pages.try_collect::<Vec<_>>().await.map(|pages| pages.concat())
+    };
+    let index = repository.index(&manifest.shards[0]).await.unwrap();
+    let damage = |chunk: &crate::store::Chunk| {
+        let file = dir.path().join("packs").join(&index.packs[chunk.pack].name);
+        let mut bytes = fs::read(&file).unwrap();
+        bytes[(chunk.offset + chunk.len / 2) as usize] ^= 1;
+        fs::write(file, bytes).unwrap();
+    };
+    // Damage in the other rooms goes unnoticed. The room's own chunks are those that compress well.
+    damage(&index.chunks[index.chunks.len() / 5]);
+    damage(&index.chunks[index.chunks.len() * 7 / 10]);
+    assert_eq!(export().await.unwrap(), expected.concat());
+    index.chunks.iter().filter(|chunk| chunk.len < 1 << 10).for_each(damage);
+    assert!(matches!(export().await, Err(Error::Damaged { .. })));
 }

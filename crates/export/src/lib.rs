@@ -3,7 +3,7 @@
 //! [`Writer`] turns a shard's rows into such a file, whether they are a node's or a backup's. [`Reader`] turns the file into the
 //! records of [`roomkeeper_room::transfer`]. Neither does I/O, and both need bounded memory.
 //!
-//! A stored format: every release reads all earlier versions. `docs/backup.md` describes the lines, and `tests/` keeps a sample.
+//! A stored format: every release reads all earlier versions. `docs/export.md` describes the lines, and `tests/` keeps a sample.
 
 mod lines;
 mod read;

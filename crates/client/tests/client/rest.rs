@@ -216,3 +216,12 @@ async fn answer_that_is_something_else_is_unreadable() {
     let error = node.client(|_| {}).commit(&room(), "mailer".parse().unwrap(), Offset(1)).await.unwrap_err();
     assert!(matches!(error, Error::Unreadable { .. }), "{error}");
 }
+
+#[tokio::test]
+async fn change_of_options_is_not_repeated_after_an_unknown_outcome() {
+    let unavailable = r#"{"error":{"code":"unavailable","message":"no owner","retry":true}}"#;
+    let node = Node::start(&[(503, unavailable), (200, "{}"), (503, unavailable)]).await;
+    let error = node.client(|_| {}).set_options(&"a".parse().unwrap(), Default::default()).await.unwrap_err();
+    assert!(error.is_unknown(), "{error}");
+    assert_eq!(node.asked().iter().filter(|(line, _)| line.starts_with("PATCH")).count(), 1);
+}

@@ -112,7 +112,7 @@ async fn rows_are_read_in_pages_and_by_table() {
         let after = page["next"].as_str().unwrap().replace('\0', "%00").replace('&', "%26");
         query = format!("limit=1&after={after}");
     }
-    assert_eq!(rows(&query).await.body, json!({ "rows": [] }));
+    assert_eq!(rows(&query).await.body, json!({ "rows": [], "timers": [] }));
     assert_eq!(rows("table=entries").await.body["rows"], json!(expected[..2]));
     assert_eq!(rows("table=entr").await.body["rows"], json!([]));
     assert_eq!(rows("limit=0").await.code(), "bad_request");

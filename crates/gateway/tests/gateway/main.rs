@@ -44,6 +44,7 @@ mod sessions;
 mod signals;
 mod slow_links;
 mod tells;
+mod transfer;
 mod transports;
 mod trimming;
 mod unread;

@@ -1,4 +1,4 @@
-//! Who may change a room's options, and read its app's rows.
+//! Who may change a room's options, read its app's rows, and export or import it.
 
 use http::Method;
 use roomkeeper_auth::SigningKey;
@@ -39,4 +39,34 @@ async fn rows_need_the_role_admin_and_history_also_in_a_private_room() {
         let answer = rest(&node, Some(&token)).get(&format!("/v1/rooms/{room}/rows")).await;
         assert_eq!(answer.code(), code, "{role:?} in {room}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn export_and_import_need_the_role_admin_and_an_import_is_recorded() {
+    let (_cluster, node, other) = nodes().await;
+    rest(&node, Some(&master("ann"))).put("/v1/rooms/chat").await;
+    let client = |role: &str, actions: &[&str]| {
+        let claims =
+            json!({ "sub": "bob", "exp": now() + 600, "cluster_role": role, "scopes": scope("*", actions) });
+        let claims = serde_json::from_value(claims).unwrap();
+        rest(&other, Some(&SigningKey::read(KEY).unwrap().sign(&"k".parse().unwrap(), &claims).unwrap()))
+    };
+    for (role, action) in [("operator", "history"), ("admin", "create")] {
+        assert_eq!(client(role, &[action]).get("/v1/rooms/chat/export").await.code(), "forbidden");
+    }
+    let export = client("admin", &["history"]).get("/v1/rooms/chat/export").await.body;
+    for (role, actions, path, status) in [
+        ("operator", &["create"][..], "copy/import", 403),
+        ("admin", &["publish"], "copy/import", 403),
+        ("admin", &["create"], "~ann:copy/import", 403),
+        ("admin", &["create"], "~cluster:audit/import", 403),
+        ("admin", &["create"], "chat/import?replace=true", 403),
+        ("admin", &["create", "delete"], "chat/import?replace=true", 200),
+    ] {
+        let path = format!("/v1/rooms/{path}");
+        let answer = client(role, actions).send(Method::POST, &path, export.as_str().unwrap()).await;
+        assert_eq!(answer.status, status, "{role} with {actions:?} at {path}: {answer:?}");
+    }
+    let expected = json!([["POST /v1/rooms/chat/import?replace=true", "bob", "messages: 0"]]);
+    assert_eq!(acts(&node.url, &["request", "user", "note"]).await, expected);
 }

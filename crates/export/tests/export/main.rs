@@ -1,0 +1,11 @@
+//! The format of exports, and what importing one does to a shard's rows.
+
+#![allow(clippy::unwrap_used, reason = "allowed in tests; clippy knows only functions with #[test] as such")]
+
+mod format;
+mod import;
+mod shard;
+
+/// Has every kind of line. Every release must read it, so it never changes.
+const VERSION_1: &str = include_str!("version-1.jsonl");
+const ROOM: &str = "quiz:1";

@@ -1,0 +1,84 @@
+//! Exporting and importing rooms over HTTP. The crate `export` tests the format, and what an import does to rows.
+
+use http::{Method, StatusCode};
+use serde_json::{Value, json};
+
+use crate::apps::{history, publish};
+use crate::common::{Log, Served, one_node, two_nodes};
+use crate::metrics::until;
+
+async fn export(node: &Served, room: &str) -> String {
+    let answer = node.rest().get(&format!("/v1/rooms/{room}/export?route=proxy")).await;
+    assert_eq!((answer.status, answer.header("content-type")), (StatusCode::OK, "application/x-ndjson"));
+    answer.body.as_str().unwrap().to_owned()
+}
+
+async fn import(node: &Served, room: &str, export: &str) -> Value {
+    node.rest().send(Method::POST, &format!("/v1/rooms/{room}/import"), export).await.body
+}
+
+#[tokio::test(start_paused = true)]
+async fn any_node_exports_and_imports_a_room_of_several_steps_while_its_owner_changes() {
+    let (cluster, owner, other) = two_nodes().await;
+    for _ in 0..3 {
+        owner.rest().post("/v1/rooms/a/messages", publish("a", &vec![json!(1); 800])).await;
+    }
+    let exported = export(&other, "a").await;
+    let shard = cluster.shard_of("b");
+    let submitted = cluster.submissions(shard);
+    let moving = async {
+        cluster.submitted(shard, submitted + 2).await;
+        cluster.set_log(shard, Log::LosesOwner(other.id()));
+    };
+    let (imported, ()) = tokio::join!(import(&other, "b", &exported), moving);
+    assert_eq!((&imported["room"], &imported["messages"]), (&json!("b"), &json!(2_400)), "{imported}");
+    assert!(cluster.is_owned_by(shard, other.id()));
+    assert_eq!(export(&owner, "b").await, exported.replacen(r#""room":"a""#, r#""room":"b""#, 1));
+
+    assert_eq!(import(&owner, "b", &exported).await["error"]["code"], "already_exists");
+    let gap = exported.replace(r#"{"offset":2000,"#, r#"{"offset":2001,"#);
+    let error = "line 2001: its offset does not follow the one before";
+    for node in [&owner, &other] {
+        assert_eq!(import(node, "c", &gap).await["error"]["message"], error);
+        assert_eq!(node.rest().get("/v1/rooms/c/export?route=proxy").await.code(), "not_found");
+    }
+}
+
+/// Counts its events, and has another room and itself told of each.
+const ECHO: &str = "
+    import { app, tell, value } from 'roomkeeper:app';
+    const count = value<number>('count');
+    const add = () => { count.set((count.get() ?? 0) + 1); return count.get(); };
+    export default app({
+      on: { say(_, { room }) { tell('echo:other', { type: 'heard' }, 2_000); tell(room, { type: 'heard' }, 2_000); return add(); } },
+      told: { heard() { add(); } },
+    });";
+
+#[tokio::test(start_paused = true)]
+async fn room_with_an_app_continues_in_another_cluster_without_repeating_an_event() {
+    let ((old_cluster, old), (new_cluster, new)) = (one_node().await, one_node().await);
+    // The new cluster never reaches this version.
+    (0..3).for_each(|_| _ = old_cluster.deploy("echo", ECHO));
+    let said = publish("echo:a", &[json!({ "type": "say" })]);
+    old.rest().post("/v1/rooms/echo:a/messages", said.clone()).await;
+    let exported = export(&old, "echo:a").await;
+    assert_eq!(import(&new, "echo:a", &exported).await["error"]["code"], "not_found");
+    new_cluster.deploy("echo", ECHO);
+    assert_eq!(import(&new, "echo:a", &exported).await["messages"], 1);
+
+    let rows = async |node: &Served| node.rest().get("/v1/rooms/echo:a/rows").await.body;
+    let before = rows(&new).await;
+    assert_eq!(before, rows(&old).await);
+    assert_eq!(
+        (&before["rows"][0]["value"], &before["timers"][0]["event"]),
+        (&json!(1), &json!({ "type": "heard" }))
+    );
+    assert_eq!(before["timers"].as_array().unwrap().len(), 1);
+    let again = new.rest().post("/v1/rooms/echo:a/messages", said).await.body;
+    assert_eq!((&again["answers"], &again["duplicates"]), (&json!([1]), &json!([true])));
+
+    old.stop().await;
+    until(&new, "app_tells_total{outcome=\"delivered\"}", 1.0).await;
+    assert_eq!(rows(&new).await["rows"][0]["value"], 2);
+    assert!(history(&new, "echo:other").await.is_empty());
+}
