@@ -45,6 +45,7 @@ mod signals;
 mod slow_links;
 mod tells;
 mod traces;
+mod transfer;
 mod transports;
 mod trimming;
 mod unread;
