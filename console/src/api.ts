@@ -56,10 +56,10 @@ export interface ClusterEvent {
   readonly duration_ms?: number;
 }
 
-/** The events of one node, or why it told none. */
-export interface Told {
+/** The events or log lines of one node, or why it told none. */
+export interface Told<T> {
   readonly node: number;
-  readonly events: readonly ClusterEvent[];
+  readonly events: readonly T[];
   readonly error?: string;
 }
 
@@ -81,25 +81,39 @@ export class ApiError extends Error {
   }
 }
 
+/** Whether a node refused a request with one of these statuses. */
+export function hasStatus(error: unknown, ...statuses: number[]): error is ApiError {
+  return error instanceof ApiError && statuses.includes(error.status);
+}
+
 /** A node that takes longer does not answer. */
 const PATIENCE_MS = 3_000;
 
-/** Asks a node. */
-async function ask<T>(url: string, init: RequestInit = {}): Promise<T> {
+/** Deadline of requests that wait for a room's owner or change something. It outlasts an election. */
+export const COMMAND_MS = 30_000;
+
+/** Sends a request with the user's token, and returns the response if it is a success. Only `init.signal` limits its time. */
+export async function request(url: string, init: RequestInit): Promise<Response> {
   const headers = new Headers(init.headers);
   const bearer = await freshToken();
   if (bearer !== undefined) {
     headers.set("Authorization", `Bearer ${bearer}`);
   }
-  const asked = fetch(url, { ...init, headers, signal: AbortSignal.timeout(PATIENCE_MS) });
-  const answer = await asked.catch((cause: unknown) => {
-    throw new Error("the node does not answer", { cause });
-  });
-  const body: unknown = await answer.json().catch(() => undefined);
-  if (answer.ok) {
-    return body as T;
+  const answer = await fetch(url, { ...init, headers }).catch(noAnswer);
+  if (!answer.ok) {
+    throw new ApiError(answer.status, reason(await answer.json().catch(() => undefined)) ?? `HTTP ${answer.status}`);
   }
-  throw new ApiError(answer.status, reason(body) ?? `HTTP ${answer.status}`);
+  return answer;
+}
+
+/** Asks a node for JSON. */
+export async function ask<T>(url: string, init: RequestInit = {}, timeoutMs = PATIENCE_MS): Promise<T> {
+  const answer = await request(url, { ...init, signal: AbortSignal.timeout(timeoutMs) });
+  return (await answer.json().catch(noAnswer)) as T;
+}
+
+function noAnswer(cause: unknown): never {
+  throw new Error("the node does not answer", { cause });
 }
 
 /** Errors are `{"error": "…"}` on the admin port, `{"error": {"message": "…"}}` elsewhere. */
@@ -113,46 +127,74 @@ export function fetchMap(url = home()): Promise<ClusterMap> {
   return ask(`${url}/v1/cluster`);
 }
 
-/** Events of all nodes, of each those after the number given. Admin port only. */
-export function fetchEvents(after: ReadonlyMap<number, number>): Promise<readonly Told[]> {
-  const seen = Array.from(after, ([node, number]) => `${node}:${number}`).join(",");
-  return ask(`${home()}/v1/cluster/events?after=${seen}`);
+/** Events of all nodes, of each those after its number in `after`: `1:17,2:4`. Admin port only. */
+export function fetchEvents(after: string): Promise<readonly Told<ClusterEvent>[]> {
+  return ask(`${home()}/v1/cluster/events?after=${after}`);
 }
 
 /** Says who asks, where no token does: such clusters believe the name. */
-function asker(user: string): Record<string, string> {
-  return token() === undefined ? { user } : {};
+function asker(user: string | undefined): Record<string, string> {
+  return token() === undefined && user !== undefined ? { user } : {};
+}
+
+/** A client port, and the name under which the page uses it. */
+export interface Endpoint {
+  readonly url: string;
+  readonly user: string | undefined;
+}
+
+/** The URL of a room, or of a `path` below it such as `/rows`. The node relays the request to the room's owner. */
+export function roomUrl({ url, user }: Endpoint, room: string, path = "", query: Record<string, string> = {}): string {
+  return `${url}/v1/rooms/${encodeURIComponent(room)}${path}?${new URLSearchParams({ ...query, route: "proxy", ...asker(user) })}`;
+}
+
+/** A room of a list. */
+export interface RoomSummary {
+  readonly room: string;
+  /** Tells the room from an earlier one of the same name. */
+  readonly life: string;
+  readonly owner?: number;
+  /** Offset of its next message. */
+  readonly next: number;
+  readonly members?: number;
+}
+
+/** Rooms in the order of their names. */
+export interface RoomListing {
+  readonly rooms: readonly RoomSummary[];
+  /** The name at which the list stops short; `undefined` if it is complete. */
+  readonly cutAt: string | undefined;
 }
 
 /** Requests for one list. Users who may see few of very many rooms get their list in small parts. */
 const LIST_PARTS = 10;
+/** Most rooms that a node lists at once. */
+const PART_MAX = 1_000;
 
-/** The first rooms by name that a user may see, each with the offset of its next message. */
-export async function fetchRooms(url: string, user: string, limit: number): Promise<{ readonly room: string; readonly next: number }[]> {
+/** The first rooms by name that a user may see, at most `limit`. */
+export async function fetchRooms({ url, user }: Endpoint, limit: number, prefix = ""): Promise<RoomListing> {
   const rooms = [];
-  const query = new URLSearchParams(asker(user));
+  const query = new URLSearchParams({ ...(prefix && { prefix }), ...asker(user) });
   for (let part = 0; part < LIST_PARTS && rooms.length < limit; part++) {
-    query.set("limit", String(limit - rooms.length));
-    const list = await ask<{ rooms: { room: string; next: number }[]; next?: string }>(`${url}/v1/rooms?${query}`);
+    query.set("limit", String(Math.min(limit - rooms.length, PART_MAX)));
+    const list = await ask<{ rooms: RoomSummary[]; next?: string }>(`${url}/v1/rooms?${query}`, {}, COMMAND_MS);
     rooms.push(...list.rooms);
     if (list.next === undefined) {
-      break;
+      return { rooms, cutAt: undefined };
     }
     query.set("after", list.next);
   }
-  return rooms;
+  return { rooms, cutAt: query.get("after") ?? undefined };
 }
 
 /** When the newest message of a room was stored; `undefined` if there is none that the user may read. */
 export async function fetchLastTime(url: string, user: string, name: string): Promise<number | undefined> {
-  // Otherwise a page's own node redirects to the owner, which doubles the requests.
-  const query = new URLSearchParams({ last: "1", route: "proxy", ...asker(user) });
   try {
-    const { items } = await ask<{ items: { time: number }[] }>(`${url}/v1/rooms/${encodeURIComponent(name)}/messages?${query}`);
+    const { items } = await ask<{ items: { time: number }[] }>(roomUrl({ url, user }, name, "/messages", { last: "1" }));
     return items[0]?.time;
   } catch (error) {
     // Any other error may pass.
-    if (error instanceof ApiError && [401, 403, 404].includes(error.status)) {
+    if (hasStatus(error, 401, 403, 404)) {
       return undefined;
     }
     throw error;
@@ -167,6 +209,11 @@ export function fetchRoom(url: string, name: string): Promise<RoomPlace> {
 /** Empties a node, or lets it hold shards again. Admin port only. */
 export function drain(node: number, how: "drain" | "drain-anyway" | "undrain"): Promise<unknown> {
   const path = how === "undrain" ? "undrain" : `drain?force=${how === "drain-anyway"}`;
+  return operate(`/v1/nodes/${node}/${path}`);
+}
+
+/** Posts a change to the admin port. */
+export function operate<T>(path: string): Promise<T> {
   // Pages of other sites cannot send this header.
-  return ask(`${home()}/v1/nodes/${node}/${path}`, { method: "POST", headers: { "Roomkeeper-Admin": "1" } });
+  return ask(`${home()}${path}`, { method: "POST", headers: { "Roomkeeper-Admin": "1" } }, COMMAND_MS);
 }

@@ -2,9 +2,12 @@ import { RoomkeeperProvider, useConnection } from "@roomkeeper/react";
 import { useEffect, type ReactNode } from "react";
 
 import type { ClusterMap } from "./api.js";
+import { AppsPage, ClientAppsPage } from "./apps/page.js";
 import { ClusterPage } from "./cluster/page.js";
 import { ClientControls, Header } from "./header.js";
 import { home } from "./home.js";
+import { directNodes } from "./nodes.js";
+import { useOperatorPage } from "./operator-page.js";
 import { RoomsPage } from "./rooms/page.js";
 import { useRoute } from "./route.js";
 import { session, useSession } from "./session.js";
@@ -18,9 +21,10 @@ export function App(): ReactNode {
   const state = useSession();
   const route = useRoute();
   useEffect(() => session.start(isAdminPort), []);
+  const page = isAdminPort && route.page === "rooms" ? "cluster" : route.page;
 
   if (state.phase === "starting") {
-    return <Header page={isAdminPort ? "cluster" : route.page} cluster={undefined} />;
+    return <Header page={page} cluster={undefined} />;
   }
   if (state.phase === "signed-out") {
     return <SignIn refusal={state.refusal} forOperators={isAdminPort} />;
@@ -28,8 +32,8 @@ export function App(): ReactNode {
   if (isAdminPort) {
     return (
       <>
-        <Header page="cluster" cluster={state.cluster} />
-        <ClusterPage access="operator" address={home()} />
+        <Header page={page} cluster={state.cluster} />
+        {route.page === "apps" ? <AppsPage route={route} cluster={state.cluster} /> : <ClusterPage access="operator" address={home()} />}
       </>
     );
   }
@@ -45,12 +49,15 @@ function ClientPages({ cluster }: { readonly cluster: ClusterMap | undefined }):
   const route = useRoute();
   const { node } = useConnection();
   const address = useAddress();
+  const admin = useOperatorPage(directNodes(cluster).find((entry) => entry.node === node)?.admin);
   return (
     <>
-      <Header page={route.page} cluster={cluster} node={node}>
+      <Header page={route.page} cluster={cluster} admin={admin}>
         <ClientControls />
       </Header>
-      {route.page === "cluster" ? <ClusterPage access="client" address={address} /> : <RoomsPage room={route.room} />}
+      {route.page === "rooms" && <RoomsPage route={route} />}
+      {route.page === "apps" && <ClientAppsPage route={route} admin={admin} />}
+      {route.page === "cluster" && <ClusterPage access="client" address={address} />}
     </>
   );
 }

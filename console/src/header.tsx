@@ -1,9 +1,8 @@
 import { useClient, useConnection, useUnsent } from "@roomkeeper/react";
-import { useEffect, useState, type FormEvent, type ReactNode } from "react";
+import { useEffect, type FormEvent, type ReactNode } from "react";
 
 import type { ClusterMap } from "./api.js";
-import { directNodes } from "./nodes.js";
-import { operatorPage } from "./operator-page.js";
+import type { Route } from "./route.js";
 import { SecondWindow } from "./second-window.js";
 import { session, setOffline, useSession } from "./session.js";
 import { Menu } from "./ui/menu.js";
@@ -12,18 +11,18 @@ import { useNow } from "./ui/time.js";
 import "./header.css";
 
 interface HeaderProps {
-  readonly page: "rooms" | "cluster";
+  readonly page: Route["page"];
   readonly cluster: ClusterMap | undefined;
-  /** The node that the page is connected to, if it has a client. */
-  readonly node?: number | undefined;
+  /** The origin of the admin port's console, if this page is on the client port and the browser reaches it. */
+  readonly admin?: string | undefined;
   readonly children?: ReactNode;
 }
 
-/** The bar at the top. Rooms and Cluster may be on two ports, so that each is a link to where it is. */
-export function Header({ page, cluster, node, children }: HeaderProps): ReactNode {
+/** The bar at the top. The pages may be on two ports, so that each is a link to where it is. */
+export function Header({ page, cluster, admin, children }: HeaderProps): ReactNode {
   const here = cluster?.nodes.find((node) => node.node === cluster.node);
   const isAdminPort = document.documentElement.dataset["port"] === "admin";
-  const clusterPage = useOperatorPage(directNodes(cluster).find((entry) => entry.node === node)?.admin) ?? "#/cluster";
+  const operators = admin === undefined ? "" : `${admin}/`;
   const rooms = isAdminPort ? (here?.url ?? "") : "#/rooms";
   return (
     <header className="header">
@@ -35,29 +34,16 @@ export function Header({ page, cluster, node, children }: HeaderProps): ReactNod
         <a href={rooms} aria-current={page === "rooms" ? "page" : undefined}>
           Rooms
         </a>
-        <a href={clusterPage} aria-current={page === "cluster" ? "page" : undefined}>
+        <a href={`${operators}#/apps`} aria-current={page === "apps" ? "page" : undefined}>
+          Apps
+        </a>
+        <a href={`${operators}#/cluster`} aria-current={page === "cluster" ? "page" : undefined}>
           Cluster
         </a>
       </nav>
       <div className="header-end">{children}</div>
     </header>
   );
-}
-
-/** The console at this admin address, once the browser has reached it. */
-function useOperatorPage(admin: string | null | undefined): string | undefined {
-  const [reached, setReached] = useState<string>();
-  useEffect(() => {
-    let isOver = false;
-    if (admin) {
-      void operatorPage(admin).then((url) => isOver || setReached(url));
-    }
-    return () => {
-      isOver = true;
-      setReached(undefined);
-    };
-  }, [admin]);
-  return reached;
 }
 
 /** The connection with its offline switch, and the user. */

@@ -2,7 +2,7 @@ import { expect, onTestFinished, test } from "vitest";
 
 import { deploy, killNode, killOwner, url } from "../../clients/typescript/test/support/nodes.js";
 import { isOnDisk, picture } from "./chromium.js";
-import { open, PATIENCE_MS, say, shown } from "./pages.js";
+import { open, PATIENCE_MS, publish, say, shown } from "./pages.js";
 import { startProxy } from "./proxy.js";
 
 test("a chat goes on when the room's owner is killed, and says which node took over", async () => {
@@ -121,15 +121,10 @@ test("unread messages are counted in the list, until the room is open", async ()
 
 test("many rooms are listed by their latest message; only those in view are joined, and each is asked for once", async () => {
   const name = (n: number) => `many-${String(n).padStart(3, "0")}`;
-  const publish = async (room: string, data: string) => {
-    const body = JSON.stringify({ messages: [{ id: crypto.randomUUID(), data }] });
-    const answer = await fetch(`${url(1)}/v1/rooms/${room}/messages?route=proxy`, { method: "POST", body });
-    expect(answer.status).toBe(200);
-  };
   for (let n = 0; n < 120; n += 20) {
-    await Promise.all(Array.from({ length: 20 }, (_, at) => publish(name(n + at), "first")));
+    await Promise.all(Array.from({ length: 20 }, (_, at) => publish(name(n + at), "ann", "first")));
   }
-  await publish(name(70), "latest");
+  await publish(name(70), "ann", "latest");
 
   const joined = new Set<string>();
   let looks = 0;
@@ -148,7 +143,7 @@ test("many rooms are listed by their latest message; only those in view are join
   await rows.first().getByText("latest").waitFor();
   await rows.first().getByLabel("2 unread").waitFor();
   // It was not in view, and is far behind by name.
-  await publish(name(119), "news");
+  await publish(name(119), "ann", "news");
   await expect.poll(first, { timeout: PATIENCE_MS }).toBe(name(119));
   await rows.first().getByText("news").waitFor();
   await rows.first().getByLabel("2 unread").waitFor();

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import type { ClusterMap, NodeEntry, ShardEntry } from "../src/api.js";
 import { health, holdings } from "../src/cluster/health.js";
 import { merge } from "../src/cluster/use-cluster.js";
-import { group, type NodeEvent } from "../src/cluster/use-events.js";
+import { group, type NodeEvent } from "../src/cluster/event-groups.js";
 import { isBehindProxy } from "../src/nodes.js";
 import { toRoomName } from "../src/rooms/name.js";
 import { claims, secondsLeft } from "../src/token.js";

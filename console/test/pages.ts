@@ -2,7 +2,7 @@
 import type { Browser, BrowserContext, Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, expect } from "vitest";
 
-import { allReady } from "../../clients/typescript/test/support/nodes.js";
+import { allReady, url } from "../../clients/typescript/test/support/nodes.js";
 import { launch } from "./chromium.js";
 
 /** Waits for real nodes on a busy machine. */
@@ -47,6 +47,30 @@ export async function open(address: string, watch: (page: Page) => void = () => 
 export async function say(page: Page, text: string): Promise<void> {
   await page.getByRole("textbox", { name: /Message to/ }).fill(text);
   await page.keyboard.press("Enter");
+}
+
+/** Stores messages as a user, without a page. */
+export async function publish(room: string, user: string, ...data: unknown[]): Promise<void> {
+  const body = JSON.stringify({ messages: data.map((data) => ({ id: crypto.randomUUID(), data })) });
+  const answer = await fetch(`${url()}/v1/rooms/${room}/messages?${new URLSearchParams({ route: "proxy", user })}`, {
+    method: "POST",
+    body,
+  });
+  expect(answer.status, await answer.text()).toBe(200);
+}
+
+/** The admin port that belongs to a client port. */
+export function adminUrl(client: string = url()): string {
+  return `http://127.0.0.1:${Number(new URL(client).port) + 2}`;
+}
+
+/** Chooses an entry of the open room's menu. */
+export async function chooseFromMenu(page: Page, name: string): Promise<void> {
+  const entry = page.locator(".chat-header").getByText(name, { exact: true });
+  if (!(await entry.isVisible())) {
+    await page.getByLabel("More", { exact: true }).click();
+  }
+  await entry.click();
 }
 
 /** The messages of the open room with their places, in the order of the page. */

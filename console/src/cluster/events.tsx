@@ -1,17 +1,21 @@
 import type { ReactNode } from "react";
 
+import { fetchEvents } from "../api.js";
 import { NodeTag } from "../ui/node-tag.js";
-import { group, useEvents, type EventGroup } from "./use-events.js";
+import { timeOfDay } from "../ui/time.js";
+import { useJournal } from "../use-journal.js";
+import { group, type EventGroup } from "./event-groups.js";
 import "./events.css";
 
+const KEPT = 2_000;
 const SHOWN = 60;
 /** Shards that are named; of more only the number is told. */
 const NAMED = 6;
-const TIME = new Intl.DateTimeFormat(undefined, { hour: "2-digit", minute: "2-digit", second: "2-digit" });
 
 /** What happened to ownership and replicas, as it happens. */
 export function Events(): ReactNode {
-  const events = useEvents();
+  // The page already says when its node does not answer.
+  const { entries: events } = useJournal(fetchEvents, KEPT);
   return (
     <section className="panel events" aria-labelledby="events">
       <h2 id="events">Events</h2>
@@ -33,7 +37,7 @@ export function Events(): ReactNode {
 function EventRow({ event: { first, shards, duration } }: { readonly event: EventGroup }): ReactNode {
   return (
     <li>
-      <time dateTime={new Date(first.at_ms).toISOString()}>{TIME.format(first.at_ms)}</time>
+      <time dateTime={new Date(first.at_ms).toISOString()}>{timeOfDay(first.at_ms)}</time>
       <div>
         <p className="event-head">
           <span className="event-kind" data-kind={first.kind}>

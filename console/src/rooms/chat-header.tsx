@@ -1,14 +1,18 @@
 import type { Member } from "@roomkeeper/client";
 import { useClient, useConnection, usePresence, type Messages } from "@roomkeeper/react";
 import type { Json } from "@roomkeeper/client";
-import type { ReactNode } from "react";
+import { useState, type ReactNode } from "react";
 
 import { OnlineSwitch } from "../header.js";
+import { ExportDialog } from "../manage/export.js";
+import { SettingsDialog } from "../manage/settings.js";
+import { toApp } from "../route.js";
 import { Icon } from "../ui/icon.js";
 import { Menu } from "../ui/menu.js";
 import { NodeTag } from "../ui/node-tag.js";
 import { clock } from "../ui/time.js";
 import { useAddress } from "../use-address.js";
+import { appOf } from "./name.js";
 import "./chat-header.css";
 
 /** Faces that are shown; the others are a number. */
@@ -23,6 +27,8 @@ export function ChatHeader({ name, room }: ChatHeaderProps): ReactNode {
   const client = useClient();
   const { status } = useConnection();
   const address = useAddress();
+  const [dialog, setDialog] = useState<"settings" | "export">();
+  const app = appOf(name);
   const isOnline = status === "online";
   const remove = () => {
     if (window.confirm(`Delete the room ${name} with all its messages, for everybody?`)) {
@@ -53,10 +59,23 @@ export function ChatHeader({ name, room }: ChatHeaderProps): ReactNode {
       <Menu label="More" button={<Icon name="more" />}>
         <p className="hint">Read along in a terminal:</p>
         <pre>{`roomkeeper room tail ${name} --url ${address}`}</pre>
+        <button type="button" onClick={() => setDialog("settings")}>
+          Settings …
+        </button>
+        <button type="button" onClick={() => setDialog("export")}>
+          Export …
+        </button>
+        {app !== undefined && (
+          <a className="button" href={toApp(app, name)}>
+            App’s rows and timers
+          </a>
+        )}
         <button type="button" className="danger" onClick={remove}>
           Delete this room …
         </button>
       </Menu>
+      {dialog === "settings" && <SettingsDialog room={name} onClose={() => setDialog(undefined)} />}
+      {dialog === "export" && <ExportDialog room={name} onClose={() => setDialog(undefined)} />}
     </header>
   );
 }

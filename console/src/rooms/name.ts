@@ -6,3 +6,8 @@ export function toRoomName(text: string): string {
   const rest = name.slice(user.length).replace(/[^A-Za-z0-9._~:-]/g, "");
   return (user + rest).replace(/^\.{1,2}$/, "").slice(0, 128);
 }
+
+/** The app that a room is named after, if one of that name is deployed: `clock` for `clock:ann`. */
+export function appOf(room: string): string | undefined {
+  return /^([^~:][^:]*):/.exec(room)?.[1];
+}

@@ -1,5 +1,7 @@
 import type { ReactNode } from "react";
 
+import { Top } from "../manage/top.js";
+import type { RoomsRoute } from "../route.js";
 import { Chat } from "./chat.js";
 import { RoomList } from "./room-list.js";
 import { useRooms } from "./use-rooms.js";
@@ -7,12 +9,14 @@ import { Welcome } from "./welcome.js";
 import "./page.css";
 
 /** The list of rooms, with the one that is open beside it; on a phone one of the two. */
-export function RoomsPage({ room }: { readonly room: string | undefined }): ReactNode {
+export function RoomsPage({ route: { room, isTop } }: { readonly route: RoomsRoute }): ReactNode {
   const rooms = useRooms();
   return (
-    <div className="rooms-page" data-open={room === undefined ? undefined : ""}>
-      <RoomList rooms={rooms} open={room} />
-      <main>{room === undefined ? <Welcome isFirst={rooms?.length === 0} /> : <Chat key={room} room={room} />}</main>
+    <div className="rooms-page" data-open={room === undefined && !isTop ? undefined : ""}>
+      <RoomList rooms={rooms} open={room} isTop={isTop} />
+      <main>
+        {isTop ? <Top /> : room === undefined ? <Welcome isFirst={rooms?.length === 0} /> : <Chat key={room} room={room} />}
+      </main>
     </div>
   );
 }

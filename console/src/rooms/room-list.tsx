@@ -1,5 +1,6 @@
 import { useCallback, useEffect, useRef, useState, type FormEvent, type KeyboardEvent, type ReactNode } from "react";
 
+import { ImportButton } from "../manage/import.js";
 import { toRoom } from "../route.js";
 import { toRoomName } from "./name.js";
 import { RoomRow } from "./room-row.js";
@@ -9,10 +10,12 @@ import "./room-list.css";
 interface RoomListProps {
   readonly rooms: readonly RoomEntry[] | undefined;
   readonly open: string | undefined;
+  /** Whether the busiest rooms are shown beside the list. */
+  readonly isTop: boolean;
 }
 
 /** All rooms, with what is new in them, and a field that finds or makes one. */
-export function RoomList({ rooms: known, open }: RoomListProps): ReactNode {
+export function RoomList({ rooms: known, open, isTop }: RoomListProps): ReactNode {
   const [text, setText] = useState("");
   /** Times of the last messages in rooms that are followed. */
   const [heard, setHeard] = useState<ReadonlyMap<string, number>>(new Map());
@@ -85,6 +88,12 @@ export function RoomList({ rooms: known, open }: RoomListProps): ReactNode {
           </li>
         )}
       </ul>
+      <div className="room-list-tools">
+        <a className="button" href="#/top" aria-current={isTop ? "page" : undefined}>
+          Busiest rooms
+        </a>
+        <ImportButton />
+      </div>
     </nav>
   );
 }

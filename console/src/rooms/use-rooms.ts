@@ -83,7 +83,7 @@ async function update(
   user: string,
   show: (list: readonly RoomEntry[]) => void,
 ): Promise<readonly RoomEntry[]> {
-  const listed = await fetchRooms(url, user, SHOWN);
+  const { rooms: listed } = await fetchRooms({ url, user }, SHOWN);
   const before = new Map(known.map((room) => [room.name, room]));
   const rooms = new Map(listed.map(({ room: name }) => [name, before.get(name) ?? { name, next: 0, active: 0 }]));
   show([...rooms.values()]);

@@ -14,7 +14,8 @@ export function Menu({ label, button, children }: MenuProps): ReactNode {
   useEffect(() => {
     const close = (event: Event) => {
       const menu = details.current;
-      if (!menu?.open) {
+      // A dialog that the menu opened returns the focus to it.
+      if (!menu?.open || document.querySelector("dialog[open]")) {
         return;
       }
       if (event instanceof KeyboardEvent) {

@@ -15,11 +15,14 @@ export function useNow(everyMs: number | undefined): number {
 }
 
 const CLOCK = new Intl.DateTimeFormat(undefined, { hour: "2-digit", minute: "2-digit" });
+const SECONDS = new Intl.DateTimeFormat(undefined, { hour: "2-digit", minute: "2-digit", second: "2-digit" });
 const EXACT = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "medium" });
 const DAY = new Intl.DateTimeFormat(undefined, { weekday: "long", day: "numeric", month: "long" });
 
 /** `14:05`. */
 export const clock = (time: number): string => CLOCK.format(time);
+/** `14:05:09`. */
+export const timeOfDay = (time: number): string => SECONDS.format(time);
 /** Date and time to the second. */
 export const exactly = (time: number): string => EXACT.format(time);
 

@@ -21,8 +21,13 @@ export async function startTokenNode(): Promise<{ url: string; stop: () => Promi
 
 /** What an application's backend does. */
 export function token(sub: string, seconds = 600, secret = SECRET): string {
-  const part = (value: object) => Buffer.from(JSON.stringify(value)).toString("base64url");
   const scopes = [{ rooms: "*", actions: ["create", "publish", "subscribe", "history", "presence"] }];
-  const signed = `${part({ alg: "HS256", kid: "main" })}.${part({ sub, exp: Math.floor(Date.now() / 1000) + seconds, scopes })}`;
+  return sign({ sub, scopes }, seconds, secret);
+}
+
+/** A token with any claims. */
+export function sign(claims: object, seconds = 600, secret = SECRET): string {
+  const part = (value: object) => Buffer.from(JSON.stringify(value)).toString("base64url");
+  const signed = `${part({ alg: "HS256", kid: "main" })}.${part({ ...claims, exp: Math.floor(Date.now() / 1000) + seconds })}`;
   return `${signed}.${createHmac("sha256", secret).update(signed).digest("base64url")}`;
 }
