@@ -45,8 +45,10 @@ export interface RowsPage {
   readonly rows: readonly Row[];
   /** `after` of the next page. */
   readonly next?: string | undefined;
-  /** Only on the first page. */
+  /** The next timers, the earliest first. Only on the first page. */
   readonly timers?: readonly Timer[];
+  /** Whether the room has later ones. */
+  readonly more_timers?: boolean;
 }
 
 /** Each app's versions, oldest first. The last one is current. */

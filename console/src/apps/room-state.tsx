@@ -100,7 +100,7 @@ function State({ endpoint, room, isAdminPort }: Omit<RoomStateProps, "app"> & { 
   return (
     <>
       {problem}
-      <Timers timers={first.value.timers} />
+      <Timers page={first.value} />
       <div className="room-state-bar">
         <h3>Rows</h3>
         <form className="field-row" onSubmit={filter}>

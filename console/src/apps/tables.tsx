@@ -2,7 +2,7 @@
 import type { ReactNode } from "react";
 
 import { exactly } from "../ui/time.js";
-import type { Row, Timer } from "./api.js";
+import type { Row, RowsPage } from "./api.js";
 import "../ui/table.css";
 
 /** A page of rows, which are sorted by table. `table` is the filter that selected them, or empty. */
@@ -35,36 +35,39 @@ export function Rows({ rows, table }: { readonly rows: readonly Row[]; readonly 
   ));
 }
 
-/** `undefined`: the node is of a release that does not list timers. */
-export function Timers({ timers }: { readonly timers: readonly Timer[] | undefined }): ReactNode {
+/** The timers of a first page. Nodes of earlier releases list none. */
+export function Timers({ page: { timers, more_timers } }: { readonly page: RowsPage }): ReactNode {
   return (
     <>
       <h3 id="timers">Timers</h3>
       {timers === undefined || timers.length === 0 ? (
         <p className="hint">{timers === undefined ? "The room’s owner does not report timers." : "No timers."}</p>
       ) : (
-        <table className="table" aria-labelledby="timers">
-          <thead>
-            <tr>
-              <th>Due</th>
-              <th>Event</th>
-            </tr>
-          </thead>
-          <tbody>
-            {timers.map(({ key, at, event }) => (
-              <tr key={key}>
-                <td>
-                  {exactly(at)}
-                  <code className="hint">{key}</code>
-                </td>
-                <td>
-                  <code>{JSON.stringify(event)}</code>
-                </td>
+        <div className="room-state-timers">
+          <table className="table" aria-labelledby="timers">
+            <thead>
+              <tr>
+                <th>Due</th>
+                <th>Event</th>
               </tr>
-            ))}
-          </tbody>
-        </table>
+            </thead>
+            <tbody>
+              {timers.map(({ key, at, event }) => (
+                <tr key={key}>
+                  <td>
+                    {exactly(at)}
+                    <code className="hint">{key}</code>
+                  </td>
+                  <td>
+                    <code>{JSON.stringify(event)}</code>
+                  </td>
+                </tr>
+              ))}
+            </tbody>
+          </table>
+        </div>
       )}
+      {more_timers && <p className="hint">The room has later timers than these.</p>}
     </>
   );
 }

@@ -39,12 +39,14 @@ export function ExportDialog({ room, onClose }: { readonly room: string; readonl
   };
   return (
     <Dialog title={`Export ${room}`} onClose={onClose}>
-      <p>Saves the room’s options and messages as a file, with their ids, authors, times and offsets.</p>
+      <p>
+        Saves the room as a file: its options, its messages with their ids, authors, times and offsets, all cursors, and its app’s state.
+      </p>
       <p className="hint" role="status">
         {isBusy && `Received ${size(received)} …`}
         {isSaved && `Saved ${name} (${size(received)}).`}
       </p>
-      <Problem error={error} needs="the action history in this room" />
+      <Problem error={error} needs="the role admin and the action history in this room" />
       <div className="dialog-buttons">
         <button type="button" onClick={onClose}>
           {isSaved ? "Close" : "Cancel"}

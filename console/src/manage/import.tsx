@@ -62,7 +62,7 @@ function ImportDialog({ onClose }: { readonly onClose: () => void }): ReactNode 
             <input id="import-room" name="room" required maxLength={128} autoComplete="off" spellCheck={false} />
             <p className="hint">No room of this name may exist. Messages keep their ids, authors, times and offsets.</p>
           </div>
-          <Problem error={error} needs="the role admin and the right to create this room" />
+          <Problem error={error} needs="the role admin and the action create in this room" />
           <div className="dialog-buttons">
             <button type="button" onClick={onClose}>
               Cancel
@@ -82,7 +82,7 @@ function focus(element: HTMLElement | null): void {
 }
 
 async function importRoom(endpoint: Endpoint, room: string, file: File, signal: AbortSignal): Promise<Imported> {
-  // A browser may lose a refusal that arrives while it still uploads, so check the name first.
+  // A browser shows a refusal only after the whole upload, so check the name first.
   if (await exists(endpoint, room)) {
     throw new Error(`a room named ${room} exists: choose another name, or delete it first`);
   }
