@@ -145,6 +145,10 @@ export interface Endpoint {
 
 /** The URL of a room, or of a `path` below it such as `/rows`. The node relays the request to the room's owner. */
 export function roomUrl({ url, user }: Endpoint, room: string, path = "", query: Record<string, string> = {}): string {
+  // The browser would resolve these names as parts of the path, so the node could not refuse them.
+  if (/^\.{0,2}$/.test(room)) {
+    throw new Error(`a room cannot be named “${room}”: use letters and digits, such as orders-2`);
+  }
   return `${url}/v1/rooms/${encodeURIComponent(room)}${path}?${new URLSearchParams({ ...query, route: "proxy", ...asker(user) })}`;
 }
 

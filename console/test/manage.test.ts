@@ -63,6 +63,8 @@ test("an exported room is imported under another name", async () => {
   };
   const file = readFileSync(await download.path());
   await page.getByRole("button", { name: "Import a room …" }).click();
+  // What the browser does when the user leaves the file picker. The dialog stays.
+  await dialog.getByLabel("Exported file").dispatchEvent("cancel");
   await upload("original", file);
   await dialog.getByRole("alert").getByText("a room named original exists").waitFor();
   await picture(page, "19-import");

@@ -1,4 +1,5 @@
-import { type ReactNode, useId, useLayoutEffect, useRef } from "react";
+import { type ReactNode, type SyntheticEvent, useId, useLayoutEffect, useRef } from "react";
+import { createPortal } from "react-dom";
 import "./dialog.css";
 
 interface DialogProps {
@@ -18,10 +19,14 @@ export function Dialog({ title, onClose, children }: DialogProps): ReactNode {
     element?.showModal();
     return () => element?.close();
   }, []);
-  return (
-    <dialog ref={dialog} className="dialog" aria-labelledby={heading} onCancel={onClose}>
+  // A file field's own `cancel` bubbles up to here.
+  const cancel = (event: SyntheticEvent) => event.target === event.currentTarget && onClose();
+  // In the body, because a narrow screen may hide the part of the page that opened it.
+  return createPortal(
+    <dialog ref={dialog} className="dialog" aria-labelledby={heading} onCancel={cancel}>
       <h2 id={heading}>{title}</h2>
       {children}
-    </dialog>
+    </dialog>,
+    document.body,
   );
 }
