@@ -18,7 +18,7 @@ use crate::open::OpenRoom;
 use crate::outcome::RefusedIds;
 use crate::overlay::{Overlay, Place, Run, Slot, Stamp};
 use crate::row::{RoomApp, RoomRow};
-use crate::transfer::Stagings;
+use crate::staging::Stagings;
 use crate::{
     Batch, Command, Create, Delete, Forward, NewMessage, Publish, RoomOptions, Rows, RowsError, Write,
 };

@@ -18,7 +18,7 @@
 //! app       0b │ life (16)                 │ key, 1 to 1,024 bytes                       a row of the room's app
 //! tell      0c │ as due                                                                → TellRow
 //! tree      0d │ see `message_log/keys.rs`
-//! staging   0e │ life (16)                 │ nothing, or timer u32                       see `transfer/staging.rs`
+//! staging   0e │ life (16)                 │ nothing, or timer u32                       see `staging.rs`
 //!
 //! kinds and rests of dues      1 │ hold: index u64, ordinal u32     2 │ message id (16)     3 │ nothing
 //!                              4 │ consumer, 00 (nothing is done)   5 │ user, 00 │ consumer, 00

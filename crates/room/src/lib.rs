@@ -32,6 +32,8 @@ mod overlay;
 pub mod read;
 pub mod restore;
 mod retention;
+mod staged_records;
+mod staging;
 mod sweep;
 pub mod transfer;
 

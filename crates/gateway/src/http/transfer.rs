@@ -91,12 +91,6 @@ fn allow_import(edge: &Edge, request: &RoomRequest) -> Result<(Identity, bool), 
     if replace {
         request.allow_any(edge, &[Action::Delete])?;
     }
-    if request.room.is_audit() {
-        return Err(Error::new(
-            ErrorCode::Forbidden,
-            "only nodes write the audit log: import it under another name",
-        ));
-    }
     Ok((identity, replace))
 }
 

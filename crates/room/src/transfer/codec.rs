@@ -67,7 +67,7 @@ impl Step {
         out.into()
     }
 
-    pub(super) fn decode(bytes: &Bytes) -> Result<Self, Reason> {
+    pub(crate) fn decode(bytes: &Bytes) -> Result<Self, Reason> {
         let mut step = Reader::new(bytes);
         let read = match step.u8()? {
             1 => {

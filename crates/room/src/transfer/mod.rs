@@ -2,25 +2,25 @@
 //!
 //! A room is a [`Header`] and a sequence of [`Record`]s. [`Records`] reads them from rows. An import writes them in [`Step`]s, each a
 //! log command of bounded size, under a new life that no name points to. The last step gives that life its name.
+//! `staging.rs` applies the steps.
 //!
 //! Records are not rows: applying derives every key, counter, index and due from them. So no record can reach another room's rows,
 //! or leave rows that contradict each other.
 
 mod codec;
 mod read;
-mod records;
-mod staging;
 
 use bytes::Bytes;
 use roomkeeper_types::{AppName, AppVersion, ConsumerId, LifeId, MessageId, Offset, Timestamp, UserId};
 
 pub use read::Records;
-pub use staging::IMPORT_IDLE_MS;
-pub(crate) use staging::Stagings;
 
 use crate::message_log::KnownId;
 use crate::row::HoldRow;
 use crate::{Item, RoomOptions, TreeHash};
+
+/// A staged room is discarded after so long without a step: 5 minutes.
+pub const IMPORT_IDLE_MS: u64 = 5 * 60 * 1000;
 
 /// What an app answers to the event that ends its session.
 pub const SESSION_OVER: &[u8] = b"\"over\"";

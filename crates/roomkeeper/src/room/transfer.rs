@@ -1,16 +1,16 @@
 //! `roomkeeper room export` and `import`. The nodes write and read the format.
 
-use std::io::IsTerminal;
+use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 
-use anyhow::{Context, Result, anyhow, bail};
+use anyhow::{Context, Result, bail};
 use bytes::{Bytes, BytesMut};
 use clap::Args;
 use futures::{Stream, TryStreamExt, stream};
 use roomkeeper_client::protocol::ErrorCode;
 use roomkeeper_client::types::RoomName;
-use roomkeeper_client::{Client, Imported};
+use roomkeeper_client::{Client, Error, Imported};
 use tokio::fs::File;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
@@ -48,7 +48,14 @@ fn named(file: Option<PathBuf>) -> Option<PathBuf> {
 
 pub(super) async fn export(client: &Client, ExportArgs { room, file }: ExportArgs) -> Result<()> {
     let export = client.export_room(&room).await?;
-    let Some(path) = named(file) else { return copy(export, &mut tokio::io::stdout()).await };
+    let Some(path) = named(file) else {
+        // A reader such as `head` has seen enough.
+        let is_closed = |error: &io::Error| error.kind() == io::ErrorKind::BrokenPipe;
+        return match copy(export, &mut tokio::io::stdout()).await {
+            Err(error) if error.downcast_ref().is_some_and(is_closed) => Ok(()),
+            copied => copied,
+        };
+    };
     let write = async {
         // A pipe or device cannot be replaced.
         if path.metadata().is_ok_and(|file| !file.is_file()) {
@@ -68,7 +75,7 @@ pub(super) async fn export(client: &Client, ExportArgs { room, file }: ExportArg
 }
 
 async fn copy(
-    export: impl Stream<Item = Result<Bytes, roomkeeper_client::Error>>,
+    export: impl Stream<Item = Result<Bytes, Error>>,
     out: &mut (impl AsyncWrite + Unpin),
 ) -> Result<()> {
     let mut export = pin!(export);
@@ -88,7 +95,7 @@ pub(super) async fn import(
             let name = path.display().to_string();
             (Box::new(File::open(&path).await.with_context(|| format!("cannot read {name}"))?), name)
         }
-        None if std::io::stdin().is_terminal() => {
+        None if io::stdin().is_terminal() => {
             bail!("name the file to import, or pipe an export into this command")
         }
         None => (Box::new(tokio::io::stdin()), "standard input".to_owned()),
@@ -117,13 +124,14 @@ pub(crate) async fn upload(
     let export = export.map_err(move |error| {
         // The first error is enough.
         drop(failed.try_send(error));
-        std::io::Error::other("the input failed")
+        io::Error::other("the input failed")
     });
-    client.import_room(room, export, replace).await.map_err(|error| match failure.try_recv() {
-        Ok(unread) => unread,
-        Err(_) if error.code() == Some(ErrorCode::AlreadyExists) => {
-            anyhow::Error::from(error).context(anyhow!("choose another name than {room}, or add --replace"))
+    client.import_room(room, export, replace).await.map_err(|error| match (failure.try_recv(), error) {
+        (Ok(unread), _) => unread,
+        (Err(_), Error::Server(mut refusal)) if refusal.code == ErrorCode::AlreadyExists => {
+            refusal.message = format!("room {room} exists: choose another name, or add --replace");
+            Error::Server(refusal).into()
         }
-        Err(_) => error.into(),
+        (Err(_), error) => error.into(),
     })
 }

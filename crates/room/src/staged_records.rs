@@ -3,13 +3,13 @@
 use bytes::Bytes;
 use roomkeeper_types::{ConsumerId, Epoch, MessageId, Offset, RowWrite, Timestamp, UserId, Via};
 
-use super::staging::Staging;
-use super::{Header, Record, SESSION_OVER};
 use crate::apply::Stop;
 use crate::hash::Digest;
 use crate::message_log::{Accepted, IdState, KnownId};
 use crate::overlay::{Run, Stamp};
 use crate::row::{HoldRow, TellRow, encode_app_row};
+use crate::staging::Staging;
+use crate::transfer::{Header, Record, SESSION_OVER};
 use crate::wire::Reason;
 use crate::{CursorId, HoldId, Item, Refusal, Rows, keys};
 
@@ -25,7 +25,7 @@ fn check_times(times: impl IntoIterator<Item = Timestamp>) -> Result<(), Refusal
 }
 
 impl Header {
-    pub(super) fn check(&self) -> Result<(), Refusal> {
+    pub(crate) fn check(&self) -> Result<(), Refusal> {
         // The other half is left for new messages.
         require(
             (1..=NUMBER_MAX / 2).contains(&self.first.get()),
@@ -44,7 +44,7 @@ impl Header {
 
 impl Staging {
     /// Adds one record. After a refusal the staged room must be discarded.
-    pub(super) fn add<R: Rows>(
+    pub(crate) fn add<R: Rows>(
         &mut self,
         run: &mut Run<'_, R>,
         record: Record,
@@ -78,7 +78,7 @@ impl Staging {
         }
     }
 
-    pub(super) fn check_leaves(&self) -> Result<(), Refusal> {
+    pub(crate) fn check_leaves(&self) -> Result<(), Refusal> {
         require(!self.lacks_leaves(), "a room with proofs needs a leaf for each trimmed message first")
     }
 

@@ -13,17 +13,15 @@ use std::collections::HashMap;
 use bytes::{BufMut, Bytes};
 use roomkeeper_types::{LifeId, Offset, RoomName, Timestamp};
 
-use super::{Header, Record, Step};
 use crate::apply::{Applier, Stop};
 use crate::open::OpenRoom;
 use crate::overlay::{Run, Stamp};
 use crate::retention::{TRIM_MAX, after};
 use crate::row::{RoomApp, RoomRow, V1, read_v1};
+use crate::transfer::{Header, IMPORT_IDLE_MS, Record, Step};
 use crate::wire::WriteExt;
 use crate::{Due, DueKind, Effect, Import, Outcome, Refusal, Rows, RowsError, TellId, keys};
 
-/// A staged room is discarded after so long without a step: 5 minutes.
-pub const IMPORT_IDLE_MS: u64 = 5 * 60 * 1000;
 /// Other dues of a staged room are put off by this much.
 const POSTPONE_MS: u64 = 10_000;
 /// Bytes of timers after which a command releases no more.
@@ -37,14 +35,14 @@ pub(crate) type Stagings = HashMap<LifeId, Option<Staging>>;
 
 /// A room that is being imported.
 pub(crate) struct Staging {
-    pub(super) room: OpenRoom,
+    pub(crate) room: OpenRoom,
     /// Stamp of its last step.
     touched: Timestamp,
     /// Records so far: in all, and of three kinds.
     records: u64,
-    pub(super) leaves: u64,
-    pub(super) holds: u32,
-    pub(super) timers: u32,
+    pub(crate) leaves: u64,
+    pub(crate) holds: u32,
+    pub(crate) timers: u32,
 }
 
 impl Staging {
@@ -217,7 +215,7 @@ impl<'r, R: Rows> Applier<'r, R> {
 
 impl<R: Rows> Run<'_, R> {
     /// Keeps a timer from the outbox. Timers are numbered from 0, without gaps.
-    pub(super) fn park_timer(&mut self, (life, number): (LifeId, u32), at: Timestamp, tell: &[u8]) {
+    pub(crate) fn park_timer(&mut self, (life, number): (LifeId, u32), at: Timestamp, tell: &[u8]) {
         let value = Bytes::from([&[V1], &at.millis().to_be_bytes()[..], tell].concat());
         self.writes.put(keys::parked_timer(life, number), value.clone());
         self.parked.insert((life, number), value);
