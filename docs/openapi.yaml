@@ -179,7 +179,9 @@ paths:
         - {name: replace, in: query, description: Delete an existing room once the import is complete., schema: {type: boolean, default: false}}
       requestBody:
         required: true
-        content: {application/x-ndjson: {schema: {type: string, format: binary}}}
+        content:
+          application/x-ndjson: {schema: {type: string, format: binary}}
+          application/octet-stream: {schema: {type: string, format: binary}}
       responses:
         "200":
           description: The room exists, with a new life.
