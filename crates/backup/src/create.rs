@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::chunk::{self, Hash};
 use crate::error::{Error, blocking};
+use crate::priority::with_low_priority;
 use crate::protocol::{Answer, Cut, Request, Source, Step, UNEXPECTED, Viewed, notify};
 use crate::store::{
     BACKUPS, BackupId, Chunk, Index, Lock, Manifest, OnProgress, PACKS, Pack, Part, Progress, Repository,
@@ -282,7 +283,9 @@ impl Packer<'_> {
             (packs.len() - 1, Vec::new())
         });
         let seal = self.attempt.repository.seal(&path(PACKS, &packs[*pack].name));
-        blocking(move || Ok(chunks.iter().map(|it| (chunk::hash(it), seal.close(it))).collect())).await
+        let seal_all = move || chunks.iter().map(|it| (chunk::hash(it), seal.close(it))).collect();
+        let no_thread = |error| Error::Input(format!("cannot start a thread: {error}"));
+        blocking(move || with_low_priority(seal_all).map_err(no_thread)).await
     }
 
     /// Appends a result of [`Packer::seal`].

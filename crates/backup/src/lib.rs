@@ -21,6 +21,7 @@ mod store;
 // Shared parts.
 mod chunk;
 mod error;
+mod priority;
 mod protocol;
 
 pub use create::Created;

@@ -17,6 +17,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 use crate::chunk;
+use crate::priority::with_low_priority;
 use crate::protocol::{Answer, Cut, Group, Request, Source, Step, Viewed, decode_request, encode};
 
 /// Longest pause of the outbox for one cut.
@@ -115,7 +116,9 @@ impl Service {
                     held.lock().pages.insert(group, page.chunks);
                     Ok(Answer::Scanned { chunks, next: page.next })
                 };
-                spawn_blocking(scan).await.map_err(|error| error.to_string())?
+                let scanned =
+                    spawn_blocking(|| with_low_priority(scan)).await.map_err(|error| error.to_string())?;
+                scanned.map_err(|error| format!("cannot start a thread: {error}"))?
             }
             Step::Fetch { group, wanted } => {
                 let chunks = self.held(cut)?.lock().pages.remove(&group).ok_or(DROPPED)?;
