@@ -247,7 +247,7 @@ pub enum Effect {
         room: RoomName,
         /// Its life.
         life: LifeId,
-        /// Their keys, at least one, sorted.
+        /// Their keys, sorted. Empty: all rows are new, because the room was imported.
         keys: Arc<[Bytes]>,
     },
     /// The room ended.

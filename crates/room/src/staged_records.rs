@@ -179,6 +179,7 @@ impl Staging {
         at: Timestamp,
         event: Bytes,
     ) -> Result<(), Stop> {
+        check_times([at])?;
         // It had fired, and was not swept yet. The outbox still has to delete the room of a session that it ended.
         if self.room.log.id(run.rows, id)?.is_some_and(|known| known.answer.as_deref() != Some(SESSION_OVER))
         {

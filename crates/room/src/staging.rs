@@ -163,6 +163,10 @@ impl<'r, R: Rows> Applier<'r, R> {
             self.overlay.delete(slot, &import.room, former)?;
             effects.push(Effect::Deleted { room: import.room.clone(), life: former });
         }
+        if room.row.app.is_some() {
+            // Watches of the name outlast its room.
+            effects.push(Effect::Changed { room: import.room.clone(), life, keys: [].into() });
+        }
         let run = self.overlay.run();
         run.writes.delete(keys::staging(life));
         run.release_timers(life, 0, now)?;

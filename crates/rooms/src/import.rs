@@ -3,6 +3,7 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use futures::{Stream, TryStreamExt};
@@ -15,7 +16,7 @@ use serde::Serialize;
 use tokio::time::Instant;
 
 use crate::audit::Act;
-use crate::call::{Call, Deadline};
+use crate::call::{Attempt, Call, Deadline};
 use crate::errors;
 use crate::local::{LocalRoom, StepOutcome, check_app, check_proofs_enabled};
 use crate::rooms::Rooms;
@@ -23,6 +24,8 @@ use crate::rooms::Rooms;
 /// A step ends before it exceeds these, so that it does not hold up the shard's other rooms.
 const STEP_BYTES: usize = 256 << 10;
 const STEP_RECORDS: usize = 1_000;
+/// Imports that a node runs at once. Each buffers its longest possible line.
+pub(crate) const IMPORTS_MAX: usize = 8;
 
 /// An import that the caller has authorised.
 pub struct Import {
@@ -68,6 +71,12 @@ impl Import {
         if self.rooms.host.has_format_2() {
             return Err(Error::bad_request(roomkeeper_room::transfer::NEEDS_FORMAT_3));
         }
+        let _running = self.rooms.imports.try_acquire().map_err(|_| {
+            Error::new(
+                ErrorCode::RateLimited,
+                format!("this node runs {IMPORTS_MAX} imports already: try again when one has ended"),
+            )
+        })?;
         let mut reader = Reader::default();
         let Part::Header(header) = next_part(&mut reader, input).await? else {
             return Err(Error::new(ErrorCode::Internal, "the export has no header"));
@@ -119,6 +128,10 @@ impl Import {
             }
         };
         self.add(life, batch).await?;
+        // The sender decides how long its upload takes.
+        if self.rooms.access.is_revoked(&self.identity) {
+            return Err(Error::new(ErrorCode::Unauthorized, "the token was revoked during the import"));
+        }
         let finished = self.step(Step::Finish { life, replace: self.replace }, &[]).await;
         match &finished {
             Ok(_) => self.record(200, messages),
@@ -138,16 +151,27 @@ impl Import {
 
     /// Has the room's owner carry out a step. `lines` has the line number of each of its records.
     async fn step(&self, step: Step, lines: &[usize]) -> Result<LifeId, Error> {
+        let (is_last, may_be_done) = (matches!(step, Step::Finish { .. }), &AtomicBool::new(false));
+        let note = |attempt: Attempt| may_be_done.fetch_or(attempt.may_be_done, Ordering::Relaxed);
         let (rooms, step) = (&self.rooms, &step.encode());
         let deadline = Deadline::of_command(&rooms.config(), Instant::now());
         let call = Call { is_repeatable: true, ..Call::new(&self.room, deadline) };
-        let local = |room: LocalRoom, _| async move { room.import_step(step.clone()).await.map(Ok) };
-        let remote = |owner, _| async move {
+        let local = |room: LocalRoom, attempt| async move {
+            note(attempt);
+            room.import_step(step.clone()).await.map(Ok)
+        };
+        let remote = |owner, attempt| async move {
+            note(attempt);
             rooms.peers.import_step(&owner, (&self.room, &self.identity), step.clone(), deadline.reply).await
         };
-        let outcome =
-            rooms.call(call, local, remote).await.map_err(|error| crate::Failure::from(error).error)?;
-        match outcome? {
+        let outcome = rooms
+            .call(call, local, remote)
+            .await
+            .map_err(|error| crate::Failure::from(error).error)
+            .flatten();
+        // An earlier attempt may have finished the import, and the room may have been deleted since.
+        let is_unknown = is_last && may_be_done.load(Ordering::Relaxed);
+        match outcome.map_err(|error| if is_unknown { errors::no_owner() } else { error })? {
             StepOutcome::Staged(life) => Ok(life),
             StepOutcome::Discarded { index, reason } => {
                 Err(Error::bad_request(format!("line {}: {reason}", lines.get(index).unwrap_or(&0))))

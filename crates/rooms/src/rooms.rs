@@ -11,6 +11,7 @@ use roomkeeper_relay::{PeerAddress, Peers};
 use roomkeeper_room::RowsError;
 use roomkeeper_telemetry::Tracer;
 use roomkeeper_types::RoomName;
+use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -21,6 +22,7 @@ use crate::config::GatewayConfig;
 use crate::errors;
 use crate::fanout::Hub;
 use crate::host::{Host, Route, Tenure};
+use crate::import::IMPORTS_MAX;
 use crate::limits::Limiter;
 use crate::links::{Node, NodeLinks};
 use crate::metrics::Metrics;
@@ -58,6 +60,8 @@ pub struct Rooms {
     /// Fan-out for the rooms of other nodes.
     pub(crate) links: NodeLinks,
     pub(crate) apps: Arc<dyn AppRuntime>,
+    /// One permit for each running import.
+    pub(crate) imports: Semaphore,
 }
 
 impl Rooms {
@@ -113,6 +117,7 @@ impl Rooms {
             hub,
             links,
             apps,
+            imports: Semaphore::new(IMPORTS_MAX),
         })
     }
 
@@ -121,8 +126,8 @@ impl Rooms {
         self.config.load()
     }
 
-    /// Replaces the settings, except `max_connections` and `removed_app_grace`, which must not differ. Open sockets keep their `limits`
-    /// and their `ping_interval`.
+    /// Replaces the settings, except `max_connections`, `removed_app_grace` and `write_stall`, which must not differ. Open sockets
+    /// keep their `limits`.
     pub fn reconfigure(&self, config: GatewayConfig) {
         self.limiter.configure(&config);
         self.config.store(Arc::new(config));

@@ -82,3 +82,23 @@ async fn room_with_an_app_continues_in_another_cluster_without_repeating_an_even
     assert_eq!(rows(&new).await["rows"][0]["value"], 2);
     assert!(history(&new, "echo:other").await.is_empty());
 }
+
+#[tokio::test(start_paused = true)]
+async fn watch_of_a_deleted_room_shows_the_imported_one() {
+    let (cluster, node) = one_node().await;
+    cluster.deploy(
+        "echo",
+        &ECHO
+            .replace("told: {", "views: { count: () => count.get() }, told: {")
+            .replace("2_000", "2_000_000"),
+    );
+    node.rest().post("/v1/rooms/echo:a/messages", publish("echo:a", &[json!({ "type": "say" })])).await;
+    let exported = export(&node, "echo:a").await;
+    let mut watcher = node.client("/v1/ws").await;
+    watcher.ok("watch", json!({ "room": "echo:a", "view": "count" })).await;
+    node.rest().delete("/v1/rooms/echo:a").await;
+    assert!(watcher.push().await.unwrap().to_string().contains("not_found"));
+    import(&node, "echo:a", &exported).await;
+    let push = watcher.push().await.unwrap().to_string();
+    assert!(push.contains(r#""value":1"#), "{push}");
+}

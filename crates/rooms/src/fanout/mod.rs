@@ -244,7 +244,9 @@ impl Observer for Hub {
                     self.tell(life, Push::Held { room, items, expires });
                 }
                 Effect::RolledBack { room, life, ids } => self.tell(life, Push::RolledBack { room, ids }),
-                Effect::Changed { room, keys, .. } => self.note_rows(&room, Some(&keys)),
+                Effect::Changed { room, keys, .. } => {
+                    self.note_rows(&room, (!keys.is_empty()).then_some(&keys))
+                }
                 // Readers notice when they read.
                 Effect::Trimmed { .. } => {}
             }

@@ -96,7 +96,7 @@ impl Hub {
         RowWatch { hub: self.clone(), room: room.clone(), changes }
     }
 
-    /// Rows with these keys have changed. `None`: the room is gone, and all its rows with it.
+    /// Rows with these keys have changed. `None`: all have, because the room was deleted or imported.
     pub(super) fn note_rows(&self, room: &RoomName, keys: Option<&[Bytes]>) {
         let watched = self.watched.lock();
         watched.get(room).into_iter().flatten().for_each(|changes| changes.add(keys));
