@@ -38,7 +38,7 @@ async fn frozen_node_is_named_while_it_is_frozen_and_afterwards_and_told_from_a_
     let mut cluster = Cluster::start(3).await.unwrap();
     // The first node, whose admin port would be asked first.
     cluster.pause(0).unwrap();
-    until_doctor_says(&cluster, "PROBLEM: n1 is frozen").await;
+    until_doctor_says(&cluster, "PROBLEM: n1 seems frozen").await;
     cluster.resume(0).unwrap();
     until_doctor_says(&cluster, "PROBLEM: n1 was frozen").await;
     cluster.kill9(0).await.unwrap();

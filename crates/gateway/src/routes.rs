@@ -181,7 +181,10 @@ async fn count(State(edge): State<Arc<Edge>>, request: Request, next: Next) -> R
         served_by.note_in(&trace);
         let code = response.extensions().get::<Error>().map(|error| error.code.name().to_owned());
         let status = response.status();
-        trace.finish(code.or_else(|| (!status.is_success()).then(|| status.as_str().to_owned())));
+        // Otherwise anyone could fill the queue of traces, by sending `traceparent`.
+        if ![StatusCode::UNAUTHORIZED, StatusCode::TOO_MANY_REQUESTS].contains(&status) {
+            trace.finish(code.or_else(|| (!status.is_success()).then(|| status.as_str().to_owned())));
+        }
     }
     response
 }

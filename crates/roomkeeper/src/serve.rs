@@ -126,6 +126,7 @@ pub(crate) fn config(command: ConfigCommand) -> Result<(), ServeError> {
             let node = config.validate()?;
             config.auth.load()?;
             config.encryption()?;
+            config.collector()?;
             if let Some(file) = &config.backup.key_file {
                 roomkeeper_backup::Key::read(file)
                     .map_err(|error| ConfigError(format!("backup: {error}")))?;

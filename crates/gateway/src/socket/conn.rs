@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use roomkeeper_protocol::{Codec, Hello, HelloOk};
+use roomkeeper_protocol::{Codec, Hello, HelloOk, Limits};
 use roomkeeper_rooms::Client;
 use roomkeeper_types::UserId;
 use tokio::time::Instant;
@@ -15,6 +15,8 @@ pub(super) struct Conn {
     pub(super) edge: Arc<Edge>,
     pub(super) client: Arc<Client>,
     pub(super) codec: Codec,
+    /// Those of its handshake: the client is told them only once, so a reload must not change them.
+    pub(super) limits: Limits,
     /// Names the connection to a client that wants to resume it. The protocol calls it `session`.
     id: u128,
     opened: Instant,
@@ -26,7 +28,17 @@ pub(super) struct Conn {
 impl Conn {
     pub(super) fn new(edge: Arc<Edge>, client: Arc<Client>, codec: Codec) -> Self {
         let (alive_ms, sends_heartbeats) = Default::default();
-        Self { edge, client, codec, id: rand::random(), opened: Instant::now(), alive_ms, sends_heartbeats }
+        let limits = edge.limits(client.is_relay);
+        Self {
+            edge,
+            client,
+            codec,
+            limits,
+            id: rand::random(),
+            opened: Instant::now(),
+            alive_ms,
+            sends_heartbeats,
+        }
     }
 
     /// The reply to a `hello` that was accepted.
@@ -41,7 +53,7 @@ impl Conn {
             session: format!("{:032x}", self.id),
             time: rooms.access.now(),
             heartbeat_ms: HEARTBEAT_MS,
-            limits: rooms.config().limits,
+            limits: if self.client.is_relay { rooms.config().limits } else { self.limits },
             features: vec!["apps".to_owned(), "views".to_owned()],
             expires: principal.identity().expires(),
         }

@@ -108,7 +108,8 @@ where
 
     fn read(&mut self, frame: &Frame) {
         self.conn.edge.metrics.bytes_received.inc_by(frame.bytes().len() as u64);
-        let limits = self.conn.edge.limits(self.conn.client.is_relay);
+        // A relay's socket carries the commands of old and new clients.
+        let limits = if self.conn.client.is_relay { self.conn.edge.limits(true) } else { self.conn.limits };
         let request = self.conn.codec.decode_request(frame, &limits);
         let command = request.as_ref().ok().map(|request| &request.command);
         let is_charged =

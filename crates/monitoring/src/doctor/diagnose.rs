@@ -84,12 +84,14 @@ type Reports<'r> = BTreeMap<NodeId, &'r Report>;
 pub fn diagnose(examination: &Examination) -> Vec<Finding> {
     let all: Reports =
         examination.nodes.iter().filter_map(|it| Some((it.node, it.report.as_ref()?))).collect();
-    let unreported = examination.nodes.iter().filter(|it| it.report.is_none());
-    let mut findings: Vec<_> = unreported.map(|node| no_report(node, examination.asked, &all)).collect();
+    let mut findings = unreported(examination, &all);
     findings.extend(all.iter().filter_map(|(node, report)| pauses(*node, report)));
     let mut running = all.clone();
     running.retain(|_, report| report.paused_ms < PAUSED_MS);
-    findings.extend(running.iter().filter_map(|(node, report)| disk(*node, report)));
+    // A pause explains a slow test of the disk, but not an error.
+    let tested =
+        all.iter().filter(|(node, report)| running.contains_key(node) || report.disk_error.is_some());
+    findings.extend(tested.filter_map(|(node, report)| disk(*node, report)));
     findings.extend(links(examination, &running));
     if !findings.iter().any(|finding| finding.is_problem) {
         findings.extend(running.iter().filter_map(|(node, report)| overload(*node, report)));
@@ -109,6 +111,24 @@ pub fn diagnose(examination: &Examination) -> Vec<Finding> {
     findings
 }
 
+/// Explains the nodes that sent no report.
+fn unreported(examination: &Examination, reports: &Reports) -> Vec<Finding> {
+    let Examination { asked, is_upgrading, nodes, .. } = examination;
+    // Seen from one node, losing its own network looks like losing all other machines.
+    let mut others = nodes.iter().filter(|it| it.node != *asked);
+    if nodes.len() > 2 && others.all(|it| it.port == Some(Port::Unreachable)) {
+        let text = format!("{asked} reaches no other node: it is cut off, or all other machines are off.");
+        let advice =
+            "Run this command at another node. If that one answers, check this node's network and firewall.";
+        return vec![Finding::problem(Topic::Link, &[*asked], text, advice)];
+    }
+    let explain = |node: &NodeReport| match no_report(node, *asked, reports) {
+        finding if *is_upgrading && finding.topic == Topic::NoReport => finding.into_note(),
+        finding => finding,
+    };
+    nodes.iter().filter(|it| it.report.is_none()).map(explain).collect()
+}
+
 fn no_report(silent: &NodeReport, asked: NodeId, reports: &Reports) -> Finding {
     let node = silent.node;
     let problem = |topic, text: String, advice: &str| Finding::problem(topic, &[node], text, advice);
@@ -123,7 +143,7 @@ fn no_report(silent: &NodeReport, asked: NodeId, reports: &Reports) -> Finding {
             problem(
                 Topic::NoReport,
                 format!("{node} was not examined: {why}."),
-                "Run this command again, or on that node.",
+                "Run this command on that node.",
             )
         }
         (Some(_), Some((witness, _))) => Finding::problem(
@@ -136,9 +156,9 @@ fn no_report(silent: &NodeReport, asked: NodeId, reports: &Reports) -> Finding {
         ),
         (Some(Port::Open), None) => problem(
             Topic::Frozen,
-            format!("{node} is frozen: its machine accepts connections, but its process does not answer."),
+            format!("{node} seems frozen: its machine accepts connections, but its process does not answer."),
             "Check whether the process is stopped (state T in `ps`), its container is paused, or its machine is swapping. \
-             If you find nothing, restart the node.",
+             If the process runs, read its log: it may still be opening its data, or its certificate or secret may be refused.",
         ),
         (Some(Port::Closed), None) => problem(
             Topic::Stopped,

@@ -22,6 +22,7 @@ impl Cluster {
         Self(Examination {
             cluster: ClusterId([1; 16]),
             asked: NodeId(1),
+            is_upgrading: false,
             nodes: (1..=3).map(node).collect(),
         })
     }
@@ -95,6 +96,8 @@ fn paused_node_is_not_taken_for_a_slow_disk_or_link() {
     cluster.assert_only(Topic::Frozen, &[3], "28 s of the last minute");
     cluster.report(3).pauses = 400;
     cluster.assert_only(Topic::Throttled, &[3], "400 pauses");
+    cluster.report(3).disk_error = Some("read-only file system".to_owned());
+    assert_eq!(diagnose(&cluster.0)[1].topic, Topic::Disk);
 }
 
 #[test]
@@ -109,6 +112,21 @@ fn silent_node_is_judged_by_its_port_and_by_other_nodes() {
     }
     cluster.report(1).links.pop();
     cluster.assert_only(Topic::Link, &[1, 3], "n2 reaches n3");
+}
+
+#[test]
+fn node_that_reaches_no_other_does_not_blame_them() {
+    let mut cluster = Cluster::new();
+    cluster.0.nodes[1..].iter_mut().for_each(|it| (it.report, it.port) = (None, Some(Port::Unreachable)));
+    cluster.assert_only(Topic::Link, &[1], "n1 reaches no other node");
+}
+
+#[test]
+fn nodes_that_are_not_asked_during_an_upgrade_are_no_problem() {
+    let mut cluster = Cluster::new();
+    (cluster.0.nodes[2].report, cluster.0.is_upgrading) = (None, true);
+    cluster.assert_only(Topic::NoReport, &[3], "not examined");
+    assert!(!diagnose(&cluster.0)[0].is_problem);
 }
 
 #[test]

@@ -157,6 +157,7 @@ impl Monitor {
         Examination {
             cluster: map.cluster,
             asked: map.node,
+            is_upgrading: self.node.has_format_2(),
             nodes: join_all(answers.into_iter().map(describe)).await,
         }
     }
