@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::common::*;
+use futures::FutureExt;
 use roomkeeper_cluster::{Node, Route, Start, StartError, SubmitError};
 use roomkeeper_room::read;
 use roomkeeper_types::{Epoch, NodeId, Offset, RoomName, ShardId};
@@ -44,6 +45,17 @@ async fn events_survive_a_restart_and_their_damage_does_not_prevent_one() {
     std::fs::write(&file, "damaged").unwrap();
     site.start(bootstrap(2, 1)).await;
     assert!(!site.node().events(0).starts_with(&before));
+    site.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn outbox_resumes_when_the_last_pause_ends() {
+    let mut site = one().await;
+    let (first, second) = (site.node().pause_outbox(), site.node().pause_outbox());
+    drop(first);
+    assert!(site.node().outbox_resumed().now_or_never().is_none());
+    drop(second);
+    site.node().outbox_resumed().await;
     site.stop().await;
 }
 

@@ -354,3 +354,15 @@ async fn scan_of_a_backlog_lets_other_tasks_run_between_its_pages() {
     }
     assert!(most < 10, "{most} scans ran without a break");
 }
+
+#[tokio::test(start_paused = true)]
+async fn event_that_is_told_during_a_backups_pause_is_delivered_after_it() {
+    let (cluster, node) = one_node().await;
+    cluster.deploy("relay", RELAY);
+    let pause = node.node.outbox_pause.write().await;
+    node.rest().post("/v1/rooms/relay:a/messages", publish("relay:a", &[pass("relay:b", 1, 0)])).await;
+    sleep(Duration::from_secs(3)).await;
+    assert_eq!(node.rest().get("/v1/rooms/relay:b").await.code(), "not_found");
+    drop(pause);
+    until(&node, "app_tells_total{outcome=\"delivered\"}", 1.0).await;
+}

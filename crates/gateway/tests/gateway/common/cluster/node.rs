@@ -33,12 +33,15 @@ pub(crate) struct FakeNode {
     believes: Arc<Mutex<HashMap<ShardId, (NodeId, Epoch)>>>,
     /// It has copies of the shards that it owns only, as most nodes of a large cluster.
     sparse: Arc<AtomicBool>,
+    /// Written while a backup pauses its outbox.
+    pub(crate) outbox_pause: Arc<tokio::sync::RwLock<()>>,
 }
 
 impl FakeNode {
     /// A node that believes the truth.
     pub(super) fn new(cluster: Cluster, identity: Identity) -> Self {
-        Self { cluster, identity, believes: Arc::default(), sparse: Arc::default() }
+        let (believes, sparse, outbox_pause) = Default::default();
+        Self { cluster, identity, believes, sparse, outbox_pause }
     }
 
     pub(crate) fn id(&self) -> NodeId {
@@ -73,6 +76,10 @@ impl FakeNode {
 impl Host for FakeNode {
     fn identity(&self) -> &Identity {
         &self.identity
+    }
+
+    fn outbox_resumed(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async { drop(self.outbox_pause.read().await) })
     }
 
     fn clock(&self) -> Clock {
