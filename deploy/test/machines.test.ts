@@ -14,11 +14,11 @@ const folder = scratchFolder();
 const root = join(folder, "debian");
 beforeAll(() => installDebian(root));
 
-/** The first commands below a heading of the page. */
-function documented(heading: string): string {
-  const page = readFileSync(join(repository, "docs/install.md"), "utf8");
-  const [, commands] = new RegExp(`^## ${heading}\n.*?^\`\`\`sh\n(.*?)^\`\`\``, "ms").exec(page) ?? [];
-  if (commands === undefined) throw new Error(`docs/install.md has no commands below "${heading}"`);
+/** The first commands below a heading of a page in docs/. */
+function documented(heading: string, name = "install"): string {
+  const page = readFileSync(join(repository, `docs/${name}.md`), "utf8");
+  const [, commands] = new RegExp(`^#+ ${heading}\n.*?^\`\`\`sh\n(.*?)^\`\`\``, "ms").exec(page) ?? [];
+  if (commands === undefined) throw new Error(`docs/${name}.md has no commands below "${heading}"`);
   return commands;
 }
 
@@ -75,9 +75,20 @@ test("three machines with the Debian package form a cluster, reload their settin
   await expectMessage(third, MESSAGE);
 });
 
-test("the tarball runs a cluster, and has completions, man pages and licences", async () => {
-  const [machine] = await installCluster("Other Linux systems");
+test("the tarball runs a cluster that another node restores after all disks are lost, and has completions, man pages and licences", async () => {
+  const [first, machine, third] = await installCluster("Other Linux systems");
   expect(await machine.shell("systemctl is-active roomkeeper")).toBe("active\n");
+
+  await machine.shell("roomkeeper backup create /srv/backups && chown -R roomkeeper /srv/backups");
+  for (const each of [first, machine, third]) await each.shell("systemctl stop roomkeeper && find /var/lib/roomkeeper -mindepth 1 -delete");
+  const restore = documented("After `init`", "backup").trim().replace("/mnt/backups", "/srv/backups");
+  const asService = restore.replace("sudo -u roomkeeper", "setpriv --reuid=roomkeeper --regid=roomkeeper --clear-groups");
+  await machine.shell(`${asService} 2>/tmp/log & until grep -q ' serving ' /tmp/log; do kill -0 $!; sleep 0.2; done; kill $!; wait $!`);
+  await machine.shell("systemctl start roomkeeper");
+  const [line = "no line to paste"] = /sudo roomkeeper join \S+/.exec(await machine.shell("roomkeeper invite --uses 2")) ?? [];
+  for (const each of [first, third]) await each.shell(line);
+  await expectHealthy(first, 3);
+  await expectMessage(third, MESSAGE);
 
   const share = "/usr/local/share";
   expect(await machine.shell(`. ${share}/bash-completion/completions/roomkeeper; complete -p roomkeeper`)).toContain("-F _roomkeeper");

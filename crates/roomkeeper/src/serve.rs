@@ -7,6 +7,7 @@ mod panics;
 mod reload;
 mod starting;
 
+use std::io::Write;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -127,6 +128,7 @@ pub(crate) fn config(command: ConfigCommand) -> Result<(), ServeError> {
             config.auth.load()?;
             config.encryption()?;
             config.collector()?;
+            config.check_log_levels()?;
             if let Some(file) = &config.backup.key_file {
                 roomkeeper_backup::Key::read(file)
                     .map_err(|error| ConfigError(format!("backup: {error}")))?;
@@ -208,7 +210,11 @@ impl ServeArgs {
         if self.bootstrap {
             given.push(("cluster.bootstrap", "true".to_owned()));
         }
-        let (config, origins) = load_with_origins(self.config.as_deref(), environment(), given)?;
+        let (mut config, origins) = load_with_origins(self.config.as_deref(), environment(), given)?;
+        if self.restore.is_given() && self.join.is_none() {
+            // Any node's configuration can found the restored cluster.
+            config.cluster.join.clear();
+        }
         self.restore.validate(&config).map(|()| (config, origins))
     }
 }
@@ -235,6 +241,10 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
         settings::describe(&config, &origins).map_err(|error| ConfigError(format!("{error:#}")))?;
     let (schedule, collector) = (config.schedule()?, config.collector()?);
     let log = Log::start(config.log_filter()?, config.log.format == LogFormat::Json);
+    if let Err(error) = config.check_log_levels() {
+        // Earlier releases started with such a filter. It would hide a line in the log, and a closed terminal must not stop the node.
+        writeln!(std::io::stderr(), "warning: {error}").ok();
+    }
     // Like a crash, which loses nothing that was acked. A shutdown could wait for the task that is gone.
     panics::on_panic(|| std::process::abort());
     node_config.encryption.follow();

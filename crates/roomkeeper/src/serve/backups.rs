@@ -34,6 +34,10 @@ pub(super) struct RestoreArgs {
 }
 
 impl RestoreArgs {
+    pub(super) fn is_given(&self) -> bool {
+        self.restore.is_some()
+    }
+
     pub(super) fn validate(&self, config: &Config) -> Result<(), ConfigError> {
         if self.restore.is_some() && !config.cluster.bootstrap {
             let why = "--restore creates a new cluster, so it needs --bootstrap. The other nodes only join that cluster";

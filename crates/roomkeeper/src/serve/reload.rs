@@ -46,6 +46,7 @@ impl Reloader {
     fn reload(&mut self) -> Result<Vec<String>> {
         let (read, origins) = self.args.config()?;
         read.validate()?;
+        read.check_log_levels()?;
         let Reloaded { config, origins, changed, waiting } =
             self.current.0.reloaded(&self.current.1, (&read, &origins))?;
         let (quotas, filter, tokens) =

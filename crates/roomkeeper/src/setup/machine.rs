@@ -23,7 +23,7 @@ use crate::serve::load_with_environment;
 
 pub(super) const DEFAULT_PORT: u16 = 7700;
 const DEFAULT_DATA_DIR: &str = "/var/lib/roomkeeper";
-const HEADING: &str = "# This node's settings. `roomkeeper config default` explains all of them. Restart the node after a change.";
+const HEADING: &str = "# This node's settings. `roomkeeper config default` explains all of them. SIGHUP reloads limits, keys and log.filter; others need a restart.";
 
 /// Flags of both `init` and `join`.
 #[derive(Debug, Args)]
