@@ -19,13 +19,11 @@ use crate::audit::Act;
 use crate::call::{Attempt, Call, Deadline};
 use crate::errors;
 use crate::local::{LocalRoom, StepOutcome, check_app, check_proofs_enabled};
-use crate::rooms::Rooms;
+use crate::rooms::{IMPORTS_MAX, Rooms};
 
 /// A step ends before it exceeds these, so that it does not hold up the shard's other rooms.
 const STEP_BYTES: usize = 256 << 10;
 const STEP_RECORDS: usize = 1_000;
-/// Imports that a node runs at once. Each buffers its longest possible line.
-pub(crate) const IMPORTS_MAX: usize = 8;
 
 /// An import that the caller has authorised.
 pub struct Import {

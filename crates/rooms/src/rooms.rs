@@ -22,11 +22,13 @@ use crate::config::GatewayConfig;
 use crate::errors;
 use crate::fanout::Hub;
 use crate::host::{Host, Route, Tenure};
-use crate::import::IMPORTS_MAX;
 use crate::limits::Limiter;
 use crate::links::{Node, NodeLinks};
 use crate::metrics::Metrics;
 use crate::router::{Router, spread};
+
+/// Imports that a node runs at once. Each buffers its longest possible line.
+pub(crate) const IMPORTS_MAX: usize = 8;
 
 /// All rooms of the cluster, as the clients of one node reach them.
 pub struct Rooms {
