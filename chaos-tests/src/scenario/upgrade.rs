@@ -143,7 +143,9 @@ async fn start_refused(field: &mut Field, k: usize, release: Option<PathBuf>) ->
     field.cluster.start_unready(k)?;
     let status = field.cluster.wait_ended(k, READY_LIMIT).await?;
     let said = log_tail(field.cluster.log(k), 1);
-    ensure!(!status.success() && said.contains("format"), "the release ended with {status}: {said}");
+    // It names whichever file of the new format it lists first.
+    let is_refusal = said.contains("format") || said.contains("is not empty either (it has 'events')");
+    ensure!(!status.success() && is_refusal, "the release ended with {status}: {said}");
     Ok(said)
 }
 
