@@ -25,7 +25,24 @@ export interface Context {
   /** When the event is run, in milliseconds since 1970. The only clock: `Date.now()` says the same. */
   readonly now: number;
   readonly room: Room;
+  /** The id of the message that the event replies to, edits or redacts. That of a reply is not checked. */
+  readonly ref?: string | undefined;
+  /** Whether the sender is a client with `manage` for this room, in its token or its grant. */
+  readonly canManage?: boolean;
 }
+
+/** The stored message that an edit or redaction names. */
+export interface Target {
+  readonly id: string;
+  /** The user who published it; if a room told or sent it, that room's name. */
+  readonly from: string;
+  readonly via: "client" | "room" | "timer";
+  /** Its first content, without edits. Undefined if the app keeps its inputs private. */
+  readonly data: any;
+}
+
+/** What a grant can allow. */
+export type Action = "publish" | "subscribe" | "history" | "create" | "delete" | "presence" | "manage";
 
 /**
  * Runs when an event of its name arrives. Synchronous, and without effects but those of this library: it may run again, and one run counts.
@@ -50,13 +67,23 @@ export interface SessionNode {
 /** Chooses the node for a session from its first event. Returns its number; if there is no such node the session is `local`. */
 export type Place = (event: any, nodes: readonly SessionNode[]) => number | undefined;
 
-export interface Definition {
+export interface Definition<On = Record<string, Handler>, Views = Record<string, View>> {
   /** Events that clients may publish. What a handler returns is the answer, for the sender alone. */
-  on?: Record<string, Handler>;
-  /** Events that rooms tell, this one included. Clients cannot publish them. */
+  on?: On & Record<string, Handler>;
+  /** Events that rooms tell, this one included. Clients cannot publish them. `erased({ user })` hears of an erased user. */
   told?: Record<string, Handler>;
   /** What devices may watch. */
-  views?: Record<string, View>;
+  views?: Views & Record<string, View>;
+  /**
+   * Accepts or refuses an edit, whose new content is `data`. Without this handler, edits are refused.
+   *
+   * Nothing else checks who wrote the target, or what `data` contains.
+   */
+  edit?: (edit: { readonly target: Target; readonly data: any }, context: Context) => unknown;
+  /** Accepts or refuses a redaction, once for each message. Without this handler, redactions are refused. Nothing else checks who asks. */
+  redact?: (redaction: { readonly target: Target }, context: Context) => unknown;
+  /** `granted`: users of new rooms need a grant as well as a token, and a room's creator has all actions. Default: `token`. */
+  access?: "token" | "granted";
   /**
    * `private`: events are stored without their data, also those that rooms tell and timers, and those that this app tells rooms of other
    * apps. What it `send`s, or tells a plain room, stays readable. Default: `public`, like any message of the room.
@@ -84,12 +111,37 @@ export interface Definition {
 declare const brand: unique symbol;
 
 /** An app, the default export of its file. */
-export interface App {
+export interface App<On = Record<string, Handler>, Views = Record<string, View>> {
   readonly [brand]: true;
+  /** For `@roomkeeper/client`, which types a room by it. It exists only as a type. */
+  readonly "~types"?: {
+    readonly event: { [Type in keyof On & string]: { readonly type: Type } & Input<On[Type], Fields> }[keyof On & string];
+    readonly answers: { [Type in keyof On & string]: Output<On[Type]> };
+    readonly views: { [Name in keyof Views & string]: { readonly args: Input<Views[Name], unknown>; readonly value: Output<Views[Name]> } };
+  };
 }
 
+type Fields = { readonly [field: string]: any };
+
+/** The type of a function's first parameter, or `Otherwise` if it has no annotation. */
+type Input<Code, Otherwise> = Code extends (input: infer Type, ...rest: any[]) => unknown ? (unknown extends Type ? Otherwise : Type) : never;
+
+/** What a client receives of a function's result: nothing arrives as `null`. */
+type Output<Code> = Code extends (...all: any[]) => infer Type ? (0 extends 1 & Type ? any : Type extends void ? null : Type) : never;
+
+type TypesOf<Of extends App<any, any>> = NonNullable<Of["~types"]>;
+
+/** The events that clients may publish to an app: `EventOf<typeof poll>`. Annotate a handler's event to type its fields. */
+export type EventOf<Of extends App<any, any>> = TypesOf<Of>["event"];
+
+/** The answer to the events of one type: `AnswerOf<typeof poll, "vote">`. */
+export type AnswerOf<Of extends App<any, any>, Type extends keyof TypesOf<Of>["answers"]> = TypesOf<Of>["answers"][Type];
+
+/** An app's views by name, each as `{ args, value }`. */
+export type ViewsOf<Of extends App<any, any>> = TypesOf<Of>["views"];
+
 /** Defines an app: `export default app({ … })`. The file `clock.ts` serves the rooms `clock:…`. */
-export function app(definition: Definition): App;
+export function app<On = Record<never, Handler>, Views = Record<never, View>>(definition: Definition<On, Views>): App<On, Views>;
 
 /** Refuses the event, and with it the whole publish. The sender reads the reason. */
 export function refuse(reason: string): never;
@@ -136,19 +188,50 @@ export function tell(room: Room | string, event: Event, after_ms?: number): void
 /** Publishes a message of the room's own, right behind the event. */
 export function send(data: unknown): void;
 
+/**
+ * Sets a user's actions in this room, together with the event. Throws in a room without grants.
+ *
+ * `actions` defaults to `publish`, `subscribe`, `history` and `presence`. `since: "now"` hides earlier messages from a new member, and
+ * `"beginning"` shows them to a member who joined that way. One publish may call `grant` and `revoke` 1,000 times.
+ */
+export function grant(user: string, actions?: readonly Action[], options?: { since?: "now" | "beginning" | undefined }): void;
+
+/** Removes a user's grant, if there is one, together with the event. Throws in a room without grants. */
+export function revoke(user: string): void;
+
 /** What `rooms()` throws where a node answers `invalid`. */
 export class Refused extends Error {}
 
-/** Rooms in memory, for tests. */
+/** The client in a test. */
+export interface Caller {
+  /** Its user. Default: `ann`. */
+  from?: string;
+  /** Whether its token has `manage`, so that it needs no grant. */
+  manage?: boolean;
+}
+
+/** Rooms in memory, for tests. A room's first client creates it. Without a grant, calls throw an error that begins with "no grant". */
 export interface Rooms {
   /**
    * Publishes an event, or several of which all are accepted or none. Returns the answer, or all answers. What apps tell each
    * other without a delay has arrived when it returns.
    */
-  publish(room: string, event: Event, options?: { from?: string; id?: string }): unknown;
-  publish(room: string, events: readonly Event[], options?: { from?: string; id?: string }): unknown[];
+  publish(room: string, event: Event, options?: Caller & { id?: string; ref?: string }): unknown;
+  publish(room: string, events: readonly Event[], options?: Caller & { id?: string; ref?: string }): unknown[];
+  /** Edits the message that was published with this `id`. Returns the answer. */
+  edit(room: string, id: string, data: unknown, options?: Caller): unknown;
+  /** Redacts the message that was published with this `id`. Returns the answer. */
+  redact(room: string, id: string, options?: Caller): unknown;
   /** What a device that watches this view sees. */
-  view(room: string, view: string, args?: unknown, options?: { from?: string }): any;
+  view(room: string, view: string, args?: unknown, options?: Caller): any;
+  /** Sets a user's actions, as a backend does. */
+  grant(room: string, user: string, actions?: readonly Action[]): void;
+  /** Removes a user's grant, as a backend does. */
+  revoke(room: string, user: string): void;
+  /** The room's grants, by user. */
+  grants(room: string): Record<string, readonly Action[]>;
+  /** Erases a user in all rooms: revokes their grants, redacts their messages, and runs `told.erased`. */
+  erase(user: string): void;
   /** Lets time pass; what is due by then arrives. */
   advance(ms: number): void;
   /** Ends a session. */

@@ -136,6 +136,29 @@ function settled(result, name, type) {
   return result;
 }
 
+export const ACTIONS = ["publish", "subscribe", "history", "create", "delete", "presence", "manage"];
+/** The actions of a grant that names none. */
+export const MEMBER = freeze(["publish", "subscribe", "history", "presence"]);
+
+/** The actions of a grant: at least one, and all known. */
+export function actionsOf(actions) {
+  if (!isArray(actions)) throw new TypeError(`grant(user, actions) is ${nameOf(actions)}: expected an array of ${ACTIONS.join(", ")}`);
+  if (actions.length === 0) throw new RangeError("grant(user, actions) is empty: name at least one action, or call revoke(user)");
+  for (const action of actions) {
+    if (!ACTIONS.includes(action)) throw new RangeError(`grant(user, actions): "${String(action)}" is unknown, expected ${ACTIONS.join(", ")}`);
+  }
+  return ACTIONS.filter((action) => actions.includes(action));
+}
+
+/** The `since` among the options of a grant. */
+function sinceOf(options) {
+  if (typeof options !== "object" || options === null) throw new TypeError(`grant(user, actions, options) is ${nameOf(options)}: expected { since }`);
+  const { since, ...others } = options;
+  for (const name of keys(others)) throw new TypeError(`grant(user, actions, { ${name} }): unknown, expected since`);
+  if (since === undefined || since === "now" || since === "beginning") return since;
+  throw new RangeError(`grant(user, actions, { since }) is "${String(since)}": expected "now" or "beginning"`);
+}
+
 const PLACES = ["local", "round_robin", "least_loaded"];
 const UNITS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 /** Shortest and longest idle time and lifetime of a session. */
@@ -178,7 +201,10 @@ function roomOf(name) {
 }
 
 const GROUPS = ["on", "told", "views"];
-const KNOWN = [...GROUPS, "inputs", "session", "ended", "upgrade"];
+const HANDLERS = ["edit", "redact", "ended", "upgrade"];
+const KNOWN = [...GROUPS, "access", "inputs", "session", ...HANDLERS];
+/** The details of most events: they have no `ref`, and their sender does not manage the room. */
+const NO_DETAILS = freeze({ canManage: false });
 
 /**
  * Makes the library for one host:
@@ -186,6 +212,7 @@ const KNOWN = [...GROUPS, "inputs", "session", "ended", "upgrade"];
  *     get(table, key) → JSON text or undefined          set(table, key, JSON text or undefined)
  *     list(table, after, before, limit, last) → text of [[key, row], …]
  *     tell(room, JSON text, after_ms)      send(JSON text)      refuse(reason, is the session over)      looked(): a view read `from`
+ *     grant(user, actions, since): without actions it revokes
  */
 export function library(host) {
   const apps = new WeakSet();
@@ -217,14 +244,15 @@ export function library(host) {
       for (const name of keys(definition)) {
         if (!KNOWN.includes(name)) throw new TypeError(`app({ ${name} }): unknown, expected ${KNOWN.join(", ")}`);
       }
-      const { inputs = "public", session } = definition;
+      const { access = "token", inputs = "public", session } = definition;
+      if (access !== "token" && access !== "granted") throw new TypeError('app({ access }): expected "token" or "granted"');
       if (inputs !== "public" && inputs !== "private") throw new TypeError('app({ inputs }): expected "public" or "private"');
       if (session !== undefined && (typeof session !== "object" || session === null)) {
         throw new TypeError("app({ session }): expected an object");
       }
-      const made = { ...definition, inputs, session: session && sessionOf(session) };
+      const made = { ...definition, access, inputs, session: session && sessionOf(session) };
       for (const group of GROUPS) made[group] = handlersOf(definition, group);
-      for (const name of ["ended", "upgrade"]) if (definition[name] !== undefined) handlerOf(definition[name], name);
+      for (const name of HANDLERS) if (definition[name] !== undefined) handlerOf(definition[name], name);
       apps.add(freeze(made));
       return made;
     },
@@ -281,14 +309,22 @@ export function library(host) {
       host.send(encodeSent(data, "data"));
     },
 
+    grant(user, actions = MEMBER, options = {}) {
+      host.grant(text(user, "grant(user)"), actionsOf(actions), sinceOf(options));
+    },
+
+    revoke(user) {
+      host.grant(text(user, "revoke(user)"), [], undefined);
+    },
+
     /** For the host: what it needs of an app to run it. Everything is JSON text, a string or a number. */
     open(definition) {
       if (!apps.has(definition)) throw new TypeError("the file has no `export default app({ … })`");
-      const { inputs, session, ended, upgrade, ...groups } = definition;
+      const { access, inputs, session, ended, upgrade, ...groups } = definition;
       const names = Object.fromEntries(GROUPS.map((group) => [group, keys(groups[group])]));
       const place = session?.place;
       const life = session && { ...session, place: typeof place === "function" ? "function" : place };
-      const about = { ...names, session: life, is_private: inputs === "private", upgrades: upgrade !== undefined };
+      const about = { ...names, access, session: life, is_private: inputs === "private", upgrades: upgrade !== undefined };
 
       const clock = () => parse(host.get(...CLOCK) ?? "{}");
       const timeLeft = (began, last, now) => Math.min(last + session.idle_ms, began + session.lifetime_ms) - now;
@@ -319,14 +355,36 @@ export function library(host) {
         return OVER;
       };
 
+      /** Runs the handler of an edit or redaction, `name`. Returns its result. */
+      const decide = (name, data, { from, via, json, redacted }, context) => {
+        const handler = definition[name] ?? refuse(`the app cannot ${name} messages: it needs the handler app({ ${name} })`);
+        if (redacted) {
+          // The handler has removed what it kept of the message, and must not do so twice.
+          const isAuthor = via === "client" && from === context.from;
+          return name === "redact" && (isAuthor || context.canManage) ? undefined : refuse("the message is already redacted");
+        }
+        const target = { id: context.ref, from, via, data: json ? read(json, "the message") : undefined };
+        return settled(handler(name === "edit" ? { target, data } : { target }, context), name);
+      };
+
       return {
         about: encode(about, "app"),
 
-        /** Runs the handler of an event. Returns its answer, if it has one. */
-        handle(event, id, from, via, now, room) {
+        /**
+         * Runs the handler of an event. Returns its answer, if it has one.
+         *
+         * `details` may be missing, or is `{ ref, canManage, change: "edit" | "redact", target: { from, via, json, redacted } }`.
+         */
+        handle(event, id, from, via, now, room, details) {
           const data = read(event, "the event");
+          const { ref, canManage, change, target } = details ? parse(details) : NO_DETAILS;
+          const context = { id, from, via, now, room: roomOf(room), ref: ref ?? undefined, canManage };
+          if (change) {
+            if (session) use(via, now, room);
+            const answer = decide(change, data, target, context);
+            return answer === undefined ? undefined : encodeSent(answer, "the answer");
+          }
           if (typeof data?.type !== "string") refuse('an event is an object with a "type"');
-          const context = { id, from, via, now, room: roomOf(room) };
           if (session && via === "timer" && (data.type === "expire" || data.type === "end")) return end(data, context);
           if (session) use(via, now, room);
           const group = via === "client" ? "on" : "told";

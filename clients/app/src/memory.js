@@ -1,6 +1,6 @@
 // Rooms in memory, for tests of apps. Everything happens at once: an event, what it tells other rooms, and what they tell.
 import { Buffer } from "node:buffer";
-import { Refused } from "./library.js";
+import { ACTIONS, actionsOf, MEMBER, Refused } from "./library.js";
 import { sandboxed } from "./sandbox.js";
 
 /** Most rows that one list returns. */
@@ -14,8 +14,10 @@ const EVENT_MAX = 256 << 10;
 const PART_BYTES = 64;
 /** Events that follow from one publish: an app that tells itself to go on for ever fails here. */
 const EVENTS_MAX = 100_000;
+/** The room that tells apps of an erased user. */
+const ERASURE = "~cluster:erasure";
 
-const { parse } = JSON;
+const { parse, stringify } = JSON;
 
 /** In which order a node keeps rows: that of their UTF-8 bytes. */
 function byKey([a], [b]) {
@@ -24,7 +26,7 @@ function byKey([a], [b]) {
 
 /** The host of the library: rows and effects of whatever event runs. */
 export class Memory {
-  /** `{ rows, is_view, written, tells, sends, refused }` of the event that runs. */
+  /** `{ rows, grants, is_view, written, tells, sends, changes, refused }` of the event that runs. */
   #turn;
 
   #here() {
@@ -75,16 +77,22 @@ export class Memory {
     fewer(sends.push(fits(data, "a message")));
   }
 
+  grant(user, actions) {
+    const { grants, changes } = this.#writes();
+    fewer(changes.push(user));
+    setGrant(grants, user, actions);
+  }
+
   refuse(reason) {
     if (this.#turn) this.#turn.refused ??= reason;
   }
 
   looked() {}
 
-  /** Runs one event upon these rows at the time `now`, or without a time a view. */
-  #run(rows, now, code) {
+  /** Runs one event upon a room's state at the time `now`, or without a time a view. */
+  #run({ rows, grants }, now, code) {
     const is_view = now === undefined;
-    const turn = { rows, is_view, written: new Set(), tells: [], sends: [] };
+    const turn = { rows, grants, is_view, written: new Set(), tells: [], sends: [], changes: [] };
     this.#turn = turn;
     try {
       turn.result = sandboxed(is_view ? noClock : () => now, code);
@@ -104,8 +112,9 @@ export class Memory {
   }
 
   rooms(library, apps, { now = Date.parse("2026-01-01T00:00:00Z") } = {}) {
-    const opened = new Map(Object.entries(apps).map(([kind, app]) => [kind, library.open(app)]));
+    const opened = new Map(Object.entries(apps).map(([kind, app]) => [kind, { ...library.open(app), access: app.access, inputs: app.inputs }]));
     const states = new Map();
+    const sent = new Map();
     const due = [];
     const lost = [];
     let ids = 0;
@@ -115,30 +124,46 @@ export class Memory {
       if (app) return app;
       throw new Error(`no app serves ${room}: rooms() has ${[...opened.keys()].map((kind) => `${kind}:…`).join(", ")}`);
     };
-    const stateOf = (room) => {
-      if (!states.has(room)) states.set(room, { rows: new Map(), sent: [] });
-      return states.get(room);
+    /** A room's state. That of a new room is not stored yet, and its `creator` has all actions. */
+    const stateOf = (room, creator) => {
+      if (states.has(room)) return states.get(room);
+      const grants = appOf(room).access === "granted" ? new Map(creator === undefined ? [] : [[creator, ACTIONS]]) : undefined;
+      return { rows: new Map(), messages: new Map(), grants };
     };
+    const open = (room, creator) => states.set(room, stateOf(room, creator)).get(room);
+    const sentOf = (room) => sent.get(room) ?? sent.set(room, []).get(room);
     const idOf = () => `00000000-0000-7000-8000-${String(++ids).padStart(12, "0")}`;
 
     const forget = (room) => {
       states.delete(room);
+      sent.delete(room);
       for (let at = due.length - 1; at >= 0; at--) if (due[at].from === room && due[at].room === room) due.splice(at, 1);
     };
 
-    const run = (room, events, from, via, id) => {
-      const { rows, sent } = stateOf(room);
-      const { handle } = appOf(room);
-      const before = new Map(rows);
-      let turns;
-      try {
-        turns = events.map((event, index) => this.#run(rows, now, () => handle(event, (index === 0 && id) || idOf(), from, via, now, room)));
-      } catch (error) {
-        stateOf(room).rows = before;
-        throw error;
+    /** Runs the events of one publish. `change` is "edit" or "redact" if they are such, and `ref` then names the target. */
+    const run = (room, events, from, via, { id, ref, manage = false, change } = {}) => {
+      const { handle, inputs } = appOf(room);
+      const before = stateOf(room, via === "client" ? from : undefined);
+      const { messages } = before;
+      if (via === "client" && !manage) requireGrant(before, from, "publish");
+      const canManage = via === "client" && (manage || Boolean(before.grants?.get(from).includes("manage")));
+      const target = change && messages.get(ref);
+      if (change && !target) throw new Error(`${room} has no message ${ref}: pass the same { id } to publish()`);
+      const details = stringify({ ref, canManage, change, target });
+      const ids = events.map((_, index) => (index === 0 && id) || idOf());
+      // Copies, which a refusal or an error discards.
+      const state = { ...before, rows: new Map(before.rows), grants: before.grants && new Map(before.grants) };
+      const turns = events.map((event, index) => this.#run(state, now, () => handle(event, ids[index], from, via, now, room, details)));
+      if (turns.reduce((sum, turn) => sum + turn.changes.length, 0) > PARTS_MAX) {
+        throw new RangeError(`more than ${PARTS_MAX} calls of grant and revoke in one publish: tell the room itself to go on`);
+      }
+      states.set(room, state);
+      if (change === "redact") redact(target);
+      for (const [index, json] of change ? [] : events.entries()) {
+        messages.set(ids[index], { from, via, json: inputs === "private" ? undefined : json });
       }
       const [result, tells, sends] = [turns.map((turn) => turn.result), turns.flatMap((turn) => turn.tells), turns.flatMap((turn) => turn.sends)];
-      sent.push(...sends.map((data) => parse(data)));
+      sentOf(room).push(...sends.map((data) => parse(data)));
       due.push(...tells.map((tell) => ({ ...tell, from: room, at: now + tell.after_ms })));
       if (via === "timer" && result[0] !== undefined) forget(room);
       return result.map((answer) => answer && parse(answer));
@@ -162,17 +187,39 @@ export class Memory {
       now = Math.max(now, until);
     };
 
+    const submit = (room, events, from, options) => {
+      const answers = run(room, events.map((event) => stringify(event)), from, "client", options);
+      deliver(now);
+      return answers;
+    };
+
     return {
-      publish(room, event, { from = "ann", id } = {}) {
+      publish(room, event, { from = "ann", id, ref, manage } = {}) {
         const events = Array.isArray(event) ? event : [event];
-        const answers = run(room, events.map((event) => JSON.stringify(event)), from, "client", id);
-        deliver(now);
+        const answers = submit(room, events, from, { id, ref, manage });
         return Array.isArray(event) ? answers : answers[0];
       },
-      view: (room, view, args = {}, { from = "ann" } = {}) => {
+      edit: (room, ref, data, { from = "ann", manage } = {}) => submit(room, [data], from, { ref, manage, change: "edit" })[0],
+      redact: (room, ref, { from = "ann", manage } = {}) => submit(room, [null], from, { ref, manage, change: "redact" })[0],
+      view: (room, view, args = {}, { from = "ann", manage } = {}) => {
         const { see } = appOf(room);
-        const { result } = this.#run(stateOf(room).rows, undefined, () => see(view, JSON.stringify(args), from, room));
+        const state = open(room, from);
+        if (!manage) requireGrant(state, from, "subscribe");
+        const { result } = this.#run(state, undefined, () => see(view, stringify(args), from, room));
         return parse(result);
+      },
+      grant: (room, user, actions = MEMBER) => setGrant(open(room).grants, user, actionsOf(actions)),
+      revoke: (room, user) => setGrant(open(room).grants, user, []),
+      grants: (room) => Object.fromEntries(states.get(room)?.grants ?? []),
+      erase(user) {
+        for (const [room, { grants, messages }] of states) {
+          grants?.delete(user);
+          for (const message of messages.values()) if (message.via === "client" && message.from === user) redact(message);
+          if (parse(appOf(room).about).told.includes("erased")) {
+            due.push({ from: ERASURE, room, event: stringify({ type: "erased", user }), at: now });
+          }
+        }
+        deliver(now);
       },
       advance(ms) {
         deliver(now + ms);
@@ -181,10 +228,29 @@ export class Memory {
         run(room, [JSON.stringify({ type: "end", why })], room, "timer");
         deliver(now);
       },
-      sent: (room) => stateOf(room).sent,
+      sent: sentOf,
       lost,
     };
   }
+}
+
+/** Sets a user's actions, or without any revokes the grant. */
+function setGrant(grants, user, actions) {
+  const call = actions.length > 0 ? "grant" : "revoke";
+  if (!grants) throw new RangeError(`${call} works only in a room with grants: declare app({ access: "granted" })`);
+  if (user === "" || Buffer.byteLength(user) > 128 || /\p{Cc}/u.test(user)) {
+    throw new RangeError(`${call}(${stringify(user)}): a user's name has 1 to 128 bytes and no control characters`);
+  }
+  if (actions.length > 0) grants.set(user, actions);
+  else grants.delete(user);
+}
+
+function requireGrant({ grants }, user, action) {
+  if (grants && !grants.get(user)?.includes(action)) throw new Error(`no grant of ${user} allows ${action} in this room`);
+}
+
+function redact(message) {
+  Object.assign(message, { json: undefined, redacted: true });
 }
 
 function nameOf(table, key) {
