@@ -150,6 +150,13 @@ impl Identity {
         self.actions(room).has(action)
     }
 
+    /// Whether it may use the room without a grant, and manage it. Without tokens no client is exempt, so that grants work
+    /// in development as they do in production.
+    #[must_use]
+    pub fn is_exempt(&self, room: &RoomName) -> bool {
+        (self.reach != Reach::Shared || room.user().is_some()) && self.allows(Action::Manage, room)
+    }
+
     /// Whether the room may be seen in lists, and its place and size asked for.
     #[must_use]
     pub fn sees(&self, room: &RoomName) -> bool {

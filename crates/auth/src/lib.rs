@@ -20,7 +20,6 @@
 //!
 //! Fetching what providers publish is for others.
 
-mod action;
 mod audience;
 mod claims;
 mod identity;
@@ -39,7 +38,6 @@ mod session;
 mod verifier;
 mod vouch;
 
-pub use action::{Action, Actions};
 pub use claims::Claims;
 pub use identity::{Identity, RoomRange};
 pub use key::{Algorithm, KeyError, KeyPair, SigningKey, VerifyingKey};
@@ -51,6 +49,7 @@ pub use provider::{Client, Provider, ProviderConfig, ProviderError, RuleVerdict}
 pub use published::{Metadata, PublishedError, PublishedKeys};
 pub use revocation::{Revocation, RevocationError, Revocations, Subject, TokenRef};
 pub use role::{Role, UnknownRole};
+pub use roomkeeper_types::{Action, Actions};
 pub use rule::{RuleConfig, Texts};
 pub use scope::Scope;
 pub use session::{SessionGrant, SessionKey, SessionTokenError, is_session_token};

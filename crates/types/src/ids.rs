@@ -154,6 +154,14 @@ uuid_id! {
     MessageId, "message id"
 }
 
+impl MessageId {
+    /// A UUID of version 4 from these random bytes.
+    #[must_use]
+    pub const fn from_random(bytes: [u8; 16]) -> Self {
+        Self(uuid::Builder::from_random_bytes(bytes).into_uuid().into_bytes())
+    }
+}
+
 /// One life of a room: a room that is deleted and created again has another one, and starts anew at
 /// offset 1. Opaque to clients; it is the place in the log where the room was created, so it is unique
 /// without coordination. Data keys begin with it.

@@ -3,7 +3,10 @@
 //! Two planes, and no arithmetic between them: the consensus plane counts in [`Epoch`] and [`LogIndex`]
 //! per shard, the room plane in [`Offset`] per room.
 
+mod access;
+mod action;
 mod app;
+mod attributes;
 mod ids;
 pub mod json;
 mod name;
@@ -12,10 +15,13 @@ mod position;
 mod text;
 mod token;
 
+pub use access::{Access, Since};
+pub use action::{Action, Actions, UnknownAction};
 pub use app::{
     AppCode, AppLimitError, AppLimits, AppLine, AppName, AppNameError, AppRelease, AppVersion, Apps, Handled,
     RefusalCause, RemovedApps, RowWrite, Tell, Via,
 };
+pub use attributes::{Attributes, ItemKind};
 pub use ids::{ClusterId, LifeId, MessageId, NodeId, ParseIdError, ReplicaId, ShardCount, ShardId};
 pub use name::{ConsumerId, NameError, RoomName, UserId};
 pub use options::OptionsChange;

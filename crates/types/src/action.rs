@@ -1,4 +1,4 @@
-//! Actions that a token can allow on a room.
+//! Actions that a token or a grant can allow on a room.
 
 use std::fmt;
 use std::str::FromStr;
@@ -21,7 +21,7 @@ pub enum Action {
     Delete,
     /// See who is there.
     Presence,
-    /// Set any consumer's cursor, back too, or remove it.
+    /// Set any consumer's cursor, change grants, and redact any message.
     Manage,
 }
 
@@ -85,6 +85,23 @@ impl Actions {
     pub const NONE: Self = Self(0);
     /// All of them.
     pub const ALL: Self = Self((1 << Action::ALL.len()) - 1);
+
+    /// Those of a grant that names none: `publish`, `subscribe`, `history` and `presence`.
+    pub const MEMBER: Self = Self(
+        Action::Publish.bit() | Action::Subscribe.bit() | Action::History.bit() | Action::Presence.bit(),
+    );
+
+    /// The stored form: one bit for each action, in the order of [`Action::ALL`].
+    #[must_use]
+    pub const fn bits(self) -> u8 {
+        self.0
+    }
+
+    /// The inverse of [`Actions::bits`]; `None` if a bit is unknown.
+    #[must_use]
+    pub const fn from_bits(bits: u8) -> Option<Self> {
+        if bits & !Self::ALL.0 == 0 { Some(Self(bits)) } else { None }
+    }
 
     /// Whether the action is one of them.
     #[must_use]
