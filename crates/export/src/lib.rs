@@ -5,6 +5,7 @@
 //!
 //! A stored format: every release reads all earlier versions. `docs/export.md` describes the lines, and `tests/` keeps a sample.
 
+mod attributes;
 mod lines;
 mod read;
 mod write;

@@ -9,10 +9,12 @@ use roomkeeper_room::row::HoldRow;
 use roomkeeper_room::transfer::{Header, Record};
 use roomkeeper_room::{Item, NewMessage, Payload, PayloadKind, RoomOptions};
 use roomkeeper_types::{
-    AppName, AppVersion, ConsumerId, Epoch, MessageId, Offset, RoomName, Timestamp, UserId, Via,
+    Access, AppName, AppVersion, ConsumerId, Epoch, MessageId, Offset, RoomName, Timestamp, UserId, Via,
 };
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
+
+use crate::attributes::{AttributeFields, actions, names};
 
 /// A new field or kind of line takes the next version, since readers refuse what they do not know.
 pub(crate) const VERSION: u64 = 1;
@@ -43,6 +45,8 @@ pub(crate) enum Line {
         data_b64: Option<String>,
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         withheld: bool,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        attributes: Option<AttributeFields>,
     },
     Hold {
         from: UserId,
@@ -67,6 +71,11 @@ pub(crate) enum Line {
         user: Option<UserId>,
         consumer: String,
         offset: Offset,
+    },
+    Grant {
+        user: UserId,
+        actions: Vec<String>,
+        since: Offset,
     },
     Row {
         key: String,
@@ -112,6 +121,12 @@ struct Options {
     #[serde(skip_serializing_if = "Option::is_none")]
     max_members: Option<u32>,
     proofs: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    access: Access,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 #[derive(Serialize, Deserialize)]
@@ -133,6 +148,8 @@ pub(crate) struct Held {
     data_text: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     data_b64: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    attributes: Option<AttributeFields>,
 }
 
 /// Reads `null` as a value, and not as a missing field.
@@ -159,6 +176,7 @@ impl Line {
         Ok(match record {
             Record::Leaf(hash) => Self::Leaf(STANDARD.encode(hash)),
             Record::Message(Item { offset, epoch, id, from, time, sent, payload, via }) => {
+                let (attributes, payload) = AttributeFields::split(&payload);
                 let (data, data_text, data_b64) = split(&payload)?;
                 let (via, withheld) =
                     ((via != Via::Client).then_some(via), payload.kind == PayloadKind::Withheld);
@@ -174,16 +192,19 @@ impl Line {
                     data_text,
                     data_b64,
                     withheld,
+                    attributes,
                 }
             }
             Record::Hold(HoldRow { from, epoch, time, expires, messages }) => {
                 let held = |NewMessage { id, sent, payload }| {
+                    let (attributes, payload) = AttributeFields::split(&payload);
                     split(&payload).map(|(data, data_text, data_b64)| Held {
                         id,
                         sent,
                         data,
                         data_text,
                         data_b64,
+                        attributes,
                     })
                 };
                 let messages = messages.into_iter().map(held).collect::<Result<_, _>>()?;
@@ -200,6 +221,7 @@ impl Line {
             Record::Cursor { user, consumer, offset } => {
                 Self::Cursor { user, consumer: consumer.as_str().to_owned(), offset }
             }
+            Record::Grant { user, actions, since } => Self::Grant { user, actions: names(actions), since },
             Record::Row { key, value } => Self::Row { key: text(&key)?.to_owned(), value: json(&value)? },
             Record::Timer { id, at, event } => Self::Timer { id, at, event: json(&event)? },
         })
@@ -224,6 +246,7 @@ impl Line {
                 data_text,
                 data_b64,
                 withheld,
+                attributes,
             } => {
                 let payload = match (data, data_text, data_b64) {
                     (None, None, None) if withheld => Payload::withheld(),
@@ -237,7 +260,7 @@ impl Line {
                     from,
                     time,
                     sent,
-                    payload,
+                    payload: AttributeFields::join(attributes, payload)?,
                     via: via.unwrap_or_default(),
                 })
             }
@@ -245,8 +268,9 @@ impl Line {
                 return Err("messages: expected at least one".to_owned());
             }
             Self::Hold { from, epoch, time, expires, messages } => {
-                let new = |Held { id, sent, data, data_text, data_b64 }| {
-                    join((data, data_text, data_b64)).map(|payload| NewMessage { id, sent, payload })
+                let new = |Held { id, sent, data, data_text, data_b64, attributes }| {
+                    AttributeFields::join(attributes, join((data, data_text, data_b64))?)
+                        .map(|payload| NewMessage { id, sent, payload })
                 };
                 let messages = messages.into_iter().map(new).collect::<Result<_, _>>()?;
                 Record::Hold(HoldRow { from, epoch, time, expires, messages })
@@ -265,6 +289,9 @@ impl Line {
                     ConsumerId::from_stored(&consumer).map_err(|error| format!("consumer: {error}"))?;
                 Record::Cursor { user, consumer, offset }
             }
+            Self::Grant { user, actions: names, since } => {
+                Record::Grant { user, actions: actions(&names)?, since }
+            }
             Self::Row { key, value } => Record::Row { key: key.into(), value: bytes(value) },
             Self::Timer { id, at, event } => Record::Timer { id, at, event: bytes(event) },
         })
@@ -282,7 +309,7 @@ fn split(Payload { kind, bytes }: &Payload) -> Result<Content, String> {
         }
         PayloadKind::Json => (Some(json(bytes)?), None, None),
         PayloadKind::Binary => (None, None, Some(STANDARD.encode(bytes))),
-        PayloadKind::Withheld => (None, None, None),
+        PayloadKind::Withheld | PayloadKind::Extended => (None, None, None),
     })
 }
 

@@ -10,13 +10,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use roomkeeper_sabotage::{self as sabotage, Bug};
-use roomkeeper_types::{AppLimitError, RoomName, RowWrite, UserId, Via};
+use roomkeeper_types::{Access, AppLimitError, Offset, RoomName, RowWrite, UserId, Via};
 
 use crate::apply::{Applier, Stop};
+use crate::grants::{GRANTS_MAX, Granter, NOT_GRANTED};
 use crate::hash::Digest;
 use crate::open::OpenRoom;
 use crate::overlay::{Run, Slot, Stamp};
-use crate::retention::after;
+use crate::retention::{TRIM_MAX, after};
 use crate::row::{RoomApp, TellRow, decode_app_row};
 use crate::{
     Due, DueKind, Effect, Item, NewMessage, Outcome, Payload, PayloadKind, Publish, Ran, Refusal,
@@ -44,6 +45,7 @@ impl<R: Rows> Applier<'_, R> {
     ) -> Result<Outcome, Stop> {
         self.check_upon(slot, &ran)?;
         let change = self.change(slot, &publish.room, &ran)?;
+        self.check_grants(slot, &ran, options)?;
         if self.overlay.room(slot).is_none() {
             self.overlay.admit_room(&publish.from)?;
         }
@@ -51,17 +53,19 @@ impl<R: Rows> Applier<'_, R> {
         let Publish { room: name, from, via, mut messages, .. } = publish;
         for (new, handled) in messages.iter_mut().zip(&ran.handled) {
             if handled.is_private && !sabotage::is(Bug::PrivateShown) {
-                new.payload = Payload::withheld();
+                new.payload = new.payload.without_content(false);
             }
         }
-        let (room, run) = self.overlay.open_or_create(slot, (&name, &from), options, stamp);
+        let (room, run) = self.overlay.open_or_create(slot, (&name, &from, via), options, stamp);
         let seen = Stamp { time: ran.time.min(stamp.time), ..stamp };
         let answer = |place: usize| ran.handled[place].answer.clone();
         let items = room.append(run, (&from, via), messages, &self.scratch.digests, seen, answer)?;
         room.tell(run, &name, &ran, (&items[..], stamp));
         let sent = room.send(run, &name, &ran, seen)?;
         let keys = room.change(&ran, change);
-        let trimmed = room.retain(run, items.len() + sent.len(), stamp.time)?;
+        let redacted = room.redact_targets(run, &items)?;
+        let granted = room.change_grants(run, &ran, stamp)?;
+        let trimmed = room.retain(run, items.len() + sent.len() + ran.grants.len(), stamp.time)?;
 
         let (life, epoch) = (room.life, stamp.epoch);
         let (offsets, duplicates) =
@@ -70,6 +74,7 @@ impl<R: Rows> Applier<'_, R> {
         if !sent.is_empty() {
             effects.push(Effect::Appended { room: name.clone(), life, items: sent.into() });
         }
+        effects.extend(redacted.into_iter().chain(granted));
         if !keys.is_empty() {
             effects.push(Effect::Changed { room: name, life, keys });
         }
@@ -85,12 +90,26 @@ impl<R: Rows> Applier<'_, R> {
         if let Some(other) = app.filter(|app| app.name != ran.app) {
             return Err(Refusal::NeedsApp(other.name.clone()));
         }
-        let (now, version) =
-            (room.map(|room| (room.life, room.row.next)), app.map(|app| app.version).unwrap_or_default());
+        let now = room.map(|room| (room.life, Offset(room.row.next.get() - room.row.tallies.admin_items)));
+        let version = app.map(|app| app.version).unwrap_or_default();
         if ran.upon != now || ran.version < version {
             return Err(Refusal::Stale { now, version });
         }
         Ok(())
+    }
+
+    fn check_grants(&self, slot: Slot, ran: &Ran, options: RoomOptions) -> Result<(), Refusal> {
+        let present = self.overlay.room(slot).map_or(0, |room| room.row.tallies.grants);
+        let new = ran.grants.iter().filter(|change| !change.actions.is_empty()).count();
+        if !ran.grants.is_empty() && options.access != Access::Granted {
+            Err(NOT_GRANTED)
+        } else if ran.grants.len() > TRIM_MAX {
+            Err(Refusal::Malformed("an app changes at most 1,000 grants for one publish"))
+        } else if new > 0 && present as usize + new > GRANTS_MAX as usize {
+            Err(Refusal::TooManyGrants)
+        } else {
+            Ok(())
+        }
     }
 
     /// Computes what the room's app changes, or refuses it if it exceeds a limit. Reads each row once.
@@ -197,6 +216,23 @@ impl OpenRoom {
         }
         let digests: Vec<_> = messages.iter().map(|new| Digest::of(sender, &new.payload)).collect();
         Ok(self.append(run, sender, messages, &digests, stamp, |_| None)?.to_vec())
+    }
+
+    /// Changes the grants that the app changed. An app may remove the last manager.
+    fn change_grants<R: Rows>(
+        &mut self,
+        run: &mut Run<'_, R>,
+        ran: &Ran,
+        stamp: Stamp,
+    ) -> Result<Vec<Effect>, RowsError> {
+        let mut effects = Vec::new();
+        for change in &ran.grants {
+            let (from, id) =
+                (UserId::from(&self.row.name), ran.id(self.life, TellId { at: self.row.next, place: 0 }));
+            let by = Granter { sender: (&from, Via::Room), since: Offset::FIRST, id };
+            self.change_grant(run, change, by, stamp, &mut effects)?;
+        }
+        Ok(effects)
     }
 
     /// What was told is delivered, and does not count any more. `len`: that of its row's value.

@@ -5,13 +5,16 @@ use std::collections::BTreeSet;
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::json::is_same_value;
 use roomkeeper_types::{
-    Epoch, LifeId, LogPosition, MessageId, Offset, RoomName, ShardCount, ShardId, Timestamp, UserId, Via,
+    Action, Epoch, ItemKind, LifeId, LogPosition, MessageId, Offset, RoomName, ShardCount, ShardId,
+    Timestamp, UserId, Via,
 };
 
 pub use crate::outcome::{Effect, Outcome, Refusal};
 
 use crate::PayloadKind;
 use crate::app::answers;
+use crate::edits::{Editor, kind_of};
+use crate::grants::is_notice_room;
 use crate::hash::Digest;
 use crate::message_log::{IdState, KnownId};
 use crate::open::OpenRoom;
@@ -80,7 +83,7 @@ impl<'r, R: Rows> Applier<'r, R> {
     /// The decisions of a command fall in this order, and the first that refuses ends it: it is well formed;
     /// its room's name belongs to this shard, or was placed here; the room exists (or is created); it is the
     /// life that was named; the ids are known (all with the same sender and content: answered as stored or held,
-    /// whatever `expect` says); `expect`; the room's app has handled the messages, upon what the room is now; the app's
+    /// whatever `expect` says); the sender's grant; the targets of edits and redactions; `expect`; the room's app has handled the messages, upon what the room is now; the app's
     /// limits; the user's quotas.
     ///
     /// Invariants:
@@ -95,8 +98,8 @@ impl<'r, R: Rows> Applier<'r, R> {
     ///   applied once each, in the order of their index.
     /// - Rows are read by `get` only: at most two per room of the run, one per level of its tree if it has proofs, one
     ///   per message and per cursor, one per message trimmed, one per row of an app that is written, one per user who has
-    ///   a hold or cursor made or ended or a room created or deleted, of a sweep three more per due, and of an
-    ///   import two per record.
+    ///   a hold or cursor made or ended or a room created or deleted, of a sweep three more per due, of an
+    ///   import two per record, up to three per grant that is checked or changed, and a few per message and edit that is redacted.
     ///
     /// # Errors
     /// The rows could not be read. The run must be dropped as a whole, its outcomes and effects too.
@@ -108,9 +111,11 @@ impl<'r, R: Rows> Applier<'r, R> {
     ) -> Result<Vec<Outcome>, RowsError> {
         let run = self.overlay.run();
         (run.quotas, run.is_format_1) = (batch.quotas, false);
-        self.apply_each(at, batch.time, batch.commands, |applier, stamp, command| {
+        let outcomes = self.apply_each(at, batch.time, batch.commands, |applier, stamp, command| {
             applier.apply_command(stamp, command, effects)
-        })
+        })?;
+        effects.extend(std::mem::take(&mut self.overlay.run().has_noticed).then_some(Effect::Noticed));
+        Ok(outcomes)
     }
 
     /// Applies the commands of one entry in order, each with `apply`.
@@ -145,7 +150,9 @@ impl<'r, R: Rows> Applier<'r, R> {
     ) -> Result<Outcome, Stop> {
         match command {
             Command::Create(create) => self.create(stamp, create),
-            Command::Delete(delete) => self.delete(delete, effects),
+            Command::Delete(delete) => self.delete(stamp.time, delete, effects),
+            Command::Grant(grant) => self.grant(stamp, &grant, effects),
+            Command::Erase(erase) => self.erase(stamp, &erase, effects),
             Command::SetOptions(set) => self.set_options(stamp.time, &set, effects),
             Command::Import(import) => self.import(stamp, &import, effects),
             Command::Publish(publish) => self.publish(stamp, publish, effects),
@@ -174,7 +181,7 @@ impl<'r, R: Rows> Applier<'r, R> {
             Some(room) => Ok(Outcome::Created { life: room.life, existed: true }),
             None => {
                 self.overlay.admit_room(&create.from)?;
-                let names = (&create.room, &create.from);
+                let names = (&create.room, &create.from, Via::Client);
                 let (room, _) = self.overlay.open_or_create(slot, names, create.options, stamp);
                 room.row.app = create.app.map(RoomApp::new);
                 Ok(Outcome::Created { life: stamp.life, existed: false })
@@ -182,11 +189,11 @@ impl<'r, R: Rows> Applier<'r, R> {
         }
     }
 
-    fn delete(&mut self, delete: Delete, effects: &mut Vec<Effect>) -> Result<Outcome, Stop> {
+    fn delete(&mut self, now: Timestamp, delete: Delete, effects: &mut Vec<Effect>) -> Result<Outcome, Stop> {
         let slot = self.enter(&delete.room, false)?;
         let life = self.overlay.room(slot).ok_or(Refusal::NotFound)?.life;
         check_life(delete.life, life)?;
-        self.overlay.delete(slot, &delete.room, life)?;
+        self.overlay.delete(slot, (&delete.room, life), now)?;
         effects.push(Effect::Deleted { room: delete.room, life });
         Ok(Outcome::Deleted { life })
     }
@@ -197,7 +204,7 @@ impl<'r, R: Rows> Applier<'r, R> {
         mut publish: Publish,
         effects: &mut Vec<Effect>,
     ) -> Result<Outcome, Stop> {
-        self.scratch.check_messages(&publish.messages)?;
+        let kind = self.scratch.check_messages(&publish.messages)?;
         if publish.ran.as_ref().is_some_and(|ran| ran.handled.len() != publish.messages.len()) {
             return Err(Refusal::Malformed("an app handles each message of a publish once").into());
         }
@@ -207,14 +214,17 @@ impl<'r, R: Rows> Applier<'r, R> {
         let (next, options) = match self.overlay.open(slot) {
             Some((room, run)) => {
                 check_life(publish.life, room.life)?;
-                let known = known(
-                    room,
-                    run,
-                    (&publish.from, publish.via),
-                    &publish.messages,
-                    &self.scratch.digests,
-                    stamp.time,
-                )?;
+                let sender = (&publish.from, publish.via);
+                let is_exempt = publish.is_exempt || publish.via != Via::Client;
+                let actions = room.actions_of(run, &publish.from, is_exempt)?;
+                // A user who was removed still learns that an earlier attempt was stored.
+                let known =
+                    match known(room, run, sender, &publish.messages, &self.scratch.digests, stamp.time) {
+                        Ok(None) | Err(Stop::Refused(_)) if !actions.has(Action::Publish) => {
+                            return Err(Refusal::NoGrant(Action::Publish).into());
+                        }
+                        known => known?,
+                    };
                 if let Some(known) = known {
                     let (epoch, offsets) = stored(&known).map_err(|_| {
                         let is_held = |place: usize| !matches!(known[place].state, IdState::Stored { .. });
@@ -224,8 +234,17 @@ impl<'r, R: Rows> Applier<'r, R> {
                         return Ok(stored_before(room.life, epoch, offsets, &known));
                     }
                 }
+                if kind != ItemKind::Message {
+                    let editor = match room.row.app.is_some() || publish.ran.is_some() {
+                        true => Editor::App,
+                        false if actions.has(Action::Manage) => Editor::Manager(sender),
+                        false => Editor::Author(sender),
+                    };
+                    room.check_targets(run, &publish.messages, editor)?;
+                }
                 (room.row.next, room.row.options)
             }
+            None if kind != ItemKind::Message => return Err(Refusal::NotFound.into()),
             None => (Offset::FIRST, created_with(publish.life, publish.create)?),
         };
         if let Some(expected) = publish.expect.filter(|expected| *expected != next) {
@@ -239,20 +258,25 @@ impl<'r, R: Rows> Applier<'r, R> {
                 return Err(Refusal::NeedsApp(app.name.clone()).into());
             }
             Some(_) => {}
+            // A room's notices go to as many rooms as it has grants.
+            None if publish.is_exempt && publish.via == Via::Room && is_notice_room(&publish.room) => {
+                self.overlay.created_by(&publish.from)?;
+            }
             None => self.overlay.admit_room(&publish.from)?,
         }
         if sabotage::is(Bug::PartialBulk) && publish.messages.len() > 3 {
             publish.messages.pop();
         }
         let Publish { room: name, from, via, messages, .. } = publish;
-        let (room, run) = self.overlay.open_or_create(slot, (&name, &from), options, stamp);
+        let (room, run) = self.overlay.open_or_create(slot, (&name, &from, via), options, stamp);
         let items = room.append(run, (&from, via), messages, &self.scratch.digests, stamp, |_| None)?;
+        let redacted = room.redact_targets(run, &items)?;
         let trimmed = room.retain(run, items.len(), stamp.time)?;
         let (life, epoch) = (room.life, stamp.epoch);
         let offsets = items.iter().map(|item| item.offset).collect();
         let duplicates = vec![false; items.len()];
         effects.push(Effect::Appended { room: name, life, items });
-        effects.extend(trimmed);
+        effects.extend(redacted.into_iter().chain(trimmed));
         Ok(Outcome::Published { life, epoch, offsets, duplicates, answers: Vec::new() })
     }
 
@@ -319,7 +343,8 @@ pub(crate) fn known<R: Rows>(
         if let Some(row) = room.known(run, new.id, now)? {
             // Filled up only where something is known, which is seldom.
             known.resize(place, None);
-            if row.digest != *digest && !is_respelled(room, run, sender, new, &row, &mut budget)? {
+            let is_same = row.digest == *digest || row.digest == Digest::of_redacted(sender);
+            if !is_same && !is_respelled(room, run, sender, new, &row, &mut budget)? {
                 reused.insert(place);
             }
             known.push(Some(row));
@@ -358,10 +383,12 @@ fn is_respelled<R: Rows>(
     }
     Ok(room.payload(run, new.id, known.state)?.is_some_and(|first| {
         *budget = budget.saturating_sub(first.bytes.len());
+        let ((first_attributes, first_content), (attributes, content)) = (first.split(), new.payload.split());
         *budget > 0
-            && [first.kind, new.payload.kind] == [PayloadKind::Json; 2]
+            && first_attributes == attributes
+            && [first_content.kind, content.kind] == [PayloadKind::Json; 2]
             && Digest::of(sender, &first) == known.digest
-            && is_same_value(&first.bytes, &new.payload.bytes)
+            && is_same_value(&first_content.bytes, &content.bytes)
     }))
 }
 
@@ -389,13 +416,14 @@ pub(crate) fn stored_before(life: LifeId, epoch: Epoch, offsets: Vec<Offset>, kn
 }
 
 impl Scratch {
-    /// A publish has messages, and no id twice.
-    pub(crate) fn check_messages(&mut self, messages: &[NewMessage]) -> Result<(), Refusal> {
+    /// A publish has messages, and no id twice. Returns the kind that they all have.
+    pub(crate) fn check_messages(&mut self, messages: &[NewMessage]) -> Result<ItemKind, Refusal> {
         if messages.is_empty() {
             return Err(Refusal::Malformed("a publish has at least one message"));
         }
         let twice = "duplicate message id in the publish";
-        self.check_ids(messages.iter().map(|new| new.id), twice)
+        self.check_ids(messages.iter().map(|new| new.id), twice)?;
+        kind_of(messages)
     }
 
     /// Fills `ids`, none of which may stand `twice`.

@@ -21,12 +21,15 @@
 //!           16                                      no command: options say since then whether a room has proofs
 //!           17 │ room │ life? │ retain_ms?? │ retain_messages?? │ retain_bytes?? │ max_members??    set options
 //!           18 │ room │ placed flag │ len u64, step: see `transfer/codec.rs`                 import
+//!           19 │ as 14 │ exempt flag │ the app's changes of grants                          publish, with grants
+//!           20 │ room │ see `access_codec.rs`                                               grant
+//!           21 │ room │ see `access_codec.rs`                                               erase
 //!
 //! quotas                rooms, cursors, holds u32 each │ held bytes, ids u64 each
 //! messages, ids, dues   count u32, and as many
 //! due                   time u64 │ life │ 1 │ hold id      or 2 │ message id (16)      or 3
 //!                                       or 4 │ consumer, 00      or 5 │ user, 00 │ consumer, 00
-//!                                       or 6 │ at: offset u64 │ place u32      or 7      or 8 │ timer u32
+//!                                       or 6 │ at: offset u64 │ place u32      or 7      or 8 │ timer u32      or 9 │ slot u32
 //! expect                offset u64                         life   16 bytes        ran   see `ran.rs`
 //! ```
 //!
@@ -40,8 +43,8 @@ use roomkeeper_types::{LifeId, MessageId, OptionsChange, ShardId, Via};
 
 use crate::wire::{Reader, Reason, WriteExt, messages_len, option_len, options_len};
 use crate::{
-    Batch, Command, Commit, Create, CursorId, Delete, Due, DueKind, Forward, Hold, HoldRef, Import, Publish,
-    Quotas, Ran, RoomOptions, SetOptions, TellId,
+    Batch, Command, Commit, Create, CursorId, Delete, Due, DueKind, Erase, Forward, Grant, GrantChange, Hold,
+    HoldRef, Import, Publish, Quotas, Ran, RoomOptions, SetOptions, TellId,
 };
 
 const V1: u8 = 1;
@@ -63,6 +66,9 @@ const PUBLISH_OF_APP: u8 = 14;
 const CREATE_FOR_APP: u8 = 15;
 const SET_OPTIONS: u8 = 17;
 const IMPORT: u8 = 18;
+const PUBLISH_WITH_GRANTS: u8 = 19;
+const GRANT: u8 = 20;
+const ERASE: u8 = 21;
 
 const DUE_HOLD: u8 = 1;
 const DUE_ID: u8 = 2;
@@ -72,6 +78,7 @@ const DUE_CURSOR: u8 = 5;
 const DUE_TELL: u8 = 6;
 const DUE_IMPORT: u8 = 7;
 const DUE_TIMERS: u8 = 8;
+const DUE_GRANTS: u8 = 9;
 
 /// Bytes of the smallest command (a delete of a room with a name of one character), and of the smallest due: no
 /// count can be larger than the bytes left divided by these.
@@ -137,6 +144,8 @@ impl Command {
             Self::Delete(delete) => life(delete.life),
             Self::SetOptions(set) => life(set.life) + change_len(&set.change),
             Self::Import(import) => 1 + 8 + import.step.len(),
+            Self::Grant(grant) => grant.encoded_len(),
+            Self::Erase(erase) => erase.encoded_len(),
             Self::Publish(publish) => {
                 let create = if is_of_app(publish) {
                     let ran = publish.ran.as_ref().map_or(0, |ran| ran.encoded_len());
@@ -146,7 +155,9 @@ impl Command {
                 };
                 let from = 1 + publish.from.as_str().len();
                 let expect = option_len(publish.expect, 8);
-                life(publish.life) + from + expect + create + messages_len(&publish.messages)
+                let changes = publish.grant_changes().iter().map(GrantChange::encoded_len);
+                let grants = if has_grants(publish) { 1 + 4 + changes.sum::<usize>() } else { 0 };
+                life(publish.life) + from + expect + create + messages_len(&publish.messages) + grants
             }
             Self::Hold(hold) => {
                 let from = 1 + hold.from.as_str().len();
@@ -211,7 +222,13 @@ impl Command {
                     None => out.put_flag(publish.create.is_some()),
                 }
                 out.put_messages(&publish.messages);
+                if has_grants(publish) {
+                    out.put_flag(publish.is_exempt);
+                    out.put_list(publish.grant_changes(), |out, change| change.put(out));
+                }
             }
+            Self::Grant(grant) => grant.put(out),
+            Self::Erase(erase) => erase.put(out),
             Self::Hold(hold) => {
                 out.put_option(hold.life, WriteExt::put_life);
                 out.put_name(hold.from.as_str());
@@ -252,6 +269,9 @@ impl Command {
             Self::Delete(_) => DELETE,
             Self::SetOptions(_) => SET_OPTIONS,
             Self::Import(_) => IMPORT,
+            Self::Grant(_) => GRANT,
+            Self::Erase(_) => ERASE,
+            Self::Publish(publish) if has_grants(publish) => PUBLISH_WITH_GRANTS,
             Self::Publish(publish) if is_of_app(publish) => PUBLISH_OF_APP,
             Self::Publish(publish) if unusual(publish.create).is_some() => PUBLISH_WITH,
             Self::Publish(publish) if publish.placed => PUBLISH_PLACED,
@@ -274,7 +294,12 @@ fn is_plain(create: &Create) -> bool {
 
 /// Whether only the layout for apps says all of a publish.
 fn is_of_app(publish: &Publish) -> bool {
-    publish.ran.is_some() || publish.via != Via::Client
+    publish.ran.is_some() || publish.via != Via::Client || publish.is_exempt
+}
+
+/// Whether a publish needs what follows that layout, too.
+fn has_grants(publish: &Publish) -> bool {
+    publish.is_exempt || !publish.grant_changes().is_empty()
 }
 
 /// The options of a create that are not the default ones, which a flag says.
@@ -367,7 +392,7 @@ pub(crate) fn read_numbered(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -
             }
         }
         DELETE => Ok(Command::Delete(Delete { room: entry.room()?, life: entry.option(Reader::life)? })),
-        number @ (PUBLISH | PUBLISH_PLACED | PUBLISH_WITH | PUBLISH_OF_APP) => {
+        number @ (PUBLISH | PUBLISH_PLACED | PUBLISH_WITH | PUBLISH_OF_APP | PUBLISH_WITH_GRANTS) => {
             Ok(Command::Publish(read_publish(entry, bytes, number)?))
         }
         number @ (HOLD | HOLD_WITH) => Ok(Command::Hold(read_hold(entry, bytes, number)?)),
@@ -380,6 +405,8 @@ pub(crate) fn read_numbered(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -
             placed: entry.flag()?,
             step: entry.text(bytes)?,
         })),
+        GRANT => Ok(Command::Grant(Grant::read(entry)?)),
+        ERASE => Ok(Command::Erase(Erase::read(entry)?)),
         CONFIRM => Ok(Command::Confirm(read_hold_ref(entry)?)),
         ROLLBACK => Ok(Command::Rollback(read_hold_ref(entry)?)),
         COMMIT => {
@@ -399,7 +426,7 @@ fn read_publish(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -> Result<Pub
     let expect = entry.option(Reader::offset)?;
     let (mut via, mut ran) = (Via::Client, None);
     let (create, placed) = match number {
-        PUBLISH_OF_APP => {
+        PUBLISH_OF_APP | PUBLISH_WITH_GRANTS => {
             let create = (entry.option(Reader::options)?, entry.flag()?);
             via = entry.via()?;
             ran = entry.option(|entry| Ran::read(entry, bytes))?.map(Box::new);
@@ -408,9 +435,18 @@ fn read_publish(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -> Result<Pub
         PUBLISH_WITH => (read_unusual(entry)?, entry.flag()?),
         _ => (read_usual(entry)?, number == PUBLISH_PLACED),
     };
-    let publish =
-        Publish { room, life, from, messages: entry.messages(bytes)?, expect, create, placed, via, ran };
-    if (number == PUBLISH_OF_APP) == is_of_app(&publish) {
+    let (messages, mut is_exempt) = (entry.messages(bytes)?, false);
+    if number == PUBLISH_WITH_GRANTS {
+        is_exempt = entry.flag()?;
+        match (entry.list(GrantChange::MIN_LEN, GrantChange::read)?, &mut ran) {
+            (changes, Some(ran)) => ran.grants = changes,
+            (changes, None) if changes.is_empty() => {}
+            (_, None) => return Err("only an app changes grants with a publish"),
+        }
+    }
+    let publish = Publish { room, life, from, messages, expect, create, placed, via, is_exempt, ran };
+    let layout = (matches!(number, PUBLISH_OF_APP | PUBLISH_WITH_GRANTS), number == PUBLISH_WITH_GRANTS);
+    if layout == (is_of_app(&publish), has_grants(&publish)) {
         Ok(publish)
     } else {
         Err("non-canonical encoding of a publish")
@@ -467,6 +503,10 @@ pub(crate) fn put_due(out: &mut Vec<u8>, due: &Due) {
             out.put_u8(DUE_TIMERS);
             out.put_u32(*number);
         }
+        DueKind::Grants(below) => {
+            out.put_u8(DUE_GRANTS);
+            out.put_u32(*below);
+        }
     }
 }
 
@@ -483,6 +523,7 @@ pub(crate) fn read_due(bytes: &mut Reader<'_>) -> Result<Due, Reason> {
         DUE_TELL => DueKind::Tell(TellId { at: bytes.offset()?, place: bytes.u32()? }),
         DUE_IMPORT => DueKind::Import,
         DUE_TIMERS => DueKind::Timers(bytes.u32()?),
+        DUE_GRANTS => DueKind::Grants(bytes.u32()?),
         _ => return Err("unknown kind of scheduled task"),
     };
     Ok(Due { time, life, what })
@@ -493,7 +534,7 @@ pub(crate) fn due_len(due: &Due) -> usize {
         DueKind::Hold(_) => 12,
         DueKind::Id(_) => 16,
         DueKind::Age | DueKind::Import => 0,
-        DueKind::Timers(_) => 4,
+        DueKind::Timers(_) | DueKind::Grants(_) => 4,
         DueKind::FormerCursor(consumer) => consumer.as_str().len() + 1,
         DueKind::Cursor(cursor) => cursor.user.as_str().len() + 1 + cursor.consumer.as_str().len() + 1,
         DueKind::Tell(_) => 12,

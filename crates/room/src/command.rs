@@ -2,10 +2,11 @@
 
 use bytes::Bytes;
 use roomkeeper_types::{
-    AppName, ConsumerId, LifeId, MessageId, Offset, OptionsChange, RoomName, ShardId, Timestamp, UserId, Via,
+    Access, Actions, AppName, ConsumerId, LifeId, MessageId, Offset, OptionsChange, RoomName, ShardId, Since,
+    Timestamp, UserId, Via,
 };
 
-use crate::due::Due;
+use crate::due::{Due, HoldId};
 use crate::quotas::Quotas;
 use crate::ran::Ran;
 
@@ -31,7 +32,11 @@ pub enum Command {
     SetOptions(SetOptions),
     /// Carry out a step of importing a room.
     Import(Import),
-    /// Append messages, all or none.
+    /// Set or revoke a user's grant.
+    Grant(Grant),
+    /// Carry out a step of erasing a user from a room.
+    Erase(Erase),
+    /// Append messages, edits or redactions, all or none.
     Publish(Publish),
     /// Keep messages without offsets until they are confirmed, rolled back or run out, all or none.
     Hold(Hold),
@@ -56,6 +61,8 @@ impl Command {
             Self::Delete(delete) => Some(&delete.room),
             Self::SetOptions(set) => Some(&set.room),
             Self::Import(import) => Some(&import.room),
+            Self::Grant(grant) => Some(&grant.room),
+            Self::Erase(erase) => Some(&erase.room),
             Self::Publish(publish) => Some(&publish.room),
             Self::Hold(hold) => Some(&hold.room),
             Self::Confirm(hold) | Self::Rollback(hold) => Some(&hold.room),
@@ -66,7 +73,7 @@ impl Command {
     }
 }
 
-/// A room's options. `presence` and `proofs` are fixed at its creation; [`SetOptions`] changes the others.
+/// A room's options. `presence`, `proofs` and `access` are fixed at its creation; [`SetOptions`] changes the others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RoomOptions {
     /// Messages older than this many milliseconds are trimmed, the newest too; soon, not at once.
@@ -81,10 +88,12 @@ pub struct RoomOptions {
     pub max_members: Option<u32>,
     /// Whether its messages can be proven: see [`Tree`](crate::Tree).
     pub proofs: bool,
+    /// Whether users need a grant.
+    pub access: Access,
 }
 
 impl Default for RoomOptions {
-    /// Everything is kept, with presence, for any number of members, without proofs.
+    /// Everything is kept, with presence, for any number of members, without proofs or grants.
     fn default() -> Self {
         Self {
             retain_ms: None,
@@ -93,6 +102,7 @@ impl Default for RoomOptions {
             presence: true,
             max_members: None,
             proofs: false,
+            access: Access::Token,
         }
     }
 }
@@ -147,6 +157,55 @@ pub struct Import {
     pub step: Bytes,
 }
 
+/// Set or revoke a user's grant.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Grant {
+    /// The room.
+    pub room: RoomName,
+    /// Only this life of it.
+    pub life: Option<LifeId>,
+    /// Who asks.
+    pub from: UserId,
+    /// As [`Publish::is_exempt`].
+    pub is_exempt: bool,
+    /// A random id for the item that records the change.
+    pub id: MessageId,
+    /// The change.
+    pub change: GrantChange,
+}
+
+/// A user's new grant.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GrantChange {
+    /// The user.
+    pub user: UserId,
+    /// All its actions from now on. None revokes the grant.
+    pub actions: Actions,
+    /// `None`: the beginning for a new grant, and no change for an existing one.
+    pub since: Option<Since>,
+}
+
+/// A step of erasing a user from a room. Each step revokes the user's grant, and may be repeated. Each list has at most 1,000 entries.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Erase {
+    /// The room.
+    pub room: RoomName,
+    /// The life in which the offsets were found.
+    pub life: LifeId,
+    /// The user.
+    pub user: UserId,
+    /// Messages and edits to redact, if they are the user's.
+    pub offsets: Vec<Offset>,
+    /// The user's cursors to remove.
+    pub consumers: Vec<ConsumerId>,
+    /// Holds to drop, if they are the user's.
+    pub holds: Vec<HoldId>,
+    /// Random; the ids of the step's items follow from it.
+    pub seed: MessageId,
+    /// Whether to append the item that tells readers to drop the user's content.
+    pub is_last: bool,
+}
+
 /// Append messages with neighbouring offsets, all or none.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Publish {
@@ -167,6 +226,8 @@ pub struct Publish {
     pub placed: bool,
     /// How the messages came here.
     pub via: Via,
+    /// Whether the sender needs no grant, and may redact any message.
+    pub is_exempt: bool,
     /// What the room's app made of the messages. A room with an app takes none without.
     pub ran: Option<Box<Ran>>,
 }
@@ -274,6 +335,8 @@ pub enum PayloadKind {
     Binary,
     /// JSON `null` instead of what the sender wrote, which only the room's app has seen.
     Withheld,
+    /// Attributes, and content of one of the other kinds: see [`Payload::split`].
+    Extended,
 }
 
 impl PayloadKind {
@@ -284,6 +347,7 @@ impl PayloadKind {
             Self::Json => 0,
             Self::Binary => 1,
             Self::Withheld => 2,
+            Self::Extended => 3,
         }
     }
 
@@ -294,6 +358,7 @@ impl PayloadKind {
             0 => Some(Self::Json),
             1 => Some(Self::Binary),
             2 => Some(Self::Withheld),
+            3 => Some(Self::Extended),
             _ => None,
         }
     }

@@ -89,7 +89,7 @@ impl OpenRoom {
         Ok(())
     }
 
-    fn remove_cursor<R: Rows>(
+    pub(crate) fn remove_cursor<R: Rows>(
         &mut self,
         run: &mut Run<'_, R>,
         id: &CursorId,

@@ -30,6 +30,19 @@ pub struct TellId {
     pub place: u32,
 }
 
+impl TellId {
+    /// The id of the notice about a change of a grant. No app tells that many events at once.
+    pub(crate) const fn of_notice(at: Offset) -> Self {
+        Self { at, place: u32::MAX }
+    }
+
+    /// Whether it is such a notice, and so no part of what the room's app keeps.
+    #[must_use]
+    pub const fn is_notice(self) -> bool {
+        self.place == u32::MAX
+    }
+}
+
 /// Something that is to be done to a life of a room from a time on. Ordered by time, then life, then what.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Due {
@@ -61,4 +74,7 @@ pub enum DueKind {
     Import,
     /// Give the outbox the parked timers of an imported room, from this number on.
     Timers(u32),
+    /// Index and announce the grants in the slots below this one, of a room that was imported or deleted. Unlike the others it is not
+    /// void when its life is over.
+    Grants(u32),
 }

@@ -3,11 +3,11 @@
 
 use std::fmt;
 
-use bytes::BufMut;
+use bytes::{BufMut, Bytes};
 use roomkeeper_types::{UserId, Via};
 
 use crate::wire::WriteExt;
-use crate::{Item, Payload};
+use crate::{Item, Payload, PayloadKind};
 
 /// Longest head: a hash of 32 bytes, an id and numbers of 58, and a name of 256 with its length.
 const HEAD_MAX: usize = 346;
@@ -72,6 +72,11 @@ impl fmt::Display for RoomHash {
 pub struct Digest(pub [u8; 16]);
 
 impl Digest {
+    /// Replaces the digest of a message that was redacted. No valid payload has it.
+    pub(crate) fn of_redacted(sender: (&UserId, Via)) -> Self {
+        Self::of(sender, &Payload { kind: PayloadKind::Extended, bytes: Bytes::new() })
+    }
+
     /// The digest of a message.
     pub(crate) fn of((from, via): (&UserId, Via), payload: &Payload) -> Self {
         let head = |head: &mut &mut [u8]| {

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use roomkeeper_types::{MessageId, Timestamp, UserId, Via};
+use roomkeeper_types::{Access, ItemKind, MessageId, Timestamp, UserId, Via};
 
 use crate::apply::{Applier, Scratch, Stop, check_life, created_with, known, stored, stored_before};
 use crate::message_log::{IdState, KnownId};
@@ -26,7 +26,9 @@ impl<R: Rows> Applier<'_, R> {
         hold: Hold,
         effects: &mut Vec<Effect>,
     ) -> Result<Outcome, Stop> {
-        self.scratch.check_messages(&hold.messages)?;
+        if self.scratch.check_messages(&hold.messages)? != ItemKind::Message {
+            return Err(Refusal::Malformed("edits and redactions cannot be held").into());
+        }
         if hold.hold_ms == 0 {
             return Err(Refusal::Malformed("messages are held for at least 1 ms").into());
         }
@@ -55,12 +57,18 @@ impl<R: Rows> Applier<'_, R> {
                 (options, ShareRow::default())
             }
         };
+        if options.access == Access::Granted {
+            return Err(Refusal::Malformed(
+                "a room with grants takes no held messages: publish them at once",
+            )
+            .into());
+        }
         let share = with_hold(share, &self.overlay.run().quotas, &hold.from, &hold.messages)?;
         let Hold { room: name, from, messages, hold_ms, .. } = hold;
         let (epoch, time, expires) = (stamp.epoch, stamp.time, after(stamp.time, hold_ms));
         let row = HoldRow { from, epoch, time, expires, messages };
         let items = row.items().into();
-        let (room, run) = self.overlay.open_or_create(slot, (&name, &row.from), options, stamp);
+        let (room, run) = self.overlay.open_or_create(slot, (&name, &row.from, Via::Client), options, stamp);
         let life = room.life;
         let id = HoldId { index: stamp.life.index, ordinal: stamp.life.ordinal };
         room.put_hold(run, id, (row, share), &self.scratch.digests);

@@ -19,10 +19,15 @@
 //! tell      0c │ as due                                                                → TellRow
 //! tree      0d │ see `message_log/keys.rs`
 //! staging   0e │ life (16)                 │ nothing, or timer u32                       see `staging.rs`
+//! grant     0f │ life (16)                 │ user, 1 to 128 bytes                      → GrantRow
+//! slot      10 │ life (16)                 │ number u32                                → SlotRow
+//! granted   11 │ user, 00 │ room name                                                    nothing but a version
+//! edits     12 │ life (16)                 │ message id (16)                             see `edits.rs`
+//! uncounted 13 │ life (16)                 │ offset u64                                  see `edits.rs`
 //!
 //! kinds and rests of dues      1 │ hold: index u64, ordinal u32     2 │ message id (16)     3 │ nothing
 //!                              4 │ consumer, 00 (nothing is done)   5 │ user, 00 │ consumer, 00
-//!                              7 │ nothing                          8 │ timer u32
+//!                              7 │ nothing                          8 │ timer u32           9 │ slot u32
 //! kind and rest of tells       6 │ at: offset u64, place u32
 //! ```
 //!
@@ -33,7 +38,7 @@
 
 use std::ops::RangeInclusive;
 
-use roomkeeper_types::{LifeId, RoomName, Timestamp, UserId};
+use roomkeeper_types::{LifeId, MessageId, Offset, RoomName, Timestamp, UserId};
 
 use crate::codec::{due_len, put_due, read_due};
 use crate::wire::{Reader, WriteExt};
@@ -68,6 +73,16 @@ pub const TELL_TABLE: u8 = 0x0c;
 pub const TREE_TABLE: u8 = 0x0d;
 /// Life → a room that is being imported, and its timers.
 pub const STAGING_TABLE: u8 = 0x0e;
+/// Life and user → the user's grant.
+pub const GRANT_TABLE: u8 = 0x0f;
+/// Life and number → the user of a grant.
+pub const SLOT_TABLE: u8 = 0x10;
+/// User and room name, for each grant.
+pub const GRANTED_TABLE: u8 = 0x11;
+/// Life and message id → the offsets of its edits.
+pub const EDITS_TABLE: u8 = 0x12;
+/// Life and offset, for each item that does not count as unread.
+pub const UNCOUNTED_TABLE: u8 = 0x13;
 
 pub(crate) const LIFE_END: usize = 1 + LifeId::LEN;
 
@@ -117,6 +132,35 @@ pub fn share(life: LifeId, user: &UserId) -> Vec<u8> {
     named(SHARE_TABLE, life, user.as_str())
 }
 
+/// Key of a user's grant.
+#[must_use]
+pub fn grant(life: LifeId, user: &UserId) -> Vec<u8> {
+    named(GRANT_TABLE, life, user.as_str())
+}
+
+/// The user in a key of the grant table.
+pub(crate) fn read_grant_key(key: &[u8]) -> Result<UserId, RowsError> {
+    let user = key.get(LIFE_END..).and_then(|user| str::from_utf8(user).ok()?.parse().ok());
+    user.ok_or_else(|| RowsError::corrupt(key, "invalid user name"))
+}
+
+pub(crate) fn slot(life: LifeId, number: u32) -> Vec<u8> {
+    under(SLOT_TABLE, life, &number.to_be_bytes())
+}
+
+/// Key of a room in the index of a user's rooms, or what such keys begin with.
+pub(crate) fn granted(user: &UserId, room: &str) -> Vec<u8> {
+    [&[GRANTED_TABLE], user.as_str().as_bytes(), &[0], room.as_bytes()].concat()
+}
+
+pub(crate) fn edits(life: LifeId, target: MessageId) -> Vec<u8> {
+    under(EDITS_TABLE, life, &target.0)
+}
+
+pub(crate) fn uncounted(life: LifeId, offset: Offset) -> Vec<u8> {
+    under(UNCOUNTED_TABLE, life, &offset.get().to_be_bytes())
+}
+
 /// Key of how many rooms of the shard a user created.
 #[must_use]
 pub fn rooms(user: &UserId) -> Vec<u8> {
@@ -149,7 +193,7 @@ pub fn read_hold_key(key: &[u8]) -> Result<HoldId, RowsError> {
 /// Key of a row of a room's app, which the app knows by `key`.
 #[must_use]
 pub fn app(life: LifeId, key: &[u8]) -> Vec<u8> {
-    [&of_life::<LIFE_END>(APP_TABLE, life)[..], key].concat()
+    under(APP_TABLE, life, key)
 }
 
 /// The key by which a room's app knows the row under `key`, which is one of the app table.
@@ -218,7 +262,11 @@ pub fn successor(mut prefix: Vec<u8>) -> Vec<u8> {
 }
 
 pub(crate) fn named(table: u8, life: LifeId, name: &str) -> Vec<u8> {
-    [&of_life::<LIFE_END>(table, life)[..], name.as_bytes()].concat()
+    under(table, life, name.as_bytes())
+}
+
+fn under(table: u8, life: LifeId, rest: &[u8]) -> Vec<u8> {
+    [&of_life::<LIFE_END>(table, life)[..], rest].concat()
 }
 
 pub(crate) fn of_life<const N: usize>(table: u8, life: LifeId) -> [u8; N] {
@@ -231,7 +279,7 @@ pub(crate) fn of_life<const N: usize>(table: u8, life: LifeId) -> [u8; N] {
 #[cfg(test)]
 pub(crate) mod tests {
     use proptest::prelude::*;
-    use roomkeeper_types::{MessageId, Offset, ShardId};
+    use roomkeeper_types::ShardId;
 
     use super::*;
     use crate::{DueKind, TellId};
@@ -260,6 +308,7 @@ pub(crate) mod tests {
             Just(DueKind::Age),
             Just(DueKind::Import),
             any::<u32>().prop_map(DueKind::Timers),
+            any::<u32>().prop_map(DueKind::Grants),
             "[a-c]{1,3}".prop_map(|name| DueKind::FormerCursor(name.parse().unwrap())),
             any_cursor().prop_map(DueKind::Cursor),
             (0..3_u64, any::<u32>()).prop_map(|(at, place)| DueKind::Tell(TellId { at: Offset(at), place })),

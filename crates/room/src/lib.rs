@@ -4,9 +4,11 @@
 //! randomness, lock or await, so that every replica computes the same.
 
 // Input: commands, batched into the payload of a log entry.
+mod access_codec;
 mod codec;
 pub mod command;
 pub mod due;
+mod payload;
 pub mod quotas;
 mod ran;
 mod wire;
@@ -25,6 +27,9 @@ mod scan;
 mod app;
 pub mod apply;
 mod cursors;
+mod edits;
+mod erase;
+mod grants;
 mod holds;
 mod open;
 mod outcome;
@@ -43,18 +48,20 @@ mod released;
 pub use apply::{Applier, Effect, Outcome, Refusal};
 pub use codec::CommandError;
 pub use command::{
-    Batch, Command, Commit, Create, CursorId, Delete, Forward, Hold, HoldRef, Import, NewMessage, Payload,
-    PayloadKind, Publish, RoomOptions, SetOptions,
+    Batch, Command, Commit, Create, CursorId, Delete, Erase, Forward, Grant, GrantChange, Hold, HoldRef,
+    Import, NewMessage, Payload, PayloadKind, Publish, RoomOptions, SetOptions,
 };
 pub use cursors::CURSOR_IDLE_MS;
 pub use due::{Due, DueKind, HoldId, TellId};
+pub use edits::EDITS_MAX;
+pub use grants::{GRANTS_MAX, is_notice_room, notice_room};
 pub use hash::RoomHash;
 pub use item::{ITEM_OVERHEAD, Item};
 pub use mem::MemRows;
 pub use message_log::{IdFilter, Tree, TreeHash, leaf};
-pub use outcome::RefusedIds;
+pub use outcome::{RefusedIds, TargetError};
 pub use quotas::{DEDUPE_MIN_MS, QuotaError, Quotas};
 pub use ran::Ran;
-pub use released::StoredBatch;
+pub use released::{ATTRIBUTES_NEED_FORMAT_3, StoredBatch};
 pub use row::RoomApp;
 pub use rows::{Rows, RowsError, Visitor, Write};

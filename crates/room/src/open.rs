@@ -8,13 +8,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use roomkeeper_sabotage::{self as sabotage, Bug};
-use roomkeeper_types::{ConsumerId, LifeId, MessageId, Offset, Timestamp, UserId, Via};
+use roomkeeper_types::{Attributes, ConsumerId, LifeId, MessageId, Offset, Timestamp, UserId, Via};
 
 use crate::hash::Digest;
 use crate::message_log::{Accepted, IdState, KnownId, MessageLog};
 use crate::overlay::{Run, Stamp};
 use crate::row::{CursorRow, HoldRow, RoomRow, ShareRow};
-use crate::{CursorId, Due, DueKind, HoldId, Item, NewMessage, Payload, Rows, RowsError, keys};
+use crate::{CursorId, Due, DueKind, Effect, HoldId, Item, NewMessage, Payload, Rows, RowsError, keys};
 
 /// A room that exists, as the run has left it so far.
 pub(crate) struct OpenRoom {
@@ -76,7 +76,9 @@ impl OpenRoom {
         state: IdState,
     ) -> Result<Option<Payload>, RowsError> {
         match state {
-            IdState::Stored { offset, .. } if offset >= self.row.first => self.log.payload(run.rows, offset),
+            IdState::Stored { offset, .. } if offset >= self.row.first => {
+                Ok(Some(self.log.item(run.rows, offset)?.payload))
+            }
             IdState::Held(hold) => Ok(self
                 .held(run, hold)?
                 .messages
@@ -216,6 +218,25 @@ impl OpenRoom {
             Accepted { item, digest, answer: answer(place) }
         });
         self.changed = true;
-        self.log.append(run.rows, &mut run.writes, &mut self.row, accepted)
+        let items = self.log.append(run.rows, &mut run.writes, &mut self.row, accepted)?;
+        self.index(run, &items)?;
+        Ok(items)
+    }
+
+    /// Appends an item without content.
+    pub(crate) fn append_empty<R: Rows>(
+        &mut self,
+        run: &mut Run<'_, R>,
+        sender: (&UserId, Via),
+        (id, attributes): (MessageId, &Attributes),
+        stamp: Stamp,
+    ) -> Result<Effect, RowsError> {
+        let payload = Payload::with(attributes, Payload::withheld());
+        let digests = [Digest::of(sender, &payload)];
+        let items =
+            self.append(run, sender, vec![NewMessage { id, sent: None, payload }], &digests, stamp, |_| {
+                None
+            })?;
+        Ok(Effect::Appended { room: self.row.name.clone(), life: self.life, items })
     }
 }

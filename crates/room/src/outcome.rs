@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use roomkeeper_types::{
-    AppLimitError, AppName, AppVersion, Epoch, LifeId, MessageId, Offset, RoomName, ShardId, Timestamp,
+    Action, AppLimitError, AppName, AppVersion, Epoch, LifeId, MessageId, Offset, RoomName, ShardId,
+    Timestamp, UserId,
 };
 
-use crate::{Item, QuotaError, RoomOptions};
+use crate::{EDITS_MAX, GRANTS_MAX, Item, QuotaError, RoomOptions};
 
 /// What became of one command.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -84,6 +85,16 @@ pub enum Outcome {
         /// Where it stands: 0 if the consumer never committed.
         offset: Offset,
     },
+    /// The user has the grant, or none, since now or since before.
+    Granted {
+        /// The offset of the change's item, or the room's last one if nothing changed.
+        offset: Offset,
+    },
+    /// The step of an erasure is done.
+    Erased {
+        /// How many messages and edits lost their content in it.
+        messages: u64,
+    },
     /// The name is forwarded, since now or since before.
     Forwarded {
         /// The shard that it is forwarded to, whichever the command named.
@@ -151,7 +162,7 @@ pub enum Refusal {
     /// owner runs it again; no client hears of it.
     #[error("the room changed while its app was running: run it again")]
     Stale {
-        /// The room's life and next offset; `None`: there is no room.
+        /// The room as [`Ran::upon`](crate::Ran::upon) names it.
         now: Option<(LifeId, Offset)>,
         /// The version that ran there last: this one or a later one is to run.
         version: AppVersion,
@@ -184,6 +195,27 @@ pub enum Refusal {
         /// The room's next offset.
         next: Offset,
     },
+    /// The sender's grant lacks the action, or the sender has no grant (forbidden). SDKs know it by its first two words.
+    #[error("no grant allows {0} in this room: one of its managers has to give you one")]
+    NoGrant(Action),
+    /// The change would leave the room without a manager (conflict).
+    #[error("{0} is the room's last manager: grant manage to another user first, or delete the room")]
+    LastManager(UserId),
+    /// The room has as many grants as it may (too large).
+    #[error("a room has at most {GRANTS_MAX} grants: revoke some first")]
+    TooManyGrants,
+    /// An edit or redaction cannot change the message that it names.
+    #[error("message {target} {error}")]
+    Target {
+        /// Its place in the publish, from 0.
+        index: u32,
+        /// Its id.
+        id: MessageId,
+        /// The id that it names.
+        target: MessageId,
+        /// Why.
+        error: TargetError,
+    },
     /// The user has as much as one user may (rate limited).
     #[error(transparent)]
     Quota(QuotaError),
@@ -191,6 +223,32 @@ pub enum Refusal {
     /// nowhere): a client's gateway should have refused it.
     #[error("{0}")]
     Malformed(&'static str),
+}
+
+/// Why a message cannot be edited or redacted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum TargetError {
+    /// The room has no message with this id (not found).
+    #[error("is not known in this room")]
+    Unknown,
+    /// Retention has deleted it (trimmed).
+    #[error("is no longer kept")]
+    Trimmed {
+        /// The first offset kept.
+        first: Offset,
+    },
+    /// An edit of a redacted message (gone).
+    #[error("was redacted, and cannot be edited")]
+    Redacted,
+    /// It has another sender (forbidden).
+    #[error("belongs to another user")]
+    NotAuthor,
+    /// It is an item of another kind (bad request).
+    #[error("is an edit or another change: ref must name a message")]
+    NotMessage,
+    /// It has [`EDITS_MAX`] edits (too large).
+    #[error("was edited {EDITS_MAX} times, which is the most: send a new message")]
+    TooManyEdits,
 }
 
 impl Refusal {
@@ -250,6 +308,22 @@ pub enum Effect {
         /// Their keys, sorted. Empty: all rows are new, because the room was imported.
         keys: Arc<[Bytes]>,
     },
+    /// A user gained or lost the action `subscribe`. The item that says so follows.
+    AccessChanged {
+        /// The room.
+        room: RoomName,
+        /// Its life.
+        life: LifeId,
+    },
+    /// A redaction or an erasure removed stored content.
+    Redacted {
+        /// The room.
+        room: RoomName,
+        /// Its life.
+        life: LifeId,
+    },
+    /// The entry gave the outbox notices about grants.
+    Noticed,
     /// The room ended.
     Deleted {
         /// The room.

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
 use bytes::Bytes;
-use roomkeeper_types::{Epoch, LifeId, RoomName, ShardId, Timestamp, UserId};
+use roomkeeper_types::{Epoch, LifeId, RoomName, ShardId, Timestamp, UserId, Via};
 
 use crate::apply::Stop;
 use crate::keys;
@@ -40,8 +40,12 @@ pub(crate) struct Run<'r, R> {
     /// Whether that entry is of format 1, and so counts nothing for quotas: see `released/`.
     pub(crate) is_format_1: bool,
     pub(crate) writes: WriteBuffer,
+    /// Whether the entry has given the outbox a notice.
+    pub(crate) has_noticed: bool,
     /// What the run put into the due and tell tables, with the length of its value, or took out of them.
     dues: HashMap<Due, Option<usize>>,
+    /// Rows that the run has met through [`Run::get`], [`Run::put`] and [`Run::delete`].
+    met: HashMap<Vec<u8>, Option<Bytes>>,
     /// The timers that the run's imports parked, by life and number.
     pub(crate) parked: HashMap<(LifeId, u32), Bytes>,
 }
@@ -76,6 +80,8 @@ impl<'r, R: Rows> Overlay<'r, R> {
             is_format_1: false,
             writes: WriteBuffer::new(),
             dues: HashMap::new(),
+            has_noticed: false,
+            met: HashMap::new(),
             parked: HashMap::new(),
         };
         let (places, lives) = (HashMap::new(), HashMap::new());
@@ -133,7 +139,8 @@ impl<'r, R: Rows> Overlay<'r, R> {
         Ok(())
     }
 
-    fn created_by(&mut self, user: &UserId) -> Result<u32, RowsError> {
+    /// How many rooms of the shard a user has created. Asked before a room is created without [`Overlay::admit_room`].
+    pub(crate) fn created_by(&mut self, user: &UserId) -> Result<u32, RowsError> {
         if let Some(created) = self.created.get(user) {
             return Ok(*created);
         }
@@ -144,11 +151,11 @@ impl<'r, R: Rows> Overlay<'r, R> {
         Ok(created)
     }
 
-    /// The room there, created if there is none; `names` are the room's and its creator's.
+    /// The room there, created if there is none; a client that creates a room with grants gets one.
     pub(crate) fn open_or_create(
         &mut self,
         slot: Slot,
-        (name, creator): (&RoomName, &UserId),
+        (name, creator, via): (&RoomName, &UserId, Via),
         options: RoomOptions,
         stamp: Stamp,
     ) -> (&mut OpenRoom, &mut Run<'r, R>) {
@@ -162,7 +169,11 @@ impl<'r, R: Rows> Overlay<'r, R> {
             } else {
                 count_rooms(run, created, creator, |count| count + 1);
             }
-            OpenRoom::new(stamp.life, row, true)
+            let mut room = OpenRoom::new(stamp.life, row, true);
+            if via == Via::Client {
+                room.grant_creator(run, creator, stamp.time);
+            }
+            room
         });
         (room, run)
     }
@@ -180,7 +191,13 @@ impl<'r, R: Rows> Overlay<'r, R> {
     }
 
     /// Removes the room there and everything under its life. What is due in it finds it gone.
-    pub(crate) fn delete(&mut self, slot: Slot, name: &RoomName, life: LifeId) -> Result<(), RowsError> {
+    pub(crate) fn delete(
+        &mut self,
+        slot: Slot,
+        (name, life): (&RoomName, LifeId),
+        now: Timestamp,
+    ) -> Result<(), RowsError> {
+        let tallies = self.room(slot).map(|room| room.row.tallies).unwrap_or_default();
         let has = |has: fn(&RoomRow) -> bool| self.room(slot).is_some_and(|room| has(&room.row));
         let (has_app, has_proofs) = (has(|row| row.app.is_some()), has(|row| row.options.proofs));
         if let Some(creator) = self.room(slot).and_then(|room| room.row.creator.clone()) {
@@ -193,7 +210,10 @@ impl<'r, R: Rows> Overlay<'r, R> {
         self.rooms[slot.0] = None;
         self.run.writes.delete(keys::name(name));
         self.run.writes.delete(keys::room(life));
-        self.run.delete_content(life, (has_app, has_proofs));
+        self.run.delete_content(life, (has_app, has_proofs, tallies.uncounted > 0));
+        if tallies.grants > 0 {
+            self.run.put_due(Due { time: now, life, what: DueKind::Grants(tallies.grants) });
+        }
         Ok(())
     }
 
@@ -246,13 +266,38 @@ fn count_rooms<R: Rows>(
 }
 
 impl<R: Rows> Run<'_, R> {
-    /// Deletes the rows under a life, except for its counters.
-    pub(crate) fn delete_content(&mut self, life: LifeId, (has_app, has_proofs): (bool, bool)) {
+    /// Deletes the rows under a life, except for its counters and grants.
+    pub(crate) fn delete_content(
+        &mut self,
+        life: LifeId,
+        (has_app, has_proofs, has_uncounted): (bool, bool, bool),
+    ) {
         MessageLog::delete_all(&mut self.writes, life, has_proofs);
         let tables = [keys::CURSOR_TABLE, keys::HOLD_TABLE, keys::SHARE_TABLE];
-        for table in tables.into_iter().chain(has_app.then_some(keys::APP_TABLE)) {
+        let indexes = [keys::EDITS_TABLE, keys::UNCOUNTED_TABLE].into_iter().filter(|_| has_uncounted);
+        for table in tables.into_iter().chain(has_app.then_some(keys::APP_TABLE)).chain(indexes) {
             self.writes.delete_range(keys::life_range(table, life));
         }
+    }
+
+    /// A row as the run has left it, provided that the run changes it only through [`Run::put`] and [`Run::delete`].
+    pub(crate) fn get(&mut self, key: &[u8]) -> Result<Option<Bytes>, RowsError> {
+        if let Some(value) = self.met.get(key) {
+            return Ok(value.clone());
+        }
+        let value = self.rows.get(key)?;
+        self.met.insert(key.to_vec(), value.clone());
+        Ok(value)
+    }
+
+    pub(crate) fn put(&mut self, key: Vec<u8>, value: Bytes) {
+        self.writes.put(&key, value.clone());
+        self.met.insert(key, Some(value));
+    }
+
+    pub(crate) fn delete(&mut self, key: Vec<u8>) {
+        self.writes.delete(&key);
+        self.met.insert(key, None);
     }
 
     /// The length of the value with which this stands in its table, if it does.
@@ -270,7 +315,7 @@ impl<R: Rows> Run<'_, R> {
     }
 
     pub(crate) fn put_due(&mut self, due: Due) {
-        self.put_due_with(due, Bytes::from_static(row::DUE));
+        self.put_due_with(due, Bytes::from_static(row::EMPTY));
     }
 
     pub(crate) fn put_due_with(&mut self, due: Due, value: Bytes) {

@@ -14,13 +14,14 @@ use roomkeeper_types::{
     AppLimits, AppName, AppVersion, Handled, LifeId, MessageId, Offset, RowWrite, Tell, Timestamp,
 };
 
-use crate::TellId;
 use crate::wire::{Reader, Reason, WriteExt, option_len};
+use crate::{GrantChange, Publish, TellId};
 
 /// What a room's app made of a publish. The shard's owner ran it; apply compares what it ran upon with the room.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ran {
-    /// The room that the app saw: its life and its next offset, which always name the same state. `None`: there was none.
+    /// The room that the app saw: its life, and its next offset less its [`admin_items`](crate::read::RoomInfo::admin_items). These always
+    /// name the same state of the app's rows, whichever grants came in between. `None`: there was no room.
     pub upon: Option<(LifeId, Offset)>,
     /// Which app it is. A room without one has this one from now on.
     pub app: AppName,
@@ -36,6 +37,8 @@ pub struct Ran {
     pub upgrade: Vec<RowWrite>,
     /// One per message.
     pub handled: Vec<Handled>,
+    /// Changes of grants, in order. Their items follow the messages that the app sent. `codec.rs` stores them behind the publish.
+    pub grants: Vec<GrantChange>,
 }
 
 /// Bytes of the smallest of each: no count can be larger than the bytes left divided by these.
@@ -49,16 +52,7 @@ impl Ran {
     /// from the first bytes of BLAKE3 of `seed (16) │ life │ at: offset u64 │ place u32`. All replicas make the same.
     #[must_use]
     pub fn id(&self, life: LifeId, what: TellId) -> MessageId {
-        let mut from = Vec::with_capacity(44);
-        from.put_slice(&self.seed);
-        from.put_life(life);
-        from.put_u64(what.at.get());
-        from.put_u32(what.place);
-        let mut id = [0; 16];
-        id.copy_from_slice(&blake3::hash(&from).as_bytes()[..16]);
-        id[6] = 0x80 | id[6] & 0x0f;
-        id[8] = 0x80 | id[8] & 0x3f;
-        MessageId(id)
+        derived_id(&self.seed, life, what)
     }
 
     /// How many bytes [`Ran::put`] appends, exactly.
@@ -118,6 +112,7 @@ impl Ran {
                 room_bytes: entry.u64()?,
             },
             upgrade: read_writes(entry, whole)?,
+            grants: Vec::new(),
             handled: entry.list(HANDLED_MIN, |entry| {
                 Ok(Handled {
                     writes: read_writes(entry, whole)?,
@@ -132,6 +127,27 @@ impl Ran {
             })?,
         })
     }
+}
+
+impl Publish {
+    /// The changes of grants that the room's app made with it.
+    pub(crate) fn grant_changes(&self) -> &[GrantChange] {
+        self.ran.as_ref().map_or(&[], |ran| &ran.grants)
+    }
+}
+
+/// See [`Ran::id`].
+pub(crate) fn derived_id(seed: &[u8; 16], life: LifeId, what: TellId) -> MessageId {
+    let mut from = Vec::with_capacity(44);
+    from.put_slice(seed);
+    from.put_life(life);
+    from.put_u64(what.at.get());
+    from.put_u32(what.place);
+    let mut id = [0; 16];
+    id.copy_from_slice(&blake3::hash(&from).as_bytes()[..16]);
+    id[6] = 0x80 | id[6] & 0x0f;
+    id[8] = 0x80 | id[8] & 0x3f;
+    MessageId(id)
 }
 
 fn put_writes(out: &mut Vec<u8>, writes: &[RowWrite]) {

@@ -1,9 +1,15 @@
 //! Reading rooms from a view of the rows.
 
+mod grants;
+mod items;
+
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 use roomkeeper_types::{LifeId, MessageId, Offset, RoomName, ShardId, Timestamp, Via};
+
+pub use grants::{grant, granted_names, grants};
+pub use items::{last_message, message, unread};
 
 use crate::message_log::MessageLog;
 use crate::row::{self, CursorRow, HoldRow, NameRow, RoomApp, RoomRow, TellRow};
@@ -34,6 +40,10 @@ pub struct RoomInfo {
     /// The app that handles all that is published there, if there is one. Its rows in the same view are those that `life`
     /// and `next` name.
     pub app: Option<RoomApp>,
+    /// Items that do not count as unread, trimmed ones too.
+    pub uncounted: u64,
+    /// Grants, revocations and erasures among those. Each change of a grant adds one.
+    pub admin_items: u64,
 }
 
 /// Messages that are neither confirmed nor dropped.
@@ -124,7 +134,7 @@ pub fn names<R: Rows>(
     range: NameRange<'_>,
     limit: usize,
     looks: &mut usize,
-    wanted: impl Fn(&RoomName) -> bool,
+    wanted: impl Fn(&RoomName, LifeId) -> Result<bool, RowsError>,
 ) -> Result<Names, RowsError> {
     let mut from = keys::name_prefix(range.prefix);
     let mut to = keys::successor(from.clone());
@@ -145,7 +155,7 @@ pub fn names<R: Rows>(
         *looks = looks.saturating_sub(1);
         if let NameRow::Life(life) = NameRow::decode(key, value)?
             && name.is_addressable()
-            && wanted(&name)
+            && wanted(&name, life)?
         {
             found.push((name.clone(), life));
         }
@@ -430,6 +440,8 @@ fn info(life: LifeId, row: RoomRow) -> RoomInfo {
         hash: row.hash,
         options: row.options,
         app: row.app,
+        uncounted: row.tallies.uncounted,
+        admin_items: row.tallies.admin_items,
     }
 }
 

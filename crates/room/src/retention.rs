@@ -130,11 +130,14 @@ impl OpenRoom {
                     break;
                 }
             }
-            let oldest = self.log.header(run.rows, offset)?;
+            let oldest = self.log.item(run.rows, offset)?;
             self.row
-                .trim(oldest.bytes)
+                .trim(oldest.payload.bytes.len() as u64)
                 .map_err(|reason| RowsError::corrupt(&keys::room(self.life), reason))?;
             self.changed = true;
+            if let Some(attributes) = oldest.payload.attributes() {
+                self.unindex(run, offset, &attributes)?;
+            }
             let time = if run.is_format_1 { oldest.time } else { oldest.time.min(now) };
             self.forget_later(run, oldest.id, time, now);
             trimmed += 1;
@@ -150,19 +153,19 @@ impl OpenRoom {
     /// time right.
     fn stored_by<R: Rows>(&self, run: &Run<'_, R>, now: Timestamp) -> Result<(Offset, Timestamp), RowsError> {
         let first = self.row.first;
-        let (oldest, mut right) = (self.log.header(run.rows, first)?.time, Offset(self.row.next.get() - 1));
-        if oldest <= now || run.is_format_1 || self.log.header(run.rows, right)?.time > now {
+        let (oldest, mut right) = (self.log.item(run.rows, first)?.time, Offset(self.row.next.get() - 1));
+        if oldest <= now || run.is_format_1 || self.log.item(run.rows, right)?.time > now {
             return Ok((first.next(), oldest));
         }
         let mut wrong = first;
         while wrong.next() < right {
             let middle = Offset(wrong.get().midpoint(right.get()));
-            match self.log.header(run.rows, middle)?.time > now {
+            match self.log.item(run.rows, middle)?.time > now {
                 true => wrong = middle,
                 false => right = middle,
             }
         }
-        Ok((right, self.log.header(run.rows, right)?.time))
+        Ok((right, self.log.item(run.rows, right)?.time))
     }
 
     /// Whether there are more messages or bytes than the options allow. The newest message is never too much.

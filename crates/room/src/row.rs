@@ -3,6 +3,7 @@
 //! `wire.rs`. A row is written in the oldest version that can say all of it.
 
 mod app;
+mod grant;
 mod hold;
 mod room;
 mod share;
@@ -11,9 +12,10 @@ use bytes::{BufMut, Bytes};
 use roomkeeper_types::{Offset, Timestamp};
 
 pub use app::{RoomApp, TellRow, decode_app_row, encode_app_row};
+pub use grant::{GrantRow, SlotRow};
 pub use hold::HoldRow;
 pub(crate) use hold::data_bytes;
-pub use room::{NameRow, RoomRow};
+pub use room::{NameRow, RoomRow, Tallies};
 pub use share::{CountRow, ShareRow};
 
 use crate::RowsError;
@@ -23,6 +25,7 @@ use crate::wire::{Reader, Reason, WriteExt};
 pub(crate) const V1: u8 = 1;
 pub(crate) const V2: u8 = 2;
 pub(crate) const V3: u8 = 3;
+pub(crate) const V4: u8 = 4;
 
 /// Where a consumer is.
 ///
@@ -65,8 +68,8 @@ impl CursorRow {
     }
 }
 
-/// The value of a row of the due table, whose key says everything: a version.
-pub(crate) const DUE: &[u8] = &[V1];
+/// The value of a row whose key says everything: a version.
+pub(crate) const EMPTY: &[u8] = &[V1];
 
 /// Checks the value of the due under `key`.
 pub(crate) fn check_due(key: &[u8], value: &[u8]) -> Result<(), RowsError> {

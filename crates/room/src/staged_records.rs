@@ -1,9 +1,12 @@
 //! Checks the records of an import, and writes their rows.
 
 use bytes::Bytes;
-use roomkeeper_types::{ConsumerId, Epoch, MessageId, Offset, RowWrite, Timestamp, UserId, Via};
+use roomkeeper_types::{
+    Actions, ConsumerId, Epoch, ItemKind, MessageId, Offset, RowWrite, Timestamp, UserId, Via,
+};
 
 use crate::apply::Stop;
+use crate::edits::kind_of;
 use crate::hash::Digest;
 use crate::message_log::{Accepted, IdState, KnownId};
 use crate::overlay::{Run, Stamp};
@@ -11,7 +14,7 @@ use crate::row::{HoldRow, TellRow, encode_app_row};
 use crate::staging::Staging;
 use crate::transfer::{Header, Record, SESSION_OVER};
 use crate::wire::Reason;
-use crate::{CursorId, HoldId, Item, Refusal, Rows, keys};
+use crate::{CursorId, GRANTS_MAX, HoldId, Item, Refusal, Rows, keys};
 
 /// JSON numbers are exact up to here.
 const NUMBER_MAX: u64 = Offset::MAX.0;
@@ -73,6 +76,7 @@ impl Staging {
             Record::Cursor { user, consumer, offset } => {
                 self.add_cursor(run, (user, consumer), offset, stamp.time)
             }
+            Record::Grant { user, actions, since } => self.add_grant(run, &user, actions, since),
             Record::Row { key, value } => self.add_row(run, key, value),
             Record::Timer { id, at, event } => self.add_timer(run, id, at, event),
         }
@@ -95,14 +99,37 @@ impl Staging {
         require(item.offset == self.room.row.next, "its offset does not follow the one before")?;
         check_times(item.sent.into_iter().chain([item.time]))?;
         self.check_unused(run, item.id)?;
-        let digest = Digest::of((&item.from, item.via), &item.payload);
+        let digest = match item.payload.attributes().is_some_and(|attributes| attributes.is_redacted) {
+            true => Digest::of_redacted((&item.from, item.via)),
+            false => Digest::of((&item.from, item.via), &item.payload),
+        };
         let accepted = [Accepted { item, digest, answer: None }].into_iter();
-        self.room.log.append(run.rows, &mut run.writes, &mut self.room.row, accepted)?;
+        let items = self.room.log.append(run.rows, &mut run.writes, &mut self.room.row, accepted)?;
+        Ok(self.room.index(run, &items)?)
+    }
+
+    /// The grant is indexed and announced when the room has its name.
+    fn add_grant<R: Rows>(
+        &mut self,
+        run: &mut Run<'_, R>,
+        user: &UserId,
+        actions: Actions,
+        since: Offset,
+    ) -> Result<(), Stop> {
+        let room = &mut self.room;
+        require(room.is_granted(), "only a room with the access granted has grants")?;
+        require(!actions.is_empty(), "actions: expected at least one")?;
+        require((Offset::FIRST..=room.row.next).contains(&since), "since: expected an offset of the room")?;
+        require(run.grant(room.life, user)?.is_none(), "the user has a grant already")?;
+        require(room.row.tallies.grants < GRANTS_MAX, "the room has too many grants")?;
+        room.add_grant(run, user, actions, since);
         Ok(())
     }
 
     fn add_hold<R: Rows>(&mut self, run: &mut Run<'_, R>, hold: HoldRow) -> Result<(), Stop> {
         check_times(hold.messages.iter().filter_map(|new| new.sent).chain([hold.time, hold.expires]))?;
+        require(!self.room.is_granted(), "a room with grants has no holds")?;
+        require(kind_of(&hold.messages)? == ItemKind::Message, "only messages can be held")?;
         let mut ids: Vec<_> = hold.messages.iter().map(|new| new.id).collect();
         ids.sort_unstable();
         require(ids.windows(2).all(|pair| pair[0] != pair[1]), "two of its messages have the same id")?;

@@ -160,7 +160,7 @@ impl<'r, R: Rows> Applier<'r, R> {
         }
         let Staging { mut room, .. } = self.stagings.insert(life, None).flatten().ok_or(OVER)?;
         if let Some(former) = former {
-            self.overlay.delete(slot, &import.room, former)?;
+            self.overlay.delete(slot, (&import.room, former), now)?;
             effects.push(Effect::Deleted { room: import.room.clone(), life: former });
         }
         if room.row.app.is_some() {
@@ -170,6 +170,9 @@ impl<'r, R: Rows> Applier<'r, R> {
         let run = self.overlay.run();
         run.writes.delete(keys::staging(life));
         run.release_timers(life, 0, now)?;
+        if room.row.tallies.grants > 0 {
+            run.put_due(Due { time: now, life, what: DueKind::Grants(room.row.tallies.grants) });
+        }
         // Nobody subscribes to this life yet, so the effect is not needed.
         room.age(run, TRIM_MAX, now)?;
         self.overlay.adopt(slot, room)?;
@@ -195,8 +198,10 @@ impl<'r, R: Rows> Applier<'r, R> {
     fn discard(&mut self, life: LifeId) {
         self.stagings.insert(life, None);
         let run = self.overlay.run();
-        run.delete_content(life, (true, true));
-        run.writes.delete_range(keys::life_range(keys::STAGING_TABLE, life));
+        run.delete_content(life, (true, true, true));
+        for table in [keys::STAGING_TABLE, keys::GRANT_TABLE, keys::SLOT_TABLE] {
+            run.writes.delete_range(keys::life_range(table, life));
+        }
     }
 
     /// Carries out a due whose life has no room. A staged room's due is put off, unless the import was abandoned.

@@ -20,17 +20,26 @@ impl<R: Rows> Applier<'_, R> {
     ) -> Result<Outcome, RowsError> {
         let mut left = TRIM_MAX;
         for due in dues {
-            let waits = left == 0 && matches!(due.what, DueKind::Hold(_) | DueKind::Age | DueKind::Timers(_));
+            let waits = left == 0
+                && matches!(
+                    due.what,
+                    DueKind::Hold(_) | DueKind::Age | DueKind::Timers(_) | DueKind::Grants(_)
+                );
             if waits || due.time > now {
                 continue;
             }
             let Some(len) = self.overlay.run().due(due)? else { continue };
+            if let DueKind::Grants(below) = due.what {
+                self.overlay.run().delete_due(due.clone());
+                left -= self.sweep_grants((due.life, below), left, now)?;
+                continue;
+            }
             let slot = self.overlay.find_life(due.life)?;
             let Some((room, run)) = slot.and_then(|slot| self.overlay.open(slot)) else {
                 self.sweep_without_room(due, now)?;
                 continue;
             };
-            if let DueKind::Tell(_) = due.what {
+            if matches!(due.what, DueKind::Tell(tell) if !tell.is_notice()) {
                 room.forget_tell(len)?;
             }
             let (done, effect) = carry_out(room, run, due, left, now)?;
@@ -74,7 +83,8 @@ fn carry_out<R: Rows>(
             return Ok((run.release_timers(room.life, *from, now)?, None));
         }
         // A tell was delivered, or refused for good. An import has finished.
-        DueKind::Age | DueKind::FormerCursor(_) | DueKind::Tell(_) | DueKind::Import => {}
+        DueKind::Age | DueKind::FormerCursor(_) | DueKind::Tell(_) | DueKind::Import | DueKind::Grants(_) => {
+        }
         // It takes its own due out, or moves it.
         DueKind::Cursor(id) => {
             if room.cursor(run, id)?.is_some_and(|cursor| cursor.due == due.time) {

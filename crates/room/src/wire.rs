@@ -6,14 +6,16 @@
 //! message                id (16) │ sent? │ kind u8 │ data: len u64, bytes
 //! hold id                index u64 │ ordinal u32
 //! via                    0 client, 1 room, 2 timer
-//! options                retain_ms? │ retain_messages? │ retain_bytes? │ u8: 1 presence + 2 proofs │ max_members?
+//! options                retain_ms? │ retain_messages? │ retain_bytes? │ u8: 1 presence + 2 proofs + 4 granted │ max_members?
 //!
 //! flag                   0 or 1
 //! x?                     0, or 1 and x: u64, but max_members u32
 //! ```
 
 use bytes::{BufMut, Bytes};
-use roomkeeper_types::{AppName, ConsumerId, LifeId, MessageId, Offset, RoomName, Timestamp, UserId, Via};
+use roomkeeper_types::{
+    Access, Actions, AppName, ConsumerId, LifeId, MessageId, Offset, RoomName, Timestamp, UserId, Via,
+};
 
 use crate::{HoldId, NewMessage, Payload, PayloadKind, RoomOptions};
 
@@ -23,6 +25,7 @@ pub(crate) type Reason = &'static str;
 /// Options that are flags.
 const PRESENCE: u8 = 1;
 const PROOFS: u8 = 2;
+const GRANTED: u8 = 4;
 
 /// Bytes of the smallest message.
 const MESSAGE_MIN: usize = 26;
@@ -184,6 +187,10 @@ impl<'a> Reader<'a> {
         PayloadKind::from_code(self.u8()?).ok_or("the kind of a payload is unknown")
     }
 
+    pub(crate) fn actions(&mut self) -> Result<Actions, Reason> {
+        Actions::from_bits(self.u8()?).ok_or("an action is unknown")
+    }
+
     pub(crate) fn hold_id(&mut self) -> Result<HoldId, Reason> {
         Ok(HoldId { index: self.u64()?, ordinal: self.u32()? })
     }
@@ -192,12 +199,13 @@ impl<'a> Reader<'a> {
         let retain = (self.option(Self::u64)?, self.option(Self::u64)?, self.option(Self::u64)?);
         let (retain_ms, retain_messages, retain_bytes) = retain;
         let flags = self.u8()?;
-        if flags > PRESENCE | PROOFS {
+        if flags > PRESENCE | PROOFS | GRANTED {
             return Err("a room has an option of a later version");
         }
         let (presence, proofs) = (flags & PRESENCE != 0, flags & PROOFS != 0);
         let max_members = self.option(Self::u32)?;
-        Ok(RoomOptions { retain_ms, retain_messages, retain_bytes, presence, max_members, proofs })
+        let access = if flags & GRANTED == 0 { Access::Token } else { Access::Granted };
+        Ok(RoomOptions { retain_ms, retain_messages, retain_bytes, presence, max_members, proofs, access })
     }
 
     /// A list of messages, whose data are slices of `whole`, the bytes that this reads.
@@ -315,7 +323,8 @@ pub(crate) trait WriteExt: BufMut {
         self.put_option(options.retain_ms, Self::put_u64);
         self.put_option(options.retain_messages, Self::put_u64);
         self.put_option(options.retain_bytes, Self::put_u64);
-        self.put_u8(u8::from(options.presence) * PRESENCE + u8::from(options.proofs) * PROOFS);
+        let granted = u8::from(options.access == Access::Granted) * GRANTED;
+        self.put_u8(u8::from(options.presence) * PRESENCE + u8::from(options.proofs) * PROOFS + granted);
         self.put_option(options.max_members, Self::put_u32);
     }
 

@@ -6,10 +6,12 @@ use roomkeeper_room::{
     CURSOR_IDLE_MS, Command, Create, Delete, Hold, HoldRef, MemRows, NewMessage, Outcome, Payload,
     PayloadKind, Publish, Refusal, RoomOptions, Tree, Write, read,
 };
-use roomkeeper_types::{Epoch, MessageId, Offset, Timestamp, Via};
+use roomkeeper_types::{Attributes, Epoch, ItemKind, MessageId, Offset, Timestamp, Via};
 
 use crate::shard::{Shard, command};
 use crate::{ROOM, VERSION_1};
+
+const WITH_GRANTS: &str = include_str!("with-grants.jsonl");
 
 fn message(n: u8) -> NewMessage {
     let payload = Payload { kind: PayloadKind::Json, bytes: format!("[\n{n}]").into() };
@@ -28,6 +30,7 @@ fn publish(room: &str, n: u8) -> Command {
         create,
         placed: false,
         via: Via::Client,
+        is_exempt: false,
         ran,
     })
 }
@@ -63,6 +66,37 @@ fn copy_has_the_hash_of_its_original() {
     let [chat, copy] = ["chat", "copy"].map(|room| shard.room(room).unwrap());
     assert_eq!((chat.hash, chat.bytes, chat.created), (copy.hash, copy.bytes, copy.created));
     assert_ne!(chat.life, copy.life);
+}
+
+#[test]
+fn grants_and_edits_of_a_copy_work_as_those_of_its_original() {
+    let mut shard = Shard::new();
+    shard.import("team", WITH_GRANTS, false).unwrap();
+    assert_eq!(shard.export("team"), WITH_GRANTS);
+    shard.sweep_after(0);
+    let (team, bob) = (shard.room("team").unwrap(), "bob".parse().unwrap());
+    let (seen, _) = team.clone().seen_by(&shard.rows, &bob).unwrap();
+    assert_eq!((seen.first, read::unread(&shard.rows, &team, Offset(0)).unwrap()), (Offset(3), 2));
+    let listed = read::granted_names(&shard.rows, &bob, read::NameRange::default(), (9, 9), |_, _| Ok(true));
+    assert_eq!((listed.unwrap().found.len(), shard.outbox().len()), (1, 2));
+
+    // Message 1 was redacted.
+    assert!(
+        matches!(shard.apply(publish("team", 1)), Outcome::Published { duplicates, .. } if duplicates == [true])
+    );
+    let Command::Publish(mut redact) = publish("team", 9) else { unreachable!() };
+    let attributes = Attributes::of_target(ItemKind::Redaction, MessageId([2; 16]));
+    redact.messages[0].payload = Payload::with(&attributes, Payload::withheld());
+    shard.apply(Command::Publish(redact));
+    assert!(!shard.export("team").contains("text"));
+
+    for (right, wrong) in [
+        (r#""kind":"edit""#, r#""kind":"grant""#),
+        (r#""since":3"#, r#""since":9"#),
+        (r#""manage""#, r#""own""#),
+    ] {
+        assert!(shard.import("other", &WITH_GRANTS.replace(right, wrong), false).is_err(), "{wrong}");
+    }
 }
 
 #[test]

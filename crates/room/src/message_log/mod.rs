@@ -13,7 +13,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use roomkeeper_types::{LifeId, MessageId, Offset, Timestamp};
+use roomkeeper_types::{LifeId, MessageId, Offset};
 
 pub use id_filter::IdFilter;
 use tree::TreeWriter;
@@ -25,7 +25,7 @@ use crate::keys::{ID_TABLE, MESSAGE_TABLE, TREE_TABLE, life_range};
 use crate::row::RoomRow;
 use crate::rows::WriteBuffer;
 use crate::scan::{Budget, Order, scan_while};
-use crate::{Item, Payload, Rows, RowsError};
+use crate::{Item, Rows, RowsError};
 
 /// The messages of one life during a run: the rows from before the run, plus the run's own changes.
 ///
@@ -36,6 +36,8 @@ pub(crate) struct MessageLog {
     ids: HashMap<MessageId, Option<KnownId>>,
     /// The messages that the run appended, by batch, in the order of their offsets. No batch is empty.
     appended: Vec<Arc<[Item]>>,
+    /// The messages that the run redacted.
+    redacted: HashMap<Offset, Item>,
     tree: TreeWriter,
 }
 
@@ -46,24 +48,15 @@ pub(crate) struct Accepted {
     pub(crate) answer: Option<Bytes>,
 }
 
-/// The fields of a message that retention needs.
-#[derive(Clone, Copy)]
-pub(crate) struct Header {
-    pub(crate) id: MessageId,
-    pub(crate) time: Timestamp,
-    /// Length of the payload.
-    pub(crate) bytes: u64,
-}
-
-impl Header {
-    fn of(item: &Item) -> Self {
-        Self { id: item.id, time: item.time, bytes: item.payload.bytes.len() as u64 }
-    }
-}
-
 impl MessageLog {
     pub(crate) fn new(life: LifeId) -> Self {
-        Self { life, ids: HashMap::new(), appended: Vec::new(), tree: TreeWriter::default() }
+        Self {
+            life,
+            ids: HashMap::new(),
+            appended: Vec::new(),
+            redacted: HashMap::new(),
+            tree: TreeWriter::default(),
+        }
     }
 
     /// Appends messages, whose offsets continue from `room.next`, indexes their ids and advances the room's counters.
@@ -142,21 +135,29 @@ impl MessageLog {
         }
     }
 
-    /// The payload of a message that is not trimmed.
-    pub(crate) fn payload<R: Rows>(&self, rows: &R, offset: Offset) -> Result<Option<Payload>, RowsError> {
-        match self.appended_item(offset) {
-            Some(item) => Ok(Some(item.payload.clone())),
-            None => Ok(self.stored(rows, offset)?.map(|item| item.payload)),
+    /// A message that is not trimmed.
+    pub(crate) fn item<R: Rows>(&self, rows: &R, offset: Offset) -> Result<Item, RowsError> {
+        if let Some(item) = self.redacted.get(&offset).or_else(|| self.appended_item(offset)) {
+            return Ok(item.clone());
         }
+        let key = keys::message(self.life, offset);
+        Item::decode(&key, offset, &rows.get(&key)?.ok_or_else(|| RowsError::missing(&key))?)
     }
 
-    /// The header of a message that is not trimmed.
-    pub(crate) fn header<R: Rows>(&self, rows: &R, offset: Offset) -> Result<Header, RowsError> {
-        if let Some(item) = self.appended_item(offset) {
-            return Ok(Header::of(item));
-        }
-        let header = self.stored(rows, offset)?.as_ref().map(Header::of);
-        header.ok_or_else(|| RowsError::missing(&keys::message(self.life, offset)))
+    /// Rewrites a message without its content. Its id keeps only who sent it, so that any retry is a duplicate. The room's hash and
+    /// tree stay.
+    pub(crate) fn redact(&mut self, writes: &mut WriteBuffer, room: &mut RoomRow, mut item: Item) {
+        let former = item.payload.bytes.len() as u64;
+        item.payload = item.payload.without_content(true);
+        room.bytes = room.bytes.saturating_sub(former) + item.payload.bytes.len() as u64;
+        writes.put(keys::message(self.life, item.offset), item.encode());
+        let state = IdState::Stored { offset: item.offset, epoch: item.epoch };
+        self.put_id(
+            writes,
+            item.id,
+            KnownId { digest: Digest::of_redacted((&item.from, item.via)), state, answer: None },
+        );
+        self.redacted.insert(item.offset, item);
     }
 
     /// The message at this offset, if the run appended it.
@@ -164,11 +165,6 @@ impl MessageLog {
         let later = self.appended.partition_point(|items| items[0].offset <= offset);
         let items = &self.appended[later.checked_sub(1)?];
         items.get(usize::try_from(offset.get() - items[0].offset.get()).ok()?)
-    }
-
-    fn stored<R: Rows>(&self, rows: &R, offset: Offset) -> Result<Option<Item>, RowsError> {
-        let key = keys::message(self.life, offset);
-        rows.get(&key)?.map(|value| Item::decode(&key, offset, &value)).transpose()
     }
 
     /// Deletes the oldest messages, which the room's counters no longer include. Their ids and tree hashes stay.

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use roomkeeper_types::{LifeId, Offset, RoomName, Via};
+use roomkeeper_types::{Attributes, ItemKind, LifeId, Offset, RoomName, UserId, Via};
 use sha2::{Digest, Sha256};
 
 use super::{TreeRow, keys};
@@ -28,8 +28,7 @@ pub type TreeHash = [u8; 32];
 pub fn leaf(room: &RoomName, life: LifeId, item: &Item) -> Vec<u8> {
     let Item { offset, epoch, id, from, time, sent, payload, via } = item;
     let life = original_life(life);
-    // Names have no control characters.
-    let from = from.as_str().replace('\\', r"\\").replace('"', r#"\""#);
+    let from = escaped(from);
     let (offset, epoch, time) = (offset.get(), epoch.get(), time.millis());
     let mut line = format!(
         r#"{{"room":"{room}","life":"{life}","offset":{offset},"epoch":{epoch},"id":"{id}","from":"{from}","time":{time}"#
@@ -42,22 +41,44 @@ pub fn leaf(room: &RoomName, life: LifeId, item: &Item) -> Vec<u8> {
         Via::Room => r#","via":"room""#,
         Via::Timer => r#","via":"timer""#,
     });
+    let (attributes, payload) = payload.split();
+    let field =
+        if attributes.as_ref().is_some_and(|it| it.kind == ItemKind::Edit) { "content" } else { "data" };
+    line.extend(attributes.as_deref().map(attribute_fields));
     let mut line = line.into_bytes();
     match payload.kind {
         PayloadKind::Json => {
-            line.extend_from_slice(br#","data":"#);
+            line.extend_from_slice(format!(r#","{field}":"#).as_bytes());
             let in_line = |byte: &u8| if matches!(byte, b'\n' | b'\r') { b' ' } else { *byte };
             line.extend(payload.bytes.iter().map(in_line));
         }
         PayloadKind::Binary => {
-            line.extend_from_slice(br#","data_b64":""#);
+            line.extend_from_slice(format!(r#","{field}_b64":""#).as_bytes());
             line.extend_from_slice(STANDARD.encode(&payload.bytes).as_bytes());
             line.push(b'"');
         }
-        PayloadKind::Withheld => {}
+        PayloadKind::Withheld | PayloadKind::Extended => {}
     }
     line.push(b'}');
     line
+}
+
+fn attribute_fields(attributes: &Attributes) -> String {
+    let Attributes { kind, reference, is_quiet, user, actions, .. } = attributes;
+    let names: Vec<_> = actions.iter().map(|action| format!(r#""{action}""#)).collect();
+    let fields = [
+        (*kind != ItemKind::Message).then(|| format!(r#","kind":"{}""#, kind.name())),
+        reference.map(|id| format!(r#","ref":"{id}""#)),
+        is_quiet.then(|| r#","unread":false"#.to_owned()),
+        user.as_ref().map(|user| format!(r#","user":"{}""#, escaped(user))),
+        (!names.is_empty()).then(|| format!(r#","actions":[{}]"#, names.join(","))),
+    ];
+    fields.into_iter().flatten().collect()
+}
+
+/// A name as JSON text. Names have no control characters.
+fn escaped(user: &UserId) -> String {
+    user.as_str().replace('\\', r"\\").replace('"', r#"\""#)
 }
 
 fn leaf_hash(leaf: &[u8]) -> TreeHash {

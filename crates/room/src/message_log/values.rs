@@ -50,17 +50,9 @@ impl Item {
             }
             let (epoch, time, id) = (Epoch(row.u64()?), row.time()?, row.message_id()?);
             let (from, sent, kind) = (row.user()?, row.option(Reader::time)?, row.kind()?);
-            let data = row.bytes(row.left())?;
-            Ok(Self {
-                offset,
-                epoch,
-                id,
-                from,
-                time,
-                sent,
-                payload: Payload { kind, bytes: value.slice_ref(data) },
-                via,
-            })
+            let payload = Payload { kind, bytes: value.slice_ref(row.bytes(row.left())?) };
+            payload.check()?;
+            Ok(Self { offset, epoch, id, from, time, sent, payload, via })
         })
     }
 }

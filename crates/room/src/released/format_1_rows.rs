@@ -13,7 +13,7 @@ use roomkeeper_types::{ConsumerId, LifeId, Offset, Timestamp};
 
 use crate::open::OpenRoom;
 use crate::overlay::Run;
-use crate::row::{self, RoomRow, V1, V2};
+use crate::row::{self, RoomRow, Tallies, V1, V2};
 use crate::wire::{Reader, WriteExt};
 use crate::{RoomHash, RoomOptions, Rows, RowsError, keys};
 
@@ -133,6 +133,7 @@ impl RoomRow {
                 options,
                 age_due,
                 app,
+                tallies: Tallies::default(),
             };
             if version == V2 && read.is_plain() { Err("non-canonical encoding of a room") } else { Ok(read) }
         })

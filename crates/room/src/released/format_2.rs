@@ -1,8 +1,11 @@
 //! Detects commands that nodes of format 2 cannot read.
 
-use roomkeeper_types::RoomName;
+use roomkeeper_types::{Access, RoomName};
 
-use crate::Command;
+use crate::{Command, NewMessage, PayloadKind, RoomOptions};
+
+/// The refusal of grants, edits, redactions, erasures and references while the cluster has format 2.
+pub const ATTRIBUTES_NEED_FORMAT_3: &str = "grants, edits, redactions, `ref` and `unread` need format 3: an operator has to run `roomkeeper upgrade finish`";
 
 impl Command {
     /// Why format 2 cannot store the command, in words for its sender; `None` if it can.
@@ -16,9 +19,30 @@ impl Command {
         if let Self::Import(_) = self {
             return Some(crate::transfer::NEEDS_FORMAT_3);
         }
+        if self.has_grants_or_attributes() {
+            return Some(ATTRIBUTES_NEED_FORMAT_3);
+        }
         self.has_extended_name().then_some(
             "a private room of a user with such a name needs format 3: an operator has to run `roomkeeper upgrade finish`",
         )
+    }
+
+    fn has_grants_or_attributes(&self) -> bool {
+        let has = |create: Option<RoomOptions>, messages: &[NewMessage]| {
+            create.is_some_and(|options| options.access == Access::Granted)
+                || messages.iter().any(|new| new.payload.kind == PayloadKind::Extended)
+        };
+        match self {
+            Self::Grant(_) | Self::Erase(_) => true,
+            Self::Create(create) => has(Some(create.options), &[]),
+            Self::Hold(hold) => has(hold.create, &hold.messages),
+            Self::Publish(publish) => {
+                publish.is_exempt
+                    || !publish.grant_changes().is_empty()
+                    || has(publish.create, &publish.messages)
+            }
+            _ => false,
+        }
     }
 
     /// Whether it names a room that format 2 cannot store: its own, or one that its app tells.

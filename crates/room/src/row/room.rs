@@ -3,7 +3,7 @@
 use bytes::{BufMut, Bytes};
 use roomkeeper_types::{AppVersion, LifeId, Offset, RoomName, ShardId, Timestamp, UserId};
 
-use super::{RoomApp, V1, V2, V3, read, read_v1};
+use super::{RoomApp, V1, V2, V3, V4, read, read_v1};
 use crate::wire::{Reader, Reason, WriteExt};
 use crate::{Item, RoomHash, RoomOptions, RowsError};
 
@@ -67,9 +67,11 @@ impl NameRow {
 ///                │ name: len u8, text │ creator: len u8, text
 /// version u8 = 2 │ as version 1 │ options │ age_due: 0, or 1 and u64
 /// version u8 = 3 │ as version 2 │ app: len u8, text │ its version u64 │ its bytes u64
+/// version u8 = 4 │ as version 2 │ app: 0, or 1 and as in version 3 │ grants u32 │ managers u32 │ uncounted u64
+///                │ admin items u64
 /// ```
 ///
-/// Version 1 has the default options and no `age_due`, versions 1 and 2 have no app, and such rows are written so. A room
+/// Version 1 has the default options and no `age_due`, versions 1 and 2 have no app, only version 4 has tallies, and such rows are written so. A room
 /// without a creator has the length 0 there, or the layout in `released/` while that holds all of it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RoomRow {
@@ -97,6 +99,21 @@ pub struct RoomRow {
     pub age_due: Option<Timestamp>,
     /// The app that handles all that is published here, if there is one.
     pub app: Option<RoomApp>,
+    /// Counts of its grants and items.
+    pub tallies: Tallies,
+}
+
+/// Counts that are zero in a room of plain messages without grants.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Tallies {
+    /// Grants.
+    pub grants: u32,
+    /// Grants with `manage`.
+    pub managers: u32,
+    /// Items that do not count as unread, trimmed ones too.
+    pub uncounted: u64,
+    /// Grants, revocations and erasures among those.
+    pub admin_items: u64,
 }
 
 impl RoomRow {
@@ -116,6 +133,7 @@ impl RoomRow {
             options,
             age_due: None,
             app: None,
+            tallies: Tallies::default(),
         }
     }
 
@@ -144,12 +162,14 @@ impl RoomRow {
     /// The row's value.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        if let Some(value) = self.encode_format_1() {
+        let has_tallies = self.tallies != Tallies::default();
+        if !has_tallies && let Some(value) = self.encode_format_1() {
             return value;
         }
         let creator = self.creator.as_ref().map_or("", UserId::as_str);
         let mut out = Vec::with_capacity(130 + self.name.as_str().len() + creator.len());
         out.put_u8(match self.app {
+            _ if has_tallies => V4,
             None if self.is_plain() => V1,
             None => V2,
             Some(_) => V3,
@@ -163,14 +183,23 @@ impl RoomRow {
         out.put_u64(self.gone);
         out.put_name(self.name.as_str());
         out.put_name(creator);
-        if !self.is_plain() {
+        if has_tallies || !self.is_plain() {
             out.put_options(&self.options);
             out.put_option(self.age_due, WriteExt::put_time);
+        }
+        if has_tallies {
+            out.put_flag(self.app.is_some());
         }
         if let Some(app) = &self.app {
             out.put_name(app.name.as_str());
             out.put_u64(app.version.0);
             out.put_u64(app.bytes);
+        }
+        if has_tallies {
+            out.put_u32(self.tallies.grants);
+            out.put_u32(self.tallies.managers);
+            out.put_u64(self.tallies.uncounted);
+            out.put_u64(self.tallies.admin_items);
         }
         out.into()
     }
@@ -188,7 +217,7 @@ impl RoomRow {
         if Self::has_format_1_layout(value) {
             return Self::decode_format_1(key, value);
         }
-        read(key, value, V3, |version, row| {
+        read(key, value, V4, |version, row| {
             let (created, first, next) = (row.time()?, row.offset()?, row.offset()?);
             if first < Offset::FIRST || first > next {
                 return Err("its offsets are out of order");
@@ -209,15 +238,26 @@ impl RoomRow {
                 options,
                 age_due,
                 app,
+                tallies: Tallies::default(),
             };
             if version >= V2 {
                 (read.options, read.age_due) = (row.options()?, row.option(Reader::time)?);
             }
-            if version == V3 {
+            if version == V3 || (version == V4 && row.flag()?) {
                 let (name, version) = (row.app()?, AppVersion(row.u64()?));
                 read.app = Some(RoomApp { name, version, bytes: row.u64()? });
             }
-            if version == V2 && read.is_plain() { Err("non-canonical encoding of a room") } else { Ok(read) }
+            if version == V4 {
+                read.tallies = Tallies {
+                    grants: row.u32()?,
+                    managers: row.u32()?,
+                    uncounted: row.u64()?,
+                    admin_items: row.u64()?,
+                };
+            }
+            let fits_older =
+                (version == V2 && read.is_plain()) || (version == V4 && read.tallies == Tallies::default());
+            if fits_older { Err("non-canonical encoding of a room") } else { Ok(read) }
         })
     }
 }

@@ -12,6 +12,7 @@
 //!          5 │ user? │ consumer │ offset u64              cursor
 //!          6 │ key │ JSON                                 row of the app
 //!          7 │ message id (16) │ at u64 │ JSON            timer
+//!          8 │ user │ actions u8 │ since u64              grant
 //!
 //! value, key, JSON    len u64, bytes; a value has the layout of its row
 //! ```
@@ -104,6 +105,7 @@ impl Record {
                 Self::Cursor { user, consumer, .. } => {
                     user.as_ref().map_or(0, |user| user.as_str().len()) + consumer.as_str().len()
                 }
+                Self::Grant { user, .. } => user.as_str().len(),
                 Self::Row { key, value } => key.len() + value.len(),
                 Self::Timer { event, .. } => event.len(),
             }
@@ -136,6 +138,12 @@ fn put_record(out: &mut Vec<u8>, record: &Record) {
             out.put_name(consumer.as_str());
             out.put_u64(offset.get());
         }
+        Record::Grant { user, actions, since } => {
+            out.put_u8(8);
+            out.put_name(user.as_str());
+            out.put_u8(actions.bits());
+            out.put_u64(since.get());
+        }
         Record::Row { key, value } => {
             out.put_u8(6);
             out.put_long_bytes(key);
@@ -166,6 +174,7 @@ fn read_record(step: &mut Reader<'_>, whole: &Bytes) -> Result<Record, Reason> {
         }
         6 => Record::Row { key: step.text(whole)?, value: step.text(whole)? },
         7 => Record::Timer { id: step.message_id()?, at: step.time()?, event: step.text(whole)? },
+        8 => Record::Grant { user: step.user()?, actions: step.actions()?, since: step.offset()? },
         _ => return Err("unknown kind of record"),
     })
 }

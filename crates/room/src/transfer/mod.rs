@@ -11,7 +11,9 @@ mod codec;
 mod read;
 
 use bytes::Bytes;
-use roomkeeper_types::{AppName, AppVersion, ConsumerId, LifeId, MessageId, Offset, Timestamp, UserId};
+use roomkeeper_types::{
+    Actions, AppName, AppVersion, ConsumerId, LifeId, MessageId, Offset, Timestamp, UserId,
+};
 
 pub use read::Records;
 
@@ -63,6 +65,15 @@ pub enum Record {
         consumer: ConsumerId,
         /// The last offset that it has processed.
         offset: Offset,
+    },
+    /// A user's grant.
+    Grant {
+        /// The user.
+        user: UserId,
+        /// At least one.
+        actions: Actions,
+        /// The first offset that the user may read.
+        since: Offset,
     },
     /// A row of the room's app.
     Row {

@@ -6,10 +6,12 @@ use bytes::Bytes;
 use roomkeeper_types::{ConsumerId, LifeId, Offset, RoomName, Timestamp, Via};
 
 use super::{Header, Record};
-use crate::keys::{self, APP_TABLE, CURSOR_TABLE, HOLD_TABLE, ID_TABLE, LIFE_END, TELL_TABLE, life_range};
+use crate::keys::{
+    self, APP_TABLE, CURSOR_TABLE, GRANT_TABLE, HOLD_TABLE, ID_TABLE, LIFE_END, TELL_TABLE, life_range,
+};
 use crate::message_log::{IdState, KnownId, TreeRow, keys as log_keys};
 use crate::read::{Found, find};
-use crate::row::{self, CursorRow, HoldRow, RoomRow, TellRow, decode_app_row};
+use crate::row::{self, CursorRow, GrantRow, HoldRow, RoomRow, TellRow, decode_app_row};
 use crate::scan::{Order, scan_while};
 use crate::wire::{Reader, Reason};
 use crate::{Item, Rows, RowsError};
@@ -40,7 +42,7 @@ impl Records {
         }
         let [from, to] = [room.first, room.next].map(|at| log_keys::message(life, at).to_vec());
         ranges.push_back((from, to));
-        ranges.extend([HOLD_TABLE, ID_TABLE, CURSOR_TABLE].map(|table| life_range(table, life)));
+        ranges.extend([HOLD_TABLE, ID_TABLE, CURSOR_TABLE, GRANT_TABLE].map(|table| life_range(table, life)));
         if room.app.is_some() {
             ranges.push_back(life_range(APP_TABLE, life));
             // Timers are sorted by time, among those of all rooms of the shard.
@@ -119,6 +121,10 @@ impl Records {
             CURSOR_TABLE => {
                 let (offset, _) = row::read_v1(key, value, |row| Ok((row.offset()?, row.time()?)))?;
                 Some(Record::Cursor { user: None, consumer: consumer(rest).map_err(corrupt)?, offset })
+            }
+            GRANT_TABLE => {
+                let GrantRow { actions, since, .. } = GrantRow::decode(key, value)?;
+                Some(Record::Grant { user: keys::read_grant_key(key)?, actions, since })
             }
             APP_TABLE => {
                 let value = value.slice_ref(decode_app_row(key, value)?);

@@ -55,6 +55,7 @@ impl Shard {
             create: Some(RoomOptions::default()),
             placed: false,
             via: Via::Client,
+            is_exempt: false,
             ran: None,
         };
         self.apply(time, Command::Publish(publish))

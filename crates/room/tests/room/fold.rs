@@ -165,6 +165,7 @@ impl World {
         });
         let handled = handled.collect();
         let ran = Ran {
+            grants: Vec::new(),
             upon: info.map(|info| (info.life, info.next)),
             app: "chain".parse().unwrap(),
             version: AppVersion(1),
@@ -185,6 +186,7 @@ impl World {
             create: Some(RoomOptions::default()),
             placed: false,
             via,
+            is_exempt: false,
             ran: Some(Box::new(ran)),
         })
     }

@@ -57,7 +57,7 @@ proptest! {
         prop_assert_eq!(&applied.outcomes, &outcomes);
         prop_assert_eq!(&applied.effects, &effects);
 
-        let names = read::names(&applied.rows, NameRange::default(), usize::MAX, &mut usize::MAX.clone(), |_| true);
+        let names = read::names(&applied.rows, NameRange::default(), usize::MAX, &mut usize::MAX.clone(), |_, _| Ok(true));
         let names = names.unwrap();
         prop_assert_eq!((names.found.len(), names.next), (model.rooms.len(), None));
         for ((_, life), (name, room)) in names.found.into_iter().zip(&model.rooms) {

@@ -4,16 +4,18 @@ use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
+use roomkeeper_room::GrantChange;
 use roomkeeper_room::hash::Digest;
 use roomkeeper_room::message_log::{IdState, KnownId};
+use roomkeeper_room::row::Tallies;
 use roomkeeper_room::row::{CursorRow, HoldRow, NameRow, RoomApp, RoomRow, ShareRow, TellRow};
 use roomkeeper_room::{
     Batch, Command, Commit, Create, CursorId, Delete, Due, DueKind, Forward, Hold, HoldId, HoldRef, Item,
     NewMessage, Payload, PayloadKind, Publish, Quotas, Ran, RoomHash, RoomOptions, SetOptions, TellId,
 };
 use roomkeeper_types::{
-    AppLimits, AppName, AppVersion, Epoch, Handled, LifeId, MessageId, Offset, OptionsChange, RoomName,
-    RowWrite, ShardId, Tell, Timestamp, UserId, Via,
+    Access, Actions, AppLimits, AppName, AppVersion, Epoch, Handled, LifeId, MessageId, Offset,
+    OptionsChange, RoomName, RowWrite, ShardId, Since, Tell, Timestamp, UserId, Via,
 };
 
 pub(crate) fn any_room() -> impl Strategy<Value = RoomName> {
@@ -51,10 +53,11 @@ pub(crate) fn any_message() -> impl Strategy<Value = NewMessage> {
 
 pub(crate) fn any_options() -> impl Strategy<Value = RoomOptions> {
     let retain = (option::of(any::<u64>()), option::of(any::<u64>()), option::of(any::<u64>()));
-    let options = (retain, any::<[bool; 2]>(), option::of(any::<u32>())).prop_map(
-        |(retain, [presence, proofs], max_members)| {
+    let options = (retain, any::<[bool; 3]>(), option::of(any::<u32>())).prop_map(
+        |(retain, [presence, proofs, is_granted], max_members)| {
             let (retain_ms, retain_messages, retain_bytes) = retain;
-            RoomOptions { retain_ms, retain_messages, retain_bytes, presence, max_members, proofs }
+            let access = if is_granted { Access::Granted } else { Access::Token };
+            RoomOptions { retain_ms, retain_messages, retain_bytes, presence, max_members, proofs, access }
         },
     );
     prop_oneof![Just(RoomOptions::default()), options]
@@ -94,10 +97,21 @@ pub(crate) fn any_command() -> impl Strategy<Value = Command> {
     let expect = option::of(any::<u64>().prop_map(Offset));
     let messages = || vec(any_message(), 0..5);
     let creates = || (option::of(any_options()), any::<bool>());
-    let of_app = (any_via(), option::of(any_ran().prop_map(Box::new)));
+    let of_app = (any_via(), any::<bool>(), option::of(any_ran().prop_map(Box::new)));
     let publish = (any_room(), life(), any_user(), messages(), expect, creates(), of_app).prop_map(
-        |(room, life, from, messages, expect, (create, placed), (via, ran))| {
-            Command::Publish(Publish { room, life, from, messages, expect, create, placed, via, ran })
+        |(room, life, from, messages, expect, (create, placed), (via, is_exempt, ran))| {
+            Command::Publish(Publish {
+                room,
+                life,
+                from,
+                messages,
+                expect,
+                create,
+                placed,
+                via,
+                is_exempt,
+                ran,
+            })
         },
     );
     let hold = (any_room(), life(), any_user(), messages(), any::<u64>(), creates()).prop_map(
@@ -175,13 +189,31 @@ pub(crate) fn any_room_row() -> impl Strategy<Value = RoomRow> {
     let numbers = (1..1000_u64, 0..1000_u64, any::<u64>(), any::<u64>());
     let gone = prop_oneof![Just(0), 0..1_u64 << 56];
     let name = ((any_room(), option::of(any_user())), any_time(), (any::<[u8; 32]>(), gone));
-    let rest = (option::of(any_time()), option::of(any_room_app()));
-    (name, numbers, any_options(), rest).prop_map(|(name, numbers, options, (age_due, app))| {
+    let tallies = option::of(any::<([u32; 2], [u64; 2])>().prop_map(
+        |([grants, managers], [uncounted, admin_items])| Tallies { grants, managers, uncounted, admin_items },
+    ));
+    let rest =
+        (option::of(any_time()), option::of(any_room_app()), tallies.prop_map(Option::unwrap_or_default));
+    (name, numbers, any_options(), rest).prop_map(|(name, numbers, options, (age_due, app, tallies))| {
         let ((name, creator), created, (hash, gone)) = name;
         let (first, kept, messages, bytes) = numbers;
         let (first, next) = (Offset(first), Offset(first + kept));
         let hash = RoomHash(hash);
-        RoomRow { name, creator, created, first, next, messages, bytes, hash, gone, options, age_due, app }
+        RoomRow {
+            name,
+            creator,
+            created,
+            first,
+            next,
+            messages,
+            bytes,
+            hash,
+            gone,
+            options,
+            age_due,
+            app,
+            tallies,
+        }
     })
 }
 
@@ -256,8 +288,23 @@ pub(crate) fn any_ran() -> impl Strategy<Value = Ran> {
     });
     let upon = option::of((any_life(), any::<u64>().prop_map(Offset)));
     let app = (any_app(), any::<u64>().prop_map(AppVersion));
-    (upon, app, any_time(), any::<[u8; 16]>(), limits, any_writes(), vec(any_handled(), 0..3)).prop_map(
-        |(upon, (app, version), time, seed, limits, upgrade, handled)| Ran {
+    let since = option::of(prop_oneof![Just(Since::Beginning), Just(Since::Now)]);
+    let grant = (any_user(), 0..128_u8, since).prop_map(|(user, bits, since)| GrantChange {
+        user,
+        actions: Actions::from_bits(bits).unwrap(),
+        since,
+    });
+    (
+        upon,
+        app,
+        any_time(),
+        any::<[u8; 16]>(),
+        limits,
+        any_writes(),
+        vec(any_handled(), 0..3),
+        vec(grant, 0..2),
+    )
+        .prop_map(|(upon, (app, version), time, seed, limits, upgrade, handled, grants)| Ran {
             upon,
             app,
             version,
@@ -266,8 +313,8 @@ pub(crate) fn any_ran() -> impl Strategy<Value = Ran> {
             limits,
             upgrade,
             handled,
-        },
-    )
+            grants,
+        })
 }
 
 pub(crate) fn any_room_app() -> impl Strategy<Value = RoomApp> {

@@ -29,6 +29,7 @@ fn ran() -> Ran {
         is_private: true,
     };
     Ran {
+        grants: Vec::new(),
         upon: Some((LIFE, Offset(2))),
         app: "clock".parse().unwrap(),
         version: AppVersion(6),
@@ -51,6 +52,7 @@ fn publish(via: Via, ran: Option<Ran>) -> Command {
         create: Some(RoomOptions::default()),
         placed: false,
         via,
+        is_exempt: false,
         ran: ran.map(Box::new),
     })
 }

@@ -16,6 +16,7 @@ const WITH: RoomOptions = RoomOptions {
     presence: true,
     max_members: Some(4),
     proofs: false,
+    access: roomkeeper_types::Access::Token,
 };
 
 fn messages() -> Vec<NewMessage> {
@@ -26,7 +27,18 @@ fn messages() -> Vec<NewMessage> {
 fn publish(create: Option<RoomOptions>, placed: bool) -> Command {
     let (room, from, expect) = ("a".parse().unwrap(), "ann".parse().unwrap(), Some(Offset(2)));
     let (messages, via, ran) = (messages(), Via::Client, None);
-    Command::Publish(Publish { room, life: None, from, messages, expect, create, placed, via, ran })
+    Command::Publish(Publish {
+        room,
+        life: None,
+        from,
+        messages,
+        expect,
+        create,
+        placed,
+        via,
+        is_exempt: false,
+        ran,
+    })
 }
 
 fn hold(create: Option<RoomOptions>) -> Command {
@@ -78,7 +90,7 @@ fn proofs_are_a_flag_that_older_versions_refuse() {
     assert_eq!(differing.len(), 1);
     assert_eq!((without[differing[0]], with[differing[0]]), (1, 3), "0 and 1 were all there was");
     let mut later = with;
-    later[differing[0]] = 4;
+    later[differing[0]] = 8;
     assert_eq!(decoded(&later), Err(CommandError::Unreadable("a room has an option of a later version")));
 }
 

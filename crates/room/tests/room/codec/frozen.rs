@@ -50,6 +50,7 @@ pub(crate) fn one_of_each() -> (Batch, Item) {
             create: None,
             placed: false,
             via: Via::Client,
+            is_exempt: false,
             ran: None,
         }),
     ];
@@ -68,6 +69,7 @@ fn one_of_each_since() -> Batch {
         presence: false,
         max_members: Some(4),
         proofs: false,
+        access: roomkeeper_types::Access::Token,
     };
     let asked = HoldRef { room: room.clone(), life: None, from: from.clone(), ids: vec![item.id] };
     let due = |what| Due { time: Timestamp(5), life: life.unwrap(), what };
@@ -277,8 +279,18 @@ fn digest_of_a_message_is_frozen() {
     let messages = vec![NewMessage { id: item.id, sent: item.sent, payload: item.payload }];
     let create = Some(RoomOptions::default());
     let (from, via) = (item.from, Via::Client);
-    let publish =
-        Publish { room, life: None, from, messages, expect: None, create, placed: false, via, ran: None };
+    let publish = Publish {
+        room,
+        life: None,
+        from,
+        messages,
+        expect: None,
+        create,
+        placed: false,
+        via,
+        is_exempt: false,
+        ran: None,
+    };
     let batch =
         Batch { time: Timestamp(1000), quotas: Quotas::NONE, commands: vec![Command::Publish(publish)] };
     let rows = MemRows::default();

@@ -160,7 +160,7 @@ fn any_publish() -> impl Strategy<Value = Publish> {
     (any_room(), any_life(), (any_user(), via), any_messages(), expect, creates).prop_map(
         |(room, life, (from, via), messages, expect, (create, placed))| {
             let ran = None;
-            Publish { room, life, from, messages, expect, create, placed, via, ran }
+            Publish { room, life, from, messages, expect, create, placed, via, is_exempt: false, ran }
         },
     )
 }
@@ -213,7 +213,8 @@ fn any_running() -> impl Strategy<Value = Running> {
         (wrong(), wrong()),
     )
         .prop_map(|(app, (version, time), seed, limits, upgrade, handled, (is_stale, is_short))| {
-            let ran = Ran { upon: None, app, version, time, seed, limits, upgrade, handled };
+            let ran =
+                Ran { upon: None, app, version, time, seed, limits, upgrade, handled, grants: Vec::new() };
             Running { ran, is_stale, is_short }
         })
 }
@@ -368,6 +369,8 @@ pub(crate) fn ids(command: &Command) -> usize {
         | Command::Delete(_)
         | Command::SetOptions(_)
         | Command::Import(_)
+        | Command::Grant(_)
+        | Command::Erase(_)
         | Command::Commit(_)
         | Command::Forward(_)
         | Command::Sweep(_) => 0,

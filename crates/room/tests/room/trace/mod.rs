@@ -144,8 +144,9 @@ impl World {
                 let prefix = words.option("prefix").unwrap_or_default();
                 let range = NameRange { prefix, below: words.option("below"), after: words.option("after") };
                 let number = |name| words.option(name).map_or(100, |number| number.parse().unwrap());
-                let wanted =
-                    |name: &RoomName| words.option("only").is_none_or(|only| name.as_str().contains(only));
+                let wanted = |name: &RoomName, _| {
+                    Ok(words.option("only").is_none_or(|only| name.as_str().contains(only)))
+                };
                 let names =
                     read::names(&self.rows, range, number("limit"), &mut number("looks"), wanted).unwrap();
                 let info = |(_, life)| render::info(read::life(&self.rows, life).unwrap());

@@ -77,6 +77,7 @@ pub(crate) fn command(line: &str) -> Command {
                 Some("timer") => Via::Timer,
                 Some(other) => panic!("nothing comes via {other}"),
             },
+            is_exempt: false,
             ran: words.option("app").map(|_| Box::new(ran(&words))),
         }),
         "hold" => Command::Hold(Hold {
@@ -112,6 +113,7 @@ fn ran(words: &Words<'_>) -> Ran {
     };
     let usual = AppLimits::default();
     let mut ran = Ran {
+        grants: Vec::new(),
         upon: words.option("upon").map(upon),
         app: words.value("app").unwrap(),
         version: AppVersion(words.value("version").unwrap_or(1)),
@@ -182,6 +184,7 @@ fn options(words: &Words<'_>) -> RoomOptions {
         presence: !words.flag("no_presence"),
         max_members: words.value("max_members"),
         proofs: words.flag("proofs"),
+        access: roomkeeper_types::Access::Token,
     }
 }
 

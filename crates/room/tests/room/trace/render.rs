@@ -41,6 +41,7 @@ pub(crate) fn outcome(outcome: &Outcome) -> String {
         Outcome::OptionsSet(options) => format!("set {options:?}"),
         Outcome::Staged { life } => format!("staged {life}"),
         Outcome::Discarded { index, reason } => format!("discarded at record {index}: {reason}"),
+        Outcome::Granted { .. } | Outcome::Erased { .. } => format!("{outcome:?}"),
         Outcome::Swept => String::from("swept"),
         Outcome::Refused(refusal) => match refusal {
             // Their texts have the whole UUID.
@@ -77,6 +78,7 @@ pub(crate) fn effect(effect: &Effect) -> String {
             format!("  rolled back {room} {life}{ids}\n")
         }
         Effect::Trimmed { room, life, first } => format!("  trimmed {room} {life}, first {first}\n"),
+        Effect::AccessChanged { .. } | Effect::Redacted { .. } | Effect::Noticed => format!("  {effect:?}\n"),
     }
 }
 
@@ -86,6 +88,7 @@ pub(crate) fn item(item: &Item) -> String {
         PayloadKind::Json => "",
         PayloadKind::Binary => ":bin",
         PayloadKind::Withheld => ":withheld",
+        PayloadKind::Extended => ":extended",
     };
     let via = match item.via {
         Via::Client => "",
@@ -99,7 +102,7 @@ pub(crate) fn item(item: &Item) -> String {
 
 pub(crate) fn info(info: Option<RoomInfo>) -> String {
     let Some(info) = info else { return String::from("no room\n") };
-    let RoomInfo { room, life, created, first, next, messages, bytes, hash, options, app } = info;
+    let RoomInfo { room, life, created, first, next, messages, bytes, hash, options, app, .. } = info;
     let app = app
         .map_or(String::new(), |app| format!(", app {} {} with {} bytes", app.name, app.version, app.bytes));
     let (created, hash) = (created.millis(), &hash.to_string()[..8]);
@@ -111,7 +114,8 @@ pub(crate) fn info(info: Option<RoomInfo>) -> String {
 
 /// Those that are not the default ones.
 fn options(options: &RoomOptions) -> String {
-    let RoomOptions { retain_ms, retain_messages, retain_bytes, presence, max_members, proofs } = *options;
+    let RoomOptions { retain_ms, retain_messages, retain_bytes, presence, max_members, proofs, .. } =
+        *options;
     let numbers = [
         ("retain_ms", retain_ms),
         ("retain_messages", retain_messages),
@@ -144,6 +148,7 @@ pub(crate) fn due(due: &Due) -> String {
         DueKind::Age => String::from("age"),
         DueKind::Import => String::from("import"),
         DueKind::Timers(from) => format!("timers-{from}"),
+        DueKind::Grants(below) => format!("grants-{below}"),
         DueKind::Tell(tell) => format!("tell-{}-{}", tell.at.get(), tell.place),
     };
     format!("{}:{}:{what}\n", due.time.millis(), due.life)

@@ -164,6 +164,9 @@ impl Model {
                 self.forwards.insert(room.clone(), *to);
                 Ok(Outcome::Forwarded { to: *to })
             }
+            Command::Grant(_) | Command::Erase(_) => {
+                unreachable!("the model has no grants: `chat` tests them")
+            }
             Command::Import(_) => unreachable!("the model has no imports: the crate `export` tests them"),
             Command::Sweep(dues) => {
                 dues.iter().for_each(|due| self.carry_out(due.clone(), moment.now, effects));
@@ -248,7 +251,7 @@ impl Model {
             DueKind::Hold(id) => room.drop_hold(*id, now, &mut self.dues, effects),
             DueKind::Id(id) => room.forget(*id),
             DueKind::Cursor(id) => room.look_at_cursor(id, now, &mut self.dues),
-            DueKind::FormerCursor(_) | DueKind::Import | DueKind::Timers(_) => {}
+            DueKind::FormerCursor(_) | DueKind::Import | DueKind::Timers(_) | DueKind::Grants(_) => {}
             DueKind::Age => room.age(now, &mut self.dues, effects),
             DueKind::Tell(_) => unreachable!("it is in a table of its own"),
         }

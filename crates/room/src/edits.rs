@@ -1,0 +1,221 @@
+//! Applies edits and redactions, and keeps the two indexes over items with attributes.
+//!
+//! ```text
+//! edits        version u8 = 1 │ offset u64 …     the edits of a message that are neither trimmed nor redacted, oldest first
+//! uncounted    version u8 = 1 │ number u64       an item that does not count as unread is the room's nth such item
+//! ```
+
+use bytes::BufMut;
+use roomkeeper_types::{Attributes, ItemKind, MessageId, Offset, UserId, Via};
+
+use crate::apply::Stop;
+use crate::message_log::{IdState, KnownId};
+use crate::open::OpenRoom;
+use crate::overlay::Run;
+use crate::row::{V1, read_v1};
+use crate::{Effect, Item, NewMessage, Refusal, Rows, RowsError, TargetError, keys};
+
+/// Most edits of one message: a redaction rewrites them all. Replicas agree on it: never change it.
+pub const EDITS_MAX: usize = 100;
+
+/// Whose messages a sender may edit or redact.
+#[derive(Clone, Copy)]
+pub(crate) enum Editor<'a> {
+    /// Its own.
+    Author((&'a UserId, Via)),
+    /// It may edit its own, and redact any.
+    Manager((&'a UserId, Via)),
+    /// Any: the room's app has accepted the change.
+    App,
+}
+
+/// The kind that all messages of a client's command have.
+pub(crate) fn kind_of(messages: &[NewMessage]) -> Result<ItemKind, Refusal> {
+    let (mut common, mut targets) = (None, Vec::new());
+    for new in messages {
+        new.payload.check().map_err(Refusal::Malformed)?;
+        let attributes = new.payload.attributes();
+        let kind = attributes.as_ref().map_or(ItemKind::Message, |attributes| attributes.kind);
+        if attributes.as_ref().is_some_and(|attributes| attributes.user.is_some() || attributes.is_redacted) {
+            return Err(Refusal::Malformed("only messages, edits and redactions can be published"));
+        }
+        if *common.get_or_insert(kind) != kind {
+            return Err(Refusal::Malformed("messages, edits and redactions need separate commands"));
+        }
+        targets.extend(attributes.filter(|_| kind != ItemKind::Message).and_then(|it| it.reference));
+    }
+    targets.sort_unstable();
+    if targets.windows(2).any(|pair| pair[0] == pair[1]) {
+        return Err(Refusal::Malformed("ref: a command changes each message once"));
+    }
+    Ok(common.unwrap_or_default())
+}
+
+pub(crate) fn decode_edits(key: &[u8], value: &[u8]) -> Result<Vec<Offset>, RowsError> {
+    read_v1(key, value, |row| (0..row.left() / 8).map(|_| row.offset()).collect())
+}
+
+/// The kind and the target of an edit or redaction.
+fn change_of(attributes: Option<&Attributes>) -> Option<(ItemKind, MessageId)> {
+    let attributes = attributes.filter(|it| matches!(it.kind, ItemKind::Edit | ItemKind::Redaction))?;
+    Some((attributes.kind, attributes.reference?))
+}
+
+impl OpenRoom {
+    /// Checks the target of each edit or redaction.
+    pub(crate) fn check_targets<R: Rows>(
+        &self,
+        run: &mut Run<'_, R>,
+        messages: &[NewMessage],
+        editor: Editor<'_>,
+    ) -> Result<(), Stop> {
+        for (index, new) in (0..).zip(messages) {
+            let Some((kind, target)) = change_of(new.payload.attributes().as_deref()) else { continue };
+            if let Err(error) = self.check_target(run, (kind, target), editor)? {
+                return Err(Refusal::Target { index, id: new.id, target, error }.into());
+            }
+        }
+        Ok(())
+    }
+
+    fn check_target<R: Rows>(
+        &self,
+        run: &mut Run<'_, R>,
+        (kind, target): (ItemKind, MessageId),
+        editor: Editor<'_>,
+    ) -> Result<Result<(), TargetError>, RowsError> {
+        let (is_edit, edits) = (kind == ItemKind::Edit, self.edits(run, target)?);
+        let stored = self.offset_of(run, target)?;
+        let kept = stored.filter(|offset| *offset >= self.row.first);
+        // The edits of a trimmed message can still be redacted. They have its author.
+        let Some(offset) = kept.or(edits.first().copied().filter(|_| !is_edit)) else {
+            let first = self.row.first;
+            return Ok(Err(stored.map_or(TargetError::Unknown, |_| TargetError::Trimmed { first })));
+        };
+        let item = self.log.item(run.rows, offset)?;
+        let attributes = item.payload.attributes().unwrap_or_default();
+        let is_allowed = match editor {
+            Editor::Manager(_) if !is_edit => true,
+            Editor::Author(sender) | Editor::Manager(sender) => sender == (&item.from, item.via),
+            Editor::App => true,
+        };
+        Ok(if kept.is_some() && attributes.kind != ItemKind::Message {
+            Err(TargetError::NotMessage)
+        } else if !is_allowed {
+            Err(TargetError::NotAuthor)
+        } else if is_edit && attributes.is_redacted {
+            Err(TargetError::Redacted)
+        } else if is_edit && edits.len() >= EDITS_MAX {
+            Err(TargetError::TooManyEdits)
+        } else {
+            Ok(())
+        })
+    }
+
+    /// Carries out the redactions among items that were just appended.
+    pub(crate) fn redact_targets<R: Rows>(
+        &mut self,
+        run: &mut Run<'_, R>,
+        items: &[Item],
+    ) -> Result<Option<Effect>, RowsError> {
+        let mut count = 0;
+        for item in items {
+            if let Some((ItemKind::Redaction, target)) = change_of(item.payload.attributes().as_deref()) {
+                count += self.redact(run, target)?;
+            }
+        }
+        Ok(self.redacted(count))
+    }
+
+    /// Removes the content of a message and of its edits, or of one edit. Returns how many items lost their content.
+    pub(crate) fn redact<R: Rows>(&mut self, run: &mut Run<'_, R>, id: MessageId) -> Result<u64, RowsError> {
+        let kept = self.offset_of(run, id)?.filter(|offset| *offset >= self.row.first);
+        let edits = self.edits(run, id)?;
+        let mut count = 0;
+        for offset in kept.into_iter().chain(edits) {
+            let item = self.log.item(run.rows, offset)?;
+            let attributes = item.payload.attributes().unwrap_or_default();
+            if attributes.is_redacted || !matches!(attributes.kind, ItemKind::Message | ItemKind::Edit) {
+                continue;
+            }
+            self.unlist_edit(run, offset, &attributes)?;
+            self.log.redact(&mut run.writes, &mut self.row, item);
+            (self.changed, count) = (true, count + 1);
+        }
+        Ok(count)
+    }
+
+    pub(crate) fn redacted(&self, count: u64) -> Option<Effect> {
+        (count > 0).then(|| Effect::Redacted { room: self.row.name.clone(), life: self.life })
+    }
+
+    /// Adds items that were just appended to the indexes.
+    pub(crate) fn index<R: Rows>(&mut self, run: &mut Run<'_, R>, items: &[Item]) -> Result<(), RowsError> {
+        for item in items {
+            let Some(attributes) = item.payload.attributes().filter(|it| !it.is_counted()) else { continue };
+            self.row.tallies.uncounted += 1;
+            self.row.tallies.admin_items += u64::from(attributes.user.is_some());
+            let number = [&[V1], &self.row.tallies.uncounted.to_be_bytes()[..]].concat();
+            run.writes.put(keys::uncounted(self.life, item.offset), number.into());
+            if let Some(target) = listed_under(&attributes) {
+                let mut edits = self.edits(run, target)?;
+                edits.push(item.offset);
+                self.put_edits(run, target, &edits);
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes an item that is trimmed from the indexes.
+    pub(crate) fn unindex<R: Rows>(
+        &self,
+        run: &mut Run<'_, R>,
+        offset: Offset,
+        attributes: &Attributes,
+    ) -> Result<(), RowsError> {
+        if !attributes.is_counted() {
+            run.writes.delete(keys::uncounted(self.life, offset));
+        }
+        self.unlist_edit(run, offset, attributes)
+    }
+
+    fn unlist_edit<R: Rows>(
+        &self,
+        run: &mut Run<'_, R>,
+        offset: Offset,
+        attributes: &Attributes,
+    ) -> Result<(), RowsError> {
+        let Some(target) = listed_under(attributes) else { return Ok(()) };
+        let mut edits = self.edits(run, target)?;
+        edits.retain(|edit| *edit != offset);
+        self.put_edits(run, target, &edits);
+        Ok(())
+    }
+
+    fn offset_of<R: Rows>(&self, run: &Run<'_, R>, id: MessageId) -> Result<Option<Offset>, RowsError> {
+        Ok(match self.log.id(run.rows, id)? {
+            Some(KnownId { state: IdState::Stored { offset, .. }, .. }) => Some(offset),
+            Some(_) | None => None,
+        })
+    }
+
+    fn edits<R: Rows>(&self, run: &mut Run<'_, R>, target: MessageId) -> Result<Vec<Offset>, RowsError> {
+        let key = keys::edits(self.life, target);
+        run.get(&key)?.map_or(Ok(Vec::new()), |value| decode_edits(&key, &value))
+    }
+
+    fn put_edits<R: Rows>(&self, run: &mut Run<'_, R>, target: MessageId, edits: &[Offset]) {
+        let key = keys::edits(self.life, target);
+        if edits.is_empty() {
+            return run.delete(key);
+        }
+        let mut value = vec![V1];
+        edits.iter().for_each(|offset| value.put_u64(offset.get()));
+        run.put(key, value.into());
+    }
+}
+
+/// The message among whose edits an item is listed.
+fn listed_under(attributes: &Attributes) -> Option<MessageId> {
+    attributes.reference.filter(|_| attributes.kind == ItemKind::Edit && !attributes.is_redacted)
+}

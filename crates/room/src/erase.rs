@@ -1,0 +1,68 @@
+//! Applies the steps of erasing a user from a room. The shard's owner finds the user's data outside the log, and each step checks it again.
+
+use roomkeeper_types::{Actions, Attributes, ItemKind, Offset, UserId, Via};
+
+use crate::apply::{Applier, Stop};
+use crate::grants::Granter;
+use crate::overlay::Stamp;
+use crate::ran::derived_id;
+use crate::retention::TRIM_MAX;
+use crate::{CursorId, Effect, Erase, GrantChange, Outcome, Refusal, Rows, TellId};
+
+impl<R: Rows> Applier<'_, R> {
+    pub(crate) fn erase(
+        &mut self,
+        stamp: Stamp,
+        erase: &Erase,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Outcome, Stop> {
+        let Erase { room: name, life, user, offsets, consumers, holds, seed, is_last } = erase;
+        if offsets.len().max(consumers.len()).max(holds.len()) > TRIM_MAX {
+            return Err(
+                Refusal::Malformed("a step of an erasure has at most 1,000 entries of each kind").into()
+            );
+        }
+        let slot = self.overlay.find_life(*life)?;
+        let open = slot.and_then(|slot| self.overlay.open(slot)).filter(|(room, _)| room.row.name == *name);
+        // The user's data went with the room.
+        let Some((room, run)) = open else { return Ok(Outcome::Erased { messages: 0 }) };
+        let (sender, next) = ((&UserId::from(name), Via::Room), room.row.next);
+
+        let id = derived_id(&seed.0, *life, TellId { at: next, place: 0 });
+        let revocation = GrantChange { user: user.clone(), actions: Actions::NONE, since: None };
+        room.change_grant(run, &revocation, Granter { sender, since: Offset::FIRST, id }, stamp, effects)?;
+
+        let mut messages = 0;
+        for offset in offsets {
+            if (room.row.first..next).contains(offset) {
+                let item = room.log.item(run.rows, *offset)?;
+                if (&item.from, item.via) == (user, Via::Client) {
+                    messages += room.redact(run, item.id)?;
+                }
+            }
+        }
+        effects.extend(room.redacted(messages));
+
+        for consumer in consumers {
+            let id = CursorId { user: user.clone(), consumer: consumer.clone() };
+            if let Some(cursor) = room.cursor(run, &id)? {
+                room.remove_cursor(run, &id, cursor)?;
+            }
+        }
+        for id in holds {
+            if let Some(hold) = room.hold(run, *id)?.filter(|hold| hold.from == *user) {
+                effects.push(room.roll_back(run, *id, &hold, stamp.time)?);
+                effects.extend(room.redacted(1));
+            }
+        }
+
+        if *is_last && room.log.id(run.rows, *seed)?.is_none() {
+            let attributes = Attributes::of_user(ItemKind::Erasure, user.clone(), Actions::NONE);
+            effects.push(room.append_empty(run, sender, (*seed, &attributes), stamp)?);
+        }
+        if room.row.next > next {
+            effects.extend(room.retain(run, 2, stamp.time)?);
+        }
+        Ok(Outcome::Erased { messages })
+    }
+}

@@ -1,0 +1,97 @@
+//! Payloads that carry attributes beside their content: replies, edits, redactions, and changes of grants.
+//!
+//! ```text
+//! kind u8 │ u8: 1 quiet + 2 redacted │ ref? (16) │ user? │ actions u8 │ the content's kind u8 │ content …
+//! ```
+//!
+//! Entries, rows, holds and hashes treat these bytes as they treat any payload, so a plain message pays nothing for them.
+
+use bytes::BufMut;
+use roomkeeper_types::{Attributes, ItemKind};
+
+use crate::wire::{Reader, Reason, WriteExt};
+use crate::{Payload, PayloadKind};
+
+const QUIET: u8 = 1;
+const REDACTED: u8 = 2;
+
+impl Payload {
+    /// A payload with these attributes. `content` has none of its own.
+    #[must_use]
+    pub fn with(attributes: &Attributes, content: Self) -> Self {
+        if *attributes == Attributes::default() {
+            return content;
+        }
+        let mut out = Vec::with_capacity(24 + content.bytes.len());
+        // `check` refuses a kind that is not stored.
+        let kind = ItemKind::STORED.iter().position(|kind| *kind == attributes.kind);
+        out.put_u8(kind.map_or(u8::MAX, |kind| kind as u8));
+        out.put_u8(u8::from(attributes.is_quiet) * QUIET + u8::from(attributes.is_redacted) * REDACTED);
+        out.put_option(attributes.reference, |out, id| out.put_slice(&id.0));
+        out.put_option(attributes.user.as_ref(), |out, user| out.put_name(user.as_str()));
+        out.put_u8(attributes.actions.bits());
+        out.put_u8(content.kind.code());
+        out.put_slice(&content.bytes);
+        Self { kind: PayloadKind::Extended, bytes: out.into() }
+    }
+
+    /// The attributes, unless it is a plain message, and the content. Applying and reading rows refuse malformed payloads;
+    /// any other malformed one has the kind [`ItemKind::Unknown`] and no content.
+    #[must_use]
+    pub fn split(&self) -> (Option<Box<Attributes>>, Self) {
+        if self.kind != PayloadKind::Extended {
+            return (None, self.clone());
+        }
+        let (attributes, content) = self.read().unwrap_or_else(|_| {
+            let mut unknown = Attributes::default();
+            unknown.kind = ItemKind::Unknown;
+            (unknown, Self::withheld())
+        });
+        (Some(Box::new(attributes)), content)
+    }
+
+    /// The attributes, unless it is a plain message.
+    #[must_use]
+    pub fn attributes(&self) -> Option<Box<Attributes>> {
+        if self.kind == PayloadKind::Extended { self.split().0 } else { None }
+    }
+
+    /// The same attributes without the content.
+    pub(crate) fn without_content(&self, is_redacted: bool) -> Self {
+        let mut attributes = self.attributes().map(|boxed| *boxed).unwrap_or_default();
+        attributes.is_redacted |= is_redacted;
+        Self::with(&attributes, Self::withheld())
+    }
+
+    /// Checks that the attributes are readable, and have the fields of their kind.
+    ///
+    /// # Errors
+    /// What is wrong with them.
+    pub fn check(&self) -> Result<(), &'static str> {
+        if self.kind == PayloadKind::Extended { self.read().map(drop) } else { Ok(()) }
+    }
+
+    fn read(&self) -> Result<(Attributes, Self), Reason> {
+        let (mut parts, mut read) = (Reader::new(&self.bytes), Attributes::default());
+        read.kind = *ItemKind::STORED.get(usize::from(parts.u8()?)).ok_or("the item's kind is unknown")?;
+        let flags = parts.u8()?;
+        (read.is_quiet, read.is_redacted) = (flags & QUIET != 0, flags & REDACTED != 0);
+        (read.reference, read.user) = (parts.option(Reader::message_id)?, parts.option(Reader::user)?);
+        read.actions = parts.actions()?;
+        let content = Self { kind: parts.kind()?, bytes: self.bytes.slice_ref(parts.bytes(parts.left())?) };
+
+        let has_content = content.kind != PayloadKind::Withheld;
+        let fits_kind = match read.kind {
+            ItemKind::Message => read.user.is_none() && read != Attributes::default(),
+            ItemKind::Edit => read.user.is_none() && read.reference.is_some(),
+            ItemKind::Redaction => read.user.is_none() && read.reference.is_some() && !has_content,
+            _ => read.user.is_some() && read.reference.is_none() && !has_content,
+        };
+        let is_valid = fits_kind
+            && flags <= QUIET | REDACTED
+            && content.kind != PayloadKind::Extended
+            && !(read.is_redacted && has_content)
+            && (read.kind == ItemKind::Grant) != read.actions.is_empty();
+        if is_valid { Ok((read, content)) } else { Err("the item's fields do not fit its kind") }
+    }
+}

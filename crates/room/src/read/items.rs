@@ -1,0 +1,73 @@
+//! Reading single messages, and counting unread ones.
+
+use roomkeeper_types::{LifeId, MessageId, Offset};
+
+use super::{RoomInfo, history};
+use crate::edits::decode_edits;
+use crate::message_log::{IdState, KnownId, MessageLog};
+use crate::row::read_v1;
+use crate::scan::{Order, collect};
+use crate::{Item, Payload, Rows, RowsError, keys};
+
+/// How far [`last_message`] looks back past items that do not count.
+const LOOK_BACK: usize = 1_000;
+
+/// The item with this id, unless it is unknown, held or trimmed.
+///
+/// # Errors
+/// The rows could not be read.
+pub fn message<R: Rows>(rows: &R, life: LifeId, id: MessageId) -> Result<Option<Item>, RowsError> {
+    match MessageLog::new(life).id(rows, id)? {
+        Some(KnownId { state: IdState::Stored { offset, .. }, .. }) => item(rows, life, offset),
+        Some(_) | None => Ok(None),
+    }
+}
+
+fn item<R: Rows>(rows: &R, life: LifeId, offset: Offset) -> Result<Option<Item>, RowsError> {
+    Ok(history(rows, life, offset, offset, 1, 0)?.pop())
+}
+
+/// How many of the room's messages above `committed` count as unread. Reads at most one row.
+///
+/// # Errors
+/// The rows could not be read.
+pub fn unread<R: Rows>(rows: &R, room: &RoomInfo, committed: Offset) -> Result<u64, RowsError> {
+    let from = room.first.max(committed.next()).min(room.next);
+    let range = (keys::uncounted(room.life, from), keys::uncounted(room.life, room.next));
+    let limit = usize::from(room.uncounted > 0 && from < room.next);
+    let number = |key: &[u8], value: &[u8]| read_v1(key, value, |row| row.u64()).map(Some);
+    let oldest = collect(rows, range, Order::Forward, limit, number)?.pop();
+    let uncounted = oldest.map_or(0, |number| (room.uncounted + 1).saturating_sub(number));
+    Ok((room.next.get() - from.get()).saturating_sub(uncounted))
+}
+
+/// The newest message that counts as unread, with the content of its latest edit. `None` too if a thousand other items follow it.
+///
+/// # Errors
+/// The rows could not be read.
+pub fn last_message<R: Rows>(rows: &R, room: &RoomInfo) -> Result<Option<Item>, RowsError> {
+    let mut end = room.next;
+    if room.uncounted > 0 && room.first < end {
+        let from = room.first.max(Offset(end.get().saturating_sub(LOOK_BACK as u64)));
+        let range = (keys::uncounted(room.life, from), keys::uncounted(room.life, end));
+        collect(rows, range, Order::Backward, LOOK_BACK, |key, _| {
+            let before = Offset(end.get() - 1);
+            Ok((key == keys::uncounted(room.life, before)).then(|| end = before))
+        })?;
+        if end == from {
+            return Ok(None);
+        }
+    }
+    let newest = Offset(end.get() - 1);
+    let Some(mut last) = item(rows, room.life, newest)?.filter(|_| newest >= room.first) else {
+        return Ok(None);
+    };
+    let key = keys::edits(room.life, last.id);
+    if let Some(value) = rows.get(&key)?
+        && let Some(offset) = decode_edits(&key, &value)?.pop()
+        && let Some(edit) = item(rows, room.life, offset)?
+    {
+        last.payload = Payload::with(&last.payload.attributes().unwrap_or_default(), edit.payload.split().1);
+    }
+    Ok(Some(last))
+}

@@ -1,0 +1,213 @@
+//! Grants, edits, redactions and erasures.
+
+mod edits;
+mod grants;
+mod random;
+
+use roomkeeper_room::read::{self, NameRange, RoomInfo};
+use roomkeeper_room::{
+    Applier, Batch, Command, Create, Delete, Effect, Erase, Grant, GrantChange, Item, MemRows, NewMessage,
+    Outcome, Payload, PayloadKind, Publish, Quotas, Refusal, RoomOptions,
+};
+use roomkeeper_types::{
+    Access, Actions, Attributes, Epoch, ItemKind, LifeId, LogIndex, LogPosition, MessageId, Offset, RoomName,
+    ShardCount, ShardId, Since, Timestamp, UserId, Via,
+};
+
+const EVER: std::ops::RangeInclusive<Timestamp> = Timestamp(0)..=Timestamp(u64::MAX);
+
+#[derive(Default, Clone)]
+struct Shard {
+    rows: MemRows,
+    index: u64,
+    effects: Vec<Effect>,
+}
+
+impl Shard {
+    /// With a room that Ann has created.
+    fn with(options: RoomOptions) -> Self {
+        let mut shard = Self::default();
+        shard.ok(create(options));
+        shard
+    }
+
+    /// Applies one run, with an entry for each command, as a replica reads them.
+    fn run(&mut self, commands: &[Command]) -> Vec<Outcome> {
+        let mut applier = Applier::new(&self.rows, ShardId(0), ShardCount::new(1).unwrap());
+        let mut outcomes = Vec::new();
+        for command in commands {
+            self.index += 1;
+            let at = LogPosition { epoch: Epoch(1), index: LogIndex(self.index) };
+            let batch =
+                Batch { time: Timestamp(self.index), quotas: Quotas::NONE, commands: vec![command.clone()] };
+            outcomes.extend(
+                applier.apply(at, Batch::decode(batch.encode()).unwrap(), &mut self.effects).unwrap(),
+            );
+        }
+        let writes = applier.into_writes();
+        self.rows.apply_writes(&writes);
+        outcomes
+    }
+
+    #[track_caller]
+    fn ok(&mut self, command: Command) -> Outcome {
+        let outcome = self.run(&[command]).remove(0);
+        assert!(!matches!(outcome, Outcome::Refused(_)), "{outcome:?}");
+        outcome
+    }
+
+    /// Also checks that the command has changed nothing.
+    #[track_caller]
+    fn refusal(&mut self, command: Command) -> Refusal {
+        let before = self.rows.clone();
+        let outcome = self.run(&[command]).remove(0);
+        let Outcome::Refused(refusal) = outcome else { panic!("not refused: {outcome:?}") };
+        assert_eq!(self.rows, before);
+        refusal
+    }
+
+    /// Carries out all that is due now. Returns how many sweeps that took.
+    fn sweep(&mut self) -> usize {
+        let due = |shard: &Self| read::due(&shard.rows, Timestamp(0)..=Timestamp(shard.index), 100).unwrap();
+        let mut sweeps = 0;
+        while !due(self).is_empty() {
+            self.ok(Command::Sweep(due(self)));
+            sweeps += 1;
+        }
+        sweeps
+    }
+
+    /// Takes the notices from the outbox, each as its room and its text.
+    fn notices(&mut self) -> Vec<String> {
+        let (dues, tells): (Vec<_>, Vec<_>) =
+            read::tells(&self.rows, EVER, None, usize::MAX).unwrap().into_iter().unzip();
+        self.ok(Command::Sweep(dues));
+        let line = |tell: roomkeeper_room::row::TellRow| {
+            let event: serde_json::Value = serde_json::from_slice(&tell.event).unwrap();
+            format!("{} {} {}", tell.to, event["type"].as_str().unwrap(), event["room"].as_str().unwrap())
+        };
+        tells.into_iter().map(line).collect()
+    }
+
+    fn info(&self) -> RoomInfo {
+        read::room(&self.rows, &room()).unwrap().unwrap()
+    }
+
+    fn items(&self) -> Vec<Item> {
+        read::history(&self.rows, self.info().life, Offset::FIRST, Offset::MAX, usize::MAX, usize::MAX)
+            .unwrap()
+    }
+
+    fn grant_of(&self, name: &str) -> Option<(Actions, u64)> {
+        let grant = read::grant(&self.rows, self.info().life, &user(name)).unwrap();
+        grant.map(|grant| (grant.actions, grant.since.get()))
+    }
+
+    /// Whether the index of the user's rooms has the room.
+    fn lists(&self, name: &str) -> bool {
+        let names =
+            read::granted_names(&self.rows, &user(name), NameRange::default(), (9, 9), |_, _| Ok(true));
+        !names.unwrap().found.is_empty()
+    }
+
+    fn stores(&self, text: &str) -> bool {
+        self.rows.iter().any(|(_, value)| value.windows(text.len()).any(|part| part == text.as_bytes()))
+    }
+}
+
+fn granted() -> RoomOptions {
+    RoomOptions { access: Access::Granted, ..RoomOptions::default() }
+}
+
+fn room() -> RoomName {
+    "chat".parse().unwrap()
+}
+
+fn user(name: &str) -> UserId {
+    name.parse().unwrap()
+}
+
+fn id(number: u32) -> MessageId {
+    MessageId(u128::from(number).to_be_bytes())
+}
+
+fn create(options: RoomOptions) -> Command {
+    Command::Create(Create {
+        room: room(),
+        from: user("ann"),
+        exclusive: true,
+        options,
+        placed: false,
+        app: None,
+    })
+}
+
+fn delete() -> Command {
+    Command::Delete(Delete { room: room(), life: None })
+}
+
+fn json(text: &str) -> Payload {
+    Payload { kind: PayloadKind::Json, bytes: format!("\"{text}\"").into() }
+}
+
+/// The user `backend` is exempt.
+fn publish(from: &str, number: u32, payload: Payload) -> Command {
+    Command::Publish(Publish {
+        room: room(),
+        life: None,
+        from: user(from),
+        messages: vec![NewMessage { id: id(number), sent: None, payload }],
+        expect: None,
+        create: None,
+        placed: false,
+        via: Via::Client,
+        is_exempt: from == "backend",
+        ran: None,
+    })
+}
+
+fn say(from: &str, number: u32, text: &str) -> Command {
+    publish(from, number, json(text))
+}
+
+fn react(from: &str, number: u32, target: u32) -> Command {
+    publish(from, number, Payload::with(&Attributes::of_message(Some(id(target)), true), json("+1")))
+}
+
+fn edit(from: &str, number: u32, target: u32, text: &str) -> Command {
+    publish(from, number, Payload::with(&Attributes::of_target(ItemKind::Edit, id(target)), json(text)))
+}
+
+fn redact(from: &str, number: u32, target: u32) -> Command {
+    publish(
+        from,
+        number,
+        Payload::with(&Attributes::of_target(ItemKind::Redaction, id(target)), Payload::withheld()),
+    )
+}
+
+fn grant(from: &str, number: u32, to: &str, actions: Actions, since: Option<Since>) -> Command {
+    let change = GrantChange { user: user(to), actions, since };
+    Command::Grant(Grant {
+        room: room(),
+        life: None,
+        from: user(from),
+        is_exempt: from == "backend",
+        id: id(number),
+        change,
+    })
+}
+
+fn revoke(from: &str, number: u32, of: &str) -> Command {
+    grant(from, number, of, Actions::NONE, None)
+}
+
+/// One step that covers the first hundred offsets.
+fn erase(life: LifeId, name: &str, number: u32) -> Erase {
+    let (offsets, consumers, holds) = ((0..100).map(Offset).collect(), Vec::new(), Vec::new());
+    Erase { room: room(), life, user: user(name), offsets, consumers, holds, seed: id(number), is_last: true }
+}
+
+fn kind(item: &Item) -> ItemKind {
+    item.payload.attributes().unwrap_or_default().kind
+}
