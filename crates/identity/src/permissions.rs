@@ -12,11 +12,12 @@ use super::forbidden;
 /// # Errors
 /// `forbidden`.
 pub fn check(identity: &Identity, command: &Command, bound: Option<&RoomName>) -> Result<(), Error> {
-    let allowed = |action: Action, room: &Option<RoomName>| match room.as_ref().or(bound) {
-        Some(room) if !identity.allows(action, room) => Err(forbidden(room)),
+    let any = |actions: &[Action], room: &Option<RoomName>| match room.as_ref().or(bound) {
+        Some(room) if !actions.iter().any(|action| identity.allows(*action, room)) => Err(forbidden(room)),
         // A command without a room is refused later.
         _ => Ok(()),
     };
+    let allowed = |action: Action, room: &Option<RoomName>| any(&[action], room);
     match command {
         // These need no action: a list has only what its client may see.
         Command::Hello(_) | Command::Leave(_) | Command::Unwatch(_) | Command::Rooms(_) => Ok(()),
@@ -44,6 +45,15 @@ pub fn check(identity: &Identity, command: &Command, bound: Option<&RoomName>) -
             let named = create.room.as_ref().or(bound).and_then(RoomName::app);
             let other = create.app.as_ref().filter(|app| Some(*app) != named.as_ref());
             other.map_or(Ok(()), |app| may_run_anywhere(identity, app))
+        }
+        // The room decides by the client's grant, unless the token has `manage`.
+        Command::Grant(grant) => any(&[Action::Publish, Action::Manage], &grant.room.room),
+        Command::Revoke(revoke) if revoke.user.as_ref().is_some_and(|user| user != identity.user()) => {
+            any(&[Action::Publish, Action::Manage], &revoke.room.room)
+        }
+        Command::Revoke(revoke) => any(&Action::ALL, &revoke.room.room),
+        Command::Grants(grants) => {
+            any(&[Action::Subscribe, Action::History, Action::Manage], &grants.room.room)
         }
         Command::Delete(room) => allowed(Action::Delete, &room.room),
     }

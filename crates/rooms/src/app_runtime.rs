@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use roomkeeper_protocol::{Error, Push, ViewPush, Watch};
 use roomkeeper_room::Command;
-use roomkeeper_types::{AppName, RoomName, UserId};
+use roomkeeper_types::{Access, AppName, RoomName, UserId};
 use tokio::time::Instant;
 
 use crate::fanout::SharedPush;
@@ -38,12 +38,16 @@ pub trait AppRuntime: Send + Sync + 'static {
         done: Completion,
     ) -> BoxFuture<'a, ()>;
 
-    /// Computes a view once.
+    /// The access that a deployed app declares for its new rooms.
+    fn access<'a>(&'a self, app: &'a AppName) -> BoxFuture<'a, Result<Access, Error>>;
+
+    /// Computes a view once. A user who is not exempt needs the grant `subscribe` in the rows that the value comes from.
     fn view<'a>(
         &'a self,
         owned: &'a Owned,
         view: &'a ViewId,
         user: &'a UserId,
+        is_exempt: bool,
     ) -> BoxFuture<'a, Result<Bytes, Error>>;
 
     /// Sends a view's values to `viewer` until the guard is dropped. `None`: the room has `most` viewers already, and `viewer` got
@@ -96,6 +100,8 @@ pub type NextValue = Arc<dyn Fn(Arc<SharedPush>) + Send + Sync>;
 pub struct Viewer {
     /// The view's value may depend on the user.
     pub user: UserId,
+    /// Whether the user needs no grant.
+    pub is_exempt: bool,
     /// Called once.
     pub first: FirstValue,
     /// Called after `first`.

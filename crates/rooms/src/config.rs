@@ -4,9 +4,11 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use humantime_serde::re::humantime::format_duration;
+use roomkeeper_auth::RoomPattern;
 use roomkeeper_protocol as protocol;
 use roomkeeper_protocol::Limits;
 use roomkeeper_room::RoomOptions;
+use roomkeeper_types::Access;
 use serde::{Deserialize, Serialize};
 
 /// The settings of the section `gateway`. Durations are written as `"250ms"`.
@@ -15,6 +17,8 @@ use serde::{Deserialize, Serialize};
 pub struct GatewayConfig {
     /// Whether joining or publishing to a room that does not exist creates it.
     pub auto_create: bool,
+    /// New rooms whose names match one of these patterns have the access `granted`.
+    pub granted_rooms: Vec<RoomPattern>,
     /// What is refused as too large.
     pub limits: Limits,
     /// A publish that names no `timeout_ms` is answered `timeout` after this long; so is every other command.
@@ -126,6 +130,7 @@ impl Default for GatewayConfig {
     fn default() -> Self {
         Self {
             auto_create: true,
+            granted_rooms: Vec::new(),
             limits: Limits::default(),
             command_timeout: Duration::from_secs(10),
             hold: Duration::from_secs(5),
@@ -274,6 +279,7 @@ impl From<RoomDefaults> for RoomOptions {
     fn from(defaults: RoomDefaults) -> Self {
         let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         Self {
+            access: Access::Token,
             retain_ms: defaults.retain.map(millis),
             retain_messages: defaults.retain_messages,
             retain_bytes: defaults.retain_bytes,
@@ -296,6 +302,7 @@ impl RoomDefaults {
             presence: said.presence.unwrap_or(defaults.presence),
             max_members: said.max_members.or(defaults.max_members),
             proofs: said.proofs.unwrap_or(defaults.proofs),
+            access: said.access.unwrap_or(defaults.access),
         }
     }
 

@@ -1,8 +1,8 @@
 //! The protocol's errors for refused commands.
 
 use roomkeeper_protocol::{Error, ErrorCode, RefusedItem};
-use roomkeeper_room::{Refusal, RowsError};
-use roomkeeper_types::{AppName, LifeId, NodeId, Offset, RoomName};
+use roomkeeper_room::{Refusal, RowsError, TargetError};
+use roomkeeper_types::{Action, AppName, LifeId, NodeId, Offset, RoomName};
 
 use crate::fanout::Full;
 use crate::host::SubmitError;
@@ -12,6 +12,9 @@ pub(crate) fn refused(refusal: &Refusal) -> Error {
     let items = match (refusal, refusal.items()) {
         (Refusal::Invalid { index, id, reason, .. }, _) => {
             vec![RefusedItem { id: *id, index: *index, reason: reason.clone() }]
+        }
+        (Refusal::Target { index, id, .. }, _) => {
+            vec![RefusedItem { id: *id, index: *index, reason: refusal.to_string() }]
         }
         (_, Some((ids, reason))) => {
             let item = |&(index, id)| RefusedItem { id, index, reason: reason.to_owned() };
@@ -34,13 +37,24 @@ fn refused_as_a_whole(refusal: &Refusal) -> Error {
         Refusal::IdReused(_) | Refusal::PartlyKnown(_) | Refusal::NotOneHold(_) | Refusal::Held(_) => {
             Error::new(ErrorCode::Conflict, text)
         }
-        Refusal::NotSender => Error::new(ErrorCode::Forbidden, text),
+        Refusal::NotSender | Refusal::NoGrant(_) => Error::new(ErrorCode::Forbidden, text),
+        Refusal::LastManager(_) => Error::new(ErrorCode::Conflict, text),
+        Refusal::Target { error, .. } => match error {
+            TargetError::Unknown => Error::new(ErrorCode::NotFound, text),
+            TargetError::Trimmed { first } => {
+                Error { first: Some(first.get()), ..Error::new(ErrorCode::Trimmed, text) }
+            }
+            TargetError::Redacted => Error::new(ErrorCode::Gone, text),
+            TargetError::NotAuthor => Error::new(ErrorCode::Forbidden, text),
+            TargetError::NotMessage => Error::bad_request(text),
+            TargetError::TooManyEdits => Error::new(ErrorCode::TooLarge, text),
+        },
         Refusal::Quota(_) => Error::new(ErrorCode::RateLimited, text),
         Refusal::Invalid { .. } => Error::new(ErrorCode::Invalid, text),
         Refusal::AppRests(ms) => {
             Error { retry_after_ms: Some(*ms), ..Error::new(ErrorCode::RateLimited, text) }
         }
-        Refusal::AppLimit(_) => Error::new(ErrorCode::TooLarge, text),
+        Refusal::AppLimit(_) | Refusal::TooManyGrants => Error::new(ErrorCode::TooLarge, text),
         // The owner knows less of the app than the room does, for a moment.
         Refusal::Stale { .. } | Refusal::NeedsApp(_) => Error::new(ErrorCode::Unavailable, text),
         Refusal::TooLate => Error::new(ErrorCode::TooLate, text),
@@ -66,6 +80,12 @@ pub fn unreadable(error: &RowsError) -> Error {
 /// The room does not exist.
 pub fn not_found(room: &RoomName) -> Error {
     Error::new(ErrorCode::NotFound, format!("room {room} does not exist"))
+}
+
+/// The user's grant lacks the action, or the user has none.
+#[must_use]
+pub fn no_grant(action: Action) -> Error {
+    refused(&Refusal::NoGrant(action))
 }
 
 /// The app is not deployed.

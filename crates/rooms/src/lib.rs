@@ -36,7 +36,7 @@ mod router;
 pub use app_runtime::{AppRuntime, FirstValue, NextValue, ViewId, Viewer, WatchGuard};
 pub use call::{Attempt, Call, CallError, Deadline, is_repeatable};
 pub use config::{ConfigError, GatewayConfig, RateLimits, RoomDefaults};
-pub use fanout::{ChangedRows, Hub, RowWatch, SharedPush};
+pub use fanout::{ChangedRows, Hub, RowWatch, SharedPush, to_protocol};
 pub use import::{Import, Imported};
 pub use local::{Cursor, LocalRoom, Proven, RowsQuery, StepOutcome, Wanted, publish_of};
 pub use pipeline::{

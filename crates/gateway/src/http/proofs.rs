@@ -25,14 +25,14 @@ pub(crate) async fn checkpoint(
     State(edge): State<Arc<Edge>>,
     request: RoomRequest,
 ) -> Result<Response, Rejection> {
-    request.allow_any(&edge, &[Action::History])?;
+    let reader = &request.allow_any(&edge, &[Action::History])?;
     let life = life(&request.parts.uri)?;
     let call = HttpCall::new(&edge, request).await?;
     // It returns only if this node has owned the room all the time: nothing else is signed.
     let read = |room: LocalRoom, _| async move {
         // Before the last check of the ownership: an old tree has an old time.
         let now = room.owned.now();
-        Ok::<_, Error>((room.checkpoint(life).await?, now))
+        Ok::<_, Error>((room.checkpoint(reader, life).await?, now))
     };
     let (_, (checkpoint, now)) = call.run(true, read).await?;
     let signers = edge.rooms.signers();
@@ -69,13 +69,13 @@ pub(crate) async fn proofs(
     State(edge): State<Arc<Edge>>,
     request: RoomRequest,
 ) -> Result<Response, Rejection> {
-    let identity = request.allow_any(&edge, &[Action::History])?;
+    let reader = &request.allow_any(&edge, &[Action::History])?;
     let life = life(&request.parts.uri)?;
     let ProofsQuery { from, limit, size } = query(&request.parts.uri)?;
-    let charge = edge.rooms.limiter.reply(identity.user()).map_err(Error::from)?;
+    let charge = edge.rooms.limiter.reply(reader.user()).map_err(Error::from)?;
     let call = HttpCall::new(&edge, request).await?;
     let read = |room: LocalRoom, _| async move {
-        room.proofs(life, Wanted { from: from.map(Offset), limit, size }).await
+        room.proofs(reader, life, Wanted { from: from.map(Offset), limit, size }).await
     };
     let (_, proven) = call.run(true, read).await?;
     let body = |Proven { offset, message, proof }| ProofBody { offset, message, proof: hashes(&proof) };
@@ -99,11 +99,12 @@ pub(crate) async fn consistency(
     State(edge): State<Arc<Edge>>,
     request: RoomRequest,
 ) -> Result<Response, Rejection> {
-    request.allow_any(&edge, &[Action::History])?;
+    let reader = &request.allow_any(&edge, &[Action::History])?;
     let life = life(&request.parts.uri)?;
     let ConsistencyQuery { from, to } = query(&request.parts.uri)?;
     let call = HttpCall::new(&edge, request).await?;
-    let (_, proof) = call.run(true, |room, _| async move { room.consistency(life, from, to).await }).await?;
+    let (_, proof) =
+        call.run(true, |room, _| async move { room.consistency(reader, life, from, to).await }).await?;
     Ok(json(StatusCode::OK, &ConsistencyBody { proof: hashes(&proof) }))
 }
 

@@ -8,7 +8,7 @@ use axum::extract::{Request, State};
 use axum::response::Response;
 use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode};
-use roomkeeper_auth::{Action, Behalf};
+use roomkeeper_auth::{Action, Behalf, Identity};
 use roomkeeper_cluster::{ClusterMap, process_id};
 use roomkeeper_identity::check;
 use roomkeeper_protocol::{Command, Commit, Error, ErrorCode, Reply, RoomRef, Rooms, validate};
@@ -17,7 +17,7 @@ use roomkeeper_room::{CursorId, RoomOptions, read};
 use roomkeeper_rooms::errors;
 use roomkeeper_rooms::host::{Owner, Route};
 use roomkeeper_rooms::{Cursor, LocalRoom};
-use roomkeeper_types::{ClusterId, Epoch, NodeId, Offset, ReplicaId, RoomName, ShardId};
+use roomkeeper_types::{Access, ClusterId, ConsumerId, Epoch, NodeId, Offset, ReplicaId, RoomName, ShardId};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -173,12 +173,16 @@ pub(super) struct OptionsBody {
     max_members: Option<u32>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     proofs: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    access: Option<Access>,
 }
 
 impl From<RoomOptions> for OptionsBody {
     fn from(options: RoomOptions) -> Self {
-        let RoomOptions { retain_ms, retain_messages, retain_bytes, presence, max_members, proofs } = options;
-        Self { retain_ms, retain_messages, retain_bytes, presence, max_members, proofs }
+        let RoomOptions { retain_ms, retain_messages, retain_bytes, presence, max_members, proofs, access } =
+            options;
+        let access = (access != Access::Token).then_some(access);
+        Self { retain_ms, retain_messages, retain_bytes, presence, max_members, proofs, access }
     }
 }
 
@@ -195,9 +199,12 @@ struct Source {
     replica: Option<String>,
 }
 
+/// Either lets a client see a room.
+const SEEING: &[Action] = &[Action::Subscribe, Action::History];
+
 /// `GET /v1/rooms/{room}`.
 pub(crate) async fn show(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Result<Response, Rejection> {
-    request.allow_to_see(&edge)?;
+    let reader = &request.allow_to_see(&edge)?;
     let life = life(&request.parts.uri)?;
     let Source { replica } = query(&request.parts.uri)?;
     let NodeQuery { node } = query(&request.parts.uri)?;
@@ -207,11 +214,12 @@ pub(crate) async fn show(State(edge): State<Arc<Edge>>, request: RoomRequest) ->
             let path = format!("/v1/rooms/{}?replica=local", request.room.in_path());
             return Ok(relay_to(&edge, node, path, request.parts.headers).await?);
         }
-        (Some("local"), _) => return local_copy(&edge, &request.room).await,
+        (Some("local"), _) => return local_copy(&edge, reader, &request.room).await,
         _ => return Err(Error::bad_request("replica: expected local").into()),
     }
     let call = HttpCall::new(&edge, request).await?;
-    let (room, info) = call.run(true, |room, _| async move { room.info(life).await }).await?;
+    let (room, info) =
+        call.run(true, |room, _| async move { room.info_for(reader, SEEING, life).await }).await?;
     let members = room.member_count(&info);
     let body = RoomBody {
         room: info.room,
@@ -239,7 +247,7 @@ fn replicas(edge: &Edge, room: &LocalRoom) -> Vec<ReplicaBody> {
 }
 
 /// This node's own copy, regardless of the room's owner.
-async fn local_copy(edge: &Edge, room: &RoomName) -> Result<Response, Rejection> {
+async fn local_copy(edge: &Edge, reader: &Identity, room: &RoomName) -> Result<Response, Rejection> {
     let missing =
         |what| Error::new(ErrorCode::NotFound, format!("node {} {what}", edge.rooms.host.identity().node.0));
     let shard = edge.rooms.router.locate(room, Instant::now() + edge.rooms.config().hold).await;
@@ -248,6 +256,14 @@ async fn local_copy(edge: &Edge, room: &RoomName) -> Result<Response, Rejection>
     let info = edge.rooms.reads.read(&copy.view, move |view| read::room(view, &name)).await;
     let info = info.map_err(|error| errors::unreadable(&error))?;
     let info = info.ok_or_else(|| missing("does not have the room in its replica"))?;
+    // The hash covers messages that a grant may hide, and this copy may not have heard of a revocation.
+    if info.options.access == Access::Granted
+        && !reader.is_exempt(room)
+        && edge.rooms.access.is_token_needed()
+    {
+        let text = "the replicas of a room with grants are shown only to a token with manage";
+        return Err(Error::new(ErrorCode::Forbidden, text).into());
+    }
     let body = LocalCopyBody {
         node: edge.rooms.host.identity().node,
         replica: copy.replica,
@@ -291,8 +307,8 @@ pub(crate) async fn cursor(
         consumer: commit.consumer.clone(),
     };
     check(&identity, &Command::Commit(commit), Some(&request.room))?;
-    let (call, id) = (HttpCall::new(&edge, request).await?, &id);
-    let read = |room: LocalRoom, _| async move { room.cursor(life, id).await };
+    let (call, identity, id) = (HttpCall::new(&edge, request).await?, &identity, &id);
+    let read = |room: LocalRoom, _| async move { room.cursor(identity, life, id).await };
     let (_, Cursor { committed, unread }) = call.run(true, read).await?;
     Ok(json(StatusCode::OK, &CursorBody { committed, unread }))
 }
@@ -303,6 +319,11 @@ struct ListQuery {
     after: Option<String>,
     limit: Option<u32>,
     page: Option<u32>,
+    #[serde(default)]
+    granted: bool,
+    consumer: Option<ConsumerId>,
+    #[serde(default)]
+    last: bool,
     /// From another node: only these, which this node must own.
     shards: Option<String>,
 }
@@ -316,17 +337,19 @@ pub(crate) async fn list(
     let caller = Caller::of(&edge.rooms, &parts);
     let ask = ask(&parts, &caller)?;
     let identity = credentials::of_request(&edge.rooms.access, &parts, &caller)?;
-    let query: ListQuery = query(&parts.uri)?;
-    let rooms = Rooms { prefix: query.prefix, after: query.after, limit: query.limit, page: query.page };
+    let ListQuery { prefix, after, limit, page, granted, consumer, last, shards: numbers } =
+        query(&parts.uri)?;
+    let rooms = Rooms { prefix, after, limit, page, granted, consumer, last };
     let command = Command::Rooms(rooms.clone());
     validate(&command, &edge.rooms.config().limits)?;
+    edge.rooms.check_format(&command)?;
     let charge = edge.rooms.limiter.reply(identity.user()).map_err(Error::from)?;
     if !ask.relayed {
         let listed = edge.rooms.list(&identity, &rooms).await?;
         return Ok(long_reply(charge, &Reply::Rooms(listed)));
     }
     let mut owned = Vec::new();
-    for shard in shards(&edge, query.shards.as_deref().unwrap_or_default())? {
+    for shard in shards(&edge, numbers.as_deref().unwrap_or_default())? {
         match edge.rooms.host.route(shard) {
             Route::Owned(ownership) => owned.push(ownership),
             route => return Ok(misdirected(edge.rooms.host.as_ref(), &route)),

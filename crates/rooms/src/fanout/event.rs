@@ -11,7 +11,7 @@ use bytes::Bytes;
 use roomkeeper_protocol::{Data, Item, Push};
 use roomkeeper_relay::Protobuf;
 use roomkeeper_room::{Item as Stored, PayloadKind};
-use roomkeeper_types::{Offset, RoomName};
+use roomkeeper_types::{ItemKind, Offset, RoomName};
 
 /// Most events that a ring keeps.
 const EVENTS_MAX: usize = 256;
@@ -133,6 +133,8 @@ pub(crate) struct Batch {
     push: Arc<SharedPush>,
     first: Offset,
     last: Offset,
+    changes_grants: bool,
+    removes_content: bool,
 }
 
 impl Batch {
@@ -145,7 +147,10 @@ impl Batch {
     pub(crate) fn of(push: Arc<SharedPush>) -> Option<Self> {
         let Push::Messages { items, .. } = push.push() else { return None };
         let (first, last) = (items.first()?.offset, items.last()?.offset);
-        Some(Self { push, first, last })
+        let has = |kinds: [ItemKind; 2]| items.iter().any(|item| kinds.contains(&item.kind()));
+        let changes_grants = has([ItemKind::Grant, ItemKind::Revocation]);
+        let removes_content = has([ItemKind::Redaction, ItemKind::Erasure]);
+        Some(Self { push, first, last, changes_grants, removes_content })
     }
 
     pub(crate) fn items(&self) -> &[Item] {
@@ -153,6 +158,16 @@ impl Batch {
             Push::Messages { items, .. } => items,
             _ => &[],
         }
+    }
+
+    /// Whether it has a grant or a revocation.
+    pub(crate) fn changes_grants(&self) -> bool {
+        self.changes_grants
+    }
+
+    /// Whether it has a redaction or an erasure.
+    pub(crate) fn removes_content(&self) -> bool {
+        self.removes_content
     }
 
     /// The offset of its first message.
@@ -181,8 +196,12 @@ impl Batch {
 }
 
 /// A stored message as clients see it.
-pub(crate) fn to_protocol(item: Stored) -> Item {
-    let data = item.payload.bytes;
+#[must_use]
+pub fn to_protocol(item: Stored) -> Item {
+    let (attributes, content) = match item.payload.kind {
+        PayloadKind::Extended => item.payload.split(),
+        _ => (None, item.payload),
+    };
     Item {
         offset: item.offset,
         epoch: item.epoch,
@@ -190,11 +209,12 @@ pub(crate) fn to_protocol(item: Stored) -> Item {
         from: item.from,
         time: item.time,
         sent: item.sent,
-        data: match item.payload.kind {
-            PayloadKind::Json => Data::Json(data),
-            PayloadKind::Binary => Data::Binary(data),
-            PayloadKind::Withheld => Data::Withheld,
+        data: match content.kind {
+            PayloadKind::Json => Data::Json(content.bytes),
+            PayloadKind::Binary => Data::Binary(content.bytes),
+            PayloadKind::Withheld | PayloadKind::Extended => Data::Withheld,
         },
         via: item.via,
+        attributes,
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use roomkeeper_cluster::Audience;
-use roomkeeper_protocol::Push;
+use roomkeeper_protocol::{Data, Push};
 use roomkeeper_types::{LifeId, Offset, RoomName, ShardId, Timestamp};
 use tokio::time::Instant;
 
@@ -34,6 +34,8 @@ pub(crate) struct Feed {
     pub(super) dirty: AtomicBool,
     /// Whether there are messages for which subscribers were not woken yet.
     fresh: AtomicU64,
+    /// How often a user has gained or lost access since the feed began.
+    pub(super) access_changes: AtomicU64,
     listeners: Arc<Listeners>,
     state: Mutex<State>,
     /// Under a separate lock, so that the apply thread does not wait while many are woken.
@@ -96,6 +98,7 @@ impl Feed {
             life,
             dirty: AtomicBool::new(false),
             fresh: AtomicU64::new(0),
+            access_changes: AtomicU64::new(0),
             listeners,
             state: Mutex::default(),
             waiters: Mutex::default(),
@@ -128,6 +131,11 @@ impl Feed {
         Step::Log(Offset(oldest.unwrap_or(state.next).get() - 1))
     }
 
+    /// Whether its batches reach up to before this offset.
+    pub(super) fn has_batches_until(&self, end: Offset) -> bool {
+        self.state.lock().batches.back().is_some_and(|kept| kept.batch.last().next() >= end)
+    }
+
     /// Notes the room's next offset, as seen in its rows.
     pub(crate) fn reached(&self, next: Offset) {
         let mut state = self.state.lock();
@@ -144,17 +152,19 @@ impl Feed {
             // Reported twice.
             return;
         }
-        if end.is_some_and(|end| batch.first() > end) {
-            // This replica installed a snapshot: the messages in between are only in the log.
+        // After a snapshot, the messages in between are only in the log. After a redaction, only the log is free of the content.
+        if end.is_some_and(|end| batch.first() > end) || batch.removes_content() {
             state.batches.clear();
             state.bytes = 0;
         }
         let messages = batch.last().next().get().saturating_sub(batch.first().get());
         self.fresh.fetch_add(messages, Ordering::Relaxed);
         state.recent.append(batch.items());
-        state.bytes += batch.bytes();
         state.next = state.next.max(batch.last().next());
-        state.batches.push_back(Kept { batch, at: Instant::now() });
+        if !batch.removes_content() || batch.items().iter().all(|item| item.data == Data::Withheld) {
+            state.bytes += batch.bytes();
+            state.batches.push_back(Kept { batch, at: Instant::now() });
+        }
         self.has_messages.store(true, Ordering::Release);
         while state.batches.len() > BATCHS_MAX || (state.bytes > BYTES_MAX && state.batches.len() > 1) {
             state.drop_oldest();

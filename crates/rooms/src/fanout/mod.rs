@@ -25,7 +25,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use roomkeeper_cluster::{Audience, Clock, Observer};
 use roomkeeper_protocol::Push;
 use roomkeeper_room::{Effect, Item};
@@ -36,8 +36,8 @@ use tokio::time::Instant;
 use crate::metrics::FanOut;
 use feed::{Audiences, Feed};
 
-pub use event::SharedPush;
-pub(crate) use event::{Batch, EventNumber, Found, to_protocol};
+pub(crate) use event::{Batch, EventNumber, Found};
+pub use event::{SharedPush, to_protocol};
 pub(crate) use feed::{EventKind, Step};
 pub(crate) use members::{Full, MemberId, Told};
 pub(crate) use presence::{Counting, Membership};
@@ -52,6 +52,9 @@ const BATCH_ITEMS: usize = 256;
 /// Data bytes from which a batch takes no further item.
 const BATCH_BYTES: usize = 64 << 10;
 const SWEEP_EVERY: Duration = Duration::from_secs(2);
+
+/// Is shown the effects of each applied run.
+type EffectListener = Box<dyn Fn(ShardId, &[Effect]) + Send + Sync>;
 
 type Feeds = HashMap<LifeId, Arc<Feed>>;
 /// What one call appends to each room; `None`: it has no subscribers.
@@ -73,6 +76,7 @@ pub struct Hub {
     settling: Mutex<Vec<(Instant, Weak<Feed>)>>,
     /// Rooms with watched views.
     watched: rows::Watched,
+    effect_listeners: RwLock<Vec<EffectListener>>,
 }
 
 impl Hub {
@@ -80,6 +84,11 @@ impl Hub {
     #[must_use]
     pub fn new() -> Arc<Self> {
         Arc::new(Self::default())
+    }
+
+    /// Shows `listener` what this node's replicas apply from now on, as owners or not. It runs on the apply threads, and must be quick.
+    pub fn listen_to_effects(&self, listener: EffectListener) {
+        self.effect_listeners.write().push(listener);
     }
 
     /// A hub that shares its counters with another one.
@@ -222,7 +231,8 @@ impl Observer for Hub {
         self.audiences.all()
     }
 
-    fn applied(&self, _shard: ShardId, effects: Vec<Effect>) {
+    fn applied(&self, shard: ShardId, effects: Vec<Effect>) {
+        self.effect_listeners.read().iter().for_each(|listener| listener(shard, &effects));
         let mut runs = Appends::new();
         for effect in effects {
             match effect {
@@ -247,8 +257,16 @@ impl Observer for Hub {
                 Effect::Changed { room, keys, .. } => {
                     self.note_rows(&room, (!keys.is_empty()).then_some(&keys))
                 }
-                // Readers notice when they read.
-                Effect::Trimmed { .. } => {}
+                Effect::AccessChanged { room, life } => {
+                    self.note_rows(&room, None);
+                    if let Some(feed) = self.feed(life) {
+                        feed.access_changes.fetch_add(1, Ordering::AcqRel);
+                        feed.mark_events();
+                        self.mark_dirty(&feed);
+                    }
+                }
+                // Readers notice when they read. Feeds go by the item of a redaction, which other nodes get too.
+                Effect::Trimmed { .. } | Effect::Redacted { .. } | Effect::Noticed => {}
             }
         }
         for (feed, items) in runs.values().flatten() {
@@ -278,6 +296,16 @@ impl Subscriber {
     /// What there is at `position`.
     pub(crate) fn at(&self, position: Offset) -> Step {
         self.feed.at(position)
+    }
+
+    /// Whether the feed's batches reach up to before this offset.
+    pub(crate) fn has_batches_until(&self, end: Offset) -> bool {
+        self.feed.has_batches_until(end)
+    }
+
+    /// How often a user has gained or lost access since the feed began.
+    pub(crate) fn access_changes(&self) -> u64 {
+        self.feed.access_changes.load(Ordering::Acquire)
     }
 
     /// Whether the life is over.

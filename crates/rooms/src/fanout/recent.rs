@@ -110,6 +110,7 @@ mod tests {
             time: Timestamp(time),
             sent: None,
             via: Via::Client,
+            attributes: None,
             data: Data::Json(Bytes::from_static(b"1")),
         }
     }

@@ -131,6 +131,9 @@ pub(crate) fn reply_size(reply: &Reply) -> usize {
         Reply::History(history) => history.items.iter().map(item_size).sum(),
         Reply::Rooms(rooms) => rooms.rooms.iter().map(room_size).sum(),
         Reply::Presence(presence) => presence.members.iter().map(member_size).sum(),
+        Reply::Grants(page) => {
+            page.grants.iter().map(|grant| ITEM_OVERHEAD + grant.user.as_str().len()).sum()
+        }
         _ => 0,
     }
 }
@@ -140,7 +143,9 @@ pub(crate) fn item_size(item: &Item) -> usize {
 }
 
 pub(crate) fn room_size(room: &RoomSummary) -> usize {
-    ROOM_OVERHEAD + room.room.as_str().len() + room.items.iter().map(item_size).sum::<usize>()
+    ROOM_OVERHEAD
+        + room.room.as_str().len()
+        + room.items.iter().chain(&room.last).map(item_size).sum::<usize>()
 }
 
 pub(crate) fn member_size(member: &Member) -> usize {

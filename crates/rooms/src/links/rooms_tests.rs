@@ -73,6 +73,7 @@ impl Fixture {
             time: Timestamp(1),
             sent: None,
             via: Via::Client,
+            attributes: None,
             data: Data::Json("1".into()),
         };
         let batch = Batch::new(&"a".parse().unwrap(), offsets.map(item).collect()).unwrap();

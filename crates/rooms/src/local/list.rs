@@ -8,15 +8,16 @@ use roomkeeper_auth::Identity;
 use roomkeeper_protocol::{Error, ErrorCode, Reply, RoomSummary, Rooms as ListRooms, RoomsOk};
 use roomkeeper_relay::RelayError;
 use roomkeeper_room::read::{NameRange, Names, RoomInfo};
-use roomkeeper_room::{Rows, RowsError, read};
-use roomkeeper_types::{NodeId, Offset, RoomName, ShardId};
+use roomkeeper_room::{CursorId, RowsError, read};
+use roomkeeper_types::{Access, Action, LifeId, NodeId, Offset, RoomName, ShardId};
 use tokio::time::Instant;
 
 use super::current_view;
 use super::read::counting;
+use super::write::Cursor;
 use crate::errors;
 use crate::fanout::to_protocol;
-use crate::host::{Owned, Owner, Route};
+use crate::host::{Owned, Owner, Route, View};
 use crate::limits::{REPLY_BYTES, room_size};
 use crate::rooms::Rooms;
 
@@ -72,8 +73,8 @@ async fn own_rooms(
             let Some(info) = read::room(&views[index], &name)? else { continue };
             let members = || hub.member_count(info.life, counting(&shards[index], &info, settling));
             let members = info.options.presence.then(members).flatten();
-            let first = ask.page.unwrap_or_default() as usize;
-            let room = RoomSummary { members, ..summary(&views[index], info, node, (first, bytes_left))? };
+            let room =
+                RoomSummary { members, ..summary(&views[index], (&reader, &ask), info, (node, bytes_left))? };
             bytes_left = bytes_left.saturating_sub(room_size(&room));
             page.rooms.push(room);
         }
@@ -84,13 +85,14 @@ async fn own_rooms(
 
 /// The first names of a shard's rooms that match and that the reader may see. Examines only names within the reader's
 /// scopes.
-fn visible_names(
-    rows: &impl Rows,
-    reader: &Identity,
-    ask: &ListRooms,
-    limit: usize,
-) -> Result<Names, RowsError> {
+fn visible_names(rows: &View, reader: &Identity, ask: &ListRooms, limit: usize) -> Result<Names, RowsError> {
     let asked = ask.prefix.as_deref().unwrap_or_default();
+    let is_visible =
+        |name: &RoomName, life| Ok(reader.sees(name) && is_shown(rows, (reader, ask), (name, life))?);
+    if ask.granted {
+        let range = NameRange { prefix: asked, below: None, after: ask.after.as_deref() };
+        return read::granted_names(rows, reader.user(), range, (limit, LOOKS_MAX), is_visible);
+    }
     let (mut found, mut looks) = (Vec::new(), LOOKS_MAX);
     for seen in reader.ranges() {
         let prefix = if seen.prefix.starts_with(asked) { seen.prefix.as_str() } else { asked };
@@ -98,7 +100,7 @@ fn visible_names(
             continue;
         }
         let range = NameRange { prefix, below: seen.below, after: ask.after.as_deref() };
-        let names = read::names(rows, range, limit - found.len(), &mut looks, |name| reader.sees(name))?;
+        let names = read::names(rows, range, limit - found.len(), &mut looks, is_visible)?;
         found.extend(names.found);
         if names.next.is_some() {
             return Ok(Names { found, next: names.next });
@@ -107,14 +109,42 @@ fn visible_names(
     Ok(Names { found, next: None })
 }
 
-/// A room with its first messages: up to `count`, and up to `bytes` after the first one.
+/// Whether the reader's grant, or its lack, lets a list show the room.
+fn is_shown(
+    rows: &View,
+    (reader, ask): (&Identity, &ListRooms),
+    (name, life): (&RoomName, LifeId),
+) -> Result<bool, RowsError> {
+    let is_open = || {
+        Ok::<_, RowsError>(read::life(rows, life)?.is_some_and(|info| info.options.access == Access::Token))
+    };
+    if !ask.granted && (reader.is_exempt(name) || is_open()?) {
+        return Ok(true);
+    }
+    let grant = read::grant(rows, life, reader.user())?;
+    Ok(grant.is_some_and(|grant| grant.actions.has(Action::Subscribe) || grant.actions.has(Action::History)))
+}
+
+/// A room as the reader sees it, with the messages that it asks for: up to `bytes` after the first one.
 fn summary(
-    rows: &impl Rows,
-    info: RoomInfo,
-    owner: NodeId,
-    (count, bytes): (usize, usize),
+    rows: &View,
+    (reader, ask): (&Identity, &ListRooms),
+    mut info: RoomInfo,
+    (owner, bytes): (NodeId, usize),
 ) -> Result<RoomSummary, RowsError> {
+    let (user, mut actions) = (reader.user(), None);
+    if info.options.access == Access::Granted {
+        let (seen, granted) = info.clone().seen_by(rows, user)?;
+        actions = (!granted.is_empty()).then_some(granted);
+        if !reader.is_exempt(&info.room) {
+            info = seen;
+        }
+    }
+    let count = ask.page.unwrap_or_default() as usize;
     let items = read::history(rows, info.life, info.first, Offset::MAX, count, bytes)?;
+    let id = ask.consumer.clone().map(|consumer| CursorId { user: user.clone(), consumer });
+    let cursor = id.map(|id| Cursor::read(rows, &info, &id)).transpose()?;
+    let last = if ask.last { read::last_message(rows, &info)? } else { None };
     Ok(RoomSummary {
         room: info.room,
         life: info.life,
@@ -124,6 +154,9 @@ fn summary(
         next: info.next,
         members: None,
         items: items.into_iter().map(to_protocol).collect(),
+        actions,
+        unread: cursor.map(|cursor| cursor.unread),
+        last: last.map(to_protocol),
     })
 }
 

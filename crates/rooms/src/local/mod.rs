@@ -1,6 +1,7 @@
 //! Rooms of shards that this node owns: the commands on them, whichever way they came.
 
 mod app_rows;
+mod grants;
 mod list;
 mod proofs;
 mod read;
@@ -13,11 +14,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use roomkeeper_auth::Identity;
 use roomkeeper_cluster::from_memory;
+use roomkeeper_identity::is_of_another;
 use roomkeeper_protocol::{Command, Error, ErrorCode, Reply};
 use roomkeeper_relay::Failure;
-use roomkeeper_room::{Refusal, RowsError};
+use roomkeeper_room::{GrantChange, Refusal, RowsError};
 use roomkeeper_telemetry::Trace;
-use roomkeeper_types::{RoomName, ShardId};
+use roomkeeper_types::{Action, Actions, RoomName, ShardId};
 use tokio::time::{Instant, timeout};
 
 use crate::errors;
@@ -178,15 +180,31 @@ impl LocalRoom {
         let user = identity.user().clone();
         Ok(match command {
             Command::Publish(publish) => Reply::Publish(self.publish(identity, publish, deadline).await?),
-            Command::Commit(commit) => Reply::Commit(self.commit(user, commit).await?),
+            Command::Commit(commit) => {
+                let manages = commit.reset || is_of_another(&commit, &user);
+                self.check_grant(identity, if manages { Action::Manage } else { Action::Subscribe }).await?;
+                Reply::Commit(self.commit(user, commit).await?)
+            }
+            Command::Grant(grant) => {
+                let actions = grant.actions.unwrap_or(Actions::MEMBER);
+                let change = GrantChange { user: grant.user, actions, since: grant.since };
+                Reply::Grant(self.change_grant(identity, grant.room.life, change).await?)
+            }
+            Command::Revoke(revoke) => {
+                let change =
+                    GrantChange { user: revoke.user.unwrap_or(user), actions: Actions::NONE, since: None };
+                Reply::Revoke(self.change_grant(identity, revoke.room.life, change).await?)
+            }
+            Command::Grants(ask) => Reply::Grants(self.grants(identity, ask).await?),
             Command::Confirm(hold) => Reply::Confirm(self.confirm(user, hold).await?),
             Command::Rollback(hold) => self.rollback(user, hold).await.map(|()| Reply::Rollback)?,
-            Command::Presence(presence) => Reply::Presence(self.presence(&presence).await?),
-            Command::Signal(signal) => self.signal(user, signal).await.map(|()| Reply::Signal)?,
-            Command::History(history) => Reply::History(self.history(&history).await?),
-            Command::Watch(watch) => Reply::Watch(self.view(&user, &watch).await?),
+            Command::Presence(presence) => Reply::Presence(self.presence(identity, &presence).await?),
+            Command::Signal(signal) => self.signal(identity, signal).await.map(|()| Reply::Signal)?,
+            Command::History(history) => Reply::History(self.history(identity, &history).await?),
+            Command::Watch(watch) => Reply::Watch(self.view(identity, &watch).await?),
             Command::Create(create) => Reply::Create(self.create(user, &create.options, create.app).await?),
             Command::Delete(room) => {
+                self.check_grant(identity, Action::Delete).await?;
                 self.delete_for(identity, from, room.life).await.map(|()| Reply::Delete)?
             }
             other => return Err(errors::not_yet(other.name()).into()),

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_auth::{Checkpoint, NoteSigner};
+use roomkeeper_auth::{Action, Checkpoint, Identity, NoteSigner};
 use roomkeeper_cluster::ProofKey;
 use roomkeeper_protocol::Error;
 use roomkeeper_room::read::{self, RoomInfo};
 use roomkeeper_room::restore::original_life;
-use roomkeeper_room::{RowsError, Tree, TreeHash, leaf};
+use roomkeeper_room::{Item, RowsError, Tree, TreeHash, leaf};
 use roomkeeper_types::{ClusterId, LifeId, Offset};
 use tokio::time::timeout;
 
@@ -27,7 +27,7 @@ const LIMIT_MAX: u64 = 250;
 pub struct Proven {
     /// The message's offset.
     pub offset: Offset,
-    /// The message as its proof has it; `None`: it is trimmed.
+    /// The message as its proof has it; `None`: it is trimmed, redacted, or older than the reader's grant.
     pub message: Option<String>,
     /// The inclusion proof of RFC 6962.
     pub proof: Vec<TreeHash>,
@@ -67,8 +67,8 @@ impl LocalRoom {
     ///
     /// # Errors
     /// `not_found`, `recreated`; `bad_request`: the room has no proofs; `unavailable`, …
-    pub async fn checkpoint(&self, life: Option<LifeId>) -> Result<Checkpoint, Error> {
-        let (view, info) = self.provable(life).await?;
+    pub async fn checkpoint(&self, reader: &Identity, life: Option<LifeId>) -> Result<Checkpoint, Error> {
+        let (view, info) = self.provable(reader, life).await?;
         let size = info.next.get() - 1;
         let root = self.wait_for_rows(move || Tree::new(&view, info.life, size).root()).await?;
         let log = log_name(self.rooms.host.identity().cluster);
@@ -79,8 +79,13 @@ impl LocalRoom {
     ///
     /// # Errors
     /// As [`LocalRoom::checkpoint`]; `bad_request`: the room has not come so far.
-    pub async fn proofs(&self, life: Option<LifeId>, wanted: Wanted) -> Result<Vec<Proven>, Error> {
-        let (view, info) = self.provable(life).await?;
+    pub async fn proofs(
+        &self,
+        reader: &Identity,
+        life: Option<LifeId>,
+        wanted: Wanted,
+    ) -> Result<Vec<Proven>, Error> {
+        let (view, info) = self.provable(reader, life).await?;
         let RoomInfo { life, first, next, .. } = info;
         let size = wanted.size.unwrap_or(next.get() - 1);
         if wanted.size.is_some() {
@@ -100,11 +105,12 @@ impl LocalRoom {
                 return trimmed.map(|offset| prove(Offset(offset), None)).collect();
             }
             let kept = read::history(&view, life, from, last, usize::MAX, REPLY_BYTES / 2)?;
-            let line = |item| {
+            let line = |item: &Item| {
+                let is_redacted = item.payload.attributes().is_some_and(|attributes| attributes.is_redacted);
                 // JSON data is checked when it is published. If it is not text after all, its proof will not fit.
-                String::from_utf8_lossy(&leaf(&name, life, item)).into_owned()
+                (!is_redacted).then(|| String::from_utf8_lossy(&leaf(&name, life, item)).into_owned())
             };
-            kept.iter().map(|item| prove(item.offset, Some(line(item)))).collect()
+            kept.iter().map(|item| prove(item.offset, line(item))).collect()
         };
         self.wait_for_rows(read).await
     }
@@ -115,20 +121,21 @@ impl LocalRoom {
     /// As [`LocalRoom::proofs`].
     pub async fn consistency(
         &self,
+        reader: &Identity,
         life: Option<LifeId>,
         from: u64,
         to: Option<u64>,
     ) -> Result<Vec<TreeHash>, Error> {
-        let (view, info) = self.provable(life).await?;
+        let (view, info) = self.provable(reader, life).await?;
         let to = to.unwrap_or(info.next.get() - 1);
         check("to", to, info.next)?;
         check("from", from, Offset(to + 1))?;
         self.wait_for_rows(move || Tree::new(&view, info.life, to).consistency(from)).await
     }
 
-    async fn provable(&self, life: Option<LifeId>) -> Result<(View, RoomInfo), Error> {
+    async fn provable(&self, reader: &Identity, life: Option<LifeId>) -> Result<(View, RoomInfo), Error> {
         let view = self.current_view().await?;
-        let info = self.find_in(&view, None).await?.ok_or_else(|| errors::not_found(&self.name))?;
+        let info = self.info_in(&view, (reader, &[Action::History]), None).await?;
         // A restored room's checkpoints name its original life.
         if life.is_some_and(|life| life != info.life && life != original_life(info.life)) {
             return Err(errors::recreated(info.life));

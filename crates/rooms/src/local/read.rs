@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use roomkeeper_auth::Identity;
 use roomkeeper_protocol::{
     Error, ErrorCode, From, History, HistoryOk, Isolation, Presence, PresenceOk, Push, Watch, WatchOk,
 };
 use roomkeeper_room::read;
 use roomkeeper_room::read::RoomInfo;
 use roomkeeper_sabotage::{self as sabotage, Bug};
-use roomkeeper_types::{LifeId, Offset, UserId};
+use roomkeeper_types::{Action, LifeId, Offset};
 use tokio::time::Instant;
 
 use super::LocalRoom;
@@ -48,7 +49,7 @@ impl LocalRoom {
         }
     }
 
-    /// The room's state.
+    /// The room's state, without a check of grants.
     ///
     /// # Errors
     /// `not_found` too.
@@ -61,10 +62,9 @@ impl LocalRoom {
     ///
     /// # Errors
     /// `not_found`, `recreated`, `trimmed`, `bad_request` beyond the next offset; `unavailable`, …
-    pub(crate) async fn history(&self, history: &History) -> Result<HistoryOk, Error> {
+    pub(crate) async fn history(&self, identity: &Identity, history: &History) -> Result<HistoryOk, Error> {
         let view = self.current_view().await?;
-        let info =
-            self.find_in(&view, history.room.life).await?.ok_or_else(|| errors::not_found(&self.name))?;
+        let info = self.info_in(&view, (identity, &[Action::History]), history.room.life).await?;
         let span = Span::new(history.from, info.first, info.next)?;
         let limit = match (history.limit, history.from) {
             (Some(limit), _) => limit,
@@ -102,9 +102,10 @@ impl LocalRoom {
     ///
     /// # Errors
     /// `not_found`, `recreated`; `invalid`: the app refused or failed; `bad_request` without an app; `unavailable`, …
-    pub(crate) async fn view(&self, user: &UserId, watch: &Watch) -> Result<WatchOk, Error> {
+    pub(crate) async fn view(&self, identity: &Identity, watch: &Watch) -> Result<WatchOk, Error> {
         self.info(watch.room.life).await?;
-        let value = self.rooms.apps.view(&self.owned, &ViewId::new(&self.name, watch), user).await?;
+        let (view, is_exempt) = (ViewId::new(&self.name, watch), identity.is_exempt(&self.name));
+        let value = self.rooms.apps.view(&self.owned, &view, identity.user(), is_exempt).await?;
         // This node may have been paused since it read.
         if !self.owned.is_current() {
             return Err(errors::no_owner());
@@ -145,9 +146,9 @@ impl LocalRoom {
     /// # Errors
     /// `not_found`, `recreated`; `bad_request`: `after` names no member; `unavailable`, also while members may still be reconnecting to a
     /// new owner.
-    pub(crate) async fn presence(&self, ask: &Presence) -> Result<PresenceOk, Error> {
+    pub(crate) async fn presence(&self, identity: &Identity, ask: &Presence) -> Result<PresenceOk, Error> {
         let after = ask.after.as_deref().map(MemberId::read).transpose()?;
-        let info = self.info(ask.room.life).await?;
+        let info = self.info_for(identity, &[Action::Presence], ask.room.life).await?;
         if !info.options.presence {
             return Ok(PresenceOk { members: Vec::new(), next: None });
         }

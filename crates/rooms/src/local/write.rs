@@ -13,10 +13,10 @@ use roomkeeper_room::read::RoomInfo;
 use roomkeeper_room::{
     Command, Commit as CommitEntry, Create as CreateEntry, CursorId, Delete as DeleteEntry,
     Hold as HoldEntry, HoldId, HoldRef as HoldRefEntry, NewMessage as NewEntry, Outcome, Payload,
-    PayloadKind, Publish as PublishEntry, Refusal, RoomOptions, RowsError, SetOptions, read,
+    PayloadKind, Publish as PublishEntry, Refusal, RoomOptions, RowsError, SetOptions, is_notice_room, read,
 };
 use roomkeeper_sabotage::{self as sabotage, Bug};
-use roomkeeper_types::{AppName, LifeId, MessageId, Offset, OptionsChange, RoomName, UserId, Via};
+use roomkeeper_types::{AppName, ItemKind, LifeId, MessageId, Offset, OptionsChange, RoomName, UserId, Via};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -28,9 +28,13 @@ use crate::fanout::to_protocol;
 use crate::host::{Completion, SubmitError, View};
 use crate::rooms::Rooms;
 
+/// Notices that a user's room of notices keeps. A reader that missed some lists its rooms again.
+const NOTICES_KEPT: u64 = 100;
+
 /// A publish of these JSON events.
 pub fn publish_of(events: impl IntoIterator<Item = (MessageId, Bytes)>, life: Option<LifeId>) -> Publish {
-    let message = |(id, event)| protocol::NewMessage { id, data: Data::Json(event), sent: None };
+    let message =
+        |(id, event)| protocol::NewMessage { id, data: Data::Json(event), sent: None, attributes: None };
     let messages = events.into_iter().map(message).collect();
     Publish {
         room: protocol::RoomRef { room: None, life },
@@ -56,7 +60,8 @@ impl LocalRoom {
         if let Some(app) = &app {
             check_app(&self.rooms, &self.name, app)?;
         }
-        let options = self.rooms.config().room_defaults.with(options);
+        let mut options = self.rooms.config().room_defaults.with(options);
+        options.access = self.access_of_new(options.access, app.as_ref()).await?;
         if options.proofs {
             check_proofs_enabled(&self.rooms).await?;
         }
@@ -100,6 +105,7 @@ impl LocalRoom {
         life: Option<LifeId>,
         change: OptionsChange,
     ) -> Result<RoomOptions, Error> {
+        self.check_grant(identity, Action::Manage).await?;
         let (room, act) = (self.clone(), audit::Act::on_room("PATCH", &self.name, identity, from));
         let act = audit::Act { note: Some(serde_json::json!(change).to_string()), ..act };
         let set = async move {
@@ -138,6 +144,9 @@ impl LocalRoom {
     /// Whether this client creates the room by joining or publishing to it. Apps create only rooms with an app, so that a
     /// misspelt name is an error.
     pub(crate) fn may_be_created_by(&self, identity: &Identity) -> bool {
+        if is_notice_room(&self.name) {
+            return identity.allows(Action::Create, &self.name);
+        }
         (self.rooms.config().auto_create || self.name.is_audit())
             && identity.allows(Action::Create, &self.name)
             && (identity.via() == Via::Client || self.rooms.apps.named_by(&self.name).is_some())
@@ -147,7 +156,12 @@ impl LocalRoom {
     fn own_options(&self) -> RoomOptions {
         match self.name.is_audit() {
             true => audit::room_options(&self.rooms.config()),
-            false => self.rooms.config().room_defaults.into(),
+            false if is_notice_room(&self.name) => {
+                RoomOptions { retain_messages: Some(NOTICES_KEPT), presence: false, ..RoomOptions::default() }
+            }
+            false => {
+                RoomOptions { access: self.access_by_name(), ..self.rooms.config().room_defaults.into() }
+            }
         }
     }
 
@@ -188,7 +202,9 @@ impl LocalRoom {
     /// The options with which a publish creates the room, if it may. They are needed even if the room exists now, because it may be
     /// deleted before the publish is applied.
     pub(crate) fn options_if_missing(&self, identity: &Identity, publish: &Publish) -> Option<RoomOptions> {
-        (publish.room.life.is_none() && self.may_be_created_by(identity)).then(|| self.own_options())
+        let is_change = publish.messages.first().is_some_and(|new| new.kind() != ItemKind::Message);
+        (publish.room.life.is_none() && !is_change && self.may_be_created_by(identity))
+            .then(|| self.own_options())
     }
 
     /// The state of a room that a client joins. Creates the room if needed and allowed, but not if the client names a
@@ -203,7 +219,9 @@ impl LocalRoom {
         if life.is_some() || !self.may_be_created_by(identity) {
             return Err(errors::not_found(&self.name));
         }
-        self.create_entry(identity.user().clone(), false, self.own_options(), None).await?;
+        let mut options = self.own_options();
+        options.access = self.access_of_new(options.access, None).await?;
+        self.create_entry(identity.user().clone(), false, options, None).await?;
         // This node has applied the creation, so it sees the room unless it is deleted already.
         self.find_in(&self.owned.view(), None).await?.ok_or_else(|| errors::not_found(&self.name))
     }
@@ -267,13 +285,17 @@ impl LocalRoom {
         create: Option<RoomOptions>,
     ) -> Command {
         let messages = publish.messages.into_iter().map(|message| {
-            let (kind, bytes) = match message.data {
-                Data::Json(bytes) => (PayloadKind::Json, bytes),
-                Data::Binary(bytes) => (PayloadKind::Binary, bytes),
-                // `validate` refuses it.
-                Data::Withheld => (PayloadKind::Json, Data::default().bytes().clone()),
+            let content = match message.data {
+                Data::Json(bytes) => Payload { kind: PayloadKind::Json, bytes },
+                Data::Binary(bytes) => Payload { kind: PayloadKind::Binary, bytes },
+                // `validate` allows it only in a redaction.
+                Data::Withheld => Payload::withheld(),
             };
-            NewEntry { id: message.id, sent: message.sent, payload: Payload { kind, bytes } }
+            let payload = match &message.attributes {
+                Some(attributes) => Payload::with(attributes, content),
+                None => content,
+            };
+            NewEntry { id: message.id, sent: message.sent, payload }
         });
         let (room, from, messages) = (self.name.clone(), identity.user().clone(), messages.collect());
         let (life, placed) = (publish.room.life, self.is_placed());
@@ -290,6 +312,7 @@ impl LocalRoom {
                     create,
                     placed,
                     via,
+                    is_exempt: self.is_exempt(identity),
                     ran,
                 })
             }
@@ -344,8 +367,15 @@ pub(crate) fn unexpected(outcome: &Outcome) -> Error {
 pub struct Cursor {
     /// The last offset it has committed; 0: none yet.
     pub committed: Offset,
-    /// Messages above it that the room keeps.
+    /// Messages above it that the room keeps, and that count as unread.
     pub unread: u64,
+}
+
+impl Cursor {
+    pub(super) fn read(view: &View, info: &RoomInfo, id: &CursorId) -> Result<Self, RowsError> {
+        let committed = read::cursor(view, info.life, id)?.unwrap_or_default();
+        Ok(Self { committed, unread: read::unread(view, info, committed)? })
+    }
 }
 
 impl LocalRoom {
@@ -372,13 +402,19 @@ impl LocalRoom {
     ///
     /// # Errors
     /// `not_found`, `recreated`; `unavailable`, …
-    pub async fn cursor(&self, life: Option<LifeId>, id: &CursorId) -> Result<Cursor, Error> {
+    pub async fn cursor(
+        &self,
+        identity: &Identity,
+        life: Option<LifeId>,
+        id: &CursorId,
+    ) -> Result<Cursor, Error> {
         let view = self.current_view().await?;
-        let info = self.find_in(&view, life).await?.ok_or_else(|| errors::not_found(&self.name))?;
+        let action = if id.user == *identity.user() { Action::Subscribe } else { Action::Manage };
+        let info = self.info_in(&view, (identity, &[action]), life).await?;
         self.cursor_in(&view, &info, id).await
     }
 
-    /// The cursor in a given view. One get.
+    /// The cursor in a given view.
     ///
     /// # Errors
     /// `unavailable`, …
@@ -388,11 +424,8 @@ impl LocalRoom {
         info: &RoomInfo,
         id: &CursorId,
     ) -> Result<Cursor, Error> {
-        let (life, id) = (info.life, id.clone());
-        let found = self.read(view, move |view| read::cursor(view, life, &id)).await?;
-        let committed = found.unwrap_or_default();
-        let unread = info.next.get() - info.first.max(committed.next()).get().min(info.next.get());
-        Ok(Cursor { committed, unread })
+        let (info, id) = (info.clone(), id.clone());
+        self.read(view, move |view| Cursor::read(view, &info, &id)).await
     }
 }
 
@@ -453,14 +486,17 @@ impl LocalRoom {
     ///
     /// # Errors
     /// `not_found`, `recreated`; `unavailable` where this node does not own the room any more.
-    pub(crate) async fn signal(&self, user: UserId, signal: Signal) -> Result<(), Error> {
+    pub(crate) async fn signal(&self, identity: &Identity, signal: Signal) -> Result<(), Error> {
         // Without a quorum, as signals are delivered at most once anyway.
-        let info = self.find_in(&self.owned.view(), signal.room.life).await?;
-        let info = info.ok_or_else(|| errors::not_found(&self.name))?;
+        let info = self.info_in(&self.owned.view(), (identity, &[Action::Publish]), signal.room.life).await?;
         if !self.owned.is_current() {
             return Err(errors::no_owner());
         }
-        let push = Push::Signal(SignalPush { room: self.name.clone(), from: user, data: signal.data });
+        let push = Push::Signal(SignalPush {
+            room: self.name.clone(),
+            from: identity.user().clone(),
+            data: signal.data,
+        });
         self.rooms.hub.tell(info.life, push);
         Ok(())
     }

@@ -120,6 +120,8 @@ pub struct Client {
     resumed: OnceLock<String>,
     /// Rooms that were deleted while the client was joined, until it joins or leaves them. Replies to heartbeats name them.
     deleted: Mutex<HashSet<RoomName>>,
+    /// Rooms that the client receives without a check of its grant.
+    exempt_in: Mutex<HashSet<RoomName>>,
     /// Notified by each successful `hello`.
     renewed: Notify,
     /// Why the connection ends, unless the node stops.
@@ -156,6 +158,7 @@ impl Client {
             watches: Watches::default(),
             who: Mutex::new(setup.principal),
             deleted: Mutex::default(),
+            exempt_in: Mutex::default(),
             renewed: Notify::new(),
             end_reason: OnceLock::new(),
             resumed: OnceLock::new(),
@@ -292,6 +295,7 @@ impl Client {
         let now = self.rooms.access.now();
         let mut who = self.who.lock();
         roomkeeper_identity::check(who.current(now)?, command, bound)?;
+        self.rooms.check_format(command)?;
         // These are carried out at once, so the name may still change.
         if !matches!(command, Command::Rooms(_) | Command::Heartbeat(_)) {
             who.settle();
@@ -303,7 +307,19 @@ impl Client {
     pub(crate) fn may_receive(&self, room: &RoomName) -> bool {
         let who = self.who.lock();
         // Without a change, every subscription is allowed.
-        who.changes() == 0 || who.identity().allows(Action::Subscribe, room)
+        who.changes() == 0
+            || (who.identity().allows(Action::Subscribe, room)
+                && (who.identity().is_exempt(room) || !self.exempt_in.lock().contains(room)))
+    }
+
+    /// Notes that the client begins or ceases to receive a room. If it is exempt now, it must join again once a new token is not.
+    pub(crate) fn note_exemption(&self, room: &RoomName, receives: bool) {
+        // A relaying node watches its clients' tokens itself.
+        if receives && !self.is_relay && self.identity().is_exempt(room) {
+            self.exempt_in.lock().insert(room.clone());
+        } else {
+            self.exempt_in.lock().remove(room);
+        }
     }
 
     /// Resolves when the client has not identified itself in time, or its token has expired, was revoked or lost its key; with the reason.

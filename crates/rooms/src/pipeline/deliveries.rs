@@ -208,8 +208,10 @@ impl Deliveries {
                 Some(Push::Deleted { room: room(), life: subscription.life() })
             }
             // The client joins again and learns what is wrong, so it misses no message unknowingly.
-            Err(gap) => {
-                tracing::warn!(room = %room(), %gap, "a subscription cannot go on");
+            ended @ (Ok(Turn::Revoked) | Err(_)) => {
+                if let Err(gap) = ended {
+                    tracing::warn!(room = %room(), %gap, "a subscription cannot go on");
+                }
                 if self.client.is_bound {
                     self.client.close_with(CloseCode::Moved, "join again");
                 }

@@ -26,7 +26,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roomkeeper_protocol::{CloseCode, Command, Error, OwnerHint, Publish, Push, RoomRef, Seen};
-use roomkeeper_types::{LifeId, RoomName};
+use roomkeeper_types::{Action, LifeId, RoomName};
 use tokio::time::{Instant, Sleep, timeout_at};
 
 use crate::call::Deadline;
@@ -185,7 +185,12 @@ impl Pipeline {
     pub fn recheck_bound(&mut self) {
         let receives = self.joined || self.client.watches.has(&self.room);
         if receives && !self.client.may_receive(&self.room) {
-            self.client.end(CloseCode::Forbidden, "the new token does not allow this subscription");
+            match self.client.identity().allows(Action::Subscribe, &self.room) {
+                true => self.client.end(CloseCode::Moved, "the new token may need a grant: join again"),
+                false => {
+                    self.client.end(CloseCode::Forbidden, "the new token does not allow this subscription")
+                }
+            }
         }
     }
 

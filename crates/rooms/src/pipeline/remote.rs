@@ -30,7 +30,6 @@ use crate::app_runtime::ViewId;
 use crate::fanout::{SharedPush, Waiter};
 use crate::host::{Owner, Tenure};
 use crate::links::Followed;
-use crate::local::Span;
 use crate::metrics::RelayKind;
 use crate::router::route_after;
 use crate::subscription::{Credit, DeliveredFrom, Source, Subscription};
@@ -177,10 +176,11 @@ impl RemoteUpstream {
             From::Range(_, to) => Some(to),
             _ => None,
         };
-        let (source, span) = (Source::Remote(followed, None), Span { from: ok.from, to });
+        let (source, identity) = (Source::Remote(followed, None), self.client.identity());
         // Credit is kept here. Everything but messages comes from the owner.
         let credit = join.credit.map(|ahead| Credit::new(ahead, ok.from, join.consumer.clone()));
-        let subscription = Subscription::new(id, subscriber, waiter, source, span).with_credit(credit);
+        let subscription =
+            Subscription::new(id, subscriber, waiter, source, (ok, to), &identity).with_credit(credit);
         self.client.send(Outgoing::Subscribe(Box::new(subscription.with_past(past))));
     }
 

@@ -44,6 +44,9 @@ impl Pipeline {
         {
             responder.note_commit(self.room.clone(), commit);
         }
+        if matches!(command, Command::Join(_) | Command::Watch(_)) {
+            self.client.note_exemption(&self.room, true);
+        }
         // A client that joins again without having been sent away starts afresh.
         let past = self.handed.filter(|_| !self.joined);
         let mut stale = None;
@@ -103,7 +106,7 @@ impl Pipeline {
             }
             None => return Some(responder),
         };
-        let is_read = matches!(command, Command::History(_));
+        let is_read = matches!(command, Command::History(_) | Command::Grants(_));
         let is_repeatable = is_repeatable(&command) && !self.client.is_relay;
         let mut reply = upstream.execute(&self.client, command, deadline).await;
         if is_read && reply.is_ok() && !upstream.is_current() {
@@ -126,6 +129,7 @@ impl Pipeline {
         let starts_afresh =
             self.life.is_none() && !self.client.is_bound && !self.window.is_fenced_since(responder.taken());
         (self.life, self.handed) = (None, None);
+        self.forget_exemption();
         // A relaying node keeps its client's order itself.
         if starts_afresh || self.client.is_relay {
             self.window.reopen();
@@ -137,6 +141,13 @@ impl Pipeline {
                 self.client.send(Outgoing::Unsubscribe(self.room.clone()));
                 responder.answer(Ok(Reply::Leave));
             }
+        }
+    }
+
+    /// Forgets whether the client was exempt from grants, once it receives nothing of the room.
+    pub(super) fn forget_exemption(&self) {
+        if !self.joined && !self.client.watches.has(&self.room) {
+            self.client.note_exemption(&self.room, false);
         }
     }
 

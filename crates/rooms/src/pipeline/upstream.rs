@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use roomkeeper_protocol::{Command, Error, Isolation, Join, JoinOk, OwnerHint, Publish, Reply, Seen};
 use roomkeeper_room::CursorId;
 use roomkeeper_room::read::RoomInfo;
-use roomkeeper_types::RoomName;
+use roomkeeper_types::{Action, RoomName};
 
 use super::client::{Client, Outgoing};
 use super::remote::RemoteUpstream;
@@ -206,7 +206,8 @@ async fn subscribe(
     client: &Arc<Client>,
     join: &Join,
 ) -> Result<(JoinOk, Subscription), Error> {
-    let life = room.open(&client.identity(), join.room.life).await?.life;
+    let identity = client.identity();
+    let life = room.open(&identity, join.room.life).await?.life;
     let id = client.next_subscription();
     let waiter = Waiter::new(id, client.ready.clone());
     let subscriber = room.rooms.hub.subscribe(&room.name, life, waiter.clone());
@@ -220,7 +221,7 @@ async fn subscribe(
     // `open` saw everything acked before the join. These rows have what was applied before the registration, and the
     // feed has what is applied after it.
     let view = room.owned.view();
-    let info = room.find_in(&view, Some(life)).await?.ok_or_else(|| errors::not_found(&room.name))?;
+    let info = room.info_in(&view, (&identity, &[Action::Subscribe]), Some(life)).await?;
     subscriber.reached(info.next);
     let cursor = match &join.consumer {
         Some(consumer) => {
@@ -256,7 +257,8 @@ async fn subscribe(
     };
     let source = Source::Local(room.owned.clone());
     let credit = join.credit.map(|ahead| Credit::new(ahead, span.from, join.consumer.clone()));
-    let mut subscription = Subscription::new(id, subscriber, waiter, source, span).with_credit(credit);
+    let mut subscription =
+        Subscription::new(id, subscriber, waiter, source, (&ok, span.to), &identity).with_credit(credit);
     if let Some(mut events) = events {
         if join.isolation == Isolation::Uncommitted {
             let name = room.name.clone();

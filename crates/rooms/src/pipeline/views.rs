@@ -53,6 +53,7 @@ impl Pipeline {
         if let Some(upstream) = &self.upstream {
             upstream.end_views(vec![view]);
         }
+        self.forget_exemption();
         responder.answer(Ok(Reply::Unwatch));
     }
 
@@ -107,7 +108,8 @@ impl LocalUpstream {
                 client.show(&its_view, NewValue { event, owned: Some(owned.clone()) });
             }
         };
-        let viewer = Viewer { user: client.user(), first: Box::new(first), show: Arc::new(show) };
+        let is_exempt = client.identity().is_exempt(&room.name);
+        let viewer = Viewer { user: client.user(), is_exempt, first: Box::new(first), show: Arc::new(show) };
         let most = room.rooms.config().max_watches_per_room;
         match room.rooms.apps.clone().watch(&room.owned, view.clone(), viewer, most) {
             Some(watching) => client.watches.hold(view, watching),

@@ -5,10 +5,13 @@
 
 mod beat;
 mod events;
+mod guard;
 
+use std::ops::Range;
 use std::sync::Arc;
 
-use roomkeeper_protocol::{Error, ErrorCode, Push, Seen};
+use roomkeeper_auth::Identity;
+use roomkeeper_protocol::{Error, ErrorCode, JoinOk, Push, Seen};
 use roomkeeper_room::{HoldId, read};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{ConsumerId, LifeId, Offset, RoomName};
@@ -18,10 +21,11 @@ use crate::fanout::{Batch, Entry, SharedPush, Step, Subscriber, SubscriptionId, 
 use crate::host::Owned;
 use crate::limits::{Bucket, Rate, item_size};
 use crate::links::{Followed, Page, PageAsk, Readiness, Reading};
-use crate::local::{Span, open_holds};
+use crate::local::open_holds;
 use crate::rooms::Rooms;
 use beat::{Beat, HeartbeatState, Step as BeatStep};
 use events::HoldsMissed;
+use guard::Guard;
 
 pub(crate) use events::Events;
 
@@ -40,6 +44,12 @@ pub(crate) struct Subscription {
     position: Offset,
     /// The last offset to send, if there is one.
     to: Option<Offset>,
+    /// The first offset that the client may read, and the room's next offset, when it joined.
+    at_join: Range<Offset>,
+    /// `None`: the client needs no grant.
+    guard: Option<Guard>,
+    /// Whether the client was sent the item that ends its grant.
+    is_revoked: bool,
     /// `None`: unlimited.
     credit: Option<Credit>,
     heartbeats: HeartbeatState,
@@ -70,6 +80,8 @@ pub(crate) enum Turn {
     Ended,
     /// Nothing any more: the room was deleted.
     Deleted,
+    /// Nothing any more: the user has lost its grant.
+    Revoked,
 }
 
 /// Why a subscription cannot continue.
@@ -92,9 +104,10 @@ impl Subscription {
         subscriber: Subscriber,
         waiter: Arc<Waiter>,
         source: Source,
-        span: Span,
+        (ok, to): (&JoinOk, Option<Offset>),
+        identity: &Identity,
     ) -> Self {
-        let Span { from, to } = span;
+        let from = ok.from;
         Self {
             id,
             is_due: false,
@@ -103,6 +116,9 @@ impl Subscription {
             source,
             position: from,
             to,
+            at_join: ok.first..ok.next,
+            guard: (!identity.is_exempt(&ok.room)).then(|| Guard::new(identity.user().clone())),
+            is_revoked: false,
             credit: None,
             heartbeats: HeartbeatState::new(from),
             beat: None,
@@ -132,7 +148,9 @@ impl Subscription {
         if let Some(events) = &mut self.events {
             events.note_here(&self.subscriber, seen.here);
         }
-        self.beat = Some(self.heartbeats.beat(self.position, seen, resumed));
+        let mut beat = self.heartbeats.beat(self.position, seen, resumed);
+        beat.go_on_at(self.at_join.start);
+        self.beat = Some(beat);
     }
 
     /// Adds credit. The caller must queue the subscription.
@@ -158,6 +176,9 @@ impl Subscription {
     /// # Errors
     /// The subscription cannot continue without skipping messages.
     pub(crate) async fn turn(&mut self, rooms: &Rooms) -> Result<Turn, LogGap> {
+        if self.is_revoked {
+            return Ok(Turn::Revoked);
+        }
         if self.source.readiness() == Readiness::Doubtful {
             return Ok(Turn::Suspended);
         }
@@ -190,17 +211,36 @@ impl Subscription {
             }
         }
         // Checked after the messages but sent before them, so that a held message arrives before its confirmation.
-        if let Some(events) = &mut self.events
-            && let Some(push) = events.next(&self.subscriber)?
-        {
+        if let Some(push) = self.next_event(rooms).await? {
             return Ok(Turn::Push(push));
         }
         match step {
             None | Some(Step::Wait) => Ok(Turn::Wait),
             Some(Step::Ended) => Ok(Turn::Deleted),
+            // The feed has yet to hear of a redaction, perhaps, that was acked before the join.
+            Some(Step::Batch(_))
+                if self.position < self.at_join.end
+                    && !self.subscriber.has_batches_until(self.at_join.end) =>
+            {
+                self.page(rooms, Offset(self.at_join.end.get() - 1)).await
+            }
             Some(Step::Batch(batch)) => Ok(Turn::Push(self.take(rooms, batch))),
             Some(Step::Log(kept_to)) => self.page(rooms, kept_to).await,
         }
+    }
+
+    /// The next signal, hold or change of presence. There are none once the user has lost its grant, even if the client lags.
+    async fn next_event(&mut self, rooms: &Rooms) -> Result<Option<Arc<SharedPush>>, LogGap> {
+        let Some(events) = &mut self.events else { return Ok(None) };
+        let event = events.next(&self.subscriber)?;
+        // After the event was taken, so that none which follows a revocation slips through.
+        if let (Some(guard), Source::Local(owned)) = (&mut self.guard, &self.source)
+            && guard.is_lost(rooms, owned, &self.subscriber).await.map_err(LogGap::Unreadable)?
+        {
+            self.events = None;
+            return Ok(None);
+        }
+        Ok(event)
     }
 
     /// Reads the log at the position, up to `kept_to`.
@@ -316,7 +356,9 @@ impl Subscription {
     /// The part of the batch that this client gets. Moves the position, which is in the batch, behind it.
     fn take(&mut self, rooms: &Rooms, batch: Batch) -> Arc<SharedPush> {
         let (from, last) = (self.position, batch.last());
-        let to = self.until(last);
+        let end = self.guard.as_ref().and_then(|guard| guard.end_in(&batch, from.max(self.at_join.end)));
+        let to = self.until(end.unwrap_or(last));
+        self.is_revoked = end == Some(to);
         self.position = to.next();
         rooms.metrics.messages_delivered.inc_by(to.next().get() - from.get());
         batch.into_push(self.subscriber.room(), from, to)

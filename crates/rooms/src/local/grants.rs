@@ -1,0 +1,150 @@
+//! Grants at the room's owner: checking them for reads, changing and listing them.
+//!
+//! The log checks publishes and changes of grants itself, so that a revocation is exact. Other commands are checked here, against rows that
+//! hold every acked change.
+
+use roomkeeper_auth::Identity;
+use roomkeeper_protocol::{
+    Command as ClientCommand, Error, GrantEntry, GrantOk, Grants, GrantsOk, Rooms as ListRooms,
+};
+use roomkeeper_room::read::{self, RoomInfo};
+use roomkeeper_room::{ATTRIBUTES_NEED_FORMAT_3, Command, Grant, GrantChange, Outcome};
+use roomkeeper_types::{Access, Action, AppName, LifeId, MessageId};
+
+use super::LocalRoom;
+use super::write::unexpected;
+use crate::errors;
+use crate::host::View;
+use crate::rooms::Rooms;
+
+/// Grants of a list that names no limit.
+const LIMIT_DEFAULT: u32 = 100;
+
+impl LocalRoom {
+    /// The room's state as a client sees it, including everything acked before the call. Its grant must have one of `actions`.
+    ///
+    /// # Errors
+    /// `forbidden`, `not_found`, `recreated`; `unavailable`, …
+    pub async fn info_for(
+        &self,
+        identity: &Identity,
+        actions: &[Action],
+        life: Option<LifeId>,
+    ) -> Result<RoomInfo, Error> {
+        self.info_in(&self.current_view().await?, (identity, actions), life).await
+    }
+
+    /// The same in a given view.
+    pub(crate) async fn info_in(
+        &self,
+        view: &View,
+        reader: (&Identity, &[Action]),
+        life: Option<LifeId>,
+    ) -> Result<RoomInfo, Error> {
+        let info = self.find_in(view, life).await?.ok_or_else(|| errors::not_found(&self.name))?;
+        self.seen_by(view, reader, info).await
+    }
+
+    /// Checks a client's grant, if it needs one, and hides the messages before its start.
+    pub(super) async fn seen_by(
+        &self,
+        view: &View,
+        (identity, actions): (&Identity, &[Action]),
+        info: RoomInfo,
+    ) -> Result<RoomInfo, Error> {
+        if info.options.access == Access::Token || identity.is_exempt(&self.name) {
+            return Ok(info);
+        }
+        let user = identity.user().clone();
+        let (info, granted) = self.read(view, move |view| info.clone().seen_by(view, &user)).await?;
+        match actions.iter().any(|action| granted.has(*action)) {
+            true => Ok(info),
+            false => Err(errors::no_grant(actions.first().copied().unwrap_or(Action::Subscribe))),
+        }
+    }
+
+    /// Checks a client's grant for a command that goes to the log next. The log decides about a room that is missing here.
+    pub(super) async fn check_grant(&self, identity: &Identity, action: Action) -> Result<(), Error> {
+        if identity.is_exempt(&self.name) {
+            return Ok(());
+        }
+        let view = self.owned.view();
+        let Some(info) = self.find_in(&view, None).await? else { return Ok(()) };
+        self.seen_by(&view, (identity, &[action]), info).await.map(drop)
+    }
+
+    /// Whether the log has to treat the client as exempt. Format 2 cannot say so, and has no grants.
+    pub(super) fn is_exempt(&self, identity: &Identity) -> bool {
+        identity.is_exempt(&self.name) && !self.rooms.host.has_format_2()
+    }
+
+    /// The access that the operator prescribes for a new room of this name. Private rooms have one user anyway.
+    pub(super) fn access_by_name(&self) -> Access {
+        let is_named = self.rooms.config().granted_rooms.iter().any(|pattern| pattern.matches(&self.name));
+        if is_named && self.name.user().is_none() { Access::Granted } else { Access::Token }
+    }
+
+    /// The access of a new room: `granted` if its creator, the operator or its app says so.
+    pub(super) async fn access_of_new(&self, asked: Access, app: Option<&AppName>) -> Result<Access, Error> {
+        if asked == Access::Granted || self.access_by_name() == Access::Granted {
+            return Ok(Access::Granted);
+        }
+        match app.cloned().or_else(|| self.rooms.apps.named_by(&self.name)) {
+            Some(app) => self.rooms.apps.access(&app).await,
+            None => Ok(Access::Token),
+        }
+    }
+
+    /// Sets or revokes a grant.
+    pub(super) async fn change_grant(
+        &self,
+        identity: &Identity,
+        life: Option<LifeId>,
+        change: GrantChange,
+    ) -> Result<GrantOk, Error> {
+        let (room, from, is_exempt) = (self.name.clone(), identity.user().clone(), self.is_exempt(identity));
+        let id = MessageId::from_random(rand::random());
+        match self.submit(Command::Grant(Grant { room, life, from, is_exempt, id, change })).await? {
+            Outcome::Granted { offset } => Ok(GrantOk { offset }),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    /// A page of the room's grants.
+    pub(super) async fn grants(&self, identity: &Identity, ask: Grants) -> Result<GrantsOk, Error> {
+        let view = self.current_view().await?;
+        let life = self.info_in(&view, (identity, &Action::ALL), ask.room.life).await?.life;
+        let limit = ask.limit.unwrap_or(LIMIT_DEFAULT) as usize;
+        let mut found =
+            self.wait_for_rows(move || read::grants(&view, life, ask.after.as_ref(), limit + 1)).await?;
+        let has_more = found.len() > limit;
+        found.truncate(limit);
+        let next = found.last().filter(|_| has_more).map(|(user, _)| user.clone());
+        let grants =
+            found.into_iter().map(|(user, row)| GrantEntry { user, actions: row.actions, since: row.since });
+        Ok(GrantsOk { grants: grants.collect(), next })
+    }
+}
+
+impl Rooms {
+    /// Refuses a command while nodes of format 2 may be in the cluster, if such an owner would ignore a part of it.
+    ///
+    /// # Errors
+    /// `bad_request`.
+    pub fn check_format(&self, command: &ClientCommand) -> Result<(), Error> {
+        let is_new = match command {
+            ClientCommand::Publish(publish) => publish.messages.iter().any(|new| new.attributes.is_some()),
+            ClientCommand::Create(create) => create.options.access == Some(Access::Granted),
+            ClientCommand::Rooms(ListRooms { granted, consumer, last, .. }) => {
+                *granted || *last || consumer.is_some()
+            }
+            ClientCommand::Grant(_) | ClientCommand::Revoke(_) | ClientCommand::Grants(_) => true,
+            _ => false,
+        };
+        if is_new && self.host.has_format_2() {
+            Err(Error::bad_request(ATTRIBUTES_NEED_FORMAT_3))
+        } else {
+            Ok(())
+        }
+    }
+}
