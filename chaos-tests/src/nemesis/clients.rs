@@ -5,8 +5,8 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use futures::future::join_all;
 use rand::RngExt;
+use roomkeeper_client::protocol::From;
 use roomkeeper_client::{Client, ClientConfig, Subscription};
-use roomkeeper_protocol::From;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, TryStreamExt};
 use rand::RngExt;
 use reqwest::redirect::Policy;
-use roomkeeper_protocol::RoomOptions;
+use roomkeeper_client::protocol::RoomOptions;
 use roomkeeper_types::{RoomName, ShardCount, ShardId};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};

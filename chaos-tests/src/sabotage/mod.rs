@@ -44,6 +44,7 @@ pub const fn scenario_for(bug: Bug) -> &'static str {
         Bug::DedupeNotInSnapshot => "long-absence",
         Bug::ZombieKeepsAcking | Bug::StaleRead => "zombies",
         Bug::ReplicaIdReused => "lost-log",
+        Bug::RelayIgnoresRevocation | Bug::EditNotRedacted | Bug::WebhookBacklogDropped => "chat",
         Bug::DedupeInMemory
         | Bug::PartialBulk
         | Bug::BatchOutOfOrder

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand::rngs::StdRng;
+use roomkeeper_client::protocol::{Data, NewMessage};
 use roomkeeper_client::{Error, Room};
-use roomkeeper_protocol::{Data, NewMessage};
 use roomkeeper_types::{MessageId, Offset};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};

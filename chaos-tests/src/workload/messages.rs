@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand::rngs::StdRng;
+use roomkeeper_client::protocol::{Data, From, NewMessage};
 use roomkeeper_client::{Client, Error, Room};
-use roomkeeper_protocol::{Data, From, NewMessage};
 use roomkeeper_types::{MessageId, Offset, RoomName};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;

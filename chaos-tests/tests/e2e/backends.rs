@@ -9,7 +9,7 @@ use chaos_tests::cluster::{Cluster, Setup};
 use chaos_tests::disk::DiskKind;
 use chaos_tests::net::{Link, Links};
 use roomkeeper_client::message;
-use roomkeeper_protocol::{Data, From};
+use roomkeeper_client::protocol::{Data, From};
 use tokio::time::sleep;
 
 /// Long enough for pings and heartbeats to run into a cut.

@@ -9,8 +9,8 @@ use chaos_tests::probe::{Socket, socket_url, text_at};
 use chaos_tests::scratch::Scratch;
 use futures::future::join_all;
 use parking_lot::Mutex;
+use roomkeeper_client::protocol::{Data, From, NewMessage};
 use roomkeeper_client::{Client, SubscribeOptions, message};
-use roomkeeper_protocol::{Data, From, NewMessage};
 use roomkeeper_types::{MessageId, Offset, RoomName};
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
@@ -76,7 +76,7 @@ async fn payments(client: &Client) -> (usize, usize) {
     (all - 2 * received, received)
 }
 
-async fn history(client: &Client, room: &str) -> Vec<roomkeeper_protocol::Item> {
+async fn history(client: &Client, room: &str) -> Vec<roomkeeper_client::protocol::Item> {
     let (room, mut items) = (client.room(name(room)), Vec::new());
     loop {
         let page = room.history(From::Offset(Offset(items.len() as u64 + 1)), 1_000).await.unwrap();
@@ -228,7 +228,7 @@ async fn one_room_is_restored_into_its_running_cluster_and_its_export_is_importe
     assert_ne!(client.room_info(&chat).await.unwrap().life, life);
     run(&cluster, &["room", "export", "chat", &file]).await;
     run(&cluster, &["room", "import", "copy", &file]).await;
-    let ids = |items: &[roomkeeper_protocol::Item]| {
+    let ids = |items: &[roomkeeper_client::protocol::Item]| {
         items.iter().map(|item| (item.id, item.time)).collect::<Vec<_>>()
     };
     for room in ["chat", "copy"] {

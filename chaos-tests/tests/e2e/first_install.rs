@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use chaos_tests::cluster::{Cluster, Setup};
-use roomkeeper_protocol::RoomOptions;
+use roomkeeper_client::protocol::RoomOptions;
 use roomkeeper_types::MessageId;
 use tokio::time::sleep;
 

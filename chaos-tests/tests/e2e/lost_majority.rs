@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use chaos_tests::cluster::{Cluster, SHARDS, Setup};
 use chaos_tests::net::{Link, Links};
-use roomkeeper_protocol::RoomOptions;
+use roomkeeper_client::protocol::RoomOptions;
 use roomkeeper_types::Epoch;
 use tokio::time::sleep;
 

@@ -6,6 +6,7 @@
 //! ```
 
 use bytes::BufMut;
+use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{Attributes, ItemKind, MessageId, Offset, UserId, Via};
 
 use crate::apply::Stop;
@@ -130,7 +131,7 @@ impl OpenRoom {
     /// Removes the content of a message and of its edits, or of one edit. Returns how many items lost their content.
     pub(crate) fn redact<R: Rows>(&mut self, run: &mut Run<'_, R>, id: MessageId) -> Result<u64, RowsError> {
         let kept = self.offset_of(run, id)?.filter(|offset| *offset >= self.row.first);
-        let edits = self.edits(run, id)?;
+        let edits = if sabotage::is(Bug::EditNotRedacted) { Vec::new() } else { self.edits(run, id)? };
         let mut count = 0;
         for offset in kept.into_iter().chain(edits) {
             let item = self.log.item(run.rows, offset)?;

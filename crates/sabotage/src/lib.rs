@@ -95,6 +95,12 @@ bugs! {
     OldVersionStays = "old_version_stays",
     /// Private events are stored with their data.
     PrivateShown = "private_shown",
+    /// A node that relays a room goes on delivering to a user whose grant was revoked.
+    RelayIgnoresRevocation = "relay_ignores_revocation",
+    /// A redaction leaves the content of the message's edits.
+    EditNotRedacted = "edit_not_redacted",
+    /// A new owner does not look for messages that webhooks have not received.
+    WebhookBacklogDropped = "webhook_backlog_dropped",
 }
 
 /// The bug that this process was told to have. Always `None` without the feature `armed`.

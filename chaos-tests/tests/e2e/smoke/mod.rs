@@ -13,6 +13,7 @@ mod interface;
 mod redirects;
 mod releases;
 mod reload;
+mod room_commands;
 mod start_up;
 mod tls;
 mod views;

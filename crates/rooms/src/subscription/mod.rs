@@ -108,6 +108,8 @@ impl Subscription {
         identity: &Identity,
     ) -> Self {
         let from = ok.from;
+        let is_exempt = identity.is_exempt(&ok.room)
+            || (sabotage::is(Bug::RelayIgnoresRevocation) && matches!(source, Source::Remote(..)));
         Self {
             id,
             is_due: false,
@@ -117,7 +119,7 @@ impl Subscription {
             position: from,
             to,
             at_join: ok.first..ok.next,
-            guard: (!identity.is_exempt(&ok.room)).then(|| Guard::new(identity.user().clone())),
+            guard: (!is_exempt).then(|| Guard::new(identity.user().clone())),
             is_revoked: false,
             credit: None,
             heartbeats: HeartbeatState::new(from),
