@@ -150,6 +150,11 @@ impl<W> Calls<W> {
         self.next_id == CommandId::MAX
     }
 
+    /// The command that is sent next.
+    pub(crate) fn peek(&self) -> Option<&Command> {
+        self.outbox.front().map(|entry| &entry.request.command)
+    }
+
     /// Takes the next command to send; give it back with [`Calls::sent`].
     pub(crate) fn next(&mut self, now: Instant) -> Option<Outgoing<W>> {
         if self.paused_until.is_some_and(|until| now < until) || self.is_exhausted() {

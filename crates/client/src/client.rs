@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use reqwest::redirect::Policy;
 use reqwest::{StatusCode, Url};
-use roomkeeper_protocol::Codec;
 use roomkeeper_tls::Roots;
 use roomkeeper_types::{LifeId, RoomName, UserId};
 use tokio::sync::watch;
 
 use crate::dial::{Targets, are_encrypted, parse_base};
+use crate::protocol::Codec;
 use crate::{Connection, Error, Room, TokenSource, driver};
 
 /// Longest window: what a semaphore and a channel of that size cost is still small.

@@ -199,6 +199,17 @@ impl Error {
         }
     }
 
+    /// Whether the room refused because the user has no grant for the action. Drop cached messages if it refused a join.
+    #[must_use]
+    pub fn is_missing_grant(&self) -> bool {
+        let reason = match self {
+            Self::Server(error) if error.code == ErrorCode::Forbidden => &error.message,
+            Self::Closed { code, reason } if *code == CloseCode::Forbidden.number() => reason,
+            _ => return false,
+        };
+        reason.starts_with("no grant")
+    }
+
     pub(crate) fn unreachable(url: impl ToString, reason: std::io::Error) -> Self {
         Self::Unreachable { url: url.to_string(), reason: Arc::new(reason) }
     }

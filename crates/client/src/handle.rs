@@ -46,6 +46,8 @@ pub(crate) enum Op {
     },
     Subscribe {
         options: SubscribeOptions,
+        /// Whether items are delivered with their attributes.
+        wants_log: bool,
         way: Way,
         waiter: Waiter,
     },

@@ -29,6 +29,10 @@
 //!
 //! [`Room::watch`] follows a view of the room's app.
 //!
+//! A [`Draft`] is a reply, an edit or a redaction. Timelines apply edits and redactions; [`Room::subscribe_log`] delivers them as
+//! [`LogItem`]s. [`NewRoom::granted`] makes a private room, [`Client::grant`] admits users to it, and [`Client::granted_rooms`] lists a
+//! user's rooms.
+//!
 //! The parts: [`session`] is the protocol's state without a socket or a clock, [`feed`] that of a subscription: how much it
 //! may be sent, where it stands ([`resume`]), who is there ([`roster`]). [`driver`] is the task that owns a socket and does
 //! what the session says; [`dial`] opens sockets and follows redirects; [`silence`] finds out about servers that say nothing
@@ -41,13 +45,16 @@ mod dial;
 mod driver;
 mod error;
 mod feed;
+mod grants;
 mod handle;
 mod heartbeat;
+mod item;
 mod link;
 mod manage;
 mod model;
 mod outbox;
 mod proofs;
+pub mod protocol;
 mod proxy;
 mod rest;
 mod resume;
@@ -64,11 +71,16 @@ mod view;
 pub use client::{Client, ClientConfig, Counts, Metrics, Route};
 pub use connection::{Connection, ConnectionState};
 pub use error::Error;
+pub use grants::{Grant, GrantedRoom, NewGrant, NewRoom, Notice, RoomDetails, RoomPage, RoomQuery};
+pub use item::{Draft, LogItem, LogPage};
 pub use model::{
     ClusterMap, LocalCopy, NodeEntry, NodeLoad, NodeReport, NodeState, NodeVersion, ReplicaEntry, ReplicaLag,
     RoomInfo, ShardEntry,
 };
-pub use outbox::timeline::{Entry, Gap, GapReason, Message, Timeline, TimelineStatus, TimelineView};
+pub use outbox::timeline::{
+    Entry, Gap, GapReason, Line, Message, MessageLine, Timeline, TimelineSnapshot, TimelineStatus,
+    TimelineView,
+};
 pub use outbox::{Delivery, Outbox, OutboxView, Receipt, StorageError, Unsent};
 pub use proofs::Proven;
 #[doc(hidden)]
@@ -82,7 +94,5 @@ pub use view::{ViewSnapshot, ViewStatus};
 /// Which authorities are trusted, and why a file of theirs cannot be used.
 pub use roomkeeper_tls::{FileError, Roots};
 
-/// The protocol's vocabulary: what is published, what comes back.
-pub use roomkeeper_protocol as protocol;
 /// Ids, names and positions.
 pub use roomkeeper_types as types;

@@ -1,11 +1,11 @@
 //! Managing rooms over plain HTTP.
 
 use reqwest::Method;
-use roomkeeper_protocol::RoomOptions;
 use roomkeeper_protocol::admin::AppRows;
 use roomkeeper_types::{OptionsChange, RoomName};
 use serde::Deserialize;
 
+use crate::protocol::RoomOptions;
 use crate::rest::json;
 use crate::{Client, Error};
 

@@ -3,10 +3,11 @@
 //! [`ClusterMap`], [`NodeEntry`] and [`NodeState`] are not the node's own types: they must read the answers of older and newer
 //! releases, and a missing `peer` is an empty string here.
 
-use roomkeeper_protocol::RoomOptions;
 pub use roomkeeper_protocol::admin::{NodeLoad, NodeVersion, ReplicaEntry, ShardEntry};
 use roomkeeper_types::{ClusterId, Epoch, LifeId, NodeId, Offset, RoomName, ShardId};
 use serde::{Deserialize, Deserializer, Serialize};
+
+use crate::protocol::RoomOptions;
 
 /// Nodes and shards, as one node sees them (`GET /v1/cluster`).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

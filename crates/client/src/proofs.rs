@@ -13,7 +13,7 @@ use crate::{Client, Error};
 pub struct Proven {
     /// The message's offset.
     pub offset: Offset,
-    /// The message as it was hashed, one line of JSON; `None`: the room has trimmed it.
+    /// The message as it was hashed, one line of JSON; `None`: it was trimmed or redacted.
     pub message: Option<String>,
     /// Hashes of RFC 6962, in base64.
     pub proof: Vec<String>,

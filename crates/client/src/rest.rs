@@ -8,15 +8,16 @@ use futures::future::BoxFuture;
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Method, RequestBuilder, Response, StatusCode, Url};
 use roomkeeper_protocol::{
-    Command, CommandKind, Commit, Create, CreateOk, ErrorCode, HoldOk, HoldRef, Member, NewMessage,
-    Placement, Publish, PublishOk, Reply, RoomOptions, RoomRef, Rooms, RoomsOk, decode_error_json,
-    decode_reply_json, encode_command_json,
+    Command, CommandKind, Commit, Create, CreateOk, ErrorCode, HoldOk, HoldRef, Member, Placement, Publish,
+    PublishOk, Reply, RoomRef, decode_error_json, decode_reply_json, encode_command_json,
 };
 use roomkeeper_types::{ConsumerId, MessageId, Offset, RoomName};
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::dial::{Targets, origin, parse_base};
+use crate::protocol::message::all;
+use crate::protocol::{NewMessage, RoomOptions, Rooms, RoomsOk};
 use crate::retry::{Backoff, hedge};
 use crate::room::{millis, wrong_reply};
 use crate::token::{Refusals, blame_source};
@@ -40,11 +41,9 @@ impl Client {
                 pairs.push((name, number.to_string()));
             }
         }
-        let (url, body) = self.get_any("/v1/rooms", &pairs).await?;
-        match decode_reply_json(CommandKind::Rooms, &body) {
-            Ok(Reply::Rooms(rooms)) => Ok(rooms),
-            Ok(_) => Err(unreadable(&url, "not a list of rooms")),
-            Err(error) => Err(unreadable(&url, error)),
+        match reply_to(CommandKind::Rooms, &self.get_any("/v1/rooms", &pairs).await?)? {
+            Reply::Rooms(rooms) => Ok(rooms.into()),
+            other => Err(wrong_reply("rooms", &other)),
         }
     }
 
@@ -67,7 +66,7 @@ impl Client {
         options: RoomOptions,
         placement: Option<Placement>,
     ) -> Result<CreateOk, Error> {
-        let create = Command::Create(Create { options, placement, ..Create::default() });
+        let create = Command::Create(Create { options: options.into(), placement, ..Create::default() });
         match self.command(Method::PUT, room, "", &create).await? {
             Reply::Create(ok) => Ok(ok),
             other => Err(wrong_reply("create", &other)),
@@ -153,7 +152,7 @@ impl Client {
         messages: Vec<NewMessage>,
         hold_ms: Option<u64>,
     ) -> Result<PublishOk, Error> {
-        let room_ref = RoomRef::default();
+        let (room_ref, messages) = (RoomRef::default(), all(messages));
         let publish =
             Command::Publish(Publish { room: room_ref, messages, expect: None, hold_ms, timeout_ms: None });
         match self.command(Method::POST, room, "/messages", &publish).await? {
@@ -275,10 +274,14 @@ impl Client {
         command: &Command,
     ) -> Result<Reply, Error> {
         let body = if method == Method::DELETE { Bytes::new() } else { encode_command_json(command) };
-        let (url, body) =
-            self.send_any(method, &format!("/v1/rooms/{}{what}", room.in_path()), &body).await?;
-        decode_reply_json(command.kind(), &body).map_err(|error| unreadable(&url, error))
+        let answer = self.send_any(method, &format!("/v1/rooms/{}{what}", room.in_path()), &body).await?;
+        reply_to(command.kind(), &answer)
     }
+}
+
+/// Reads the answer to a command.
+pub(crate) fn reply_to(kind: CommandKind, (url, body): &(Url, Bytes)) -> Result<Reply, Error> {
+    decode_reply_json(kind, body).map_err(|error| unreadable(url, error))
 }
 
 fn is_not_found(error: &Error) -> bool {

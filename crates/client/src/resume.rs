@@ -172,6 +172,7 @@ mod tests {
             sent: None,
             via: Via::Client,
             data: Data::json_string("x"),
+            attributes: None,
         };
         offsets.iter().map(item).collect()
     }

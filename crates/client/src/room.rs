@@ -8,15 +8,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use roomkeeper_protocol::{
-    Command, Commit, Create, CreateOk, Data, HelloOk, History, HistoryOk, HoldOk, HoldRef, Isolation, Member,
-    NewMessage, Placement, Presence, Publish, PublishOk, Reply, RoomOptions, RoomRef, Signal, Watch,
+    self as current, Command, Commit, CreateOk, Data, HelloOk, History, HoldOk, HoldRef, Isolation, Member,
+    Placement, Presence, Publish, PublishOk, Reply, RoomRef, Signal, Watch,
 };
 use roomkeeper_types::{ConsumerId, MessageId, Offset, RoomName, UserId};
 use tokio::sync::{Semaphore, mpsc, watch};
 
 use crate::feed::Flow;
 use crate::handle::{Answer, Handle, Op, Waiter, Way};
-use crate::{Connection, Error, SubscribeOptions, Subscription, ViewSnapshot};
+use crate::protocol::message::all;
+use crate::protocol::{HistoryOk, NewMessage, RoomOptions};
+use crate::{Connection, Draft, Error, LogPage, NewRoom, SubscribeOptions, Subscription, ViewSnapshot};
 
 /// One room: a socket to its owner, wherever that is. Cheap to clone; all clones share the socket, which
 /// is opened with the first call and closed when the last clone, the subscription and the views are gone and every
@@ -79,7 +81,7 @@ impl Room {
         messages: Vec<NewMessage>,
         expect: Offset,
     ) -> Result<PublishOk, Error> {
-        self.send(messages, Some(expect), None).await?.await
+        self.send(all(messages), Some(expect), None).await?.await
     }
 
     /// The same as [`Room::publish`], but returns once the messages are on their way, so that the next ones
@@ -89,7 +91,37 @@ impl Room {
     /// # Errors
     /// [`Error::Stopped`] if the room's handle was closed.
     pub async fn publish_pipelined(&self, messages: Vec<NewMessage>) -> Result<PublishTicket, Error> {
-        self.send(messages, None, None).await
+        self.send(all(messages), None, None).await
+    }
+
+    /// Appends drafts of one kind under these ids, all or none.
+    ///
+    /// # Errors
+    /// As [`Room::publish`]. `bad_request`: the kinds differ, or the server is too old. For edits and redactions, `not_found`,
+    /// `trimmed`, `gone` (the target is redacted) and `forbidden` (it is another user's) list the causes in `items`.
+    pub async fn submit(&self, drafts: Vec<(MessageId, Draft)>) -> Result<PublishOk, Error> {
+        if drafts.windows(2).any(|pair| pair[0].1.attributes.kind != pair[1].1.attributes.kind) {
+            let text = "drafts: expected only messages, only edits or only redactions";
+            return Err(current::Error::bad_request(text).into());
+        }
+        let messages = drafts.into_iter().map(|(id, draft)| draft.into_message(id, None)).collect();
+        self.send(messages, None, None).await?.await
+    }
+
+    /// Gives one of the user's messages new content.
+    ///
+    /// # Errors
+    /// As [`Room::submit`].
+    pub async fn edit(&self, target: MessageId, data: Data) -> Result<PublishOk, Error> {
+        self.submit(vec![(MessageId::generate(), Draft::edit(target, data))]).await
+    }
+
+    /// Removes the content of a message and of its edits from all replicas. Another user's message requires `manage`.
+    ///
+    /// # Errors
+    /// As [`Room::submit`].
+    pub async fn redact(&self, target: MessageId) -> Result<PublishOk, Error> {
+        self.submit(vec![(MessageId::generate(), Draft::redaction(target))]).await
     }
 
     /// Stores messages without offsets, for [`Room::confirm`] to append or [`Room::rollback`] to drop, both with
@@ -98,7 +130,7 @@ impl Room {
     /// # Errors
     /// As [`Room::publish`].
     pub async fn hold(&self, messages: Vec<NewMessage>, time: Duration) -> Result<PublishOk, Error> {
-        self.send(messages, None, Some(millis(time))).await?.await
+        self.send(all(messages), None, Some(millis(time))).await?.await
     }
 
     /// Appends what was held, in one piece. Doing it again returns the same offsets.
@@ -163,14 +195,26 @@ impl Room {
     /// The server's definite no (`trimmed`, `forbidden`, …), [`Error::Deadline`],
     /// [`Error::AlreadySubscribed`].
     pub async fn subscribe(&self, options: impl Into<SubscribeOptions>) -> Result<Subscription, Error> {
-        let options = options.into();
+        self.join(options.into(), false).await
+    }
+
+    /// The same as [`Room::subscribe`], with [`Event::Log`](crate::Event::Log) instead of [`Event::Items`](crate::Event::Items): for
+    /// programs that need replies, edits, redactions or changes of grants.
+    ///
+    /// # Errors
+    /// As [`Room::subscribe`].
+    pub async fn subscribe_log(&self, options: impl Into<SubscribeOptions>) -> Result<Subscription, Error> {
+        self.join(options.into(), true).await
+    }
+
+    async fn join(&self, options: SubscribeOptions, wants_log: bool) -> Result<Subscription, Error> {
         let (events, receiver) = mpsc::channel(self.buffer);
         let flow = Flow::new(&options);
         let (tell_read, read) = flow.needs_reads().then(|| watch::channel(Offset(0))).unzip();
         let way = Way { events, read, window: flow.window() };
         let consumer = options.consumer.clone();
         let (waiter, answer) = Waiter::new(None);
-        self.handle.send(Op::Subscribe { options, way, waiter }).await?;
+        self.handle.send(Op::Subscribe { options, wants_log, way, waiter }).await?;
         match answer.await.map_err(|_| Error::Stopped)?? {
             Reply::Join(ok) => Ok(Subscription::new(ok, receiver, tell_read, consumer, self.handle.clone())),
             other => Err(wrong_reply("join", &other)),
@@ -278,7 +322,19 @@ impl Room {
     ///
     /// # Errors
     /// As [`Room::subscribe`].
-    pub async fn history(&self, from: roomkeeper_protocol::From, limit: u32) -> Result<HistoryOk, Error> {
+    pub async fn history(&self, from: current::From, limit: u32) -> Result<HistoryOk, Error> {
+        self.read(from, limit).await.map(Into::into)
+    }
+
+    /// The same as [`Room::history`], with the attributes of each item.
+    ///
+    /// # Errors
+    /// As [`Room::subscribe`].
+    pub async fn read_log(&self, from: current::From, limit: u32) -> Result<LogPage, Error> {
+        self.read(from, limit).await.map(|ok| LogPage { items: all(ok.items), next: ok.next })
+    }
+
+    async fn read(&self, from: current::From, limit: u32) -> Result<current::HistoryOk, Error> {
         let history =
             History { room: RoomRef::default(), from, limit: Some(limit), isolation: Isolation::Committed };
         match self.handle.call(Command::History(history)).await? {
@@ -297,7 +353,15 @@ impl Room {
         options: RoomOptions,
         placement: Option<Placement>,
     ) -> Result<CreateOk, Error> {
-        match self.handle.call(Command::Create(Create { options, placement, ..Create::default() })).await? {
+        self.create_with(NewRoom { options, placement, ..NewRoom::default() }).await
+    }
+
+    /// Creates the room with these settings, for example [`NewRoom::granted`].
+    ///
+    /// # Errors
+    /// As [`Room::create`]; `bad_request`: the cluster has no grants yet.
+    pub async fn create_with(&self, settings: NewRoom) -> Result<CreateOk, Error> {
+        match self.handle.call(settings.into_command()).await? {
             Reply::Create(ok) => Ok(ok),
             other => Err(wrong_reply("create", &other)),
         }
@@ -341,9 +405,9 @@ impl Room {
         self.handle.close().await;
     }
 
-    async fn send(
+    pub(crate) async fn send(
         &self,
-        messages: Vec<NewMessage>,
+        messages: Vec<current::NewMessage>,
         expect: Option<Offset>,
         hold_ms: Option<u64>,
     ) -> Result<PublishTicket, Error> {

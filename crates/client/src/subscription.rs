@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures::Stream;
-use roomkeeper_protocol::{Commit, Data, From, Isolation, Item, JoinOk, Member, OwnerHint, RoomRef};
+use roomkeeper_protocol::{Commit, Data, From, Isolation, JoinOk, Member, OwnerHint, RoomRef};
 use roomkeeper_types::{ConsumerId, MessageId, Offset, Timestamp, UserId};
 use tokio::sync::{mpsc, watch};
 
 use crate::handle::Handle;
-use crate::{Error, room};
+use crate::protocol::Item;
+use crate::{Error, LogItem, room};
 
 /// Something a subscriber is told.
 #[derive(Debug, Clone, PartialEq)]
@@ -18,6 +19,8 @@ use crate::{Error, room};
 pub enum Event {
     /// Messages. Over all of a subscription's events: every offset once, in order.
     Items(Vec<Item>),
+    /// The same with the attributes of each item; only from [`Room::subscribe_log`](crate::Room::subscribe_log).
+    Log(Vec<LogItem>),
     /// Who came and went; only with [`SubscribeOptions::presence`](crate::SubscribeOptions::presence).
     Presence(Presence),
     /// A signal: at most once. One that finds the subscription's buffer full is dropped.
@@ -113,10 +116,13 @@ impl Stream for Subscription {
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let polled = self.events.poll_recv(cx);
-        if let (Poll::Ready(Some(Ok(Event::Items(items)))), Some(read)) = (&polled, &self.read)
-            && let Some(last) = items.last()
-        {
-            read.send_replace(last.offset);
+        let last = match &polled {
+            Poll::Ready(Some(Ok(Event::Items(items)))) => items.last().map(|item| item.offset),
+            Poll::Ready(Some(Ok(Event::Log(items)))) => items.last().map(|item| item.offset),
+            _ => None,
+        };
+        if let (Some(last), Some(read)) = (last, &self.read) {
+            read.send_replace(last);
         }
         polled
     }

@@ -6,10 +6,12 @@
 //! history/       copies of what the server has, which may be deleted at any time (see `timeline`)
 //!
 //! line  = checksum of what follows (xxh3, 16 hex digits), space, JSON, line feed
-//! JSON  = {"format": 1, "users"?: {"first", "last"}} in the first line, then [change, …]
+//! JSON  = {"format": 1 | 2, "users"?: {"first", "last"}} in the first line, then [change, …]
 //! change = {"put": {"publish": {"room", "life"?, "messages"}, "user"?, "subject"?, "unknown_author"?, "written", "tried"?, "together"?,
-//!          "ended"?}} | {"drop": id}
+//!          "ended"?, "attributes"?: [{"kind", "ref", "quiet"}, … one for each message]}} | {"drop": id}
 //! ```
+//!
+//! A file has format 2 only if a group in it has `attributes`: earlier releases would send an edit as a new message.
 //!
 //! A write is reported when it is synced. What a crash leaves of an unreported one is an incomplete last line, which is ignored.
 //! Any other line that does not match its checksum is damage: the file is kept under another name, and the rest is used.
@@ -20,18 +22,20 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use roomkeeper_protocol::{Command, Publish, RoomRef, encode_command_json};
-use roomkeeper_types::{MessageId, Timestamp, UserId};
+use roomkeeper_protocol::{Command, Data, NewMessage, Publish, RoomRef, encode_command_json};
+use roomkeeper_types::{Attributes, ItemKind, MessageId, Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::identity::{Identity, Users};
 use super::queue::{Ended, Group};
+use crate::Draft;
 
 /// The file is written anew when it is larger than this, and has doubled since the last time.
 const COMPACT_BYTES_MIN: u64 = 1 << 20;
-const FORMAT: u32 = 1;
+const FORMAT_PLAIN: u32 = 1;
+const FORMAT: u32 = 2;
 
 /// What is wrong with an outbox's folder.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -116,6 +120,36 @@ struct Saved {
     together: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     ended: Option<Ended>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    attributes: Vec<SavedAttributes>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct SavedAttributes {
+    kind: String,
+    #[serde(rename = "ref")]
+    reference: Option<MessageId>,
+    quiet: bool,
+}
+
+impl SavedAttributes {
+    fn of(message: &NewMessage) -> Self {
+        let Attributes { kind, reference, is_quiet, .. } = Draft::of(message).attributes;
+        Self { kind: kind.name().to_owned(), reference, quiet: is_quiet }
+    }
+
+    fn restore(self, message: &mut NewMessage) {
+        let mut attributes = Attributes::of_message(self.reference, self.quiet);
+        attributes.kind = ItemKind::from_name(&self.kind);
+        if attributes.kind == ItemKind::Redaction {
+            message.data = Data::Withheld;
+        }
+        message.attributes = attributes.boxed();
+    }
+}
+
+fn has_attributes(group: &Group) -> bool {
+    group.messages.iter().any(|message| message.attributes.is_some())
 }
 
 /// New versions of groups; `None`: it was stored or discarded.
@@ -129,6 +163,9 @@ pub(super) struct Journal {
     file: Option<File>,
     size: u64,
     compact_at: u64,
+    format: u32,
+    /// Whether lines were added since the file was replaced. Only then can it have deleted groups.
+    is_appended: bool,
     users: Users,
     _lock: File,
 }
@@ -155,8 +192,16 @@ impl Journal {
             Err(TryLockError::Error(error)) => return Err(unusable(error)),
         }
         let users = Users::default();
-        let mut journal =
-            Self { folder: folder.to_owned(), file: None, size: 0, compact_at: 0, users, _lock: lock };
+        let mut journal = Self {
+            folder: folder.to_owned(),
+            file: None,
+            size: 0,
+            compact_at: 0,
+            format: FORMAT_PLAIN,
+            is_appended: false,
+            users,
+            _lock: lock,
+        };
         let text = match fs::read(journal.path()) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
@@ -191,9 +236,12 @@ impl Journal {
         }
     }
 
-    /// Whether the next write has to bring all groups.
-    pub(super) fn needs_all(&self) -> bool {
-        self.file.is_none() || self.size > self.compact_at
+    /// Whether all groups have to be written instead of these changes. `must_purge`: no deleted group may stay in the file.
+    pub(super) fn needs_all(&self, changes: &Changes, must_purge: bool) -> bool {
+        let needs_format = self.format < FORMAT
+            && changes.iter().any(|(_, group)| group.as_deref().is_some_and(has_attributes));
+        let needs_purge = must_purge && (self.is_appended || !changes.is_empty());
+        self.file.is_none() || self.size > self.compact_at || needs_format || needs_purge
     }
 
     /// Writes and syncs changes.
@@ -211,6 +259,7 @@ impl Journal {
             return Err(StorageError::new(&self.folder, error));
         }
         self.size += text.len() as u64;
+        self.is_appended = true;
         Ok(())
     }
 
@@ -222,7 +271,8 @@ impl Journal {
 
     fn try_replace(&mut self, groups: &[Arc<Group>]) -> io::Result<()> {
         let mut text = Vec::new();
-        add_line(&mut text, &Header { format: FORMAT, users: self.users.clone() });
+        self.format = if groups.iter().any(|group| has_attributes(group)) { FORMAT } else { FORMAT_PLAIN };
+        add_line(&mut text, &Header { format: self.format, users: self.users.clone() });
         for group in groups {
             add_line(&mut text, &[Change::new(group.id(), Some(group))]);
         }
@@ -235,6 +285,7 @@ impl Journal {
         self.size = text.len() as u64;
         self.compact_at = COMPACT_BYTES_MIN.max(2 * self.size);
         self.file = Some(file);
+        self.is_appended = false;
         Ok(())
     }
 
@@ -256,9 +307,18 @@ fn free_name(base: &Path) -> PathBuf {
 impl Change {
     fn new(id: MessageId, group: Option<&Group>) -> Self {
         let Some(group) = group else { return Self::Drop(id) };
+        let plain = |message: &NewMessage| {
+            let data =
+                if message.kind() == ItemKind::Redaction { Data::default() } else { message.data.clone() };
+            NewMessage { id: message.id, data, sent: message.sent, attributes: None }
+        };
+        let attributes = match has_attributes(group) {
+            true => group.messages.iter().map(SavedAttributes::of).collect(),
+            false => Vec::new(),
+        };
         let publish = Publish {
             room: RoomRef { room: Some(group.room.clone()), life: group.life },
-            messages: group.messages.clone(),
+            messages: group.messages.iter().map(plain).collect(),
             expect: None,
             hold_ms: None,
             timeout_ms: None,
@@ -268,7 +328,17 @@ impl Change {
         let publish = RawValue::from_string(text).expect("the codec writes JSON");
         let Group { author, written, tried, together, ended, .. } = group.clone();
         let Identity { user, subject, is_unknown: unknown_author } = author;
-        Self::Put(Saved { publish, user, subject, unknown_author, written, tried, together, ended })
+        Self::Put(Saved {
+            publish,
+            user,
+            subject,
+            unknown_author,
+            written,
+            tried,
+            together,
+            ended,
+            attributes,
+        })
     }
 }
 
@@ -276,8 +346,9 @@ impl Saved {
     fn read(self) -> Option<Group> {
         let publish: Publish = serde_json::from_str(self.publish.get()).ok()?;
         let RoomRef { room, life } = publish.room;
-        let Self { user, subject, unknown_author, written, tried, together, ended, .. } = self;
-        let (room, messages) = (room?, publish.messages);
+        let Self { user, subject, unknown_author, written, tried, together, ended, attributes, .. } = self;
+        let (room, mut messages) = (room?, publish.messages);
+        attributes.into_iter().zip(&mut messages).for_each(|(saved, message)| saved.restore(message));
         let group = Group {
             room,
             life,

@@ -1,8 +1,10 @@
 //! Messages that are delivered once, in order, now or after a restart: an outbox on disk.
 //!
 //! [`queue`] is its content, [`journal`] its folder, [`writer`] the task that keeps the two equal, [`sender`] the task that
-//! publishes a room's messages while there are any. [`identity`] keeps users apart. docs/sdk.md specifies all of it.
+//! publishes a room's messages while there are any. [`identity`] keeps users apart, and [`edits`] changes messages.
+//! docs/sdk.md specifies all of it.
 
+mod edits;
 mod identity;
 mod journal;
 mod queue;
@@ -21,10 +23,10 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use roomkeeper_protocol::{Data, Item, PublishOk};
-use roomkeeper_types::{MessageId, Offset, RoomName, Timestamp, UserId, Via};
+use roomkeeper_types::{Attributes, MessageId, Offset, RoomName, Timestamp, UserId, Via};
 use tokio::sync::{Notify, Semaphore, oneshot, watch};
 
-use crate::{Client, Error};
+use crate::{Client, Draft, Error, LogItem};
 pub(crate) use identity::Identity;
 use identity::Users;
 pub use journal::StorageError;
@@ -100,6 +102,7 @@ impl Outbox {
             generation: watch::Sender::default(),
             to_write: Notify::new(),
             turns: Semaphore::new(SENDERS_MAX),
+            copies: Arc::default(),
         });
         tokio::spawn(writer::run(shared.clone(), found.journal));
         shared.to_write.notify_one();
@@ -120,19 +123,20 @@ impl Outbox {
     /// # Errors
     /// `bad_request`: there is no message, or data that is not JSON. [`Error::OutboxFull`], [`Error::Stopped`].
     pub fn send_all(&self, room: &RoomName, data: Vec<Data>) -> Result<Receipt, Error> {
-        self.shared().send(room, data, Kind::New)
+        self.shared().send(room, data.into_iter().map(Draft::message).collect(), Kind::New)
     }
 
     /// Sends a message that belongs to those that still wait for this room: the server, or the room's app, accepts all of them or
     /// none. For programs that work offline, where a part of what was entered would be wrong.
     ///
     /// If they are refused, [`Outbox::retry`] and [`Outbox::discard`] concern all of them. What was tried before the connection broke
-    /// and what is sent later are two bulks. A bulk of more than 1,000 messages or 1 MiB is refused.
+    /// and what is sent later are two bulks; an edit or redaction also ends a bulk. A bulk of more than 1,000 messages or 1 MiB is
+    /// refused.
     ///
     /// # Errors
     /// As [`Outbox::send_all`].
     pub fn send_together(&self, room: &RoomName, data: Data) -> Result<Receipt, Error> {
-        self.shared().send(room, vec![data], Kind::Together)
+        self.shared().send(room, vec![Draft::message(data)], Kind::Together)
     }
 
     /// The messages that the server has not stored yet, in the order in which they were written, and the state of the disk.
@@ -171,14 +175,14 @@ impl Outbox {
         let groups = shared.state.lock().queue.together(id);
         let Some(first) = groups.first().filter(|group| group.ended.is_some()) else { return Ok(None) };
         let messages = groups.iter().flat_map(|group| &group.messages);
-        let receipt =
-            shared.send(&first.room, messages.map(|message| message.data.clone()).collect(), Kind::Again)?;
+        let drafts = messages.map(|message| shared.state.lock().redraft(&first.room, message)).collect();
+        let receipt = shared.send(&first.room, drafts, Kind::Again)?;
         shared.discard(id);
         Ok(Some(receipt))
     }
 
-    /// Deletes a message with its group and those that belong to it. `false`: there is no such message, or an attempt to send it has
-    /// begun.
+    /// Deletes a message with its edits, its group and those that belong to it. `false`: there is no such message, or an attempt to
+    /// send it has begun.
     #[must_use = "the message may have been sent"]
     pub fn discard(&self, id: MessageId) -> bool {
         self.shared().discard(id)
@@ -238,7 +242,7 @@ pub struct Unsent {
     pub id: MessageId,
     /// Its room.
     pub room: RoomName,
-    /// Its content.
+    /// Its content. [`Outbox::attributes`] tells whether it is an edit or a redaction.
     pub data: Data,
     /// When it was written, by this machine's clock.
     pub written: Timestamp,
@@ -312,7 +316,7 @@ impl Receipt {
         // not store them.
         let room =
             self.shared.open_room(self.generation, self.group.room.clone(), None, watch::Sender::default());
-        Ok(room.publish_expecting(self.group.messages.clone(), Offset::MAX).await?.answers)
+        Ok(room.send(self.group.messages.clone(), Some(Offset::MAX), None).await?.await?.answers)
     }
 }
 
@@ -359,6 +363,8 @@ pub(crate) struct Shared {
     generation: watch::Sender<u64>,
     to_write: Notify,
     turns: Semaphore,
+    /// Held from taking a copy of a room until it is written, so that an older copy never replaces a newer one.
+    copies: Arc<tokio::sync::Mutex<()>>,
 }
 
 #[derive(Debug, Default)]
@@ -384,6 +390,8 @@ struct State {
     /// Why the last write failed.
     failure: Option<StorageError>,
     damage: Option<StorageError>,
+    /// The journal may still have redacted content, so the next write replaces it.
+    must_purge: bool,
 }
 
 impl State {
@@ -430,12 +438,12 @@ impl State {
 }
 
 impl Shared {
-    fn send(self: &Arc<Self>, room: &RoomName, data: Vec<Data>, kind: Kind) -> Result<Receipt, Error> {
-        if data.is_empty() {
+    fn send(self: &Arc<Self>, room: &RoomName, drafts: Vec<Draft>, kind: Kind) -> Result<Receipt, Error> {
+        if drafts.is_empty() {
             return Err(roomkeeper_protocol::Error::bad_request("a group has at least one message").into());
         }
-        for data in &data {
-            if let Data::Json(text) = data {
+        for draft in &drafts {
+            if let Data::Json(text) = &draft.data {
                 Data::json(text.clone())?;
             }
         }
@@ -444,15 +452,18 @@ impl Shared {
         if *self.mode.borrow() == Mode::Closed {
             return Err(Error::Stopped);
         }
-        if state.queue.bytes() + data.iter().map(|data| data.bytes().len()).sum::<usize>() > BYTES_MAX {
+        if state.queue.bytes() + drafts.iter().map(|draft| draft.data.bytes().len()).sum::<usize>()
+            > BYTES_MAX
+        {
             return Err(Error::OutboxFull { limit: BYTES_MAX });
         }
         let author = state.author(self.client.config());
         let live = state.timelines.get(room).and_then(Weak::upgrade).filter(|_| kind != Kind::Again);
         let life = live.and_then(|live| live.life());
-        let group = state.queue.add(room.clone(), data, author, life, kind == Kind::Together, now());
+        let group = state.queue.add(room.clone(), drafts, author, life, kind == Kind::Together, now());
         state.receipts.insert(group.id(), resolve);
         state.answers.insert(group.id(), answer);
+        state.withdraw_target(&group);
         let (revision, generation) = (self.changed(&mut state, room), *self.generation.borrow());
         drop(state);
         self.wake(room);
@@ -468,11 +479,9 @@ impl Shared {
             group.ended.is_none() && (group.tried.is_some() || state.queue.is_sending(group.id()))
         };
         let Some(first) = groups.first().filter(|_| !groups.iter().any(may_be_stored)) else { return false };
-        for group in &groups {
-            state.queue.remove(group.id());
-            state.resolve(group, Err(Error::Discarded));
-        }
-        state.forget_answers(&groups);
+        state.delete(&groups, &Error::Discarded);
+        let ids = groups.iter().flat_map(|group| &group.messages).map(|message| message.id).collect();
+        state.delete_edits(&first.room, &ids, &Error::Discarded);
         self.changed(&mut state, &first.room);
         true
     }
@@ -494,8 +503,9 @@ impl Shared {
                 sent: message.sent,
                 via: Via::Client,
                 data: message.data.clone(),
+                attributes: message.attributes.clone(),
             });
-            items.extend(stored);
+            items.extend(stored.map(LogItem::from));
             state.resolve(group, Ok(offsets));
             let answers = answers.by_ref().take(group.messages.len()).collect();
             if let Some(asked) = state.answers.remove(&group.id()) {
@@ -513,7 +523,7 @@ impl Shared {
     }
 
     /// The room has delivered these messages: proof that they are stored, even if no publish was answered.
-    pub(crate) fn delivered(&self, room: &RoomName, items: &[Item]) {
+    pub(crate) fn delivered(&self, room: &RoomName, items: &[LogItem]) {
         let mut state = self.state.lock();
         let mut own = Vec::new();
         for (at, item) in items.iter().enumerate() {
@@ -539,10 +549,12 @@ impl Shared {
     pub(crate) fn with_unsent<T>(
         &self,
         room: &RoomName,
-        look: impl FnOnce(Vec<Unsent>, Option<&UserId>) -> T,
+        look: impl FnOnce(Vec<(Unsent, Attributes)>, Option<&UserId>) -> T,
     ) -> T {
         let state = self.state.lock();
-        let unsent = state.queue.of(room).flat_map(|group| state.unsent(group)).collect();
+        let attributes =
+            state.queue.of(room).flat_map(|group| &group.messages).map(|it| Draft::of(it).attributes);
+        let unsent = state.queue.of(room).flat_map(|group| state.unsent(group)).zip(attributes).collect();
         look(unsent, state.identity.user.as_ref())
     }
 

@@ -6,11 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use roomkeeper_protocol::{Data, Limits, NewMessage};
-use roomkeeper_types::{LifeId, MessageId, RoomName, Timestamp, UserId};
+use roomkeeper_protocol::{Limits, NewMessage};
+use roomkeeper_types::{ItemKind, LifeId, MessageId, RoomName, Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 
 use super::Identity;
+use crate::Draft;
 
 /// Several groups share a publish up to this many bytes. A slow link must be able to send it before the server counts as gone.
 const PUBLISH_BYTES_MAX: usize = 64 << 10;
@@ -21,7 +22,7 @@ const MESSAGE_BYTES: usize = 100;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Group {
     pub(super) room: RoomName,
-    /// At least one.
+    /// At least one. An edit or redaction is alone.
     pub(super) messages: Vec<NewMessage>,
     /// The user who wrote it, as far as known.
     pub(super) author: Identity,
@@ -43,13 +44,23 @@ impl Group {
         self.messages[0].id
     }
 
+    pub(super) fn kind(&self) -> ItemKind {
+        self.messages[0].kind()
+    }
+
+    /// The message that it edits or redacts, if it is of this kind.
+    pub(super) fn target_of(&self, kind: ItemKind) -> Option<MessageId> {
+        self.messages[0].attributes.as_ref().filter(|attributes| attributes.kind == kind)?.reference
+    }
+
     fn bytes(&self) -> usize {
         self.messages.iter().map(|message| message.data.bytes().len() + MESSAGE_BYTES).sum()
     }
 
     /// Whether it is stored or refused with the group before it in the room.
     fn is_joined_to(&self, before: &Self) -> bool {
-        self.together && self.tried == before.tried && self.ended.is_some() == before.ended.is_some()
+        let is_alike = self.tried == before.tried && self.ended.is_some() == before.ended.is_some();
+        self.together && is_alike && before.kind() == ItemKind::Message
     }
 }
 
@@ -155,14 +166,14 @@ impl Queue {
     pub(super) fn add(
         &mut self,
         room: RoomName,
-        data: Vec<Data>,
+        drafts: Vec<Draft>,
         author: Identity,
         life: Option<LifeId>,
         together: bool,
         now: Timestamp,
     ) -> Arc<Group> {
         let messages =
-            data.into_iter().map(|data| NewMessage { id: self.new_id(now), data, sent: Some(now) }).collect();
+            drafts.into_iter().map(|draft| draft.into_message(self.new_id(now), Some(now))).collect();
         let (written, tried, ended) = (now, None, None);
         let group = Arc::new(Group { room, messages, author, life, written, tried, together, ended });
         self.put(group.clone());
@@ -214,7 +225,7 @@ impl Queue {
     }
 
     /// The group that has a message.
-    fn find(&self, id: MessageId) -> Option<&Arc<Group>> {
+    pub(super) fn find(&self, id: MessageId) -> Option<&Arc<Group>> {
         let has = |group: &&Arc<Group>| group.messages.iter().any(|message| message.id == id);
         self.groups.get(&id).or_else(|| self.groups.values().find(has))
     }
@@ -276,7 +287,9 @@ impl Queue {
             count += group.messages.len();
             bytes += group.bytes();
             if let Some(first) = batch.first() {
+                // Edits and redactions go one by one, because a refusal concerns only their target.
                 let is_other = first.tried != group.tried
+                    || (first.kind(), group.kind()) != (ItemKind::Message, ItemKind::Message)
                     || differ(life, group.life, group.together)
                     || differ(user, group.author.user.as_ref(), group.together);
                 let is_full = count > limits.max_batch as usize || bytes > PUBLISH_BYTES_MAX;
@@ -332,6 +345,8 @@ impl Queue {
 
 #[cfg(test)]
 mod tests {
+    use roomkeeper_protocol::Data;
+
     use super::*;
 
     const ROOM: &str = "general";
@@ -341,7 +356,8 @@ mod tests {
     }
 
     fn add_to(queue: &mut Queue, size: usize, user: Option<&str>, together: bool, now: u64) -> MessageId {
-        let (room, data) = (ROOM.parse().unwrap(), vec![Data::json_string(&"x".repeat(size))]);
+        let (room, data) =
+            (ROOM.parse().unwrap(), vec![Draft::message(Data::json_string(&"x".repeat(size)))]);
         let user = user.map(|user| user.parse().unwrap());
         queue.add(room, data, Identity::new(user, None), None, together, Timestamp(now)).id()
     }

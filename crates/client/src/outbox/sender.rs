@@ -1,15 +1,16 @@
 //! Publishes a room's unsent messages: in order, one publish at a time. docs/sdk.md has the rules.
 
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use roomkeeper_protocol::{CloseCode, ErrorCode, From, HelloOk, Publish, RoomRef};
-use roomkeeper_types::{Offset, RoomName, Timestamp};
+use roomkeeper_types::{ItemKind, Offset, RoomName, Timestamp};
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 
 use super::queue::{Ended, Group, life_of, user_of};
+use super::timeline::delete_copy;
 use super::{Mode, Shared};
 use crate::retry::Backoff;
 use crate::{Error, Room};
@@ -102,7 +103,10 @@ impl Sender<'_> {
     async fn attempt(&self) -> Result<(), Error> {
         let hello = match self.connection.connect().await {
             Ok(hello) => hello,
-            Err(error) => return self.refused_all(error),
+            Err(error) => {
+                self.check_grant(&error).await;
+                return self.refused_all(error);
+            }
         };
         self.shared.greeted(self.generation, &hello.user)?;
         let (groups, tried, revision) = {
@@ -119,6 +123,10 @@ impl Sender<'_> {
         if age >= REMEMBERED_BUSY_MS && self.is_forgotten(&groups, tried, age).await? {
             self.end(&groups, &Ended::Uncertain);
             return Ok(());
+        }
+        if let Some(target) = groups[0].target_of(ItemKind::Redaction) {
+            // There may be no timeline that applies it. Before the publish, so that a crash leaves nothing behind.
+            delete_copy(self.shared, self.generation, self.room, Some(target)).await;
         }
         // The next attempt has to know of this one, whatever happens to this process.
         self.shared.written(revision).await;
@@ -147,12 +155,21 @@ impl Sender<'_> {
             };
             let error = match self.connection.publish_once(publish).await {
                 Ok(ok) => {
+                    if let Some(target) = groups[0].target_of(ItemKind::Redaction) {
+                        self.shared.redacted(self.room, &HashSet::from([target]));
+                    }
                     self.shared.stored(groups, &ok, &hello.user);
                     continue;
                 }
                 Err(error) => error,
             };
+            self.check_grant(&error).await;
             let Some(Refusal { of_all, error }) = Refusal::of(&error) else { return Err(error) };
+            if let (ErrorCode::Gone, Some(target)) = (error.code, groups[0].target_of(ItemKind::Edit)) {
+                self.end(groups, &Ended::Refused(error));
+                self.shared.redacted(self.room, &HashSet::from([target]));
+                continue;
+            }
             let mut seams: Vec<_> = (1..groups.len()).filter(|at| !groups[*at].together).collect();
             // What belongs together is parted only if some of it was stored before.
             if seams.is_empty() && error.code == ErrorCode::Conflict {
@@ -168,6 +185,13 @@ impl Sender<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Without a grant, no copy of the room stays. A timeline that may still read the room writes a new one.
+    async fn check_grant(&self, error: &Error) {
+        if error.is_missing_grant() {
+            delete_copy(self.shared, self.generation, self.room, None).await;
+        }
     }
 
     /// The connection was refused: maybe because of the room, and then so is everything for it.
@@ -242,6 +266,11 @@ impl Refusal {
     fn of(error: &Error) -> Option<Self> {
         let error = match error {
             Error::Server(error) if !(error.retry || error.code.is_retryable()) => error.clone(),
+            // The target of an edit or redaction.
+            Error::Trimmed { first } => roomkeeper_protocol::Error {
+                first: first.map(Offset::get),
+                ..roomkeeper_protocol::Error::new(ErrorCode::Trimmed, "the room has trimmed the message")
+            },
             Error::Recreated => roomkeeper_protocol::Error::new(ErrorCode::Recreated, error.to_string()),
             Error::Closed { code, reason } if *code == CloseCode::Forbidden.number() => {
                 roomkeeper_protocol::Error::new(ErrorCode::Forbidden, reason.clone())

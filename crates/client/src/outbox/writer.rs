@@ -57,8 +57,9 @@ async fn write(shared: &Shared, mut journal: Journal) -> (Journal, u64, Result<(
     let (revision, changes, all) = {
         let mut state = shared.state.lock();
         journal.set_users(&state.users);
-        let all = journal.needs_all().then(|| state.queue.to_save());
-        (state.revision, state.queue.take_changes(), all)
+        let (changes, must_purge) = (state.queue.take_changes(), std::mem::take(&mut state.must_purge));
+        let all = journal.needs_all(&changes, must_purge).then(|| state.queue.to_save());
+        (state.revision, changes, all)
     };
     if changes.is_empty() && all.is_none() {
         return (journal, revision, Ok(()));

@@ -13,6 +13,7 @@
 //! - The session's own commands are made anew on every connection: `hello`, `join`, views, who is there, heartbeats,
 //!   credit.
 
+mod features;
 mod subscription;
 mod views;
 
@@ -29,6 +30,7 @@ use tokio::time::Instant;
 use crate::calls::{Calls, Origin, Outgoing};
 use crate::heartbeat::Heartbeats;
 use crate::{Error, Event};
+pub(crate) use features::{EDITS, GRANTS, unsupported};
 use subscription::Subscription;
 use views::Views;
 
@@ -204,6 +206,7 @@ impl<W> Session<W> {
             self.reconnect(Error::disconnected("the server", "all command numbers are used up"));
             return None;
         }
+        self.refuse_unsupported(now)?;
         let mut entry = self.calls.next(now)?;
         self.bind_to_life(&mut entry);
         self.calls.sent(entry)
@@ -418,6 +421,9 @@ impl<W> Session<W> {
             Command::Presence(presence) => &mut presence.room,
             Command::Watch(watch) | Command::Unwatch(watch) => &mut watch.room,
             Command::Delete(room) => room,
+            Command::Grant(grant) => &mut grant.room,
+            Command::Revoke(revoke) => &mut revoke.room,
+            Command::Grants(grants) => &mut grants.room,
             // These begin a life, or speak of what was joined.
             Command::Hello(_)
             | Command::Join(_)

@@ -21,12 +21,12 @@ use crate::support::{FakeCluster, PATIENCE, REFUSED, config_without_timeouts, ro
 const FOLDER: &str = "OUTBOX_TO_WRITE_UNTIL_KILLED";
 
 /// An outbox that finds no node.
-async fn offline(folder: &Path) -> Outbox {
+pub(crate) async fn offline(folder: &Path) -> Outbox {
     let client = Client::new(ClientConfig::new(["http://127.0.0.1:9"])).unwrap();
     Outbox::open(client, folder).await.unwrap()
 }
 
-async fn online(cluster: &FakeCluster, folder: &Path) -> Outbox {
+pub(crate) async fn online(cluster: &FakeCluster, folder: &Path) -> Outbox {
     let client = Client::new(config_without_timeouts(cluster.urls())).unwrap();
     Outbox::open(client, folder).await.unwrap()
 }

@@ -5,17 +5,18 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::StreamExt;
-use roomkeeper_protocol::{CloseCode, ErrorCode, From, Item, JoinOk};
+use roomkeeper_protocol::{CloseCode, Data, ErrorCode, From, JoinOk};
 use roomkeeper_types::{ConsumerId, Offset};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
-use super::cache::{self, About, KEPT};
-use super::{Inner, PAGE, State, TimelineStatus};
+use super::cache::{self, About, KEPT, delete_copy};
+use super::{Inner, PAGE, State, TimelineStatus, fold, read_position};
 use crate::outbox::Mode;
 use crate::retry::Backoff;
-use crate::{Error, Event, Room, SubscribeOptions, Subscription};
+use crate::session::EDITS;
+use crate::{Error, Event, LogItem, Room, SubscribeOptions, Subscription};
 
-/// If more messages are missing after an absence, the newest page is loaded, and a gap shown.
+/// If more messages are missing after an absence, the newest page is loaded instead.
 const CATCH_UP_MAX: u64 = 1_000;
 /// Between two copies on disk.
 const SAVE: Duration = Duration::from_secs(5);
@@ -95,7 +96,7 @@ impl Inner {
                     sleep(pause).await;
                 }
                 End::Stopped(status) => {
-                    self.forget_if_forbidden(&status);
+                    self.forget_if_forbidden(&status).await;
                     self.show(status);
                     self.rejoin.notified().await;
                 }
@@ -103,14 +104,15 @@ impl Inner {
         }
     }
 
-    /// A copy that names no reader is another user's if this one may not read the room.
-    fn forget_if_forbidden(&self, status: &TimelineStatus) {
+    /// Deletes the messages if the user has no grant. A copy that names no reader is another user's if this one may not read the room.
+    async fn forget_if_forbidden(&self, status: &TimelineStatus) {
         let TimelineStatus::Failed(error) = status else { return };
         let is_forbidden = error.code() == Some(ErrorCode::Forbidden)
             || matches!(error, Error::Closed { code, .. } if *code == CloseCode::Forbidden.number());
-        let mut state = self.state.lock();
-        if is_forbidden && state.is_of_unknown_reader {
-            *state = State::default();
+        let is_of_unknown_reader = self.state.lock().is_of_unknown_reader;
+        if error.is_missing_grant() || (is_forbidden && is_of_unknown_reader) {
+            *self.state.lock() = State::default();
+            self.save().await;
         }
     }
 
@@ -130,13 +132,14 @@ impl Inner {
 
     /// Joins the room and takes in what it sends. Returns why that has ended.
     async fn subscribe(&self, room: &Room, generation: u64, backoff: &mut Backoff) -> Error {
-        let user = match room.connect().await {
-            Ok(hello) => hello.user,
+        let hello = match room.connect().await {
+            Ok(hello) => hello,
             Err(error) => return error,
         };
-        if let Err(error) = self.outbox.greeted(generation, &user) {
+        if let Err(error) = self.outbox.greeted(generation, &hello.user) {
             return error;
         }
+        self.state.lock().has_edits = hello.features.iter().any(|feature| feature == EDITS);
         let consumer = read_position();
         let subscription = match self.join(room, &consumer).await {
             Ok(subscription) => subscription,
@@ -159,14 +162,17 @@ impl Inner {
             presence: Some(false),
             ..SubscribeOptions::default()
         };
-        let newest = || room.subscribe(options(From::Last(PAGE.into())));
+        let newest = || room.subscribe_log(options(From::Last(PAGE.into())));
         let resume = {
             let state = self.state.lock();
-            state.log.resume_from(CATCH_UP_MAX).filter(|_| !state.is_far_behind)
+            state
+                .log
+                .resume_from(CATCH_UP_MAX)
+                .filter(|_| !(state.is_far_behind || (state.has_edits && state.may_hide_redactions)))
         };
         let subscription = match resume {
             None => newest().await?,
-            Some(next) => match room.subscribe(options(From::Offset(next))).await {
+            Some(next) => match room.subscribe_log(options(From::Offset(next))).await {
                 Ok(subscription) => subscription,
                 Err(Error::Trimmed { .. }) => newest().await?,
                 Err(error) if error.code() == Some(ErrorCode::BadRequest) => {
@@ -190,6 +196,16 @@ impl Inner {
             state.is_far_behind = true;
             return Err(Error::disconnected("the room", "too many messages are missing to load all of them"));
         }
+        if state.has_edits {
+            if std::mem::take(&mut state.may_hide_redactions) {
+                state.log = super::Log::default();
+                self.was_redacted.notify_one();
+            }
+            if state.log.drop_before_gap(ok.from) {
+                self.was_redacted.notify_one();
+            }
+            state.acked = state.acked.split_off(&ok.from);
+        }
         state.status = TimelineStatus::Stale;
         state.is_of_unknown_reader = false;
         state.life = Some(ok.life);
@@ -197,6 +213,7 @@ impl Inner {
         state.log.first = ok.first;
         state.committed = ok.committed.unwrap_or_default();
         state.read = state.read.max(state.committed);
+        state.log.counted = ok.unread.map(|count| (state.committed.next()..ok.next, count));
         // Without a message to come, it is up to date already.
         state.head = if ok.from < ok.next { Offset(ok.next.get() - 1) } else { Offset(0) };
         catch_up(&mut state);
@@ -209,7 +226,7 @@ impl Inner {
     async fn take_events(&self, mut subscription: Subscription) -> Error {
         while let Some(event) = subscription.next().await {
             match event {
-                Ok(Event::Items(items)) => self.take(items),
+                Ok(Event::Log(items)) => self.take(items),
                 Ok(Event::Reconnected(ok)) => {
                     if let Err(error) = self.joined(&ok) {
                         return error;
@@ -230,16 +247,22 @@ impl Inner {
         }
     }
 
-    fn take(&self, items: Vec<Item>) {
+    fn take(&self, items: Vec<LogItem>) {
         self.outbox.delivered(&self.room, &items);
+        let has_removal = items.iter().any(fold::is_removal);
         let mut state = self.state.lock();
         state.log.add(items);
         // After a long absence the log has a gap instead of them.
         if let Some(last) = state.log.last() {
             state.acked = state.acked.split_off(&last.next());
         }
+        let redacted = has_removal.then(|| state.remove_redacted());
         catch_up(&mut state);
         drop(state);
+        if let Some(redacted) = redacted {
+            self.outbox.redacted(&self.room, &redacted);
+            self.was_redacted.notify_one();
+        }
         self.changes.send_replace(());
     }
 
@@ -271,10 +294,13 @@ impl Inner {
 
     async fn save_often(&self) {
         let mut changes = self.changes.subscribe();
+        // The join has changed it already.
+        changes.mark_changed();
         loop {
             // The sender is part of `self`.
             let _ = changes.changed().await;
-            sleep(SAVE).await;
+            // Either ends the wait.
+            let _ = timeout(SAVE, self.was_redacted.notified()).await;
             changes.mark_unchanged();
             self.save().await;
         }
@@ -283,9 +309,9 @@ impl Inner {
     /// Writes a copy of what is here.
     async fn save(&self) {
         let (folder, room) = (self.outbox.history(), self.room.clone());
-        let Some((user, first)) = self.outbox.identities(self.generation.load(Ordering::Acquire)) else {
-            return;
-        };
+        let generation = self.generation.load(Ordering::Acquire);
+        let turn = self.outbox.copies.clone().lock_owned().await;
+        let Some((user, _)) = self.outbox.identities(generation) else { return };
         let copy = {
             let state = self.state.lock();
             state.life.map(|life| {
@@ -293,17 +319,17 @@ impl Inner {
                 let mut items = state.log.newest(KEPT);
                 items.extend(state.acked.values().cloned());
                 let reader = (!state.is_of_unknown_reader).then(|| user.clone());
-                (About { room: room.clone(), life, read: state.read, acked, reader }, items)
+                let knows_kinds = !state.may_hide_redactions;
+                (About { room: room.clone(), life, read: state.read, acked, reader, knows_kinds }, items)
             })
         };
-        let work = move || match copy {
-            Some((about, items)) => cache::write(&folder, &about, items),
-            None => {
-                if cache::read(&folder, &room, &user, &first).is_some() {
-                    cache::remove(&folder, &room);
-                }
-                Ok(())
-            }
+        let Some((about, items)) = copy else {
+            drop(turn);
+            return delete_copy(&self.outbox, generation, &room, None).await;
+        };
+        let work = move || {
+            let _turn = turn;
+            cache::write(&folder, &about, items)
         };
         match tokio::task::spawn_blocking(work).await {
             Ok(Ok(())) => {}
@@ -324,6 +350,8 @@ impl Inner {
             let acked = items.split_off(acked);
             let mut state = self.state.lock();
             state.is_of_unknown_reader = about.reader.is_none();
+            state.may_hide_redactions =
+                !about.knows_kinds && items.iter().any(|item| item.data == Data::Withheld);
             state.life = Some(about.life);
             state.read = about.read;
             state.log.add(items);
@@ -340,9 +368,4 @@ fn catch_up(state: &mut State) {
     if state.log.last().unwrap_or_default() >= state.head {
         state.status = TimelineStatus::Live;
     }
-}
-
-/// The consumer whose cursor is a user's read position. All SDKs use the same one.
-fn read_position() -> ConsumerId {
-    "read".parse().expect("a valid name")
 }

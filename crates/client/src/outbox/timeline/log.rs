@@ -1,11 +1,12 @@
 //! The messages of a room that are in memory, and what is missing between them.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
-use roomkeeper_protocol::Item;
 use roomkeeper_types::{Offset, UserId};
 
 use super::{Gap, GapReason};
+use crate::LogItem;
 
 /// Messages in memory. Beyond that the older half is dropped; it can be loaded again.
 const ITEMS_MAX: usize = 10_000;
@@ -13,20 +14,22 @@ const ITEMS_MAX: usize = 10_000;
 /// See the module.
 #[derive(Debug)]
 pub(super) struct Log {
-    items: BTreeMap<Offset, Item>,
+    items: BTreeMap<Offset, LogItem>,
     /// The oldest offset that the server keeps, as far as known.
     pub(super) first: Offset,
+    /// The offsets above the read position at the last join, and how many of them the server counted as unread.
+    pub(super) counted: Option<(Range<Offset>, u64)>,
 }
 
 /// A message, or what is missing before the next one.
 pub(super) enum Part<'a> {
-    Item(&'a Item),
+    Item(&'a LogItem),
     Gap(Gap),
 }
 
 impl Default for Log {
     fn default() -> Self {
-        Self { items: BTreeMap::new(), first: Offset::FIRST }
+        Self { items: BTreeMap::new(), first: Offset::FIRST, counted: None }
     }
 }
 
@@ -36,7 +39,7 @@ impl Log {
     }
 
     /// Adds messages that the server has sent, in any order.
-    pub(super) fn add(&mut self, items: impl IntoIterator<Item = Item>) {
+    pub(super) fn add(&mut self, items: impl IntoIterator<Item = LogItem>) {
         self.items.extend(items.into_iter().map(|item| (item.offset, item)));
         if self.items.len() > ITEMS_MAX
             && let Some(middle) = self.items.keys().nth(ITEMS_MAX / 2).copied()
@@ -45,8 +48,23 @@ impl Log {
         }
     }
 
+    /// All items, oldest first.
+    pub(super) fn items_mut(&mut self) -> impl Iterator<Item = &mut LogItem> {
+        self.items.values_mut()
+    }
+
+    /// Drops all that precedes the newest gap below `next`, because the gap may hide its redaction. Returns whether there was any.
+    pub(super) fn drop_before_gap(&mut self, next: Offset) -> bool {
+        let mut start = next;
+        while self.items.contains_key(&Offset(start.get().saturating_sub(1))) {
+            start = Offset(start.get() - 1);
+        }
+        let kept = self.items.split_off(&start);
+        !std::mem::replace(&mut self.items, kept).is_empty()
+    }
+
     /// The newest messages, oldest first.
-    pub(super) fn newest(&self, count: usize) -> Vec<Item> {
+    pub(super) fn newest(&self, count: usize) -> Vec<LogItem> {
         let mut newest: Vec<_> = self.items.values().rev().take(count).cloned().collect();
         newest.reverse();
         newest
@@ -78,9 +96,16 @@ impl Log {
     /// Messages of others behind an offset. Those that are not loaded yet count as theirs.
     pub(super) fn others_after(&self, offset: Offset, user: Option<&UserId>) -> u64 {
         let Some((start, _)) = self.items.first_key_value() else { return 0 };
-        let loaded = self.items.range(offset.next()..).filter(|(_, item)| Some(&item.from) != user).count();
+        let messages = || self.items.values().filter(|item| item.attributes.is_counted());
+        let loaded = messages().filter(|item| item.offset > offset && Some(&item.from) != user).count();
         let known = offset.get().max(self.first.get() - 1);
-        loaded as u64 + (start.get() - 1).saturating_sub(known)
+        let unloaded = (start.get() - 1).saturating_sub(known);
+        // Not all of those are messages. The server's count bounds them, unless it predates some of them.
+        let bound =
+            self.counted.as_ref().filter(|(offsets, _)| *start <= offsets.end).map(|(offsets, count)| {
+                count.saturating_sub(messages().filter(|item| offsets.contains(&item.offset)).count() as u64)
+            });
+        loaded as u64 + unloaded.min(bound.unwrap_or(u64::MAX))
     }
 
     /// All messages with the gaps between them. It begins with a gap only if what was there is trimmed.
@@ -112,13 +137,13 @@ impl Log {
 #[cfg(test)]
 mod tests {
     use roomkeeper_protocol::Data;
-    use roomkeeper_types::{Epoch, MessageId, Timestamp, Via};
+    use roomkeeper_types::{Attributes, Epoch, MessageId, Timestamp, Via};
 
     use super::*;
 
     fn log(first: u64, offsets: &[u64]) -> Log {
         let mut log = Log { first: Offset(first), ..Log::default() };
-        log.add(offsets.iter().map(|offset| Item {
+        log.add(offsets.iter().map(|offset| LogItem {
             offset: Offset(*offset),
             epoch: Epoch(1),
             id: MessageId([0; 16]),
@@ -127,6 +152,7 @@ mod tests {
             sent: None,
             via: Via::Client,
             data: Data::default(),
+            attributes: Attributes::default(),
         }));
         log
     }
@@ -174,5 +200,7 @@ mod tests {
         assert_eq!(log(1, &[3, 4, 5]).others_after(Offset(0), Some(&ann)), 4);
         assert_eq!(log(2, &[3, 4, 5]).others_after(Offset(0), Some(&ann)), 3);
         assert_eq!(log(1, &[]).others_after(Offset(0), Some(&ann)), 0);
+        let one_edit_before = Log { counted: Some((Offset(1)..Offset(6), 4)), ..log(1, &[3, 4, 5]) };
+        assert_eq!(one_edit_before.others_after(Offset(0), Some(&ann)), 3);
     }
 }

@@ -1,28 +1,39 @@
 //! A room as an application shows it: its newest messages, what is missing between them, and those that are not sent yet.
 //!
-//! [`log`] is what is in memory, [`cache`] a copy of that on disk, [`follow`] the task that keeps both up to date.
+//! [`log`] is what is in memory, [`cache`] a copy of that on disk, [`follow`] the task that keeps both up to date. [`fold`] applies
+//! edits and redactions.
 
 mod cache;
+mod fold;
 mod follow;
 mod log;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
-use roomkeeper_protocol::{Data, From, Item};
-use roomkeeper_types::{LifeId, MessageId, NodeId, Offset, RoomName, Timestamp, UserId};
+use roomkeeper_protocol::{Data, From};
+use roomkeeper_types::{
+    Attributes, ConsumerId, LifeId, MessageId, NodeId, Offset, RoomName, Timestamp, UserId,
+};
 use tokio::sync::{Notify, watch};
 
 use crate::outbox::{Delivery, Outbox, Shared, Unsent};
-use crate::{Connection, ConnectionState, Error, Room};
+use crate::{Connection, ConnectionState, Error, LogItem, Room};
+pub(super) use cache::delete_copy;
+pub use fold::{Line, MessageLine, TimelineSnapshot};
 use log::{Log, Part};
 
 /// Messages loaded at first, and with each [`Timeline::load_older`].
 const PAGE: u32 = 50;
 /// Own messages that are shown though the room has not delivered them.
 const ACKED_MAX: usize = 1_000;
+
+/// The consumer whose cursor is a user's read position. All SDKs use the same one.
+pub(crate) fn read_position() -> ConsumerId {
+    "read".parse().expect("a valid name")
+}
 
 /// A room as an application shows it, also offline and after a restart. It is joined, and kept up to date, as long as somebody
 /// holds it. Cheap to clone.
@@ -76,7 +87,8 @@ pub enum TimelineStatus {
     Live,
     /// The room was deleted. [`Timeline::rejoin`] shows the one that has its name now, or makes it.
     Deleted,
-    /// The server refuses the join. [`Timeline::rejoin`] tries again.
+    /// The server refuses the join. [`Timeline::rejoin`] tries again. If the [grant is missing](Error::is_missing_grant), the room's
+    /// messages were deleted from this device.
     Failed(Error),
 }
 
@@ -102,7 +114,7 @@ pub struct Message {
     pub is_own: bool,
     /// When the server stored it; until then, when it was written.
     pub time: Timestamp,
-    /// Its content.
+    /// Its content, or that of its latest edit. [`Data::Withheld`] if it is redacted.
     pub data: Data,
 }
 
@@ -135,8 +147,14 @@ impl Timeline {
     /// The room as it is known now.
     #[must_use]
     pub fn view(&self) -> TimelineView {
+        self.snapshot().into()
+    }
+
+    /// The same with more detail: which messages are replies, edited or redacted, and who was added or removed.
+    #[must_use]
+    pub fn snapshot(&self) -> TimelineSnapshot {
         // At one moment: a message that is stored meanwhile is shown once.
-        self.outbox.shared().with_unsent(&self.live.0.room, |unsent, user| self.live.view(unsent, user))
+        self.outbox.shared().with_unsent(&self.live.0.room, |unsent, user| self.live.snapshot(unsent, user))
     }
 
     /// Tells when [`Timeline::view`] has changed.
@@ -163,10 +181,14 @@ impl Timeline {
         let Some((first, last)) = missing else { return Ok(()) };
         let room = room.ok_or_else(|| Error::disconnected("the cluster", "the timeline is offline"))?;
         let from = Offset(first.get().max((last.get() + 1).saturating_sub(PAGE.into())));
-        let result = room.history(From::Range(from, last), PAGE).await;
+        let result = room.read_log(From::Range(from, last), PAGE).await;
         let mut state = self.live.0.state.lock();
         match result {
-            Ok(page) => state.log.add(page.items),
+            Ok(page) => {
+                state.log.add(page.items);
+                // A redaction may have overtaken the page.
+                state.remove_redacted();
+            }
             Err(Error::Trimmed { first: Some(first) }) => state.log.first = first,
             Err(error) => return Err(error),
         }
@@ -216,6 +238,8 @@ struct Inner {
     changes: watch::Sender<()>,
     connection: watch::Sender<Connection>,
     was_read: Notify,
+    /// Content was removed, so the copy on disk must not wait.
+    was_redacted: Notify,
     rejoin: Notify,
     unused: watch::Sender<bool>,
 }
@@ -232,7 +256,7 @@ struct State {
     status: TimelineStatus,
     log: Log,
     /// Own messages that are stored, and not delivered to this subscription yet.
-    acked: BTreeMap<Offset, Item>,
+    acked: BTreeMap<Offset, LogItem>,
     life: Option<LifeId>,
     owner: Option<NodeId>,
     /// The last message that the user has read, and what the server knows of that.
@@ -244,8 +268,19 @@ struct State {
     is_far_behind: bool,
     /// The messages are from a copy that names no reader, and the room was not joined since.
     is_of_unknown_reader: bool,
+    /// The messages are from an earlier release's copy, which may have redactions that it did not apply.
+    may_hide_redactions: bool,
+    /// Whether the server has edits and redactions.
+    has_edits: bool,
     /// While there is one.
     connection: Option<Room>,
+}
+
+impl State {
+    /// Applies redactions and erasures, and returns the redacted messages.
+    fn remove_redacted(&mut self) -> HashSet<MessageId> {
+        fold::remove_redacted(self.log.items_mut().chain(self.acked.values_mut()).collect())
+    }
 }
 
 impl Live {
@@ -260,6 +295,7 @@ impl Live {
             changes: watch::Sender::default(),
             connection: watch::Sender::default(),
             was_read: Notify::new(),
+            was_redacted: Notify::new(),
             rejoin: Notify::new(),
             unused: watch::Sender::default(),
         });
@@ -267,47 +303,18 @@ impl Live {
         Arc::new(Self(inner))
     }
 
-    fn view(&self, unsent: Vec<Unsent>, user: Option<&UserId>) -> TimelineView {
+    fn snapshot(&self, unsent: Vec<(Unsent, Attributes)>, user: Option<&UserId>) -> TimelineSnapshot {
         let (locked, empty) = (self.0.state.lock(), State::default());
         let state = if self.0.is_current() { &*locked } else { &empty };
-        let stored = |item: &Item| {
-            Entry::Message(Message {
-                id: item.id,
-                delivery: Delivery::Stored(item.offset),
-                from: Some(item.from.clone()),
-                is_own: Some(&item.from) == user,
-                time: item.time,
-                data: item.data.clone(),
-            })
-        };
-        let mut entries: Vec<_> = state
-            .log
-            .parts()
-            .into_iter()
-            .map(|part| match part {
-                Part::Item(item) => stored(item),
-                Part::Gap(gap) => Entry::Gap(gap),
-            })
-            .collect();
-        entries.extend(state.acked.values().map(stored));
-        entries.extend(unsent.into_iter().map(|unsent| {
-            Entry::Message(Message {
-                id: unsent.id,
-                delivery: unsent.state,
-                from: user.cloned(),
-                is_own: true,
-                time: unsent.written,
-                data: unsent.data,
-            })
-        }));
+        let stored = state.log.parts().into_iter().chain(state.acked.values().map(Part::Item));
         let is_online = matches!(self.0.connection.borrow().state, ConnectionState::Online);
         let status = match &state.status {
             TimelineStatus::Live if !is_online => TimelineStatus::Stale,
             status => status.clone(),
         };
-        TimelineView {
+        TimelineSnapshot {
             status,
-            entries,
+            lines: fold::lines(stored, unsent, user),
             unread: state.log.others_after(state.read, user),
             has_older: state.log.missing().is_some(),
             owner: state.owner,
@@ -320,12 +327,17 @@ impl Live {
     }
 
     /// Own messages were stored.
-    pub(crate) fn stored(&self, items: Vec<Item>) {
+    pub(crate) fn stored(&self, items: Vec<LogItem>) {
         let mut state = self.0.state.lock();
+        let has_removal = items.iter().any(fold::is_removal);
         for item in items {
             if state.log.last() < Some(item.offset) {
                 state.acked.insert(item.offset, item);
             }
+        }
+        if has_removal {
+            state.remove_redacted();
+            self.0.was_redacted.notify_one();
         }
         // Without the permission to subscribe, none is ever delivered.
         while state.acked.len() > ACKED_MAX {

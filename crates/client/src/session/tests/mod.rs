@@ -89,6 +89,7 @@ fn item(offset: u64) -> Item {
         sent: None,
         via: Via::Client,
         data: Data::Binary(Bytes::new()),
+        attributes: None,
     }
 }
 
@@ -185,7 +186,8 @@ impl Story {
 
     /// `once`: on one connection only.
     fn publish_on(&mut self, n: u8, once: bool) {
-        let message = NewMessage { id: MessageId([n; 16]), data: Data::json_string("x"), sent: None };
+        let message =
+            NewMessage { id: MessageId([n; 16]), data: Data::json_string("x"), sent: None, attributes: None };
         let publish = Publish {
             room: RoomRef::default(),
             messages: vec![message],
@@ -198,7 +200,7 @@ impl Story {
     }
 
     fn subscribe(&mut self, options: impl Into<SubscribeOptions>, waiter: u32) {
-        self.session.subscribe(options.into(), waiter, self.now + Duration::from_secs(30));
+        self.session.subscribe(options.into(), false, waiter, self.now + Duration::from_secs(30));
     }
 
     /// What goes out now, as text, with the ids it goes under.
@@ -305,6 +307,9 @@ impl Story {
                 Effect::Answer(who, Ok(_)) => Told::Joined(who),
                 Effect::Answer(who, Err(error)) => Told::Failed(who, short(&error)),
                 Effect::Event(Event::Items(items)) => {
+                    Told::Items(items.iter().map(|item| item.offset.0).collect())
+                }
+                Effect::Event(Event::Log(items)) => {
                     Told::Items(items.iter().map(|item| item.offset.0).collect())
                 }
                 Effect::Event(Event::Presence(presence)) => Told::Presence(names(&presence)),

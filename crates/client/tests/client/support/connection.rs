@@ -5,11 +5,11 @@ use std::sync::atomic::Ordering;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use futures::{FutureExt, SinkExt, StreamExt};
-use roomkeeper_client::protocol::{
+use roomkeeper_client::types::{ClusterId, ConsumerId, Epoch, LifeId, NodeId, Offset, ShardId, Timestamp};
+use roomkeeper_protocol::{
     Codec, Command, Data, Error, ErrorCode, Frame, From, Heartbeat, Hello, HelloOk, HistoryOk, Isolation,
     Item, Join, JoinOk, Limits, Member, PresenceOk, Push, Reply, Request, ServerFrame, SignalPush, WatchOk,
 };
-use roomkeeper_client::types::{ClusterId, ConsumerId, Epoch, LifeId, NodeId, Offset, ShardId, Timestamp};
 use tokio::net::TcpStream;
 use tokio::sync::broadcast;
 use tokio::time::Instant;
@@ -135,6 +135,9 @@ impl Connection {
         let mut log = state.room.lock();
         let answer = match &request.command {
             Command::Hello(hello) => self.hello(hello),
+            Command::Join(_) | Command::Publish(_) if state.is_revoked.load(Ordering::SeqCst) => {
+                Err(Error::new(ErrorCode::Forbidden, "no grant for this room"))
+            }
             Command::Join(join) => {
                 let reply = self.join(join, log.next(), join.consumer.as_ref().map(|name| log.cursor(name)));
                 if join.presence == Some(true) {
@@ -247,7 +250,7 @@ impl Connection {
             time: Timestamp(self.state.time.load(Ordering::SeqCst)),
             heartbeat_ms: [self.state.heartbeat_ms.load(Ordering::SeqCst); 2],
             limits: Limits::default(),
-            features: Vec::new(),
+            features: self.state.features.lock().clone(),
             expires: expires.map(|at| Timestamp(u64::try_from(since_epoch(at)).unwrap())),
             hint: None,
         }))

@@ -16,9 +16,12 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use parking_lot::Mutex;
-use roomkeeper_client::protocol::{Codec, Data, Error, ErrorCode, Hello, NewMessage, OwnerHint, Push};
-use roomkeeper_client::types::{ConsumerId, Epoch, MessageId, NodeId, Offset, RoomName, UserId};
+use roomkeeper_client::protocol::NewMessage;
+use roomkeeper_client::types::{
+    Attributes, ConsumerId, Epoch, MessageId, NodeId, Offset, RoomName, Timestamp, UserId, Via,
+};
 use roomkeeper_client::{Client, ClientConfig, Room};
+use roomkeeper_protocol::{Codec, Data, Error, ErrorCode, Hello, Item, OwnerHint, Push};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{broadcast, watch};
 use tokio_tungstenite::accept_hdr_async;
@@ -96,6 +99,10 @@ struct State {
     prefix: Mutex<String>,
     /// The value of every view; `None`: the app refuses to show it.
     view: Mutex<Option<&'static str>>,
+    /// What `hello` lists.
+    features: Mutex<Vec<String>>,
+    /// Whether joins and publishes are refused for lack of a grant.
+    is_revoked: AtomicBool,
 }
 
 impl FakeCluster {
@@ -135,6 +142,8 @@ impl FakeCluster {
             circular,
             prefix: Mutex::default(),
             view: Mutex::default(),
+            features: Mutex::new(vec!["grants".to_owned(), "edits".to_owned()]),
+            is_revoked: AtomicBool::new(false),
         });
         let mut nodes = Vec::new();
         for node in 0..count {
@@ -164,6 +173,27 @@ impl FakeCluster {
     /// What a watch is answered from now on; `None`: the app refuses it.
     pub(crate) fn show(&self, value: Option<&'static str>) {
         *self.state.view.lock() = value;
+    }
+
+    /// From now on `hello` lists no features.
+    pub(crate) fn downgrade(&self) {
+        self.state.features.lock().clear();
+    }
+
+    /// The user loses the grant, and with it all connections.
+    pub(crate) fn revoke(&self) {
+        self.state.is_revoked.store(true, Ordering::SeqCst);
+        self.order(Order::Moved);
+    }
+
+    /// Appends an item of this user, and returns its id. The fake never removes content.
+    pub(crate) fn append(&self, from: &str, attributes: Attributes, data: Data) -> MessageId {
+        let (id, from, attributes) = (MessageId::generate(), from.parse().unwrap(), attributes.boxed());
+        let (offset, epoch, time) = (Offset(0), Epoch(1), Timestamp(1));
+        let mut room = self.state.room.lock();
+        room.add(Item { offset, epoch, id, from, time, sent: None, via: Via::Client, data, attributes });
+        self.state.length.send_replace(room.items.len());
+        id
     }
 
     /// The ids stored, in order.

@@ -3,10 +3,10 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use roomkeeper_client::protocol::{
+use roomkeeper_client::types::{ConsumerId, Epoch, MessageId, Offset, Timestamp, Via};
+use roomkeeper_protocol::{
     CommitOk, Error, ErrorCode, HoldOk, Item, Member, NewMessage, PresencePush, Publish, PublishOk, Push,
 };
-use roomkeeper_client::types::{ConsumerId, Epoch, MessageId, Offset, Timestamp, Via};
 
 use super::{room, user};
 
@@ -34,6 +34,7 @@ fn stored(message: &NewMessage, offset: Offset) -> Item {
         sent: message.sent,
         via: Via::Client,
         data: message.data.clone(),
+        attributes: message.attributes.clone(),
     }
 }
 
@@ -63,6 +64,11 @@ impl FakeRoom {
         self.known.insert(message.id, offset);
         self.items.push(stored(message, offset));
         offset
+    }
+
+    /// Stores an item as it is, at the next offset.
+    pub(super) fn add(&mut self, item: Item) {
+        self.items.push(Item { offset: self.next(), ..item });
     }
 
     /// What history has.

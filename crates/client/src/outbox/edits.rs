@@ -1,0 +1,111 @@
+//! Replies, edits and redactions in the outbox, and the removal of redacted content from its folder.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use roomkeeper_protocol::{Data, ErrorCode, NewMessage};
+use roomkeeper_types::{Attributes, ItemKind, MessageId, RoomName};
+
+use super::queue::Group;
+use super::{Kind, Outbox, Receipt, Shared, State};
+use crate::{Draft, Error};
+
+impl Outbox {
+    /// Sends drafts as a group, as [`Outbox::send_all`] does. An edit or redaction must be alone in its group.
+    ///
+    /// # Errors
+    /// As [`Outbox::send_all`].
+    pub fn submit(&self, room: &RoomName, drafts: Vec<Draft>) -> Result<Receipt, Error> {
+        if drafts.len() > 1 && drafts.iter().any(|draft| draft.attributes.kind != ItemKind::Message) {
+            let text = "drafts: an edit or redaction must be alone in its group; submit each by itself";
+            return Err(roomkeeper_protocol::Error::bad_request(text).into());
+        }
+        self.shared().send(room, drafts, Kind::New)
+    }
+
+    /// Gives one of the user's messages new content, also an unsent one. Timelines show it at once.
+    ///
+    /// If the message is redacted or discarded first, the edit is deleted, and its receipt fails with `gone` or [`Error::Discarded`].
+    ///
+    /// # Errors
+    /// As [`Outbox::send_all`].
+    pub fn edit(&self, room: &RoomName, target: MessageId, data: Data) -> Result<Receipt, Error> {
+        self.submit(room, vec![Draft::edit(target, data)])
+    }
+
+    /// Removes the content of a message and of its edits. Timelines hide it at once.
+    ///
+    /// A message that is alone in its group and has not left this device is discarded instead. The receipt then has no offset.
+    ///
+    /// # Errors
+    /// As [`Outbox::send_all`].
+    pub fn redact(&self, room: &RoomName, target: MessageId) -> Result<Receipt, Error> {
+        self.submit(room, vec![Draft::redaction(target)])
+    }
+
+    /// The kind and `ref` of an entry of [`Outbox::view`]; `None` if there is no such entry.
+    #[must_use]
+    pub fn attributes(&self, id: MessageId) -> Option<Attributes> {
+        let state = self.shared().state.lock();
+        let message = state.queue.find(id)?.messages.iter().find(|message| message.id == id)?;
+        Some(Draft::of(message).attributes)
+    }
+}
+
+impl State {
+    /// Completes a new redaction at once if its target was never sent: both are deleted.
+    pub(super) fn withdraw_target(&mut self, redaction: &Group) {
+        let Some(target) = redaction.target_of(ItemKind::Redaction) else { return };
+        let [message] = &self.queue.together(target)[..] else { return };
+        let is_single = message.messages.len() == 1 && message.kind() == ItemKind::Message;
+        if !is_single || message.room != redaction.room || message.tried.is_some() {
+            return;
+        }
+        self.delete(std::slice::from_ref(message), &Error::Discarded);
+        self.delete_edits(&redaction.room, &HashSet::from([target]), &Error::Discarded);
+        self.queue.remove(redaction.id());
+        self.resolve(redaction, Ok(Vec::new()));
+        if let Some(asked) = self.answers.remove(&redaction.id()) {
+            // The application may have dropped the receipt.
+            let _ = asked.send(Vec::new());
+        }
+        self.must_purge = true;
+    }
+
+    /// Takes groups out of the queue, and fails their receipts.
+    pub(super) fn delete(&mut self, groups: &[Arc<Group>], error: &Error) {
+        for group in groups {
+            self.queue.remove(group.id());
+            self.resolve(group, Err(error.clone()));
+        }
+        self.forget_answers(groups);
+    }
+
+    /// Deletes the edits of these messages, except those in flight.
+    pub(super) fn delete_edits(&mut self, room: &RoomName, targets: &HashSet<MessageId>, error: &Error) {
+        let is_obsolete = |group: &&Arc<Group>| {
+            group.target_of(ItemKind::Edit).is_some_and(|target| targets.contains(&target))
+                && !self.queue.is_sending(group.id())
+        };
+        let edits: Vec<_> = self.queue.of(room).filter(is_obsolete).cloned().collect();
+        self.delete(&edits, error);
+    }
+
+    /// A message to send again under a new id, with the content of its last edit.
+    pub(super) fn redraft(&self, room: &RoomName, message: &NewMessage) -> Draft {
+        let edits = self.queue.of(room).filter(|group| group.target_of(ItemKind::Edit) == Some(message.id));
+        let data = edits.last().map_or(&message.data, |edit| &edit.messages[0].data).clone();
+        Draft { data, ..Draft::of(message) }
+    }
+}
+
+impl Shared {
+    /// These messages were redacted. Deletes their unsent edits, and the journal's old lines, which may have their content.
+    pub(crate) fn redacted(&self, room: &RoomName, targets: &HashSet<MessageId>) {
+        let gone = roomkeeper_protocol::Error::new(ErrorCode::Gone, "the message was redacted");
+        let mut state = self.state.lock();
+        state.delete_edits(room, targets, &gone.into());
+        state.must_purge = true;
+        self.changed(&mut state, room);
+    }
+}

@@ -1,0 +1,183 @@
+//! Applies edits, redactions and erasures to the messages of a timeline.
+
+use std::collections::{HashMap, HashSet};
+
+use roomkeeper_protocol::Data;
+use roomkeeper_types::{Attributes, ItemKind, MessageId, NodeId, Timestamp, UserId, Via};
+
+use super::log::Part;
+use super::{Entry, Gap, Message, TimelineStatus, TimelineView};
+use crate::{Delivery, LogItem, Unsent};
+
+/// A room at one moment, with all that is known of each line.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct TimelineSnapshot {
+    /// How up to date it is.
+    pub status: TimelineStatus,
+    /// Oldest first; unsent messages are last, in the order in which they were written.
+    pub lines: Vec<Line>,
+    /// Messages of others behind the read position, which all devices of a user share.
+    pub unread: u64,
+    /// Whether [`Timeline::load_older`](super::Timeline::load_older) finds more.
+    pub has_older: bool,
+    /// The room's owner, once it was joined.
+    pub owner: Option<NodeId>,
+}
+
+/// A line of a [`TimelineSnapshot`].
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+#[allow(clippy::large_enum_variant, reason = "nearly all lines are messages")]
+pub enum Line {
+    /// A message.
+    Message(MessageLine),
+    /// Messages that are missing.
+    Gap(Gap),
+    /// A grant, revocation or erasure, to show as "Ann added Bob".
+    Event(LogItem),
+}
+
+/// A message, and what has happened to it.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct MessageLine {
+    /// The message, with the content of its latest edit, or [`Data::Withheld`] if it is redacted.
+    pub message: Message,
+    /// Its `ref`, whether it counts as unread, and whether it is redacted.
+    pub attributes: Attributes,
+    /// When it was last edited.
+    pub edited: Option<Timestamp>,
+    /// The newest edit or redaction of it in the outbox. The line shows its effect unless it is refused or uncertain.
+    pub pending: Option<Unsent>,
+}
+
+impl From<TimelineSnapshot> for TimelineView {
+    fn from(TimelineSnapshot { status, lines, unread, has_older, owner }: TimelineSnapshot) -> Self {
+        let entry = |line| match line {
+            Line::Message(line) => Some(Entry::Message(line.message)),
+            Line::Gap(gap) => Some(Entry::Gap(gap)),
+            Line::Event(_) => None,
+        };
+        Self { status, entries: lines.into_iter().filter_map(entry).collect(), unread, has_older, owner }
+    }
+}
+
+/// The lines for the stored items, followed by the outbox's entries.
+pub(super) fn lines<'a>(
+    stored: impl Iterator<Item = Part<'a>>,
+    unsent: Vec<(Unsent, Attributes)>,
+    user: Option<&UserId>,
+) -> Vec<Line> {
+    let mut lines = Lines::default();
+    for part in stored {
+        match part {
+            Part::Gap(gap) => lines.all.push(Line::Gap(gap)),
+            Part::Item(item) => lines.add_stored(item, user),
+        }
+    }
+    for (unsent, attributes) in unsent {
+        lines.add_unsent(unsent, attributes, user);
+    }
+    lines.all
+}
+
+#[derive(Default)]
+struct Lines {
+    all: Vec<Line>,
+    /// The index of each message.
+    places: HashMap<MessageId, usize>,
+}
+
+impl Lines {
+    fn add_stored(&mut self, item: &LogItem, user: Option<&UserId>) {
+        match item.attributes.kind {
+            ItemKind::Message => {
+                let (id, time, data) = (item.id, item.time, item.data.clone());
+                let (from, is_own) = (Some(item.from.clone()), Some(&item.from) == user);
+                let message =
+                    Message { id, delivery: Delivery::Stored(item.offset), from, is_own, time, data };
+                self.add_message(message, item.attributes.clone());
+            }
+            ItemKind::Edit => {
+                if let Some(line) = self.target(&item.attributes) {
+                    line.edit(&item.data, item.time);
+                }
+            }
+            ItemKind::Grant | ItemKind::Revocation | ItemKind::Erasure => {
+                self.all.push(Line::Event(item.clone()))
+            }
+            // `remove_redacted` has applied the redactions.
+            _ => {}
+        }
+    }
+
+    fn add_unsent(&mut self, unsent: Unsent, attributes: Attributes, user: Option<&UserId>) {
+        if attributes.kind == ItemKind::Message {
+            let Unsent { id, data, written: time, state: delivery, .. } = unsent;
+            let message = Message { id, delivery, from: user.cloned(), is_own: true, time, data };
+            return self.add_message(message, attributes);
+        }
+        let Some(line) = self.target(&attributes) else { return };
+        match (&unsent.state, attributes.kind) {
+            (Delivery::Refused(_) | Delivery::Uncertain, _) => {}
+            (_, ItemKind::Edit) => line.edit(&unsent.data, unsent.written),
+            _ => (line.message.data, line.attributes.is_redacted, line.edited) = (Data::Withheld, true, None),
+        }
+        line.pending = Some(unsent);
+    }
+
+    fn add_message(&mut self, message: Message, attributes: Attributes) {
+        self.places.insert(message.id, self.all.len());
+        self.all.push(Line::Message(MessageLine { message, attributes, edited: None, pending: None }));
+    }
+
+    fn target(&mut self, change: &Attributes) -> Option<&mut MessageLine> {
+        match &mut self.all[*self.places.get(&change.reference?)?] {
+            Line::Message(line) => Some(line),
+            Line::Gap(_) | Line::Event(_) => None,
+        }
+    }
+}
+
+impl MessageLine {
+    /// An edit has no content if it was erased, or if only the room's app may see it.
+    fn edit(&mut self, data: &Data, time: Timestamp) {
+        if !self.attributes.is_redacted && *data != Data::Withheld {
+            (self.message.data, self.edited) = (data.clone(), Some(time));
+        }
+    }
+}
+
+/// Whether an item removes content, or shows that content was removed.
+pub(super) fn is_removal(item: &LogItem) -> bool {
+    item.attributes.is_redacted || matches!(item.attributes.kind, ItemKind::Redaction | ItemKind::Erasure)
+}
+
+/// Removes from `items`, which are in offset order, the content that their redactions and erasures have removed on the server.
+/// Returns the ids of all redacted messages that they name.
+pub(super) fn remove_redacted(mut items: Vec<&mut LogItem>) -> HashSet<MessageId> {
+    let (mut redacted, mut erased_before) = (HashSet::new(), HashMap::new());
+    for item in &items {
+        match (item.attributes.kind, &item.attributes.user) {
+            (ItemKind::Redaction, _) => redacted.extend(item.attributes.reference),
+            (ItemKind::Erasure, Some(user)) => drop(erased_before.insert(user.clone(), item.offset)),
+            _ => {}
+        }
+    }
+    for item in &mut items {
+        let message = match item.attributes.kind {
+            ItemKind::Message => Some(item.id),
+            ItemKind::Edit => item.attributes.reference,
+            _ => continue,
+        };
+        let is_erased = item.via == Via::Client && erased_before.get(&item.from) > Some(&item.offset);
+        if is_erased || item.attributes.is_redacted || message.is_some_and(|id| redacted.contains(&id)) {
+            (item.data, item.attributes.is_redacted) = (Data::Withheld, true);
+            if item.attributes.kind == ItemKind::Message {
+                redacted.insert(item.id);
+            }
+        }
+    }
+    redacted
+}

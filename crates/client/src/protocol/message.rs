@@ -1,0 +1,291 @@
+//! Commands, replies and pushes. Serde reads and writes them as the protocol does.
+
+// The protocol's `From` is a type of this module, so the trait is written with its path.
+use std::convert;
+
+use roomkeeper_protocol as current;
+pub use roomkeeper_protocol::{
+    CommandId, Commit, CommitOk, CreateOk, Credit, Data, From, Heartbeat, Hello, HelloOk, History, HoldOk,
+    HoldRef, Isolation, Join, JoinOk, Limits, Member, OwnerHint, Placement, Presence, PresenceOk,
+    PresencePush, PublishOk, RoomRef, Seen, Signal, SignalPush, ViewPush, Watch, WatchOk,
+};
+use roomkeeper_types::{
+    AppName, Epoch, ItemKind, LifeId, MessageId, NodeId, Offset, RoomName, Timestamp, UserId, Via,
+};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::Error;
+pub use super::command::{Command, Reply, Request, ServerFrame};
+
+/// Implements serde's traits through the current type of the same name.
+macro_rules! serde_through_current {
+    ($name:ident) => {
+        impl Serialize for $name {
+            fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                Serialize::serialize(&current::$name::from(self.clone()), serializer)
+            }
+        }
+
+        impl<'de> Deserialize<'de> for $name {
+            fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                <current::$name as Deserialize>::deserialize(deserializer).map(Self::from)
+            }
+        }
+    };
+}
+
+/// Defines released structs, with conversions to and from the current ones. `field: Type => f` converts a field with `f`. After `+`
+/// come the fields that only the current struct has. `where f` passes a current value through `f` before they are dropped.
+macro_rules! released {
+    ($(
+        $(#[$meta:meta])*
+        struct $name:ident { $($(#[$doc:meta])* $field:ident: $type:ty $(=> $convert:ident)?,)* }
+        $(+ $added:ident)* $(where $prepare:ident)?;
+    )*) => {$(
+        $(#[$meta])*
+        #[derive(Debug, Clone, PartialEq, Eq)]
+        pub struct $name {
+            $($(#[$doc])* pub $field: $type,)*
+        }
+
+        impl convert::From<$name> for current::$name {
+            fn from(value: $name) -> Self {
+                Self { $($field: $($convert)?(value.$field),)* $($added: Default::default(),)* }
+            }
+        }
+
+        impl convert::From<current::$name> for $name {
+            fn from(value: current::$name) -> Self {
+                $(let value = $prepare(value);)?
+                Self { $($field: $($convert)?(value.$field),)* }
+            }
+        }
+
+        serde_through_current!($name);
+    )*};
+}
+
+fn one<A: Into<B>, B>(value: A) -> B {
+    value.into()
+}
+
+/// Converts each element.
+pub(crate) fn all<A: Into<B>, B>(values: Vec<A>) -> Vec<B> {
+    values.into_iter().map(Into::into).collect()
+}
+
+/// A program that knows no kinds must not take the content of an edit for a new message.
+fn withhold_other_kinds(item: current::Item) -> current::Item {
+    if item.kind() == ItemKind::Message { item } else { current::Item { data: Data::Withheld, ..item } }
+}
+
+released! {
+    /// One item of a room's log. Items that are no messages, and redacted messages, have [`Data::Withheld`];
+    /// [`LogItem`](crate::LogItem) tells them apart.
+    struct Item {
+        /// Its position in the room; 0 while it is held.
+        offset: Offset,
+        /// Epoch of the entry that stored it.
+        epoch: Epoch,
+        /// The id that its sender gave it.
+        id: MessageId,
+        /// Its sender.
+        from: UserId,
+        /// When the owner ordered it.
+        time: Timestamp,
+        /// When its sender says it was written.
+        sent: Option<Timestamp>,
+        /// How it came to the room.
+        via: Via,
+        /// Its content.
+        data: Data,
+    } + attributes where withhold_other_kinds;
+
+    /// One message to append.
+    struct NewMessage {
+        /// The client's UUID for it.
+        id: MessageId,
+        /// Its content.
+        data: Data,
+        /// When the client says it was written, in its own clock.
+        sent: Option<Timestamp>,
+    } + attributes;
+
+    /// Append messages, all or none, with neighbouring offsets.
+    struct Publish {
+        /// The room.
+        room: RoomRef,
+        /// 1 to `max_batch` messages with distinct ids.
+        messages: Vec<NewMessage> => all,
+        /// Only if this is the room's next offset.
+        expect: Option<Offset>,
+        /// Hold the messages back for this long, until confirmed; not with `expect`.
+        hold_ms: Option<u64>,
+        /// Answer `timeout` after this long; `None`: the server's default.
+        timeout_ms: Option<u64>,
+    };
+
+    /// A room's options. Those left out get the cluster's default.
+    #[derive(Copy, Default)]
+    struct RoomOptions {
+        /// Messages older than this are trimmed. At least 1.
+        retain_ms: Option<u64>,
+        /// Most messages to keep, at least 1. The oldest are trimmed.
+        retain_messages: Option<u64>,
+        /// Most bytes of data to keep, at least 1. The oldest messages are trimmed.
+        retain_bytes: Option<u64>,
+        /// Whether members are counted and told of each other.
+        presence: Option<bool>,
+        /// Most users who are members at a time, at least 1. Further ones are refused.
+        max_members: Option<u32>,
+        /// Whether its messages can be proven.
+        proofs: Option<bool>,
+    } + access;
+
+    /// Create a room.
+    #[derive(Default)]
+    struct Create {
+        /// The room.
+        room: Option<RoomName>,
+        /// What it is created with.
+        options: RoomOptions => one,
+        /// Where to put it; `None`: by its name's hash.
+        placement: Option<Placement>,
+        /// The app that handles what is published there; `None`: the one that its name begins with, if there is one.
+        app: Option<AppName>,
+    };
+
+    /// List rooms in the order of their names.
+    #[derive(Default)]
+    struct Rooms {
+        /// Only names with this prefix.
+        prefix: Option<String>,
+        /// Only names after this one.
+        after: Option<String>,
+        /// At most this many; `None`: 100. Up to 1,000.
+        limit: Option<u32>,
+        /// How many of each room's first messages to include, 0 to 100.
+        page: Option<u32>,
+    } + granted + consumer + last;
+
+    /// A list of rooms.
+    struct RoomsOk {
+        /// In the order of their names.
+        rooms: Vec<RoomSummary> => all,
+        /// Name to list on after; `None` at the end.
+        next: Option<RoomName>,
+    };
+
+    /// One room of a list.
+    struct RoomSummary {
+        /// The room.
+        room: RoomName,
+        /// Its life.
+        life: LifeId,
+        /// Its owner; `None` while one is being elected.
+        owner: Option<NodeId>,
+        /// Messages kept.
+        messages: u64,
+        /// First offset kept.
+        first: Offset,
+        /// Offset that the next message will get.
+        next: Offset,
+        /// Members; `None` where presence is off.
+        members: Option<u64>,
+        /// Its first messages, where a page was asked for.
+        items: Vec<Item> => all,
+    } + actions + unread + last;
+
+    /// A range of a room's log.
+    struct HistoryOk {
+        /// In offset order, without gaps. Open holds, where asked for, come last with offset 0.
+        items: Vec<Item> => all,
+        /// Offset to read on from.
+        next: Offset,
+        /// Whether more holds are open than the reply has room for. A join that sees holds gets all of them.
+        more_held: bool,
+    };
+}
+
+/// What a server sends unasked.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Push {
+    /// Messages in offset order, without gaps.
+    Messages {
+        /// Their room.
+        room: RoomName,
+        /// At least one.
+        items: Vec<Item>,
+    },
+    /// Messages that a heartbeat showed to be missing.
+    Sync {
+        /// Their room.
+        room: RoomName,
+        /// At least one, in offset order.
+        items: Vec<Item>,
+    },
+    /// Who came and went.
+    Presence(PresencePush),
+    /// A signal of another client.
+    Signal(SignalPush),
+    /// An open hold.
+    Held {
+        /// Its room.
+        room: RoomName,
+        /// Its messages in the sender's order, with offset 0.
+        items: Vec<Item>,
+        /// When it runs out.
+        expires: Timestamp,
+    },
+    /// A hold was dropped.
+    RolledBack {
+        /// Its room.
+        room: RoomName,
+        /// Its messages.
+        ids: Vec<MessageId>,
+    },
+    /// A room that the client has joined was deleted.
+    Deleted {
+        /// Its name.
+        room: RoomName,
+        /// The life that is over.
+        life: LifeId,
+    },
+    /// A view that the client watches has changed.
+    View(ViewPush),
+    /// The room has another owner, or none for a moment; the socket closes.
+    Moved(OwnerHint),
+    /// The first push of a socket on a node that does not own the room; the socket closes.
+    Redirect(OwnerHint),
+}
+
+macro_rules! convert_push {
+    ($from:ty => $to:ty) => {
+        impl convert::From<$from> for $to {
+            fn from(push: $from) -> Self {
+                type Source = $from;
+                match push {
+                    Source::Messages { room, items } => Self::Messages { room, items: all(items) },
+                    Source::Sync { room, items } => Self::Sync { room, items: all(items) },
+                    Source::Presence(presence) => Self::Presence(presence),
+                    Source::Signal(signal) => Self::Signal(signal),
+                    Source::Held { room, items, expires } => Self::Held { room, items: all(items), expires },
+                    Source::RolledBack { room, ids } => Self::RolledBack { room, ids },
+                    Source::Deleted { room, life } => Self::Deleted { room, life },
+                    Source::View(view) => Self::View(view),
+                    Source::Moved(hint) => Self::Moved(hint),
+                    Source::Redirect(hint) => Self::Redirect(hint),
+                }
+            }
+        }
+    };
+}
+
+convert_push!(Push => current::Push);
+convert_push!(current::Push => Push);
+serde_through_current!(Push);
+
+/// The error for a part of the protocol that the released types cannot hold.
+pub(super) fn too_new(what: &str) -> Error {
+    Error::bad_request(format!("{what}: not supported by the types of roomkeeper_client::protocol"))
+}

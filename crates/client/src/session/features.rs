@@ -1,0 +1,42 @@
+//! Commands that an older server would misread. It ignores fields that it does not know, and would create an open room instead of a
+//! granted one.
+
+use roomkeeper_protocol::Command;
+use tokio::time::Instant;
+
+use super::Session;
+use crate::Error;
+
+/// Features that a server lists in its reply to `hello`.
+pub(crate) const GRANTS: &str = "grants";
+pub(crate) const EDITS: &str = "edits";
+
+/// The error for a server that lacks a feature.
+pub(crate) fn unsupported(feature: &str) -> Error {
+    let text = format!("the server does not support the feature \"{feature}\": upgrade the cluster");
+    roomkeeper_protocol::Error::bad_request(text).into()
+}
+
+fn required_feature(command: &Command) -> Option<&'static str> {
+    match command {
+        Command::Publish(publish) if publish.messages.iter().any(|it| it.attributes.is_some()) => Some(EDITS),
+        Command::Create(create) if create.options.access.is_some() => Some(GRANTS),
+        _ => None,
+    }
+}
+
+impl<W> Session<W> {
+    /// Fails the next commands for as long as they need a feature that the server lacks. `None`: the next one has to wait, for
+    /// example for the reply to `hello`.
+    pub(super) fn refuse_unsupported(&mut self, now: Instant) -> Option<()> {
+        while let Some(feature) = required_feature(self.calls.peek()?) {
+            let (hello, _) = self.greeting.as_ref()?;
+            if hello.features.iter().any(|known| known == feature) {
+                break;
+            }
+            let entry = self.calls.next(now)?;
+            self.refused(entry, unsupported(feature));
+        }
+        Some(())
+    }
+}

@@ -1,0 +1,270 @@
+//! Edits, redactions, erasures and revocations: what timelines show, and what stays on the device.
+
+use std::fs;
+use std::path::Path;
+
+use futures::StreamExt;
+use roomkeeper_client::protocol::{Data, ErrorCode, From};
+use roomkeeper_client::types::{Actions, Attributes, ItemKind, MessageId, Offset};
+use roomkeeper_client::{Delivery, Draft, Error, Event, Line, NewRoom, Timeline, TimelineStatus};
+use tokio::time::{sleep, timeout};
+
+use crate::outbox::{offline, online, shown};
+use crate::support::{FakeCluster, PATIENCE, id, messages, open, room};
+
+fn text(text: &str) -> Data {
+    Data::json_string(text)
+}
+
+fn say(cluster: &FakeCluster, from: &str, words: &str) -> MessageId {
+    cluster.append(from, Attributes::default(), text(words))
+}
+
+fn redact(cluster: &FakeCluster, target: MessageId) {
+    cluster.append("bob", Attributes::of_target(ItemKind::Redaction, target), Data::Withheld);
+}
+
+/// The lines: `a` is a message, `a*` an edited one, `-` a redacted one. `?` marks a change in the outbox.
+fn lines(timeline: &Timeline) -> String {
+    let line = |line: &Line| match line {
+        Line::Message(line) => {
+            let data = serde_json::from_slice(line.message.data.bytes()).unwrap_or_else(|_| String::new());
+            let marks = [
+                (line.attributes.is_redacted, "-"),
+                (line.edited.is_some(), "*"),
+                (line.pending.is_some(), "?"),
+            ];
+            marks.into_iter().filter(|(is_so, _)| *is_so).fold(data, |line, (_, mark)| line + mark)
+        }
+        Line::Event(item) => item.attributes.kind.name().to_owned(),
+        other => format!("{other:?}"),
+    };
+    timeline.snapshot().lines.iter().map(line).collect::<Vec<_>>().join(" ")
+}
+
+async fn shows(timeline: &Timeline, expected: &str) {
+    shown(timeline, |_| lines(timeline) == expected).await;
+}
+
+/// The text of all files in an outbox's folder. Files come and go while it is open.
+fn on_disk(folder: &Path) -> String {
+    let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    entries
+        .map(|path| if path.is_dir() { on_disk(&path) } else { fs::read_to_string(path).unwrap_or_default() })
+        .collect()
+}
+
+#[tokio::test]
+async fn log_has_the_attributes_that_items_withhold() {
+    let cluster = FakeCluster::start(1).await;
+    let (client, room) = open(&cluster, |_| {});
+    room.submit(vec![(id(1), Draft::message(text("a")).referring_to(id(9)).quiet())]).await.unwrap();
+    room.edit(id(1), text("b")).await.unwrap();
+    room.redact(id(1)).await.unwrap();
+
+    let log = room.read_log(From::Beginning, 10).await.unwrap().items;
+    let expected = [
+        (Attributes::of_message(Some(id(9)), true), text("a")),
+        (Attributes::of_target(ItemKind::Edit, id(1)), text("b")),
+        (Attributes::of_target(ItemKind::Redaction, id(1)), Data::Withheld),
+    ];
+    assert_eq!(
+        log.iter().map(|item| (item.attributes.clone(), item.data.clone())).collect::<Vec<_>>(),
+        expected
+    );
+    let mut subscription = room.subscribe_log(From::Beginning).await.unwrap();
+    assert_eq!(subscription.next().await.unwrap().unwrap(), Event::Log(log));
+
+    let mut subscription = client.room(room.name().clone()).subscribe(From::Beginning).await.unwrap();
+    let Event::Items(items) = subscription.next().await.unwrap().unwrap() else { panic!("no items") };
+    assert_eq!(
+        items.into_iter().map(|item| item.data).collect::<Vec<_>>(),
+        [text("a"), Data::Withheld, Data::Withheld]
+    );
+
+    let mixed = vec![(id(2), Draft::message(text("c"))), (id(3), Draft::redaction(id(1)))];
+    assert_eq!(room.submit(mixed).await.unwrap_err().code(), Some(ErrorCode::BadRequest));
+}
+
+#[tokio::test]
+async fn old_server_is_sent_nothing_that_it_would_misread() {
+    let cluster = FakeCluster::start(1).await;
+    cluster.downgrade();
+    let (_, room) = open(&cluster, |_| {});
+    let error = room.create_with(NewRoom::granted()).await.unwrap_err();
+    assert!(error.to_string().contains("\"grants\": upgrade"), "{error}");
+    let error = room.submit(vec![(id(1), Draft::message(text("a")).quiet())]).await.unwrap_err();
+    assert!(error.to_string().contains("\"edits\": upgrade"), "{error}");
+    room.publish(messages(2)).await.unwrap();
+    assert_eq!(cluster.stored(), [id(2)]);
+}
+
+#[tokio::test]
+async fn timeline_folds_edits_and_counts_only_messages_as_unread() {
+    let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
+    let first = say(&cluster, "bob", "a");
+    for words in ["b", "c"] {
+        cluster.append("bob", Attributes::of_target(ItemKind::Edit, first), text(words));
+    }
+    cluster.append("bob", Attributes::of_message(Some(first), true), text("+1"));
+    cluster.append(
+        "bob",
+        Attributes::of_user(ItemKind::Grant, "cy".parse().unwrap(), Actions::MEMBER),
+        Data::Withheld,
+    );
+    let outbox = online(&cluster, folder.path()).await;
+    let timeline = outbox.timeline(&room());
+    shows(&timeline, "c* +1 grant").await;
+    let view = timeline.view();
+    assert_eq!((view.entries.len(), view.unread), (2, 1));
+    outbox.close().await;
+    shows(&offline(folder.path()).await.timeline(&room()), "c* +1 grant").await;
+}
+
+#[tokio::test]
+async fn redaction_and_erasure_remove_content_from_the_open_folder() {
+    let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
+    let outbox = online(&cluster, folder.path()).await;
+    let sent = outbox.send(&room(), text("secret1")).unwrap();
+    let own = sent.ids()[0];
+    sent.await.unwrap();
+    outbox.edit(&room(), own, text("secret2")).unwrap().await.unwrap();
+    say(&cluster, "cy", "secret3");
+    say(&cluster, "bob", "kept");
+    let timeline = outbox.timeline(&room());
+    shows(&timeline, "secret2* secret3 kept").await;
+    assert!(on_disk(folder.path()).contains("secret2"));
+
+    redact(&cluster, own);
+    cluster.append(
+        "op",
+        Attributes::of_user(ItemKind::Erasure, "cy".parse().unwrap(), Actions::NONE),
+        Data::Withheld,
+    );
+    say(&cluster, "cy", "new");
+    shows(&timeline, "- - kept erasure new").await;
+    let is_clean =
+        |files: String| files.contains("erasure") && files.contains("format") && !files.contains("secret");
+    let cleaned = async {
+        while !is_clean(on_disk(folder.path())) {
+            sleep(PATIENCE / 1_000).await;
+        }
+    };
+    timeout(PATIENCE, cleaned).await.unwrap_or_else(|_| panic!("{}", on_disk(folder.path())));
+}
+
+#[tokio::test]
+async fn changes_made_offline_show_at_once_and_are_sent_after_a_restart() {
+    let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
+    let ids = ["a", "secret"].map(|words| say(&cluster, "ann", words));
+    let outbox = online(&cluster, folder.path()).await;
+    shows(&outbox.timeline(&room()), "a secret").await;
+    outbox.close().await;
+
+    let outbox = offline(folder.path()).await;
+    outbox.edit(&room(), ids[0], text("b")).unwrap();
+    let redaction = outbox.redact(&room(), ids[1]).unwrap().ids()[0];
+    outbox.submit(&room(), vec![Draft::message(text("re")).referring_to(ids[0]).quiet()]).unwrap();
+    assert_eq!(outbox.attributes(redaction), Some(Attributes::of_target(ItemKind::Redaction, ids[1])));
+    shows(&outbox.timeline(&room()), "b*? -? re").await;
+    outbox.close().await;
+    assert!(
+        on_disk(folder.path()).contains(r#""format":2"#),
+        "an older release would send the edit as a message"
+    );
+
+    let outbox = online(&cluster, folder.path()).await;
+    outbox.drained().await;
+    outbox.close().await;
+    assert!(!on_disk(folder.path()).contains("secret"), "no timeline was open");
+    let log = open(&cluster, |_| {}).1.read_log(From::Beginning, 10).await.unwrap().items;
+    let expected = [
+        Attributes::of_target(ItemKind::Edit, ids[0]),
+        Attributes::of_target(ItemKind::Redaction, ids[1]),
+        Attributes::of_message(Some(ids[0]), true),
+    ];
+    assert_eq!(log[2..].iter().map(|item| item.attributes.clone()).collect::<Vec<_>>(), expected);
+    offline(folder.path()).await.close().await;
+    assert!(on_disk(folder.path()).contains(r#""format":1"#), "an older release can open it again");
+}
+
+#[tokio::test]
+async fn message_that_is_redacted_before_it_was_sent_never_leaves_the_device() {
+    let folder = tempfile::tempdir().unwrap();
+    let outbox = offline(folder.path()).await;
+    let sent = outbox.send(&room(), text("secret1")).unwrap();
+    let edit = outbox.edit(&room(), sent.ids()[0], text("secret2")).unwrap();
+    edit.saved().await.unwrap();
+    let redaction = outbox.redact(&room(), sent.ids()[0]).unwrap();
+    redaction.saved().await.unwrap();
+    assert!(outbox.view().messages.is_empty() && !on_disk(folder.path()).contains("secret"));
+    assert!(matches!((sent.await, edit.await), (Err(Error::Discarded), Err(Error::Discarded))));
+    assert_eq!(redaction.await.unwrap(), [] as [Offset; 0]);
+}
+
+#[tokio::test]
+async fn refused_edit_is_not_shown_and_goes_with_its_message() {
+    let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
+    let target = say(&cluster, "ann", "a");
+    let outbox = online(&cluster, folder.path()).await;
+    let timeline = outbox.timeline(&room());
+    let refused = outbox.edit(&room(), target, text(crate::support::REFUSED)).unwrap().await;
+    assert_eq!(refused.unwrap_err().code(), Some(ErrorCode::Invalid));
+    shows(&timeline, "a?").await;
+    redact(&cluster, target);
+    shows(&timeline, "-").await;
+    assert!(outbox.view().messages.is_empty());
+}
+
+#[tokio::test]
+async fn refused_message_is_retried_with_its_latest_edit() {
+    let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
+    let outbox = online(&cluster, folder.path()).await;
+    let sent = outbox.send(&room(), text(crate::support::REFUSED)).unwrap();
+    let target = sent.ids()[0];
+    sent.await.unwrap_err();
+    outbox.disconnect();
+    outbox.edit(&room(), target, text("better")).unwrap();
+    outbox.retry(target).unwrap().unwrap();
+    assert_eq!(crate::outbox::texts(&outbox.view()), ["better"]);
+}
+
+#[tokio::test]
+async fn copy_from_before_a_long_absence_is_dropped_because_the_gap_may_hide_a_redaction() {
+    let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
+    let target = say(&cluster, "bob", "secret");
+    let outbox = online(&cluster, folder.path()).await;
+    shows(&outbox.timeline(&room()), "secret").await;
+    outbox.close().await;
+    redact(&cluster, target);
+    for _ in 0..1_100 {
+        say(&cluster, "bob", "x");
+    }
+    let outbox = online(&cluster, folder.path()).await;
+    shows(&outbox.timeline(&room()), &["x"; 50].join(" ")).await;
+    outbox.close().await;
+    assert!(!on_disk(folder.path()).contains("secret"));
+}
+
+#[tokio::test]
+async fn revocation_deletes_the_copy_and_refuses_what_is_unsent() {
+    let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
+    say(&cluster, "bob", "secret");
+    let outbox = online(&cluster, folder.path()).await;
+    shows(&outbox.timeline(&room()), "secret").await;
+    outbox.close().await;
+
+    let outbox = online(&cluster, folder.path()).await;
+    let timeline = outbox.timeline(&room());
+    shown(&timeline, |view| matches!(view.status, TimelineStatus::Live)).await;
+    assert!(on_disk(folder.path()).contains("secret"));
+    cluster.revoke();
+    shown(
+        &timeline,
+        |view| matches!(&view.status, TimelineStatus::Failed(error) if error.is_missing_grant()),
+    )
+    .await;
+    assert!(lines(&timeline).is_empty() && !on_disk(folder.path()).contains("secret"));
+    assert!(outbox.send(&room(), text("late")).unwrap().await.unwrap_err().is_missing_grant());
+    assert!(matches!(outbox.view().messages[0].state, Delivery::Refused(_)));
+}
