@@ -50,12 +50,17 @@ fn item(offset: u64, len: usize) -> Item {
         sent: Some(Timestamp(1_700_000_000_000)),
         via: Via::Client,
         data: data(len),
+        attributes: None,
     }
 }
 
 fn publish(count: u8, len: usize) -> Request {
-    let message =
-        |n| NewMessage { id: MessageId([n; 16]), data: data(len), sent: Some(Timestamp(1_700_000_000_000)) };
+    let message = |n| NewMessage {
+        id: MessageId([n; 16]),
+        data: data(len),
+        sent: Some(Timestamp(1_700_000_000_000)),
+        attributes: None,
+    };
     let publish = Publish {
         room: RoomRef { room: Some("general".parse().unwrap()), life: None },
         messages: (0..count).map(message).collect(),

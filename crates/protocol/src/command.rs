@@ -1,10 +1,16 @@
 //! The commands' names: one list for both codecs.
 
+use roomkeeper_types::ItemKind;
+
 use crate::{Command, Reply, RoomRef};
+
+/// The wire names of a [`Command::Publish`] of edits, and of one of redactions.
+pub(crate) const EDIT: &str = "edit";
+pub(crate) const REDACT: &str = "redact";
 
 macro_rules! kinds {
     ($($kind:ident = $name:literal),* $(,)?) => {
-        /// Which command, without its fields.
+        /// Which command, without its fields. `edit` and `redact` count as `publish`.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
         #[allow(missing_docs, reason = "docs/protocol.md explains each command once")]
         pub enum CommandKind {
@@ -53,6 +59,9 @@ kinds! {
     Rollback = "rollback",
     Watch = "watch",
     Unwatch = "unwatch",
+    Grant = "grant",
+    Revoke = "revoke",
+    Grants = "grants",
 }
 
 impl Command {
@@ -78,13 +87,20 @@ impl Command {
             Self::Rollback(_) => CommandKind::Rollback,
             Self::Watch(_) => CommandKind::Watch,
             Self::Unwatch(_) => CommandKind::Unwatch,
+            Self::Grant(_) => CommandKind::Grant,
+            Self::Revoke(_) => CommandKind::Revoke,
+            Self::Grants(_) => CommandKind::Grants,
         }
     }
 
-    /// The name on the wire.
+    /// The name on the wire: that of its kind, or `edit` or `redact` for a publish of such items.
     #[must_use]
-    pub const fn name(&self) -> &'static str {
-        self.kind().name()
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Publish(publish) if publish.kind() == ItemKind::Edit => EDIT,
+            Self::Publish(publish) if publish.kind() == ItemKind::Redaction => REDACT,
+            _ => self.kind().name(),
+        }
     }
 
     /// The room and life that it names, or may name. `None`: it is about no room, about several, or, as a
@@ -100,6 +116,9 @@ impl Command {
             Self::Confirm(hold) | Self::Rollback(hold) => Some(&mut hold.room),
             Self::Presence(presence) => Some(&mut presence.room),
             Self::Watch(watch) | Self::Unwatch(watch) => Some(&mut watch.room),
+            Self::Grant(grant) => Some(&mut grant.room),
+            Self::Revoke(revoke) => Some(&mut revoke.room),
+            Self::Grants(grants) => Some(&mut grants.room),
             Self::Leave(room) | Self::Delete(room) => Some(room),
             Self::Hello(_) | Self::Heartbeat(_) | Self::Rooms(_) | Self::Create(_) => None,
         }
@@ -128,6 +147,9 @@ impl Reply {
             Self::Rollback => CommandKind::Rollback,
             Self::Watch(_) => CommandKind::Watch,
             Self::Unwatch => CommandKind::Unwatch,
+            Self::Grant(_) => CommandKind::Grant,
+            Self::Revoke(_) => CommandKind::Revoke,
+            Self::Grants(_) => CommandKind::Grants,
         }
     }
 }

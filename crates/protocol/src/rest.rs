@@ -5,13 +5,13 @@
 
 use bytes::Bytes;
 
-use roomkeeper_types::{Epoch, NodeId, OptionsChange, ShardId};
+use roomkeeper_types::{Epoch, ItemKind, NodeId, OptionsChange, ShardId};
 use serde::{Deserialize, Serialize};
 
-use crate::validate::{check_commit, check_create, check_hold, check_publish, check_signal};
+use crate::validate::{check_commit, check_create, check_grant, check_hold, check_publish, check_signal};
 use crate::{
-    Command, CommandKind, Commit, Create, Error, HoldRef, Limits, OwnerHint, Publish, Reply, RoomOptions,
-    RoomSummary, Signal, codec,
+    Command, CommandKind, Commit, Create, Error, Grant, HoldRef, Limits, OwnerHint, Publish, Reply, Revoke,
+    RoomOptions, RoomSummary, Signal, codec,
 };
 
 /// Reads and checks the body of a publish. Message data are slices of the body, not copies.
@@ -22,6 +22,46 @@ pub fn decode_publish_json(body: &Bytes, limits: &Limits) -> Result<Publish, Err
     let publish = codec::decode_body(body)?;
     check_publish(&publish, limits)?;
     Ok(publish)
+}
+
+/// Reads and checks the body of an edit, as a publish of edits.
+///
+/// # Errors
+/// `bad_request` or `too_large`, as for the command.
+pub fn decode_edit_json(body: &Bytes, limits: &Limits) -> Result<Publish, Error> {
+    decode_changes(body, ItemKind::Edit, limits)
+}
+
+/// Reads and checks the body of a redact, as a publish of redactions.
+///
+/// # Errors
+/// `bad_request` or `too_large`, as for the command.
+pub fn decode_redact_json(body: &Bytes, limits: &Limits) -> Result<Publish, Error> {
+    decode_changes(body, ItemKind::Redaction, limits)
+}
+
+fn decode_changes(body: &Bytes, kind: ItemKind, limits: &Limits) -> Result<Publish, Error> {
+    let publish = codec::decode_body::<codec::Changes>(body)?.into_publish(kind);
+    check_publish(&publish, limits)?;
+    Ok(publish)
+}
+
+/// Reads and checks the body of a grant.
+///
+/// # Errors
+/// `bad_request`, as for the command.
+pub fn decode_grant_json(body: &Bytes) -> Result<Grant, Error> {
+    let grant = codec::decode_body(body)?;
+    check_grant(&grant)?;
+    Ok(grant)
+}
+
+/// Reads the body of a revoke. `{}` removes the client's own grant; an empty body is refused as a likely mistake.
+///
+/// # Errors
+/// `bad_request`, as for the command.
+pub fn decode_revoke_json(body: &Bytes) -> Result<Revoke, Error> {
+    codec::decode_body(body)
 }
 
 /// Reads and checks the body of a create; an empty body asks for nothing in particular.

@@ -4,12 +4,12 @@
 use std::collections::HashSet;
 use std::hash::Hash;
 
-use roomkeeper_types::{Offset, RoomName, Token};
+use roomkeeper_types::{Actions, ItemKind, Offset, RoomName, Token};
 
 use crate::data::check_readable;
 use crate::{
-    Command, Commit, Create, Credit, Data, Error, From, Heartbeat, Hello, History, HoldRef, Join, Limits,
-    NewMessage, Presence, Publish, RefusedItem, Rooms, Signal, SizeLimit, Watch,
+    Command, Commit, Create, Credit, Data, Error, From, Grant, Heartbeat, Hello, History, HoldRef, Join,
+    Limits, NewMessage, Presence, Publish, RefusedItem, Rooms, Signal, SizeLimit, Watch,
 };
 
 /// Largest number that a client may send or be sent: JSON numbers are exact below 2^53.
@@ -29,7 +29,7 @@ const TIMEOUT_MS_MAX: u64 = 60_000;
 /// Longest name of a view, and longest text of its `args`, bytes.
 const VIEW_MAX: usize = 128;
 const ARGS_MAX: usize = 4 << 10;
-/// Most items or rooms of one answer.
+/// Most items, rooms or grants of one answer.
 const LIMIT_MAX: u64 = 1_000;
 /// Most messages shown with each room of a list.
 const PAGE_MAX: u64 = 100;
@@ -55,8 +55,10 @@ pub fn validate(command: &Command, limits: &Limits) -> Result<(), Error> {
         Command::Create(create) => check_create(create),
         Command::Confirm(hold) | Command::Rollback(hold) => check_hold(hold, limits),
         Command::Watch(watch) | Command::Unwatch(watch) => check_watch(watch),
+        Command::Grant(grant) => check_grant(grant),
+        Command::Grants(grants) => range("limit", grants.limit.map(u64::from), 1, LIMIT_MAX),
         // Their fields are names, which parse or do not.
-        Command::Leave(_) | Command::Delete(_) => Ok(()),
+        Command::Leave(_) | Command::Delete(_) | Command::Revoke(_) => Ok(()),
     }
 }
 
@@ -116,6 +118,15 @@ pub(crate) fn check_create(create: &Create) -> Result<(), Error> {
     range("options.max_members", options.max_members.map(u64::from), 1, u32::MAX.into())
 }
 
+pub(crate) fn check_grant(grant: &Grant) -> Result<(), Error> {
+    if grant.actions.is_some_and(Actions::is_empty) {
+        return Err(Error::bad_request(
+            "actions: expected at least one, got none; use revoke to remove a grant",
+        ));
+    }
+    Ok(())
+}
+
 pub(crate) fn check_signal(signal: &Signal, limits: &Limits) -> Result<(), Error> {
     check_data(&signal.data, limits)
 }
@@ -161,16 +172,20 @@ pub(crate) fn check_publish(publish: &Publish, limits: &Limits) -> Result<(), Er
             "expect: not allowed with hold_ms, because held messages have no offset yet",
         ));
     }
+    let kind = publish.kind();
+    if publish.hold_ms.is_some() && kind != ItemKind::Message {
+        return Err(Error::bad_request("hold_ms: not allowed, because edits and redactions cannot be held"));
+    }
     range("timeout_ms", publish.timeout_ms, 1, TIMEOUT_MS_MAX)?;
     let mut refused: Option<Error> = None;
     for (index, message) in publish.messages.iter().enumerate() {
-        if let Err(error) = check_message(message, limits) {
+        if let Err(error) = check_message(message, kind, limits) {
             let item = refused_item(index, message, &error);
             // The first says what is wrong; all are listed.
             refused.get_or_insert_with(|| in_message(index, error)).items.push(item);
         }
     }
-    refused.map_or_else(|| check_distinct(&publish.messages), Err)
+    refused.map_or_else(|| check_distinct(&publish.messages, kind), Err)
 }
 
 fn refused_item(index: usize, message: &NewMessage, error: &Error) -> RefusedItem {
@@ -178,9 +193,30 @@ fn refused_item(index: usize, message: &NewMessage, error: &Error) -> RefusedIte
     RefusedItem { id: message.id, index, reason: error.message.clone() }
 }
 
-fn check_message(message: &NewMessage, limits: &Limits) -> Result<(), Error> {
-    check_data(&message.data, limits)?;
+fn check_message(message: &NewMessage, kind: ItemKind, limits: &Limits) -> Result<(), Error> {
+    if message.kind() != kind {
+        return Err(Error::bad_request("kind: expected the same for all messages of one command"));
+    }
+    match kind {
+        ItemKind::Message => check_data(&message.data, limits)?,
+        ItemKind::Edit => check_target(message).and_then(|()| check_data(&message.data, limits))?,
+        ItemKind::Redaction if message.data == Data::Withheld => check_target(message)?,
+        ItemKind::Redaction => {
+            return Err(Error::bad_request("data: not allowed in a redaction; use edit to replace content"));
+        }
+        _ => return Err(Error::bad_request("kind: expected a message, an edit or a redaction")),
+    }
     range("sent", message.sent.map(|sent| sent.millis()), 0, NUMBER_MAX)
+}
+
+fn check_target(change: &NewMessage) -> Result<(), Error> {
+    match change.reference() {
+        None => Err(Error::bad_request("ref: expected the id of the message to change, got nothing")),
+        Some(target) if target == change.id => {
+            Err(Error::bad_request("id: expected a new UUID for this change, got the same as ref"))
+        }
+        Some(_) => Ok(()),
+    }
 }
 
 fn check_data(data: &Data, limits: &Limits) -> Result<(), Error> {
@@ -196,15 +232,22 @@ fn check_data(data: &Data, limits: &Limits) -> Result<(), Error> {
     }
 }
 
-fn check_distinct(messages: &[NewMessage]) -> Result<(), Error> {
-    match repeated(messages.iter().map(|message| message.id)) {
-        None => Ok(()),
-        Some(index) => {
-            let error = Error::bad_request("id: duplicate message id");
-            let item = refused_item(index, &messages[index], &error);
-            Err(Error { items: vec![item], ..in_message(index, error) })
-        }
+fn check_distinct(messages: &[NewMessage], kind: ItemKind) -> Result<(), Error> {
+    let refuse = |index: usize, reason: &str| {
+        let error = Error::bad_request(reason);
+        let item = refused_item(index, &messages[index], &error);
+        Err(Error { items: vec![item], ..in_message(index, error) })
+    };
+    if let Some(index) = repeated(messages.iter().map(|message| message.id)) {
+        return refuse(index, "id: duplicate message id");
     }
+    // Several replies may refer to one message.
+    if kind != ItemKind::Message
+        && let Some(index) = repeated(messages.iter().map(NewMessage::reference))
+    {
+        return refuse(index, "ref: duplicate target; change each message once per command");
+    }
+    Ok(())
 }
 
 /// Where the first value is that was there before.

@@ -7,15 +7,15 @@ mod json;
 mod proto;
 
 use bytes::Bytes;
-use roomkeeper_types::RoomName;
+use roomkeeper_types::{Action, Actions, RoomName};
 
 use crate::{
     CommandId, CommandKind, Error, ErrorCode, Item, Limits, Push, Reply, Request, ServerFrame, SizeLimit,
 };
 
 pub(crate) use json::{
-    decode_body, decode_error, decode_reply, encode_command, encode_error, encode_ok, encode_summary, fields,
-    write,
+    Changes, decode_body, decode_error, decode_reply, encode_command, encode_error, encode_ok,
+    encode_summary, fields, write,
 };
 
 /// How a socket's frames are written; fixed by the subprotocol agreed at its handshake.
@@ -97,6 +97,13 @@ fn excerpt(text: &str) -> String {
         None => text.to_owned(),
         Some((end, _)) => format!("{}…", &text[..end]),
     }
+}
+
+/// The actions that a client names in a grant. An unknown one is an error, unlike in a token or a server's frame.
+fn read_actions(names: &[String]) -> Result<Actions, String> {
+    let read =
+        |name: &String| name.parse::<Action>().map_err(|error| format!("{error}, got {:?}", excerpt(name)));
+    names.iter().map(read).collect()
 }
 
 /// How a client takes an error's code: one it does not know by the error's `retry`.
@@ -185,8 +192,8 @@ impl Codec {
         }
     }
 
-    /// Reads a server's frame as the contract asks of clients: unknown fields are ignored, items without
-    /// `data` stepped over, unknown error codes taken by their `retry`. `None` is a frame to ignore: an
+    /// Reads a server's frame as the contract asks of clients: unknown fields are ignored, incomplete items
+    /// without `data` stepped over, unknown error codes taken by their `retry`. `None` is a frame to ignore: an
     /// unknown push, or a reply to a command that `sent` does not know.
     ///
     /// `sent` says which command had a number: a JSON reply does not name its command.

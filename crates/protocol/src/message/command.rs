@@ -3,15 +3,18 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use roomkeeper_types::{AppName, ConsumerId, LifeId, MessageId, Offset, RoomName, Timestamp, Token, UserId};
+use roomkeeper_types::{
+    Access, AppName, Attributes, ConsumerId, ItemKind, LifeId, MessageId, Offset, RoomName, Timestamp, Token,
+    UserId,
+};
 use serde::{Deserialize, Serialize};
 
-use super::Data;
+use super::{Data, Grant, Grants, Revoke};
 use crate::codec::fields;
 
 /// All commands. On a room socket `room` may be left out of each (`None`).
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[serde(remote = "Self", rename_all = "snake_case")]
 pub enum Command {
     /// Say who the client is.
     Hello(Hello),
@@ -19,7 +22,7 @@ pub enum Command {
     Join(Join),
     /// Stop receiving them.
     Leave(RoomRef),
-    /// Append messages, all or none.
+    /// Append messages, all or none. Also `edit` and `redact`: see [`Publish::kind`].
     Publish(Publish),
     /// Send to the present subscribers without storing.
     Signal(Signal),
@@ -47,6 +50,12 @@ pub enum Command {
     Watch(Watch),
     /// Receive it no more.
     Unwatch(Watch),
+    /// Set a user's actions in a room.
+    Grant(Grant),
+    /// Remove a user's grant.
+    Revoke(Revoke),
+    /// List a room's grants.
+    Grants(Grants),
 }
 
 /// Names a room, and which life of it the sender means.
@@ -138,18 +147,39 @@ pub struct Join {
     pub presence: Option<bool>,
 }
 
-/// One message to append.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// One message, edit or redaction to append.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(remote = "Self")]
 pub struct NewMessage {
     /// The client's UUID for it.
     pub id: MessageId,
-    /// Its content.
-    #[serde(flatten, skip_deserializing)]
+    /// Its content; [`Data::Withheld`] for a redaction.
+    #[serde(skip)]
     pub data: Data,
     /// When the client says it was written, in its own clock.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub sent: Option<Timestamp>,
+    /// Its kind, `ref` and `unread`; `None` for a plain message. Only servers set the other attributes.
+    #[serde(skip)]
+    pub attributes: Option<Box<Attributes>>,
+}
+
+impl NewMessage {
+    /// What the item will do.
+    #[must_use]
+    pub fn kind(&self) -> ItemKind {
+        self.attributes.as_ref().map_or(ItemKind::Message, |attributes| attributes.kind)
+    }
+
+    /// The message that it replies to, edits or redacts.
+    #[must_use]
+    pub fn reference(&self) -> Option<MessageId> {
+        self.attributes.as_ref()?.reference
+    }
+
+    /// Whether it says `"unread": false`.
+    pub(crate) fn is_quiet(&self) -> bool {
+        self.attributes.as_ref().is_some_and(|attributes| attributes.is_quiet)
+    }
 }
 
 /// Append messages, all or none, with neighbouring offsets.
@@ -171,6 +201,14 @@ pub struct Publish {
     /// Answer `timeout` after this long; `None`: the server's default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout_ms: Option<u64>,
+}
+
+impl Publish {
+    /// The kind of its messages, which must all have the same. It decides the command's name on the wire.
+    #[must_use]
+    pub fn kind(&self) -> ItemKind {
+        self.messages.first().map_or(ItemKind::Message, NewMessage::kind)
+    }
 }
 
 /// Send to the present subscribers: not stored, without an offset, delivered at most once.
@@ -307,6 +345,15 @@ pub struct Rooms {
     /// How many of each room's first messages to include, 0 to 100.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub page: Option<u32>,
+    /// Only rooms where the user has a grant.
+    #[serde(default, deserialize_with = "fields::or_default", skip_serializing_if = "fields::is_default")]
+    pub granted: bool,
+    /// Count each room's unread messages above this consumer's cursor.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub consumer: Option<ConsumerId>,
+    /// Include each room's newest message that counts as unread.
+    #[serde(default, deserialize_with = "fields::or_default", skip_serializing_if = "fields::is_default")]
+    pub last: bool,
 }
 
 /// Create a room.
@@ -348,6 +395,9 @@ pub struct RoomOptions {
     /// Whether its messages can be proven.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub proofs: Option<bool>,
+    /// Whether users need a grant. Fixed for the room's life.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub access: Option<Access>,
 }
 
 /// How a room's shard is chosen.

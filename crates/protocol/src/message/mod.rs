@@ -1,17 +1,19 @@
 //! The vocabulary of the protocol: commands, replies, pushes. One schema (`proto/`), two codecs.
 
 mod command;
+mod grants;
 mod push;
 mod reply;
 
 use bytes::Bytes;
-use roomkeeper_types::{Epoch, MessageId, Offset, Timestamp, UserId, Via};
+use roomkeeper_types::{Attributes, Epoch, ItemKind, MessageId, Offset, Timestamp, UserId, Via};
 use serde::{Deserialize, Serialize};
 
 use crate::Error;
 use crate::codec::fields;
 
 pub use command::*;
+pub use grants::*;
 pub use push::*;
 pub use reply::*;
 
@@ -47,7 +49,7 @@ pub enum Data {
     /// Bytes that need not be JSON: `data_b64` to JSON clients.
     #[serde(rename = "data_b64", serialize_with = "fields::base64")]
     Binary(Bytes),
-    /// Only the room's app has seen it. Stands in stored messages alone, which then have no data on the wire.
+    /// No content, and no field on the wire: it was redacted, only the room's app has seen it, or the item's kind has none.
     #[serde(skip)]
     Withheld,
 }
@@ -62,18 +64,14 @@ impl Data {
             Self::Withheld => &NONE,
         }
     }
-
-    fn is_withheld(&self) -> bool {
-        *self == Self::Withheld
-    }
 }
 
-/// One stored message.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// One entry of a room's log: a message, unless [`Item::kind`] says otherwise.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(remote = "Self")]
 pub struct Item {
     /// Its position in the room; 0 while it is held.
-    #[serde(default, skip_serializing_if = "fields::is_default")]
+    #[serde(default)]
     pub offset: Offset,
     /// Epoch of the entry that stored it.
     pub epoch: Epoch,
@@ -84,14 +82,24 @@ pub struct Item {
     /// When the owner ordered it.
     pub time: Timestamp,
     /// When its sender says it was written.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub sent: Option<Timestamp>,
     /// How it came to the room.
-    #[serde(default, skip_serializing_if = "fields::is_default", deserialize_with = "fields::via")]
+    #[serde(default, deserialize_with = "fields::via")]
     pub via: Via,
-    /// Its content.
-    #[serde(flatten, skip_deserializing, skip_serializing_if = "Data::is_withheld")]
+    /// Its content. That of an edit is `content` on the wire, so that older clients skip it.
+    #[serde(skip)]
     pub data: Data,
+    /// Its optional fields; `None` for a plain message.
+    #[serde(skip)]
+    pub attributes: Option<Box<Attributes>>,
+}
+
+impl Item {
+    /// What the item does.
+    #[must_use]
+    pub fn kind(&self) -> ItemKind {
+        self.attributes.as_ref().map_or(ItemKind::Message, |attributes| attributes.kind)
+    }
 }
 
 /// One member of a room: a user on a device.

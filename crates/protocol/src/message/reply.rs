@@ -1,10 +1,10 @@
 //! Replies to commands.
 
 use bytes::Bytes;
-use roomkeeper_types::{ClusterId, Epoch, LifeId, NodeId, Offset, RoomName, Timestamp, UserId};
+use roomkeeper_types::{Actions, ClusterId, Epoch, LifeId, NodeId, Offset, RoomName, Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 
-use super::{Item, Member};
+use super::{GrantOk, GrantsOk, Item, Member};
 use crate::codec::fields;
 
 /// What a command returns when it succeeded.
@@ -36,6 +36,9 @@ pub enum Reply {
     Watch(WatchOk),
     #[serde(serialize_with = "fields::nothing")]
     Unwatch,
+    Grant(GrantOk),
+    Revoke(GrantOk),
+    Grants(GrantsOk),
 }
 
 /// The server and its limits.
@@ -210,6 +213,15 @@ pub struct RoomSummary {
     /// Its first messages, where a page was asked for.
     #[serde(default, deserialize_with = "fields::stored_items")]
     pub items: Vec<Item>,
+    /// The user's grant, if any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub actions: Option<Actions>,
+    /// Unread messages above the consumer's cursor, where a consumer was named.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unread: Option<u64>,
+    /// The newest message that counts as unread, with the content of its latest edit, where it was asked for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last: Option<Item>,
 }
 
 /// A room was created.

@@ -245,7 +245,12 @@ fn requests_have_the_contracts_shape() {
     request_is(Command::Leave(RoomRef::default()), r#"{"id":7,"leave":{}}"#);
     let publish = Publish {
         room: RoomRef { room: Some(room("general")), life: None },
-        messages: vec![NewMessage { id: id(1), data: json("{ }"), sent: Some(Timestamp(5)) }],
+        messages: vec![NewMessage {
+            id: id(1),
+            data: json("{ }"),
+            sent: Some(Timestamp(5)),
+            attributes: None,
+        }],
         expect: Some(Offset(4)),
         hold_ms: None,
         timeout_ms: Some(900),
@@ -267,7 +272,7 @@ fn small_requests_have_the_contracts_shape() {
     let ids = r#"["00000000-0000-4000-8000-000000000001","00000000-0000-4000-8000-000000000002"]"#;
     let options = concat!(
         r#"{"retain_ms":1,"retain_messages":2,"retain_bytes":9007199254740991,"#,
-        r#""presence":false,"max_members":4294967295,"proofs":true}"#,
+        r#""presence":false,"max_members":4294967295,"proofs":true,"access":"granted"}"#,
     );
     let rooms =
         format!(r#"{{"":{{"here":false,"seen":{ids},"upto":4}},"general":{{"here":true,"seen":[]}}}}"#);
@@ -288,6 +293,11 @@ fn small_requests_have_the_contracts_shape() {
         format!(r#"{{"id":7,"rollback":{{{room},"ids":{ids}}}}}"#),
         format!(r#"{{"id":7,"watch":{{{room},"view":"since \"1\"","args":{{"day":  1.0}}}}}}"#),
         format!(r#"{{"id":7,"unwatch":{{{room},"view":"since \"1\""}}}}"#),
+        format!(
+            r#"{{"id":7,"grant":{{{room},"user":"bob","actions":["subscribe","manage"],"since":"now"}}}}"#
+        ),
+        format!(r#"{{"id":7,"revoke":{{{room},"user":"bob"}}}}"#),
+        format!(r#"{{"id":7,"grants":{{{room},"after":"ann","limit":1000}}}}"#),
     ];
     for (command, json) in small_commands().into_iter().zip(expected) {
         request_is(command, &json);

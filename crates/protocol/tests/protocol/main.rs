@@ -5,7 +5,9 @@
 mod bad_publishes;
 mod bad_requests;
 mod common;
+mod edits;
 mod golden_json;
+mod grants;
 mod heartbeats;
 mod never_panics;
 mod readable_data;

@@ -9,7 +9,8 @@ use roomkeeper_types::MessageId;
 
 fn commands(data: &str) -> [Command; 2] {
     let data = Data::json(data.to_owned()).unwrap();
-    let messages = vec![NewMessage { id: MessageId([1; 16]), data: data.clone(), sent: None }];
+    let messages =
+        vec![NewMessage { id: MessageId([1; 16]), data: data.clone(), sent: None, attributes: None }];
     let room = RoomRef::default();
     let publish = Publish { room: room.clone(), messages, expect: None, hold_ms: None, timeout_ms: None };
     [Command::Publish(publish), Command::Signal(Signal { room, data })]

@@ -4,11 +4,12 @@ use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use roomkeeper_protocol::{
-    Codec, Command, CommandKind, Commit, Create, Credit, Data, Error, ErrorCode, Frame, From, Heartbeat,
-    Hello, HelloOk, History, HistoryOk, HoldRef, Isolation, Item, Join, JoinOk, Limits, NewMessage,
-    Placement, Presence, Publish, Push, Reply, Request, RoomOptions, RoomRef, Rooms, ServerFrame, Signal,
+    Codec, Command, CommandKind, Commit, Create, Credit, Data, Error, ErrorCode, Frame, From, Grant, Grants,
+    Heartbeat, Hello, HelloOk, History, HistoryOk, HoldRef, Isolation, Item, Join, JoinOk, Limits,
+    NewMessage, Placement, Presence, Publish, Push, Reply, Request, Revoke, RoomOptions, RoomRef, Rooms,
+    ServerFrame, Signal,
 };
-use roomkeeper_types::{Offset, Timestamp};
+use roomkeeper_types::{Access, Offset, Timestamp};
 
 use crate::common::*;
 
@@ -58,8 +59,8 @@ fn command_with_every_field_returns() {
     request_returns(Command::Publish(Publish {
         room: room_ref(),
         messages: vec![
-            NewMessage { id: id(1), data: json("null"), sent: Some(Timestamp(MAX)) },
-            NewMessage { id: id(2), data: Data::Binary(Bytes::new()), sent: None },
+            NewMessage { id: id(1), data: json("null"), sent: Some(Timestamp(MAX)), attributes: None },
+            NewMessage { id: id(2), data: Data::Binary(Bytes::new()), sent: None, attributes: None },
         ],
         expect: None,
         hold_ms: Some(86_400_000),
@@ -76,6 +77,9 @@ fn command_with_every_field_returns() {
         after: text("general"),
         limit: Some(1),
         page: Some(0),
+        granted: true,
+        consumer: Some(consumer("phone")),
+        last: true,
     }));
     for command in small_commands() {
         request_returns(command);
@@ -87,10 +91,15 @@ fn command_with_as_few_fields_as_can_be_returns() {
     request_returns(Command::Hello(Hello::default()));
     request_returns(Command::Join(Join::default()));
     request_returns(Command::Leave(RoomRef::default()));
-    request_returns(Command::Publish(publish(vec![NewMessage { id: id(1), data: json("0"), sent: None }])));
+    request_returns(Command::Publish(publish(vec![NewMessage {
+        id: id(1),
+        data: json("0"),
+        sent: None,
+        attributes: None,
+    }])));
     request_returns(Command::Publish(Publish {
         expect: Some(Offset(MAX)),
-        ..publish(vec![NewMessage { id: id(1), data: json("0"), sent: None }])
+        ..publish(vec![NewMessage { id: id(1), data: json("0"), sent: None, attributes: None }])
     }));
     request_returns(Command::Signal(Signal { room: RoomRef::default(), data: json("null") }));
     request_returns(Command::History(History {
@@ -113,6 +122,14 @@ fn command_with_as_few_fields_as_can_be_returns() {
     request_returns(Command::Rooms(Rooms::default()));
     request_returns(Command::Create(Create::default()));
     request_returns(Command::Delete(room.clone()));
+    request_returns(Command::Grant(Grant {
+        room: room.clone(),
+        user: user("bob"),
+        actions: None,
+        since: None,
+    }));
+    request_returns(Command::Revoke(Revoke::default()));
+    request_returns(Command::Grants(Grants::default()));
     request_returns(Command::Confirm(HoldRef { room, ids: vec![id(1)] }));
 }
 
@@ -126,6 +143,8 @@ fn every_option_and_placement_returns_by_itself() {
         RoomOptions { presence: Some(true), ..none },
         RoomOptions { max_members: Some(1), ..none },
         RoomOptions { proofs: Some(true), ..none },
+        RoomOptions { access: Some(Access::Token), ..none },
+        RoomOptions { access: Some(Access::Granted), ..none },
     ] {
         request_returns(Command::Create(Create { options, ..Create::default() }));
     }
@@ -172,6 +191,7 @@ fn every_reply_returns() {
             more_held: false,
         }),
         Reply::Rooms(rooms_ok()),
+        Reply::Rooms(granted_rooms_ok()),
         Reply::Create(create_ok()),
     ];
     replies.extend(small_replies());

@@ -11,6 +11,7 @@ use serde_json::value::RawValue;
 use serde_path_to_error::Segment;
 
 use crate::codec::excerpt;
+use crate::command::{EDIT, REDACT};
 use crate::{CommandKind, Error};
 
 /// The command whose values no error repeats: they may be a token.
@@ -73,11 +74,7 @@ impl Failure {
     fn describe(&self, text: &str, name: &str) -> String {
         // The path within the command.
         let path = match self.path.as_slice() {
-            [Segment::Map { key }, rest @ ..]
-                if !rest.is_empty() && CommandKind::from_name(key).is_some() =>
-            {
-                rest
-            }
+            [Segment::Map { key }, rest @ ..] if !rest.is_empty() && is_command(key) => rest,
             path => path,
         };
         let mut place = String::new();
@@ -95,8 +92,13 @@ impl Failure {
         if place.is_empty() {
             name.clone_into(&mut place);
         }
-        if problem.starts_with("unknown field") {
-            return format!("{place}: expected {}", expected.replace('`', ""));
+        if let Some(field) = problem.strip_prefix("unknown field ") {
+            let (field, expected) = (field.trim_matches('`'), expected.replace('`', ""));
+            // The path lacks the field if the object has inline parts.
+            return match self.path.last() {
+                Some(Segment::Map { key }) if key == field => format!("{place}: expected {expected}"),
+                _ => format!("{place}: unknown field {:?}, expected {expected}", excerpt(field)),
+            };
         }
         let words = WORDS.into_iter().find(|(serde, _)| *serde == expected);
         let expected = words.map_or_else(|| expected.replace('`', "\""), |(_, words)| words.to_owned());
@@ -107,6 +109,10 @@ impl Failure {
             Some(value) => format!("{place}: expected {expected}, got {}", excerpt(value)),
         }
     }
+}
+
+fn is_command(name: &str) -> bool {
+    CommandKind::from_name(name).is_some() || [EDIT, REDACT].contains(&name)
 }
 
 /// The text of the value at the path.

@@ -6,13 +6,14 @@ use std::sync::Arc;
 use ::base64::Engine;
 use ::base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use roomkeeper_types::{MessageId, Offset, Via};
+use roomkeeper_types::{Actions, MessageId, Offset, Via};
 use serde::de::{Deserialize, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Unexpected, Visitor};
 use serde::ser::{Serialize, Serializer};
 use serde_json::value::RawValue;
 
 use super::data::slice;
 use super::inline::{Key, Known, Object};
+use crate::codec::read_actions;
 use crate::{From, Item, NewMessage, RoomOptions};
 
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -45,6 +46,18 @@ pub(crate) fn ids<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Mess
 
 pub(crate) fn new_messages<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<NewMessage>, D::Error> {
     deserializer.deserialize_seq(Array { expecting: "an array of {id, data, sent?}", keep: Some })
+}
+
+pub(super) fn changes<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Vec<T>, D::Error> {
+    deserializer.deserialize_seq(Array { expecting: "an array of {id, ref, …}", keep: Some })
+}
+
+/// The actions of a grant, all of which must be known.
+pub(crate) fn known_actions<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Actions>, D::Error> {
+    let names = Option::<Vec<String>>::deserialize(deserializer)?;
+    names.map(|names| read_actions(&names).map_err(D::Error::custom)).transpose()
 }
 
 /// Texts of JSON values, as they are.

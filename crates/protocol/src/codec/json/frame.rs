@@ -6,7 +6,7 @@ use std::fmt;
 use std::num::NonZeroU32;
 
 use bytes::Bytes;
-use roomkeeper_types::MessageId;
+use roomkeeper_types::{ItemKind, MessageId};
 use serde::Deserialize;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{
@@ -14,12 +14,14 @@ use serde::de::{
 };
 use serde_json::value::RawValue;
 
+use super::changes::Changes;
 use super::data::sharing;
 use super::explain::explain;
-use super::inline::{Key, Known, ObjectSeed, once};
+use super::inline::{Key, Known, Object, ObjectSeed, once};
 use super::numbers::with_integers;
 use super::{read_error, read_reply};
 use crate::codec::{DecodeError, ID_EXPECTED, excerpt};
+use crate::command::{EDIT, REDACT};
 use crate::validate::validate;
 use crate::{
     Command, CommandId, CommandKind, Error, Heartbeat, Limits, Push, Request, Seen, ServerFrame, SignalPush,
@@ -134,7 +136,7 @@ impl<'de> Visitor<'de> for RequestVisitor {
                             excerpt(name)
                         )));
                     }
-                    command = variant(name, &mut map)?;
+                    command = read_command(name, &mut map)?;
                     if command.is_none() {
                         let name = excerpt(name);
                         return Err(A::Error::custom(format_args!(
@@ -157,6 +159,17 @@ impl<'de> Visitor<'de> for RequestVisitor {
             (id, Some(command)) => Ok(Request { id: id.map_or(0, NonZeroU32::get), command }),
         }
     }
+}
+
+/// `None`: there is no command of that name.
+fn read_command<'de, A: MapAccess<'de>>(name: &str, map: &mut A) -> Result<Option<Command>, A::Error> {
+    let kind = match name {
+        EDIT => ItemKind::Edit,
+        REDACT => ItemKind::Redaction,
+        _ => return variant(name, map),
+    };
+    let Object::<Changes>(changes) = map.next_value()?;
+    Ok(Some(Command::Publish(changes.into_publish(kind))))
 }
 
 pub(in crate::codec) fn decode_server(

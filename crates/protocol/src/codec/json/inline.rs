@@ -1,5 +1,5 @@
 //! Objects some of whose fields belong to a part: a room and its life beside a command's own fields, `data` or
-//! `data_b64` beside a message's.
+//! `data_b64` and the attributes beside a message's.
 //!
 //! `#[serde(flatten)]` writes them so. Reading by it would pass each value through a buffer, which loses the text of the
 //! data and, for errors, the field's name; so the parts' entries are taken out here and serde derives the rest.
@@ -11,7 +11,7 @@ use std::marker::PhantomData;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use roomkeeper_types::{LifeId, RoomName};
+use roomkeeper_types::{Actions, Attributes, ItemKind, LifeId, MessageId, RoomName, UserId};
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{
     Deserialize, DeserializeSeed, Deserializer, Error, IntoDeserializer, MapAccess, Unexpected, Visitor,
@@ -20,9 +20,11 @@ use serde_json::value::RawValue;
 
 use super::data::slice;
 use crate::{
-    Commit, Credit, Data, History, HoldRef, Item, Join, NewMessage, Presence, Publish, RoomRef, Signal,
-    SignalPush, Watch,
+    Commit, Credit, Data, Grant, Grants, History, HoldRef, Item, Join, NewMessage, Presence, Publish, Revoke,
+    RoomRef, Signal, SignalPush, Watch,
 };
+
+pub(super) const BOTH_DATA: &str = "expected either data or data_b64, got both";
 
 /// A key; borrowed unless it has escapes.
 #[derive(serde::Deserialize)]
@@ -47,9 +49,15 @@ pub(crate) struct Parts {
     room: Option<Option<RoomName>>,
     life: Option<Option<LifeId>>,
     data: Option<Data>,
+    /// Allocated at the first attribute, so that plain messages pay nothing.
+    extension: Option<Box<Extension>>,
 }
 
 impl Parts {
+    fn extension(&mut self) -> &mut Extension {
+        self.extension.get_or_insert_default()
+    }
+
     fn room(&mut self) -> RoomRef {
         RoomRef { room: self.room.take().flatten(), life: self.life.take().flatten() }
     }
@@ -63,21 +71,47 @@ impl Parts {
             (None, _) => Ok(()),
             (Some(Data::Json(_)), Some(Data::Json(_))) => Err(E::duplicate_field("data")),
             (Some(Data::Binary(_)), Some(Data::Binary(_))) => Err(E::duplicate_field("data_b64")),
-            (Some(_), _) => Err(E::custom("expected either data or data_b64, got both")),
+            (Some(_), _) => Err(E::custom(BOTH_DATA)),
         }
+    }
+}
+
+/// The attributes that were found among the fields of an item or a new message.
+#[derive(Default)]
+struct Extension {
+    kind: Option<Option<String>>,
+    reference: Option<Option<MessageId>>,
+    unread: Option<Option<bool>>,
+    redacted: Option<Option<bool>>,
+    user: Option<Option<UserId>>,
+    actions: Option<Option<Actions>>,
+    content: Option<Data>,
+}
+
+impl Extension {
+    fn attributes(self) -> Option<Box<Attributes>> {
+        let mut attributes =
+            Attributes::of_message(self.reference.flatten(), self.unread.flatten() == Some(false));
+        attributes.kind = self.kind.flatten().map_or(ItemKind::Message, |name| ItemKind::from_name(&name));
+        attributes.is_redacted = self.redacted.flatten().unwrap_or_default();
+        attributes.user = self.user.flatten();
+        attributes.actions = self.actions.flatten().unwrap_or_default();
+        attributes.boxed()
     }
 }
 
 /// A type with inline parts.
 pub(crate) trait Inline: Sized {
     /// Whether the fields `room` and `data` are parts.
-    const WITH_ROOM: bool;
-    const WITH_DATA: bool;
+    const WITH_ROOM: bool = false;
+    const WITH_DATA: bool = false;
+    /// Whether `ref` and `unread` are parts.
+    const WITH_REF: bool = false;
+    /// Whether it is an item: it may lack data, and the attributes that only servers set are parts.
+    const IS_ITEM: bool = false;
     /// Reads all but the parts.
     fn read_rest<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error>;
     fn set(&mut self, parts: Parts);
-    /// What it is without data, if it may lack them.
-    fn without_data(self) -> Option<Self>;
 }
 
 macro_rules! is_same {
@@ -92,13 +126,14 @@ macro_rules! is_same {
     };
 }
 
-macro_rules! without_data {
-    (Item $item:ident) => {
-        Some(Item { data: Data::Withheld, ..$item })
-    };
-    ($name:ident $value:ident) => {
-        None
-    };
+macro_rules! deserialize {
+    ($($name:ident),+) => {$(
+        impl<'de> Deserialize<'de> for $name {
+            fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                Known::deserialize(deserializer)?.0.ok_or_else(|| D::Error::missing_field("data"))
+            }
+        }
+    )+};
 }
 
 macro_rules! inline {
@@ -114,11 +149,6 @@ macro_rules! inline {
             fn set(&mut self, mut parts: Parts) {
                 $(self.$part = parts.$part();)+
             }
-
-            fn without_data(self) -> Option<Self> {
-                let _value = self;
-                without_data!($name _value)
-            }
         }
 
         impl serde::Serialize for $name {
@@ -127,11 +157,7 @@ macro_rules! inline {
             }
         }
 
-        impl<'de> Deserialize<'de> for $name {
-            fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-                Known::deserialize(deserializer)?.0.ok_or_else(|| D::Error::missing_field("data"))
-            }
-        }
+        deserialize!($name);
     )+};
 }
 
@@ -145,9 +171,47 @@ inline! {
     Watch { room }
     Credit { room }
     HoldRef { room }
-    NewMessage { data }
-    Item { data }
+    Grant { room }
+    Revoke { room }
+    Grants { room }
     SignalPush { data }
+}
+
+deserialize!(NewMessage, Item);
+
+impl Inline for NewMessage {
+    const WITH_DATA: bool = true;
+    const WITH_REF: bool = true;
+
+    fn read_rest<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        NewMessage::deserialize(deserializer)
+    }
+
+    fn set(&mut self, mut parts: Parts) {
+        self.data = parts.data();
+        self.attributes = parts.extension.and_then(|extension| extension.attributes());
+    }
+}
+
+impl Inline for Item {
+    const WITH_DATA: bool = true;
+    const WITH_REF: bool = true;
+    const IS_ITEM: bool = true;
+
+    fn read_rest<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Item::deserialize(deserializer)
+    }
+
+    fn set(&mut self, mut parts: Parts) {
+        if let Some(mut extension) = parts.extension {
+            let content = extension.content.take();
+            self.attributes = extension.attributes();
+            if self.kind() != ItemKind::Message {
+                parts.data = content;
+            }
+        }
+        self.data = parts.data.unwrap_or(Data::Withheld);
+    }
 }
 
 /// An object that has data, or may lack them. `None`: it has none that this version knows, whatever else it lacks.
@@ -171,8 +235,8 @@ impl<'de, T: Inline> Visitor<'de> for KnownVisitor<T> {
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Option<T>, A::Error> {
         let mut rest = Rest { map, parts: Parts::default(), is_read: false, of: PhantomData::<T> };
         let value = T::read_rest(MapAccessDeserializer::new(&mut rest));
-        if rest.is_read && rest.parts.data.is_none() && T::WITH_DATA {
-            return Ok(value.ok().and_then(T::without_data));
+        if rest.is_read && rest.parts.data.is_none() && T::WITH_DATA && !(T::IS_ITEM && value.is_ok()) {
+            return Ok(None);
         }
         let mut value = value?;
         value.set(rest.parts);
@@ -207,6 +271,20 @@ impl<'de, A: MapAccess<'de>, T: Inline> MapAccess<'de> for Rest<A, T> {
                         parts.add_data(Data::Binary(bytes))?;
                     }
                 }
+                "ref" if T::WITH_REF => once(&mut parts.extension().reference, "ref", map)?,
+                "unread" if T::WITH_REF => once(&mut parts.extension().unread, "unread", map)?,
+                "kind" if T::IS_ITEM => once(&mut parts.extension().kind, "kind", map)?,
+                "redacted" if T::IS_ITEM => once(&mut parts.extension().redacted, "redacted", map)?,
+                "user" if T::IS_ITEM => once(&mut parts.extension().user, "user", map)?,
+                "actions" if T::IS_ITEM => once(&mut parts.extension().actions, "actions", map)?,
+                "content" if T::IS_ITEM => {
+                    parts.extension().content = Some(Data::Json(slice(map.next_value::<&RawValue>()?.get())));
+                }
+                "content_b64" if T::IS_ITEM => {
+                    if let Some(Base64(bytes)) = map.next_value()? {
+                        parts.extension().content = Some(Data::Binary(bytes));
+                    }
+                }
                 other => return seed.deserialize(other.into_deserializer()).map(Some),
             }
         }
@@ -219,7 +297,7 @@ impl<'de, A: MapAccess<'de>, T: Inline> MapAccess<'de> for Rest<A, T> {
     }
 }
 
-struct Base64(Bytes);
+pub(super) struct Base64(pub(super) Bytes);
 
 impl<'de> Deserialize<'de> for Base64 {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {

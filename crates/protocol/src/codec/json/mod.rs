@@ -6,11 +6,13 @@
 //! Message data never passes through a value tree: it is cut out of the received text and copied into the
 //! sent one, byte for byte.
 
+mod changes;
 mod data;
 mod explain;
 pub(crate) mod fields;
 mod frame;
 mod inline;
+mod item;
 mod numbers;
 
 use std::io;
@@ -26,6 +28,7 @@ use self::data::sharing;
 use crate::codec::understood;
 use crate::{Command, CommandId, CommandKind, Error, Item, Push, Reply, Request, RoomSummary};
 
+pub(crate) use changes::Changes;
 pub(super) use frame::{decode_request, decode_server};
 
 /// Bytes that a message takes beside its data, and a frame beside its messages. An estimate: a longer frame grows.
@@ -75,7 +78,11 @@ fn reply_len(reply: &Reply) -> usize {
     match reply {
         Reply::History(history) => items_len(&history.items),
         Reply::Watch(watch) => watch.value.len(),
-        Reply::Rooms(rooms) => rooms.rooms.iter().map(|room| FRAME_LEN + items_len(&room.items)).sum(),
+        Reply::Rooms(rooms) => {
+            let len =
+                |room: &RoomSummary| FRAME_LEN + items_len(&room.items) + items_len(room.last.as_slice());
+            rooms.rooms.iter().map(len).sum()
+        }
         _ => 0,
     }
 }
@@ -188,6 +195,9 @@ fn read_reply(kind: CommandKind, text: &str) -> Result<Reply, Error> {
         CommandKind::Rollback => Ok(Reply::Rollback),
         CommandKind::Watch => read(text).map(Reply::Watch),
         CommandKind::Unwatch => Ok(Reply::Unwatch),
+        CommandKind::Grant => read(text).map(Reply::Grant),
+        CommandKind::Revoke => read(text).map(Reply::Revoke),
+        CommandKind::Grants => read(text).map(Reply::Grants),
     };
     reply.map_err(|error| Error::bad_request(format!("{}: {error}", kind.name())))
 }

@@ -27,6 +27,11 @@ pub(super) trait Convert: Sized {
     }
 }
 
+/// Reads one field of a message; the error names it.
+pub(super) fn read<T: Convert>(field: &str, form: T::Form) -> Result<T, Wrong> {
+    T::read(form).map_err(|wrong| wrong.at(field))
+}
+
 /// What is wrong, and with which field.
 #[derive(Debug)]
 pub(super) struct Wrong {

@@ -1,20 +1,16 @@
 //! The messages: field by field where both sides have the same fields, by hand where the schema differs.
 
-use roomkeeper_types::{Offset, RoomName, Via};
+use roomkeeper_types::{Offset, RoomName};
 
-use super::convert::{Convert, Wrong};
+use super::convert::{Convert, Wrong, read};
 use super::pb;
 use crate::codec::{beat_key, read_beat_room, understood};
 use crate::{
-    Commit, CommitOk, Create, CreateOk, Credit, Data, Error, ErrorCode, From, Heartbeat, Hello, HelloOk,
-    History, HistoryOk, HoldOk, HoldRef, Isolation, Item, Join, JoinOk, Limits, Member, NewMessage,
-    OwnerHint, Placement, Presence, PresenceOk, PresencePush, Publish, PublishOk, RefusedItem, RoomOptions,
+    Commit, CommitOk, Create, CreateOk, Credit, Error, ErrorCode, From, GrantOk, Grants, GrantsOk, Heartbeat,
+    Hello, HelloOk, History, HistoryOk, HoldOk, HoldRef, Isolation, Join, JoinOk, Limits, Member, OwnerHint,
+    Placement, Presence, PresenceOk, PresencePush, Publish, PublishOk, RefusedItem, Revoke, RoomOptions,
     RoomRef, RoomSummary, Rooms, RoomsOk, Seen, Signal, ViewPush, Watch, WatchOk,
 };
-
-fn read<T: Convert>(field: &str, form: T::Form) -> Result<T, Wrong> {
-    T::read(form).map_err(|wrong| wrong.at(field))
-}
 
 /// Types whose message has the same fields.
 macro_rules! messages {
@@ -53,8 +49,7 @@ macro_rules! commands {
 }
 
 messages! {
-    NewMessage { id, data, sent }
-    Rooms { prefix, after, limit, page }
+    Rooms { prefix, after, limit, page, granted, consumer, last }
     Create { room, options, placement, app }
     JoinOk { room, owner, epoch, life, first, next, from, members, committed, unread }
     PublishOk { epoch, offsets, duplicates, held, expires, answers }
@@ -63,13 +58,15 @@ messages! {
     PresenceOk { members, next }
     HoldOk { offsets }
     RoomsOk { rooms, next }
-    RoomSummary { room, life, owner, messages, first, next, members, items }
+    RoomSummary { room, life, owner, messages, first, next, members, items, actions, unread, last }
     CreateOk { owner, epoch, life }
     Limits { max_frame, max_message, max_batch }
     Member { user, device, since }
     OwnerHint { room, node, url, epoch, shard, retry_after_ms }
     RefusedItem { id, index, reason }
     WatchOk { value }
+    GrantOk { offset }
+    GrantsOk { grants, next }
     ViewPush { room, view, args, value, error }
 }
 
@@ -83,6 +80,8 @@ commands! {
     Credit = Credit { more }
     HoldRef = Confirm { ids }
     Watch = Watch { view, args }
+    Revoke = Revoke { user }
+    Grants = Grants { after, limit }
 }
 
 /// Messages of the schema that have the fields of another.
@@ -116,97 +115,6 @@ impl Convert for RoomRef {
 
     fn read(form: pb::Leave) -> Result<Self, Wrong> {
         Ok(Self { room: read("room", form.room)?, life: read("life", form.life)? })
-    }
-}
-
-impl Convert for Data {
-    type Form = Option<pb::Data>;
-
-    fn write(&self) -> Self::Form {
-        let data = match self {
-            Self::Json(text) => pb::data::Data::Json(text.clone()),
-            Self::Binary(bytes) => pb::data::Data::Binary(bytes.clone()),
-            Self::Withheld => return None,
-        };
-        Some(pb::Data { data: Some(data) })
-    }
-
-    /// Reads a client's data, whose JSON is checked.
-    fn read(form: Self::Form) -> Result<Self, Wrong> {
-        match known_data(form) {
-            Some(Self::Json(text)) => Self::json(text).map_err(|error| {
-                let message = error.message.trim_start_matches("data: ").to_owned();
-                Wrong::from(Error { message, ..error })
-            }),
-            Some(binary) => Ok(binary),
-            None => Err(Wrong::new("expected json or binary, got nothing")),
-        }
-    }
-}
-
-/// A server's data, taken at its word. `None`: none that this version knows.
-#[inline]
-pub(super) fn known_data(data: Option<pb::Data>) -> Option<Data> {
-    match data?.data? {
-        pb::data::Data::Json(text) => Some(Data::Json(text)),
-        pb::data::Data::Binary(bytes) => Some(Data::Binary(bytes)),
-    }
-}
-
-impl Convert for Item {
-    type Form = pb::Item;
-
-    fn write(&self) -> pb::Item {
-        pb::Item {
-            offset: self.offset.write(),
-            epoch: self.epoch.write(),
-            id: self.id.write(),
-            from: self.from.write(),
-            time: self.time.write(),
-            sent: self.sent.write(),
-            data: self.data.write(),
-            via: match self.via {
-                Via::Client => pb::Via::Client,
-                Via::Room => pb::Via::Room,
-                Via::Timer => pb::Via::Timer,
-            }
-            .into(),
-        }
-    }
-
-    fn read(form: pb::Item) -> Result<Self, Wrong> {
-        Ok(Self {
-            offset: read("offset", form.offset)?,
-            epoch: read("epoch", form.epoch)?,
-            id: read("id", form.id)?,
-            from: read("from", form.from)?,
-            time: read("time", form.time)?,
-            sent: read("sent", form.sent)?,
-            via: match pb::Via::try_from(form.via) {
-                Ok(pb::Via::Client) => Via::Client,
-                Ok(pb::Via::Timer) => Via::Timer,
-                // A way that a later version knows is that of some room's app.
-                Ok(pb::Via::Room) | Err(_) => Via::Room,
-            },
-            data: match form.data {
-                None => Data::Withheld,
-                data => known_data(data).ok_or_else(|| Wrong::new("expected data, got nothing"))?,
-            },
-        })
-    }
-
-    /// An item without data that lacks more is stepped over, and so is one with data of an unknown kind: a later version may
-    /// have reasons for it.
-    fn read_all(forms: Vec<pb::Item>) -> Result<Vec<Self>, Wrong> {
-        let mut items = Vec::with_capacity(forms.len());
-        for form in forms {
-            let has_data = matches!(&form.data, Some(pb::Data { data: Some(_) }));
-            match Self::read(form) {
-                Err(wrong) if has_data => return Err(wrong),
-                item => items.extend(item.ok()),
-            }
-        }
-        Ok(items)
     }
 }
 
@@ -282,16 +190,32 @@ impl Convert for RoomOptions {
     type Form = Option<pb::RoomOptions>;
 
     fn write(&self) -> Self::Form {
-        let Self { retain_ms, retain_messages, retain_bytes, presence, max_members, proofs } = *self;
-        let options =
-            pb::RoomOptions { retain_ms, retain_messages, retain_bytes, presence, max_members, proofs };
+        let Self { retain_ms, retain_messages, retain_bytes, presence, max_members, proofs, access } = *self;
+        let access = access.write();
+        let options = pb::RoomOptions {
+            retain_ms,
+            retain_messages,
+            retain_bytes,
+            presence,
+            max_members,
+            proofs,
+            access,
+        };
         (*self != Self::default()).then_some(options)
     }
 
     fn read(form: Self::Form) -> Result<Self, Wrong> {
-        let pb::RoomOptions { retain_ms, retain_messages, retain_bytes, presence, max_members, proofs } =
-            form.unwrap_or_default();
-        Ok(Self { retain_ms, retain_messages, retain_bytes, presence, max_members, proofs })
+        let pb::RoomOptions {
+            retain_ms,
+            retain_messages,
+            retain_bytes,
+            presence,
+            max_members,
+            proofs,
+            access,
+        } = form.unwrap_or_default();
+        let access = read("access", access)?;
+        Ok(Self { retain_ms, retain_messages, retain_bytes, presence, max_members, proofs, access })
     }
 }
 

@@ -3,14 +3,16 @@
 //! `convert` says how a type of the vocabulary stands in the schema, once for both directions; here are the frames.
 
 mod convert;
+mod grants;
+mod items;
 mod messages;
 
 use bytes::Bytes;
 use prost::Message;
-use roomkeeper_types::RoomName;
+use roomkeeper_types::{ItemKind, RoomName};
 
 use self::convert::Convert;
-use self::messages::known_data;
+use self::items::{known_data, read_changes};
 use self::pb::client_frame::Command as WireCommand;
 use self::pb::push::Push as WirePush;
 use self::pb::reply::Outcome;
@@ -33,7 +35,11 @@ pub(super) fn encode_request(request: &Request) -> Bytes {
         Command::Hello(hello) => WireCommand::Hello(hello.write()),
         Command::Join(join) => WireCommand::Join(join.write()),
         Command::Leave(room) => WireCommand::Leave(room.write()),
-        Command::Publish(publish) => WireCommand::Publish(publish.write()),
+        Command::Publish(publish) => match publish.kind() {
+            ItemKind::Edit => WireCommand::Edit(publish.write()),
+            ItemKind::Redaction => WireCommand::Redact(publish.write()),
+            _ => WireCommand::Publish(publish.write()),
+        },
         Command::Signal(signal) => WireCommand::Signal(signal.write()),
         Command::History(history) => WireCommand::History(history.write()),
         Command::Commit(commit) => WireCommand::Commit(commit.write()),
@@ -47,6 +53,9 @@ pub(super) fn encode_request(request: &Request) -> Bytes {
         Command::Rollback(hold) => WireCommand::Rollback(hold.write().into()),
         Command::Watch(watch) => WireCommand::Watch(watch.write()),
         Command::Unwatch(watch) => WireCommand::Unwatch(watch.write()),
+        Command::Grant(grant) => WireCommand::Grant(grant.write()),
+        Command::Revoke(revoke) => WireCommand::Revoke(revoke.write()),
+        Command::Grants(grants) => WireCommand::Grants(grants.write()),
     };
     pb::ClientFrame { id: request.id, command: Some(command) }.encode_to_vec().into()
 }
@@ -92,6 +101,11 @@ fn read_command(command: Option<WireCommand>, frame: &Bytes) -> Result<Command, 
         WireCommand::Rollback(hold) => Command::Rollback(Convert::read(hold.into())?),
         WireCommand::Watch(watch) => Command::Watch(Convert::read(watch)?),
         WireCommand::Unwatch(watch) => Command::Unwatch(Convert::read(watch)?),
+        WireCommand::Edit(edit) => Command::Publish(read_changes(edit, ItemKind::Edit)?),
+        WireCommand::Redact(redact) => Command::Publish(read_changes(redact, ItemKind::Redaction)?),
+        WireCommand::Grant(grant) => Command::Grant(Convert::read(grant)?),
+        WireCommand::Revoke(revoke) => Command::Revoke(Convert::read(revoke)?),
+        WireCommand::Grants(grants) => Command::Grants(Convert::read(grants)?),
     })
 }
 
@@ -135,6 +149,9 @@ pub(super) fn encode_reply(id: CommandId, reply: &Result<Reply, Error>) -> Bytes
         Ok(Reply::Rollback) => Outcome::Rollback(HoldOk { offsets: Vec::new() }.write()),
         Ok(Reply::Watch(watch)) => Outcome::Watch(watch.write()),
         Ok(Reply::Unwatch) => Outcome::Unwatch(pb::Done {}),
+        Ok(Reply::Grant(grant)) => Outcome::Grant(grant.write()),
+        Ok(Reply::Revoke(revoke)) => Outcome::Revoke(revoke.write()),
+        Ok(Reply::Grants(grants)) => Outcome::Grants(grants.write()),
         Err(error) => Outcome::Error(error.write()),
     };
     encode(Frame::Reply(pb::Reply { id, outcome: Some(outcome) }))
@@ -266,6 +283,9 @@ fn read_reply(
         Outcome::Rollback(_) => Reply::Rollback,
         Outcome::Watch(watch) => Reply::Watch(Convert::read(watch)?),
         Outcome::Unwatch(_) => Reply::Unwatch,
+        Outcome::Grant(grant) => Reply::Grant(Convert::read(grant)?),
+        Outcome::Revoke(revoke) => Reply::Revoke(Convert::read(revoke)?),
+        Outcome::Grants(grants) => Reply::Grants(Convert::read(grants)?),
     };
     let Some(kind) = sent() else { return Ok(None) };
     if reply.kind() != kind {

@@ -40,7 +40,7 @@ fn json(data: &'static str) -> Option<pb::Data> {
 }
 
 fn message(n: u8) -> pb::NewMessage {
-    pb::NewMessage { id: Bytes::copy_from_slice(&[n; 16]), data: json("1"), sent: None }
+    pb::NewMessage { id: Bytes::copy_from_slice(&[n; 16]), data: json("1"), ..Default::default() }
 }
 
 fn publish() -> pb::Publish {
@@ -186,6 +186,10 @@ fn rooms_and_create_with_a_bad_field_are_refused() {
     );
     bad_options(pb::RoomOptions { retain_bytes: Some(0), ..none() }, "options.retain_bytes: expected");
     bad_options(pb::RoomOptions { max_members: Some(0), ..none() }, "options.max_members: expected");
+    bad_options(
+        pb::RoomOptions { access: text("open"), ..none() },
+        r#"options.access: expected "token" or "granted", got "open""#,
+    );
 }
 
 /// It would be stepped over, and the room created without it.
@@ -196,13 +200,48 @@ fn create_with_an_option_of_a_later_version_is_refused() {
         let len = options.len() as u8;
         [&[0x08, 7, 0x6a, len + 2, 0x12, len], options].concat()
     };
-    // retain_ms 5, then field 7.
+    // retain_ms 5, then field 15.
     let known = create(b"\x08\x05");
     let request = decode_request(&known.into(), &limits()).unwrap();
     let Command::Create(read) = request.command else { panic!("not a create") };
     assert_eq!(read.options.retain_ms, Some(5));
-    refused_frame(&create(b"\x08\x05\x38\x01"), 7, BAD, "options: an option is repeated, or unknown");
-    refused_frame(&create(b"\x38\x01"), 7, BAD, "options: an option is repeated, or unknown");
+    refused_frame(&create(b"\x08\x05\x78\x01"), 7, BAD, "options: an option is repeated, or unknown");
+    refused_frame(&create(b"\x78\x01"), 7, BAD, "options: an option is repeated, or unknown");
+}
+
+#[test]
+fn grant_with_a_bad_field_is_refused() {
+    let grant = || pb::Grant { user: "bob".to_owned(), ..Default::default() };
+    let actions =
+        |names: &[&str]| Some(pb::Actions { names: names.iter().map(ToString::to_string).collect() });
+    refused(Wire::Grant(pb::Grant::default()), BAD, "user: ");
+    refused(
+        Wire::Grant(pb::Grant { actions: actions(&[]), ..grant() }),
+        BAD,
+        "actions: expected at least one",
+    );
+    refused(
+        Wire::Grant(pb::Grant { actions: actions(&["read"]), ..grant() }),
+        BAD,
+        r#"or manage, got "read""#,
+    );
+    refused(
+        Wire::Grant(pb::Grant { since: text("today"), ..grant() }),
+        BAD,
+        r#"since: expected "beginning""#,
+    );
+}
+
+#[test]
+fn edit_or_redaction_with_a_bad_message_is_refused() {
+    let change = |data| {
+        let messages = vec![pb::NewMessage { r#ref: Some(message(2).id), data, ..message(1) }];
+        pb::Publish { messages, ..publish() }
+    };
+    refused(Wire::Edit(publish()), BAD, "messages[0].ref: expected the 16 bytes of a UUID, got 0");
+    refused(Wire::Edit(change(None)), BAD, "messages[0].data: expected a value, got nothing");
+    refused(Wire::Edit(change(json("{"))), BAD, "messages[0].data: expected the text");
+    refused(Wire::Redact(change(json("1"))), BAD, "messages[0].data: not allowed in a redaction");
 }
 
 #[test]

@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 use prost::Message;
-use roomkeeper_types::Offset;
+use roomkeeper_types::{Action, ItemKind, Offset};
 
+use super::convert::Convert;
 use super::decode_server;
 use super::pb::{self, push::Push as WirePush, reply::Outcome, server_frame::Frame};
 use crate::{CommandKind, Data, Error, ErrorCode, Push, Reply, ServerFrame};
@@ -28,9 +29,8 @@ fn item(offset: u64) -> pb::Item {
         id: Bytes::from_static(&[1; 16]),
         from: "ann".to_owned(),
         time: 5,
-        sent: None,
-        via: 0,
         data: Some(pb::Data { data: Some(pb::data::Data::Binary(Bytes::from_static(b"x"))) }),
+        ..Default::default()
     }
 }
 
@@ -56,6 +56,26 @@ fn item_without_data_is_stepped_over() {
     };
     assert_eq!(items.len(), 1);
     assert_eq!((items[0].offset.0, &items[0].data), (3, &Data::Binary(Bytes::from_static(b"x"))));
+}
+
+#[test]
+fn unknown_kinds_and_actions_are_tolerated() {
+    let actions = Some(pb::Actions { names: vec!["moderate".to_owned(), "history".to_owned()] });
+    let frame = messages(vec![pb::Item { kind: 99, actions, ..item(1) }]);
+    let Ok(Some(ServerFrame::Push(Push::Messages { items, .. }))) = decode_server(&frame, |_| None) else {
+        panic!("not messages")
+    };
+    assert_eq!((items[0].kind(), &items[0].data), (ItemKind::Unknown, &Data::Withheld));
+    assert!(items[0].attributes.as_ref().unwrap().actions.iter().eq([Action::History]));
+}
+
+/// Released clients would show `data` as a new message.
+#[test]
+fn content_of_an_edit_is_not_written_as_data() {
+    let edit = pb::Item { kind: pb::ItemKind::Edit.into(), content: item(1).data, data: None, ..item(1) };
+    let read = crate::Item::read(edit.clone()).unwrap();
+    assert_eq!(read.data, Data::Binary(Bytes::from_static(b"x")));
+    assert_eq!(read.write(), edit);
 }
 
 /// Only what may be held has no offset: a client that counts offsets must not take it for a place.

@@ -8,14 +8,15 @@ use proptest::option::of;
 use proptest::prelude::*;
 use proptest::sample::select;
 use roomkeeper_protocol::{
-    Command, Commit, CommitOk, Create, CreateOk, Credit, Data, Error, ErrorCode, Heartbeat, HelloOk,
-    HistoryOk, HoldOk, HoldRef, Item, JoinOk, Limits, Member, NewMessage, OwnerHint, Placement, Presence,
-    PresenceOk, PresencePush, Publish, PublishOk, Push, RefusedItem, Reply, RoomOptions, RoomRef,
-    RoomSummary, RoomsOk, Seen, Signal, SignalPush, ViewPush, Watch, WatchOk,
+    Command, Commit, CommitOk, Create, CreateOk, Credit, Data, Error, ErrorCode, Grant, GrantEntry, GrantOk,
+    Grants, GrantsOk, Heartbeat, HelloOk, HistoryOk, HoldOk, HoldRef, Item, JoinOk, Limits, Member,
+    NewMessage, OwnerHint, Placement, Presence, PresenceOk, PresencePush, Publish, PublishOk, Push,
+    RefusedItem, Reply, Revoke, RoomOptions, RoomRef, RoomSummary, RoomsOk, Seen, Signal, SignalPush,
+    ViewPush, Watch, WatchOk,
 };
 use roomkeeper_types::{
-    ClusterId, ConsumerId, Epoch, LifeId, MessageId, NodeId, Offset, RoomName, ShardId, Timestamp, UserId,
-    Via,
+    Access, Action, Actions, Attributes, ClusterId, ConsumerId, Epoch, ItemKind, LifeId, MessageId, NodeId,
+    Offset, RoomName, ShardId, Since, Timestamp, UserId, Via,
 };
 
 /// Largest number on the wire.
@@ -60,6 +61,7 @@ pub(crate) fn item(offset: u64, data: Data) -> Item {
         sent: None,
         via: Via::Client,
         data,
+        attributes: None,
     }
 }
 
@@ -151,7 +153,15 @@ pub(crate) fn small_replies() -> Vec<Reply> {
         Reply::Rollback,
         Reply::Watch(WatchOk { value: Bytes::from_static(b"null") }),
         Reply::Unwatch,
+        Reply::Grant(GrantOk { offset: Offset(4) }),
+        Reply::Revoke(GrantOk { offset: Offset(0) }),
+        Reply::Grants(grants_ok()),
     ]
+}
+
+pub(crate) fn grants_ok() -> GrantsOk {
+    let entry = GrantEntry { user: user("bob"), actions: Actions::MEMBER, since: Offset(4) };
+    GrantsOk { grants: vec![entry], next: Some(user("bob")) }
 }
 
 /// An item without an offset.
@@ -209,6 +219,7 @@ pub(crate) fn small_commands() -> Vec<Command> {
         presence: Some(false),
         max_members: Some(u32::MAX),
         proofs: Some(true),
+        access: Some(Access::Granted),
     };
     vec![
         Command::Leave(room_ref()),
@@ -234,6 +245,14 @@ pub(crate) fn small_commands() -> Vec<Command> {
         Command::Rollback(hold),
         Command::Watch(watch(Some(r#"{"day":  1.0}"#))),
         Command::Unwatch(watch(None)),
+        Command::Grant(Grant {
+            room: room_ref(),
+            user: user("bob"),
+            actions: Some([Action::Subscribe, Action::Manage].into_iter().collect()),
+            since: Some(Since::Now),
+        }),
+        Command::Revoke(Revoke { room: room_ref(), user: Some(user("bob")) }),
+        Command::Grants(Grants { room: room_ref(), after: Some(user("ann")), limit: Some(1_000) }),
     ]
 }
 
@@ -251,6 +270,9 @@ pub(crate) fn rooms_ok() -> RoomsOk {
         next: Offset(6),
         members: Some(2),
         items: vec![item(4, json("1"))],
+        actions: None,
+        unread: None,
+        last: None,
     };
     let bare = RoomSummary {
         room: room("~ann:notes"),
@@ -260,6 +282,14 @@ pub(crate) fn rooms_ok() -> RoomsOk {
         ..full.clone()
     };
     RoomsOk { rooms: vec![full, bare], next: Some(room("~ann:notes")) }
+}
+
+/// A list with the fields that `granted`, `consumer` and `last` add.
+pub(crate) fn granted_rooms_ok() -> RoomsOk {
+    let bare = rooms_ok().rooms.remove(1);
+    let last = Some(item(4, json("{ }")));
+    let summary = RoomSummary { actions: Some(Actions::MEMBER), unread: Some(0), last, ..bare };
+    RoomsOk { rooms: vec![summary], next: None }
 }
 
 pub(crate) fn create_ok() -> CreateOk {
@@ -352,12 +382,24 @@ pub(crate) fn any_life() -> impl Strategy<Value = LifeId> {
     })
 }
 
+fn any_attributes() -> impl Strategy<Value = Option<Box<Attributes>>> {
+    let kind = select([&ItemKind::STORED[..], &[ItemKind::Unknown]].concat());
+    let fields = (kind, of(any::<[u8; 16]>()), any::<[bool; 2]>(), of(any_user()), 0..=Actions::ALL.bits());
+    let some = fields.prop_map(|(kind, target, [is_quiet, is_redacted], user, bits)| {
+        let mut attributes = Attributes::of_message(target.map(MessageId), is_quiet);
+        (attributes.kind, attributes.is_redacted, attributes.user) = (kind, is_redacted, user);
+        attributes.actions = Actions::from_bits(bits).unwrap();
+        attributes.boxed()
+    });
+    prop_oneof![Just(None), some]
+}
+
 pub(crate) fn any_item() -> impl Strategy<Value = Item> {
     let numbers = (1..=MAX, 0..=MAX, 0..=MAX, of(0..=MAX));
     let via = select(vec![Via::Client, Via::Room, Via::Timer]);
     let data = prop_oneof![8 => any_data(), 1 => Just(Data::Withheld)];
-    (numbers, any::<[u8; 16]>(), any_user(), via, data).prop_map(
-        |((offset, epoch, time, sent), id, from, via, data)| Item {
+    (numbers, any::<[u8; 16]>(), any_user(), via, data, any_attributes()).prop_map(
+        |((offset, epoch, time, sent), id, from, via, data, attributes)| Item {
             offset: Offset(offset),
             epoch: Epoch(epoch),
             id: MessageId(id),
@@ -366,19 +408,24 @@ pub(crate) fn any_item() -> impl Strategy<Value = Item> {
             sent: sent.map(Timestamp),
             via,
             data,
+            attributes,
         },
     )
 }
 
 pub(crate) fn any_publish() -> impl Strategy<Value = Publish> {
-    let messages = btree_map(any::<[u8; 16]>(), (any_data(), of(0..=MAX)), 1..8).prop_map(|messages| {
-        let message = |(id, (data, sent)): ([u8; 16], (Data, Option<u64>))| NewMessage {
-            id: MessageId(id),
-            data,
-            sent: sent.map(Timestamp),
-        };
-        messages.into_iter().map(message).collect()
-    });
+    let attributes = (of(any::<[u8; 16]>()), any::<bool>())
+        .prop_map(|(target, is_quiet)| Attributes::of_message(target.map(MessageId), is_quiet).boxed());
+    let messages =
+        btree_map(any::<[u8; 16]>(), (any_data(), of(0..=MAX), attributes), 1..8).prop_map(|messages| {
+            let message = |(id, (data, sent, attributes)): ([u8; 16], (Data, Option<u64>, _))| NewMessage {
+                id: MessageId(id),
+                data,
+                sent: sent.map(Timestamp),
+                attributes,
+            };
+            messages.into_iter().map(message).collect()
+        });
     let numbers = (of(1..=MAX), of(1..=86_400_000_u64), of(1..=60_000_u64));
     (of(any_room()), of(any_life()), messages, numbers).prop_map(
         |(room, life, messages, (expect, hold_ms, timeout_ms))| Publish {

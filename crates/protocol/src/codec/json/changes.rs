@@ -1,0 +1,88 @@
+//! `edit` and `redact`: commands on the wire, and publishes of such items in the vocabulary.
+
+use bytes::Bytes;
+use roomkeeper_types::{Attributes, ItemKind, LifeId, MessageId, Offset, RoomName, Timestamp};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::fields;
+use super::inline::{BOTH_DATA, Base64, Object};
+use crate::{Command, CommandKind, Data, NewMessage, Publish, RoomRef};
+
+/// The fields of an `edit` or a `redact`. Validation decides whether `data` and `hold_ms` are allowed.
+#[derive(Deserialize)]
+pub(crate) struct Changes {
+    room: Option<RoomName>,
+    life: Option<LifeId>,
+    #[serde(deserialize_with = "fields::changes")]
+    messages: Vec<Change>,
+    expect: Option<Offset>,
+    hold_ms: Option<u64>,
+    timeout_ms: Option<u64>,
+}
+
+impl Changes {
+    pub(crate) fn into_publish(self, kind: ItemKind) -> Publish {
+        let Self { room, life, messages, expect, hold_ms, timeout_ms } = self;
+        let message = |Change { id, target, data, sent }| NewMessage {
+            id,
+            data,
+            sent,
+            attributes: Attributes::of_target(kind, target).boxed(),
+        };
+        let messages = messages.into_iter().map(message).collect();
+        Publish { room: RoomRef { room, life }, messages, expect, hold_ms, timeout_ms }
+    }
+}
+
+struct Change {
+    id: MessageId,
+    target: MessageId,
+    data: Data,
+    sent: Option<Timestamp>,
+}
+
+impl<'de> Deserialize<'de> for Change {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        #[derive(Deserialize)]
+        struct Fields {
+            id: MessageId,
+            #[serde(rename = "ref")]
+            target: MessageId,
+            #[serde(default, deserialize_with = "fields::present_text")]
+            data: Option<Bytes>,
+            data_b64: Option<Base64>,
+            sent: Option<Timestamp>,
+        }
+        let Object(Fields { id, target, data, data_b64, sent }) = Object::deserialize(deserializer)?;
+        let data = match (data, data_b64) {
+            (Some(text), None) => Data::Json(text),
+            (None, Some(Base64(bytes))) => Data::Binary(bytes),
+            (None, None) => Data::Withheld,
+            (Some(_), Some(_)) => return Err(D::Error::custom(BOTH_DATA)),
+        };
+        Ok(Self { id, target, data, sent })
+    }
+}
+
+impl Serialize for Command {
+    /// Writes a publish under the name of its items' kind, so that a server without edits refuses them.
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            Self::Publish(publish) => serializer.serialize_newtype_variant(
+                "Command",
+                CommandKind::Publish as u32,
+                self.name(),
+                publish,
+            ),
+            _ => Command::serialize(self, serializer),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Command {
+    /// Reads the variants. A frame's reader handles `edit` and `redact` before it gets here.
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Command::deserialize(deserializer)
+    }
+}
