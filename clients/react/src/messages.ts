@@ -1,4 +1,4 @@
-import type { Json, Room, RoomOptions, RoomSnapshot } from "@roomkeeper/client";
+import type { AppRoom, Json, Room, RoomOptions, RoomSnapshot, TypedApp, TypedRoomName } from "@roomkeeper/client";
 import { useMemo } from "react";
 
 import { noClient, useClient } from "./provider.js";
@@ -10,6 +10,12 @@ export interface Messages<T> extends RoomSnapshot<T> {
   readonly send: Room<T>["send"];
   /** Sends several messages as one: all of them are stored, next to each other, or none is. */
   readonly sendAll: Room<T>["sendAll"];
+  /** Sends an event to the room's app, and returns its answer. */
+  readonly ask: Room<T>["ask"];
+  /** Replaces a message's content: at once in the list, and back again if the server refuses. */
+  readonly edit: Room<T>["edit"];
+  /** Removes a message's content, on the server and on all devices. */
+  readonly redact: Room<T>["redact"];
   /** Loads the page before the first message of the list. */
   readonly loadOlder: Room<T>["loadOlder"];
   /** Marks everything in the list as read, for all devices of this user. */
@@ -17,6 +23,11 @@ export interface Messages<T> extends RoomSnapshot<T> {
   /** Starts over after `deleted` or `failed`. */
   readonly rejoin: Room<T>["rejoin"];
 }
+
+/** {@link Messages} of a room whose events have the types of the app `A`. */
+export type AppMessages<A extends TypedApp, T = Json> = Omit<Messages<T>, Sending> & Pick<AppRoom<A, T>, Sending>;
+
+type Sending = "send" | "sendAll" | "ask";
 
 const INITIAL: RoomSnapshot<never> = {
   status: "loading",
@@ -32,7 +43,9 @@ const INITIAL: RoomSnapshot<never> = {
  * after the last component that uses it has gone, so that a quick change of pages costs nothing.
  * @param options see `Client.room`; those of the first call for a room count
  */
-export function useMessages<T = Json>(name: string, options?: RoomOptions<T>): Messages<T> {
+export function useMessages<A extends TypedApp, T = Json>(name: TypedRoomName<A>, options?: RoomOptions<T>): AppMessages<A, T>;
+export function useMessages<T = Json>(name: string, options?: RoomOptions<T>): Messages<T>;
+export function useMessages<T>(name: string, options?: RoomOptions<T>): Omit<Messages<T>, Sending> {
   const room = useClient()?.room<T>(name, options);
   const snapshot = useReadable<RoomSnapshot<T>>(room, INITIAL);
   return useMemo(
@@ -40,6 +53,9 @@ export function useMessages<T = Json>(name: string, options?: RoomOptions<T>): M
       ...snapshot,
       send: room?.send ?? noClient,
       sendAll: room?.sendAll ?? noClient,
+      ask: room?.ask ?? noClient,
+      edit: room?.edit ?? noClient,
+      redact: room?.redact ?? noClient,
       loadOlder: room?.loadOlder ?? noClient,
       markRead: room?.markRead ?? noClient,
       rejoin: room?.rejoin ?? noClient,

@@ -1,6 +1,7 @@
 import type {
   Client,
   ConnectionSnapshot,
+  GrantedRoomsSnapshot,
   Json,
   Message,
   OutboxSnapshot,
@@ -43,6 +44,8 @@ export class FakeRoom {
   readonly presence = new Cell<PresenceSnapshot>({ members: [], count: 0, settled: true });
   /** How often its user is in it. */
   entered = 0;
+  /** The users with a grant, sorted. */
+  users = ["ann"];
   readonly room: Room;
 
   constructor(name: string) {
@@ -53,7 +56,12 @@ export class FakeRoom {
       getSnapshot,
       presence: this.presence,
       watch: () => this.view,
-      send: (data) => this.add(data),
+      send: (data: Json) => this.add(data),
+      grants: async ({ after = "", limit = 100 } = {}) => {
+        const rest = this.users.filter((user) => user > after);
+        const grants = rest.slice(0, limit).map((user) => ({ user, actions: [], since: 1 }));
+        return { grants, ...(rest.length > limit && { next: grants.at(-1)!.user }) };
+      },
       enter: () => {
         this.entered++;
         return () => this.entered--;
@@ -75,6 +83,7 @@ export class FakeRoom {
 export class FakeClient {
   readonly connection = new Cell<ConnectionSnapshot>({ status: "online", user: "ann" });
   readonly outbox = new Cell<OutboxSnapshot>({ messages: [], durable: true });
+  readonly grantedRooms = new Cell<GrantedRoomsSnapshot>({ status: "live", rooms: [] });
   readonly #rooms = new Map<string, FakeRoom>();
 
   room(name: string): FakeRoom {
@@ -87,6 +96,7 @@ export class FakeClient {
   readonly client = {
     connection: this.connection,
     outbox: this.outbox,
+    grantedRooms: this.grantedRooms,
     room: (name: string) => this.room(name).room,
   } as unknown as Client;
 }

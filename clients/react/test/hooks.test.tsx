@@ -4,7 +4,7 @@ import { createRoot, hydrateRoot } from "react-dom/client";
 import { renderToString } from "react-dom/server";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 
-import { RoomkeeperProvider, useConnection, useEnter, useMessages, usePresence, useUnsent, useView } from "../src/index.js";
+import { RoomkeeperProvider, useConnection, useEnter, useGrantedRooms, useGrants, useMessages, usePresence, useUnsent, useView } from "../src/index.js";
 import { FakeClient } from "./fake-client.js";
 
 let fake: FakeClient;
@@ -145,6 +145,42 @@ test("shows a view, and each change of it", async () => {
   expect(page.textContent).toBe("stale 2");
   await act(async () => root.unmount());
   expect(fake.room("a").view.subscribers).toBe(0);
+});
+
+test("shows the user's rooms, and a room's grants after each change until the user has none", async () => {
+  function Members(): ReactNode {
+    const { status, grants, hasMore, loadMore } = useGrants("a");
+    const { rooms } = useGrantedRooms();
+    return (
+      <button type="button" onClick={loadMore}>
+        {`${rooms.length} ${status} ${grants.length} ${hasMore}`}
+      </button>
+    );
+  }
+  const room = fake.room("a");
+  const root = createRoot(page);
+  await act(async () =>
+    root.render(
+      <App client={fake.client}>
+        <Members />
+      </App>,
+    ),
+  );
+  expect(page.textContent).toBe("0 loading 0 false");
+  await act(async () => fake.grantedRooms.set({ rooms: [{ name: "a", messages: 0, unread: 0 }] }));
+  await act(async () => room.state.set({ status: "live" }));
+  expect(page.textContent).toBe("1 live 1 false");
+
+  room.users = Array.from({ length: 150 }, (_, n) => `user ${n}`).sort();
+  const change = { kind: "grant", id: "1", offset: 1, from: "ann", time: 0, user: "user 0", actions: [] } as const;
+  await act(async () => room.state.set({ accessChanges: [change] }));
+  expect(page.textContent).toBe("1 live 100 true");
+  await act(async () => page.querySelector("button")?.click());
+  await act(async () => room.state.set({ status: "stale" }));
+  expect(page.textContent).toBe("1 stale 150 false");
+  await act(async () => room.state.set({ status: "failed", revoked: true }));
+  expect(page.textContent).toBe("1 failed 0 false");
+  await act(async () => root.unmount());
 });
 
 test("says what is missing without a provider", () => {

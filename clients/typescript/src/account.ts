@@ -2,7 +2,7 @@
  * Decides whose data this client shows and sends, since several users may share one storage. The evidence, weakest first: the storage's
  * last user, the client's options, the token's claims, and the reply to `hello`. docs/sdk.md has the rules.
  */
-import { type Group, isGroup, OUTBOX } from "./group.js";
+import { type Group, isGroup, keyOf, OUTBOX } from "./group.js";
 import { type Claim, claimOf } from "./token.js";
 import type { ClientOptions, Entry } from "./types.js";
 import type { Vault } from "./vault.js";
@@ -196,6 +196,12 @@ export class Account {
     return entries.map(([key]) => key).filter((key) => /^[mr]\//.test(key) && isOwn(key.slice(2)));
   }
 
+  /** Names the user's rooms among the entries of `r/`. */
+  cachedRooms(entries: readonly Entry[]): string[] {
+    const own = JSON.stringify(this.writer ?? "");
+    return this.cached(entries).map((key) => key.slice(key.startsWith(own, 2) ? 2 + own.length : 2));
+  }
+
   /** Returns the changes that delete the user's data, and keep that of other users. */
   wiped(entries: readonly Entry[]): Entry[] {
     const cached = new Set(this.cached(entries));
@@ -277,7 +283,7 @@ export class Account {
     const only = users.length === 1 ? users[0] : undefined;
     const signature = only === undefined ? { candidates: users } : { user: only };
     const unsigned = users.length === 0 ? [] : plain.filter((group) => group.user === undefined);
-    void this.vault.write(unsigned.map((group) => [OUTBOX + group.id, { ...group, ...signature }]));
+    void this.vault.write(unsigned.map((group) => [keyOf(group), { ...group, ...signature }]));
     return only;
   }
 }

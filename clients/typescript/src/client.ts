@@ -1,18 +1,23 @@
 import { Account } from "./account.js";
+import { RoomCache } from "./cache.js";
 import { Connection } from "./connection.js";
 import { Delivery } from "./delivery.js";
 import { RoomkeeperError } from "./errors.js";
 import { indexedDbStorage } from "./indexeddb.js";
+import { GrantedList, listRooms } from "./listing.js";
 import { memoryStorage } from "./memory.js";
+import { Notices } from "./notices.js";
+import { SocketPool } from "./pool.js";
 import { Queue } from "./queue.js";
-import { READER, RoomState } from "./room.js";
+import { RoomState } from "./room.js";
 import { Tabs } from "./tabs.js";
 import type { News } from "./tabs.js";
-import { backoff, pause, within } from "./time.js";
+import { within } from "./time.js";
 import type { Client, ClientOptions, Json, Room, RoomOptions, Storage } from "./types.js";
 import { uuid } from "./uuid.js";
 import { Vault } from "./vault.js";
-import type { Commands, Push } from "./wire.js";
+import { isNoGrant, isUnknown, READER } from "./wire.js";
+import type { Push } from "./wire.js";
 
 /** Time limit for the sending tab to discard a message of another tab. */
 const DISCARD_MS = 2_000;
@@ -28,12 +33,16 @@ export function createClient(options: ClientOptions = {}): Client {
 class ClientState {
   readonly api: Client;
   readonly #rooms = new Map<string, RoomState<unknown>>();
+  readonly #caches = new Map<string, RoomCache>();
   readonly #vault: Vault;
   readonly #account: Account;
   readonly #tabs: Tabs;
   readonly #connection: Connection;
   readonly #queue: Queue;
   readonly #delivery: Delivery;
+  readonly #notices: Notices;
+  readonly #granted: GrantedList;
+  readonly #pool: SocketPool;
   readonly #discards = new Map<string, (done: boolean) => void>();
   #device: Promise<string> | undefined;
   /** Resolves when this tab, if it sends for all, knows what is on disk. */
@@ -60,8 +69,9 @@ class ClientState {
       },
       isWaiting: () => this.#connection.isOnline && !this.#queue.isEmpty,
     });
+    const device = () => (this.#device ??= this.#loadDevice());
     this.#connection = new Connection(options, {
-      device: () => (this.#device ??= this.#loadDevice()),
+      device,
       // An answer that arrives after a wipe must not be stored.
       token: (token) => this.#isEnded || this.#account.token(token),
       noToken: (why) => this.#isEnded || this.#account.noToken(why),
@@ -78,8 +88,8 @@ class ClientState {
       changed: (room) => this.#rooms.get(room)?.changed(),
       stored: (groups) =>
         groups.flatMap(([group, offset]) => {
-          const room = this.#rooms.get(group.room);
-          return group.messages.flatMap(({ id, data }, at) => room?.stored(id, data, offset + at, group.written) ?? []);
+          if (group.action === "redact") this.#redact(group.room, new Set([group.messages[0]!.ref!]));
+          return this.#rooms.get(group.room)?.stored(group, offset) ?? [];
         }),
     });
     this.#delivery = new Delivery(this.#queue, this.#connection, {
@@ -87,8 +97,21 @@ class ClientState {
       nudge: () => this.#tabs.nudge(),
       recover: (room) => this.#recover(room),
       answered: (answers) => this.#tabs.tell({ answers }),
+      noGrant: (room) => this.#suspect(room),
+      redacted: (room, id) => this.#redact(room, new Set([id])),
       discardElsewhere: (id) => this.#discardElsewhere(id),
     });
+    this.#notices = new Notices(this.#account, this.#connection, this.#vault, {
+      room: (name) => this.#room(name),
+      loaded: () => [...this.#rooms.values()].filter((room) => room.isLoaded).map((room) => room.name),
+      changed: () => {
+        void this.#granted.refresh();
+        for (const room of this.#rooms.values()) room.regranted();
+      },
+      verify: (room, isNamed) => this.#verify(room, isNamed),
+    });
+    this.#granted = new GrantedList(this.#account, this.#connection, this.#vault, this.#notices, (name) => this.#rooms.get(name));
+    this.#pool = new SocketPool(options, this.#connection, device);
     this.api = this.#makeApi();
     this.#listen(true);
     void this.#queue.loaded;
@@ -103,8 +126,14 @@ class ClientState {
     return {
       connection: this.#connection.state,
       outbox: this.#delivery.api,
-      room: (name, options) => this.#room(name, options),
-      rooms: (query = {}) => this.#list(query),
+      // An app's types exist only at compile time.
+      room: ((name: string, options?: RoomOptions<unknown>) => this.#room(name, options)) as Client["room"],
+      rooms: (query = {}) => listRooms(this.#connection, query),
+      grantedRooms: this.#granted.api,
+      createRoom: async (name, { access = "token" } = {}) => {
+        if (access !== "token") this.#connection.require("grants");
+        await this.#connection.request("create", { room: name, options: access === "token" ? {} : { access } });
+      },
       deleteRoom: async (name) => {
         await this.#connection.request("delete", { room: name });
       },
@@ -127,6 +156,13 @@ class ClientState {
         queue: this.#queue,
         delivery: this.#delivery,
         vault: this.#vault,
+        cache: this.#cache(name),
+        notices: this.#notices,
+        pool: this.#pool,
+        summarize: () => this.#granted.update(this.#rooms.get(name)!),
+        redacted: (ids) => this.#redact(name, ids),
+        revoked: (error) => this.#revoked(name, error),
+        verify: () => this.#suspect(name),
         read: (offset) => this.#tabs.tell({ read: [name, offset] }),
       });
       this.#rooms.set(name, room as RoomState<unknown>);
@@ -134,31 +170,44 @@ class ClientState {
     return room.api;
   }
 
-  async #list(query: Parameters<Client["rooms"]>[0]): ReturnType<Client["rooms"]> {
-    const { rooms, next } = await this.#askForRooms(query ?? {});
-    const infos = rooms.map(async ({ room: name, messages, members, owner, next }) => {
-      // Committing 0 changes nothing and returns the cursor.
-      const cursor = this.#connection.request("commit", { room: name, consumer: READER, offset: 0 });
-      // The user may see the room, but not read it.
-      const unread = await cursor.then(
-        ({ committed }) => Math.min(messages, next - 1 - committed),
-        () => 0,
-      );
-      return { name, messages, unread, ...(members !== undefined && { members }), ...(owner !== undefined && { owner }) };
-    });
-    return { rooms: await Promise.all(infos), ...(next !== undefined && { next }) };
+  #cache(name: string): RoomCache {
+    let cache = this.#caches.get(name);
+    if (!cache) this.#caches.set(name, (cache = new RoomCache(name, this.#account, this.#vault)));
+    return cache;
   }
 
-  async #askForRooms(query: Commands["rooms"][0]): Promise<Commands["rooms"][1]> {
-    for (let tries = 0; ; tries++) {
-      try {
-        return await this.#connection.request("rooms", query);
-      } catch (error) {
-        // Some rooms have no owner for a moment when a node has failed.
-        if (!(error instanceof RoomkeeperError) || !error.retry || !this.#connection.isOnline) throw error;
-        await pause(error.retryAfterMs ?? backoff(tries));
-      }
+  /** Removes the content of these messages and of their edits from memory and from this device. */
+  #redact(name: string, ids: ReadonlySet<string>): void {
+    this.#rooms.get(name)?.redact(ids);
+    this.#delivery.redact(name, ids);
+    this.#granted.redact(name, ids);
+    if (this.#account.user !== undefined) this.#cache(name).scrub(ids);
+  }
+
+  /** Deletes everything of a room for which the user has no grant. */
+  #revoked(name: string, error: RoomkeeperError): void {
+    this.#rooms.get(name)?.revoked(error);
+    this.#granted.remove(name);
+    void this.#cache(name).clear();
+  }
+
+  /** A grant may allow reading and refuse other commands, so only a refusal to read deletes the room. Rejects if the result is unknown. */
+  async #verify(name: string, isNamed: boolean): Promise<void> {
+    const { user } = this.#account;
+    try {
+      // Committing 0 changes nothing, and needs `subscribe`.
+      await this.#connection.request("commit", { room: name, consumer: READER, offset: 0 });
+    } catch (error) {
+      if (!(error instanceof RoomkeeperError) || isUnknown(error) || error.retry) throw error;
+      // Deleting a granted room ends its grants. If it is open, it shows `deleted` instead.
+      const isDeleted = isNamed && error.code === "not_found" && !this.#rooms.get(name)?.isUsed;
+      if (user === this.#account.user && (isNoGrant(error) || isDeleted)) this.#revoked(name, error);
     }
+  }
+
+  #suspect(name: string): void {
+    // The notices have the same news, and are read until that succeeds.
+    this.#verify(name, false).catch(() => this.#notices.check());
   }
 
   /** Shows and sends the data of the account's user, and of nobody else. */
@@ -177,6 +226,8 @@ class ClientState {
     if (user === this.#shownFor) return;
     this.#shownFor = user;
     for (const room of this.#rooms.values()) room.reset();
+    this.#granted.reset();
+    this.#notices.follow();
   }
 
   #online(): void {
@@ -185,11 +236,15 @@ class ClientState {
     this.#delivery.resume();
     this.#tabs.nudge();
     for (const room of this.#rooms.values()) room.online();
+    this.#notices.follow();
+    this.#notices.check();
+    void this.#granted.refresh();
   }
 
   #offline(): void {
     this.#tabs.yield();
     for (const room of this.#rooms.values()) room.offline();
+    this.#granted.offline();
   }
 
   /** Uses what is on disk, which could not be read so far. */
@@ -298,7 +353,10 @@ class ClientState {
     void this.#queue.clear();
     void this.#vault
       .rewrite((all) => this.#account.cached(all).map((key) => [key, undefined]))
-      .then(() => this.#rooms.forEach((room) => room.reset()));
+      .then(() => {
+        for (const room of this.#rooms.values()) room.reset();
+        this.#granted.reset();
+      });
   }
 
   async #close(): Promise<void> {

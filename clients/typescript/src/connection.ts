@@ -6,7 +6,7 @@ import { background } from "./time.js";
 import { claimOf, parseToken } from "./token.js";
 import type { ClientOptions, ConnectionSnapshot } from "./types.js";
 import { ServerError } from "./wire.js";
-import type { Commands, Frame, HelloOk, Push } from "./wire.js";
+import type { Commands, Feature, Frame, HelloOk, Push } from "./wire.js";
 
 const SUBPROTOCOL = "roomkeeper.v1.json";
 /** Time limit for the handshake and the reply to `hello`. */
@@ -86,6 +86,8 @@ export class Connection {
     (used) => (this.#isObserved = used),
   );
   limits = { max_frame: 1_048_576, max_message: 65_536, max_batch: 1_000 };
+  /** Those of the last node that answered `hello`. */
+  #features: readonly string[] = [];
   /** The configured addresses, then those of other nodes that the cluster has named. */
   readonly #urls: string[];
   #hasLearned = false;
@@ -130,14 +132,24 @@ export class Connection {
     return Date.now() - this.#aheadMs;
   }
 
+  has(feature: Feature): boolean {
+    return this.#features.includes(feature);
+  }
+
+  /** Throws if the client is connected to a node without this feature. Without a connection, the request itself fails. */
+  require(feature: Feature): void {
+    if (this.isOnline && !this.has(feature)) throw unsupported(feature);
+  }
+
   /** Whether `connect` would do nothing. */
   get isBusy(): boolean {
     return ["closed", "online", "connecting"].includes(this.#snapshot.status);
   }
 
-  /** Connects now instead of waiting for the next attempt. */
-  connect(): void {
+  /** Connects now instead of waiting for the next attempt. `url` is the node to try first. */
+  connect(url?: string): void {
     if (this.isBusy) return;
+    if (url !== undefined) this.#urlAt = this.#urls.includes(url) ? this.#urls.indexOf(url) : this.#urls.push(url) - 1;
     this.#attempt++;
     this.#tokensRefused = 0;
     this.#isWanted = true;
@@ -285,6 +297,7 @@ export class Connection {
     clearTimeout(this.#retryTimer);
     link.greetedAt = Date.now();
     this.limits = hello.limits;
+    this.#features = hello.features ?? [];
     this.#aheadMs = hello.time === undefined ? 0 : Date.now() - hello.time;
     this.#tokensRefused = 0;
     this.#renewBefore(hello.expires);
@@ -487,6 +500,11 @@ function describe(error: unknown): string {
 
 function offline(message: string): RoomkeeperError {
   return new RoomkeeperError("client_offline", message, true);
+}
+
+export function unsupported(feature: Feature): RoomkeeperError {
+  const what = feature === "grants" ? "grants" : "edits, redactions, `ref` and `unread`";
+  return new RoomkeeperError("client_protocol", `the server does not support ${what}: upgrade it`, false);
 }
 
 /** For calls after `close`. */

@@ -1,13 +1,14 @@
 /** Publishes the queue: for each room in order, with one publish in flight. */
-import { closed } from "./connection.js";
+import { closed, unsupported } from "./connection.js";
 import type { Connection } from "./connection.js";
 import { RoomkeeperError } from "./errors.js";
+import { isExtended } from "./group.js";
 import type { Group } from "./group.js";
 import { errorOf } from "./queue.js";
-import type { Queue } from "./queue.js";
+import type { Draft, Queue } from "./queue.js";
 import { backoff, pause } from "./time.js";
 import type { Json, Outbox } from "./types.js";
-import { isUnknown, ServerError } from "./wire.js";
+import { isNoGrant, isUnknown, ServerError } from "./wire.js";
 
 /** Size limit for several groups in one publish. A slow link must be able to send it before the heartbeat times out. */
 const PUBLISH_BYTES_MAX = 65_536;
@@ -35,6 +36,10 @@ export interface DeliveryHost {
   recover: (room: string) => Promise<void>;
   /** Tells other tabs what apps have answered. */
   answered: (answers: Answers) => void;
+  /** The user's grant did not allow a publish. */
+  noGrant: (room: string) => void;
+  /** The server has said that this message is redacted. */
+  redacted: (room: string, id: string) => void;
   /** Asks the sending tab to discard a group. */
   discardElsewhere: (id: string) => Promise<boolean>;
 }
@@ -63,11 +68,17 @@ export class Delivery {
   };
 
   /** Queues messages as one group; returns their ids. */
-  send(room: string, data: readonly Json[], life: string | undefined, together = false): readonly string[] {
+  send(room: string, draft: Draft): readonly string[] {
     if (this.connection.isClosed) throw closed();
-    const group = this.queue.add(room, data, life, together);
+    const group = this.queue.add(room, draft);
     if (this.#unsaved.push(group) === 1) this.saved = this.#flush();
     return group.messages.map((message) => message.id);
+  }
+
+  /** Refuses the edits of redacted messages, and removes their content. */
+  redact(room: string, ids: ReadonlySet<string>): void {
+    const edits = this.queue.referring(room, ids).filter((group) => group.action === "edit" && group.ended?.code !== "gone");
+    if (edits.length > 0) void this.#end(edits, "refused", new RoomkeeperError("gone", "the message was redacted", false));
   }
 
   /** The answer of the room's app to a message that was just queued. */
@@ -150,17 +161,28 @@ export class Delivery {
       if (!this.host.isLeading() && this.connection.isOnline) return this.host.discardElsewhere(id);
       if (groups.some((group) => group.tried !== undefined || this.queue.isSending(group))) return false;
     }
-    await this.queue.remove(groups);
+    const ids = new Set(groups.flatMap((group) => group.messages.map((message) => message.id)));
+    const changes = this.queue.referring(groups[0]!.room, ids).filter((group) => group.action && isIdle(group));
+    await this.queue.remove([...groups, ...changes]);
     return true;
   }
 
   #retry(id: string): void {
     const groups = this.queue.together(id);
     if (!groups[0]?.ended) return;
-    const data = groups.flatMap((group) => group.messages.map((message) => message.data));
+    const { room, action } = groups[0];
+    const messages = groups.flatMap((group) => group.messages);
     // Without a life: the room may have been created anew.
-    this.send(groups[0].room, data, undefined);
+    const ids = this.send(room, { messages, action });
     void this.queue.remove(groups);
+    // Edits and replies follow their target to its new id.
+    const renamed = new Map(messages.map(({ id }, at) => [id, ids[at]!]));
+    const follow = (message: Group["messages"][number]) => {
+      const ref = renamed.get(message.ref ?? "");
+      return ref === undefined ? message : { ...message, ref };
+    };
+    const followers = this.queue.referring(room, renamed).filter(isIdle);
+    if (followers.length > 0) void this.queue.save(followers.map((group) => ({ ...group, messages: group.messages.map(follow) })));
   }
 
   async #drained(): Promise<void> {
@@ -202,6 +224,10 @@ export class Delivery {
     while (this.#canSend()) {
       let batch = this.#nextBatch(room);
       if (batch.length === 0) return;
+      if (!this.connection.has("edits") && batch.some(isExtended)) {
+        await this.#end(batch.some((group) => group.together) ? batch : batch.filter(isExtended), "refused", unsupported("edits"));
+        continue;
+      }
       const { tried } = batch[0]!;
       if (tried === undefined) {
         const now = this.connection.now();
@@ -228,7 +254,8 @@ export class Delivery {
       bytes += new TextEncoder().encode(JSON.stringify(group.messages)).length;
       const isOther = batch[0]?.tried !== group.tried || differ("life", batch, group) || differ("user", batch, group);
       const isFull = !group.together && (count > max_batch || bytes > PUBLISH_BYTES_MAX);
-      if (batch.length > 0 && (isOther || isFull)) break;
+      // A change goes alone: `forbidden` and `not_found` then concern only its own target.
+      if (batch.length > 0 && (isOther || isFull || group.action || batch[0]!.action)) break;
       batch.push(group);
     }
     return batch;
@@ -238,13 +265,15 @@ export class Delivery {
   async #publish(room: string, groups: readonly Group[]): Promise<void> {
     const [life, user] = [known("life", groups), known("user", groups)];
     const messages = groups.flatMap((group) => group.messages);
+    const action = groups[0]!.action ?? "publish";
     const delivered = this.#delivered(groups);
     for (let tries = 0; this.connection.isOnline; tries++) {
       // Before each attempt: another user may have connected since the last one. Then the groups have left the queue, and wait on disk.
       if (user !== this.connection.state.getSnapshot().user) return this.#end(groups, "refused", otherUser());
       try {
-        const fields = { room, messages, ...(life !== undefined && { life }) };
-        const reply = this.connection.request("publish", fields, ({ answers = [] }) => this.#answered(groups, answers));
+        const sent = action === "redact" ? messages.map(({ data, ...message }) => message) : messages;
+        const fields = { room, messages: sent, ...(life !== undefined && { life }) };
+        const reply = this.connection.request(action, fields, ({ answers = [] }) => this.#answered(groups, answers));
         const { offsets } = (await Promise.race([reply, delivered])) ?? {};
         if (!offsets) return void reply.catch(() => this.#answered(groups));
         let at = 0;
@@ -262,6 +291,8 @@ export class Delivery {
           await pause(error.retryAfterMs ?? backoff(tries));
           if (isUnknown(error)) await this.host.recover(room);
         } else {
+          if (isNoGrant(error)) this.host.noGrant(room);
+          if (action === "edit" && error.code === "gone") this.host.redacted(room, messages[0]!.ref!);
           // The server refused one of the groups, or stored some of them at an earlier attempt. Find out which by halves.
           const places = groups.map((_, at) => at).slice(1);
           const between = places.filter((at) => !groups[at]!.together);
@@ -319,8 +350,16 @@ export class Delivery {
   }
 
   async #end(groups: readonly Group[], state: "refused" | "uncertain", { code, message, retry, items }: RoomkeeperError): Promise<void> {
-    await this.queue.save(groups.map((group) => ({ ...group, ended: { state, code, message, retry, items } })));
+    const ended = { state, code, message, retry, items };
+    const isRedacted = (group: Group) => group.action === "edit" && code === "gone";
+    const emptied = (group: Group) => ({ ...group, messages: group.messages.map((message) => ({ ...message, data: null })) });
+    await this.queue.save(groups.map((group) => ({ ...(isRedacted(group) ? emptied(group) : group), ended })));
   }
+}
+
+/** Whether no attempt to send a group is open. */
+function isIdle(group: Group): boolean {
+  return group.ended !== undefined || group.tried === undefined;
 }
 
 function otherUser(): RoomkeeperError {

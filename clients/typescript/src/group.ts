@@ -1,9 +1,9 @@
 /** The outbox's stored format. */
 import type { ErrorCode, RefusedItem } from "./errors.js";
-import type { Json } from "./types.js";
+import type { NewMessage } from "./wire.js";
 
 /** Prefix of the groups' keys. */
-export const OUTBOX = "o/";
+export const OUTBOX = "o";
 
 /** The messages of one `send` or `sendAll`. The server stores all of them or none. */
 export interface Group {
@@ -12,7 +12,9 @@ export interface Group {
   /** Groups are sent in the order of this; of `id` if it is missing. */
   readonly order?: string;
   readonly room: string;
-  readonly messages: readonly { readonly id: string; readonly data: Json }[];
+  readonly messages: readonly NewMessage[];
+  /** Set if its only message changes the message `ref`. A redaction's `data` is `null`. */
+  readonly action?: "edit" | "redact";
   /** The user who wrote it, if known. */
   readonly user?: string;
   /** Identifies the writer if no node had named the user yet: the token's issuer and subject, or the profile. */
@@ -41,6 +43,16 @@ export interface Ended {
   readonly message: string;
   readonly retry: boolean;
   readonly items?: readonly RefusedItem[];
+}
+
+/** Whether a group needs a server with the feature `edits`. */
+export function isExtended({ messages }: Group): boolean {
+  return messages.some(({ ref, unread }) => ref !== undefined || unread !== undefined);
+}
+
+/** Older clients read only `o/`. They would publish an edit as a message, or drop `ref` and `unread` on a retry. */
+export function keyOf(group: Group): string {
+  return `${OUTBOX}${isExtended(group) ? "2" : ""}/${group.id}`;
 }
 
 export function isGroup(value: unknown): value is Group {

@@ -1,19 +1,21 @@
-/** The messages of a room that are in memory, and the gaps between them. */
-import type { Gap, Item, Json, Message } from "./types.js";
-import type { Item as WireItem } from "./wire.js";
+/** The items of a room that are in memory, with their edits and redactions applied, and the gaps between them. */
+import { gap, isCounted, isRemoval, redactedIds, scrub, toAccessChange, toItem } from "./rows.js";
+import type { Reader, Row } from "./rows.js";
+import type { AccessChange, Gap, Item } from "./types.js";
 
-/** Limit of messages in memory. When it is exceeded, the older half is dropped and can be loaded again. */
+/** Limit of items in memory. When it is exceeded, the older half is dropped and can be loaded again. */
 const CELLS_MAX = 10_000;
 
-/** A message as stored on this device. `acked`: an own one that the server has, but has not delivered yet. Its time is this device's. */
-export type Stored = Pick<WireItem, "offset" | "id" | "from" | "time" | "data" | "data_b64" | "kind"> & { readonly acked?: true };
-
-/** An offset and its item; `undefined` for item kinds that this client does not know. */
 interface Cell<T> {
   readonly offset: number;
+  readonly row: Row;
+  /** The latest edit of a message. */
+  readonly edit: Row | undefined;
+  /** `undefined` unless the row is a message. */
   readonly item: Item<T> | undefined;
+  readonly change: AccessChange | undefined;
   /** Whether it counts as unread until the read position has passed it. */
-  readonly isOthers?: boolean;
+  readonly isOthers: boolean;
 }
 
 export class Log<T> {
@@ -21,11 +23,10 @@ export class Log<T> {
   #cells: Cell<T>[] = [];
   /** The oldest offset that the server keeps, as far as known. */
   first = 1;
+  /** How many messages the server counted between the read position and `next`, at the last join. */
+  counted: { readonly unread: number; readonly next: number } | undefined;
 
-  constructor(
-    private readonly parse: (data: Json) => T,
-    private readonly isOwn: (user: string) => boolean,
-  ) {}
+  constructor(private readonly reader: Reader<T>) {}
 
   get start(): number | undefined {
     return this.#cells[0]?.offset;
@@ -35,9 +36,34 @@ export class Log<T> {
     return this.#cells.at(-1)?.offset;
   }
 
-  /** The item at this offset; `undefined` if it is not in memory. */
-  at(offset: number): Item<T> | undefined {
-    return offset > (this.last ?? 0) ? undefined : this.#cells.find((cell) => cell.offset === offset)?.item;
+  /** The row at this offset; `undefined` if it is not in memory. */
+  at(offset: number): Row | undefined {
+    return offset > (this.last ?? 0) ? undefined : this.#cells.findLast((cell) => cell.offset === offset)?.row;
+  }
+
+  /** The newest message that counts as unread, without `parse`. */
+  newest(): Item | undefined {
+    const cell = this.#cells.findLast(({ row }) => isCounted(row));
+    return cell && toItem(cell.row, cell.edit, { ...this.reader, parse: (data) => data });
+  }
+
+  accessChanges(): AccessChange[] {
+    return this.#cells.filter((cell) => cell.change).map((cell) => cell.change!);
+  }
+
+  /** The ids of the messages and edits that are known to be redacted or erased. */
+  redacted(): Set<string> {
+    return redactedIds(this.#cells.map((cell) => cell.row));
+  }
+
+  /** Removes the content of these messages, and gives the others that of their latest edit. */
+  fold(redacted: ReadonlySet<string>): void {
+    const rows = this.#cells.map((cell) => scrub(cell.row, redacted));
+    const edits = new Map(rows.filter((row) => row.kind === "edit" && !row.redacted).map((row) => [row.ref, row]));
+    this.#cells = this.#cells.map((cell, at) => {
+      const edit = edits.get(cell.row.id);
+      return rows[at] === cell.row && edit === cell.edit ? cell : this.#cell(rows[at]!, edit);
+    });
   }
 
   /** The offset after which to join: the last one, or the one before the newest gap if that is at most `missingMax` back. */
@@ -50,19 +76,24 @@ export class Log<T> {
   clear(): void {
     this.#cells = [];
     this.first = 1;
+    this.counted = undefined;
   }
 
-  /** Adds messages; returns those that are new. */
-  add(items: readonly Stored[]): Stored[] {
+  /** Adds rows; returns those that are new, without redacted content. */
+  add(items: readonly Row[]): Row[] {
     const last = this.last ?? 0;
     const isBehind = items.every((item, at) => item.offset > (items[at - 1]?.offset ?? last));
     const known = isBehind ? undefined : new Set(this.#cells.map((cell) => cell.offset));
     const fresh = known ? items.filter((item) => !known.has(item.offset)) : [...items];
     if (fresh.length === 0) return fresh;
-    this.#cells.push(...fresh.map((item) => this.#cell(item)));
+    this.#cells.push(...fresh.map((item) => this.#cell(item, undefined)));
     if (!isBehind) this.#cells.sort((a, b) => a.offset - b.offset);
     else if (this.#cells.length > CELLS_MAX) this.#cells.splice(0, this.#cells.length - CELLS_MAX / 2);
-    return fresh;
+    // Edits and redactions follow their targets, so none concerns a message at the end.
+    if (isBehind && !fresh.some((row) => row.kind === "edit" || isRemoval(row))) return fresh;
+    const redacted = this.redacted();
+    this.fold(redacted);
+    return fresh.map((row) => scrub(row, redacted));
   }
 
   /** First and last offset of the newest gap that the server can fill, including the one before the first message. */
@@ -82,8 +113,12 @@ export class Log<T> {
     for (let at = this.#cells.length - 1; at >= 0 && this.#cells[at]!.offset > offset; at--) {
       if (this.#cells[at]!.isOthers) count++;
     }
-    const start = this.start;
-    return start === undefined ? 0 : count + Math.max(0, start - 1 - Math.max(offset, this.first - 1));
+    const { start = 0, counted } = this;
+    const unloaded = Math.max(0, start - 1 - Math.max(offset, this.first - 1));
+    if (unloaded === 0 || !counted || counted.next < start) return count + unloaded;
+    // Not every offset is a message.
+    const loaded = this.#cells.filter((cell) => cell.offset < counted.next && isCounted(cell.row)).length;
+    return count + Math.min(unloaded, Math.max(0, counted.unread - loaded));
   }
 
   /** The list for the user. It begins with a gap only if the messages before it were trimmed, or at offset `from`. */
@@ -107,24 +142,13 @@ export class Log<T> {
     return items;
   }
 
-  #cell({ offset, id, from, time, data, data_b64, kind }: Stored): Cell<T> {
-    if (data_b64 !== undefined) return { offset, item: gap("unreadable", offset, offset) };
-    const own = this.isOwn(from);
-    if (data === undefined && kind !== undefined) return { offset, item: undefined };
-    if (data === undefined) return { offset, item: { ...gap("unreadable", offset, offset), private: true }, isOthers: !own };
-    try {
-      const message: Message<T> = { kind: "message", id, state: "stored", data: this.parse(data), from, own, time, offset };
-      return { offset, item: message, isOthers: !own };
-    } catch {
-      return { offset, item: gap("unreadable", offset, offset) };
-    }
+  #cell(row: Row, edit: Row | undefined): Cell<T> {
+    const item = row.kind === undefined ? toItem(row, edit, this.reader) : undefined;
+    const isOthers = isCounted(row) && !this.reader.isOwn(row.from) && (item?.kind === "message" || isPrivate(item));
+    return { offset: row.offset, row, edit, item, change: toAccessChange(row), isOthers };
   }
 }
 
 function isPrivate<T>(item: Item<T> | undefined): item is Gap {
   return item?.kind === "gap" && item.private === true;
-}
-
-function gap(reason: Gap["reason"], first: number, last: number): Gap {
-  return { kind: "gap", id: `${reason}-${first}`, first, last, reason };
 }

@@ -72,6 +72,14 @@ export function fileStorage(folder: string): Storage {
       });
       return written;
     },
+    compact: () => {
+      if (isClosed) return Promise.reject(new Error(`${folder}: the storage is closed`));
+      const compacted = writing.then(compact);
+      writing = compacted.catch(() => {
+        // The caller gets the error.
+      });
+      return compacted;
+    },
     close: async () => {
       isClosed = true;
       await writing;

@@ -3,13 +3,22 @@
  */
 import type { Account } from "./account.js";
 import { RoomkeeperError } from "./errors.js";
-import { isGroup, OUTBOX } from "./group.js";
+import { isGroup, keyOf, OUTBOX } from "./group.js";
 import type { Ended, Group } from "./group.js";
 import { Store } from "./store.js";
 import type { Tabs } from "./tabs.js";
-import type { Entry, Json, OutboxSnapshot, UnsentMessage } from "./types.js";
+import type { Entry, OutboxSnapshot, UnsentMessage } from "./types.js";
 import { follow, uuid } from "./uuid.js";
 import type { Vault } from "./vault.js";
+import type { NewMessage } from "./wire.js";
+
+/** What the caller decides about a new group. */
+export interface Draft {
+  readonly messages: readonly Omit<NewMessage, "id">[];
+  readonly action?: Group["action"];
+  readonly life?: string | undefined;
+  readonly together?: boolean;
+}
 
 /** A stored group and the offset of its first message. */
 export type Stored = readonly [group: Group, offset: number];
@@ -97,7 +106,7 @@ export class Queue {
       }
       this.#drop(group.id);
       // It may not have been written yet.
-      if (!group.ended) void this.vault.write([[OUTBOX + group.id, group]]);
+      if (!group.ended) void this.vault.write([[keyOf(group), group]]);
     }
     for (const group of changed) this.#put(group);
     // The others are written as soon as their place is known.
@@ -113,7 +122,7 @@ export class Queue {
 
   /** The groups that have to be on disk, as entries. */
   entries(): readonly Entry[] {
-    return [...this.#groups.values()].map((group) => [OUTBOX + group.id, group]);
+    return [...this.#groups.values()].map((group) => [keyOf(group), group]);
   }
 
   /** Names of the rooms with unsent messages. */
@@ -124,6 +133,11 @@ export class Queue {
   /** The groups to send to a room, in order. */
   waiting(room: string): Group[] {
     return (this.#rooms.get(room) ?? []).filter((group) => !group.ended);
+  }
+
+  /** A room's groups that refer to one of these messages. */
+  referring(room: string, ids: { has: (id: string) => boolean }): Group[] {
+    return (this.#rooms.get(room) ?? []).filter((group) => group.messages.some(({ ref }) => ref !== undefined && ids.has(ref)));
   }
 
   get isEmpty(): boolean {
@@ -152,7 +166,7 @@ export class Queue {
     const room = this.#rooms.get(found.room)!;
     const isJoined = (at: number) => {
       const [before, group] = [room[at - 1], room[at]];
-      return before !== undefined && group?.together && before.tried === group.tried && !before.ended === !group.ended;
+      return before !== undefined && !before.action && group?.together && before.tried === group.tried && !before.ended === !group.ended;
     };
     let first = room.indexOf(found);
     let end = first + 1;
@@ -166,8 +180,8 @@ export class Queue {
   }
 
   /** Adds a group in memory; `save` writes it to disk. */
-  add(room: string, data: readonly Json[], life: string | undefined, together: boolean): Group {
-    const messages = data.map((one) => ({ id: uuid(), data: one }));
+  add(room: string, { messages: drafts, action, life, together }: Draft): Group {
+    const messages = drafts.map((message) => ({ ...message, id: uuid() }));
     const group = this.account.sign({
       id: messages[0]!.id,
       room,
@@ -175,6 +189,7 @@ export class Queue {
       written: Date.now(),
       ...(life !== undefined && { life }),
       ...(together && { together }),
+      ...(action && { action }),
     });
     this.#put(group);
     if (!this.#isRead) this.#early.add(group.id);
@@ -186,7 +201,7 @@ export class Queue {
     // Some may have been stored or discarded meanwhile.
     const current = groups.filter((group) => this.#groups.has(group.id));
     for (const group of current) this.#put(group);
-    await this.vault.write(current.map((group) => [OUTBOX + group.id, group]));
+    await this.vault.write(current.map((group) => [keyOf(group), group]));
     this.tabs.tell({ groups: current });
   }
 
@@ -196,14 +211,14 @@ export class Queue {
     if (known.length === 0) return;
     const entries = this.host.stored(known);
     for (const [group] of known) this.#drop(group.id);
-    await this.vault.write([...known.map(([group]) => [OUTBOX + group.id, undefined] as const), ...entries]);
+    await this.vault.write([...known.map(([group]) => [keyOf(group), undefined] as const), ...entries]);
     this.tabs.tell({ stored: known });
   }
 
   async remove(groups: readonly Group[]): Promise<void> {
     const removed = groups.map((group) => group.id);
     for (const id of removed) this.#drop(id);
-    await this.vault.write(removed.map((id) => [OUTBOX + id, undefined]));
+    await this.vault.write(groups.map((group) => [keyOf(group), undefined]));
     this.tabs.tell({ removed });
   }
 
@@ -292,13 +307,12 @@ export class Queue {
     const isSending = this.#sending.has(group.id);
     const error = this.#errors.get(group.id);
     if (known?.group === group && known.isSending === isSending && known.error === error) return known.messages;
-    const { ended, room, written: time } = group;
+    const { ended, room, action, written: time } = group;
     const why = ended ? errorOf(ended) : error;
     const state = ended?.state ?? (isSending ? "sending" : "queued");
     const from = group.user ?? this.user ?? "";
-    const messages = group.messages.map(
-      ({ id, data }): UnsentMessage => ({ kind: "message", id, room, state, data, from, own: true, time, ...(why && { error: why }) }),
-    );
+    const shared = { room, state, from, own: true, time, ...(action && { action }), ...(why && { error: why }) } as const;
+    const messages = group.messages.map((message): UnsentMessage => ({ kind: "message", ...message, ...shared }));
     this.#views.set(group.id, { group, isSending, error, messages });
     return messages;
   }

@@ -1,35 +1,35 @@
 /** A room: its snapshot, and the subscription that keeps it up to date. */
 import type { Account } from "./account.js";
+import { KEPT } from "./cache.js";
+import type { Meta, RoomCache } from "./cache.js";
 import type { Connection } from "./connection.js";
+import { RoomConsumer } from "./consumer.js";
 import { RoomkeeperError } from "./errors.js";
 import { toJson } from "./json.js";
+import type { Summary } from "./listing.js";
 import { Log } from "./log.js";
-import type { Stored } from "./log.js";
 import type { Delivery } from "./delivery.js";
+import { toChange, toMessages } from "./drafts.js";
+import type { Group } from "./group.js";
+import type { Notices } from "./notices.js";
+import { withChanges } from "./pending.js";
 import { People } from "./people.js";
+import type { SocketPool } from "./pool.js";
 import type { Queue } from "./queue.js";
+import { isRemoval, scrub, toItem } from "./rows.js";
+import type { Reader, Row } from "./rows.js";
 import { guard, Store } from "./store.js";
 import { backoff, LEAVE_MS, pause } from "./time.js";
-import type { Entry, Hold, Item, Json, Message, Room, RoomOptions, RoomSnapshot, Signal, UnsentMessage, Unsubscribe } from "./types.js";
+import type { Entry, Hold, Item, Json, Message, Room, RoomOptions, RoomSnapshot, SendOptions, Signal, Unsubscribe } from "./types.js";
 import { uuid } from "./uuid.js";
 import type { Vault } from "./vault.js";
 import { View } from "./view.js";
-import { ServerError, isUnknown } from "./wire.js";
+import { isNoGrant, isUnknown, READER, ServerError } from "./wire.js";
 import type { From, JoinOk, Presence, ViewPush } from "./wire.js";
 
 const PAGE = 50;
-/** Number of messages that stay on the device per room, the newest ones. */
-const KEPT = 1_000;
-/** If more messages are missing after an absence, start with the newest page and show a gap. */
+/** If more messages are missing after an absence, start with the newest page. */
 const CATCH_UP_MAX = 1_000;
-
-/** Stored state of a room, apart from its messages. */
-interface Meta {
-  life?: string | undefined;
-  user?: string | undefined;
-  /** Offset of the last message marked as read. */
-  read: number;
-}
 
 /** The parts of the client that a room uses. */
 export interface RoomHost {
@@ -38,6 +38,17 @@ export interface RoomHost {
   queue: Queue;
   delivery: Delivery;
   vault: Vault;
+  cache: RoomCache;
+  notices: Notices;
+  pool: SocketPool;
+  /** `summary` may have changed. */
+  summarize: () => void;
+  /** These messages were redacted or erased. */
+  redacted: (ids: ReadonlySet<string>) => void;
+  /** The user has no grant for the room. */
+  revoked: (error: RoomkeeperError) => void;
+  /** Asks the server whether the user still has a grant. */
+  verify: () => void;
   /** Shares the read position with other tabs. */
   read: (offset: number) => void;
 }
@@ -58,16 +69,22 @@ export class RoomState<T> {
   /** Offset of the newest message that the join will deliver; 0 if there is none. */
   #head = 0;
   #life: string | undefined;
-  /** Counts the changes of the user. What was read for an earlier one is ignored. */
+  /** Counts how often the log was discarded, for example for another user. What was read before is ignored. */
   #resets = 0;
+  /** Whether the log may lack an edit or a redaction of its messages. */
+  #isIncomplete = false;
+  /** Whether the user has no grant. The room then waits for a notice. */
+  #isRevoked = false;
+  /** Counts the notices. One may overtake the refusal of a join. */
+  #notices = 0;
   #read = 0;
   #committed = 0;
   #loading: Promise<void> | undefined;
   #loadingOlder: Promise<void> | undefined;
   /** Offline, and the device has no older messages. */
   #isExhausted = false;
-  /** Own messages that the server has stored, but not delivered to this subscription yet. */
-  readonly #acked = new Map<string, Message<T>>();
+  /** Own messages and edits that the server has stored, but not delivered to this subscription yet. */
+  readonly #acked = new Map<string, { readonly row: Row; readonly item: Item<T> | undefined }>();
   /** Number of reasons to stay joined. */
   #uses = 0;
   #entered = 0;
@@ -84,8 +101,9 @@ export class RoomState<T> {
   ) {
     this.#page = options.page ?? PAGE;
     this.#together = options.together ?? false;
-    const parse = options.parse ?? ((data: Json) => data as T);
-    this.#log = new Log(parse, (user) => user === host.account.user);
+    const reader: Reader<T> = { parse: options.parse ?? ((data) => data as T), isOwn: (user) => user === host.account.user };
+    const { connection } = host;
+    this.#log = new Log(reader);
     this.#store = new Store(
       () => this.#snapshot(),
       (used) => this.#use(used),
@@ -98,9 +116,25 @@ export class RoomState<T> {
       name,
       subscribe: (listener) => this.#store.subscribe(listener),
       getSnapshot: () => this.#store.getSnapshot(),
-      send: (data) => this.#send([data])[0]!,
-      sendAll: (data) => this.#send(data),
-      ask: async (data) => this.host.delivery.answer(this.#send([data])[0]!),
+      send: (data: T, options?: SendOptions) => this.#send([data], options)[0]!,
+      sendAll: (data: readonly T[], options?: SendOptions) => this.#send(data, options),
+      ask: async (data: T, options?: SendOptions) => this.host.delivery.answer(this.#send([data], options)[0]!),
+      edit: (id, data) => host.delivery.send(name, { ...toChange("edit", id, data), life: this.#life })[0]!,
+      redact: (id) => host.delivery.send(name, { ...toChange("redact", id, null), life: this.#life })[0]!,
+      grant: async (user, options) => {
+        connection.require("grants");
+        await connection.request("grant", { ...options, room: name, user });
+      },
+      revoke: async (user) => {
+        connection.require("grants");
+        await connection.request("revoke", { room: name, ...(user !== undefined && { user }) });
+        if (user === undefined || user === host.account.user) host.verify();
+      },
+      grants: async (query) => {
+        connection.require("grants");
+        return connection.request("grants", { ...query, room: name });
+      },
+      consume: (consumer, options = {}) => new RoomConsumer(name, consumer, options, reader, connection, host.pool).api,
       loadOlder: () => (this.#loadingOlder ??= this.#loadOlder().finally(() => this.#endLoading())),
       follow: () => this.#follow(),
       markRead: () => this.markRead(this.#log.last ?? 0),
@@ -126,6 +160,15 @@ export class RoomState<T> {
   /** Whether something subscribes to the room. */
   get isUsed(): boolean {
     return this.#uses > 0;
+  }
+
+  /** Whether memory has anything of the room. */
+  get isLoaded(): boolean {
+    return this.#life !== undefined || this.#log.last !== undefined;
+  }
+
+  get summary(): Summary | undefined {
+    return this.#status === "live" ? { unread: this.#log.othersAfter(this.#read), last: this.#log.newest() } : undefined;
   }
 
   /** Resolves when no join is in progress. */
@@ -161,13 +204,14 @@ export class RoomState<T> {
   /** The disk can be read, which may have failed before. */
   reload(): void {
     if (this.#uses > 0) void this.#loaded();
+    if (this.#log.redacted().size > 0) this.host.cache.scrub();
   }
 
   /** The user has changed or signed out: forgets everything in memory, and loads what the device has for the new user. */
   reset(): void {
-    this.#resets++;
     this.#joins++;
     this.#clear();
+    this.#setRevoked(false);
     this.#isJoined = this.#isExhausted = false;
     this.#loading = this.#owner = undefined;
     this.#people.push({ room: this.name, members: [], settled: false });
@@ -179,6 +223,38 @@ export class RoomState<T> {
   /** The token was renewed, and may allow more. */
   renewed(): void {
     if (this.#status === "failed" && this.#uses > 0) void this.#join();
+  }
+
+  /** The user's grants have changed. */
+  regranted(): void {
+    this.#notices++;
+    if (this.#isRevoked && this.#uses > 0) void this.#join();
+  }
+
+  /** The user has no grant: forgets the room. The outbox stays, and the server refuses its entries. */
+  revoked(error: RoomkeeperError): void {
+    this.#joins++;
+    this.#clear();
+    this.#isJoined = false;
+    this.#owner = undefined;
+    this.#people.push({ room: this.name, members: [], settled: false });
+    for (const view of this.#views.values()) view.revoke(error);
+    this.#setRevoked(this.#uses > 0);
+    if (this.#uses > 0) this.#show("failed", error);
+    else this.#show("idle");
+  }
+
+  /** Removes the content of these messages and their edits from memory. */
+  redact(ids: ReadonlySet<string>): void {
+    this.#log.fold(ids);
+    for (const { row } of [...this.#acked.values()]) if (scrub(row, ids) !== row) this.#ack(scrub(row, ids));
+    this.#store.changed();
+  }
+
+  #setRevoked(isRevoked: boolean): void {
+    if (this.#isRevoked === isRevoked) return;
+    this.#isRevoked = isRevoked;
+    this.host.notices.use(isRevoked);
   }
 
   /** The client is closed. */
@@ -216,7 +292,9 @@ export class RoomState<T> {
     for (const view of this.#views.values()) void view.watch();
   }
 
-  messages(items: readonly Stored[]): void {
+  messages(items: readonly Row[]): void {
+    // They were sent before the refusal.
+    if (this.#isRevoked) return;
     const fresh = this.#add(items);
     if (fresh.length === 0) return;
     const own = [];
@@ -226,9 +304,10 @@ export class RoomState<T> {
       if (group) own.push([group, offset] as const);
     }
     void this.host.queue.stored(own);
-    this.host.vault.cache(this.#rows(fresh));
+    this.#save(fresh);
     this.#store.changed();
     this.#catchUp();
+    this.host.summarize();
   }
 
   presence(push: Presence): void {
@@ -242,33 +321,44 @@ export class RoomState<T> {
 
   deleted(): void {
     this.#isJoined = false;
+    this.#setRevoked(false);
     this.#show("deleted", new RoomkeeperError("recreated", "the room was deleted", false));
   }
 
-  /** An own message was stored. It moves into the log when the subscription delivers it. Returns entries to save. */
-  stored(id: string, data: Json, offset: number, time: number): readonly Entry[] {
+  /** An own message or edit was stored. It moves into the log when the subscription delivers it. Returns entries to save. */
+  stored({ messages, action, written: time }: Group, first: number): readonly Entry[] {
     // Programs that only send messages need no copies.
     const from = this.host.account.user;
-    if (this.#uses === 0 || from === undefined) return [];
-    const delivered = this.#log.at(offset);
-    // The device keeps what the room has delivered, not the content of a private input.
-    if (delivered?.kind === "gap") return [];
-    const row: Stored = { offset, id, from, data, ...(delivered ? { time: delivered.time } : { time, acked: true }) };
-    if (offset > (this.#log.last ?? 0)) this.#ack(row);
+    if (this.#uses === 0 || from === undefined || action === "redact" || this.#isRevoked) return [];
+    const last = this.#log.last ?? 0;
+    const rows = messages.flatMap(({ data, ...message }, at): Row | Row[] => {
+      const offset = first + at;
+      // The device keeps what the room has delivered: no private input, and nothing that was redacted since.
+      if (offset <= last) return this.#log.at(offset) ?? [];
+      const row: Row = { ...message, offset, from, time, acked: true, ...(action ? { kind: action, content: data } : { data }) };
+      this.#ack(row);
+      return row;
+    });
     this.#store.changed();
-    return this.#rows([row]);
+    return this.host.cache.entries(rows, last);
   }
 
-  /** Adds delivered messages to the log; returns those that are new. */
-  #add(items: readonly Stored[]): Stored[] {
+  /** Adds delivered rows to the log; returns those that are new. */
+  #add(items: readonly Row[]): Row[] {
     const fresh = this.#log.add(items);
     // After a long absence the log has a gap instead of them.
-    for (const [id, { offset }] of this.#acked) if (offset! <= this.#log.last!) this.#acked.delete(id);
+    for (const [id, { row }] of this.#acked) if (row.offset <= this.#log.last!) this.#acked.delete(id);
     return fresh;
   }
 
-  #ack({ offset, id, from, time, data }: Stored): void {
-    this.#acked.set(id, { kind: "message", id, state: "stored", data: data as T, from, own: true, time, offset });
+  #save(rows: readonly Row[]): void {
+    this.host.vault.cache(this.host.cache.entries(rows, this.#log.last ?? 0));
+    if (rows.some(isRemoval)) this.host.redacted(this.#log.redacted());
+  }
+
+  #ack(row: Row): void {
+    const item = row.kind === undefined ? toItem(row, undefined, { parse: (data) => data as T, isOwn: () => true }) : undefined;
+    this.#acked.set(row.id, { row, item });
     // Without the permission to subscribe, nothing is ever delivered.
     if (this.#acked.size > KEPT) this.#acked.delete(this.#acked.keys().next().value!);
   }
@@ -278,6 +368,7 @@ export class RoomState<T> {
     if (offset <= this.#read) return;
     this.#read = offset;
     this.#store.changed();
+    this.host.summarize();
     if (!isOwn) return;
     this.host.read(offset);
     this.#saveMeta();
@@ -303,9 +394,9 @@ export class RoomState<T> {
     }
   }
 
-  #send(data: readonly T[]): readonly string[] {
-    const plain = allToJson(data);
-    return plain.length === 0 ? [] : this.host.delivery.send(this.name, plain, this.#life, this.#together);
+  #send(data: readonly T[], options: SendOptions | undefined): readonly string[] {
+    const messages = toMessages(data, options);
+    return messages.length === 0 ? [] : this.host.delivery.send(this.name, { messages, life: this.#life, together: this.#together });
   }
 
   #use(used: boolean): void {
@@ -317,6 +408,7 @@ export class RoomState<T> {
 
   #leave(): void {
     this.#joins++;
+    this.#setRevoked(false);
     if (this.#isJoined) {
       this.#isJoined = false;
       void this.host.connection.request("leave", { room: this.name }).catch(ignoreOffline);
@@ -363,16 +455,19 @@ export class RoomState<T> {
   async #tryJoin(): Promise<void> {
     const join = ++this.#joins;
     const isOver = () => join !== this.#joins;
-    if (this.#status !== "live") this.#show(this.#log.last === undefined ? "loading" : "stale");
+    if (this.#status !== "live" && !this.#isRevoked) this.#show(this.#log.last === undefined ? "loading" : "stale");
     await this.#loaded();
     if (!isOver() && this.#status === "loading" && this.#log.last !== undefined) this.#show("stale");
     for (let tries = 0; !isOver() && this.host.connection.isOnline; tries++) {
+      const notices = this.#notices;
       try {
-        const last = this.#log.resumeAfter(CATCH_UP_MAX);
+        const last = this.#isIncomplete && this.host.connection.has("edits") ? undefined : this.#log.resumeAfter(CATCH_UP_MAX);
         await this.#ask(last === undefined ? { last: this.#page } : { offset: last + 1 }, isOver);
         return;
       } catch (error) {
         if (isOver() || !(error instanceof RoomkeeperError)) return;
+        if (isNoGrant(error) && notices !== this.#notices) continue;
+        if (isNoGrant(error)) return this.host.revoked(error);
         if (error.code === "recreated" || (error.code === "not_found" && this.#life !== undefined)) return this.deleted();
         if (!isUnknown(error) && !error.retry) return this.#show("failed", error);
         this.#show(this.#status, error);
@@ -381,14 +476,15 @@ export class RoomState<T> {
     }
   }
 
-  async #ask(from: Exclude<From, "beginning">, isOver: () => boolean): Promise<void> {
+  async #ask(from: Exclude<From, string>, isOver: () => boolean): Promise<void> {
     const { connection } = this.host;
     const isTold = this.#people.isUsed;
     const presence = isTold ? { presence: true } : this.#entered > 0 ? {} : { presence: false };
     const life = this.#life === undefined ? {} : { life: this.#life };
     let ok: JoinOk;
     try {
-      ok = await connection.request("join", { room: this.name, from, ...presence, ...life, consumer: READER });
+      // Taken at once: messages may arrive before a promise goes on.
+      ok = await connection.request("join", { room: this.name, from, ...presence, ...life, consumer: READER }, (ok) => this.#begin(ok));
     } catch (error) {
       // The next message was trimmed, or the server's log is shorter than ours: start over with the newest page.
       const isBehind = error instanceof ServerError && (error.code === "trimmed" || error.code === "bad_request");
@@ -405,6 +501,7 @@ export class RoomState<T> {
     this.#owner = ok.owner;
     this.#head = ok.from < ok.next ? ok.next - 1 : 0;
     this.#log.first = ok.first;
+    this.#log.counted = ok.unread === undefined ? undefined : { unread: ok.unread, next: ok.next };
     this.#committed = ok.committed ?? 0;
     this.#read = Math.max(this.#read, this.#committed);
     if (this.#life !== ok.life) {
@@ -414,6 +511,19 @@ export class RoomState<T> {
     if (isTold && this.#entered === 0) void connection.request("heartbeat", { rooms: { [this.name]: { here: false } } }).catch(ignoreOffline);
     void this.#commit();
     this.#catchUp();
+    this.host.summarize();
+  }
+
+  /** A subscription begins. If it skips items, any of them may have edited or redacted an older message, so those are deleted. */
+  #begin({ from }: JoinOk): void {
+    this.#setRevoked(false);
+    if (!this.host.connection.has("edits") || (!this.#isIncomplete && from <= (this.#log.last ?? 0) + 1)) return;
+    const { first } = this.#log;
+    this.#discardLog();
+    this.#log.first = first;
+    for (const [id, { row }] of this.#acked) if (row.offset < from) this.#acked.delete(id);
+    void this.host.cache.forget(from);
+    this.#store.changed();
   }
 
   /** The room is live when the messages that were there before the join have arrived. */
@@ -428,39 +538,31 @@ export class RoomState<T> {
 
   /** Loads the state and the newest messages from this device. */
   async #load(): Promise<void> {
-    const { account, vault } = this.host;
+    const { account, cache, connection } = this.host;
     const resets = this.#resets;
     const isRead = await account.read();
     if (resets !== this.#resets || account.user === undefined) return;
-    const [key] = this.meta;
-    const metas = isRead ? ((await vault.read(key, `${key}\0`)) as [string, Meta][] | undefined) : undefined;
-    const rows = metas && (await vault.read(this.#key(0), this.#key(Number.MAX_SAFE_INTEGER), this.#page));
+    const cached = isRead ? await cache.load() : undefined;
     if (resets !== this.#resets) return;
-    if (!metas || !rows) {
+    if (!cached) {
       // The next attempt may succeed.
       this.#loading = undefined;
       return;
     }
-    const meta = metas[0]?.[1];
+    const { meta, rows, isComplete } = cached;
     // The room was joined while the disk did not answer, and is another one than this device knows.
-    if (meta?.life !== undefined && this.#life !== undefined && meta.life !== this.#life) return this.#forget();
+    if (meta?.life !== undefined && this.#life !== undefined && meta.life !== this.#life) return cache.forget();
     if (meta) {
       this.#life ??= meta.life;
       this.#read = Math.max(this.#read, meta.read || 0);
     }
-    const stored = messagesOf(rows);
-    this.#log.add(stored.filter((row) => !row.acked));
-    // Not in the log, so that the next join begins before them.
-    for (const row of stored) if (row.acked && row.offset > (this.#log.last ?? 0)) this.#ack(row);
     this.#store.changed();
-    const oldest = (this.#log.last ?? 0) - KEPT;
-    if (oldest > 0) await this.#forget(oldest);
-  }
-
-  /** Deletes this device's copies of messages before an offset. */
-  async #forget(before = Number.MAX_SAFE_INTEGER): Promise<void> {
-    const old = (await this.host.vault.read(this.#key(0), this.#key(before))) ?? [];
-    await this.host.vault.write(old.map(([key]) => [key, undefined]));
+    // That join has skipped what the device was missing.
+    if (this.#log.start !== undefined && connection.has("edits")) return cache.forget(this.#log.start);
+    this.#isIncomplete = !isComplete;
+    this.#log.add(rows.filter((row) => !row.acked).slice(-this.#page));
+    // Not in the log, so that the next join begins before them.
+    for (const row of rows) if (row.acked && row.offset > (this.#log.last ?? 0)) this.#ack(row);
   }
 
   async #loadOlder(): Promise<void> {
@@ -470,9 +572,8 @@ export class RoomState<T> {
     const missing = this.#log.missing();
     if (!missing) return;
     const [first, last] = missing;
-    const stored = (await this.host.vault.read(this.#key(first), this.#key(last + 1), this.#page)) ?? [];
+    const here = await this.host.cache.page(first, last, this.#page);
     if (resets !== this.#resets) return;
-    const here = messagesOf(stored).filter((item) => !item.acked);
     if (here.at(-1)?.offset === last || !this.host.connection.isOnline) {
       this.#isExhausted = here.length === 0;
       this.#add(here);
@@ -483,8 +584,10 @@ export class RoomState<T> {
     for (let tries = 0; this.host.connection.isOnline && resets === this.#resets; tries++) {
       try {
         const { items } = await this.host.connection.request("history", { room: this.name, from, limit: this.#page, ...life });
-        return this.host.vault.cache(this.#rows(this.#add(items)));
+        if (resets === this.#resets) this.#save(this.#add(items));
+        return;
       } catch (error) {
+        if (isNoGrant(error)) this.host.verify();
         if (error instanceof ServerError && error.first !== undefined) {
           this.#log.first = error.first;
           return;
@@ -502,7 +605,7 @@ export class RoomState<T> {
 
   async #hold(data: readonly T[], ms: number): Promise<Hold> {
     const { connection } = this.host;
-    const messages = allToJson(data).map((one) => ({ id: uuid(), data: one }));
+    const messages = toMessages(data).map((message) => ({ ...message, id: uuid() }));
     const room = this.name;
     const ids = messages.map((message) => message.id);
     const { expires = 0 } = await connection.request("publish", { room, messages, hold_ms: ms });
@@ -520,21 +623,26 @@ export class RoomState<T> {
   async #startOver(): Promise<void> {
     if (this.#status !== "deleted" && this.#status !== "failed") return this.#watchAgain();
     const wasDeleted = this.#status === "deleted";
+    this.#setRevoked(false);
     this.#show("loading");
     if (wasDeleted) {
       // Until a leave or a join, the server takes what is sent as meant for the deleted room.
       void this.host.connection.request("leave", { room: this.name }).catch(ignoreOffline);
       this.#clear();
-      this.#saveMeta();
-      await this.host.vault.flush();
-      await this.#forget();
+      await this.host.cache.clear();
     }
     await this.#join();
     this.#watchAgain();
   }
 
-  #clear(): void {
+  #discardLog(): void {
+    this.#resets++;
     this.#log.clear();
+    this.#isIncomplete = false;
+  }
+
+  #clear(): void {
+    this.#discardLog();
     this.#acked.clear();
     this.#life = undefined;
     this.#read = this.#committed = 0;
@@ -549,29 +657,14 @@ export class RoomState<T> {
     });
   }
 
-  /** Entries that save messages. Each one also deletes the message `KEPT` offsets earlier. */
-  #rows(items: readonly Stored[]): readonly Entry[] {
-    const oldest = (this.#log.last ?? 0) - KEPT;
-    return items.flatMap(({ offset, id, from, time, data, data_b64, kind, acked }): Entry[] => {
-      if (offset <= oldest) return [];
-      const item = { offset, id, from, time, ...(data_b64 === undefined ? { data } : { data_b64 }), ...(kind && { kind }), ...(acked && { acked }) };
-      return offset > KEPT ? [[this.#key(offset), item], [this.#key(offset - KEPT), undefined]] : [[this.#key(offset), item]];
-    });
-  }
-
   /** What to keep on this device apart from messages, as an entry; nothing before the room is known. */
   get meta(): Entry {
     const meta: Meta = { life: this.#life, user: this.host.account.user, read: this.#read };
-    return [`r/${this.host.account.keyOf(this.name)}`, this.#life === undefined ? undefined : meta];
+    return [this.host.cache.metaKey, this.#life === undefined ? undefined : meta];
   }
 
   #saveMeta(): void {
     void this.host.vault.write([this.meta]);
-  }
-
-  /** Padded offsets sort like numbers. Room names contain no slash. */
-  #key(offset: number): string {
-    return `m/${this.host.account.keyOf(this.name)}/${String(offset).padStart(16, "0")}`;
   }
 
   #show(status: RoomSnapshot["status"], error?: RoomkeeperError): void {
@@ -582,12 +675,17 @@ export class RoomState<T> {
 
   #snapshot(): RoomSnapshot<T> {
     const log = this.#log;
-    const unsent = this.host.queue.unsent(this.name) as (UnsentMessage & Message<never>)[];
-    const items = [...log.items(), ...this.#acked.values(), ...unsent];
+    const unsent = this.host.queue.unsent(this.name);
+    const acked = [...this.#acked.values()];
+    const own = [...acked.flatMap(({ item }) => item ?? []), ...(unsent.filter(({ action }) => !action) as Message[] as Message<T>[])];
+    const items = withChanges([...log.items(), ...own], acked.map(({ row }) => row), unsent);
+    const accessChanges = log.accessChanges();
     return {
       status: this.#status,
       items,
       messages: items.filter((item) => item.kind === "message"),
+      ...(accessChanges.length > 0 && { accessChanges }),
+      ...(this.#isRevoked && { revoked: true }),
       hasOlder: !this.#isExhausted && log.missing() !== undefined,
       loadingOlder: this.#loadingOlder !== undefined,
       unread: log.othersAfter(this.#read),
@@ -595,19 +693,6 @@ export class RoomState<T> {
       ...(this.#owner !== undefined && { owner: this.#owner }),
     };
   }
-}
-
-/** The consumer whose cursor is the user's read position. All devices of a user share it. */
-export const READER = "read";
-
-function allToJson(data: readonly unknown[]): Json[] {
-  if (!Array.isArray(data)) throw new TypeError("data: expected an array of messages");
-  return Array.from(data, (one, at) => toJson(one, data.length === 1 ? "data" : `data[${at}]`));
-}
-
-/** Skips damaged entries: the server has the originals. */
-function messagesOf(rows: readonly Entry[]): Stored[] {
-  return rows.map(([, row]) => row as Stored).filter((row) => Number.isInteger(row?.offset));
 }
 
 function keyOf(view: string, args: Json | undefined): string {

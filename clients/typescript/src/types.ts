@@ -1,4 +1,5 @@
 /** The public interface of `@roomkeeper/client`. */
+import type { AppAnswer, AppEvent, AppView, AppViewArgs, AppViewValue, TypedApp, TypedRoomName } from "./app.js";
 import type { RoomkeeperError } from "./errors.js";
 
 /** Any value that JSON can hold. */
@@ -96,6 +97,7 @@ export interface Message<T = Json> {
   /** UUID of the message. It never changes, so it can be the key in a list. */
   readonly id: string;
   readonly state: MessageState;
+  /** The content, after the latest edit. */
   readonly data: T;
   /** The user who sent it. */
   readonly from: string;
@@ -107,6 +109,28 @@ export interface Message<T = Json> {
   readonly offset?: number;
   /** Why it is `refused` or `uncertain`, or why the last attempt failed. */
   readonly error?: RoomkeeperError;
+  /** Id of the message that it refers to, as a reply or a reaction does. */
+  readonly ref?: string;
+  /** Set if it does not count as unread. */
+  readonly unread?: false;
+  /** Time of the latest edit. */
+  readonly edited?: number;
+  /** The user's newest edit or redaction of it that is in the outbox. A `refused` or `uncertain` one has been rolled back. */
+  readonly change?: UnsentMessage;
+}
+
+/** Settings of one `send`. */
+export interface SendOptions {
+  /** Id of a message that this one refers to, as a reply or a reaction does. The server does not check that it exists. */
+  readonly ref?: string;
+  /** `false`: it does not count as unread, and never is a room's `last` message. */
+  readonly unread?: boolean;
+}
+
+/** A function that sends. The second signature lets it be a callback, as in `texts.forEach(room.send)`. */
+export interface Send<Data, Result> {
+  (data: Data, options: SendOptions | undefined): Result;
+  (data: Data): Result;
 }
 
 /** Messages that are missing from the list: those at offsets `first` to `last`, both inclusive. */
@@ -119,11 +143,82 @@ export interface Gap {
   /**
    * - `trimmed`: deleted by the room's retention.
    * - `not-loaded`: available on the server; `loadOlder` loads them.
-   * - `unreadable`: `parse` threw an error, the content is not JSON, or it is `private`.
+   * - `unreadable`: `parse` threw an error, the content is not JSON, or it is `private` or `redacted`.
    */
   readonly reason: "trimmed" | "not-loaded" | "unreadable";
   /** Set if the room's app keeps the content of these messages private (`inputs: "private"`). */
   readonly private?: true;
+  /**
+   * Set if this was a message whose content was redacted or erased. The gap has that message's `id`; `first` and `last` are 0 if it is
+   * still unsent.
+   */
+  readonly redacted?: Pick<Message, "from" | "own" | "time">;
+  /** The user's redaction, while it is in the outbox. */
+  readonly change?: UnsentMessage;
+}
+
+/** Something that a token or a grant allows in a room. */
+export type Action = "publish" | "subscribe" | "history" | "presence" | "create" | "delete" | "manage";
+
+/** An entry of a room's log: `user` got a grant or lost it, or an operator erased that user's content. */
+export interface AccessChange {
+  readonly kind: "grant" | "revocation" | "erasure";
+  readonly id: string;
+  readonly offset: number;
+  /** Who made the change. */
+  readonly from: string;
+  readonly time: number;
+  readonly user: string;
+  /** What the user may do after a `grant`; otherwise empty. */
+  readonly actions: readonly Action[];
+}
+
+/** What a user may do in a granted room. */
+export interface Grant {
+  readonly user: string;
+  readonly actions: readonly Action[];
+  /** The first offset that the user can read. */
+  readonly since: number;
+}
+
+/** Settings of {@link Room.grant}. */
+export interface GrantOptions {
+  /** Default: `publish`, `subscribe`, `history` and `presence`. */
+  readonly actions?: readonly Action[];
+  /**
+   * `now` hides everything before a new grant. `beginning` shows all that the granting user sees. Default: `beginning` for a new grant, and
+   * no change for an existing one.
+   */
+  readonly since?: "now" | "beginning";
+}
+
+/** An edit or a redaction of the message `ref`, as a consumer receives it. */
+export type MessageChange<T = Json> = Pick<Message, "id" | "from" | "time"> & { readonly ref: string } & (
+    | { readonly kind: "edit"; readonly data: T }
+    | { readonly kind: "redaction" }
+  );
+
+/** An entry of a room's log. Messages have their first content; edits follow. A gap's `offset` is its `last`. */
+export type ConsumedItem<T = Json> = (Item<T> | MessageChange<T> | AccessChange) & { readonly offset: number };
+
+/** Settings of {@link Room.consume}. */
+export interface ConsumerOptions {
+  /** Number of items that the server sends beyond the last commit; then the loop waits for a commit. 1 to 10,000; default 100. */
+  readonly credit?: number;
+}
+
+/**
+ * Iterates once over a room's log, from the item after its cursor. The loop waits while there is no connection. It throws a
+ * `RoomkeeperError` if the room is deleted, the server refuses the join, or the connection is `failed` or `signed-out`.
+ */
+export interface Consumer<T = Json> extends AsyncIterable<ConsumedItem<T>> {
+  /**
+   * Moves the cursor to `offset`, by default that of the last item received. Resolves when the server has stored it, after reconnecting if
+   * necessary. The next consumer of this name receives everything after the cursor again.
+   */
+  readonly commit: (offset?: number) => Promise<void>;
+  /** Ends the loop, also while it waits. So does `Client.close`. */
+  readonly close: () => void;
 }
 
 /** An entry of a room's list. */
@@ -141,10 +236,17 @@ export interface RoomSnapshot<T = Json> {
    */
   readonly status: "idle" | "loading" | "live" | "stale" | "deleted" | "failed";
   readonly error?: RoomkeeperError;
+  /**
+   * Set with `failed` if the user has no grant for the room, or has lost it. This device's copy has been deleted. After a new grant the
+   * room joins again by itself.
+   */
+  readonly revoked?: true;
   /** Messages and gaps, oldest first. Unsent messages are last, in the order they were written. */
   readonly items: readonly Item<T>[];
   /** `items` without the gaps. */
   readonly messages: readonly Message<T>[];
+  /** The grants, revocations and erasures between the loaded messages, oldest first. Missing if there are none. */
+  readonly accessChanges?: readonly AccessChange[];
   /** Whether `loadOlder` can load more. */
   readonly hasOlder: boolean;
   readonly loadingOlder: boolean;
@@ -229,15 +331,39 @@ export interface Room<T = Json> extends Readable<RoomSnapshot<T>> {
    * connection, even after a reload. Returns its id. Throws a `TypeError` if JSON cannot hold `data` or a part of it, such as a
    * `Uint8Array`, a `Map` or `NaN`, and a `RoomkeeperError` with the code `client_closed` after `Client.close`.
    */
-  readonly send: (data: T) => string;
+  readonly send: Send<T, string>;
   /** Sends messages as a group: the server stores all of them at consecutive offsets, or none. Returns their ids. */
-  readonly sendAll: (data: readonly T[]) => readonly string[];
+  readonly sendAll: Send<readonly T[], readonly string[]>;
   /**
    * Sends a message as `send` does, and returns what the room's app answered; `null` if it gave no answer. Rejects with a
    * `RoomkeeperError` if the message is refused (`invalid`: by the app) or discarded. The message survives a reload, the promise does
    * not.
    */
-  readonly ask: (data: T) => Promise<Json>;
+  readonly ask: Send<T, Promise<Json>>;
+  /**
+   * Replaces the content of the message `id`, which may still be unsent. The list shows the edit immediately, and the outbox delivers it
+   * like a message. If the server refuses it, the former content returns and the message's `change` says why. Returns the edit's id.
+   */
+  readonly edit: (id: string, data: T) => string;
+  /** Removes the content of the message `id` and of its edits, on the server and on all devices. Otherwise like `edit`. */
+  readonly redact: (id: string) => string;
+  /**
+   * Adds a user to a granted room, or changes the user's actions. Needs `manage` and a connection. Like `revoke` and `grants`, it rejects
+   * with a `RoomkeeperError`; after `timeout`, `unavailable` or `client_offline` the change may have been made.
+   */
+  readonly grant: (user: string, options?: GrantOptions) => Promise<void>;
+  /** Removes a user from a granted room, which needs `manage`. Without an argument, this client's user leaves. */
+  readonly revoke: (user?: string) => Promise<void>;
+  /** Lists the grants by user. For the next page, pass `next` of the reply as `after`. `limit` is 1 to 1,000; default 100. */
+  readonly grants: (query?: {
+    readonly after?: string;
+    readonly limit?: number;
+  }) => Promise<{ readonly grants: readonly Grant[]; readonly next?: string }>;
+  /**
+   * Reads the room from a durable cursor of this user: `for await (const item of consumer) { …; await consumer.commit(); }`. Each item
+   * arrives at least once. Consumers cache nothing on the device.
+   */
+  readonly consume: (name: string, options?: ConsumerOptions) => Consumer<T>;
   /**
    * Loads the previous page: the newest messages that are missing. Offline, only what is stored on this device. Rejects with a
    * `RoomkeeperError` if the server refuses it.
@@ -272,9 +398,22 @@ export interface Room<T = Json> extends Readable<RoomSnapshot<T>> {
   readonly watch: <V = Json>(view: string, args?: Json) => Readable<ViewSnapshot<V>>;
 }
 
-/** An unsent message and its room. */
+/** A room whose events, answers and views have the types of the app `A`. */
+export interface AppRoom<A extends TypedApp, T = Json> extends Omit<Room<T>, "send" | "sendAll" | "ask" | "watch"> {
+  readonly send: Send<AppEvent<A>, string>;
+  readonly sendAll: Send<readonly AppEvent<A>[], readonly string[]>;
+  readonly ask: <Type extends AppEvent<A>["type"]>(
+    event: AppEvent<A> & { readonly type: Type },
+    options?: SendOptions,
+  ) => Promise<AppAnswer<A, Type>>;
+  readonly watch: <View extends AppView<A>>(view: View, ...args: AppViewArgs<A, View>) => Readable<ViewSnapshot<AppViewValue<A, View>>>;
+}
+
+/** An unsent message, edit or redaction, and its room. */
 export interface UnsentMessage extends Message {
   readonly room: string;
+  /** Set if it changes the message `ref`. `data` is `null` in a redaction, and in an edit of a message that has been redacted. */
+  readonly action?: "edit" | "redact";
 }
 
 /** The user's unsent messages of all rooms and all tabs. */
@@ -310,6 +449,34 @@ export interface RoomInfo {
   readonly owner?: number;
   /** Number of messages after this user's read position. */
   readonly unread: number;
+  /** The user's grant, in a granted room. */
+  readonly actions?: readonly Action[];
+  /** The newest message that counts as unread, if the list was asked for it. */
+  readonly last?: Item;
+}
+
+/** The rooms in which the user has a grant. */
+export interface GrantedRoomsSnapshot {
+  /**
+   * - `idle`: there are no subscribers.
+   * - `loading`: nothing to show yet.
+   * - `live`: follows the user's grants.
+   * - `stale`: shows the last list until the client is connected. The device does not store `last`.
+   * - `failed`: the server refused the list; `error` says why.
+   */
+  readonly status: "idle" | "loading" | "live" | "stale" | "failed";
+  readonly error?: RoomkeeperError;
+  /** Sorted by name. */
+  readonly rooms: readonly RoomInfo[];
+}
+
+/**
+ * While something subscribes, rooms appear and disappear at once. `unread` and `last` are current for the rooms that this client has
+ * joined, and at most 30 s old for the others.
+ */
+export interface GrantedRooms extends Readable<GrantedRoomsSnapshot> {
+  /** Lists the rooms again now. A failure appears in the snapshot. */
+  readonly refresh: () => Promise<void>;
 }
 
 /** A connection to a cluster, and the data stored on this device. */
@@ -317,13 +484,26 @@ export interface Client {
   readonly connection: Readable<ConnectionSnapshot>;
   readonly outbox: Outbox;
   /** Returns a room; the same object for the same name. The client joins it when something subscribes. */
-  readonly room: <T = Json>(name: string, options?: RoomOptions<T>) => Room<T>;
+  readonly room: {
+    <A extends TypedApp, T = Json>(name: TypedRoomName<A>, options?: RoomOptions<T>): AppRoom<A, T>;
+    <T = Json>(name: string, options?: RoomOptions<T>): Room<T>;
+  };
+  readonly grantedRooms: GrantedRooms;
+  /**
+   * Creates a room; rejects with `already_exists` if there is one. With `access: "granted"`, only users with a grant can use it, and this
+   * user gets all actions. Other rooms need no call: joining or sending creates them.
+   */
+  readonly createRoom: (name: string, options?: { readonly access?: "token" | "granted" }) => Promise<void>;
   /** Lists rooms by name. For the next page, pass `next` of the reply as `after`; it is missing on the last page. */
   readonly rooms: (query?: {
     readonly prefix?: string;
     readonly after?: string;
     /** 1 to 1,000; default 100. */
     readonly limit?: number;
+    /** Only the rooms in which the user has a grant. */
+    readonly granted?: boolean;
+    /** Adds each room's `last` message. */
+    readonly last?: boolean;
   }) => Promise<{ readonly rooms: readonly RoomInfo[]; readonly next?: string }>;
   /** Deletes a room and all its messages. */
   readonly deleteRoom: (name: string) => Promise<void>;
@@ -352,6 +532,8 @@ export interface Storage {
    */
   readonly write: (entries: readonly Entry[]) => Promise<void>;
   readonly close: () => Promise<void>;
+  /** Removes replaced and deleted values from the medium, if the storage keeps them. Called soon after content was redacted. */
+  readonly compact?: () => Promise<void>;
   /**
    * Sets the function to call when stored data may be gone though `write` has resolved, for example because the user has deleted the
    * site's data. The client then writes its unsent messages again.

@@ -10,6 +10,8 @@ const CACHE_MS = 250;
 const ANSWER_MS = 3_000;
 /** Delay before the next attempt while the disk fails. */
 const RETRY_MS = 5_000;
+/** A storage is compacted at most this often: that may rewrite all of it. */
+const COMPACT_MS = 1_000;
 /** Writing this finds out whether the disk works. */
 const PROBE: Entry = ["probe", undefined];
 /** If more entries are unsaved while the disk fails, deletions are forgotten: the server recognizes messages that are sent again. */
@@ -38,6 +40,9 @@ export class Vault {
   /** A request was not answered in time, and still is not. */
   #isLate = false;
   #isClosed = false;
+  /** The last call of `rewrite`. */
+  #rewriting = Promise.resolve();
+  #compactTimer: ReturnType<typeof setTimeout> | undefined;
   #cacheTimer: ReturnType<typeof setTimeout> | undefined;
   #retryTimer: ReturnType<typeof setTimeout> | undefined;
   #readTimer: ReturnType<typeof setTimeout> | undefined;
@@ -114,7 +119,9 @@ export class Vault {
   }
 
   async close(): Promise<void> {
+    await this.#rewriting;
     await this.flush();
+    if (this.#compactTimer !== undefined) await this.#compact();
     this.#isClosed = true;
     clearTimeout(this.#retryTimer);
     clearTimeout(this.#readTimer);
@@ -122,9 +129,30 @@ export class Vault {
     await within(this.storage.close(), ANSWER_MS);
   }
 
-  /** Writes the changes that `select` returns for all entries. */
-  async rewrite(select: (all: readonly Entry[]) => readonly Entry[]): Promise<void> {
-    await this.write(select((await this.list("")) ?? this.unsaved("")));
+  /**
+   * Writes the changes that `select` returns for the entries whose key begins with `prefix`, and removes the former values from the medium.
+   * Calls run one at a time; `begin` is called before this one reads.
+   */
+  rewrite(select: (all: readonly Entry[]) => readonly Entry[], prefix = "", begin?: () => void): Promise<void> {
+    return (this.#rewriting = this.#rewriting.then(async () => {
+      begin?.();
+      if (this.#isClosed) return;
+      const changes = select((await this.list(prefix)) ?? this.unsaved(prefix));
+      await this.write(changes);
+      if (changes.length > 0) this.compact();
+    }));
+  }
+
+  /** Has the storage remove replaced and deleted values from its medium, soon. */
+  compact(): void {
+    if (this.storage.compact && !this.#isClosed) this.#compactTimer ??= setTimeout(() => void this.#compact(), COMPACT_MS);
+  }
+
+  async #compact(): Promise<void> {
+    clearTimeout(this.#compactTimer);
+    this.#compactTimer = undefined;
+    await this.flush();
+    if (!this.#isClosed) await this.#inTime(async () => this.storage.compact?.()).catch((error: unknown) => this.#fail(error));
   }
 
   /** Moves an entry that cannot be read out of the way. */

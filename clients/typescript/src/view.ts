@@ -4,7 +4,7 @@ import { RoomkeeperError } from "./errors.js";
 import { Store } from "./store.js";
 import { backoff, LEAVE_MS, pause } from "./time.js";
 import type { ViewSnapshot } from "./types.js";
-import { isUnknown, ServerError } from "./wire.js";
+import { isNoGrant, isUnknown, ServerError } from "./wire.js";
 import type { ViewPush, ViewRef } from "./wire.js";
 
 /** Pauses before asking again for a view that was refused. They double from the first to the second. */
@@ -44,6 +44,12 @@ export class View {
   reset(): void {
     this.#watch = 0;
     this.#snapshot = { status: "idle" };
+    this.store.changed();
+  }
+
+  /** Forgets the value, because the user has lost the room. */
+  revoke(error: RoomkeeperError): void {
+    this.#snapshot = this.#isUsed ? { status: "failed", error } : { status: "idle" };
     this.store.changed();
   }
 
@@ -102,10 +108,10 @@ export class View {
     this.#show({ status: "idle" });
   }
 
-  /** Shows the last value until there is another one. */
+  /** Shows the last value until there is another one, unless the user has lost the room. */
   #show(next: ViewSnapshot<never>): void {
     const { value } = this.#snapshot;
-    this.#snapshot = { ...(value !== undefined && { value }), ...next };
+    this.#snapshot = { ...(value !== undefined && !isNoGrant(next.error) && { value }), ...next };
     this.store.changed();
   }
 }

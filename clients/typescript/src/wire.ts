@@ -1,7 +1,10 @@
 /** The parts of the protocol (docs/protocol.md) that this client uses. */
 import { RoomkeeperError } from "./errors.js";
 import type { ErrorCode, RefusedItem } from "./errors.js";
-import type { Json, Member } from "./types.js";
+import type { Action, Grant, GrantOptions, Json, Member } from "./types.js";
+
+/** The consumer whose cursor is the user's read position. All devices of a user share it. */
+export const READER = "read";
 
 export interface Item {
   offset: number;
@@ -11,15 +14,38 @@ export interface Item {
   /** Missing in binary messages, in those that only the room's app sees, and in item kinds that this client does not know. */
   data?: Json;
   data_b64?: string;
-  /** Set by later servers in items that are not messages. */
+  /** Set in items that are not messages. */
   kind?: string;
+  /** Set if an app sent it. */
+  via?: string;
+  ref?: string;
+  unread?: boolean;
+  redacted?: boolean;
+  /** Of an edit. */
+  content?: Json;
+  content_b64?: string;
+  /** Of a grant, a revocation or an erasure. */
+  user?: string;
+  actions?: Action[];
 }
+
+/** A message of a publish, an edit or a redaction. */
+export interface NewMessage {
+  readonly id: string;
+  readonly data: Json;
+  readonly ref?: string;
+  readonly unread?: false;
+}
+
+/** What `hello` lists if the server has it. An older server would ignore some of the fields. */
+export type Feature = "grants" | "edits";
 
 export interface HelloOk {
   node: number;
   user: string;
   time?: number;
   expires?: number;
+  features?: string[];
   heartbeat_ms: [number, number];
   limits: { max_frame: number; max_message: number; max_batch: number };
 }
@@ -32,6 +58,7 @@ export interface JoinOk {
   next: number;
   from: number;
   committed?: number;
+  unread?: number;
 }
 
 export interface HoldOk {
@@ -44,26 +71,38 @@ export interface RoomEntry {
   members?: number;
   owner?: number;
   next: number;
+  actions?: Action[];
+  unread?: number;
+  last?: Item;
 }
 
-export type From = "beginning" | { last: number } | { offset: number } | { range: [number, number] };
+export type From = "beginning" | "committed" | { last: number } | { offset: number } | { range: [number, number] };
 
 /** Fields and reply of each command. */
 export interface Commands {
   hello: [{ token?: string; user?: string; device?: string; client: string }, HelloOk];
-  join: [{ room: string; life?: string; from: From; consumer?: string; presence?: boolean }, JoinOk];
+  join: [{ room: string; life?: string; from: From; consumer?: string; credit?: number; presence?: boolean }, JoinOk];
   leave: [{ room: string }, unknown];
   publish: [
-    { room: string; life?: string; messages: { id: string; data: Json }[]; hold_ms?: number; expect?: number },
+    { room: string; life?: string; messages: NewMessage[]; hold_ms?: number; expect?: number },
     { offsets: number[]; expires?: number; answers?: Json[] },
   ];
+  edit: Commands["publish"];
+  redact: [{ room: string; life?: string; messages: Omit<NewMessage, "data">[] }, Commands["publish"][1]];
+  create: [{ room: string; options: { access?: "granted" } }, unknown];
+  grant: [{ room: string; user: string } & GrantOptions, unknown];
+  revoke: [{ room: string; user?: string }, unknown];
+  grants: [{ room: string; after?: string; limit?: number }, { grants: Grant[]; next?: string }];
   signal: [{ room: string; data: Json }, unknown];
   history: [{ room: string; life?: string; from: From; limit?: number }, { items: Item[]; next: number }];
-  commit: [{ room: string; consumer: string; offset: number }, { committed: number }];
+  commit: [{ room: string; life?: string; consumer: string; offset: number }, { committed: number }];
   heartbeat: [{ rooms: Record<string, { here: boolean; upto?: number; seen?: string[] }> }, unknown];
   confirm: [{ room: string; ids: string[] }, { offsets: number[] }];
   rollback: [{ room: string; ids: string[] }, unknown];
-  rooms: [{ prefix?: string; after?: string; limit?: number }, { rooms: RoomEntry[]; next?: string }];
+  rooms: [
+    { prefix?: string; after?: string; limit?: number; granted?: boolean; consumer?: string; last?: boolean },
+    { rooms: RoomEntry[]; next?: string },
+  ];
   delete: [{ room: string }, unknown];
   watch: [ViewRef, { value: Json }];
   unwatch: [ViewRef, unknown];
@@ -125,6 +164,11 @@ export class ServerError extends RoomkeeperError {
     });
     this.first = error.first;
   }
+}
+
+/** Whether the user's grant, as opposed to the token, does not allow the command. */
+export function isNoGrant(error: unknown): boolean {
+  return error instanceof RoomkeeperError && error.code === "forbidden" && error.message.startsWith("no grant");
 }
 
 /** Whether a command that failed with this error may have been executed nevertheless. */

@@ -8,7 +8,7 @@ import { WebSocket } from "ws";
 import * as today from "../src/index.js";
 import { fileStorage } from "../src/node.js";
 import { Pages, shown, stored } from "./support/browser.js";
-import { newRoom } from "./support/data.js";
+import { newRoom, until } from "./support/data.js";
 import { allReady, logOf, url } from "./support/nodes.js";
 
 const ROOT = join(import.meta.dirname, "../../..");
@@ -49,6 +49,36 @@ describe.each(releases)("release %s", (release) => {
   it("its program and apps run with today's SDK", async () => {
     const { run } = await import(file("npm/program.ts"));
     await run(setting(today));
+  });
+
+  it("its bundle works in a room with grants, edits and redactions", async () => {
+    const released: typeof today = await import(file("npm/client.js"));
+    const [name, options] = [newRoom(), { url: url(), WebSocket }];
+    const [ann, bob] = [today.createClient({ ...options, user: "ann" }), released.createClient({ ...options, user: "bob" })];
+    onTestFinished(async () => void (await Promise.all([ann.close(), bob.close()])));
+    await until(ann, "online");
+    await ann.createRoom(name, { access: "granted" });
+    const [mine, theirs] = [ann.room(name), bob.room(name)];
+    const [edited, redacted] = mine.sendAll(["one", "secret"]);
+    mine.redact(redacted!);
+    await ann.outbox.drained();
+    await mine.grant("bob");
+
+    const contents = (room: today.Room) => room.getSnapshot().messages.map(({ data, state }) => `${data} ${state}`);
+    for (const room of [mine, theirs]) room.subscribe(() => {});
+    mine.edit(edited!, "uno");
+    mine.send("reply", { ref: edited! });
+    await ann.outbox.drained();
+    theirs.send("two");
+    await expect.poll(() => contents(theirs)).toEqual(stored("one", "reply", "two"));
+    await expect.poll(() => contents(mine)).toEqual(stored("uno", "reply", "two"));
+
+    await mine.revoke("bob");
+    await expect.poll(theirs.getSnapshot).toMatchObject({ status: "failed", error: { code: "forbidden" } });
+    await mine.grant("bob");
+    theirs.rejoin();
+    theirs.send("three");
+    await expect.poll(() => contents(theirs)).toEqual(stored("one", "reply", "two", "three"));
   });
 
   it("today's SDK opens its folder, and sends what is unsent", async () => {

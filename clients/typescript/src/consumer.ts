@@ -1,0 +1,197 @@
+/** Reads a room from a named cursor, with credit, across reconnects and changes of owner. */
+import { type Connection, closed } from "./connection.js";
+import { RoomkeeperError } from "./errors.js";
+import type { SocketPool, Subscriber } from "./pool.js";
+import { gap, isRemoval, type Reader, type Row, redactedIds, scrub, toAccessChange, toItem } from "./rows.js";
+import { backoff, pause } from "./time.js";
+import type { ConsumedItem, Consumer, ConsumerOptions } from "./types.js";
+import { type From, isUnknown, type JoinOk, type Push } from "./wire.js";
+
+const CREDIT = 100;
+const CREDIT_MAX = 10_000;
+
+export class RoomConsumer<T> implements Subscriber {
+  readonly api: Consumer<T>;
+  readonly #credit: number;
+  /** Set while the loop runs. */
+  #socket: Connection | undefined;
+  /** The user of the first join. Cursors belong to a user. */
+  #user: string | undefined;
+  #life: string | undefined;
+  /** Offset of the last item that the loop has received, or else the cursor. Unknown until the first join. */
+  #position: number | undefined;
+  /** First offset of the subscription. Earlier items that the loop has not received were trimmed. */
+  #from = 0;
+  /** Items that the loop has not received yet. The credit limits them. */
+  #buffer: Row[] = [];
+  #state: "idle" | "joining" | "joined" = "idle";
+  /** Number of the current join; the results of earlier ones are ignored. */
+  #joins = 0;
+  #error: RoomkeeperError | undefined;
+  #isClosed = false;
+  #wake = () => {};
+
+  constructor(
+    private readonly room: string,
+    private readonly name: string,
+    { credit = CREDIT }: ConsumerOptions,
+    private readonly reader: Reader<T>,
+    private readonly main: Connection,
+    private readonly pool: SocketPool,
+  ) {
+    if (!Number.isInteger(credit) || credit < 1 || credit > CREDIT_MAX) {
+      throw new TypeError(`credit: ${credit} is not a whole number from 1 to ${CREDIT_MAX}`);
+    }
+    this.#credit = credit;
+    const items = this.#items();
+    this.api = { [Symbol.asyncIterator]: () => items, commit: (offset) => this.#commit(offset), close: () => this.#close() };
+  }
+
+  changed(): void {
+    const socket = this.#socket;
+    if (!socket) return;
+    if (this.main.isClosed) this.#close();
+    this.#error ??= failureOf(this.main) ?? failureOf(socket);
+    if (!socket.isOnline) this.#restart();
+    else if (this.#state === "idle" && !this.#error) void this.#join(socket, 0);
+    this.#wake();
+  }
+
+  push({ messages, moved, deleted }: Push): void {
+    if (this.#state !== "joined" || !this.#socket) return;
+    if (messages) this.#buffer.push(...messages.items);
+    if (messages?.items.some(isRemoval)) {
+      const ids = redactedIds(this.#buffer);
+      this.#buffer = this.#buffer.map((row) => scrub(row, ids));
+    }
+    if (deleted) this.#error = new RoomkeeperError("recreated", "the room was deleted", false);
+    if (moved) void this.#join(this.#socket, moved.retry_after_ms ?? 0);
+    this.#wake();
+  }
+
+  async *#items(): AsyncGenerator<ConsumedItem<T>, void, void> {
+    if (this.main.isClosed) throw closed();
+    if (this.#isClosed) return;
+    this.#socket = this.pool.add(this.room, this);
+    try {
+      this.changed();
+      while (!this.#isClosed) {
+        const item = this.#take();
+        if (item) yield item;
+        else if (this.#error) throw this.#error;
+        else await new Promise<void>((resolve) => (this.#wake = resolve));
+      }
+    } finally {
+      this.#close();
+    }
+  }
+
+  #take(): ConsumedItem<T> | undefined {
+    const next = (this.#position ?? this.#from) + 1;
+    if (next < this.#from) {
+      this.#position = this.#from - 1;
+      return { ...gap("trimmed", next, this.#position), offset: this.#position };
+    }
+    const row = this.#buffer.shift();
+    if (!row) return undefined;
+    this.#position = row.offset;
+    return toConsumed(row, this.reader);
+  }
+
+  /** Ends the subscription. The next one delivers the buffered items again, so that they never exceed the credit. */
+  #restart(): number {
+    this.#state = "idle";
+    if (!this.#error) this.#buffer = [];
+    return ++this.#joins;
+  }
+
+  async #join(socket: Connection, waitMs: number): Promise<void> {
+    const join = this.#restart();
+    const isOver = () => join !== this.#joins;
+    this.#state = "joining";
+    if (waitMs > 0) await pause(waitMs);
+    let from: From = this.#position === undefined ? "committed" : { offset: this.#position + 1 };
+    for (let tries = 0; !isOver(); tries++) {
+      try {
+        const fields = { ...this.#target(socket), from, credit: this.#credit, presence: false };
+        // Taken at once: items may arrive before a promise goes on.
+        await socket.request("join", fields, (ok) => isOver() || this.#joined(ok));
+        return;
+      } catch (error) {
+        if (isOver() || !(error instanceof RoomkeeperError)) return;
+        if (error.code === "trimmed") from = "beginning";
+        else if (isUnknown(error) || error.retry) await pause(error.retryAfterMs ?? backoff(tries));
+        else {
+          this.#error = error;
+          return this.#wake();
+        }
+      }
+    }
+  }
+
+  #joined({ life, from, committed }: JoinOk): void {
+    this.#state = "joined";
+    this.#life = life;
+    this.#from = from;
+    // A new consumer has missed nothing.
+    this.#position ??= committed || from - 1;
+    this.#wake();
+  }
+
+  /** The fields that name the cursor. Throws if the socket is another user's. */
+  #target(socket: Connection): { room: string; consumer: string; life?: string } {
+    if (socket.isOnline) {
+      const { user } = socket.state.getSnapshot();
+      this.#user ??= user;
+      if (user !== this.#user)
+        throw new RoomkeeperError("forbidden", "another user is signed in than the one who started the consumer", false);
+    }
+    return { room: this.room, consumer: this.name, ...(this.#life !== undefined && { life: this.#life }) };
+  }
+
+  async #commit(offset = this.#position ?? 0): Promise<void> {
+    if (!Number.isInteger(offset) || offset < 0 || offset > (this.#position ?? 0)) {
+      throw new TypeError(`offset: ${offset} is not the offset of an item that this consumer has received`);
+    }
+    if (offset === 0) return;
+    for (let tries = 0; ; tries++) {
+      // Only a commit on the subscription's socket renews its credit.
+      const socket = this.#socket ?? this.main;
+      try {
+        await socket.request("commit", { ...this.#target(socket), offset });
+        return;
+      } catch (error) {
+        if (!(error instanceof RoomkeeperError) || (!isUnknown(error) && !error.retry)) throw error;
+        const failure = failureOf(this.main) ?? failureOf(socket);
+        if (failure) throw failure;
+        await pause(error.retryAfterMs ?? backoff(tries));
+      }
+    }
+  }
+
+  #close(): void {
+    this.#isClosed = true;
+    this.#restart();
+    this.#socket = undefined;
+    this.pool.remove(this.room, this);
+    this.#wake();
+  }
+}
+
+/** The error of a connection that does not recover by itself. */
+function failureOf(connection: Connection): RoomkeeperError | undefined {
+  const { status, error } = connection.state.getSnapshot();
+  return status === "failed" || status === "signed-out" ? error : undefined;
+}
+
+/** Every offset becomes an item, because the loop has to commit it to get more credit. */
+function toConsumed<T>(row: Row, reader: Reader<T>): ConsumedItem<T> {
+  const { kind, offset, id, from, time, ref } = row;
+  if (kind === undefined) return { ...toItem(row, undefined, reader), offset };
+  if (kind === "redaction" && ref !== undefined) return { kind, offset, id, from, time, ref };
+  if (kind === "edit" && ref !== undefined) {
+    const item = toItem(row, row, reader);
+    return item.kind === "gap" ? { ...item, offset } : { kind, offset, id, from, time, ref, data: item.data };
+  }
+  return toAccessChange(row) ?? { ...gap("unreadable", offset, offset), offset };
+}

@@ -1,0 +1,73 @@
+/** A room's items as the client keeps them, and what redactions and erasures do to them. */
+import type { AccessChange, Gap, Item, Json, Message } from "./types.js";
+import type { Item as WireItem } from "./wire.js";
+
+/** An item in memory or on this device. */
+export interface Row extends WireItem {
+  /** An own item that the server has stored, but not delivered yet. Its time is this device's. */
+  readonly acked?: true;
+  /** Set on the device in rows without content. Older clients stored edits and redactions as such rows, without their `ref`. */
+  readonly whole?: true;
+}
+
+/** How a room presents its rows. */
+export interface Reader<T> {
+  readonly parse: (data: Json) => T;
+  readonly isOwn: (user: string) => boolean;
+}
+
+/** Whether a row removes content, or shows that content was removed. */
+export function isRemoval({ kind, redacted }: Row): boolean {
+  return kind === "redaction" || kind === "erasure" || redacted === true;
+}
+
+/** Whether a row counts as unread for users other than its sender. */
+export function isCounted({ kind, unread, redacted }: Row): boolean {
+  return kind === undefined && unread !== false && !redacted;
+}
+
+/** The ids of the messages and edits that these rows declare redacted or erased. */
+export function redactedIds(rows: readonly Row[]): Set<string> {
+  const erasures = new Map<string | undefined, number>();
+  for (const { kind, user, offset } of rows) if (kind === "erasure") erasures.set(user, Math.max(offset, erasures.get(user) ?? 0));
+  const ids = new Set<string>();
+  for (const { kind, id, ref, redacted, via, from, offset } of rows) {
+    if (kind === "redaction" && ref !== undefined) ids.add(ref);
+    if (redacted || (via === undefined && offset < (erasures.get(from) ?? 0))) ids.add(id);
+  }
+  return ids;
+}
+
+/** Removes the content of a message with one of these ids, or of its edit. Returns any other row itself. */
+export function scrub(row: Row, ids: ReadonlySet<string>): Row {
+  const isHit = row.kind === "edit" ? ids.has(row.id) || ids.has(row.ref ?? "") : row.kind === undefined && ids.has(row.id);
+  if (!isHit || row.redacted) return row;
+  const { data, data_b64, content, content_b64, ...rest } = row;
+  return { ...rest, redacted: true, whole: true };
+}
+
+/** Presents a message with the content of its latest edit. */
+export function toItem<T>(row: Row, edit: Row | undefined, { parse, isOwn }: Reader<T>): Item<T> {
+  const { offset, id, from, time, ref, unread } = row;
+  const own = isOwn(from);
+  const unreadable = gap("unreadable", offset, offset);
+  if (row.redacted) return { ...unreadable, id, redacted: { from, own, time } };
+  const [data, binary] = edit ? [edit.content, edit.content_b64] : [row.data, row.data_b64];
+  if (binary !== undefined) return unreadable;
+  if (data === undefined) return { ...unreadable, private: true };
+  try {
+    const message: Message<T> = { kind: "message", id, state: "stored", data: parse(data), from, own, time, offset };
+    return { ...message, ...(ref !== undefined && { ref }), ...(unread === false && { unread }), ...(edit && { edited: edit.time }) };
+  } catch {
+    return unreadable;
+  }
+}
+
+export function toAccessChange({ kind, id, offset, from, time, user, actions = [] }: Row): AccessChange | undefined {
+  const isChange = kind === "grant" || kind === "revocation" || kind === "erasure";
+  return isChange && user !== undefined ? { kind, id, offset, from, time, user, actions } : undefined;
+}
+
+export function gap(reason: Gap["reason"], first: number, last: number): Gap {
+  return { kind: "gap", id: `${reason}-${first}`, first, last, reason };
+}

@@ -1,0 +1,149 @@
+/** A node without a network that serves one room, for tests with a paused clock. Unlike `FakeNode`, it pushes items. */
+import type { Json, WebSocketConstructor } from "../../src/index.js";
+import type { From, Item, NewMessage } from "../../src/wire.js";
+
+interface Fields {
+  readonly user?: string;
+  readonly room?: string;
+  readonly from?: From;
+  readonly messages?: readonly NewMessage[];
+}
+
+interface Session {
+  user: string;
+  /** The next offset to push, while it is joined. */
+  next: number | undefined;
+  readonly send: (frame: object) => void;
+}
+
+export class Refusal extends Error {
+  constructor(
+    readonly code: string,
+    message: string = code,
+  ) {
+    super(message);
+  }
+}
+
+export class FakeRoom {
+  readonly items: Item[] = [];
+  /** The oldest offset that it keeps. */
+  first = 1;
+  features = ["grants", "edits"];
+  /** The names of the commands that it has received. */
+  readonly commands: string[] = [];
+  /** Runs before each command. It may throw a {@link Refusal}. */
+  intercept: (command: string, fields: Fields) => void = () => {};
+  /** Delays the replies to `history`, which are computed at once. */
+  historyMs = 0;
+  readonly WebSocket: WebSocketConstructor;
+  readonly #sessions = new Set<Session>();
+
+  constructor() {
+    const room = this;
+    this.WebSocket = class {
+      onopen = () => {};
+      onmessage = (_: { data: string }) => {};
+      readonly #session: Session = { user: "", next: undefined, send: (frame) => this.#reply(frame, 0) };
+      constructor() {
+        room.#sessions.add(this.#session);
+        setTimeout(() => this.onopen());
+      }
+      send(text: string): void {
+        const { id, ...rest } = JSON.parse(text);
+        const [command, fields] = Object.entries(rest)[0] as [string, Fields];
+        try {
+          this.#reply({ id, ok: room.#run(command, fields, this.#session) }, command === "history" ? room.historyMs : 0);
+        } catch (error) {
+          if (!(error instanceof Refusal)) throw error;
+          this.#reply({ id, error: { code: error.code, message: error.message, retry: false } }, 0);
+        }
+        room.#push();
+      }
+      close(): void {
+        room.#sessions.delete(this.#session);
+      }
+      #reply(frame: object, ms: number): void {
+        const data = JSON.stringify(frame);
+        setTimeout(() => this.onmessage({ data }), ms);
+      }
+    };
+  }
+
+  /** Stores an item of another client; returns its id. */
+  add(fields: Partial<Item>): string {
+    const { id } = this.#append(fields);
+    this.#push();
+    return id;
+  }
+
+  say(...data: Json[]): string[] {
+    return data.map((one) => this.add({ data: one }));
+  }
+
+  /** Ends all subscriptions, as a revocation does. */
+  move(): void {
+    for (const session of this.#sessions) {
+      if (session.next !== undefined) session.send({ moved: { room: "a" } });
+      session.next = undefined;
+    }
+  }
+
+  #append(fields: Partial<Item>): Item {
+    const item: Item = { offset: this.items.length + 1, id: crypto.randomUUID(), from: "bob", time: Date.now(), ...fields };
+    const isRemoved = ({ kind, id, ref, from, via }: Item) => {
+      if (item.kind === "erasure") return from === item.user && via === undefined && (kind ?? "edit") === "edit";
+      return item.kind === "redaction" && (kind === "edit" ? ref : id) === item.ref;
+    };
+    for (const earlier of this.items.filter(isRemoved)) {
+      delete earlier.data;
+      delete earlier.content;
+      earlier.redacted = true;
+    }
+    this.items.push(item);
+    return item;
+  }
+
+  #push(): void {
+    for (const session of this.#sessions) {
+      if (session.next === undefined || session.next > this.items.length) continue;
+      session.send({ messages: { room: "a", items: this.items.slice(session.next - 1) } });
+      session.next = this.items.length + 1;
+    }
+  }
+
+  #run(command: string, fields: Fields, session: Session): object {
+    this.commands.push(command);
+    this.intercept(command, fields);
+    const next = this.items.length + 1;
+    if (command === "hello") {
+      session.user = fields.user!;
+      const limits = { max_frame: 1_048_576, max_message: 65_536, max_batch: 1_000 };
+      return { node: 1, user: session.user, features: this.features, heartbeat_ms: [3_500, 7_000], limits };
+    }
+    if (fields.room !== undefined && fields.room !== "a") throw new Refusal("not_found");
+    if (fields.messages) return { offsets: fields.messages.map((message) => this.#store(command, message, session.user)) };
+    if (command === "leave") session.next = undefined;
+    if (typeof fields.from !== "object") return {};
+    const { from } = fields;
+    const [start, end] = "range" in from ? from.range : ["last" in from ? Math.max(this.first, next - from.last) : from.offset, next - 1];
+    if (start < this.first) throw new Refusal("trimmed");
+    if (command === "history") return { items: this.items.slice(start - 1, end), next: end + 1 };
+    // A node sends a long backlog slowly, so a client that joins again receives none of it.
+    session.next = next - start > 1_000 ? undefined : start;
+    const unread = this.items.filter(({ kind, unread }) => kind === undefined && unread !== false).length;
+    return { owner: 1, life: "1-1-1", first: this.first, next, from: start, committed: 0, unread };
+  }
+
+  #store(command: string, { data, ...message }: NewMessage, from: string): number {
+    const known = this.items.find(({ id }) => id === message.id);
+    if (known) return known.offset;
+    if (command === "publish") return this.#append({ ...message, from, data }).offset;
+    const target = this.items.find(({ id }) => id === message.ref);
+    if (!target) throw new Refusal("not_found");
+    if (target.from !== from) throw new Refusal("forbidden");
+    if (command === "redact") return this.#append({ ...message, from, kind: "redaction" }).offset;
+    if (target.redacted) throw new Refusal("gone");
+    return this.#append({ ...message, from, kind: "edit", content: data }).offset;
+  }
+}
