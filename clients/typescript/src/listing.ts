@@ -147,14 +147,14 @@ export class GrantedList {
       this.#rooms.set(room.name, { ...known, unread, ...(last && { last }) });
       this.#store.changed();
     }
-    // The server counts own messages too, which would show as unread once the room is left.
-    if (unread === 0 && last?.kind === "message" && last.own) room.markRead(last.offset ?? 0);
+    // The server counts own and redacted messages too, which would show as unread once the room is left.
+    if (unread === 0 && summary.last) room.markRead(summary.last.kind === "gap" ? summary.last.last : summary.last.offset!);
   }
 
   /** Removes a last message that was redacted. */
   redact(name: string, ids: ReadonlySet<string>): void {
     const known = this.#rooms.get(name);
-    if (!known?.last || !ids.has(known.last.id)) return;
+    if (known?.last?.kind !== "message" || !ids.has(known.last.id)) return;
     const { last, ...rest } = known;
     this.#rooms.set(name, rest);
     this.#store.changed();

@@ -516,6 +516,7 @@ export class RoomState<T> {
 
   /** A subscription begins. If it skips items, any of them may have edited or redacted an older message, so those are deleted. */
   #begin({ from }: JoinOk): void {
+    if (this.#isRevoked) this.#show("loading");
     this.#setRevoked(false);
     if (!this.host.connection.has("edits") || (!this.#isIncomplete && from <= (this.#log.last ?? 0) + 1)) return;
     const { first } = this.#log;

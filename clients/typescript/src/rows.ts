@@ -21,9 +21,9 @@ export function isRemoval({ kind, redacted }: Row): boolean {
   return kind === "redaction" || kind === "erasure" || redacted === true;
 }
 
-/** Whether a row counts as unread for users other than its sender. */
-export function isCounted({ kind, unread, redacted }: Row): boolean {
-  return kind === undefined && unread !== false && !redacted;
+/** Whether the server counts a row as unread. The client leaves out own and redacted messages too. */
+export function isCounted({ kind, unread }: Row): boolean {
+  return kind === undefined && unread !== false;
 }
 
 /** The ids of the messages and edits that these rows declare redacted or erased. */

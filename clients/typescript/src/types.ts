@@ -451,7 +451,7 @@ export interface RoomInfo {
   readonly unread: number;
   /** The user's grant, in a granted room. */
   readonly actions?: readonly Action[];
-  /** The newest message that counts as unread, if the list was asked for it. */
+  /** The newest message that counts as unread, if the list was asked for it. A gap if it was redacted or cannot be read. */
   readonly last?: Item;
 }
 
