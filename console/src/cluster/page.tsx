@@ -6,6 +6,7 @@ import { health, type Health } from "./health.js";
 import { Nodes } from "./nodes.js";
 import { about, Ring } from "./ring.js";
 import { useCluster } from "./use-cluster.js";
+import { Webhooks } from "./webhooks.js";
 import { isBehindProxy } from "../nodes.js";
 import { adminOrigin } from "../operator-page.js";
 import { NodeTag } from "../ui/node-tag.js";
@@ -94,7 +95,10 @@ export function ClusterPage({ access, address }: ClusterPageProps): ReactNode {
       </section>
       <Nodes map={map} rates={rates} mayDrain={access === "operator"} />
       {access === "operator" ? (
-        <Events />
+        <>
+          <Events />
+          <Webhooks />
+        </>
       ) : (
         <section className="panel">
           <h2>Events</h2>

@@ -5,6 +5,7 @@ import { useState, type ReactNode } from "react";
 
 import { OnlineSwitch } from "../header.js";
 import { ExportDialog } from "../manage/export.js";
+import { GrantsDialog } from "../manage/grants.js";
 import { SettingsDialog } from "../manage/settings.js";
 import { toApp } from "../route.js";
 import { Icon } from "../ui/icon.js";
@@ -27,7 +28,7 @@ export function ChatHeader({ name, room }: ChatHeaderProps): ReactNode {
   const client = useClient();
   const { status } = useConnection();
   const address = useAddress();
-  const [dialog, setDialog] = useState<"settings" | "export">();
+  const [dialog, setDialog] = useState<"settings" | "grants" | "export">();
   const app = appOf(name);
   const isOnline = status === "online";
   const remove = () => {
@@ -49,7 +50,7 @@ export function ChatHeader({ name, room }: ChatHeaderProps): ReactNode {
             </>
           )}
           {!isOnline && <span className="chat-status">not connected</span>}
-          {isOnline && room.status !== "live" && <span className="chat-status">loading …</span>}
+          {isOnline && room.status !== "live" && !room.revoked && <span className="chat-status">loading …</span>}
         </p>
       </div>
       <div className="chat-switch">
@@ -61,6 +62,9 @@ export function ChatHeader({ name, room }: ChatHeaderProps): ReactNode {
         <pre>{`roomkeeper room tail ${name} --url ${address}`}</pre>
         <button type="button" onClick={() => setDialog("settings")}>
           Settings …
+        </button>
+        <button type="button" onClick={() => setDialog("grants")}>
+          Grants …
         </button>
         <button type="button" onClick={() => setDialog("export")}>
           Export …
@@ -75,6 +79,7 @@ export function ChatHeader({ name, room }: ChatHeaderProps): ReactNode {
         </button>
       </Menu>
       {dialog === "settings" && <SettingsDialog room={name} onClose={() => setDialog(undefined)} />}
+      {dialog === "grants" && <GrantsDialog room={name} onClose={() => setDialog(undefined)} />}
       {dialog === "export" && <ExportDialog room={name} onClose={() => setDialog(undefined)} />}
     </header>
   );

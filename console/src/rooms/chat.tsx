@@ -4,6 +4,7 @@ import { useEffect, type ReactNode } from "react";
 import { ChatHeader } from "./chat-header.js";
 import { Composer } from "./composer.js";
 import { MessageList } from "./message-list.js";
+import { MessageRow } from "./message-row.js";
 import { OutboxBar } from "./outbox-bar.js";
 import { useTakeovers } from "./takeovers.js";
 import { useTyping } from "./typing.js";
@@ -27,7 +28,19 @@ export function Chat({ room: name }: { readonly room: string }): ReactNode {
   return (
     <section className="chat" aria-label={name}>
       <ChatHeader name={name} room={room} />
-      {room.status === "deleted" || room.status === "failed" ? (
+      {room.revoked ? (
+        <>
+          <div className="chat-over">
+            <p>You have no grant for this room.</p>
+            <p className="hint">It opens here as soon as a manager adds you.</p>
+          </div>
+          <div className="chat-unsent">
+            {room.messages.map((message) => (
+              <MessageRow key={message.id} message={message} isFollowing={false} edit={room.edit} redact={room.redact} />
+            ))}
+          </div>
+        </>
+      ) : room.status === "deleted" || room.status === "failed" ? (
         <div className="chat-over">
           <p>{room.status === "deleted" ? "This room was deleted." : (room.error?.message ?? "This room cannot be opened.")}</p>
           <button type="button" onClick={room.rejoin}>
@@ -41,15 +54,17 @@ export function Chat({ room: name }: { readonly room: string }): ReactNode {
         {typing.who.length > 0 && `${list(typing.who)} ${typing.who.length === 1 ? "is" : "are"} typing …`}
       </p>
       <OutboxBar />
-      <Composer
-        name={name}
-        onType={typing.tell}
-        outcome={outcome}
-        onSend={(data) => {
-          send(data);
-          typing.stop();
-        }}
-      />
+      {!room.revoked && (
+        <Composer
+          name={name}
+          onType={typing.tell}
+          outcome={outcome}
+          onSend={(data) => {
+            send(data);
+            typing.stop();
+          }}
+        />
+      )}
     </section>
   );
 }

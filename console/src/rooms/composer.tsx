@@ -4,11 +4,8 @@ import { useEffect, useLayoutEffect, useRef, useState, type KeyboardEvent, type 
 
 import { userKey } from "../token.js";
 import { Icon } from "../ui/icon.js";
-import { toData } from "./text.js";
+import { LONGEST, toData } from "./text.js";
 import "./composer.css";
-
-/** The server refuses longer messages; this leaves room for characters of several bytes. */
-const LONGEST = 16_000;
 
 interface ComposerProps {
   readonly name: string;

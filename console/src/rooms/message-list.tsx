@@ -1,4 +1,4 @@
-import type { Gap, Item, Json, Message } from "@roomkeeper/client";
+import type { Gap, Json } from "@roomkeeper/client";
 import type { Messages } from "@roomkeeper/react";
 import { Fragment, useEffect, useLayoutEffect, useMemo, useRef, useState, type ReactNode } from "react";
 
@@ -6,8 +6,9 @@ import { SecondWindow } from "../second-window.js";
 import { Icon } from "../ui/icon.js";
 import { NodeTag } from "../ui/node-tag.js";
 import { clock, day } from "../ui/time.js";
-import { MessageRow } from "./message-row.js";
+import { MessageRow, RedactedRow } from "./message-row.js";
 import type { Takeover } from "./takeovers.js";
+import { describe, senderOf, timeOf, toTimeline, type TimelineEntry } from "./timeline.js";
 import "./message-list.css";
 
 /** Messages of one sender within this time stand below one name. */
@@ -23,11 +24,12 @@ interface MessageListProps {
 /** A room's messages, oldest first. It stays at the end as long as the reader is there. */
 export function MessageList({ room, takeovers }: MessageListProps): ReactNode {
   const { items, markRead, unread } = room;
+  const timeline = useMemo(() => toTimeline(room), [room]);
   const scroller = useRef<HTMLDivElement>(null);
   const [isAtEnd, setAtEnd] = useState(true);
   const firstUnread = useFirstUnread(room);
   const older = useOlder(room);
-  useStay(scroller, items, isAtEnd);
+  useStay(scroller, timeline, isAtEnd);
 
   useEffect(() => {
     const read = () => {
@@ -52,20 +54,16 @@ export function MessageList({ room, takeovers }: MessageListProps): ReactNode {
               {room.loadingOlder ? "Loading …" : "Older messages"}
             </button>
           )}
-          {items.length === 0 && room.status === "live" && (
+          {items.length === 0 && !room.hasOlder && !room.accessChanges && room.status === "live" && (
             <div className="messages-none">
               <p>Nothing was said here yet. Write something, and watch it arrive elsewhere:</p>
               <SecondWindow />
             </div>
           )}
-          {items.map((item, index) => (
+          {timeline.map((item, index) => (
             <Fragment key={item.id}>
-              <Before item={item} former={items[index - 1]} isFirstUnread={item.id === firstUnread} />
-              {item.kind === "gap" ? (
-                <GapRow gap={item} />
-              ) : (
-                <MessageRow message={item} isFollowing={isTogether(items[index - 1], item) && item.id !== firstUnread} />
-              )}
+              <Before item={item} former={timeline[index - 1]} isFirstUnread={item.id === firstUnread} />
+              <Row entry={item} room={room} isFollowing={isTogether(timeline[index - 1], item) && item.id !== firstUnread} />
               {takeovers
                 .filter(({ after }) => after === item.id)
                 .map((takeover) => (
@@ -85,21 +83,41 @@ export function MessageList({ room, takeovers }: MessageListProps): ReactNode {
   );
 }
 
+function Row({ entry, room, isFollowing }: { entry: TimelineEntry; room: Messages<Json>; isFollowing: boolean }): ReactNode {
+  if (entry.kind === "message") {
+    return <MessageRow message={entry} isFollowing={isFollowing} edit={room.edit} redact={room.redact} />;
+  }
+  if (entry.kind === "gap") {
+    return entry.redacted ? <RedactedRow gap={entry} sender={entry.redacted} isFollowing={isFollowing} /> : <GapRow gap={entry} />;
+  }
+  return (
+    <p className="access-change">
+      <span className="message-place">{entry.offset}</span>
+      <span>
+        {describe(entry)} <time dateTime={new Date(entry.time).toISOString()}>· {clock(entry.time)}</time>
+      </span>
+    </p>
+  );
+}
+
 /** The lines between messages: a new day, and where the unread ones begin. */
-function Before(props: { item: Item; former: Item | undefined; isFirstUnread: boolean }): ReactNode {
+function Before(props: { item: TimelineEntry; former: TimelineEntry | undefined; isFirstUnread: boolean }): ReactNode {
   const { item, former, isFirstUnread } = props;
-  const isNewDay = item.kind === "message" && (former?.kind !== "message" || day(former.time) !== day(item.time));
+  const [before, time] = [timeOf(former), timeOf(item)];
+  const isNewDay = time !== undefined && (before === undefined || day(before) !== day(time));
   return (
     <>
-      {isNewDay && <p className="rule">{day(item.time)}</p>}
+      {isNewDay && <p className="rule">{day(time)}</p>}
       {isFirstUnread && <p className="rule rule-unread">New</p>}
     </>
   );
 }
 
-function isTogether(former: Item | undefined, message: Message): boolean {
+function isTogether(formerEntry: TimelineEntry | undefined, entry: TimelineEntry): boolean {
+  const [former, message] = [senderOf(formerEntry), senderOf(entry)];
   return (
-    former?.kind === "message" &&
+    former !== undefined &&
+    message !== undefined &&
     former.from === message.from &&
     message.time - former.time < TOGETHER_MS &&
     day(former.time) === day(message.time)
@@ -128,7 +146,7 @@ function TakeoverRow({ from, to, time }: Takeover): ReactNode {
 function useFirstUnread({ status, unread, messages }: Messages<Json>): string | undefined {
   const [found, setFound] = useState<string | null>();
   if (found === undefined && status === "live") {
-    const others = messages.filter((message) => !message.own);
+    const others = messages.filter((message) => !message.own && message.unread !== false);
     // With all of them unread there is nothing to divide.
     setFound((unread > 0 && unread < others.length && others.at(-unread)?.id) || null);
   }
@@ -159,7 +177,7 @@ function useOlder({
 }
 
 /** Keeps what is read in its place when messages come at the end, but for those that the reader writes. */
-function useStay(scroller: React.RefObject<HTMLDivElement | null>, items: readonly Item[], isAtEnd: boolean): void {
+function useStay(scroller: React.RefObject<HTMLDivElement | null>, items: readonly TimelineEntry[], isAtEnd: boolean): void {
   const former = useRef<{ height: number; last: string | undefined }>({ height: 0, last: undefined });
   useLayoutEffect(() => {
     const box = scroller.current;

@@ -1,8 +1,9 @@
-import type { Json, Message } from "@roomkeeper/client";
+import type { Gap, Json, Message, UnsentMessage } from "@roomkeeper/client";
 import { useUnsent } from "@roomkeeper/react";
-import { memo, type ReactNode } from "react";
+import { memo, type ReactNode, useState } from "react";
 
 import { clock, exactly } from "../ui/time.js";
+import { MessageEditor } from "./message-editor.js";
 import { plainText } from "./text.js";
 import "./message-row.css";
 
@@ -10,30 +11,83 @@ interface MessageRowProps {
   readonly message: Message;
   /** It stands below the name of the message before it. */
   readonly isFollowing: boolean;
+  readonly edit: (id: string, data: Json) => void;
+  readonly redact: (id: string) => void;
 }
 
 /** A message. Its place in the room stands at its side; until it has one, how far it is. */
-export const MessageRow = memo(function MessageRow({ message, isFollowing }: MessageRowProps): ReactNode {
-  const { state, from, own, time, data, offset } = message;
+export const MessageRow = memo(function MessageRow({ message, isFollowing, edit, redact }: MessageRowProps): ReactNode {
+  const { id, state, from, own, time, data, offset, edited, change } = message;
+  const [isEditing, setEditing] = useState(false);
+  const remove = () => {
+    if (window.confirm(`Delete this message of ${from}, for everybody? Its content cannot be restored.`)) {
+      redact(id);
+    }
+  };
   return (
     <article className="message" data-state={state} data-following={isFollowing || undefined}>
-      {!isFollowing && (
-        <p className="message-head">
-          <strong>{from}</strong>
-          {own && <span className="hint">you</span>}
-          <time dateTime={new Date(time).toISOString()}>{clock(time)}</time>
-        </p>
-      )}
+      {!isFollowing && <Head from={from} own={own} time={time} />}
       <span className="message-place" title={state === "stored" ? `Message ${offset} of this room, ${exactly(time)}` : undefined}>
         {state === "stored" ? offset : <Mark state={state} />}
       </span>
       <div className="message-body">
-        <Data data={data} />
-        {(state === "refused" || state === "uncertain") && <Trouble message={message} />}
+        {isEditing ? (
+          <MessageEditor data={data} onSave={(next) => edit(id, next)} onClose={() => setEditing(false)} />
+        ) : (
+          <>
+            <Data data={data} />
+            {edited !== undefined && (
+              <span className="message-edited" title={exactly(edited)}>
+                {change && !hasEnded(change) ? "edit not sent yet" : "edited"}
+              </span>
+            )}
+          </>
+        )}
+        {hasEnded(message) && <Trouble message={message} what="stored" />}
+        {change && hasEnded(change) && <Trouble message={change} what={change.action === "edit" ? "edited" : "deleted"} />}
       </div>
+      {!isEditing && !hasEnded(message) && (
+        <div className="message-actions">
+          {own && (
+            <button type="button" onClick={() => setEditing(true)}>
+              Edit
+            </button>
+          )}
+          <button type="button" className="danger" onClick={remove}>
+            Delete
+          </button>
+        </div>
+      )}
     </article>
   );
 });
+
+interface RedactedRowProps {
+  readonly gap: Gap;
+  readonly sender: Pick<Message, "from" | "own" | "time">;
+  readonly isFollowing: boolean;
+}
+
+/** A message whose content was redacted or erased. */
+export function RedactedRow({ gap, sender, isFollowing }: RedactedRowProps): ReactNode {
+  return (
+    <article className="message" data-state="redacted" data-following={isFollowing || undefined}>
+      {!isFollowing && <Head {...sender} />}
+      <span className="message-place">{gap.first > 0 ? gap.first : <Mark state="queued" />}</span>
+      <p className="message-body message-redacted">{gap.change ? "Deletion not sent yet" : "Message deleted"}</p>
+    </article>
+  );
+}
+
+function Head({ from, own, time }: Pick<Message, "from" | "own" | "time">): ReactNode {
+  return (
+    <p className="message-head">
+      <strong>{from}</strong>
+      {own && <span className="hint">you</span>}
+      <time dateTime={new Date(time).toISOString()}>{clock(time)}</time>
+    </p>
+  );
+}
 
 function Data({ data }: { readonly data: Json }): ReactNode {
   const text = plainText(data);
@@ -46,12 +100,16 @@ function Mark({ state }: { readonly state: keyof typeof MARKS }): ReactNode {
   return <span className="mark" data-state={state} role="img" aria-label={MARKS[state]} title={MARKS[state]} />;
 }
 
-function Trouble({ message }: { readonly message: Message }): ReactNode {
+function hasEnded({ state }: Message | UnsentMessage): boolean {
+  return state === "refused" || state === "uncertain";
+}
+
+function Trouble({ message, what }: { readonly message: Message; readonly what: "stored" | "edited" | "deleted" }): ReactNode {
   const { retry, discard } = useUnsent();
   const why =
     message.state === "uncertain"
-      ? "It may have been stored: the answer never came, and it is too long ago to ask. Sending it again might store it twice."
-      : `Not stored: ${message.error?.message ?? "the server refused it"}`;
+      ? `It may have been ${what}: the answer never came, and it is too long ago to ask. Sending it again might store it twice.`
+      : `Not ${what}: ${message.error?.message ?? "the server refused it"}`;
   return (
     <p className="message-trouble">
       <span>{why}</span>

@@ -2,6 +2,7 @@ import { useCallback, useEffect, useRef, useState, type FormEvent, type Keyboard
 
 import { ImportButton } from "../manage/import.js";
 import { toRoom } from "../route.js";
+import { CreateGranted } from "./create-granted.js";
 import { toRoomName } from "./name.js";
 import { RoomRow } from "./room-row.js";
 import type { RoomEntry } from "./use-rooms.js";
@@ -25,7 +26,8 @@ export function RoomList({ rooms: known, open, isTop }: RoomListProps): ReactNod
   const field = useRef<HTMLInputElement>(null);
   const list = useRef<HTMLUListElement>(null);
   const name = toRoomName(text);
-  const found = name === "" ? rooms : rooms.filter((room) => room.name.includes(name));
+  // The notices of grants are for programs; a search still finds them.
+  const found = name === "" ? rooms.filter((room) => room.name === open || !/^~[^:]*:grants$/.test(room.name)) : rooms.filter((room) => room.name.includes(name));
   const isNew = name !== "" && !rooms.some((room) => room.name === name);
   const offered = isNew ? name : known?.length === 0 && open === undefined ? "hello" : undefined;
   const isUnlisted = open !== undefined && name === "" && !rooms.some((room) => room.name === open);
@@ -51,8 +53,8 @@ export function RoomList({ rooms: known, open, isTop }: RoomListProps): ReactNod
   /** Arrow keys move through the field and the links below it. */
   const move = (event: KeyboardEvent) => {
     const step = event.key === "ArrowDown" ? 1 : event.key === "ArrowUp" ? -1 : 0;
-    const links = [...(list.current?.querySelectorAll("a") ?? [])];
-    const next = links.indexOf(document.activeElement as HTMLAnchorElement) + step;
+    const links = [...(list.current?.querySelectorAll<HTMLElement>(".room-link") ?? [])];
+    const next = links.indexOf(document.activeElement as HTMLElement) + step;
     if (step !== 0 && next < links.length) {
       event.preventDefault();
       (links[next] ?? field.current)?.focus();
@@ -87,6 +89,7 @@ export function RoomList({ rooms: known, open, isTop }: RoomListProps): ReactNod
             </a>
           </li>
         )}
+        {isNew && <CreateGranted key={name} name={name} onCreated={() => setText("")} />}
       </ul>
       <div className="room-list-tools">
         <a className="button" href="#/top" aria-current={isTop ? "page" : undefined}>

@@ -21,7 +21,7 @@ export function RoomRow({ name, isOpen, onHeard }: RoomRowProps): ReactNode {
   const row = useRef<HTMLLIElement>(null);
   const room = useFollowed(name, useSeen(row));
   const last = room?.messages.at(-1);
-  const isEmpty = room?.status === "live" && last === undefined;
+  const isEmpty = room?.status === "live" && room.items.length === 0 && !room.hasOlder;
   const unread = isOpen ? 0 : (room?.unread ?? 0);
   const time = last?.time;
   useEffect(() => {

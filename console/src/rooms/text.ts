@@ -1,5 +1,8 @@
 import type { Json } from "@roomkeeper/client";
 
+/** The server refuses longer messages; this leaves room for characters of several bytes. */
+export const LONGEST = 16_000;
+
 /** What a person wrote, if the message has that: a text, or an object with `text`, as most chats send it. Events of apps have a `type`. */
 export function plainText(data: Json): string | undefined {
   if (typeof data === "string") {
