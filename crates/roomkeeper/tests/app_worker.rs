@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use roomkeeper_sandbox::{Event, Options, Outcome, Page, Program, Publish, Range, Rows, Run, Runner};
-use roomkeeper_types::{AppCode, AppLimits, AppVersion, MessageId, Offset, Timestamp, Via};
+use roomkeeper_types::{Access, AppCode, AppLimits, AppVersion, MessageId, Offset, Timestamp, Via};
 
 const APP: &str = "
     import { app } from 'roomkeeper:app';
@@ -35,16 +35,22 @@ async fn program_runs_apps_also_after_one_took_all_memory_that_it_may_have() {
     for (number, (kind, is_fine)) in
         (1..).zip([("greet", true), ("eat", false), ("eat", false), ("greet", true)])
     {
-        let event = Event { id: MessageId([number; 16]), data: format!(r#"{{"type":"{kind}"}}"#).into() };
+        let event = Event::new(MessageId([number; 16]), format!(r#"{{"type":"{kind}"}}"#).into());
         let run = Run {
             generation: 0,
             app: "a".parse().unwrap(),
             room: format!("a:{number}").parse().unwrap(),
+            access: Access::Token,
             next: Offset::FIRST,
             is_settled: true,
             ran_last: None,
             now: Timestamp(1),
-            publishes: vec![Publish { from: "ann".parse().unwrap(), via: Via::Client, events: vec![event] }],
+            publishes: vec![Publish {
+                from: "ann".parse().unwrap(),
+                via: Via::Client,
+                can_manage: false,
+                events: vec![event],
+            }],
         };
         let outcomes = runner.run(run, Arc::new(Nothing)).await.unwrap();
         assert_eq!(matches!(outcomes[0], Outcome::Accepted(_)), is_fine, "{kind}: {outcomes:?}");

@@ -1,7 +1,7 @@
 //! Runs the code of apps: TypeScript that folds a room's events into its state, in a process beside the node.
 //!
 //! A node has a [`Runner`]. It gives each publish to the worker before it is proposed, and learns what the app did with it: rows
-//! written, messages sent, events told to other rooms, an answer; or a refusal. The worker is lost at nothing more than the
+//! written, messages sent, events told to other rooms, grants, an answer; or a refusal. The worker is lost at nothing more than the
 //! event that broke it, and the next one takes over.
 //!
 //! ```text
@@ -34,8 +34,8 @@ mod worker;
 pub use files::{find_import, needs_bundle};
 pub use process::{Program, run_worker};
 pub use protocol::{
-    About, Accepted, Event, Line, Outcome, Page, Publish, Range, Reads, Refusal, Run, Seen, Session,
-    SessionPlace, View,
+    About, Accepted, Event, EventKind, GrantChange, Line, Outcome, Page, Publish, Range, Reads, Refusal, Run,
+    Seen, Session, SessionPlace, Target, View,
 };
 pub use runner::{Error, Options, Rows, Runner};
 pub use worker::TURN_MAX;

@@ -15,10 +15,10 @@ use std::time::Duration;
 use bytes::Bytes;
 pub use roomkeeper_types::AppLine as Line;
 use roomkeeper_types::{
-    AppCode, AppLimits, AppName, AppVersion, Handled, MessageId, Offset, RefusalCause, RoomName, RowWrite,
-    Timestamp, UserId, Via,
+    Access, Action, Actions, AppCode, AppLimits, AppName, AppVersion, Handled, MessageId, Offset,
+    RefusalCause, RoomName, RowWrite, Since, Timestamp, UserId, Via,
 };
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 
 /// Longest frame, in bytes.
 pub(crate) const FRAME_MAX: usize = 64 << 20;
@@ -87,6 +87,8 @@ pub struct About {
     pub views: Vec<String>,
     /// Whether nobody but the app sees its events, and those that it tells the rooms of apps.
     pub is_private: bool,
+    /// The access of the rooms that are created for it.
+    pub access: Access,
     /// Whether a new version changes a room's rows before its first event.
     pub upgrades: bool,
     /// For rooms that are sessions: how they live.
@@ -130,10 +132,12 @@ pub struct Run {
     pub app: AppName,
     /// The room.
     pub room: RoomName,
+    /// The room's access. Handlers change grants only in a granted room.
+    pub access: Access,
     /// The worker reuses the rows that it cached for the room only in the same generation. The node starts a new generation whenever
     /// the result of an earlier run may not have been stored.
     pub generation: u64,
-    /// The offset that the first event will get.
+    /// The offset that the first event will get, not counting grants, revocations and erasures: the version of the app's rows.
     pub next: Offset,
     /// Whether everything before `next` is applied at this node. If not, only a worker that ran it knows the rows.
     pub is_settled: bool,
@@ -152,6 +156,8 @@ pub struct Publish {
     pub from: UserId,
     /// How they came.
     pub via: Via,
+    /// Whether the sender is a client with `manage`, by its token or its grant, as of the start of the run.
+    pub can_manage: bool,
     /// The events, in order.
     pub events: Vec<Event>,
 }
@@ -161,8 +167,59 @@ pub struct Publish {
 pub struct Event {
     /// The message's id.
     pub id: MessageId,
-    /// The text of one JSON value.
+    /// The text of one JSON value: a message's data, an edit's new content, or `null` for a redaction.
     pub data: Bytes,
+    /// Which handler it is for.
+    pub kind: EventKind,
+}
+
+impl Event {
+    /// A message that refers to no other one.
+    #[must_use]
+    pub fn new(id: MessageId, data: Bytes) -> Self {
+        Self { id, data, kind: EventKind::Message(None) }
+    }
+
+    /// The message that it edits or redacts.
+    #[must_use]
+    pub fn target(&self) -> Option<&Target> {
+        match &self.kind {
+            EventKind::Message(_) => None,
+            EventKind::Edit(target) | EventKind::Redaction(target) => Some(target),
+        }
+    }
+
+    /// Bytes of its data and its target's.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.data.len() + self.target().and_then(|target| target.data.as_ref()).map_or(0, Bytes::len)
+    }
+}
+
+/// What an event does to the room's messages.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum EventKind {
+    /// It is a new message, with its `ref`.
+    Message(Option<MessageId>),
+    /// It replaces a message's content.
+    Edit(Box<Target>),
+    /// It removes a message's content.
+    Redaction(Box<Target>),
+}
+
+/// The stored message that an edit or redaction names.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Target {
+    /// Its id.
+    pub id: MessageId,
+    /// Its sender.
+    pub from: UserId,
+    /// How it came.
+    pub via: Via,
+    /// Its first content, the text of one JSON value. `None`: it is private, binary or redacted.
+    pub data: Option<Bytes>,
+    /// Whether its content was removed.
+    pub is_redacted: bool,
 }
 
 /// What came of one [`Publish`].
@@ -172,8 +229,8 @@ pub enum Outcome {
     Accepted(Accepted),
     /// The app refused an event or failed at it: nothing of the publish happened.
     Refused(Refusal),
-    /// The worker does not know the room's rows at `next`, or it is another room's turn: run it again when everything before is
-    /// applied.
+    /// The worker does not know the room's rows at `next`, an earlier publish has changed the sender's grant, or it is another
+    /// room's turn: run it again when everything before is applied.
     Unsettled,
     /// The node could not read the room's rows: run it again later.
     Unreadable,
@@ -188,10 +245,29 @@ pub struct Accepted {
     pub upgrade: Vec<RowWrite>,
     /// For each event, in order.
     pub events: Vec<Handled>,
+    /// The calls of `grant` and `revoke` of all events, in order.
+    pub grants: Vec<GrantChange>,
+}
+
+/// A call of `grant` or `revoke`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GrantChange {
+    /// Whose grant changes.
+    pub user: UserId,
+    /// The user's actions from now on. None of them revokes the grant.
+    #[serde(serialize_with = "serialize_actions")]
+    pub actions: Actions,
+    /// How much of the room's past the grant shows.
+    pub since: Option<Since>,
+}
+
+/// Postcard needs a sequence's length in advance.
+fn serialize_actions<S: Serializer>(actions: &Actions, serializer: S) -> Result<S::Ok, S::Error> {
+    actions.iter().map(Action::name).collect::<Vec<_>>().serialize(serializer)
 }
 
 impl Accepted {
-    /// The offset that the next event gets, if the first of these gets `first`: messages that the app sent take offsets too.
+    /// [`Run::next`] behind these events, if it was `first` before: messages that the app sent count too, and grants do not.
     #[must_use]
     pub fn next(&self, first: Offset) -> Offset {
         let sends: usize = self.events.iter().map(|event| event.sends.len()).sum();

@@ -112,7 +112,8 @@ impl Sandbox {
                 let source = include_str!("../../../clients/app/src/library.js");
                 let library: Object = export(&ctx, "roomkeeper:library", source, "library")?.call((host,))?;
                 ctx.globals().set("roomkeeper", library.clone())?;
-                let source = "export const { app, refuse, table, value, tell, send } = roomkeeper;";
+                let source =
+                    "export const { app, refuse, table, value, tell, send, grant, revoke } = roomkeeper;";
                 Module::evaluate(ctx.clone(), "roomkeeper:app", source)?.finish::<()>()?;
                 ctx.globals().remove("roomkeeper")?;
 
@@ -170,8 +171,8 @@ impl Sandbox {
 
     /// Runs the handler of an event. Returns the JSON text of its answer.
     pub(crate) fn handle(&mut self, phase: Phase, call: Call<'_>) -> Result<Option<String>, Failure> {
-        let Call { data, id, from, via, now, room } = call;
-        self.call(phase, self.handle.clone(), (data, id, from, via, now, room))
+        let Call { data, id, from, via, now, room, details } = call;
+        self.call(phase, self.handle.clone(), (data, id, from, via, now, room, details))
     }
 
     /// Changes the room's rows to those of this version, from those of an older one.
@@ -252,6 +253,8 @@ pub(crate) struct Call<'a> {
     pub(crate) via: &'a str,
     pub(crate) now: f64,
     pub(crate) room: &'a str,
+    /// The JSON text of what few events have: `{ ref, canManage, change, target }`.
+    pub(crate) details: Option<&'a str>,
 }
 
 /// A function that one of the sandbox's own modules exports.
@@ -299,6 +302,9 @@ fn host<'js>(ctx: &Ctx<'js>, turn: &Rc<RefCell<Turn>>, watch: &Rc<Watch>) -> rqu
         after_ms as u64
     ));
     function!("send", |turn, data: String| turn.send(data));
+    function!("grant", |turn, user: String, actions: Vec<String>, since: Option<String>| {
+        turn.grant(&user, &actions, since.as_deref())
+    });
     function!("refuse", |turn, reason: String, is_session_over: bool| {
         turn.refuse(reason, is_session_over);
         Ok(())
@@ -361,7 +367,9 @@ fn thrown(ctx: &Ctx<'_>, error: Error, origins: &Origins) -> (String, bool) {
 /// What to do about a name that an app does not have.
 fn missing(message: &str) -> &'static str {
     match message.strip_suffix(" is not defined") {
-        Some("app" | "refuse" | "table" | "value" | "tell" | "send") => ": import it from \"roomkeeper:app\"",
+        Some("app" | "refuse" | "table" | "value" | "tell" | "send" | "grant" | "revoke") => {
+            ": import it from \"roomkeeper:app\""
+        }
         Some("setTimeout" | "setInterval") => ": `tell(room, event, ms)` sends an event later",
         Some("fetch" | "WebSocket" | "XMLHttpRequest") => ": apps have no network, only `tell(room, event)`",
         Some("Intl") => ": apps have no locale data, so format in the client",

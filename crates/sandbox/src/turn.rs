@@ -4,14 +4,19 @@ use std::collections::BTreeMap;
 use std::{io, slice};
 
 use bytes::Bytes;
-use roomkeeper_types::{AppLimitError, AppLimits, AppName, Handled, RoomName, RowWrite, Tell, Timestamp};
+use roomkeeper_types::{
+    Access, Action, Actions, AppLimitError, AppLimits, AppName, Handled, RoomName, RowWrite, Since, Tell,
+    Timestamp,
+};
 
 use crate::link::Link;
-use crate::protocol::{FromWorker, Line, Reads};
+use crate::protocol::{FromWorker, GrantChange, Line, Reads};
 use crate::rows::{KnownRows, successor};
 
 /// Most rows of one list.
 const LIST_MAX: usize = 1_000;
+/// Most changes of grants in one publish: a log entry takes no more.
+const GRANTS_MAX: usize = 1_000;
 /// Most lines that an app logs at one event, and bytes of each.
 const LINES_MAX: u32 = 100;
 pub(crate) const LINE_MAX: usize = 4 << 10;
@@ -34,6 +39,7 @@ pub(crate) enum Phase {
     Load,
     Event {
         now: Timestamp,
+        access: Access,
     },
     /// Rows change, and nothing else happens.
     Upgrade,
@@ -51,6 +57,8 @@ pub(crate) struct Turn {
     /// Why the event was refused, and whether its session is over. Stands even if the app's code caught the exception.
     pub(crate) refused: Option<(String, bool)>,
     pub(crate) reads: Reads,
+    /// The changes of grants of all events of the publish so far.
+    pub(crate) grants: Vec<GrantChange>,
     phase: Phase,
     writes: BTreeMap<Bytes, Option<Bytes>>,
     sends: Vec<Bytes>,
@@ -71,6 +79,7 @@ impl Turn {
             halt: None,
             refused: None,
             reads: Reads::default(),
+            grants: Vec::new(),
             phase: Phase::Load,
             writes: BTreeMap::new(),
             sends: Vec::new(),
@@ -196,6 +205,34 @@ impl Turn {
         self.count(self.sends.len())
     }
 
+    /// Sets a user's grant to these actions, which the library has checked. Without any, it revokes the grant.
+    pub(crate) fn grant(
+        &mut self,
+        user: &str,
+        actions: &[String],
+        since: Option<&str>,
+    ) -> Result<(), String> {
+        let call = if actions.is_empty() { "revoke" } else { "grant" };
+        self.needs_event(call)?;
+        if !matches!(self.phase, Phase::Event { access: Access::Granted, .. }) {
+            return Err(format!(
+                "{call} works only in a room with grants, and this one was created without: \
+                 app({{ access: \"granted\" }}) applies to new rooms"
+            ));
+        }
+        let user = user.parse().map_err(|error| format!("{call}({user:?}): {error}"))?;
+        let actions: Result<Actions, _> = actions.iter().map(|name| name.parse::<Action>()).collect();
+        let actions = actions.map_err(|error| format!("grant(user, actions): {error}"))?;
+        let since = since.map(|since| if since == "now" { Since::Now } else { Since::Beginning });
+        if self.grants.len() == GRANTS_MAX {
+            return Err(format!(
+                "more than {GRANTS_MAX} calls of grant and revoke in one publish: tell the room itself to go on"
+            ));
+        }
+        self.grants.push(GrantChange { user, actions, since });
+        Ok(())
+    }
+
     pub(crate) fn refuse(&mut self, mut reason: String, is_session_over: bool) {
         shorten(&mut reason, REASON_MAX);
         self.refused.get_or_insert((reason, is_session_over));
@@ -203,7 +240,7 @@ impl Turn {
 
     pub(crate) fn now(&self) -> Result<u64, String> {
         match self.phase {
-            Phase::Event { now } => Ok(now.millis()),
+            Phase::Event { now, .. } => Ok(now.millis()),
             _ => Err("there is no clock here: the time is that of an event, `now`".into()),
         }
     }

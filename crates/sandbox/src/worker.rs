@@ -1,7 +1,7 @@
 //! The worker's loop: does what the node sends, one task after the other.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::num::NonZeroUsize;
 use std::rc::Rc;
@@ -10,15 +10,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use lru::LruCache;
 use roomkeeper_types::{
-    AppLimitError, AppLimits, AppName, AppVersion, RefusalCause, RoomName, Timestamp, Via,
+    Access, AppLimitError, AppLimits, AppName, AppVersion, RefusalCause, RoomName, Timestamp, Via,
 };
+use serde_json::json;
 
 use crate::files::Files;
 use crate::link::Link;
 use crate::numbers::first_inexact;
 use crate::protocol::{
-    About, Accepted, Event, FromWorker, Load, Outcome, Publish, Reads, Refusal, Run, Seen, Task, ToWorker,
-    View,
+    About, Accepted, Event, EventKind, FromWorker, Load, Outcome, Publish, Reads, Refusal, Run, Seen, Task,
+    ToWorker, View,
 };
 use crate::rows::{KnownRows, Rooms};
 use crate::sandbox::{self, FIRST_LOAD_MAX, Failure, LOAD_MAX, Sandbox};
@@ -166,14 +167,17 @@ impl Worker {
     }
 
     fn run(&mut self, run: Run, one_by_one: bool) -> io::Result<()> {
-        let Run { app, room, generation, mut next, mut is_settled, mut ran_last, now, publishes } = run;
+        let Run { app, room, access, generation, mut next, mut is_settled, mut ran_last, now, publishes } =
+            run;
         let (version, limits) = self.apps.get(&app).map(|app| (app.version, app.limits)).unwrap_or_default();
         self.stand_in(&app, Some(&room), limits);
         // Publishes keep their order: behind one that did not run, none does.
         let mut not_run = None;
+        // Users whose grants have changed in this run, so that `can_manage` of their publishes is outdated.
+        let mut regranted = BTreeSet::new();
         let stopwatch = Stopwatch::start();
         for publish in publishes {
-            if stopwatch.used() > TURN_MAX {
+            if stopwatch.used() > TURN_MAX || regranted.contains(&publish.from) {
                 not_run.get_or_insert(Outcome::Unsettled);
             }
             let rows =
@@ -184,7 +188,7 @@ impl Worker {
                 continue;
             };
             self.turn.borrow_mut().rows = rows;
-            let outcome = self.publish(&app, &room, now, ran_last, &publish)?;
+            let outcome = self.publish(&app, (&room, access), now, ran_last, &publish)?;
             let mut rows = std::mem::take(&mut self.turn.borrow_mut().rows);
             match &outcome {
                 Outcome::Accepted(accepted) => {
@@ -194,6 +198,7 @@ impl Worker {
                     // If these rows are forgotten, the node has older ones.
                     is_settled = false;
                     ran_last = Some(version);
+                    regranted.extend(accepted.grants.iter().map(|change| change.user.clone()));
                 }
                 Outcome::Refused(_) => rows.roll_back(),
                 Outcome::Unsettled | Outcome::Unreadable => {
@@ -214,7 +219,7 @@ impl Worker {
     fn publish(
         &mut self,
         app: &AppName,
-        room: &RoomName,
+        room: (&RoomName, Access),
         now: Timestamp,
         ran_last: Option<AppVersion>,
         publish: &Publish,
@@ -242,7 +247,7 @@ impl Worker {
     fn attempt(
         &mut self,
         name: &AppName,
-        room: &RoomName,
+        room: (&RoomName, Access),
         now: Timestamp,
         ran_last: Option<AppVersion>,
         publish: &Publish,
@@ -254,6 +259,7 @@ impl Worker {
         let time_max = PublishLimit::new(publish.events.len(), app.is_fresh).stop;
         let mut accepted = Accepted { version, ..Accepted::default() };
         let mut bytes = 0;
+        self.turn.borrow_mut().grants.clear();
         if let Some(old) = ran_last.filter(|old| upgrades && *old != version) {
             let upgraded = self.call(name, |sandbox| sandbox.upgrade(old.0 as f64))?;
             let upgraded = upgraded.and_then(|()| self.turn.borrow_mut().finish(None, false).map_err(over));
@@ -290,13 +296,14 @@ impl Worker {
                 Err(failure) => return Ok(Err((index, failure))),
             }
         }
+        accepted.grants = std::mem::take(&mut self.turn.borrow_mut().grants);
         Ok(Ok(accepted))
     }
 
     fn handle(
         &mut self,
         app: &AppName,
-        room: &RoomName,
+        (room, access): (&RoomName, Access),
         now: Timestamp,
         publish: &Publish,
         event: &Event,
@@ -308,9 +315,10 @@ impl Worker {
             Via::Room => "room",
             Via::Timer => "timer",
         };
-        let from = publish.from.as_str();
-        let event = sandbox::Call { data, id: &id, from, via, now: now.millis() as f64, room: room.as_str() };
-        let phase = Phase::Event { now };
+        let (from, room, details) = (publish.from.as_str(), room.as_str(), details(publish, event));
+        let details = details.as_deref();
+        let event = sandbox::Call { data, id: &id, from, via, now: now.millis() as f64, room, details };
+        let phase = Phase::Event { now, access };
         self.call(app, |sandbox| sandbox.handle(phase, event))
     }
 
@@ -353,6 +361,23 @@ impl Worker {
         self.report_waste(stopwatch, value.as_ref().err())?;
         Ok((value, reads))
     }
+}
+
+/// See [`sandbox::Call::details`].
+fn details(publish: &Publish, event: &Event) -> Option<String> {
+    let (reference, change) = match &event.kind {
+        EventKind::Message(None) if !publish.can_manage => return None,
+        EventKind::Message(reference) => (*reference, None),
+        EventKind::Edit(target) => (Some(target.id), Some("edit")),
+        EventKind::Redaction(target) => (Some(target.id), Some("redact")),
+    };
+    let target = event.target().map(|target| {
+        let data = target.data.as_deref().map(String::from_utf8_lossy);
+        json!({ "from": target.from, "via": target.via, "json": data, "redacted": target.is_redacted })
+    });
+    let details =
+        json!({ "ref": reference, "canManage": publish.can_manage, "change": change, "target": target });
+    Some(details.to_string())
 }
 
 /// JSON that JavaScript reads as its sender meant it. Rooms and timers send numbers that JavaScript wrote, so only clients are checked.

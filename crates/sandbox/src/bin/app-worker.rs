@@ -10,7 +10,7 @@ use futures::future::{BoxFuture, join_all};
 use roomkeeper_sandbox::{
     Event, Options, Outcome, Page, Program, Publish, Range, Rows, Run, Runner, Seen, View, run_worker,
 };
-use roomkeeper_types::{AppCode, AppLimits, AppName, AppVersion, MessageId, Offset, Timestamp, Via};
+use roomkeeper_types::{Access, AppCode, AppLimits, AppName, AppVersion, MessageId, Offset, Timestamp, Via};
 use tokio::time::Instant;
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
@@ -91,13 +91,15 @@ async fn publish(runner: &Runner, app: &AppName, room: String, events: usize) ->
                 if at % 2 == 1 { ("start", at / 2 % 100) } else { ("stop", (at - 1) / 2 % 100) };
             let data = format!(r#"{{"type":"{kind}","entry":"e{entry}","at":{at}}}"#).into();
             let id = MessageId(u128::from(at).to_be_bytes());
-            Ok(Publish { from: "ann".parse()?, via: Via::Client, events: vec![Event { id, data }] })
+            let events = vec![Event::new(id, data)];
+            Ok(Publish { from: "ann".parse()?, via: Via::Client, can_manage: false, events })
         });
         let publishes = publishes.collect::<Result<_>>()?;
         let run = Run {
             generation: 0,
             app: app.clone(),
             room: room.parse()?,
+            access: Access::Token,
             next,
             is_settled: next == Offset::FIRST,
             ran_last: None,

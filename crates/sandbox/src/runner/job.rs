@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Error, Rows};
-use crate::protocol::{About, Load, Outcome, Publish, Reads, Refusal, Run, Seen, Task, View};
+use crate::protocol::{About, Event, Load, Outcome, Publish, Reads, Refusal, Run, Seen, Task, View};
 use crate::time::KILL_AFTER;
 
 pub(super) type Reply<T> = oneshot::Sender<Result<T, Error>>;
@@ -91,7 +91,7 @@ impl Job {
         match self {
             Self::Load { load, .. } => load.code.files.values().map(String::len).sum(),
             Self::Run { run, .. } => {
-                run.publishes.iter().flat_map(|publish| &publish.events).map(|event| event.data.len()).sum()
+                run.publishes.iter().flat_map(|publish| &publish.events).map(Event::bytes).sum()
             }
             Self::View { view, .. } => view.args.len(),
         }

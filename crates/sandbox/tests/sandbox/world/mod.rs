@@ -11,7 +11,7 @@ use roomkeeper_sandbox::{
     About, Accepted, Error, Event, Line, Options, Outcome, Page, Program, Publish, Range, Rows, Run, Runner,
     Seen, View,
 };
-use roomkeeper_types::{AppCode, AppLimits, AppVersion, MessageId, Offset, Tell, Timestamp, Via};
+use roomkeeper_types::{Access, AppCode, AppLimits, AppVersion, MessageId, Offset, Tell, Timestamp, Via};
 use serde_json::Value;
 
 /// The rows of one room. A page has few of them, so that long lists take several.
@@ -96,9 +96,14 @@ impl World {
     pub(crate) fn publishes(&mut self, from: &str, via: Via, events: &[Value]) -> Publish {
         let event = |event: &Value| {
             self.ids += 1;
-            Event { id: MessageId(self.ids.to_be_bytes()), data: event.to_string().into() }
+            Event::new(MessageId(self.ids.to_be_bytes()), event.to_string().into())
         };
-        Publish { from: from.parse().unwrap(), via, events: events.iter().map(event).collect() }
+        Publish {
+            from: from.parse().unwrap(),
+            via,
+            can_manage: false,
+            events: events.iter().map(event).collect(),
+        }
     }
 
     pub(crate) fn run_of(&mut self, room: &str, publishes: Vec<Publish>) -> Run {
@@ -106,6 +111,7 @@ impl World {
             generation: 0,
             app: room.split(':').next().unwrap().parse().unwrap(),
             room: room.parse().unwrap(),
+            access: Access::Token,
             next: *self.room(room).next.lock().unwrap(),
             is_settled: true,
             ran_last: None,
