@@ -14,7 +14,6 @@ pub use crate::outcome::{Effect, Outcome, Refusal};
 use crate::PayloadKind;
 use crate::app::answers;
 use crate::edits::{Editor, kind_of};
-use crate::grants::is_notice_room;
 use crate::hash::Digest;
 use crate::message_log::{IdState, KnownId};
 use crate::open::OpenRoom;
@@ -258,10 +257,6 @@ impl<'r, R: Rows> Applier<'r, R> {
                 return Err(Refusal::NeedsApp(app.name.clone()).into());
             }
             Some(_) => {}
-            // A room's notices go to as many rooms as it has grants.
-            None if publish.is_exempt && publish.via == Via::Room && is_notice_room(&publish.room) => {
-                self.overlay.created_by(&publish.from)?;
-            }
             None => self.overlay.admit_room(&publish.from)?,
         }
         if sabotage::is(Bug::PartialBulk) && publish.messages.len() > 3 {

@@ -19,6 +19,11 @@ use crate::{Effect, Item, NewMessage, Refusal, Rows, RowsError, TargetError, key
 /// Most edits of one message: a redaction rewrites them all. Replicas agree on it: never change it.
 pub const EDITS_MAX: usize = 100;
 
+/// What the targets of one command may cost its shard: their bytes, and [`EDIT_COST`] for each of their edits. The first target is
+/// always allowed. Replicas agree on both: never change them.
+const TARGETS_COST_MAX: usize = 4 << 20;
+const EDIT_COST: usize = 4 << 10;
+
 /// Whose messages a sender may edit or redact.
 #[derive(Clone, Copy)]
 pub(crate) enum Editor<'a> {
@@ -70,9 +75,13 @@ impl OpenRoom {
         messages: &[NewMessage],
         editor: Editor<'_>,
     ) -> Result<(), Stop> {
+        let mut cost = 0;
         for (index, new) in (0..).zip(messages) {
+            if cost > TARGETS_COST_MAX {
+                return Err(Refusal::TooManyTargets(index).into());
+            }
             let Some((kind, target)) = change_of(new.payload.attributes().as_deref()) else { continue };
-            if let Err(error) = self.check_target(run, (kind, target), editor)? {
+            if let Err(error) = self.check_target(run, (kind, target), editor, &mut cost)? {
                 return Err(Refusal::Target { index, id: new.id, target, error }.into());
             }
         }
@@ -84,6 +93,7 @@ impl OpenRoom {
         run: &mut Run<'_, R>,
         (kind, target): (ItemKind, MessageId),
         editor: Editor<'_>,
+        cost: &mut usize,
     ) -> Result<Result<(), TargetError>, RowsError> {
         let (is_edit, edits) = (kind == ItemKind::Edit, self.edits(run, target)?);
         let stored = self.offset_of(run, target)?;
@@ -95,6 +105,7 @@ impl OpenRoom {
         };
         let item = self.log.item(run.rows, offset)?;
         let attributes = item.payload.attributes().unwrap_or_default();
+        *cost += item.payload.bytes.len() + edits.len() * EDIT_COST;
         let is_allowed = match editor {
             Editor::Manager(_) if !is_edit => true,
             Editor::Author(sender) | Editor::Manager(sender) => sender == (&item.from, item.via),
@@ -132,6 +143,9 @@ impl OpenRoom {
     pub(crate) fn redact<R: Rows>(&mut self, run: &mut Run<'_, R>, id: MessageId) -> Result<u64, RowsError> {
         let kept = self.offset_of(run, id)?.filter(|offset| *offset >= self.row.first);
         let edits = if sabotage::is(Bug::EditNotRedacted) { Vec::new() } else { self.edits(run, id)? };
+        if !edits.is_empty() {
+            self.put_edits(run, id, &[]);
+        }
         let mut count = 0;
         for offset in kept.into_iter().chain(edits) {
             let item = self.log.item(run.rows, offset)?;
@@ -139,7 +153,9 @@ impl OpenRoom {
             if attributes.is_redacted || !matches!(attributes.kind, ItemKind::Message | ItemKind::Edit) {
                 continue;
             }
-            self.unlist_edit(run, offset, &attributes)?;
+            if Some(offset) == kept {
+                self.unlist_edit(run, offset, &attributes)?;
+            }
             self.log.redact(&mut run.writes, &mut self.row, item);
             (self.changed, count) = (true, count + 1);
         }
@@ -191,6 +207,11 @@ impl OpenRoom {
         edits.retain(|edit| *edit != offset);
         self.put_edits(run, target, &edits);
         Ok(())
+    }
+
+    /// Whether a message has edits with content. Its id must stay known for so long, or another message could take them over.
+    pub(crate) fn has_edits<R: Rows>(&self, run: &mut Run<'_, R>, id: MessageId) -> Result<bool, RowsError> {
+        Ok(self.row.tallies.uncounted > 0 && !self.edits(run, id)?.is_empty())
     }
 
     fn offset_of<R: Rows>(&self, run: &Run<'_, R>, id: MessageId) -> Result<Option<Offset>, RowsError> {

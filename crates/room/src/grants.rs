@@ -22,7 +22,8 @@ pub const GRANTS_MAX: u32 = 1_000_000;
 pub(crate) const NOT_GRANTED: Refusal =
     Refusal::Malformed("the room has no grants: it was created without the option access \"granted\"");
 
-/// The private room in which a user hears of gained and lost grants. `None`: the user's name is too long to have one.
+/// The private room in which a user hears of gained and lost grants. Notices do not create it, or one user could create any number of
+/// rooms by granting to invented names. `None`: the user's name is too long to have one.
 #[must_use]
 pub fn notice_room(user: &UserId) -> Option<RoomName> {
     format!("{}grants", RoomName::private_prefix(user)).parse().ok()

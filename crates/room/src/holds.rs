@@ -15,7 +15,8 @@ use crate::overlay::{Run, Stamp};
 use crate::retention::after;
 use crate::row::{HoldRow, ShareRow, data_bytes};
 use crate::{
-    Effect, Hold, HoldId, HoldRef, NewMessage, Outcome, QuotaError, Quotas, Refusal, Rows, RowsError,
+    Effect, Hold, HoldId, HoldRef, NewMessage, Outcome, QuotaError, Quotas, Refusal, RoomOptions, Rows,
+    RowsError,
 };
 
 impl<R: Rows> Applier<'_, R> {
@@ -37,6 +38,7 @@ impl<R: Rows> Applier<'_, R> {
         let (options, share) = match self.overlay.open(slot) {
             Some((room, run)) => {
                 check_life(hold.life, room.life)?;
+                refuse_if_granted(room.row.options)?;
                 let known = known(
                     room,
                     run,
@@ -53,16 +55,11 @@ impl<R: Rows> Applier<'_, R> {
             }
             None => {
                 let options = created_with(hold.life, hold.create)?;
+                refuse_if_granted(options)?;
                 self.overlay.admit_room(&hold.from)?;
                 (options, ShareRow::default())
             }
         };
-        if options.access == Access::Granted {
-            return Err(Refusal::Malformed(
-                "a room with grants takes no held messages: publish them at once",
-            )
-            .into());
-        }
         let share = with_hold(share, &self.overlay.run().quotas, &hold.from, &hold.messages)?;
         let Hold { room: name, from, messages, hold_ms, .. } = hold;
         let (epoch, time, expires) = (stamp.epoch, stamp.time, after(stamp.time, hold_ms));
@@ -88,6 +85,7 @@ impl<R: Rows> Applier<'_, R> {
         let slot = self.enter(&asked.room, false)?;
         let (room, run) = self.overlay.open(slot).ok_or(Refusal::NotFound)?;
         check_life(asked.life, room.life)?;
+        refuse_if_granted(room.row.options)?;
         let mut known = all_known(room, run, &asked.ids, stamp.time)?;
         let is_dropped = |place: usize| known[place].state == IdState::Dropped;
         if (0..known.len()).any(is_dropped) {
@@ -121,6 +119,7 @@ impl<R: Rows> Applier<'_, R> {
         let slot = self.enter(&asked.room, false)?;
         let (room, run) = self.overlay.open(slot).ok_or(Refusal::NotFound)?;
         check_life(asked.life, room.life)?;
+        refuse_if_granted(room.row.options)?;
         let known = all_known(room, run, &asked.ids, now)?;
         if known.iter().any(|row| matches!(row.state, IdState::Stored { .. })) {
             return Err(Refusal::TooLate.into());
@@ -165,6 +164,16 @@ impl Scratch {
             return Err(Refusal::Malformed("ids is empty: list the ids of all messages in the hold"));
         }
         self.check_ids(ids.iter().copied(), "duplicate message id")
+    }
+}
+
+/// Comes before any look at ids, which would tell a user without a grant about them.
+fn refuse_if_granted(options: RoomOptions) -> Result<(), Refusal> {
+    match options.access {
+        Access::Granted => {
+            Err(Refusal::Malformed("a room with grants takes no held messages: publish them at once"))
+        }
+        Access::Token => Ok(()),
     }
 }
 

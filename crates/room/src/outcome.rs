@@ -204,6 +204,11 @@ pub enum Refusal {
     /// The room has as many grants as it may (too large).
     #[error("a room has at most {GRANTS_MAX} grants: revoke some first")]
     TooManyGrants,
+    /// The edits or redactions of one command would hold up the shard (too large).
+    #[error(
+        "these messages are too large or too often edited to change at once: send at most {0} of them in one command"
+    )]
+    TooManyTargets(u32),
     /// An edit or redaction cannot change the message that it names.
     #[error("message {target} {error}")]
     Target {

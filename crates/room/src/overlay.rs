@@ -139,8 +139,7 @@ impl<'r, R: Rows> Overlay<'r, R> {
         Ok(())
     }
 
-    /// How many rooms of the shard a user has created. Asked before a room is created without [`Overlay::admit_room`].
-    pub(crate) fn created_by(&mut self, user: &UserId) -> Result<u32, RowsError> {
+    fn created_by(&mut self, user: &UserId) -> Result<u32, RowsError> {
         if let Some(created) = self.created.get(user) {
             return Ok(*created);
         }

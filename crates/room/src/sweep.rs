@@ -6,8 +6,8 @@ use crate::apply::Applier;
 use crate::message_log::IdState;
 use crate::open::OpenRoom;
 use crate::overlay::Run;
-use crate::retention::TRIM_MAX;
-use crate::{Due, DueKind, Effect, Outcome, Rows, RowsError};
+use crate::retention::{TRIM_MAX, after};
+use crate::{DEDUPE_MIN_MS, Due, DueKind, Effect, Outcome, Rows, RowsError};
 
 impl<R: Rows> Applier<'_, R> {
     /// Carries out dues that are in the due table and not later than `now`; the others are passed over. At most
@@ -72,7 +72,9 @@ fn carry_out<R: Rows>(
                 IdState::Held(_) => false,
                 IdState::Dropped => true,
             });
-            if forgotten {
+            if forgotten && room.has_edits(run, *id)? {
+                run.put_due(Due { time: after(now, DEDUPE_MIN_MS), ..due.clone() });
+            } else if forgotten {
                 room.forget(run, *id)?;
             }
         }

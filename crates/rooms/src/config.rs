@@ -386,6 +386,7 @@ mod tests {
             ..nothing
         };
         let expected = RoomOptions {
+            access: Access::Token,
             retain_ms: Some(5),
             retain_messages: Some(100),
             retain_bytes: Some(9),

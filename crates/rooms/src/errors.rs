@@ -54,7 +54,9 @@ fn refused_as_a_whole(refusal: &Refusal) -> Error {
         Refusal::AppRests(ms) => {
             Error { retry_after_ms: Some(*ms), ..Error::new(ErrorCode::RateLimited, text) }
         }
-        Refusal::AppLimit(_) | Refusal::TooManyGrants => Error::new(ErrorCode::TooLarge, text),
+        Refusal::AppLimit(_) | Refusal::TooManyGrants | Refusal::TooManyTargets(_) => {
+            Error::new(ErrorCode::TooLarge, text)
+        }
         // The owner knows less of the app than the room does, for a moment.
         Refusal::Stale { .. } | Refusal::NeedsApp(_) => Error::new(ErrorCode::Unavailable, text),
         Refusal::TooLate => Error::new(ErrorCode::TooLate, text),

@@ -4,14 +4,14 @@
 //! signals, and learns that it has missed holds.
 
 use std::any::Any;
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use roomkeeper_protocol::{Data, Item, Push};
 use roomkeeper_relay::Protobuf;
 use roomkeeper_room::{Item as Stored, PayloadKind};
-use roomkeeper_types::{ItemKind, Offset, RoomName};
+use roomkeeper_types::{ItemKind, MessageId, Offset, RoomName};
 
 /// Most events that a ring keeps.
 const EVENTS_MAX: usize = 256;
@@ -165,9 +165,18 @@ impl Batch {
         self.changes_grants
     }
 
-    /// Whether it has a redaction or an erasure.
-    pub(crate) fn removes_content(&self) -> bool {
-        self.removes_content
+    /// What its redactions and erasures remove; `None` if it has none.
+    pub(crate) fn removals(&self) -> Option<Removals> {
+        self.removes_content.then(|| {
+            let of = |kind| {
+                self.items()
+                    .iter()
+                    .filter_map(|item| item.attributes.as_deref())
+                    .filter(move |it| it.kind == kind)
+            };
+            let targets = of(ItemKind::Redaction).filter_map(|it| it.reference).collect();
+            Removals { targets, has_erasure: of(ItemKind::Erasure).next().is_some() }
+        })
     }
 
     /// The offset of its first message.
@@ -192,6 +201,24 @@ impl Batch {
         }
         let items = self.items().iter().filter(|item| (from..=to).contains(&item.offset));
         SharedPush::new(Push::Messages { room: room.clone(), items: items.cloned().collect() })
+    }
+}
+
+/// The content that some redactions and erasures remove.
+pub(crate) struct Removals {
+    targets: HashSet<MessageId>,
+    /// Erasures are rare, so they count as removing everything.
+    has_erasure: bool,
+}
+
+impl Removals {
+    /// Whether the batch has such content.
+    pub(crate) fn affect(&self, batch: &Batch) -> bool {
+        batch.items().iter().filter(|item| item.data != Data::Withheld).any(|item| {
+            let edited =
+                item.attributes.as_ref().filter(|it| it.kind == ItemKind::Edit).and_then(|it| it.reference);
+            self.has_erasure || self.targets.contains(&edited.unwrap_or(item.id))
+        })
     }
 }
 

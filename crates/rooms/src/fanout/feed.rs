@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use roomkeeper_cluster::Audience;
-use roomkeeper_protocol::{Data, Push};
+use roomkeeper_protocol::Push;
 use roomkeeper_types::{LifeId, Offset, RoomName, ShardId, Timestamp};
 use tokio::time::Instant;
 
@@ -152,8 +152,8 @@ impl Feed {
             // Reported twice.
             return;
         }
-        // After a snapshot, the messages in between are only in the log. After a redaction, only the log is free of the content.
-        if end.is_some_and(|end| batch.first() > end) || batch.removes_content() {
+        if end.is_some_and(|end| batch.first() > end) {
+            // This replica installed a snapshot: the messages in between are only in the log.
             state.batches.clear();
             state.bytes = 0;
         }
@@ -161,9 +161,14 @@ impl Feed {
         self.fresh.fetch_add(messages, Ordering::Relaxed);
         state.recent.append(batch.items());
         state.next = state.next.max(batch.last().next());
-        if !batch.removes_content() || batch.items().iter().all(|item| item.data == Data::Withheld) {
-            state.bytes += batch.bytes();
-            state.batches.push_back(Kept { batch, at: Instant::now() });
+        let removals = batch.removals();
+        state.bytes += batch.bytes();
+        state.batches.push_back(Kept { batch, at: Instant::now() });
+        // Only the log is free of redacted content.
+        if let Some(newest) =
+            removals.and_then(|it| state.batches.iter().rposition(|kept| it.affect(&kept.batch)))
+        {
+            (0..=newest).for_each(|_| state.drop_oldest());
         }
         self.has_messages.store(true, Ordering::Release);
         while state.batches.len() > BATCHS_MAX || (state.bytes > BYTES_MAX && state.batches.len() > 1) {

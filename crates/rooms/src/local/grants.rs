@@ -63,14 +63,20 @@ impl LocalRoom {
         }
     }
 
-    /// Checks a client's grant for a command that goes to the log next. The log decides about a room that is missing here.
-    pub(super) async fn check_grant(&self, identity: &Identity, action: Action) -> Result<(), Error> {
+    /// Checks a client's grant for a command that goes to the log next and names `life`. Returns the life that the command must name.
+    pub(super) async fn check_grant(
+        &self,
+        (identity, action): (&Identity, Action),
+        life: Option<LifeId>,
+    ) -> Result<Option<LifeId>, Error> {
         if identity.is_exempt(&self.name) {
-            return Ok(());
+            return Ok(life);
         }
-        let view = self.owned.view();
-        let Some(info) = self.find_in(&view, None).await? else { return Ok(()) };
-        self.seen_by(&view, (identity, &[action]), info).await.map(drop)
+        if self.find_in(&self.owned.view(), None).await?.is_none() {
+            // A publish that creates the room may be ahead in the queue. This command does nothing but wait for it.
+            self.submit(Command::Sweep(Vec::new())).await?;
+        }
+        Ok(Some(self.info_in(&self.owned.view(), (identity, &[action]), life).await?.life))
     }
 
     /// Whether the log has to treat the client as exempt. Format 2 cannot say so, and has no grants.

@@ -275,6 +275,9 @@ mod tests {
 
     fn page(names: &str, next: Option<&str>) -> Page {
         let room = |name: &str| RoomSummary {
+            actions: None,
+            unread: None,
+            last: None,
             room: name.parse().unwrap(),
             life: LifeId { shard: ShardId(0), index: 1, ordinal: 0 },
             owner: None,
@@ -328,6 +331,7 @@ mod tests {
             let mut page = page(name, None);
             page.rooms[0].items = vec![
                 roomkeeper_protocol::Item {
+                    attributes: None,
                     offset: Offset(1),
                     epoch: roomkeeper_types::Epoch(1),
                     id: roomkeeper_types::MessageId([1; 16]),

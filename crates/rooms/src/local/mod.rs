@@ -180,9 +180,10 @@ impl LocalRoom {
         let user = identity.user().clone();
         Ok(match command {
             Command::Publish(publish) => Reply::Publish(self.publish(identity, publish, deadline).await?),
-            Command::Commit(commit) => {
+            Command::Commit(mut commit) => {
                 let manages = commit.reset || is_of_another(&commit, &user);
-                self.check_grant(identity, if manages { Action::Manage } else { Action::Subscribe }).await?;
+                let action = if manages { Action::Manage } else { Action::Subscribe };
+                commit.room.life = self.check_grant((identity, action), commit.room.life).await?;
                 Reply::Commit(self.commit(user, commit).await?)
             }
             Command::Grant(grant) => {
@@ -204,8 +205,8 @@ impl LocalRoom {
             Command::Watch(watch) => Reply::Watch(self.view(identity, &watch).await?),
             Command::Create(create) => Reply::Create(self.create(user, &create.options, create.app).await?),
             Command::Delete(room) => {
-                self.check_grant(identity, Action::Delete).await?;
-                self.delete_for(identity, from, room.life).await.map(|()| Reply::Delete)?
+                let life = self.check_grant((identity, Action::Delete), room.life).await?;
+                self.delete_for(identity, from, life).await.map(|()| Reply::Delete)?
             }
             other => return Err(errors::not_yet(other.name()).into()),
         })

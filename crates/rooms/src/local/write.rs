@@ -16,7 +16,9 @@ use roomkeeper_room::{
     PayloadKind, Publish as PublishEntry, Refusal, RoomOptions, RowsError, SetOptions, is_notice_room, read,
 };
 use roomkeeper_sabotage::{self as sabotage, Bug};
-use roomkeeper_types::{AppName, ItemKind, LifeId, MessageId, Offset, OptionsChange, RoomName, UserId, Via};
+use roomkeeper_types::{
+    Access, AppName, ItemKind, LifeId, MessageId, Offset, OptionsChange, RoomName, UserId, Via,
+};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -105,7 +107,7 @@ impl LocalRoom {
         life: Option<LifeId>,
         change: OptionsChange,
     ) -> Result<RoomOptions, Error> {
-        self.check_grant(identity, Action::Manage).await?;
+        let life = self.check_grant((identity, Action::Manage), life).await?;
         let (room, act) = (self.clone(), audit::Act::on_room("PATCH", &self.name, identity, from));
         let act = audit::Act { note: Some(serde_json::json!(change).to_string()), ..act };
         let set = async move {
@@ -145,7 +147,7 @@ impl LocalRoom {
     /// misspelt name is an error.
     pub(crate) fn may_be_created_by(&self, identity: &Identity) -> bool {
         if is_notice_room(&self.name) {
-            return identity.allows(Action::Create, &self.name);
+            return identity.via() == Via::Client && identity.allows(Action::Create, &self.name);
         }
         (self.rooms.config().auto_create || self.name.is_audit())
             && identity.allows(Action::Create, &self.name)
@@ -205,6 +207,8 @@ impl LocalRoom {
         let is_change = publish.messages.first().is_some_and(|new| new.kind() != ItemKind::Message);
         (publish.room.life.is_none() && !is_change && self.may_be_created_by(identity))
             .then(|| self.own_options())
+            // Format 2 would refuse the publish for these options, also if the room exists.
+            .filter(|options| options.access == Access::Token || !self.rooms.host.has_format_2())
     }
 
     /// The state of a room that a client joins. Creates the room if needed and allowed, but not if the client names a

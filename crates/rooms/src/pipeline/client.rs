@@ -312,12 +312,18 @@ impl Client {
                 && (who.identity().is_exempt(room) || !self.exempt_in.lock().contains(room)))
     }
 
-    /// Notes that the client begins or ceases to receive a room. If it is exempt now, it must join again once a new token is not.
-    pub(crate) fn note_exemption(&self, room: &RoomName, receives: bool) {
+    /// Notes whether the client is exempt in a room that it may be about to receive. If so, it must join again once a new token is not.
+    pub(crate) fn note_exemption(&self, room: &RoomName) {
         // A relaying node watches its clients' tokens itself.
-        if receives && !self.is_relay && self.identity().is_exempt(room) {
+        if !self.is_relay && self.identity().is_exempt(room) {
             self.exempt_in.lock().insert(room.clone());
-        } else {
+        }
+    }
+
+    /// Forgets that, unless the client is still exempt and `stays` in the room.
+    pub(crate) fn forget_exemption(&self, room: &RoomName, stays: bool) {
+        let who = self.who.lock();
+        if !stays || !who.identity().is_exempt(room) {
             self.exempt_in.lock().remove(room);
         }
     }

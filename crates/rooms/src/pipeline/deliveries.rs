@@ -209,11 +209,14 @@ impl Deliveries {
             }
             // The client joins again and learns what is wrong, so it misses no message unknowingly.
             ended @ (Ok(Turn::Revoked) | Err(_)) => {
-                if let Err(gap) = ended {
+                if let Err(gap) = &ended {
                     tracing::warn!(room = %room(), %gap, "a subscription cannot go on");
                 }
-                if self.client.is_bound {
-                    self.client.close_with(CloseCode::Moved, "join again");
+                match ended {
+                    _ if !self.client.is_bound => {}
+                    // The reply to the user's own `revoke` may still be on its way.
+                    Ok(_) => self.client.end(CloseCode::Moved, "join again"),
+                    Err(_) => self.client.close_with(CloseCode::Moved, "join again"),
                 }
                 Some(Push::Moved(OwnerHint::unknown(room())))
             }

@@ -90,6 +90,10 @@ impl Multiplexer {
     /// as only commands subscribe.
     pub fn forbid(&mut self) {
         for (room, pipeline) in &mut self.rooms {
+            if !pipeline.work.is_closed() {
+                // A join that is under way may profit from the new token.
+                self.client.note_exemption(room);
+            }
             if !pipeline.is_forbidden && !self.client.may_receive(room) {
                 pipeline.is_forbidden = true;
                 // A pipeline that has ended is not joined.

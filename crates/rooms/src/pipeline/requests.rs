@@ -45,7 +45,8 @@ impl Pipeline {
             responder.note_commit(self.room.clone(), commit);
         }
         if matches!(command, Command::Join(_) | Command::Watch(_)) {
-            self.client.note_exemption(&self.room, true);
+            self.forget_exemption(true);
+            self.client.note_exemption(&self.room);
         }
         // A client that joins again without having been sent away starts afresh.
         let past = self.handed.filter(|_| !self.joined);
@@ -92,7 +93,7 @@ impl Pipeline {
     }
 
     async fn execute(&mut self, command: Command, responder: Responder, deadline: Deadline) -> Unanswered {
-        if matches!(command, Command::Signal(_))
+        if matches!(command, Command::Signal(_) | Command::Grant(_) | Command::Revoke(_))
             && let Err(exceeded) = self.admit(1, Instant::now())
         {
             responder.answer(Err(exceeded.into()));
@@ -129,7 +130,7 @@ impl Pipeline {
         let starts_afresh =
             self.life.is_none() && !self.client.is_bound && !self.window.is_fenced_since(responder.taken());
         (self.life, self.handed) = (None, None);
-        self.forget_exemption();
+        self.forget_exemption(false);
         // A relaying node keeps its client's order itself.
         if starts_afresh || self.client.is_relay {
             self.window.reopen();
@@ -145,9 +146,9 @@ impl Pipeline {
     }
 
     /// Forgets whether the client was exempt from grants, once it receives nothing of the room.
-    pub(super) fn forget_exemption(&self) {
+    pub(super) fn forget_exemption(&self, stays: bool) {
         if !self.joined && !self.client.watches.has(&self.room) {
-            self.client.note_exemption(&self.room, false);
+            self.client.forget_exemption(&self.room, stays);
         }
     }
 

@@ -53,7 +53,7 @@ impl Pipeline {
         if let Some(upstream) = &self.upstream {
             upstream.end_views(vec![view]);
         }
-        self.forget_exemption();
+        self.forget_exemption(false);
         responder.answer(Ok(Reply::Unwatch));
     }
 

@@ -1,4 +1,4 @@
-use roomkeeper_room::{Commit, CursorId, EDITS_MAX, Hold, HoldId, TargetError, Tree, leaf};
+use roomkeeper_room::{Commit, CursorId, DEDUPE_MIN_MS, EDITS_MAX, Hold, HoldId, TargetError, Tree, leaf};
 
 use super::*;
 
@@ -82,6 +82,40 @@ fn edits_of_a_trimmed_message_can_still_be_redacted() {
     shard.ok(redact("ann", 4, 1));
     assert!(!shard.stores("second"));
     assert_eq!(target_error(&mut shard, redact("ann", 5, 1)), TargetError::Trimmed { first: Offset(3) });
+}
+
+#[test]
+fn id_of_a_trimmed_message_stays_known_while_it_has_edits() {
+    let mut shard = Shard::with(RoomOptions { retain_messages: Some(2), ..RoomOptions::default() });
+    shard.run(&[say("ann", 1, "first"), say("bob", 2, "other"), edit("ann", 3, 1, "second")]);
+    let wait = |shard: &mut Shard| {
+        shard.index += DEDUPE_MIN_MS + 1;
+        shard.sweep();
+    };
+    wait(&mut shard);
+    assert!(matches!(shard.refusal(say("eve", 1, "mine now")), Refusal::IdReused(_)));
+    shard.run(&[say("bob", 4, "more"), say("bob", 5, "more")]);
+    wait(&mut shard);
+    shard.ok(say("eve", 1, "mine now"));
+}
+
+#[test]
+fn one_command_reads_a_bounded_amount_of_targets() {
+    let mut shard = Shard::with(RoomOptions::default());
+    let large = "x".repeat(64 << 10);
+    shard.run(&Vec::from_iter((0..70).map(|n| say("ann", n, &large))));
+    let redact_all = |count| {
+        let publish = |n| match redact("ann", 100 + n, n) {
+            Command::Publish(publish) => publish,
+            _ => unreachable!(),
+        };
+        Command::Publish(Publish {
+            messages: (0..count).flat_map(|n| publish(n).messages).collect(),
+            ..publish(0)
+        })
+    };
+    assert_eq!(shard.refusal(redact_all(70)), Refusal::TooManyTargets(64));
+    shard.ok(redact_all(64));
 }
 
 #[test]

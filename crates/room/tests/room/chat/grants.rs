@@ -1,5 +1,5 @@
 use roomkeeper_room::restore::RestoreTag;
-use roomkeeper_room::{Hold, Ran, Write};
+use roomkeeper_room::{Hold, HoldRef, Ran, Write};
 use roomkeeper_types::{Action, AppLimits, AppVersion, Handled};
 
 use super::*;
@@ -97,8 +97,13 @@ fn grants_and_holds_exclude_each_other() {
         create: None,
         placed: false,
     };
-    let refusal = Shard::with(granted()).refusal(Command::Hold(hold));
-    assert!(refusal.to_string().starts_with("a room with grants takes no held"), "{refusal}");
+    let mut shard = Shard::with(granted());
+    shard.ok(say("ann", 1, "later"));
+    let guess = HoldRef { room: room(), life: None, from: user("eve"), ids: vec![id(1)] };
+    for command in [Command::Hold(hold), Command::Confirm(guess.clone()), Command::Rollback(guess)] {
+        let refusal = shard.refusal(command);
+        assert!(refusal.to_string().starts_with("a room with grants takes no held"), "{refusal}");
+    }
 }
 
 #[test]

@@ -109,7 +109,15 @@ fn any_options() -> impl Strategy<Value = RoomOptions> {
     let options = (retain(), any::<[bool; 2]>(), option::of(0..9_u32)).prop_map(
         |(retain, [presence, proofs], max_members)| {
             let (retain_ms, retain_messages, retain_bytes) = retain;
-            RoomOptions { retain_ms, retain_messages, retain_bytes, presence, max_members, proofs }
+            RoomOptions {
+                access: roomkeeper_types::Access::Token,
+                retain_ms,
+                retain_messages,
+                retain_bytes,
+                presence,
+                max_members,
+                proofs,
+            }
         },
     );
     prop_oneof![1 => Just(RoomOptions::default()), 3 => options]
