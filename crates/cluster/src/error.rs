@@ -2,10 +2,11 @@
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use roomkeeper_consensus::{GroupError, OpenError, PeerError};
+use roomkeeper_datadir::DataDirError;
 use roomkeeper_meta::{IdentityError, TooOld};
 use roomkeeper_storage::Error as StorageError;
 use roomkeeper_types::{ClusterId, NodeId};
@@ -51,22 +52,6 @@ pub enum StartError {
         /// What is in it.
         entry: PathBuf,
     },
-    /// A restore into the directory was interrupted.
-    #[error(
-        "{path} holds an unfinished restore: run `serve --bootstrap --restore` again, or empty the directory"
-    )]
-    RestoreUnfinished {
-        /// The data directory.
-        path: PathBuf,
-    },
-    /// The directory holds no node, but something else.
-    #[error("{path} holds no node but is not empty (it contains '{entry}'): choose another data directory")]
-    DataDirNotEmpty {
-        /// The data directory.
-        path: PathBuf,
-        /// What is in it.
-        entry: String,
-    },
     /// The directory holds no node, and neither founding nor joining a cluster was asked for.
     #[error(
         "{path} holds no node. If it lost its data, run the line that `roomkeeper invite` prints on another node. Without `roomkeeper \
@@ -92,12 +77,9 @@ pub enum StartError {
     /// The data directory or the cluster has a newer format than this binary reads.
     #[error(transparent)]
     TooOld(#[from] TooOld),
-    /// Another process uses the directory.
-    #[error("another process uses {path}")]
-    Locked {
-        /// The data directory.
-        path: PathBuf,
-    },
+    /// The directory is locked, or holds something other than a node.
+    #[error(transparent)]
+    DataDirUnfit(DataDirError),
     /// The directory cannot be read or made.
     #[error("{path} cannot be used: {source}")]
     DataDir {
@@ -204,6 +186,21 @@ impl From<IdentityError> for StartError {
             IdentityError::Storage(error) => error.into(),
         }
     }
+}
+
+impl From<DataDirError> for StartError {
+    fn from(error: DataDirError) -> Self {
+        match error {
+            DataDirError::Io { path, source } => Self::DataDir { path, source },
+            DataDirError::TooOld(error) => error.into(),
+            DataDirError::Storage(error) => error.into(),
+            unfit => Self::DataDirUnfit(unfit),
+        }
+    }
+}
+
+pub(crate) fn io(path: &Path, source: std::io::Error) -> StartError {
+    StartError::DataDir { path: path.to_owned(), source }
 }
 
 impl StartError {

@@ -47,10 +47,11 @@ mod observer;
 mod tasks;
 
 pub use roomkeeper_consensus::Timing;
+pub use roomkeeper_datadir::{BOOTSTRAP_FILE, DataDirError};
 pub use roomkeeper_detector::{Clock, Pauses, RoundTrip};
 pub use roomkeeper_meta::{
-    Deployment, Identity, NEVER_RAN, NEWEST_FORMAT, NodeState, ProofKey, RelayKey, SessionSecret, TooOld,
-    has_identity,
+    Deployment, Identity, NEVER_RAN, NEWEST_FORMAT, NodeState, ProofKey, RecordTable, Records, RelayKey,
+    SessionSecret, TooOld, has_identity,
 };
 pub use roomkeeper_planner::Load;
 pub use roomkeeper_protocol::admin::{NodeLoad, NodeVersion as Version, ReplicaEntry, ShardEntry};
@@ -63,7 +64,6 @@ pub use admin::drain::Drained;
 pub use admin::salvage::LostShard;
 pub use admin::upgrade::{NodeVersion, Upgrade};
 pub use config::{Advertise, ConfigError, NodeConfig, Start, Tuning};
-pub use disk::datadir::BOOTSTRAP_FILE;
 pub use disk::restoring::RestoreDir;
 pub use error::{OperateError, StartError};
 pub use membership::url_check::process_id;

@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
 use roomkeeper_consensus::{Consensus, PeerIdentity, Settings};
+use roomkeeper_datadir::{DataDir, DataDirError, event_file};
 use roomkeeper_detector::{PingThread, Pings, ThreadContext};
 use roomkeeper_meta::{
     FOUNDER, Identity, JoinNonce, MetaCommand, MetaReply, MetaState, Published, RelayKey, StoredIdentity,
@@ -27,8 +28,6 @@ use tokio::time::Instant;
 use crate::admin::upgrade::follow_format;
 use crate::backoff::Backoff;
 use crate::config::NodeConfig;
-use crate::disk::datadir::DataDir;
-use crate::disk::event_file;
 use crate::disk::space::{Space, SpaceWatch, watch_space};
 use crate::error::StartError;
 use crate::failover::Failover;
@@ -140,7 +139,7 @@ async fn assemble(
     let consensus = Consensus::new(settings, dir.log.clone(), dir.data.clone(), handler.clone())
         .await
         .map_err(|source| StartError::DataDir { path: dir.path().to_owned(), source })?;
-    let memory = dir.take_memory().ok_or_else(|| StartError::Locked { path: dir.path().to_owned() })?;
+    let memory = dir.take_memory().ok_or_else(|| DataDirError::Locked { path: dir.path().to_owned() })?;
     let (states, seen) = watch::channel(Arc::default());
     let peers = identity.peers.iter().map(|(node, _)| *node).collect();
     let meta = Arc::new(Meta::new(consensus.clone(), peers, seen));
@@ -212,6 +211,7 @@ async fn assemble(
             .with_credentials(credentials),
         relays: Default::default(),
         backups: Default::default(),
+        progress: Default::default(),
         tuning,
         dir,
         contacts,

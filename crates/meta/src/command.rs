@@ -12,6 +12,7 @@ use crate::certificates::{CertificateOrder, INVITATIONS_MAX};
 use crate::format::Format;
 use crate::identity::{JoinNonce, RelayKey};
 use crate::proof_keys::NewProofKey;
+use crate::records::{RecordRefusal, SetRecord};
 use crate::revocations::RevocationOrder;
 use crate::secrets::{Rotation, SECRETS_MAX};
 use crate::shard::PlanVersion;
@@ -79,6 +80,8 @@ pub enum MetaCommand {
     Certify(CertificateOrder),
     /// Every node below `next_node` reads this format: the cluster switches to it, unless another node has joined since.
     Upgrade { format: Format, next_node: NodeId },
+    /// A record changes. From format 3 on.
+    SetRecord(SetRecord),
 }
 
 /// What a node says of itself.
@@ -196,6 +199,9 @@ pub enum Refusal {
     /// Nobody has asked the new node which formats it reads.
     #[error("a node has just joined, and its version is not checked yet: run the command again")]
     NodeJoined,
+    /// A record keeps its value.
+    #[error(transparent)]
+    Record(RecordRefusal),
 }
 
 impl MetaCommand {

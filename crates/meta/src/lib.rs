@@ -1,7 +1,7 @@
 //! The state that a cluster agrees on: the state machine of the meta Raft group, its commands and its stored formats.
 //!
-//! [`MetaState`] holds nodes and shards, and a [`MetaCommand`] changes it. Apps, session secrets, proof keys, revocations and
-//! certificates have their own rows. [`MetaMachine`] applies the log to all of them and updates [`Published`].
+//! [`MetaState`] holds nodes and shards, and a [`MetaCommand`] changes it. Apps, session secrets, proof keys, revocations,
+//! certificates and [`Records`] have their own rows. [`MetaMachine`] applies the log to all of them and updates [`Published`].
 //! `released.rs` holds the readers of released formats.
 //!
 //! Nothing here uses the network or a clock: every replica computes the same state.
@@ -15,6 +15,7 @@ mod machine;
 mod members;
 mod plans;
 mod proof_keys;
+mod records;
 mod recovery;
 mod released;
 mod restore;
@@ -37,6 +38,7 @@ pub use identity::{
 };
 pub use machine::{MetaMachine, Published, read_state};
 pub use proof_keys::{NewProofKey, ProofKey};
+pub use records::{RecordRefusal, RecordTable, Records, SetRecord, read_records};
 pub use recovery::Recovery;
 pub use restore::refound;
 pub use revocations::RevocationOrder;

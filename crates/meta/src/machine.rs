@@ -16,12 +16,13 @@ use crate::certificates::Certificates;
 use crate::command::{MetaCommand, MetaReply, Refusal};
 use crate::format::Format;
 use crate::proof_keys::{self, ProofKey};
+use crate::records::{Records, read_records};
 use crate::revocations;
 use crate::secrets::{self, SessionSecret};
 use crate::state::MetaState;
 
 /// Key of the state's row. Table 0x00 is the consensus adapter's, 0x02 and 0x03 are those of apps, 0x04 of secrets, 0x05 of
-/// revocations, 0x06 of certificates, 0x08 of proof keys.
+/// revocations, 0x06 of certificates, 0x08 of proof keys, 0x09 of records.
 pub(crate) const STATE_KEY: &[u8] = &[0x01];
 
 /// An entry that this node cannot carry out. The replica stops: going on would lose what the entry says.
@@ -40,13 +41,14 @@ pub struct MetaMachine {
     revocations: Arc<Revocations>,
     proof_keys: Arc<Vec<ProofKey>>,
     certificates: Arc<Certificates>,
+    records: Arc<Records>,
     /// Shown to this node when it is in the rows.
     shown: watch::Sender<Arc<MetaState>>,
     published: Arc<Published>,
 }
 
-/// The tables that meta keeps beside its state, as far as this node has applied them.
-#[derive(Debug, Default)]
+/// The tables that meta keeps beside its state, as far as this node has applied them. Not `Debug`: records hold secrets.
+#[derive(Default)]
 pub struct Published {
     /// With all versions.
     pub all: watch::Sender<Arc<Deployments>>,
@@ -62,6 +64,8 @@ pub struct Published {
     pub proof_keys: watch::Sender<Arc<Vec<ProofKey>>>,
     /// What is known of the nodes' certificates.
     pub certificates: watch::Sender<Arc<Certificates>>,
+    /// The records of webhooks and erasures.
+    pub records: watch::Sender<Arc<Records>>,
 }
 
 impl Published {
@@ -88,8 +92,8 @@ impl Published {
 impl MetaMachine {
     /// An empty machine that publishes each applied change.
     pub fn new(shown: watch::Sender<Arc<MetaState>>, published: Arc<Published>) -> Self {
-        let (state, apps, secrets, revocations, proof_keys, certificates) = Default::default();
-        Self { state, apps, secrets, revocations, proof_keys, certificates, shown, published }
+        let (state, apps, secrets, revocations, proof_keys, certificates, records) = Default::default();
+        Self { state, apps, secrets, revocations, proof_keys, certificates, records, shown, published }
     }
 }
 
@@ -102,7 +106,9 @@ impl Machine for MetaMachine {
         self.revocations = Arc::new(revocations::read(store)?);
         self.proof_keys = Arc::new(proof_keys::read(store)?);
         self.certificates = Arc::new(Certificates::read(store)?);
+        self.records = Arc::new(read_records(store)?);
         self.shown.send_replace(Arc::new(self.state.clone()));
+        self.published.records.send_replace(self.records.clone());
         self.published.certificates.send_replace(self.certificates.clone());
         self.published.secrets.send_replace(self.secrets.clone());
         self.published.learn_revocations(self.revocations.clone());
@@ -117,6 +123,7 @@ impl Machine for MetaMachine {
         let revoked_before = self.revocations.version();
         let proof_keys_before = self.proof_keys.clone();
         let certificates_before = self.certificates.clone();
+        let mut record_writes = Vec::new();
         for Committed { at, payload } in entries {
             let Some(payload) = payload else {
                 replies.push(Reply::None);
@@ -155,6 +162,9 @@ impl Machine for MetaMachine {
                 MetaCommand::Certify(order) => {
                     Arc::make_mut(&mut self.certificates).apply(&self.state, order)
                 }
+                MetaCommand::SetRecord(order) => {
+                    order.apply(Arc::make_mut(&mut self.records), &mut record_writes)
+                }
                 command => {
                     changed = true;
                     let reply = self.state.apply(command);
@@ -177,6 +187,8 @@ impl Machine for MetaMachine {
         writes.extend(proof_keys.as_deref().map(|keys| proof_keys::write(keys)));
         let certificates = (self.certificates != certificates_before).then(|| self.certificates.clone());
         writes.extend(certificates.as_deref().map(Certificates::write));
+        let records = (!record_writes.is_empty()).then(|| self.records.clone());
+        writes.extend(record_writes);
         let state = changed.then(|| Arc::new(self.state.clone()));
         writes.extend(state.as_ref().map(|state| Write::Put(Bytes::from_static(STATE_KEY), state.encode())));
         let (shown, published) = (self.shown.clone(), self.published.clone());
@@ -195,6 +207,9 @@ impl Machine for MetaMachine {
             }
             if let Some(certificates) = certificates {
                 published.certificates.send_replace(certificates);
+            }
+            if let Some(records) = records {
+                published.records.send_replace(records);
             }
             if let Some(apps) = apps {
                 published.show(apps);

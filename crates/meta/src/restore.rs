@@ -13,7 +13,7 @@ use crate::shard::{PlanVersion, ShardRecord};
 use crate::state::{Founded, MetaState};
 
 /// Returns the state of a new cluster whose founder holds every shard, and the writes that turn the former cluster's `rows` into
-/// its rows. Apps, revocations and keys stay.
+/// its rows. Apps, revocations, records and keys stay.
 ///
 /// # Errors
 /// The rows cannot be read.

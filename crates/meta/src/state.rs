@@ -226,6 +226,7 @@ impl MetaState {
             | MetaCommand::RotateSecret(_)
             | MetaCommand::Revoke(_)
             | MetaCommand::NewProofKey(_)
+            | MetaCommand::SetRecord(_)
             | MetaCommand::Certify(_) => Ok(MetaReply::Done),
         };
         done.unwrap_or_else(MetaReply::Refused)

@@ -1,4 +1,4 @@
-//! What the crate `backup` needs of a node.
+//! What the crates `backup` and `erasure` need of a node.
 
 use std::sync::Weak;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use tokio::net::TcpListener;
 
 use crate::config::NodeConfig;
 use crate::disk::restoring::RestoreDir;
-use crate::error::StartError;
+use crate::error::{StartError, io};
 use crate::membership::identify::check_founding;
 use crate::node::Node;
 use crate::node::backups::{BackupHandler, OutboxPause};
@@ -27,7 +27,29 @@ impl Node {
     /// # Errors
     /// Why there is no answer.
     pub async fn ask_backup(&self, node: NodeId, request: Bytes, timeout: Duration) -> Result<Bytes, String> {
-        let asked = self.shared.consensus.ask_bulk(node, Request::Backup(request).encode(), timeout).await;
+        self.ask_handler(node, Request::Backup(request), timeout).await
+    }
+
+    /// As [`Node::serve_backups`], for [`Node::ask_user_export`].
+    pub fn serve_user_exports(&self, handler: Weak<dyn BackupHandler>) {
+        self.shared.backups.user_exports.get_or_init(|| handler);
+    }
+
+    /// As [`Node::ask_backup`], to the other node's handler of user exports. From format 3 on.
+    ///
+    /// # Errors
+    /// Why there is no answer.
+    pub async fn ask_user_export(
+        &self,
+        node: NodeId,
+        request: Bytes,
+        timeout: Duration,
+    ) -> Result<Bytes, String> {
+        self.ask_handler(node, Request::UserExport(request), timeout).await
+    }
+
+    async fn ask_handler(&self, node: NodeId, request: Request, timeout: Duration) -> Result<Bytes, String> {
+        let asked = self.shared.consensus.ask_bulk(node, request.encode(), timeout).await;
         match Answer::decode(&asked.map_err(|error| error.to_string())?).map_err(|error| error.to_string())? {
             Answer::Backup(answer) => Ok(answer),
             Answer::Later(why) => Err(why),
@@ -84,8 +106,6 @@ impl NodeConfig {
         }
         let (path, files, spec) = (self.data_dir.clone(), self.tuning.files.clone(), self.spec());
         let opening = tokio::task::spawn_blocking(move || RestoreDir::open(&path, &files, spec, &source));
-        opening
-            .await
-            .map_err(|error| crate::disk::datadir::io(&self.data_dir, std::io::Error::other(error)))?
+        opening.await.map_err(|error| io(&self.data_dir, std::io::Error::other(error)))?
     }
 }

@@ -1,7 +1,4 @@
-//! The data directory: its lock, its free space, and the positions that other nodes have reported.
+//! The free space of the data directory, and restores into it. The crate `datadir` opens it.
 
-pub(crate) mod datadir;
-pub(crate) mod event_file;
-pub(crate) mod peer_positions;
 pub(crate) mod restoring;
 pub(crate) mod space;

@@ -7,14 +7,14 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
+use roomkeeper_datadir::{
+    BOOTSTRAP_FILE, DataDir, LOCK, LOST_AND_FOUND, RESTORED, UNFINISHED_RESTORE, take_lock,
+};
 use roomkeeper_meta::{Format, NodeSpec, StoredIdentity};
 use roomkeeper_net::FileBudget;
 use roomkeeper_storage::{DataStore, LogEngine};
 
-use crate::disk::datadir::{
-    BOOTSTRAP_FILE, DataDir, LOCK, LOST_AND_FOUND, RESTORED, UNFINISHED_RESTORE, io, take_lock,
-};
-use crate::error::StartError;
+use crate::error::{StartError, io};
 
 /// A locked data directory that held nothing.
 pub struct RestoreDir {

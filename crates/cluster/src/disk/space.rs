@@ -22,12 +22,12 @@ use std::time::Duration;
 
 use nix::sys::statvfs::statvfs;
 use roomkeeper_consensus::{Consensus, LogRoom};
+use roomkeeper_datadir::DataDir;
 use roomkeeper_telemetry::{Event, EventKind, Events};
 use roomkeeper_types::NodeId;
 use tokio::sync::Notify;
 
 use crate::config::Tuning;
-use crate::disk::datadir::DataDir;
 use roomkeeper_storage::Ballast;
 use roomkeeper_storage::open_files;
 

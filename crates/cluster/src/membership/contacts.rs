@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use roomkeeper_consensus::{Consensus, Role, ask_address};
+use roomkeeper_datadir::DataDir;
 use roomkeeper_detector::Pings;
 use roomkeeper_meta::{JoinNonce, NodeSpec, StoredIdentity};
 use roomkeeper_net::Credentials;
@@ -12,7 +13,6 @@ use roomkeeper_tls::Roots;
 use roomkeeper_types::{ClusterId, NodeId};
 
 use crate::config::Tuning;
-use crate::disk::datadir::DataDir;
 use crate::membership::addresses::{Addresses, DIAL_BACK, INTRODUCED_WITHIN, Trouble, unreached};
 use crate::meta::Meta;
 use crate::peer::message::{Answer, Request};

@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use roomkeeper_consensus::{PeerHandler, answer_non_members};
+use roomkeeper_datadir::DataDir;
 use roomkeeper_meta::{
     FORMAT, FOUNDER, FOUNDER_META, Founding, JoinNonce, NodeSpec, RelayKey, StoredIdentity,
 };
@@ -15,7 +16,6 @@ use roomkeeper_types::{ClusterId, NodeId};
 use tokio::net::TcpListener;
 
 use crate::config::{NodeConfig, Start};
-use crate::disk::datadir::DataDir;
 use crate::error::StartError;
 use crate::membership::addresses::{find_as_non_member, unreached};
 use crate::membership::contacts::Contacts;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use tokio::sync::watch;
 
-/// Answers other nodes' requests during a backup.
+/// Answers other nodes' requests during a backup, or during the export of a user's data.
 pub trait BackupHandler: Send + Sync {
     /// Answers a request. Both are opaque to this crate.
     fn answer(&self, request: Bytes) -> BoxFuture<'_, Bytes>;
@@ -15,6 +15,7 @@ pub trait BackupHandler: Send + Sync {
 #[derive(Default)]
 pub(crate) struct Backups {
     pub(crate) handler: OnceLock<Weak<dyn BackupHandler>>,
+    pub(crate) user_exports: OnceLock<Weak<dyn BackupHandler>>,
     /// The number of [`OutboxPause`]s.
     pub(crate) pauses: watch::Sender<usize>,
 }

@@ -12,6 +12,7 @@ pub(crate) mod map;
 pub(crate) mod meta_replica;
 pub(crate) mod meter;
 pub(crate) mod monitor;
+pub(crate) mod records;
 pub(crate) mod relay_key;
 pub(crate) mod relays;
 pub(crate) mod replicas;
@@ -21,6 +22,7 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
 use roomkeeper_consensus::Consensus;
+use roomkeeper_datadir::{DataDir, event_file};
 use roomkeeper_detector::{Cause, Clock, PingThread, Pings};
 use roomkeeper_meta::{Identity, JoinNonce, Published, StoredIdentity};
 use roomkeeper_net::Connections;
@@ -32,8 +34,6 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use crate::config::Tuning;
-use crate::disk::datadir::DataDir;
-use crate::disk::event_file;
 use crate::disk::space::Space;
 use crate::failover::leadership::Leadership;
 use crate::membership::contacts::Contacts;
@@ -44,6 +44,7 @@ use crate::node::backups::Backups;
 use crate::node::description::{Description, Reporter};
 use crate::node::forward::Forwards;
 use crate::node::map::ClusterMap;
+use crate::node::records::Progress;
 use crate::node::relays::Relayed;
 use crate::node::relays::Relays;
 use crate::observer::Observer;
@@ -105,6 +106,7 @@ pub(crate) struct Shared {
     pub(crate) connections: Connections,
     pub(crate) relays: Relays,
     pub(crate) backups: Backups,
+    pub(crate) progress: Progress,
 
     // Its end.
     pub(crate) tasks: Arc<Tasks>,

@@ -8,7 +8,9 @@ use roomkeeper_auth::Revocations;
 use roomkeeper_consensus::versioned::{self, DecodeError};
 use roomkeeper_consensus::{DurablePosition, GroupId};
 use roomkeeper_detector::VoterReport;
-use roomkeeper_meta::{AppOrder, CertificateOrder, Format, JoinNonce, Joined, NodeSpec, Refusal};
+use roomkeeper_meta::{
+    AppOrder, CertificateOrder, Format, JoinNonce, Joined, NodeSpec, RecordTable, Refusal,
+};
 use roomkeeper_types::{AppName, AppVersion, ClusterId, Epoch, NodeId, ReplicaId, ShardId};
 use serde::{Deserialize, Serialize};
 
@@ -94,6 +96,10 @@ pub(crate) enum Request {
     Backup(Bytes),
     /// What is your report for `doctor`? From format 3 on.
     Report,
+    /// How far are you with the work that this table's records describe? From format 3 on.
+    Progress(RecordTable),
+    /// For the node's handler of user exports. From format 3 on.
+    UserExport(Bytes),
 }
 
 /// A node that wants in.
@@ -147,7 +153,7 @@ pub(crate) enum Answer {
     Recalled(RememberedPositions),
     /// To `Locate`: the shard that holds the name's room, or would hold it.
     Located(ShardId),
-    /// To `Events`, `AppLines`, `Settings` and `Report`: JSON, as the admin listener shows them.
+    /// To `Events`, `AppLines`, `Settings`, `Report` and `Progress`: JSON, as the admin listener shows them.
     Events(Bytes),
     /// To `Copies`.
     Copies(Found),
@@ -167,7 +173,7 @@ pub(crate) enum Answer {
     Members(Vec<LoggedMembers>),
     /// To `Version`.
     Version(Version),
-    /// To `Backup`.
+    /// To `Backup` and `UserExport`.
     Backup(Bytes),
 }
 

@@ -2,6 +2,7 @@
 
 use roomkeeper_auth::{Revocation, Subject};
 use roomkeeper_consensus::{DurablePosition, GroupId, Members};
+pub(crate) use roomkeeper_datadir::RememberedPositions;
 use roomkeeper_meta::ProofKey;
 pub(crate) use roomkeeper_protocol::admin::NodeVersion as Version;
 use roomkeeper_types::{ClusterId, LogPosition, NodeId, ReplicaId, RoomName};
@@ -82,15 +83,6 @@ pub(crate) struct LoggedMembers {
     /// The last entry of that log.
     pub(crate) log_end: Option<LogPosition>,
     pub(crate) members: Members,
-}
-
-/// An answer to "what do you remember of these replicas?".
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct RememberedPositions {
-    /// False: the answerer has lost its memory, so that silence about a replica says nothing.
-    pub(crate) complete: bool,
-    /// What it remembers of those that it was asked for.
-    pub(crate) positions: Vec<(ReplicaId, DurablePosition)>,
 }
 
 /// One node's answer to what it has.

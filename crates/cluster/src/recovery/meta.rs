@@ -5,11 +5,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use roomkeeper_consensus::commands_behind_rows;
+use roomkeeper_datadir::DataDir;
 use roomkeeper_meta::{MetaState, StoredIdentity, Surviving, read_state};
 use roomkeeper_net::{Credentials, FileBudget};
 use roomkeeper_types::{ClusterId, NodeId, ReplicaId};
 
-use crate::disk::datadir::DataDir;
 use crate::error::StartError;
 use crate::recovery::liveness::{NodeAddresses, probe_liveness};
 
@@ -135,7 +135,7 @@ pub(crate) async fn reconsider(
 fn open(path: &Path) -> Result<(DataDir, StoredIdentity, MetaState), RescueError> {
     let none = || StartError::NoIdentity { path: path.to_owned() };
     let identity = StoredIdentity::load(path).map_err(StartError::from)?.ok_or_else(none)?;
-    let dir = DataDir::open(path, &FileBudget::default())?;
+    let dir = DataDir::open(path, &FileBudget::default()).map_err(StartError::from)?;
     let replica = identity.surviving.as_ref().map_or(identity.meta_replica, |surviving| surviving.from);
     let state = read_copy(&dir, replica)?;
     Ok((dir, identity, state))

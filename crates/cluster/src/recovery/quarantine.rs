@@ -5,7 +5,7 @@
 //!
 //! 1. Its own disk is asked: the log is compared with its durable mark ([`roomkeeper_storage`]).
 //! 2. Its peers are asked ([`admission`](super::admission)): nodes tell each other about once a second how far their replicas are
-//!    on disk ([`exchange`](super::exchange)) and keep that on disk themselves (`disk::peer_positions`). A majority of the group's voters,
+//!    on disk ([`exchange`](super::exchange)) and keep that on disk themselves ([`Memory`]). A majority of the group's voters,
 //!    this node included, must have answered, and nobody may remember more than there is. A node answers only the one
 //!    process of another node that it speaks with, so that a copy of a data directory is not admitted either.
 //!
@@ -20,11 +20,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use roomkeeper_consensus::{Consensus, GroupId};
+use roomkeeper_datadir::Memory;
 use roomkeeper_telemetry::Events;
 use roomkeeper_types::{NodeId, ReplicaId};
 
 use crate::config::Tuning;
-use crate::disk::peer_positions::Memory;
 use crate::membership::contacts::Contacts;
 use crate::meta::Meta;
 use crate::peer::payload::LoggedMembers;

@@ -15,6 +15,7 @@ use crate::membership::addresses::unreached;
 use crate::membership::url_check::{URL_TIMEOUT, visit};
 use crate::meta::MetaError;
 use crate::node::Shared;
+use crate::node::backups::BackupHandler;
 use crate::peer::message::{Answer, Fact, JoinRequest, Request};
 use crate::peer::released::answer_probe;
 
@@ -181,10 +182,11 @@ impl Shared {
                 Ok(Answer::Recalled(self.quarantine.recall(meta, &replicas)))
             }
             Request::Members(replicas) => Ok(Answer::Members(self.quarantine.members_of(&replicas))),
-            Request::Backup(request) => Ok(match self.backups.handler.get().and_then(Weak::upgrade) {
-                Some(handler) => Answer::Backup(handler.answer(request).await),
-                None => Answer::Later("the node is starting or stopping".to_owned()),
-            }),
+            Request::Backup(request) => Ok(delegate(self.backups.handler.get(), request).await),
+            Request::UserExport(request) => Ok(delegate(self.backups.user_exports.get(), request).await),
+            Request::Progress(table) => {
+                Ok(self.progress.of(table).map_or_else(Answer::Later, Answer::Events))
+            }
             Request::FreshState => {
                 let state = self.meta.fresh_here().await;
                 Ok(state.map_or_else(|error| self.no_reply(error), |state| Answer::State(state.encode())))
@@ -292,11 +294,19 @@ fn may_certify(from: NodeId, order: &CertificateOrder) -> Result<(), String> {
     }
 }
 
-/// Members propose only what follows from their own part; the rest is the meta leader's to decide.
+async fn delegate(handler: Option<&Weak<dyn BackupHandler>>, request: Bytes) -> Answer {
+    match handler.and_then(Weak::upgrade) {
+        Some(handler) => Answer::Backup(handler.answer(request).await),
+        None => Answer::Later("the node is starting or stopping".to_owned()),
+    }
+}
+
+/// Members propose only records, and what follows from their own part; the rest is the meta leader's to decide.
 fn may_propose(from: NodeId, command: &[u8], state: &MetaState) -> Result<(), String> {
     match MetaCommand::decode(command) {
         Ok(MetaCommand::UpdateNode { node, .. }) if node == from => Ok(()),
         Ok(MetaCommand::Born { .. } | MetaCommand::Finish { .. } | MetaCommand::Recovered { .. }) => Ok(()),
+        Ok(MetaCommand::SetRecord(_)) => Ok(()),
         Ok(MetaCommand::Renew { replica }) if state.node_of(replica).is_none_or(|node| node == from) => {
             Ok(())
         }

@@ -311,6 +311,7 @@ pub(crate) fn publish(room: &RoomName, message: NewMessage) -> Command {
         placed: false,
         via: Via::Client,
         ran: None,
+        is_exempt: false,
     })
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::common::*;
 use futures::FutureExt;
-use roomkeeper_cluster::{Node, Route, Start, StartError, SubmitError};
+use roomkeeper_cluster::{DataDirError, Node, Route, Start, StartError, SubmitError};
 use roomkeeper_room::read;
 use roomkeeper_types::{Epoch, NodeId, Offset, RoomName, ShardId};
 use tokio::net::TcpListener;
@@ -139,7 +139,7 @@ async fn directory_in_use_is_refused() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let config = site.config(Start::Existing);
     let refused = Node::start(config, listener, site.seen.clone()).await.err();
-    assert!(matches!(refused, Some(StartError::Locked { .. })), "{refused:?}");
+    assert!(matches!(refused, Some(StartError::DataDirUnfit(DataDirError::Locked { .. }))), "{refused:?}");
     site.stop().await;
 }
 

@@ -16,6 +16,7 @@ mod load;
 mod membership;
 mod outages;
 mod quarantine;
+mod records;
 mod second_process;
 mod sweeping;
 mod three_nodes;

@@ -8,7 +8,7 @@
 //! needs-roomkeeper-format-N-or-newer   empty: the format, see `format.rs`
 //! peers     what this node remembers of other nodes' replicas
 //! events    the last events, from format 3 on
-//! restored  the backup that the node was restored from, see `restoring.rs`
+//! restored  the backup that the node was restored from, see `cluster/disk/restoring.rs`
 //! aside/    databases that could not be opened, with the time: for people to look at and delete
 //! bootstrap empty: `roomkeeper init` lets the next start found a cluster
 //! ballast   nothing: room that is given up when the disk is full
@@ -26,23 +26,26 @@ use roomkeeper_net::FileBudget;
 use roomkeeper_storage::{DataOptions, DataStore, Error as StorageError, LogEngine, LogOptions};
 use tokio::time::Instant;
 
-use crate::disk::peer_positions::Memory;
-use crate::error::StartError;
+use crate::error::{DataDirError, io};
+use crate::peer_positions::Memory;
 
-pub(super) const LOCK: &str = "LOCK";
+/// The file that the running process locks.
+pub const LOCK: &str = "LOCK";
 const LOG: &str = "log";
 const DATA: &str = "data";
 const SCRATCH: &str = "scratch";
 const PEERS: &str = "peers";
-pub(super) const EVENTS: &str = "events";
+pub(crate) const EVENTS: &str = "events";
 const ASIDE: &str = "aside";
 const BALLAST: &str = "ballast";
 /// Permits founding a cluster once. It is in the data directory, so that the permission is lost with the data.
 pub const BOOTSTRAP_FILE: &str = "bootstrap";
-pub(super) const RESTORED: &str = "restored";
-pub(super) const UNFINISHED_RESTORE: &str = "unfinished-restore";
+/// Names the backup that the node was restored from.
+pub const RESTORED: &str = "restored";
+/// Exists while a restore writes to the directory.
+pub const UNFINISHED_RESTORE: &str = "unfinished-restore";
 /// An ext4 file system's own folder, where the data directory is a mount point.
-pub(super) const LOST_AND_FOUND: &str = "lost+found";
+pub const LOST_AND_FOUND: &str = "lost+found";
 /// What a node's directory may hold.
 const OWN: [&str; 13] = [
     LOCK,
@@ -64,37 +67,40 @@ const SETTLE_MAX: Duration = Duration::from_secs(5);
 const SETTLE_PAUSE: Duration = Duration::from_millis(20);
 
 /// An open data directory.
-pub(crate) struct DataDir {
+pub struct DataDir {
     path: PathBuf,
     format: Mutex<Format>,
     lock: Mutex<Option<File>>,
-    pub(crate) log: LogEngine,
-    pub(crate) data: DataStore,
+    /// The Raft logs.
+    pub log: LogEngine,
+    /// The rows.
+    pub data: DataStore,
     memory: Mutex<Option<Memory>>,
 }
 
 impl DataDir {
     /// Opens or creates the directory, which from then on only its owner may enter. Blocks.
-    pub(crate) fn open(path: &Path, files: &FileBudget) -> Result<Self, StartError> {
+    pub fn open(path: &Path, files: &FileBudget) -> Result<Self, DataDirError> {
         fs::create_dir_all(path).map_err(|source| io(path, source))?;
         // First, since a newer format may have files that are unknown here.
         let format = Format::of_directory(path).map_err(|source| io(path, source))?;
         format.check(path.display())?;
         if path.join(UNFINISHED_RESTORE).exists() {
-            return Err(StartError::RestoreUnfinished { path: path.to_owned() });
+            return Err(DataDirError::RestoreUnfinished { path: path.to_owned() });
         }
         if let Some(entry) = foreign_entry(path).map_err(|source| io(path, source))? {
-            return Err(StartError::DataDirNotEmpty { path: path.to_owned(), entry });
+            return Err(DataDirError::NotEmpty { path: path.to_owned(), entry });
         }
         Self::open_locked(path, files, format, take_lock(path)?)
     }
 
-    pub(super) fn open_locked(
+    /// Opens the databases of a directory whose `lock` is held, without checking its entries. Blocks.
+    pub fn open_locked(
         path: &Path,
         files: &FileBudget,
         format: Format,
         lock: File,
-    ) -> Result<Self, StartError> {
+    ) -> Result<Self, DataDirError> {
         // A volume may belong to somebody else, who has decided who may enter it.
         if let Err(error) = fs::set_permissions(path, fs::Permissions::from_mode(0o700)) {
             tracing::warn!(path = %path.display(), %error, "other users of this machine may be able to read the data");
@@ -125,59 +131,61 @@ impl DataDir {
     }
 
     /// The format that the directory is marked with.
-    pub(crate) fn format(&self) -> Format {
+    pub fn format(&self) -> Format {
         *self.format.lock()
     }
 
     /// Closes the directory to releases that cannot read this format. Blocks.
-    pub(crate) fn mark(&self, format: Format) -> std::io::Result<()> {
+    pub fn mark(&self, format: Format) -> std::io::Result<()> {
         format.mark(&self.path)?;
         *self.format.lock() = format;
         Ok(())
     }
 
     /// Whether no replica was ever here.
-    pub(crate) fn is_unused(&self) -> Result<bool, StartError> {
+    pub fn is_unused(&self) -> Result<bool, DataDirError> {
         Ok(self.data.replicas().is_empty() && self.log.replicas()?.is_empty())
     }
 
     /// What this node remembers of others, once.
-    pub(crate) fn take_memory(&self) -> Option<Memory> {
+    pub fn take_memory(&self) -> Option<Memory> {
         self.memory.lock().take()
     }
 
-    pub(crate) fn path(&self) -> &Path {
+    /// Where the directory is.
+    pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The file that reserves space, see [`crate::space`].
-    pub(crate) fn ballast(&self) -> PathBuf {
+    /// The file that reserves space for a full disk.
+    pub fn ballast(&self) -> PathBuf {
         self.path.join(BALLAST)
     }
 
-    pub(crate) fn scratch(&self) -> PathBuf {
+    /// The folder for snapshots in transfer.
+    pub fn scratch(&self) -> PathBuf {
         self.path.join(SCRATCH)
     }
 
     /// Whether a node's directory may have an entry of this name.
-    pub(super) fn creates(name: &str) -> bool {
+    pub fn creates(name: &str) -> bool {
         let is_named =
             |own: &&str| name.strip_prefix(own).is_some_and(|end| ["", ".next", ".damaged"].contains(&end));
         OWN.iter().any(is_named) || Format::of_marker(name).is_some()
     }
 
     /// Drops the databases, and keeps the directory locked.
-    pub(super) fn into_lock(self) -> Option<File> {
+    pub fn into_lock(self) -> Option<File> {
         self.lock.into_inner()
     }
 
     /// Whether this process still holds the directory.
-    pub(super) fn is_locked(&self) -> bool {
+    pub(crate) fn is_locked(&self) -> bool {
         self.lock.lock().is_some()
     }
 
     /// Unlocks the directory for other processes. The databases' groups must be closed.
-    pub(crate) fn unlock(&self) {
+    pub fn unlock(&self) {
         // Closing the file gives the lock back.
         self.lock.lock().take();
     }
@@ -199,7 +207,7 @@ fn open_or_set_aside<T>(
     dir: &Path,
     (database, name): (&Path, &str),
     open: impl Fn() -> Result<T, StorageError>,
-) -> Result<T, StartError> {
+) -> Result<T, DataDirError> {
     let ballast = dir.join(BALLAST);
     match settled(&open) {
         Err(error @ StorageError::Corrupt { .. }) => {
@@ -232,7 +240,7 @@ fn settled<T>(open: impl Fn() -> Result<T, StorageError>) -> Result<T, StorageEr
 
 /// A database that cannot be opened makes way for an empty one: what the replicas lack then is found out when they are
 /// opened, and their groups fill new ones. Nothing is deleted.
-fn set_aside(dir: &Path, database: &Path, name: &str, error: &StorageError) -> Result<(), StartError> {
+fn set_aside(dir: &Path, database: &Path, name: &str, error: &StorageError) -> Result<(), DataDirError> {
     let seconds = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     let aside = dir.join(ASIDE);
     let to = aside.join(format!("{name}-{seconds}"));
@@ -244,18 +252,15 @@ fn set_aside(dir: &Path, database: &Path, name: &str, error: &StorageError) -> R
     moved.map_err(|source| io(&to, source))
 }
 
-pub(super) fn take_lock(path: &Path) -> Result<File, StartError> {
+/// Locks a directory for as long as the result is open. Blocks.
+pub fn take_lock(path: &Path) -> Result<File, DataDirError> {
     let file_path = path.join(LOCK);
     let file = File::create(&file_path).map_err(|source| io(&file_path, source))?;
     match file.try_lock() {
         Ok(()) => Ok(file),
-        Err(TryLockError::WouldBlock) => Err(StartError::Locked { path: path.to_owned() }),
+        Err(TryLockError::WouldBlock) => Err(DataDirError::Locked { path: path.to_owned() }),
         Err(TryLockError::Error(source)) => Err(io(&file_path, source)),
     }
-}
-
-pub(crate) fn io(path: &Path, source: std::io::Error) -> StartError {
-    StartError::DataDir { path: path.to_owned(), source }
 }
 
 #[cfg(test)]
@@ -267,7 +272,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("thesis.tex"), "").unwrap();
         let refused = DataDir::open(dir.path(), &FileBudget::default()).err();
-        assert!(matches!(refused, Some(StartError::DataDirNotEmpty { entry, .. }) if entry == "thesis.tex"));
+        assert!(matches!(refused, Some(DataDirError::NotEmpty { entry, .. }) if entry == "thesis.tex"));
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "it was left as it was");
     }
 
@@ -281,7 +286,7 @@ mod tests {
             refused.to_string().contains("has format 99, but this roomkeeper reads formats up to"),
             "{refused}"
         );
-        assert!(!refused.may_pass());
+        assert!(matches!(refused, DataDirError::TooOld(_)));
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2);
     }
 
@@ -297,7 +302,7 @@ mod tests {
     fn directory_in_use_is_refused() {
         let dir = tempfile::tempdir().unwrap();
         let held = take_lock(dir.path()).unwrap();
-        assert!(matches!(take_lock(dir.path()), Err(StartError::Locked { .. })));
+        assert!(matches!(take_lock(dir.path()), Err(DataDirError::Locked { .. })));
         drop(held);
         assert!(take_lock(dir.path()).is_ok());
     }
@@ -309,7 +314,7 @@ mod tests {
         fs::write(&file, "").unwrap();
         assert!(matches!(
             DataDir::open(&file.join("data"), &FileBudget::default()),
-            Err(StartError::DataDir { .. })
+            Err(DataDirError::Io { .. })
         ));
     }
 }

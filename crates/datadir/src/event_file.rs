@@ -10,7 +10,7 @@ use roomkeeper_storage::{read_checked, write_checked};
 use roomkeeper_telemetry::Events;
 use tokio::time::{sleep, timeout};
 
-use crate::disk::datadir::{DataDir, EVENTS};
+use crate::directory::{DataDir, EVENTS};
 
 /// Older releases refuse a directory that has the file.
 const SINCE: Format = Format(3);
@@ -20,7 +20,7 @@ const SAVE_DELAY: Duration = Duration::from_secs(1);
 const LAST_SAVE_MAX: Duration = Duration::from_secs(1);
 
 /// The events of earlier runs. Blocks.
-pub(crate) fn load(dir: &DataDir) -> Events {
+pub fn load(dir: &DataDir) -> Events {
     let read = || -> Result<_, Box<dyn Error>> {
         Ok(read_checked(&dir.path().join(EVENTS))?.map(|json| serde_json::from_slice(&json)).transpose()?)
     };
@@ -30,7 +30,7 @@ pub(crate) fn load(dir: &DataDir) -> Events {
 }
 
 /// Saves the events soon after each change. Never returns.
-pub(crate) async fn keep_saved(dir: Arc<DataDir>, events: Arc<Events>) {
+pub async fn keep_saved(dir: Arc<DataDir>, events: Arc<Events>) {
     loop {
         events.changed().await;
         sleep(SAVE_DELAY).await;
@@ -39,7 +39,7 @@ pub(crate) async fn keep_saved(dir: Arc<DataDir>, events: Arc<Events>) {
 }
 
 /// Saves the events of a node that stops.
-pub(crate) async fn save_last(dir: &DataDir, events: &Arc<Events>) {
+pub async fn save_last(dir: &DataDir, events: &Arc<Events>) {
     if timeout(LAST_SAVE_MAX, save(dir, events)).await.is_err() {
         tracing::warn!("the last events were not saved in time");
     }

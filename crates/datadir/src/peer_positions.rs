@@ -11,13 +11,21 @@ use roomkeeper_consensus::DurablePosition;
 use roomkeeper_consensus::versioned;
 use roomkeeper_storage::{Error, read_checked, write_checked};
 use roomkeeper_types::ReplicaId;
-
-use crate::peer::payload::RememberedPositions;
+use serde::{Deserialize, Serialize};
 
 const VERSION: u8 = 1;
 
+/// An answer to "what do you remember of these replicas?". Nodes send it, so its fields are part of the format.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RememberedPositions {
+    /// False: the answerer has lost its memory, so that silence about a replica says nothing.
+    pub complete: bool,
+    /// What it remembers of those that it was asked for.
+    pub positions: Vec<(ReplicaId, DurablePosition)>,
+}
+
 /// The memory and its file.
-pub(crate) struct Memory {
+pub struct Memory {
     path: PathBuf,
     complete: bool,
     known: Mutex<Known>,
@@ -49,7 +57,7 @@ impl Memory {
     }
 
     /// Remembers what a node said of its replicas.
-    pub(crate) fn remember(&self, said: &[(ReplicaId, DurablePosition)]) {
+    pub fn remember(&self, said: &[(ReplicaId, DurablePosition)]) {
         let mut known = self.known.lock();
         for (replica, standing) in said {
             let last = known.positions.entry(*replica).or_default();
@@ -61,7 +69,7 @@ impl Memory {
     }
 
     /// What is remembered of these.
-    pub(crate) fn recall(&self, replicas: &[ReplicaId]) -> RememberedPositions {
+    pub fn recall(&self, replicas: &[ReplicaId]) -> RememberedPositions {
         let known = self.known.lock();
         let recall = |replica: &ReplicaId| Some((*replica, *known.positions.get(replica)?));
         RememberedPositions {
@@ -71,7 +79,7 @@ impl Memory {
     }
 
     /// Forgets the replicas that are gone for good.
-    pub(crate) fn forget(&self, is_gone: impl Fn(ReplicaId) -> bool) {
+    pub fn forget(&self, is_gone: impl Fn(ReplicaId) -> bool) {
         let mut known = self.known.lock();
         let before = known.positions.len();
         known.positions.retain(|replica, _| !is_gone(*replica));
@@ -79,7 +87,7 @@ impl Memory {
     }
 
     /// Puts it on disk if it has changed. Blocks.
-    pub(crate) fn save(&self) -> Result<(), Error> {
+    pub fn save(&self) -> Result<(), Error> {
         let bytes = {
             let mut known = self.known.lock();
             if !std::mem::take(&mut known.changed) {

@@ -1,0 +1,114 @@
+//! Cluster-wide records, and each node's progress with the work that they describe.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use parking_lot::Mutex;
+use roomkeeper_meta::{
+    Format, MetaCommand, MetaReply, RecordRefusal, RecordTable, Records, Refusal, SetRecord,
+};
+use roomkeeper_types::NodeId;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
+
+use crate::error::OperateError;
+use crate::meta::MetaError;
+use crate::node::Node;
+use crate::peer::message::{Answer, Request};
+
+/// The first format with records.
+const SINCE: Format = Format(3);
+/// Longest wait for meta's leader.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// Longest wait until this node has applied a change, and for another node's progress.
+const SPREAD: Duration = Duration::from_secs(2);
+
+type Describe = Arc<dyn Fn() -> Bytes + Send + Sync>;
+
+/// The functions of [`Node::serve_progress`].
+#[derive(Default)]
+pub(crate) struct Progress(Mutex<BTreeMap<RecordTable, Describe>>);
+
+impl Progress {
+    pub(crate) fn of(&self, table: RecordTable) -> Result<Bytes, String> {
+        let describe = self.0.lock().get(&table).cloned();
+        describe.map(|describe| describe()).ok_or_else(|| "the node is starting".to_owned())
+    }
+}
+
+impl Node {
+    /// The records as far as this node has applied them, and each change. Values may hold secrets: never log them.
+    #[must_use]
+    pub fn records(&self) -> watch::Receiver<Arc<Records>> {
+        self.shared.published.records.subscribe()
+    }
+
+    /// Sets a record to `value` if it has the `expected` value; `None` means absent. Returns whether it has `value` now, so a
+    /// repetition succeeds too. Waits up to two seconds for [`Node::records`] to show the outcome.
+    ///
+    /// # Errors
+    /// [`OperateError`]: the upgrade to format 3 is not finished, or a limit is exceeded.
+    pub async fn set_record(
+        &self,
+        table: RecordTable,
+        key: String,
+        expected: Option<Bytes>,
+        value: Option<Bytes>,
+    ) -> Result<bool, OperateError> {
+        let (meta, deadline) = (&self.shared.meta, Instant::now() + TIMEOUT);
+        let unavailable = |error: MetaError| OperateError::Unavailable(error.to_string());
+        if meta.state().format() < SINCE && meta.fresh(deadline).await.map_err(unavailable)?.format() < SINCE
+        {
+            let why = format!(
+                "{table} need format {SINCE}: upgrade every node, then run `roomkeeper upgrade finish`"
+            );
+            return Err(OperateError::Refused(why));
+        }
+        let id = (table, key.clone());
+        let order = SetRecord { table, key, expected: expected.clone(), value: value.clone() };
+        order.check_size().map_err(|refusal| OperateError::Refused(refusal.to_string()))?;
+        let is_set =
+            match meta.propose(&MetaCommand::SetRecord(order), deadline).await.map_err(unavailable)? {
+                MetaReply::Done => true,
+                MetaReply::Refused(Refusal::Record(RecordRefusal::OtherValue)) => false,
+                MetaReply::Refused(refusal) => return Err(OperateError::Refused(refusal.to_string())),
+                reply => {
+                    return Err(OperateError::Unavailable(format!("unexpected reply from meta: {reply:?}")));
+                }
+            };
+        let is_shown = |records: &Arc<Records>| {
+            let present = records.get(&id);
+            present == value.as_ref() || present != expected.as_ref()
+        };
+        // The outcome stands even if this node lags.
+        let _ = timeout(SPREAD, self.records().wait_for(is_shown)).await;
+        Ok(is_set)
+    }
+
+    /// Answers [`Node::progress_of_all`] for a table with `describe`, which must be quick and must not hold the node.
+    pub fn serve_progress(&self, table: RecordTable, describe: impl Fn() -> Bytes + Send + Sync + 'static) {
+        self.shared.progress.0.lock().insert(table, Arc::new(describe));
+    }
+
+    /// Asks every node for its progress with a table's records, for two seconds at most. Call it only if the table has a record:
+    /// nodes of format 2 do not know the question.
+    pub async fn progress_of_all(&self, table: RecordTable) -> Vec<(NodeId, Result<Bytes, String>)> {
+        let nodes = self.map().nodes.into_iter().map(|entry| entry.node);
+        join_all(nodes.map(|node| async move { (node, self.progress_of(node, table).await) })).await
+    }
+
+    async fn progress_of(&self, node: NodeId, table: RecordTable) -> Result<Bytes, String> {
+        if node == self.identity().node {
+            return self.shared.progress.of(table);
+        }
+        let asked = self.shared.consensus.ask(node, Request::Progress(table).encode(), SPREAD).await;
+        match Answer::decode(&asked.map_err(|error| error.to_string())?).map_err(|error| error.to_string())? {
+            Answer::Events(progress) => Ok(progress),
+            Answer::Later(why) => Err(why),
+            _ => Err("it sent an unexpected answer".to_owned()),
+        }
+    }
+}

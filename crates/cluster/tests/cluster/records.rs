@@ -1,0 +1,38 @@
+//! Records are set at any node, and reach nodes that restart or join later.
+
+use bytes::Bytes;
+use roomkeeper_cluster::RecordTable::{Erasures, Webhooks};
+
+use crate::common::*;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn record_set_at_any_node_reaches_all_of_them() {
+    let [mut a, b, c] = three(2).await;
+    let mut value = None;
+    for (site, next) in [(&a, "1"), (&b, "2"), (&c, "3")] {
+        let next = Some(Bytes::from(next));
+        assert_eq!(site.node().set_record(Webhooks, "crm".into(), value, next.clone()).await, Ok(true));
+        value = next;
+    }
+    assert_eq!(b.node().set_record(Webhooks, "crm".into(), None, Some("4".into())).await, Ok(false));
+
+    a.stop().await;
+    a.start(b.join()).await;
+    let mut later = Site::new().await;
+    later.start(b.join()).await;
+    for site in [&a, &b, &c, &later] {
+        until(|| match site.node().records().borrow().get(&(Webhooks, "crm".into())) {
+            found if found == value.as_ref() => Ok(()),
+            found => Err(format!("{found:?}")),
+        })
+        .await;
+    }
+
+    c.node().serve_progress(Erasures, || Bytes::from("done"));
+    let answers = later.node().progress_of_all(Erasures).await;
+    let served: Vec<_> =
+        answers.into_iter().filter_map(|(node, answer)| Some((node, answer.ok()?))).collect();
+    assert_eq!(served, [(c.node().identity().node, Bytes::from("done"))]);
+    later.stop().await;
+    stop_all([a, b, c]).await;
+}

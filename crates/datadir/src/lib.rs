@@ -1,0 +1,12 @@
+//! A node's data directory: its lock, its two databases, its events, and the positions that other nodes have reported.
+//!
+//! Absent here: the contents of the databases (storage), the identity file (meta), and free space and restores (cluster).
+
+mod directory;
+mod error;
+pub mod event_file;
+mod peer_positions;
+
+pub use directory::{BOOTSTRAP_FILE, DataDir, LOCK, LOST_AND_FOUND, RESTORED, UNFINISHED_RESTORE, take_lock};
+pub use error::DataDirError;
+pub use peer_positions::{Memory, RememberedPositions};
