@@ -259,3 +259,32 @@ tests:
             exp_annotations:
               summary: The newest backup is older than two intervals, or there is none
               description: The log of a node with backup.place says why backups fail.
+
+  - name: a webhook that stays behind or misses items raises an alert, and a short outage does not
+    interval: 1m
+    input_series:
+      - series: 'roomkeeper_webhook_lag_seconds{cluster="c",instance="a",webhook="stuck"}'
+        values: "0+60x20"
+      - series: 'roomkeeper_webhook_lag_seconds{cluster="c",instance="b",webhook="stuck"}'
+        values: "0x20"
+      - series: 'roomkeeper_webhook_lag_seconds{cluster="c",instance="a",webhook="fine"}'
+        values: "0x5 0+60x4 0x10"
+      - series: 'roomkeeper_webhook_missed_items_total{cluster="c",instance="a",webhook="stuck"}'
+        values: "0x12 5x8"
+      - series: 'roomkeeper_webhook_missed_items_total{cluster="c",instance="a",webhook="fine"}'
+        values: "0x20"
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: RoomkeeperWebhookBehind
+        exp_alerts:
+          - exp_labels: {severity: page, cluster: c, webhook: stuck}
+            exp_annotations:
+              summary: "The webhook stuck is 10m 0s behind"
+              description: Its receiver is down, slow or refuses a room. `roomkeeper webhook list` has the last error.
+      - eval_time: 15m
+        alertname: RoomkeeperWebhookMissedItems
+        exp_alerts:
+          - exp_labels: {severity: ticket, cluster: c, webhook: stuck}
+            exp_annotations:
+              summary: "The webhook stuck missed items"
+              description: Retention or a room's deletion removed them before they were delivered. `roomkeeper webhook list` names the last room.

@@ -228,6 +228,21 @@ groups:
           summary: "{{ $labels.instance }} keeps losing the process that runs apps"
           description: An app crashes it or takes too long. `roomkeeper app logs APP` has the event. All apps of the node wait meanwhile.
 
+      - alert: RoomkeeperWebhookBehind
+        expr: max by (cluster, webhook) (roomkeeper_webhook_lag_seconds) > 300
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "The webhook {{ $labels.webhook }} is {{ $value | humanizeDuration }} behind"
+          description: Its receiver is down, slow or refuses a room. `roomkeeper webhook list` has the last error.
+
+      - alert: RoomkeeperWebhookMissedItems
+        expr: sum by (cluster, webhook) (increase(roomkeeper_webhook_missed_items_total[1h])) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "The webhook {{ $labels.webhook }} missed items"
+          description: Retention or a room's deletion removed them before they were delivered. `roomkeeper webhook list` names the last room.
+
       - alert: RoomkeeperClientsStalled
         expr: |
           sum by (instance, code) (increase(roomkeeper_gateway_sockets_closed_total{code=~"stalled|4502|4503"}[10m])) > 20

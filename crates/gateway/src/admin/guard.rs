@@ -29,7 +29,8 @@ const PATHS_BEFORE_ADMIN_HEADER: [&str; 3] =
 /// Paths that begin so return every room and the cluster's keys. Where clients need tokens, they need one too, even on loopback.
 const BACKUP_PATHS: &str = "/v1/backup";
 
-/// A handler's remark for the audit log: what the request was about, or why it was refused.
+/// A handler's remark for the audit log: what the request was about, or why it was refused. Crates that do not depend on this
+/// one attach a plain `String` to the response instead.
 #[derive(Debug, Clone)]
 pub struct Note(pub String);
 
@@ -93,6 +94,7 @@ async fn serve_operator(port: AdminPort, request: Request, next: Next) -> Respon
     let extensions = answer.extensions();
     let changes = changes && extensions.get::<Continuation>().is_none();
     let note = extensions.get::<Note>().map(|note| note.0.clone());
+    let note = note.or_else(|| extensions.get::<String>().cloned());
     let note = note.or_else(|| extensions.get::<Error>().map(|error| error.message.clone()));
     port.edge.rooms.audit.record(Act { status: answer.status().as_u16(), note, ..act }, changes);
     answer

@@ -1,0 +1,223 @@
+//! The admin routes. Changes take the role admin, because a webhook can read every room.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use axum::extract::{Extension, Path, State};
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, put};
+use axum::{Json, Router};
+use bytes::Bytes;
+use roomkeeper_auth::{Role, RoomPattern};
+use roomkeeper_cluster::{Node, OperateError, RecordTable};
+use roomkeeper_types::{NodeId, Timestamp};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use tokio::time::{sleep, timeout};
+
+use crate::progress::{Incident, Progress};
+use crate::supervisor::records_of;
+use crate::webhook::{Endpoint, Secret, Webhook, WebhookName};
+
+/// The list of webhooks on the admin port. Each webhook is below it, by name.
+pub const PATH: &str = "/v1/webhooks";
+
+const PATTERNS_MAX: usize = 32;
+/// Longest wait until all nodes run a new webhook, and how often they are asked.
+const START_TIMEOUT: Duration = Duration::from_secs(2);
+const START_POLL: Duration = Duration::from_millis(20);
+
+/// The body of `PUT /v1/webhooks/NAME`.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct AddWebhook {
+    /// Its rooms.
+    pub rooms: Vec<RoomPattern>,
+    /// The receiver.
+    pub url: Endpoint,
+    /// The caller chooses it, so that a repeated request is harmless and no response contains it.
+    pub secret: Secret,
+    /// Whether an existing webhook gets this URL and secret, and keeps its position.
+    #[serde(default)]
+    pub replace: bool,
+}
+
+/// The response to `GET /v1/webhooks`.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Listing {
+    /// By name.
+    pub webhooks: Vec<Listed>,
+    /// The nodes whose rooms are missing from the figures, and why.
+    pub unanswered: BTreeMap<NodeId, String>,
+    /// The cluster's time.
+    pub time: Timestamp,
+}
+
+/// A webhook without its credentials, and its progress on all nodes.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Listed {
+    /// Its name.
+    pub name: String,
+    /// Its rooms.
+    pub rooms: Vec<RoomPattern>,
+    /// Its URL without user, password and query.
+    pub url: String,
+    /// When it was added.
+    pub since: Timestamp,
+    /// Summed over the nodes.
+    #[serde(flatten)]
+    pub progress: Progress,
+}
+
+pub(crate) fn router(node: Node) -> Router {
+    Router::new()
+        .route(PATH, get(list))
+        .route(&format!("{PATH}/{{name}}"), put(add).delete(remove))
+        .with_state(node)
+}
+
+/// A status and its reason, which also goes into the audit log.
+struct Refused(StatusCode, String);
+
+impl IntoResponse for Refused {
+    fn into_response(self) -> Response {
+        let body = Json(json!({ "error": self.1 }));
+        (self.0, Extension(self.1), body).into_response()
+    }
+}
+
+impl From<OperateError> for Refused {
+    fn from(error: OperateError) -> Self {
+        match error {
+            OperateError::Refused(why) => Self(StatusCode::CONFLICT, why),
+            OperateError::Unavailable(_) => Self(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
+        }
+    }
+}
+
+async fn list(State(node): State<Node>) -> Json<Listing> {
+    let (records, time) = (records_of(&node.records().borrow()), node.clock().now());
+    let nodes = if records.is_empty() { Vec::new() } else { progress_of_all(&node).await };
+    let mut listing = Listing { webhooks: Vec::new(), unanswered: BTreeMap::new(), time };
+    for (name, record) in records {
+        let mut listed = Listed { name, ..Listed::default() };
+        match Webhook::decode(&record) {
+            Ok(Webhook { since, rooms, url, .. }) => {
+                (listed.since, listed.rooms, listed.url) = (since, rooms, url.to_string())
+            }
+            Err(why) => {
+                listed.progress.last_error = Some(Incident { time, room: None, message: why.to_owned() })
+            }
+        }
+        for (node, answer) in &nodes {
+            match answer.as_ref().map(|all| all.get(&listed.name)) {
+                Ok(Some(progress)) => listed.progress.merge(progress),
+                Ok(None) => {
+                    drop(listing.unanswered.insert(*node, format!("it does not run {}", listed.name)))
+                }
+                Err(why) => drop(listing.unanswered.insert(*node, why.clone())),
+            }
+        }
+        listing.webhooks.push(listed);
+    }
+    Json(listing)
+}
+
+/// Succeeds with a note for the audit log.
+async fn add(
+    State(node): State<Node>,
+    Extension(role): Extension<Role>,
+    Path(name): Path<String>,
+    body: Bytes,
+) -> Result<(Extension<String>, StatusCode), Refused> {
+    let name = check(role, &name)?;
+    let AddWebhook { rooms, url, secret, replace } = serde_json::from_slice(&body).map_err(|error| {
+        // The parser quotes a misplaced string, which may be the secret or the URL.
+        let why = error.to_string();
+        let expected = r#"expected {"rooms": ["chat:*"], "url": "https://…", "secret": "whsec_…"}"#;
+        bad_request(if why.contains('"') { expected } else { &why })
+    })?;
+    if !(1..=PATTERNS_MAX).contains(&rooms.len()) {
+        return Err(bad_request(&format!("rooms: expected 1 to {PATTERNS_MAX} patterns")));
+    }
+    let note = format!("{} to {url}", rooms.iter().map(RoomPattern::as_str).collect::<Vec<_>>().join(","));
+    let mut webhook = Webhook { id: rand::random(), since: node.clock().now(), rooms, url, secret };
+    let present = record_of(&node, &name);
+    if let Some(record) = &present {
+        let former =
+            Webhook::decode(record).map_err(|why| conflict(format!("{name}: {why}: remove it first")))?;
+        (webhook.id, webhook.since) = (former.id, former.since);
+        if webhook.rooms != former.rooms {
+            let fix = "add a second webhook for further rooms, or remove this one first";
+            return Err(conflict(format!(
+                "the webhook {name} exists with other rooms, which cannot change: {fix}"
+            )));
+        }
+        if webhook != former && !replace {
+            let fix = "use another name, or --replace to change its URL and secret";
+            return Err(conflict(format!("the webhook {name} exists: {fix}")));
+        }
+    }
+    set(&node, &name, present, Some(webhook.encode())).await?;
+    // A node that runs the webhook sends every later item. One that does not answer in time goes by the items' times.
+    let _ = timeout(START_TIMEOUT, started(&node, &name)).await;
+    Ok((Extension(note), StatusCode::NO_CONTENT))
+}
+
+async fn remove(
+    State(node): State<Node>,
+    Extension(role): Extension<Role>,
+    Path(name): Path<String>,
+) -> Result<StatusCode, Refused> {
+    let name = check(role, &name)?;
+    let unknown = || conflict(format!("there is no webhook {name}: `roomkeeper webhook list` shows all"));
+    let present = record_of(&node, &name).ok_or_else(unknown)?;
+    set(&node, &name, Some(present), None).await.map(|()| StatusCode::NO_CONTENT)
+}
+
+fn check(role: Role, name: &str) -> Result<String, Refused> {
+    if role < Role::Admin {
+        return Err(Refused(
+            StatusCode::FORBIDDEN,
+            format!("this takes the role {}, and you have {role}", Role::Admin),
+        ));
+    }
+    name.parse::<WebhookName>().map(|name| name.to_string()).map_err(bad_request)
+}
+
+fn record_of(node: &Node, name: &str) -> Option<Bytes> {
+    node.records().borrow().get(&(RecordTable::Webhooks, name.to_owned())).cloned()
+}
+
+async fn set(node: &Node, name: &str, present: Option<Bytes>, record: Option<Bytes>) -> Result<(), Refused> {
+    let is_set = node.set_record(RecordTable::Webhooks, name.to_owned(), present, record).await?;
+    is_set
+        .then_some(())
+        .ok_or_else(|| conflict(format!("the webhook {name} has just been changed: try again")))
+}
+
+/// Returns when every node that answers runs the webhook.
+async fn started(node: &Node, name: &str) {
+    while progress_of_all(node)
+        .await
+        .iter()
+        .any(|(_, all)| all.as_ref().is_ok_and(|all| !all.contains_key(name)))
+    {
+        sleep(START_POLL).await;
+    }
+}
+
+async fn progress_of_all(node: &Node) -> Vec<(NodeId, Result<BTreeMap<String, Progress>, String>)> {
+    let parse = |json: Bytes| serde_json::from_slice(&json).map_err(|error| error.to_string());
+    let answers = node.progress_of_all(RecordTable::Webhooks).await;
+    answers.into_iter().map(|(node, answer)| (node, answer.and_then(parse))).collect()
+}
+
+fn bad_request(why: &str) -> Refused {
+    Refused(StatusCode::BAD_REQUEST, why.to_owned())
+}
+
+fn conflict(why: String) -> Refused {
+    Refused(StatusCode::CONFLICT, why)
+}

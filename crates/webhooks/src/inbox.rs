@@ -1,0 +1,76 @@
+//! Tells a dispatcher which rooms have new items. It is written on the threads that apply log entries, so it does little.
+
+use std::collections::{BTreeSet, HashMap};
+use std::ops::Range;
+
+use parking_lot::Mutex;
+use roomkeeper_room::Effect;
+use roomkeeper_types::{LifeId, Offset, RoomName, ShardId};
+use tokio::sync::Notify;
+
+use crate::webhook::Webhook;
+
+/// A room that has pending items.
+#[derive(Debug)]
+pub(crate) struct Notice {
+    pub(crate) shard: ShardId,
+    pub(crate) room: RoomName,
+    /// The offsets that were just appended. `None`: a scan found the room.
+    pub(crate) appended: Option<Range<Offset>>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Notices {
+    pub(crate) rooms: HashMap<LifeId, Notice>,
+    /// Shards whose notices did not fit, and which therefore need a scan.
+    pub(crate) overflowed: BTreeSet<ShardId>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Inbox {
+    rooms_max: usize,
+    /// The shards that are followed, and their notices.
+    state: Mutex<(BTreeSet<ShardId>, Notices)>,
+    pub(crate) filled: Notify,
+}
+
+impl Inbox {
+    pub(crate) fn new(rooms_max: usize) -> Self {
+        Self { rooms_max, state: Mutex::default(), filled: Notify::new() }
+    }
+
+    /// Ignores all other shards from now on.
+    pub(crate) fn follow(&self, shards: BTreeSet<ShardId>) {
+        self.state.lock().0 = shards;
+    }
+
+    pub(crate) fn take(&self) -> Notices {
+        std::mem::take(&mut self.state.lock().1)
+    }
+
+    pub(crate) fn note(&self, webhook: &Webhook, shard: ShardId, effects: &[Effect]) {
+        let (followed, notices) = &mut *self.state.lock();
+        if !followed.contains(&shard) {
+            return;
+        }
+        let was_empty = notices.rooms.is_empty();
+        for effect in effects {
+            let Effect::Appended { room, life, items } = effect else { continue };
+            let Some((first, last)) = items.first().zip(items.last()) else { continue };
+            let end = last.offset.next();
+            if let Some(Notice { appended: Some(appended), .. }) = notices.rooms.get_mut(life) {
+                appended.end = end;
+            } else if webhook.matches(room) {
+                if notices.rooms.len() < self.rooms_max {
+                    let appended = Some(first.offset..end);
+                    notices.rooms.insert(*life, Notice { shard, room: room.clone(), appended });
+                } else {
+                    notices.overflowed.insert(shard);
+                }
+            }
+        }
+        if was_empty && !notices.rooms.is_empty() {
+            self.filled.notify_one();
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! The steps that wait for the disk, the log or the receiver. A dispatcher runs each as a task.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use roomkeeper_cluster::Reads;
+use roomkeeper_room::read::Names;
+use roomkeeper_room::{Outcome, Refusal, RowsError};
+use roomkeeper_rooms::host::{Completion, Owned, SubmitError, View};
+use roomkeeper_types::{LifeId, Offset, RoomName, Timestamp};
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+
+use crate::request;
+use crate::rows::{Cursors, Position, read_batch};
+use crate::transport::{Failure, REQUEST_TIMEOUT, Transport};
+use crate::webhook::Webhook;
+
+/// What an attempt is to send.
+#[derive(Debug)]
+pub(crate) struct Attempt {
+    pub(crate) room: RoomName,
+    pub(crate) life: LifeId,
+    pub(crate) next: Offset,
+    /// Where the failed attempt before it ended.
+    pub(crate) end: Option<Offset>,
+}
+
+/// What became of an [`Attempt`].
+#[derive(Debug)]
+pub(crate) enum Attempted {
+    Sent(Sent),
+    /// The room was deleted.
+    Gone,
+    /// This node's lease on the shard has expired, at least for the moment.
+    Postponed,
+    Unreadable(Failure),
+}
+
+#[derive(Debug)]
+pub(crate) struct Sent {
+    pub(crate) missed: Range<Offset>,
+    /// The offset behind the batch.
+    pub(crate) end: Offset,
+    pub(crate) room_end: Offset,
+    /// The times of the first and the last item.
+    pub(crate) times: Option<(Timestamp, Timestamp)>,
+    pub(crate) response: Result<(), Failure>,
+}
+
+/// What the jobs of one webhook share.
+pub(crate) struct Jobs {
+    pub(crate) webhook: Webhook,
+    pub(crate) cursors: Cursors,
+    pub(crate) reads: Reads,
+    pub(crate) transport: Arc<dyn Transport>,
+}
+
+impl Jobs {
+    pub(crate) async fn scan(
+        self: Arc<Self>,
+        owned: Owned,
+        after: Option<RoomName>,
+    ) -> Result<Names, Failure> {
+        let (jobs, view) = (self.clone(), owned.view());
+        // A page is too much work for a runtime thread, even from memory.
+        self.reads
+            .wait(move || jobs.cursors.scan(&view, &jobs.webhook, after.as_ref()))
+            .await
+            .map_err(unreadable)
+    }
+
+    pub(crate) async fn load(
+        self: Arc<Self>,
+        owned: Owned,
+        life: LifeId,
+        first_seen: Option<Offset>,
+    ) -> Result<Option<Position>, Failure> {
+        let jobs = self.clone();
+        let read = move |view: &View| jobs.cursors.position(view, life, first_seen);
+        self.reads.read(&owned.view(), read).await.map_err(unreadable)
+    }
+
+    pub(crate) async fn attempt(self: Arc<Self>, owned: Owned, attempt: Attempt) -> Attempted {
+        let Attempt { room, life, next, end } = attempt;
+        let read = self.reads.read(&owned.view(), move |view| read_batch(view, life, next, end)).await;
+        let batch = match read {
+            // A former owner may not have heard of a redaction.
+            _ if !owned.is_current() => return Attempted::Postponed,
+            Ok(Some(batch)) => batch,
+            Ok(None) => return Attempted::Gone,
+            Err(error) => return Attempted::Unreadable(unreadable(error)),
+        };
+        let (missed, end, room_end) = (batch.missed.clone(), batch.end(), batch.room_end);
+        let times = batch.items.first().zip(batch.items.last()).map(|(first, last)| (first.time, last.time));
+        let request = match request::build(&self.webhook, (&room, life), batch, owned.now()) {
+            Ok(request) => request,
+            Err(error) => {
+                return Attempted::Unreadable(Failure::Storage(format!("cannot encode the items: {error}")));
+            }
+        };
+        tokio::select! {
+            response = timeout(REQUEST_TIMEOUT, self.transport.post(&self.webhook.url, request)) => {
+                let response = response.unwrap_or(Err(Failure::Timeout));
+                Attempted::Sent(Sent { missed, end, room_end, times, response })
+            }
+            () = owned.lost() => Attempted::Postponed,
+        }
+    }
+
+    /// Stores `next` as the first pending offset. `Ok(false)`: the shard is changing its owner.
+    pub(crate) async fn save(
+        self: Arc<Self>,
+        owned: Owned,
+        (room, life): (RoomName, LifeId),
+        next: Offset,
+    ) -> Result<bool, Failure> {
+        let (sender, outcome) = oneshot::channel();
+        let done = Completion::new(move |outcome| drop(sender.send(outcome)));
+        owned.submit(self.cursors.store(room, life, next), done).await;
+        let failed = |why: String| Err(Failure::Storage(format!("cannot store the cursor: {why}")));
+        match outcome.await {
+            // A deleted room needs no cursor.
+            Ok(Ok(Outcome::Refused(Refusal::NotFound | Refusal::Recreated { .. }))) => Ok(true),
+            Ok(Ok(Outcome::Refused(refusal))) => failed(refusal.to_string()),
+            Ok(Ok(_)) => Ok(true),
+            Ok(Err(error @ SubmitError::DiskFull)) => failed(error.to_string()),
+            Ok(Err(SubmitError::NotProposed | SubmitError::Unknown(_))) | Err(_) => Ok(false),
+        }
+    }
+}
+
+fn unreadable(error: RowsError) -> Failure {
+    Failure::Storage(error.to_string())
+}

@@ -1,0 +1,52 @@
+//! Sends the items of rooms to backends: signed, in order per room, and at least once (`docs/webhooks.md`).
+//!
+//! A [`Webhook`] is a cluster-wide record. Each node runs one [`Dispatcher`] per webhook, for the shards that it owns. The position
+//! in a room is one of that room's cursors, and every attempt reads from the room's log. Memory holds positions, never messages.
+//!
+//! Absent here: who may use the admin routes, and their audit records (gateway).
+
+// Each module imports only those below it in this list.
+mod admin;
+mod metrics;
+mod supervisor;
+
+mod dispatcher;
+
+mod backlog;
+mod inbox;
+mod jobs;
+mod throttle;
+
+mod progress;
+mod request;
+mod rows;
+mod transport;
+mod webhook;
+
+use std::sync::Arc;
+
+use prometheus_client::registry::Registry;
+use roomkeeper_cluster::Node;
+use roomkeeper_rooms::Rooms;
+use tokio_util::sync::CancellationToken;
+
+pub use admin::{AddWebhook, Listed, Listing, PATH};
+pub use dispatcher::{Dispatcher, Environment, Handle};
+pub use progress::{Failures, Incident, Progress};
+pub use transport::{Failure, HttpTransport, Request, Transport};
+pub use webhook::{Endpoint, Secret, Webhook, WebhookName};
+
+/// Starts this node's part, and returns the routes for the admin port.
+pub fn start(
+    node: Node,
+    rooms: Arc<Rooms>,
+    registry: &mut Registry,
+    stop: CancellationToken,
+) -> axum::Router {
+    let running = supervisor::Running::default();
+    registry
+        .sub_registry_with_prefix("roomkeeper_webhook")
+        .register_collector(Box::new(metrics::Metrics(running.clone())));
+    tokio::spawn(stop.run_until_cancelled_owned(supervisor::run(node.clone(), rooms, running)));
+    admin::router(node)
+}

@@ -1,0 +1,80 @@
+//! Encodes and signs a batch, as the Standard Webhooks specification 1.0.0 describes.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use ring::digest::{SHA256, digest};
+use roomkeeper_protocol::{HistoryOk, Reply, encode_reply_json};
+use roomkeeper_rooms::to_protocol;
+use roomkeeper_types::{LifeId, Offset, RoomName, Timestamp};
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+
+use crate::rows::Batch;
+use crate::transport::Request;
+use crate::webhook::Webhook;
+
+/// Bytes of the hash that make a request's id.
+const ID_BYTES: usize = 18;
+
+#[derive(Serialize)]
+struct Event<'a> {
+    r#type: &'static str,
+    timestamp: String,
+    data: Data<'a>,
+}
+
+#[derive(Serialize)]
+struct Data<'a> {
+    room: &'a RoomName,
+    life: LifeId,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    missed: Option<Missed>,
+    items: &'a RawValue,
+}
+
+/// The part of a `history` reply that a request carries. Only the protocol's codec can encode items.
+#[derive(Deserialize)]
+struct History<'a> {
+    #[serde(borrow)]
+    items: &'a RawValue,
+}
+
+/// Both inclusive.
+#[derive(Serialize)]
+struct Missed {
+    first: Offset,
+    last: Offset,
+}
+
+/// The id depends only on the webhook, the room's life and the offsets. It is equal on every node, and never names other items.
+pub(crate) fn build(
+    webhook: &Webhook,
+    (room, life): (&RoomName, LifeId),
+    batch: Batch,
+    now: Timestamp,
+) -> serde_json::Result<Request> {
+    let named =
+        format!("{:x} {life} {} {} {}", webhook.id, batch.missed.start, batch.missed.end, batch.end());
+    let id =
+        format!("msg_{}", URL_SAFE_NO_PAD.encode(&digest(&SHA256, named.as_bytes()).as_ref()[..ID_BYTES]));
+    let (next, Batch { missed, items, .. }) = (batch.end(), batch);
+    // An import may name any time, and RFC 3339 has four digits for the year.
+    let time = items.first().map_or(now, |item| item.time.min(now));
+    let timestamp =
+        humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(time.millis())).to_string();
+    let missed =
+        (!missed.is_empty()).then(|| Missed { first: missed.start, last: Offset(missed.end.get() - 1) });
+    let items = items.into_iter().map(to_protocol).collect();
+    let history = encode_reply_json(&Reply::History(HistoryOk { items, next, more_held: false }));
+    let data = Data { room, life, missed, items: serde_json::from_slice::<History<'_>>(&history)?.items };
+    let body = serde_json::to_vec(&Event { r#type: "room.items", timestamp, data })?;
+    let timestamp_s = now.millis() / 1_000;
+    Ok(Request {
+        signature: webhook.secret.sign(&id, timestamp_s, &body),
+        id,
+        timestamp_s,
+        body: body.into(),
+    })
+}

@@ -1,0 +1,151 @@
+//! Reads a webhook's position and its next batch from a shard's rows, and builds the command that stores the position.
+//!
+//! The position is the cursor `ID`, which holds the last delivered offset. A cursor cannot hold 0, so the cursor `ID.first` marks
+//! a room whose first item is still to be delivered. A room with neither starts at the first item since the webhook was added.
+
+use std::ops::Range;
+
+use roomkeeper_room::read::{self, NameRange, Names, RoomInfo};
+use roomkeeper_room::{Command, Commit, CursorId, Item, Rows, RowsError};
+use roomkeeper_types::{LifeId, Offset, RoomName, Timestamp};
+
+use crate::webhook::Webhook;
+
+/// The user who owns the cursors of all webhooks. Part of the stored format.
+const USER: &str = "~cluster:webhooks";
+/// By [`Item::size`]. With base64 it stays below 100 KB, the default limit of common body parsers.
+const BATCH_BYTES: usize = 64 << 10;
+/// Room names that a scan reads at a time.
+const PAGE_NAMES: usize = 256;
+
+/// Where a webhook is in a room.
+#[derive(Debug, Clone)]
+pub(crate) struct Position {
+    /// The offsets that are not delivered.
+    pub(crate) pending: Range<Offset>,
+    /// Whether a new owner would find the same start, even if retention trimmed the room first.
+    pub(crate) is_stored: bool,
+    /// The time of the oldest pending item that the room still has, if it had to be read.
+    pub(crate) oldest: Option<Timestamp>,
+}
+
+/// The content of one request.
+#[derive(Debug)]
+pub(crate) struct Batch {
+    /// Offsets that retention removed before they were delivered. The items follow at its end.
+    pub(crate) missed: Range<Offset>,
+    pub(crate) items: Vec<Item>,
+    /// The room's next offset.
+    pub(crate) room_end: Offset,
+}
+
+impl Batch {
+    /// The offset behind the batch.
+    pub(crate) fn end(&self) -> Offset {
+        Offset(self.missed.end.get() + self.items.len() as u64)
+    }
+}
+
+/// Reads and writes the positions of one webhook.
+#[derive(Debug)]
+pub(crate) struct Cursors {
+    delivered: CursorId,
+    first_pending: CursorId,
+    since: Timestamp,
+}
+
+impl Cursors {
+    pub(crate) fn of(webhook: &Webhook) -> Self {
+        let cursor = |suffix: &str| CursorId {
+            user: USER.parse().expect("it is a valid user name"),
+            consumer: format!("{:032x}{suffix}", webhook.id).parse().expect("it is a valid consumer name"),
+        };
+        Self { delivered: cursor(""), first_pending: cursor(".first"), since: webhook.since }
+    }
+
+    /// The command that stores `next` as the first pending offset. The room must have an item.
+    pub(crate) fn store(&self, room: RoomName, life: LifeId, next: Offset) -> Command {
+        let (cursor, offset) = match next {
+            Offset::FIRST => (self.first_pending.clone(), Offset::FIRST),
+            _ => (self.delivered.clone(), Offset(next.get() - 1)),
+        };
+        Command::Commit(Commit { room, life: Some(life), cursor, offset, reset: false })
+    }
+
+    /// `first_seen` is an offset that was appended while the webhook was running. `None`: the room was deleted.
+    pub(crate) fn position<R: Rows>(
+        &self,
+        rows: &R,
+        life: LifeId,
+        first_seen: Option<Offset>,
+    ) -> Result<Option<Position>, RowsError> {
+        let Some(room) = read::life(rows, life)? else { return Ok(None) };
+        let stored = self.stored_start(rows, &room)?;
+        let start = match stored {
+            Some(start) => start,
+            None => self.first_since(rows, &room)?.min(first_seen.unwrap_or(room.next)),
+        };
+        let oldest = if first_seen == Some(start) { None } else { time_at(rows, &room, start)? };
+        Ok(Some(Position { pending: start..room.next, is_stored: stored.is_some(), oldest }))
+    }
+
+    /// One page of the rooms behind `after` that match and have pending items.
+    pub(crate) fn scan<R: Rows>(
+        &self,
+        rows: &R,
+        webhook: &Webhook,
+        after: Option<&RoomName>,
+    ) -> Result<Names, RowsError> {
+        let range = NameRange { prefix: webhook.prefix(), below: None, after: after.map(RoomName::as_str) };
+        read::names(rows, range, PAGE_NAMES, &mut { PAGE_NAMES }, |name, life| {
+            Ok(webhook.matches(name)
+                && self.position(rows, life, None)?.is_some_and(|it| !it.pending.is_empty()))
+        })
+    }
+
+    fn stored_start<R: Rows>(&self, rows: &R, room: &RoomInfo) -> Result<Option<Offset>, RowsError> {
+        if let Some(delivered) = read::cursor(rows, room.life, &self.delivered)? {
+            return Ok(Some(delivered.next()));
+        }
+        let is_all_new =
+            room.created >= self.since || read::cursor(rows, room.life, &self.first_pending)?.is_some();
+        Ok(is_all_new.then_some(Offset::FIRST))
+    }
+
+    /// The first kept offset whose time is `since` or later, by binary search. It tries the newest item first, since most rooms
+    /// without a cursor have nothing new.
+    fn first_since<R: Rows>(&self, rows: &R, room: &RoomInfo) -> Result<Offset, RowsError> {
+        let (mut low, mut high) = (room.first.get(), room.next.get());
+        let mut probe = high - 1;
+        while low < high {
+            if time_at(rows, room, Offset(probe))?.is_some_and(|time| time >= self.since) {
+                high = probe;
+            } else {
+                low = probe + 1;
+            }
+            probe = low.midpoint(high);
+        }
+        Ok(Offset(low))
+    }
+}
+
+/// The time of the first kept item from this offset on.
+fn time_at<R: Rows>(rows: &R, room: &RoomInfo, offset: Offset) -> Result<Option<Timestamp>, RowsError> {
+    let offset = offset.max(room.first);
+    Ok(read::history(rows, room.life, offset, offset, 1, 0)?.first().map(|item| item.time))
+}
+
+/// The batch that starts at `next`. A retry passes the `end` of its first attempt, which holds unless retention has passed it.
+/// `None`: the room was deleted.
+pub(crate) fn read_batch<R: Rows>(
+    rows: &R,
+    life: LifeId,
+    next: Offset,
+    end: Option<Offset>,
+) -> Result<Option<Batch>, RowsError> {
+    let Some(room) = read::life(rows, life)? else { return Ok(None) };
+    let from = next.max(room.first);
+    let end = end.filter(|end| *end >= from).unwrap_or(room.next);
+    let items = read::history(rows, life, from, Offset(end.get() - 1), usize::MAX, BATCH_BYTES)?;
+    Ok(Some(Batch { missed: next..from, items, room_end: room.next }))
+}

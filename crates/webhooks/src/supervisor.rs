@@ -1,0 +1,102 @@
+//! Keeps one dispatcher running for each webhook of the cluster. Until the first one is added, it only waits.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::RwLock;
+use roomkeeper_cluster::{Node, RecordTable, Records};
+use roomkeeper_rooms::Rooms;
+use roomkeeper_rooms::host::Route;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::dispatcher::{Dispatcher, Environment, Handle};
+use crate::progress::Progress;
+use crate::transport::HttpTransport;
+use crate::webhook::Webhook;
+
+/// Most rooms in one webhook's backlog on one node. Each takes about 400 bytes.
+const ROOMS_MAX: usize = 200_000;
+
+/// The dispatchers of this node, by their webhook's name.
+#[derive(Clone, Default)]
+pub(crate) struct Running(Arc<RwLock<BTreeMap<String, Arc<Handle>>>>);
+
+impl Running {
+    pub(crate) fn progress(&self) -> BTreeMap<String, Progress> {
+        self.0.read().iter().map(|(name, handle)| (name.clone(), handle.progress())).collect()
+    }
+}
+
+/// The records of all webhooks, by name.
+pub(crate) fn records_of(records: &Records) -> BTreeMap<String, Bytes> {
+    let webhooks = records.iter().filter(|((table, _), _)| *table == RecordTable::Webhooks);
+    webhooks.map(|((_, name), record)| (name.clone(), record.clone())).collect()
+}
+
+/// Dropping it stops the dispatchers.
+pub(crate) async fn run(node: Node, rooms: Arc<Rooms>, running: Running) {
+    let shown = running.clone();
+    node.serve_progress(RecordTable::Webhooks, move || {
+        serde_json::to_vec(&shown.progress()).expect("strings and numbers are valid JSON").into()
+    });
+    let mut records = node.records();
+    if records.wait_for(|records| !records_of(records).is_empty()).await.is_err() {
+        return;
+    }
+    let environment = match environment(&rooms).await {
+        Ok(environment) => environment,
+        Err(error) => return tracing::error!(error, "webhooks are not sent: there is no HTTP client"),
+    };
+    let listening = running.clone();
+    rooms.hub.listen_to_effects(Box::new(move |shard, effects| {
+        for handle in listening.0.read().values() {
+            handle.applied(shard, effects);
+        }
+    }));
+    let mut tasks: BTreeMap<String, (Bytes, Option<AbortOnDropHandle<()>>)> = BTreeMap::new();
+    loop {
+        let wanted = records_of(&records.borrow_and_update());
+        tasks.retain(|name, (record, _)| wanted.get(name) == Some(record));
+        running.0.write().retain(|name, _| tasks.contains_key(name));
+        for (name, record) in wanted {
+            tasks
+                .entry(name)
+                .or_insert_with_key(|name| (record.clone(), start(name, &record, &environment, &running)));
+        }
+        if records.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+fn start(
+    name: &str,
+    record: &[u8],
+    environment: &Environment,
+    running: &Running,
+) -> Option<AbortOnDropHandle<()>> {
+    let unreadable = |error: &&str| tracing::error!(webhook = name, error, "a webhook is not sent");
+    let webhook = Webhook::decode(record).inspect_err(unreadable).ok()?;
+    let (dispatcher, handle) = Dispatcher::new(name.to_owned(), webhook, environment.clone());
+    // Before its first scan, so that no item falls between the two.
+    running.0.write().insert(name.to_owned(), handle);
+    Some(AbortOnDropHandle::new(tokio::spawn(dispatcher.run())))
+}
+
+async fn environment(rooms: &Rooms) -> Result<Environment, String> {
+    let transport =
+        tokio::task::spawn_blocking(HttpTransport::new).await.map_err(|error| error.to_string())?;
+    let host = rooms.host.clone();
+    Ok(Environment {
+        shards: host.shards(),
+        clock: host.clock(),
+        owned: Arc::new(move |shard| match host.route(shard) {
+            Route::Owned(owned) => Some(owned),
+            Route::Elsewhere(_) | Route::Electing(_) => None,
+        }),
+        reads: rooms.reads.clone(),
+        transport: Arc::new(transport.map_err(|error| error.to_string())?),
+        rooms_max: ROOMS_MAX,
+    })
+}

@@ -1,0 +1,193 @@
+//! A webhook's definition, and its stored form.
+
+use std::fmt;
+use std::ops::RangeInclusive;
+use std::str::FromStr;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use reqwest::Url;
+use ring::hmac;
+use roomkeeper_auth::RoomPattern;
+use roomkeeper_types::{RoomName, Timestamp};
+use serde::{Deserialize, Serialize};
+
+const VERSION: u8 = 1;
+const NAME_LEN_MAX: usize = 64;
+const URL_LEN_MAX: usize = 2_048;
+const SECRET_PREFIX: &str = "whsec_";
+/// As the Standard Webhooks specification requires.
+const SECRET_BYTES: RangeInclusive<usize> = 24..=64;
+
+/// Where the items of which rooms go. Stored as a version byte, then JSON.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Webhook {
+    /// Random, and never shown. It names the cursors, so no client can guess and move them, and a webhook that is added again
+    /// under the same name starts afresh.
+    pub id: u128,
+    /// When it was added. Earlier items are not sent.
+    pub since: Timestamp,
+    /// Its rooms.
+    pub rooms: Vec<RoomPattern>,
+    /// The receiver.
+    pub url: Endpoint,
+    /// Signs the requests.
+    pub secret: Secret,
+}
+
+impl Webhook {
+    /// Whether the room's items are sent. Private rooms and the audit room need a pattern that starts with `~`.
+    #[must_use]
+    pub fn matches(&self, room: &RoomName) -> bool {
+        let is_private = room.as_str().starts_with('~');
+        self.rooms
+            .iter()
+            .any(|pattern| pattern.as_str().starts_with('~') == is_private && pattern.matches(room))
+    }
+
+    /// What the names of all its rooms begin with.
+    pub(crate) fn prefix(&self) -> &str {
+        let prefixes = self.rooms.iter().map(RoomPattern::prefix);
+        // Patterns are ASCII.
+        let common =
+            prefixes.reduce(|a, b| &a[..a.bytes().zip(b.bytes()).take_while(|(a, b)| a == b).count()]);
+        common.unwrap_or_default()
+    }
+
+    pub(crate) fn encode(&self) -> Bytes {
+        let mut out = vec![VERSION];
+        serde_json::to_writer(&mut out, self).expect("strings and numbers are valid JSON");
+        out.into()
+    }
+
+    /// The error never quotes the record, which holds the secret.
+    pub(crate) fn decode(record: &[u8]) -> Result<Self, &'static str> {
+        match record {
+            [VERSION, json @ ..] => serde_json::from_slice(json).map_err(|_| "its record is damaged"),
+            _ => Err("its record has a version that this release cannot read"),
+        }
+    }
+}
+
+/// A webhook's name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct WebhookName(String);
+
+impl FromStr for WebhookName {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
+        let is_valid = (1..=NAME_LEN_MAX).contains(&text.len()) && text.chars().all(is_allowed);
+        is_valid
+            .then(|| Self(text.to_owned()))
+            .ok_or("a webhook's name is 1 to 64 of the characters A-Z a-z 0-9 _ -")
+    }
+}
+
+impl fmt::Display for WebhookName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// A receiver's URL. `Display` and `Debug` omit its user, password and query, which may be credentials.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct Endpoint(pub(crate) Url);
+
+impl FromStr for Endpoint {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let is_http = |url: &Url| matches!(url.scheme(), "http" | "https");
+        let url = Url::parse(text).ok().filter(is_http);
+        let url = url.ok_or(
+            "expected a URL that starts with https:// or http://, such as https://example.com/hooks",
+        )?;
+        (url.as_str().len() <= URL_LEN_MAX)
+            .then_some(Self(url))
+            .ok_or("a webhook's URL has at most 2048 characters")
+    }
+}
+
+impl TryFrom<String> for Endpoint {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        text.parse()
+    }
+}
+
+impl From<Endpoint> for String {
+    fn from(endpoint: Endpoint) -> Self {
+        endpoint.0.into()
+    }
+}
+
+impl fmt::Display for Endpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let query = if self.0.query().is_some() { "?…" } else { "" };
+        write!(f, "{}{}{query}", self.0.origin().ascii_serialization(), self.0.path())
+    }
+}
+
+impl fmt::Debug for Endpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+/// A signing secret. Its text is `whsec_`, then base64.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct Secret(Vec<u8>);
+
+impl Secret {
+    /// A random secret of 32 bytes.
+    #[must_use]
+    pub fn generate() -> Self {
+        Self(rand::random::<[u8; 32]>().to_vec())
+    }
+
+    /// The header `webhook-signature` of a request with this id, Unix time and body.
+    #[must_use]
+    pub fn sign(&self, id: &str, timestamp_s: u64, body: &[u8]) -> String {
+        let mut mac = hmac::Context::with_key(&hmac::Key::new(hmac::HMAC_SHA256, &self.0));
+        mac.update(format!("{id}.{timestamp_s}.").as_bytes());
+        mac.update(body);
+        format!("v1,{}", STANDARD.encode(mac.sign()))
+    }
+}
+
+impl FromStr for Secret {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let bytes = text.strip_prefix(SECRET_PREFIX).and_then(|base64| STANDARD.decode(base64).ok());
+        bytes.filter(|bytes| SECRET_BYTES.contains(&bytes.len())).map(Self).ok_or(
+            "a secret is whsec_ and 24 to 64 bytes in base64, such as the output of: echo whsec_$(openssl rand -base64 32)",
+        )
+    }
+}
+
+impl TryFrom<String> for Secret {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        text.parse()
+    }
+}
+
+impl From<Secret> for String {
+    fn from(secret: Secret) -> Self {
+        format!("{SECRET_PREFIX}{}", STANDARD.encode(secret.0))
+    }
+}
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Secret(..)")
+    }
+}
