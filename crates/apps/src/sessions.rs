@@ -16,7 +16,7 @@ use roomkeeper_room::RoomOptions;
 use roomkeeper_rooms::host::Route;
 use roomkeeper_rooms::{Failure, LocalRoom, Rooms, publish_of};
 use roomkeeper_sandbox::SessionPlace;
-use roomkeeper_types::{AppName, MessageId, NodeId, RefusalCause, RoomName, ShardId, Timestamp, Via};
+use roomkeeper_types::{Access, AppName, MessageId, NodeId, RefusalCause, RoomName, ShardId, Timestamp, Via};
 use serde::Deserialize;
 use tokio::time::Instant;
 
@@ -139,7 +139,7 @@ impl Sessions {
         publish: Publish,
         deadline: Instant,
     ) -> Result<PublishOk, Error> {
-        let create = grant.begins.then(|| self.room_options());
+        let create = grant.begins.then(|| self.room_options(&grant.room));
         room.publish_creating(&grant.identity(), publish, create, deadline).await.map_err(
             |Failure { error, cause }| {
                 let is_over = matches!(cause, Some(RefusalCause::SessionOver | RefusalCause::AppRemoved));
@@ -148,12 +148,16 @@ impl Sessions {
         )
     }
 
-    fn room_options(&self) -> RoomOptions {
-        let defaults = RoomOptions::from(self.rooms.config().room_defaults);
+    /// The executor adds the access that the app declares.
+    fn room_options(&self, room: &RoomName) -> RoomOptions {
+        let config = self.rooms.config();
+        let defaults = RoomOptions::from(config.room_defaults);
+        let is_granted = config.granted_rooms.iter().any(|pattern| pattern.matches(room));
         let least = |default: Option<u64>, most| Some(default.map_or(most, |default| default.min(most)));
         RoomOptions {
             retain_messages: least(defaults.retain_messages, MESSAGES_MAX),
             retain_bytes: least(defaults.retain_bytes, BYTES_MAX),
+            access: if is_granted { Access::Granted } else { Access::Token },
             ..defaults
         }
     }

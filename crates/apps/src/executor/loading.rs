@@ -40,12 +40,14 @@ impl Executor {
                 if *attempts == 0 {
                     continue;
                 }
-                match self.runner.load(app.clone(), version, release.code.as_ref().clone()).await {
+                let loaded = self.runner.load(app.clone(), version, release.code.as_ref().clone()).await;
+                let is_tried = loaded.is_ok();
+                match loaded {
                     Ok(Ok(about)) => {
                         tracing::info!(%app, %version, "app loaded");
                         *attempts = 0;
                         self.note_session(app, about.session);
-                        self.privacy.lock().insert(app.clone(), about.is_private);
+                        self.abouts.lock().insert(app.clone(), about);
                         self.loaded.send_modify(|loaded| {
                             loaded.insert(app.clone(), version);
                         });
@@ -65,6 +67,9 @@ impl Executor {
                         }
                     }
                     Err(error) => tracing::error!(%app, %version, %error, "app is not loaded yet"),
+                }
+                if is_tried {
+                    self.tried.send_if_modified(|tried| tried.insert(app.clone(), version) != Some(version));
                 }
                 is_done &= *attempts == 0;
             }

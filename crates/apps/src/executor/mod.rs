@@ -2,9 +2,11 @@
 //!
 //! - `queue`: the publishes of one room wait for their round. `budget` bounds the bytes of all queues.
 //! - `views`: watched views, computed again when their rows change.
+//! - `access`: the access of an app's new rooms, and who may see views.
 //! - `loading`, `removal`: which version of each app runs, and what happens to the rooms of a removed app.
 //! - `rows`: an app's rows, as the worker reads them. `placement`: the settings of apps with sessions.
 
+mod access;
 mod budget;
 mod loading;
 mod placement;
@@ -24,11 +26,11 @@ use parking_lot::Mutex;
 use prometheus_client::registry::Registry;
 use roomkeeper_cluster::Reads;
 use roomkeeper_protocol::Error;
-use roomkeeper_room::{Command, Outcome, Refusal, read};
+use roomkeeper_room::{Command, Effect, Outcome, Refusal, read};
 use roomkeeper_rooms::host::{Completion, Host, Owned, SubmitError, Tenure};
-use roomkeeper_rooms::{AppRuntime, Hub, ViewId, Viewer, WatchGuard};
-use roomkeeper_sandbox::{Line, Options, Runner, Session};
-use roomkeeper_types::{AppName, AppVersion, Apps, Offset, RemovedApps, RoomName, ShardId, UserId};
+use roomkeeper_rooms::{AppRuntime, Hub, ViewId, Viewer, WatchGuard, errors};
+use roomkeeper_sandbox::{About, Line, Options, Runner, Session};
+use roomkeeper_types::{Access, AppName, AppVersion, Apps, Offset, RemovedApps, RoomName, ShardId, UserId};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 
@@ -41,6 +43,8 @@ pub(crate) use placement::SessionNode;
 
 /// How long a room waits for a version of its app to be loaded.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long the disk may take to say what a room is.
+const READ_MAX: Duration = Duration::from_secs(5);
 
 /// The apps of the rooms that this node owns.
 pub struct Executor {
@@ -52,10 +56,12 @@ pub struct Executor {
     runner: Runner,
     /// The version of each app that the worker runs.
     loaded: watch::Sender<BTreeMap<AppName, AppVersion>>,
+    /// The newest version of each app that the worker has loaded or rejected.
+    tried: watch::Sender<BTreeMap<AppName, AppVersion>>,
     /// The loaded apps whose rooms are sessions.
     sessions: Mutex<BTreeMap<AppName, Session>>,
-    /// Whether each app that this node has loaded keeps its inputs private.
-    privacy: Mutex<BTreeMap<AppName, bool>>,
+    /// What each app declares, in the version that this node loaded last.
+    abouts: Mutex<BTreeMap<AppName, About>>,
     queues: Mutex<HashMap<(Tenure, RoomName), QueueHandle>>,
     /// The next [`Run::generation`](roomkeeper_sandbox::Run::generation).
     generations: AtomicU64,
@@ -64,8 +70,8 @@ pub struct Executor {
     hub: Arc<Hub>,
     budget: Budget,
     reads: Reads,
-    /// By shard: notified when an app there has told something.
-    told: Vec<Notify>,
+    /// By shard: notified when an app there has told something, or a room has a notice to send.
+    told: Arc<[Notify]>,
     pub(crate) metrics: AppMetrics,
 }
 
@@ -79,6 +85,13 @@ impl Executor {
         (options, removal_grace): (Options, Duration),
         reads: Reads,
     ) -> Arc<Self> {
+        let told: Arc<[Notify]> = host.shards().iter().map(|_| Notify::new()).collect();
+        let noticed = told.clone();
+        hub.listen_to_effects(Box::new(move |shard: ShardId, effects: &[Effect]| {
+            if effects.iter().any(|effect| matches!(effect, Effect::Noticed)) {
+                noticed[shard.0 as usize].notify_one();
+            }
+        }));
         Arc::new(Self {
             deployed: host.apps(),
             removed: host.removed_apps(),
@@ -86,15 +99,16 @@ impl Executor {
             runner: Runner::start(options.clone()),
             options,
             loaded: watch::Sender::default(),
+            tried: watch::Sender::default(),
             sessions: Mutex::default(),
-            privacy: Mutex::default(),
+            abouts: Mutex::default(),
             queues: Mutex::default(),
             generations: AtomicU64::default(),
             views: Mutex::default(),
             hub,
             budget: Budget::new(),
             reads,
-            told: host.shards().iter().map(|_| Notify::new()).collect(),
+            told,
             metrics: AppMetrics::default(),
         })
     }
@@ -147,7 +161,7 @@ impl Executor {
     /// Whether what the rooms of this app tell is private, because it keeps its inputs private. An app that this node
     /// cannot load counts as private.
     async fn tells_privately(&self, app: AppName) -> bool {
-        let is_known = || self.privacy.lock().get(&app).copied();
+        let is_known = || self.abouts.lock().get(&app).map(|about| about.is_private);
         let Some(version) = self.deployed.borrow().get(&app).map(|release| release.version) else {
             return is_known().unwrap_or_else(|| self.removed.borrow().contains_key(&app));
         };
@@ -155,20 +169,12 @@ impl Executor {
         self.wait_for(&app, version).await.is_err() || is_known().unwrap_or(true)
     }
 
-    /// Resolves when an app is deployed, or was.
-    pub(crate) async fn first_deployed(&self) {
-        let (mut deployed, mut removed) = (self.deployed.clone(), self.removed.clone());
-        let is_there = tokio::select! {
-            apps = deployed.wait_for(|apps| !apps.is_empty()) => apps.is_ok(),
-            apps = removed.wait_for(|apps| !apps.is_empty()) => apps.is_ok(),
-        };
-        if !is_there {
-            // The cluster has stopped.
-            std::future::pending().await
-        }
+    /// Whether any app is deployed, or was.
+    pub(crate) fn has_apps(&self) -> bool {
+        !self.deployed.borrow().is_empty() || !self.removed.borrow().is_empty()
     }
 
-    /// Resolves when an app of a room in this shard has told something.
+    /// Resolves when a room in this shard has a new event or notice to deliver.
     pub(crate) async fn told(&self, shard: ShardId) {
         match self.told.get(shard.0 as usize) {
             Some(told) => told.notified().await,
@@ -194,8 +200,11 @@ impl AppRuntime for Executor {
     }
 
     fn may_have_app(&self, room: &RoomName, has_no_app: &AtomicBool) -> bool {
-        let has_apps = !self.deployed.borrow().is_empty() || !self.removed.borrow().is_empty();
-        has_apps && (!has_no_app.load(Ordering::Acquire) || self.named_by(room).is_some())
+        self.has_apps() && (!has_no_app.load(Ordering::Acquire) || self.named_by(room).is_some())
+    }
+
+    fn access<'a>(&'a self, app: &'a AppName) -> BoxFuture<'a, Result<Access, Error>> {
+        Box::pin(async move { self.declared_access(app).await.map_err(|error| errors::unsubmitted(&error)) })
     }
 
     fn propose<'a>(
@@ -225,8 +234,9 @@ impl AppRuntime for Executor {
         owned: &'a Owned,
         view: &'a ViewId,
         user: &'a UserId,
+        is_exempt: bool,
     ) -> BoxFuture<'a, Result<Bytes, Error>> {
-        Box::pin(self.see(owned, view, user))
+        Box::pin(self.see(owned, view, user, is_exempt))
     }
 
     fn watch(

@@ -3,8 +3,11 @@
 //! Each room with watchers has one task here. It computes a view from this node's applied rows for each new watcher, and again when a
 //! row that the view has read changes. It gives the worker as many views as fit into one turn, and changes collect meanwhile. A view that
 //! does not read the user runs once for all watchers. A value is pushed if it has changed and this node still owns the room.
+//!
+//! In a granted room, each round first checks its watchers' grants in the rows that the views will read. So no value shows a change that
+//! followed its watcher's revocation.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,16 +16,17 @@ use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
 use roomkeeper_protocol::{Error, ErrorCode};
-use roomkeeper_room::read;
+use roomkeeper_room::read::{self, RoomInfo};
 use roomkeeper_rooms::errors;
 use roomkeeper_rooms::host::{Owned, Tenure, View};
 use roomkeeper_rooms::{AppRuntime, ChangedRows, FirstValue, NextValue, RowWatch, ViewId, Viewer};
 use roomkeeper_sandbox::{Reads, Seen, SessionPlace, TURN_MAX, View as Task};
-use roomkeeper_types::{AppName, AppVersion, LifeId, RoomName, UserId};
+use roomkeeper_types::{Action, AppName, AppVersion, RoomName, UserId};
 use tokio::time::{sleep, timeout};
 
-use super::Executor;
+use super::access::Subscribers;
 use super::rows::RoomRows;
+use super::{Executor, READ_MAX};
 
 /// Shortest pause between two rounds of one room's views.
 const PAUSE: Duration = Duration::from_millis(10);
@@ -33,8 +37,6 @@ const PAUSE_PART: u32 = 3;
 const AT_ONCE_MAX: usize = 64;
 /// Pause before another attempt when the ownership is in doubt, or rows cannot be read.
 const RETRY: Duration = Duration::from_millis(100);
-/// How long the disk may take to say what the room is.
-const READ_MAX: Duration = Duration::from_secs(5);
 
 /// One client's watch. Dropping it ends the watch.
 pub(crate) struct Watching {
@@ -70,9 +72,17 @@ struct Viewers {
     next: u64,
 }
 
+/// Who watches.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct User {
+    id: UserId,
+    /// Whether the client's token makes a grant unnecessary.
+    is_exempt: bool,
+}
+
 struct Entry {
     view: Arc<ViewId>,
-    user: UserId,
+    user: User,
     /// Until it has the first value.
     first: Option<FirstValue>,
     show: NextValue,
@@ -85,7 +95,7 @@ struct Entry {
 /// A view that has to run, and for whom: the ids of the viewers, by user.
 struct Stale {
     view: Arc<ViewId>,
-    viewers: BTreeMap<UserId, Vec<u64>>,
+    viewers: BTreeMap<User, Vec<u64>>,
 }
 
 /// What a run of a view led to, as far as it is remembered.
@@ -98,7 +108,7 @@ struct Fingerprint {
 /// The room at one moment.
 struct Snapshot {
     rows: View,
-    life: LifeId,
+    room: RoomInfo,
     app: AppName,
     ran_last: Option<AppVersion>,
 }
@@ -116,6 +126,11 @@ struct Computed {
 impl Computed {
     fn unavailable(error: Error) -> Self {
         Self { value: Err(error), reads: Reads::everything(), fault: None, time: Duration::ZERO }
+    }
+
+    /// For a watcher without a grant. A new grant counts as a change of all rows.
+    fn denied() -> Self {
+        Self { reads: Reads::default(), ..Self::unavailable(errors::no_grant(Action::Subscribe)) }
     }
 
     /// Whether the result may change soon although no row does.
@@ -153,7 +168,8 @@ impl Executor {
         }
         let id = viewers.next;
         viewers.next += 1;
-        let Viewer { user, first, show } = viewer;
+        let Viewer { user, is_exempt, first, show } = viewer;
+        let user = User { id: user, is_exempt };
         let entry = Entry { view, user, first: Some(first), show, seen: None, is_stale: true };
         viewers.all.insert(id, entry);
         drop(viewers);
@@ -164,9 +180,22 @@ impl Executor {
     /// The value of a view now.
     ///
     /// # Errors
-    /// `invalid`: the app refused or failed; `bad_request`: the room has no app; `not_found`; `unavailable`, …
-    pub(crate) async fn see(&self, owned: &Owned, view: &ViewId, user: &UserId) -> Result<Bytes, Error> {
+    /// `invalid`: the app refused or failed; `bad_request`: the room has no app; `forbidden`: the user has no grant; `not_found`;
+    /// `unavailable`, …
+    pub(crate) async fn see(
+        &self,
+        owned: &Owned,
+        view: &ViewId,
+        user: &UserId,
+        is_exempt: bool,
+    ) -> Result<Bytes, Error> {
         let snapshot = self.snapshot(owned, &view.room).await?;
+        if !is_exempt {
+            let (mut subscribers, room) = (Subscribers::default(), (&snapshot.rows, &snapshot.room));
+            if !subscribers.find_denied(self, room, vec![user]).await?.is_empty() {
+                return Err(errors::no_grant(Action::Subscribe));
+            }
+        }
         let computed = self.run_view(&snapshot, view, user).await;
         if let Some((app, fault)) = computed.fault {
             self.log(&app, Some(&view.room), fault);
@@ -182,7 +211,7 @@ impl Executor {
             Err(_) => return Err(errors::timed_out()),
         };
         let info = info.ok_or_else(|| errors::not_found(room))?;
-        let (app, version) = info.app.map(|app| (app.name, app.version)).unzip();
+        let (app, version) = info.app.as_ref().map(|app| (app.name.clone(), app.version)).unzip();
         let awaited = || self.awaited_by(room, owned.now()).filter(|app| self.is_given_up(app, owned.now()));
         let app = app.or_else(|| self.named_by(room)).or_else(awaited);
         let app =
@@ -193,7 +222,7 @@ impl Executor {
         let ran_last = version.filter(|version| *version > AppVersion::default());
         let loaded = self.wait_for(&app, ran_last.unwrap_or_default()).await;
         loaded.map_err(|error| errors::unsubmitted(&error))?;
-        Ok(Snapshot { rows, life: info.life, app, ran_last })
+        Ok(Snapshot { rows, room: info, app, ran_last })
     }
 
     async fn run_view(&self, snapshot: &Snapshot, view: &ViewId, user: &UserId) -> Computed {
@@ -206,9 +235,9 @@ impl Executor {
                 time: Duration::ZERO,
             };
         }
-        let Snapshot { rows, life, app, ran_last } = snapshot;
+        let Snapshot { rows, room, app, ran_last } = snapshot;
         let rows = rows.clone();
-        let rows = RoomRows { view: move || rows.clone(), life: Some(*life), reads: self.reads.clone() };
+        let rows = RoomRows { view: move || rows.clone(), life: Some(room.life), reads: self.reads.clone() };
         let task = Task {
             app: app.clone(),
             room: view.room.clone(),
@@ -238,9 +267,10 @@ impl RoomViews {
     /// Runs until the last watch or the ownership ends.
     async fn run(self: Arc<Self>, apps: Arc<Executor>) {
         let (mut lost, mut loaded) = (self.owned.lost(), apps.loaded.subscribe());
+        let mut subscribers = Subscribers::default();
         loop {
             let round = async {
-                let is_done = self.round(&apps).await;
+                let is_done = self.round(&apps, &mut subscribers).await;
                 if is_done {
                     tokio::select! {
                         () = self.rows.changed() => {}
@@ -267,17 +297,25 @@ impl RoomViews {
     }
 
     /// Runs the views that have to, and pauses. Returns whether all watchers are up to date.
-    async fn round(&self, apps: &Executor) -> bool {
+    async fn round(&self, apps: &Executor, subscribers: &mut Subscribers) -> bool {
         let (mut stale, is_again) = self.take_stale();
         if stale.is_empty() {
             return true;
         }
         let (mut ran, mut is_done, mut at_once) = (Duration::ZERO, true, 1);
-        let snapshot = apps.snapshot(&self.owned, &self.room).await;
+        let mut snapshot = apps.snapshot(&self.owned, &self.room).await;
+        if let Ok(Snapshot { rows, room, .. }) = &snapshot {
+            let users = stale.iter().flat_map(|stale| stale.viewers.keys()).filter(|user| !user.is_exempt);
+            let users = users.map(|user| &user.id).collect();
+            match subscribers.find_denied(apps, (rows, room), users).await {
+                Ok(denied) => is_done &= self.deny(apps, &mut stale, &denied),
+                Err(error) => snapshot = Err(error),
+            }
+        }
         let run = async |stale: Stale| {
             let user = stale.viewers.keys().next().expect("a stale view has a viewer");
             let computed = match &snapshot {
-                Ok(snapshot) => apps.run_view(snapshot, &stale.view, user).await,
+                Ok(snapshot) => apps.run_view(snapshot, &stale.view, &user.id).await,
                 Err(error) => Computed::unavailable(error.clone()),
             };
             (stale, computed)
@@ -307,6 +345,24 @@ impl RoomViews {
             (true, true) => sleep(PAUSE.max(ran * PAUSE_PART)).await,
             (true, false) => {}
         }
+        is_done
+    }
+
+    /// Takes the viewers of these users out of `stale`, and sends them the error. Returns as [`RoomViews::show`] does.
+    fn deny(&self, apps: &Executor, stale: &mut VecDeque<Stale>, denied: &HashSet<UserId>) -> bool {
+        let mut is_done = true;
+        stale.retain_mut(|Stale { view, viewers }| {
+            let mut ids = Vec::new();
+            viewers.retain(|user, own| {
+                let is_denied = !user.is_exempt && denied.contains(&user.id);
+                if is_denied {
+                    ids.append(own);
+                }
+                !is_denied
+            });
+            is_done &= ids.is_empty() || self.show(apps, view, ids.into_iter(), Computed::denied());
+            !viewers.is_empty()
+        });
         is_done
     }
 

@@ -1,4 +1,4 @@
-//! Finds the events that are due in a shard, and starts a pass for each app that has rooms to receive some.
+//! Finds the events that are due in a shard, and starts a pass for each app that has rooms to receive some, and one for notices.
 //!
 //! A pass delivers page by page, in order, and waits for its receivers. The passes of different apps run side by side, so that none
 //! waits for a slow app's handlers. They share one table, so a large backlog delays the others by up to [`SCAN_EVERY`].
@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roomkeeper_room::row::TellRow;
-use roomkeeper_room::{Due, RowsError, read};
+use roomkeeper_room::{Due, RowsError, is_notice_room, read};
 use roomkeeper_rooms::host::{Owned, Route, View};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{AppName, Apps, ShardId, Timestamp};
@@ -31,11 +31,23 @@ const DELAY_PER_WAITING: Duration = Duration::from_micros(20);
 /// Timers cannot wait for less.
 const DELAY_MIN: Duration = Duration::from_millis(1);
 
-/// The receivers of one pass: the rooms that are named after this app. `None`: all other rooms.
-type Group = Option<AppName>;
+/// The receivers of one pass.
+#[derive(Clone, PartialEq, Eq, Hash)]
+enum Group {
+    /// The rooms that are named after this app.
+    App(AppName),
+    /// The rooms that receive notices. Deleting one room may notify 100,000 of them.
+    Notices,
+    /// All other rooms.
+    Other,
+}
 
 fn group_of(tell: &TellRow, deployed: &Apps) -> Group {
-    tell.to.app().filter(|app| deployed.contains_key(app))
+    match tell.to.app().filter(|app| deployed.contains_key(app)) {
+        Some(app) => Group::App(app),
+        None if is_notice_room(&tell.to) => Group::Notices,
+        None => Group::Other,
+    }
 }
 
 /// Delivers a shard's events whenever this node owns it.
@@ -55,7 +67,7 @@ pub(super) async fn serve(outbox: &Arc<Outbox>, shard: ShardId) {
             }
         };
         tokio::select! {
-            () = outbox.executor.told(shard) => {}
+            () = outbox.executor.told(shard) => dispatcher.is_drained = false,
             Some(ended) = dispatcher.passes.join_next() => match ended {
                 Ok((group, backoff)) => dispatcher.end_pass(group, backoff),
                 Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
@@ -88,6 +100,8 @@ struct Dispatcher {
     busy: HashSet<Group>,
     /// The backoffs of idle groups.
     backoffs: HashMap<Group, Backoff>,
+    /// Whether the last scan found no event, and none was announced since.
+    is_drained: bool,
     /// When the last scan ended.
     scanned: Instant,
     /// By how much each group's waiting events put off the next scan, until its pass ends.
@@ -104,6 +118,7 @@ impl Dispatcher {
             passes: JoinSet::new(),
             busy: HashSet::new(),
             backoffs: HashMap::new(),
+            is_drained: false,
             scanned: Instant::now(),
             delays: HashMap::new(),
         }
@@ -111,6 +126,10 @@ impl Dispatcher {
 
     /// Starts a pass for each group that has an event to receive now. Returns when there may be more.
     async fn dispatch(&mut self, outbox: &Arc<Outbox>, owned: &Owned) -> Result<Duration, RowsError> {
+        // Without apps there are only notices, and each wakes this task. An idle node then reads nothing.
+        if self.is_drained && !outbox.executor.has_apps() {
+            return Ok(SCAN_EVERY);
+        }
         let delay = SCAN_EVERY.min(self.delays.values().sum()).saturating_sub(self.scanned.elapsed());
         if delay >= DELAY_MIN {
             return Ok(delay);
@@ -136,6 +155,7 @@ impl Dispatcher {
             }
         }
         let now = pages.now;
+        self.is_drained = oldest.is_none() && pages.next_due.is_none();
         outbox.executor.metrics.overdue.set(owned.shard(), oldest.map(|oldest| between(oldest, now)));
         let settled = Timestamp(now.millis().saturating_sub(IN_FLIGHT_MAX));
         self.earliest = self.earliest.max(settled.min(oldest.unwrap_or(now)));

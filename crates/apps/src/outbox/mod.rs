@@ -1,4 +1,5 @@
-//! The outbox: delivers the events that apps tell, at least once and in order.
+//! The outbox: delivers the events that apps tell, at least once and in order. **Notices**, which tell a user's room `~USER:grants` of a
+//! new or lost grant, are such events too, and come from rooms with or without an app.
 //!
 //! An event stays in the rows of its sender's shard until it is delivered. The shard's owner finds it when it is due, gives it to its
 //! [`Destination`], and sweeps it. An owner that fails in between leaves it to the next one, which delivers it again under the same id.
@@ -78,7 +79,6 @@ pub struct Outbox {
 impl Outbox {
     /// Delivers for as long as the node runs.
     pub async fn run(rooms: Arc<Rooms>, executor: Arc<Executor>) {
-        executor.first_deployed().await;
         let to_room = ToRoom { rooms: rooms.clone(), executor: executor.clone() };
         let outbox = Arc::new(Self { rooms, executor, to_room });
         let shards = outbox.rooms.host.shards();

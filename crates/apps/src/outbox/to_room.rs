@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use roomkeeper_auth::Identity;
 use roomkeeper_protocol::ErrorCode;
+use roomkeeper_room::DueKind;
 use roomkeeper_room::row::TellRow;
 use roomkeeper_rooms::{AppRuntime, Call, Deadline, Failure, LocalRoom, Rooms, errors, publish_of};
 use roomkeeper_sabotage::{self as sabotage, Bug};
@@ -38,9 +39,13 @@ impl Destination for ToRoom {
         left: Duration,
     ) -> BoxFuture<'a, Result<(), Undelivered>> {
         Box::pin(async move {
-            let Some(first @ (_, tell)) = events.first() else { return Ok(()) };
+            let Some(first @ (due, tell)) = events.first() else { return Ok(()) };
             let Err(failure) = self.publish(first, events, left.is_zero()).await else { return Ok(()) };
             let code = failure.error.code;
+            // Only users who have joined their room of notices want any.
+            if code == ErrorCode::NotFound && matches!(due.what, DueKind::Tell(id) if id.is_notice()) {
+                return Ok(());
+            }
             // The owner creates the room once it has heard of the app that was just deployed.
             let owner_lacks_app = code == ErrorCode::NotFound
                 && self.rooms.config().auto_create

@@ -4,6 +4,7 @@
 //! that nothing overtakes a publish that is sent again.
 
 mod round;
+mod screen;
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 //! The app runs each publish on the result of the one before. All are proposed, and the next round begins when the log has answered.
 //! Each proposal names the offset that the app saw; the log refuses it if the room is elsewhere, and the publish runs again. So a round
 //! may start from the state that the last one left, without reading the rows, and may run a publish that is already stored: the log
-//! answers that one as a duplicate.
+//! answers that one as a duplicate. That offset does not count grants, revocations and erasures, because commands append those at any time.
 //!
 //! A refusal goes through the log too, as a publish on a state that no room has. The log answers as it would without an app, or else
 //! reports the room's state. If that is the state that the app saw, the refusal stands. So no message is refused that an earlier attempt
@@ -12,40 +12,39 @@
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use roomkeeper_room::read::{self, RoomInfo};
-use roomkeeper_room::{Command, NewMessage, Outcome, PayloadKind, Publish, Ran, Refusal, RowsError};
+use roomkeeper_room::{Command, GrantChange, Outcome, Publish, Ran, Refusal, RowsError};
 use roomkeeper_rooms::AppRuntime;
 use roomkeeper_rooms::host::{Completion, Sequence, SubmitError, View};
 use roomkeeper_sabotage::{self as sabotage, Bug};
-use roomkeeper_sandbox::{
-    Accepted, Error as RunError, Event, Outcome as Handling, Publish as Events, Refusal as AppRefusal, Run,
-};
+use roomkeeper_sandbox::{Accepted, Error as RunError, Outcome as Handling, Refusal as AppRefusal, Run};
 use roomkeeper_types::{
-    AppName, AppVersion, Handled, LifeId, MessageId, Offset, RefusalCause, RoomName, ShardId, Timestamp, Via,
+    Access, AppName, AppVersion, Handled, ItemKind, LifeId, MessageId, Offset, RoomName, ShardId, Timestamp,
+    Via,
 };
 use tokio::sync::oneshot;
 use tokio::task::unconstrained;
 use tokio::time::{Instant, timeout, timeout_at};
 
+use super::screen::{Facts, Query, Screened, target_of};
 use super::{Job, Queue, WAITING_MAX, bytes_of};
-use crate::executor::removal::Absence;
+use crate::executor::READ_MAX;
 use crate::executor::rows::RoomRows;
 use crate::metrics::EventOutcome;
 
 /// Bytes of data after which a round takes no more publishes.
 const ROUND_BYTES: usize = 4 << 20;
-/// How long the disk may take to say what the room is.
-const READ_MAX: Duration = Duration::from_secs(5);
 
 /// Refusals that a queue remembers. A copy that comes after that many others is handled anew.
 const REFUSALS_MAX: usize = 256;
 
 /// The room as a round finds it.
 pub(super) struct Found {
-    /// Its life, and the offset of its next message. `None`: there is no room yet.
+    /// Its state, as [`Ran::upon`] names it. `None`: there is no room yet.
     at: Option<(LifeId, Offset)>,
+    /// Its access, or the one that the round creates it with.
+    access: Access,
     /// The app that handles what is published there, and the version that did so last.
     app: Option<(AppName, AppVersion)>,
     /// Whether it was read just now, and the ids of the waiting publishes with it.
@@ -54,9 +53,10 @@ pub(super) struct Found {
 
 impl Found {
     fn new(info: Option<RoomInfo>) -> Self {
-        let at = info.as_ref().map(|info| (info.life, info.next));
+        let at = info.as_ref().map(|info| (info.life, Offset(info.next.get() - info.admin_items)));
+        let access = info.as_ref().map(|info| info.options.access).unwrap_or_default();
         let app = info.and_then(|info| info.app).map(|app| (app.name, app.version));
-        Self { at, app, is_read: true }
+        Self { at, access, app, is_read: true }
     }
 
     fn life(&self) -> Option<LifeId> {
@@ -71,8 +71,8 @@ impl Found {
 
 /// What becomes of a publish before it is proposed.
 enum Verdict {
-    /// It has ids that the room knows: the log answers as it did before.
-    Known,
+    /// The log answers it without the app.
+    Skipped,
     Accepted(Accepted),
     Refused(AppRefusal),
 }
@@ -111,7 +111,7 @@ impl Queue {
         if self.waiting.is_empty() {
             return Ok(());
         }
-        let found = match self.left.take() {
+        let mut found = match self.left.take() {
             Some(left) => left,
             None => self.look().await?,
         };
@@ -121,6 +121,14 @@ impl Queue {
         let ran_last = found.ran_last();
         if !self.apps.is_given_up(&app, self.owned.now()) {
             self.apps.wait_for(&app, ran_last.unwrap_or_default()).await?;
+            if found.at.is_none() {
+                // The first publish creates the room.
+                let asked = self.waiting.front().and_then(|job| job.publish.create);
+                found.access = match asked.map(|options| options.access) {
+                    Some(Access::Granted) => Access::Granted,
+                    _ => self.apps.declared_access(&app).await?,
+                };
+            }
         }
         if self.life != Some(found.life()) || self.app.as_ref() != Some(&app) {
             self.generation = self.apps.generations.fetch_add(1, Ordering::Relaxed);
@@ -151,7 +159,7 @@ impl Queue {
 
     /// Reads the room's state, and which waiting publishes it has stored already.
     async fn look(&mut self) -> Result<Found, SubmitError> {
-        let (view, name) = (self.owned.view(), self.room.clone());
+        let name = self.room.clone();
         let ids = |job: &Job| job.publish.messages.iter().map(|new| new.id).collect::<Vec<_>>();
         let ids: Vec<_> = self.waiting.iter().map(|job| ids(job)).collect();
         let read = move |view: &View| {
@@ -169,11 +177,36 @@ impl Queue {
             let known = ids.iter().map(is_known).collect::<Result<Vec<_>, _>>()?;
             Ok((info, known))
         };
+        let (info, known) = self.read(read).await?;
+        self.waiting.iter_mut().zip(known).for_each(|(job, is_known)| job.is_known = is_known);
+        Ok(Found::new(info))
+    }
+
+    /// Decides which of the first `count` publishes the app sees. May decide about fewer, but about one at least.
+    async fn screen(
+        &mut self,
+        app: &AppName,
+        found: &Found,
+        now: Timestamp,
+        count: usize,
+    ) -> Result<Vec<Screened>, SubmitError> {
+        let queries: Vec<_> =
+            self.waiting.iter().take(count).map(|job| Query::of(job, found.access)).collect();
+        let facts = match found.life().filter(|_| !queries.iter().all(Query::is_empty)) {
+            Some(life) => self.read(move |rows| Facts::read(rows, life, &queries)).await?,
+            None => Facts::default(),
+        };
+        let (count, absence) = (facts.overflow.unwrap_or(count).max(1), self.apps.absence(app, now));
+        Ok(self.waiting.iter().take(count).map(|job| facts.screen(job, found.access, absence)).collect())
+    }
+
+    async fn read<T: Send + 'static>(
+        &mut self,
+        read: impl Fn(&View) -> Result<T, RowsError> + Send + 'static,
+    ) -> Result<T, SubmitError> {
+        let view = self.owned.view();
         match timeout(READ_MAX, self.apps.reads.read(&view, read)).await {
-            Ok(Ok((info, known))) => {
-                self.waiting.iter_mut().zip(known).for_each(|(job, is_known)| job.is_known = is_known);
-                Ok(Found::new(info))
-            }
+            Ok(Ok(found)) => Ok(found),
             Ok(Err(error)) => {
                 tracing::error!(room = %self.room, %error, "rows are unreadable");
                 Err(unreadable())
@@ -189,7 +222,12 @@ impl Queue {
             bytes += bytes_of(&job.publish);
             // The same message again is known when this round is over.
             let is_new = job.publish.messages.iter().all(|new| ids.insert(new.id));
-            is_new && bytes <= ROUND_BYTES
+            // Targets are read from the rows, so one that this round appends or redacts has to be applied first.
+            let is_applied = job.publish.messages.iter().filter_map(target_of).all(|(kind, id)| match kind {
+                ItemKind::Redaction => ids.insert(id),
+                _ => !ids.contains(&id),
+            });
+            is_new && is_applied && bytes <= ROUND_BYTES
         };
         self.waiting.iter().take(most).map(Box::as_ref).take_while(fits).count().max(1)
     }
@@ -203,11 +241,17 @@ impl Queue {
         now: Timestamp,
         count: usize,
     ) -> Result<Vec<Verdict>, SubmitError> {
-        let absence = self.apps.absence(app, now);
-        let decided: Vec<_> =
-            self.waiting.iter().take(count).map(|job| before_the_app(job, absence)).collect();
-        let open = self.waiting.iter().zip(&decided).filter(|(_, decided)| decided.is_none());
-        let publishes: Vec<_> = open.map(|(job, _)| events(&job.publish)).collect();
+        let (mut decided, mut publishes) = (Vec::new(), Vec::new());
+        for screened in self.screen(app, found, now, count).await? {
+            decided.push(match screened {
+                Screened::Open(events) => {
+                    publishes.push(events);
+                    None
+                }
+                Screened::Skipped => Some(Verdict::Skipped),
+                Screened::Refused(refusal) => Some(Verdict::Refused(refusal)),
+            });
+        }
         let told_by = |publish: &Publish| (publish.via == Via::Room).then(|| publish.from.clone());
         let senders: Vec<_> = self.waiting.iter().take(count).map(|job| told_by(&job.publish)).collect();
         let mut handled = Vec::new().into_iter();
@@ -215,6 +259,7 @@ impl Queue {
             let run = Run {
                 app: app.clone(),
                 room: self.room.clone(),
+                access: found.access,
                 generation: self.generation,
                 next: found.at.map_or(Offset::FIRST, |(_, next)| next),
                 is_settled: true,
@@ -239,7 +284,7 @@ impl Queue {
                         return Ok(Vec::new());
                     }
                     self.refuse_new(rest);
-                    return Ok(self.waiting.iter().take(count).map(|_| Verdict::Known).collect());
+                    return Ok(self.waiting.iter().take(count).map(|_| Verdict::Skipped).collect());
                 }
                 Ok(Err(error)) => return Err(SubmitError::Unknown(error.to_string())),
                 Err(_) => {
@@ -306,22 +351,31 @@ impl Queue {
                 limits: self.apps.limits(app),
                 upgrade: Vec::new(),
                 handled: Vec::new(),
+                grants: Vec::new(),
             };
             let (mut is_accepted, mut tells, mut refusal) = (false, false, None);
             match verdict {
-                Verdict::Known => {}
+                Verdict::Skipped => {}
                 Verdict::Refused(why) => refusal = Some(why),
                 Verdict::Accepted(accepted) => {
                     is_accepted = true;
                     tells = accepted.events.iter().any(|event| !event.tells.is_empty());
                     found.at = before.map(|(life, next)| (life, accepted.next(next)));
                     found.app = Some((app.clone(), accepted.version));
-                    let Accepted { version, upgrade, events: handled } = accepted;
-                    ran = Ran { upon: before, version, upgrade, handled, ..ran };
+                    let Accepted { version, upgrade, events: handled, grants } = accepted;
+                    let grants = grants.into_iter().map(|it| GrantChange {
+                        user: it.user,
+                        actions: it.actions,
+                        since: it.since,
+                    });
+                    ran = Ran { upon: before, version, upgrade, handled, grants: grants.collect(), ..ran };
                 }
             }
             ran.handled.resize_with(job.publish.messages.len(), Handled::default);
-            let publish = Publish { ran: Some(Box::new(ran)), ..job.publish.clone() };
+            let mut publish = Publish { ran: Some(Box::new(ran)), ..job.publish.clone() };
+            if let (None, Some(options)) = (before, &mut publish.create) {
+                options.access = found.access;
+            }
             are_accepted &= is_accepted;
             let (settle, settled) = oneshot::channel();
             let (apps, shard) = (self.apps.clone(), self.owned.shard());
@@ -433,30 +487,4 @@ const NOWHERE: (LifeId, Offset) = (LifeId { shard: ShardId(0), index: 0, ordinal
 
 fn unreadable() -> SubmitError {
     SubmitError::Unknown("the room's rows cannot be read now".to_owned())
-}
-
-/// The verdict on a publish, if it does not depend on the app.
-fn before_the_app(job: &Job, absence: Option<Absence>) -> Option<Verdict> {
-    if job.is_known {
-        return Some(Verdict::Known);
-    }
-    let refuse = |index: usize, reason: &str, cause| {
-        let index = u32::try_from(index).unwrap_or(u32::MAX);
-        Some(Verdict::Refused(AppRefusal { index, reason: reason.to_owned(), cause, fault: None }))
-    };
-    if let Some(absence) = absence {
-        return refuse(0, absence.reason(), absence.cause());
-    }
-    let binary = |new: &NewMessage| new.payload.kind != PayloadKind::Json;
-    refuse(
-        job.publish.messages.iter().position(binary)?,
-        "the room has an app, which takes JSON only",
-        RefusalCause::Refused,
-    )
-}
-
-fn events(publish: &Publish) -> Events {
-    let event = |new: &NewMessage| Event { id: new.id, data: new.payload.bytes.clone() };
-    let events = publish.messages.iter().map(event).collect();
-    Events { from: publish.from.clone(), via: publish.via, events }
 }

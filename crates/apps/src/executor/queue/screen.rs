@@ -1,0 +1,158 @@
+//! Before the app runs: reads the senders' grants and the targets of edits and redactions, and decides which publishes the app sees.
+//!
+//! The log checks both again. This step keeps the app from running for a sender without a grant, and gives handlers their inputs.
+
+use std::collections::HashMap;
+
+use bytes::Bytes;
+use roomkeeper_room::{Item, NewMessage, PayloadKind, Publish, RowsError, read};
+use roomkeeper_rooms::host::View;
+use roomkeeper_sandbox::{Event, EventKind, Publish as Events, Refusal, Target};
+use roomkeeper_types::{Access, Action, Actions, ItemKind, LifeId, MessageId, RefusalCause, UserId, Via};
+
+use super::Job;
+use crate::executor::removal::Absence;
+
+/// Bytes of targets that one round reads. They all go to the worker.
+const TARGET_BYTES: usize = 16 << 20;
+
+/// What becomes of a publish before the app runs.
+pub(super) enum Screened {
+    /// The app handles it.
+    Open(Events),
+    /// The log answers it: the room knows its ids, or its sender has no grant.
+    Skipped,
+    /// It is refused, unless the log has a more exact reason.
+    Refused(Refusal),
+}
+
+/// The message that an edit or redaction names, and which of the two it is.
+pub(super) fn target_of(new: &NewMessage) -> Option<(ItemKind, MessageId)> {
+    let attributes = new.payload.attributes().filter(|attributes| attributes.kind != ItemKind::Message)?;
+    Some((attributes.kind, attributes.reference?))
+}
+
+/// What has to be read for one publish.
+pub(super) struct Query {
+    /// Its sender, if that needs a grant.
+    user: Option<UserId>,
+    targets: Vec<MessageId>,
+}
+
+impl Query {
+    pub(super) fn of(job: &Job, access: Access) -> Self {
+        let Job { publish, is_known, .. } = job;
+        let messages = publish.messages.iter().filter(|_| !is_known);
+        Self {
+            user: (!is_known && needs_grant(publish, access)).then(|| publish.from.clone()),
+            targets: messages.filter_map(target_of).map(|(_, id)| id).collect(),
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.user.is_none() && self.targets.is_empty()
+    }
+}
+
+fn needs_grant(publish: &Publish, access: Access) -> bool {
+    access == Access::Granted && publish.via == Via::Client && !publish.is_exempt
+}
+
+/// What the rows say about the publishes of a round.
+#[derive(Default)]
+pub(super) struct Facts {
+    /// The senders' grants. `None`: there is no room yet, and its creator gets all actions.
+    grants: Option<HashMap<UserId, Actions>>,
+    /// The targets that are stored messages.
+    targets: HashMap<MessageId, Target>,
+    /// The first publish whose targets exceed [`TARGET_BYTES`]. Nothing more was read.
+    pub(super) overflow: Option<usize>,
+}
+
+impl Facts {
+    pub(super) fn read(rows: &View, life: LifeId, queries: &[Query]) -> Result<Self, RowsError> {
+        let (mut grants, mut targets, mut bytes) = (HashMap::new(), HashMap::new(), 0);
+        for (place, query) in queries.iter().enumerate() {
+            if let Some(user) = &query.user {
+                if !grants.contains_key(user) {
+                    let actions = read::grant(rows, life, user)?.map_or(Actions::NONE, |grant| grant.actions);
+                    grants.insert(user.clone(), actions);
+                }
+                if !grants[user].has(Action::Publish) {
+                    continue;
+                }
+            }
+            for id in &query.targets {
+                let Some(item) = read::message(rows, life, *id)? else { continue };
+                bytes += item.payload.bytes.len();
+                if bytes > TARGET_BYTES {
+                    return Ok(Self { grants: Some(grants), targets, overflow: Some(place) });
+                }
+                targets.extend(target(item).map(|target| (*id, target)));
+            }
+        }
+        Ok(Self { grants: Some(grants), targets, overflow: None })
+    }
+
+    /// Decides about one of the publishes, up to the one at `overflow`.
+    pub(super) fn screen(&self, job: &Job, access: Access, absence: Option<Absence>) -> Screened {
+        let publish = &job.publish;
+        let actions = match &self.grants {
+            _ if !needs_grant(publish, access) => None,
+            Some(grants) => Some(grants.get(&publish.from).copied().unwrap_or(Actions::NONE)),
+            None => Some(Actions::ALL),
+        };
+        if job.is_known || actions.is_some_and(|actions| !actions.has(Action::Publish)) {
+            return Screened::Skipped;
+        }
+        let refuse = |index, reason: &str, cause| {
+            Screened::Refused(Refusal { index, reason: reason.to_owned(), cause, fault: None })
+        };
+        if let Some(absence) = absence {
+            return refuse(0, absence.reason(), absence.cause());
+        }
+        if self.overflow == Some(0) {
+            let reason = "the messages to edit or redact exceed 16 MiB together: name fewer at a time";
+            return refuse(0, reason, RefusalCause::Refused);
+        }
+        let mut events = Vec::with_capacity(publish.messages.len());
+        for (index, new) in (0..).zip(&publish.messages) {
+            match self.event(new) {
+                Ok(event) => events.push(event),
+                Err(reason) => return refuse(index, reason, RefusalCause::Refused),
+            }
+        }
+        let has_manage = actions.map_or(publish.is_exempt, |actions| actions.has(Action::Manage));
+        let can_manage = has_manage && publish.via == Via::Client;
+        Screened::Open(Events { from: publish.from.clone(), via: publish.via, can_manage, events })
+    }
+
+    /// The message as the worker takes it, or why no handler can.
+    fn event(&self, new: &NewMessage) -> Result<Event, &'static str> {
+        let (attributes, content) = new.payload.split();
+        let (kind, reference) = attributes.map_or((ItemKind::Message, None), |it| (it.kind, it.reference));
+        let target = || {
+            let target = reference.and_then(|id| self.targets.get(&id));
+            target.cloned().map(Box::new).ok_or("ref names no stored message of this room")
+        };
+        let (kind, data) = match kind {
+            ItemKind::Redaction => (EventKind::Redaction(target()?), Bytes::from_static(b"null")),
+            _ if content.kind != PayloadKind::Json => {
+                return Err("the room has an app, which takes JSON only");
+            }
+            ItemKind::Edit => (EventKind::Edit(target()?), content.bytes),
+            _ => (EventKind::Message(reference), content.bytes),
+        };
+        Ok(Event { id: new.id, data, kind })
+    }
+}
+
+/// `None`: the item is not a message.
+fn target(item: Item) -> Option<Target> {
+    let (attributes, content) = item.payload.split();
+    let attributes = attributes.unwrap_or_default();
+    let is_redacted = attributes.is_redacted;
+    let data = (content.kind == PayloadKind::Json && !is_redacted).then_some(content.bytes);
+    let target = Target { id: item.id, from: item.from, via: item.via, data, is_redacted };
+    (attributes.kind == ItemKind::Message).then_some(target)
+}
