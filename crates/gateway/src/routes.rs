@@ -31,6 +31,11 @@ use crate::socket::handshake;
 const ROOMS: &str = "/v1/rooms";
 const ROOM: &str = "/v1/rooms/{room}";
 const MESSAGES: &str = "/v1/rooms/{room}/messages";
+const EDIT: &str = "/v1/rooms/{room}/edit";
+const REDACT: &str = "/v1/rooms/{room}/redact";
+const GRANT: &str = "/v1/rooms/{room}/grant";
+const REVOKE: &str = "/v1/rooms/{room}/revoke";
+const GRANTS: &str = "/v1/rooms/{room}/grants";
 const PRESENCE: &str = "/v1/rooms/{room}/presence";
 const CURSORS: &str = "/v1/rooms/{room}/cursors";
 const CURSOR: &str = "/v1/rooms/{room}/cursors/{consumer}";
@@ -59,6 +64,11 @@ pub(crate) fn client(edge: Arc<Edge>) -> Router {
             get(show::show).put(commands::create).patch(manage::set_options).delete(commands::delete),
         )
         .route(MESSAGES, get(commands::history).post(commands::publish))
+        .route(EDIT, post(commands::edit))
+        .route(REDACT, post(commands::redact))
+        .route(GRANT, post(commands::grant))
+        .route(REVOKE, post(commands::revoke))
+        .route(GRANTS, get(commands::grants))
         .route(PRESENCE, get(commands::presence))
         .route(CURSORS, post(commands::commit))
         .route(CURSOR, get(show::cursor))
@@ -205,10 +215,14 @@ fn parameters(method: &Method, path: &str) -> &'static [&'static str] {
     match (method, path) {
         (&Method::GET, "/v1/cluster") => &["node"],
         // `shards` is sent by other nodes.
-        (&Method::GET, ROOMS) => &["prefix", "after", "limit", "page", "shards"],
+        (&Method::GET, ROOMS) => {
+            &["prefix", "after", "limit", "page", "granted", "consumer", "last", "shards"]
+        }
         (&Method::GET, ROOM) => &["life", "replica", "node"],
         (&Method::GET, MESSAGES) => &["from", "to", "last", "limit", "life"],
         (&Method::GET, PRESENCE) => &["after", "life"],
+        (&Method::GET, GRANTS) => &["after", "limit", "life"],
+        (_, EDIT | REDACT | GRANT | REVOKE | GRANTS) => &["life"],
         (&Method::GET, VIEW) => &["args", "life"],
         (&Method::GET, ROWS) => &["table", "after", "limit", "life"],
         (&Method::GET, PROOFS) => &["from", "limit", "size", "life"],
@@ -237,7 +251,7 @@ fn asked(method: &Method, path: &str) -> Option<Asked> {
         (&Method::PUT, ROOM) => CommandKind::Create,
         (&Method::DELETE, ROOM) => CommandKind::Delete,
         (&Method::GET, MESSAGES | PROOFS) => CommandKind::History,
-        (&Method::POST, MESSAGES | SESSIONS | SESSION) => CommandKind::Publish,
+        (&Method::POST, MESSAGES | EDIT | REDACT | SESSIONS | SESSION) => CommandKind::Publish,
         (&Method::DELETE, SESSION) => CommandKind::Delete,
         (&Method::GET, PRESENCE) => CommandKind::Presence,
         (&Method::POST, CURSORS) => CommandKind::Commit,
@@ -245,6 +259,9 @@ fn asked(method: &Method, path: &str) -> Option<Asked> {
         (&Method::POST, ROLLBACK) => CommandKind::Rollback,
         (&Method::POST, SIGNAL) => CommandKind::Signal,
         (&Method::GET, VIEW) => CommandKind::Watch,
+        (&Method::POST, GRANT) => CommandKind::Grant,
+        (&Method::POST, REVOKE) => CommandKind::Revoke,
+        (&Method::GET, GRANTS) => CommandKind::Grants,
         _ => return None,
     };
     Some(Asked::Command(command))

@@ -8,7 +8,7 @@ use roomkeeper_protocol::{
     Command, CommandKind, Error, ErrorCode, Publish, Reply, Rooms, decode_error_json, decode_reply_json,
     encode_command_json,
 };
-use roomkeeper_types::{RefusalCause, RoomName, ShardId};
+use roomkeeper_types::{ItemKind, RefusalCause, RoomName, ShardId};
 use tokio::time::{Instant, timeout_at};
 
 use crate::http::{CAUSE_HEADER, Forwarded, Peers, Relayed, USER_HEADER, read, unanswered};
@@ -43,7 +43,7 @@ impl From<Error> for Failure {
 }
 
 impl Peers {
-    /// Has the room's owner publish as `identity`.
+    /// Has the room's owner publish, edit or redact as `identity`.
     ///
     /// # Errors
     /// As [`Peers::send`].
@@ -56,7 +56,7 @@ impl Peers {
     ) -> Relayed<Result<Reply, Failure>> {
         let request = Forwarded {
             method: Method::POST,
-            path: format!("/v1/rooms/{}/messages", room.in_path()),
+            path: publish_path(room, publish.kind()),
             headers: HeaderMap::new(),
             body: encode_command_json(&Command::Publish(publish)),
             behalf: Behalf::Of(identity.clone()),
@@ -133,15 +133,30 @@ impl Peers {
     }
 }
 
+/// The body does not name its items' kind, so the path must.
+fn publish_path(room: &RoomName, kind: ItemKind) -> String {
+    let route = match kind {
+        ItemKind::Edit => "edit",
+        ItemKind::Redaction => "redact",
+        _ => "messages",
+    };
+    format!("/v1/rooms/{}/{route}", room.in_path())
+}
+
 fn list_path(shards: &[ShardId], query: &Rooms) -> String {
     let shards: Vec<_> = shards.iter().map(|shard| shard.0.to_string()).collect();
     let number = |number: Option<u32>| number.map(|number| number.to_string());
+    // Left out when unset, as nodes of format 2 refuse these parameters.
+    let flag = |is_set: bool| is_set.then(|| "true".to_owned());
     let parameters = [
         ("shards", Some(shards.join(","))),
         ("prefix", query.prefix.clone()),
         ("after", query.after.clone()),
         ("limit", number(query.limit)),
         ("page", number(query.page)),
+        ("granted", flag(query.granted)),
+        ("consumer", query.consumer.as_ref().map(ToString::to_string)),
+        ("last", flag(query.last)),
     ];
     let given = parameters.into_iter().filter_map(|(name, value)| Some((name, value?)));
     format!("/v1/rooms?{}", form_urlencoded::Serializer::new(String::new()).extend_pairs(given).finish())
@@ -153,8 +168,19 @@ mod tests {
 
     #[test]
     fn path_of_a_list_names_shards_and_encodes_texts() {
-        let query = Rooms { prefix: Some("a+b:&".into()), after: None, limit: Some(7), page: Some(0) };
+        let query = Rooms { prefix: Some("a+b:&".into()), limit: Some(7), page: Some(0), ..Rooms::default() };
         let path = list_path(&[ShardId(1), ShardId(12)], &query);
         assert_eq!(path, "/v1/rooms?shards=1%2C12&prefix=a%2Bb%3A%26&limit=7&page=0");
+        let query = Rooms { granted: true, consumer: "a&b".parse().ok(), last: true, ..Rooms::default() };
+        let path = list_path(&[ShardId(1)], &query);
+        assert_eq!(path, "/v1/rooms?shards=1&granted=true&consumer=a%26b&last=true");
+    }
+
+    #[test]
+    fn path_of_a_publish_names_the_kind_of_its_items() {
+        let path = |kind| publish_path(&"a".parse().unwrap(), kind);
+        assert_eq!(path(ItemKind::Message), "/v1/rooms/a/messages");
+        assert_eq!(path(ItemKind::Edit), "/v1/rooms/a/edit");
+        assert_eq!(path(ItemKind::Redaction), "/v1/rooms/a/redact");
     }
 }

@@ -10,13 +10,13 @@ use http::{StatusCode, Uri};
 use roomkeeper_auth::{Action, Identity};
 use roomkeeper_identity::check;
 use roomkeeper_protocol::{
-    Command, Error, From, History, Isolation, Limits, Placement, Presence, RoomRef, Watch,
-    decode_commit_json, decode_create_json, decode_hold_json, decode_publish_json, decode_signal_json,
-    validate,
+    Command, Error, From, Grants, History, Isolation, Limits, Placement, Presence, RoomRef, Watch,
+    decode_commit_json, decode_create_json, decode_edit_json, decode_grant_json, decode_hold_json,
+    decode_publish_json, decode_redact_json, decode_revoke_json, decode_signal_json, validate,
 };
 use roomkeeper_rooms::limits::Publisher;
 use roomkeeper_rooms::{Attempt, LocalRoom, is_repeatable};
-use roomkeeper_types::{LifeId, Offset, RoomName};
+use roomkeeper_types::{LifeId, Offset, RoomName, UserId};
 use serde::Deserialize;
 use tokio::time::Instant;
 
@@ -31,6 +31,44 @@ type Handled = Result<Response, Rejection>;
 pub(crate) async fn publish(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Handled {
     let read = |_: &_, body: &_, limits: &_| decode_publish_json(body, limits).map(Command::Publish);
     execute(edge, request, &[Action::Publish], read).await
+}
+
+/// `POST /v1/rooms/{room}/edit`.
+pub(crate) async fn edit(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Handled {
+    let read = |_: &_, body: &_, limits: &_| decode_edit_json(body, limits).map(Command::Publish);
+    execute(edge, request, &[Action::Publish], read).await
+}
+
+/// `POST /v1/rooms/{room}/redact`.
+pub(crate) async fn redact(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Handled {
+    let read = |_: &_, body: &_, limits: &_| decode_redact_json(body, limits).map(Command::Publish);
+    execute(edge, request, &[Action::Publish], read).await
+}
+
+/// `POST /v1/rooms/{room}/grant`.
+pub(crate) async fn grant(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Handled {
+    let read = |_: &_, body: &_, _: &_| decode_grant_json(body).map(Command::Grant);
+    execute(edge, request, &Action::ALL, read).await
+}
+
+/// `POST /v1/rooms/{room}/revoke`.
+pub(crate) async fn revoke(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Handled {
+    let read = |_: &_, body: &_, _: &_| decode_revoke_json(body).map(Command::Revoke);
+    execute(edge, request, &Action::ALL, read).await
+}
+
+/// `GET /v1/rooms/{room}/grants`.
+pub(crate) async fn grants(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Handled {
+    #[derive(Deserialize)]
+    struct GrantsQuery {
+        after: Option<UserId>,
+        limit: Option<u32>,
+    }
+    let read = |uri: &_, _: &_, _: &_| {
+        let GrantsQuery { after, limit } = query(uri)?;
+        Ok(Command::Grants(Grants { room: RoomRef::default(), after, limit }))
+    };
+    execute(edge, request, &Action::ALL, read).await
 }
 
 /// `GET /v1/rooms/{room}/messages`.
@@ -116,7 +154,8 @@ async fn execute(
     bind(&mut command, &call.room, life(&call.parts.uri)?)?;
     check(&identity, &command, Some(&call.room))?;
     validate(&command, &edge.rooms.config().limits)?;
-    let is_long = matches!(command, Command::History(_) | Command::Presence(_));
+    edge.rooms.check_format(&command)?;
+    let is_long = matches!(command, Command::History(_) | Command::Presence(_) | Command::Grants(_));
     let charge =
         if is_long { Some(edge.rooms.limiter.reply(identity.user()).map_err(Error::from)?) } else { None };
     if let Command::Publish(publish) = &command {
@@ -170,7 +209,7 @@ fn bind(command: &mut Command, room: &RoomName, life: Option<LifeId>) -> Result<
 pub(super) fn admit(room: &LocalRoom, identity: &Identity, command: &Command) -> Result<(), Error> {
     let messages = match command {
         Command::Publish(publish) => publish.messages.len(),
-        Command::Signal(_) => 1,
+        Command::Signal(_) | Command::Grant(_) | Command::Revoke(_) => 1,
         _ => return Ok(()),
     };
     let by = Publisher { meter: None, user: Some(identity.user()), room: Some(&room.name) };

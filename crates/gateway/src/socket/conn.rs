@@ -54,7 +54,7 @@ impl Conn {
             time: rooms.access.now(),
             heartbeat_ms: HEARTBEAT_MS,
             limits: if self.client.is_relay { rooms.config().limits } else { self.limits },
-            features: vec!["apps".to_owned(), "views".to_owned()],
+            features: ["apps", "views", "grants", "edits"].map(str::to_owned).into(),
             expires: principal.identity().expires(),
         }
     }

@@ -112,8 +112,10 @@ where
         let limits = if self.conn.client.is_relay { self.conn.edge.limits(true) } else { self.conn.limits };
         let request = self.conn.codec.decode_request(frame, &limits);
         let command = request.as_ref().ok().map(|request| &request.command);
-        let is_charged =
-            matches!(command, Some(Command::History(_) | Command::Rooms(_) | Command::Presence(_)));
+        let is_charged = matches!(
+            command,
+            Some(Command::History(_) | Command::Rooms(_) | Command::Presence(_) | Command::Grants(_))
+        );
         // Most views are short, and many clients watch them at once when they come back.
         let reads = is_charged || matches!(command, Some(Command::Watch(_)));
         let bytes = frame.bytes().len();

@@ -5,6 +5,8 @@
 #![allow(clippy::unwrap_used, reason = "allowed in tests; clippy knows only functions with #[test] as such")]
 
 mod admin;
+mod app_edits;
+mod app_grants;
 mod apps;
 mod auth;
 mod bad_input;
@@ -16,7 +18,9 @@ mod crowd;
 mod cursors;
 mod deleted;
 mod drain;
+mod edits;
 mod ghosts;
+mod grants;
 mod handover;
 mod heartbeat;
 mod holds;

@@ -2,6 +2,7 @@
 
 mod apps;
 mod audit;
+mod grants;
 mod life;
 mod limits;
 mod lists;

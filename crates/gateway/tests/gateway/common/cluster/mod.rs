@@ -4,7 +4,7 @@
 mod node;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use roomkeeper_auth::{Revocation, Revocations, Subject};
@@ -61,6 +61,7 @@ struct Shared {
     deployed: AtomicU64,
     /// Range scans by owners.
     scans: AtomicU64,
+    has_format_2: AtomicBool,
 }
 
 struct Shard {
@@ -126,6 +127,7 @@ impl Cluster {
             proof_keys: watch::Sender::default(),
             deployed: AtomicU64::new(0),
             scans: AtomicU64::new(0),
+            has_format_2: AtomicBool::new(false),
         };
         let cluster = Self(Arc::new(shared));
         for (shard, (submitted, mode)) in (0..).map(ShardId).zip(queues) {
@@ -234,6 +236,7 @@ impl Cluster {
             create: Some(RoomOptions::default()),
             placed: false,
             via: Via::Client,
+            is_exempt: false,
             ran: None,
         };
         self.apply(shard, Command::Publish(publish));
@@ -254,6 +257,7 @@ impl Cluster {
             limits: AppLimits::default(),
             upgrade: Vec::new(),
             handled: vec![Handled { writes: vec![write], ..Handled::default() }],
+            grants: Vec::new(),
         };
         let payload = Payload { kind: PayloadKind::Json, bytes: "{}".into() };
         let publish = Publish {
@@ -265,6 +269,7 @@ impl Cluster {
             create: None,
             placed: false,
             via: Via::Client,
+            is_exempt: false,
             ran: Some(Box::new(ran)),
         };
         let outcome = self.apply(shard, Command::Publish(publish));
@@ -304,6 +309,11 @@ impl Cluster {
     /// Lets rooms with proofs be created.
     pub(crate) fn enable_proofs(&self) {
         self.0.proof_keys.send_replace(Arc::new(vec![ProofKey([7; 32])]));
+    }
+
+    /// Whether an upgrade from format 2 is unfinished.
+    pub(crate) fn set_format_2(&self, has_format_2: bool) {
+        self.0.has_format_2.store(has_format_2, Ordering::Relaxed);
     }
 
     /// Revokes tokens, those issued before that time or all.

@@ -78,6 +78,10 @@ impl Host for FakeNode {
         &self.identity
     }
 
+    fn has_format_2(&self) -> bool {
+        self.cluster.0.has_format_2.load(Ordering::Relaxed)
+    }
+
     fn outbox_resumed(&self) -> BoxFuture<'_, ()> {
         Box::pin(async { drop(self.outbox_pause.read().await) })
     }
