@@ -89,6 +89,8 @@ pub struct Tuning {
     /// Bytes of a file that is given up when the disk is full all at once, at most an eighth of the disk. As much as
     /// the log's database may have to flush, and as much again. 0: none.
     pub disk_ballast: u64,
+    /// How often removed content is scrubbed from the files.
+    pub disk_scrub_interval: Duration,
     /// An owner that has heard no quorum for this long gives up its ownership.
     pub quorum_age_max: Duration,
     /// After this long without an answer the outcome of a batch is unknown.
@@ -144,6 +146,7 @@ impl Default for Tuning {
             disk_stall_max: Duration::from_secs(2),
             disk_reserve: 64 << 20,
             disk_ballast: 128 << 20,
+            disk_scrub_interval: Duration::from_secs(12 * 3_600),
             quorum_age_max: Duration::from_millis(1_500),
             answer_timeout: Duration::from_secs(5),
             join_timeout: Duration::from_secs(60),
@@ -315,6 +318,7 @@ impl Tuning {
         let times = [
             ("cluster.bootstrap_wait", self.bootstrap_wait, ms(0)..=s(600), "0 to 600000"),
             ("disk.stall_max", self.disk_stall_max, ms(100)..=s(60), "100 to 60000"),
+            ("disk.scrub_interval", self.disk_scrub_interval, s(1)..=30 * day, "1000 to 2592000000"),
             (
                 "placement.replace_after",
                 self.replace_after,

@@ -19,6 +19,7 @@ mod peer;
 mod raft_types;
 mod registry;
 mod removal;
+mod scrub;
 mod seed;
 mod snapshot;
 #[cfg(test)]
@@ -39,4 +40,5 @@ pub use peer::{
     Incarnation, Incarnations, OnAuthenticated, PeerConnection, PeerError, PeerHandler, PeerIdentity,
     answer_non_members, ask_address,
 };
+pub use scrub::mark_for_scrub;
 pub use seed::{FIRST_MACHINE_KEY, applied_position, seed_group};

@@ -106,13 +106,13 @@ impl OpenError {
 pub struct Consensus {
     links: Arc<Links>,
     incarnations: Arc<Incarnations>,
-    registry: Registry,
+    pub(crate) registry: Registry,
     server: PeerServer,
     pub(crate) log: LogEngine,
     pub(crate) data: DataStore,
     pub(crate) scratch: Arc<std::path::Path>,
     write_retry: WriteRetry,
-    log_room: watch::Sender<LogRoom>,
+    pub(crate) log_room: watch::Sender<LogRoom>,
     stop: watch::Sender<bool>,
 }
 
@@ -387,8 +387,13 @@ impl Consensus {
             }
         }
         self.stop.send_replace(true);
-        let log = self.log.clone();
-        if let Err(error) = tokio::task::spawn_blocking(move || log.close()).await {
+        let (log, data) = (self.log.clone(), self.data.clone());
+        let close = move || {
+            log.close();
+            log.cancel_scrubs();
+            data.cancel_scrubs();
+        };
+        if let Err(error) = tokio::task::spawn_blocking(close).await {
             tracing::warn!(%error, "log writer did not stop cleanly");
         }
     }

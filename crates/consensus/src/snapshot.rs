@@ -69,6 +69,8 @@ pub(crate) fn transfer_dir(scratch: &Path) -> PathBuf {
 pub(crate) fn export(store: &ReplicaStore, scratch: &Path) -> io::Result<(SnapshotMeta, TempFiles)> {
     let view = store.view();
     let dir = transfer_dir(scratch);
-    let files = TempFiles::new(dir.clone(), view.export(&dir)?);
+    // First, so that an export that fails leaves no files.
+    let mut files = TempFiles::new(dir.clone(), SnapshotFiles { files: Vec::new() });
+    files.set_files(view.export(&dir)?.files);
     Ok((snapshot_meta(&view)?, files))
 }

@@ -15,6 +15,7 @@ pub mod open_files;
 mod reads;
 mod released;
 mod rocks;
+mod scrub;
 
 pub use ballast::Ballast;
 pub use checked_file::{read_checked, write_checked};

@@ -12,6 +12,7 @@ use rocksdb::{
 
 use crate::Error;
 use crate::reads::Reads;
+use crate::scrub::Scrubber;
 
 /// First byte of every stored value. Another one is a format this build does not know.
 pub(crate) const VALUE_VERSION: u8 = 1;
@@ -20,6 +21,7 @@ pub(crate) const VALUE_VERSION: u8 = 1;
 pub(crate) struct Db {
     db: DB,
     reads: Reads,
+    pub(crate) scrubber: Scrubber,
     // Dropped last.
     _open: Open,
 }
@@ -119,7 +121,7 @@ pub(crate) fn open(
 ) -> Result<Db, Error> {
     let open = Open::new();
     let db = DB::open_cf_descriptors(options, path, families).map_err(|error| open_error(path, error))?;
-    Ok(Db { db, reads: Reads::default(), _open: open })
+    Ok(Db { db, reads: Reads::default(), scrubber: Scrubber::default(), _open: open })
 }
 
 /// The column families of the database in `path`; of a new one, only the default.

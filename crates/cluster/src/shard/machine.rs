@@ -3,8 +3,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use roomkeeper_consensus::{Committed, Machine, Reply, Run};
-use roomkeeper_room::{Applier, CommandError, Effect, IdFilter, Rows, RowsError, StoredBatch, Write};
+use roomkeeper_consensus::{Committed, Machine, Reply, Run, mark_for_scrub};
+use roomkeeper_room::{
+    Applier, CommandError, Effect, IdFilter, Outcome, Rows, RowsError, StoredBatch, Write,
+};
 use roomkeeper_storage::ReplicaStore;
 use roomkeeper_telemetry::Histogram;
 use roomkeeper_types::{LogPosition, ShardCount, ShardId, Timestamp};
@@ -56,7 +58,7 @@ impl ShardMachine {
         let mut applier = Applier::new(rows, self.shard, self.shards);
         let mut replies = Vec::with_capacity(entries.len());
         let mut effects = Vec::new();
-        let mut time = None;
+        let (mut time, mut last_removal) = (None, None);
         for Committed { at, payload } in entries {
             let Some(payload) = payload else {
                 replies.push(Reply::None);
@@ -66,14 +68,27 @@ impl ShardMachine {
                 RowsError::Io(Box::new(UnreadableEntry { shard: self.shard, at: *at, source }))
             })?;
             time = time.max(Some(batch.time()));
-            replies.push(Reply::Outcomes(applier.apply_stored(*at, batch, &mut effects)?));
+            let earlier = effects.len();
+            let outcomes = applier.apply_stored(*at, batch, &mut effects)?;
+            if removes_content(&outcomes, &effects[earlier..]) {
+                last_removal = Some(at.index);
+            }
+            replies.push(Reply::Outcomes(outcomes));
         }
         let mut writes = applier.into_writes();
         if let Some(time) = time {
             writes.push(put_stamp(time));
         }
+        writes.extend(last_removal.map(mark_for_scrub));
         Ok(Applied { writes, replies, effects, time })
     }
+}
+
+/// Whether the shard's files must be scrubbed. A step of an erasure counts even if it found nothing: the files may still hold
+/// messages that retention has trimmed.
+fn removes_content(outcomes: &[Outcome], effects: &[Effect]) -> bool {
+    effects.iter().any(|effect| matches!(effect, Effect::Redacted { .. } | Effect::Deleted { .. }))
+        || outcomes.iter().any(|outcome| matches!(outcome, Outcome::Erased { .. }))
 }
 
 /// What a run came to.
@@ -136,7 +151,7 @@ pub(crate) fn read_stamp<R: Rows>(rows: &R) -> Result<Option<Timestamp>, RowsErr
 #[cfg(test)]
 mod tests {
     use parking_lot::Mutex;
-    use roomkeeper_room::{Batch, Command, Create, MemRows, Outcome, Quotas, RoomOptions};
+    use roomkeeper_room::{Batch, Command, Create, Delete, MemRows, Quotas, RoomOptions};
     use roomkeeper_types::{Epoch, LogIndex, RoomName};
 
     use super::*;
@@ -204,6 +219,16 @@ mod tests {
             parts.apply_writes(&writes);
         }
         assert_eq!(whole, parts);
+    }
+
+    #[test]
+    fn only_an_entry_that_removes_content_marks_the_shard_for_scrubbing() {
+        let commands = vec![Command::Delete(Delete { room: "a".parse().unwrap(), life: None })];
+        let delete = Some(Batch { time: Timestamp(6), quotas: Quotas::NONE, commands }.encode());
+        let entries = [entry(1, create(5, "a")), entry(2, delete), entry(3, create(7, "b"))];
+        let writes = |count: usize| machine().run(&MemRows::default(), &entries[..count]).unwrap().writes;
+        assert!(!writes(1).contains(&mark_for_scrub(LogIndex(1))));
+        assert!(writes(3).contains(&mark_for_scrub(LogIndex(2))));
     }
 
     #[test]

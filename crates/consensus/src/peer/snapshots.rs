@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,6 +11,7 @@ use roomkeeper_storage::SnapshotFiles;
 use tokio::fs::File;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::Mutex;
+use tokio::time::Instant;
 
 use super::{Link, PeerError};
 use crate::GroupId;
@@ -25,6 +26,8 @@ const PIECE: usize = 1 << 20;
 const PIECE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The last piece is answered when the snapshot is installed.
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(60);
+/// A transfer without a piece for this long was abandoned by its sender.
+const IDLE_MAX: Duration = Duration::from_secs(120);
 
 /// Sends a snapshot's files; returns the receiver's vote.
 pub(crate) async fn send(
@@ -70,11 +73,13 @@ async fn ask(
     }
 }
 
-/// Snapshots that arrive on one pipe. What is not finished goes with the pipe.
+/// Snapshots that arrive on one pipe. An unfinished one is deleted with the pipe, or when it is abandoned.
 pub(super) struct Incoming {
     scratch: Arc<Path>,
-    transfers: Mutex<HashMap<u64, Transfer>>,
+    transfers: Arc<Transfers>,
 }
+
+type Transfers = Mutex<HashMap<u64, Transfer>>;
 
 struct Transfer {
     vote: Vote,
@@ -84,11 +89,12 @@ struct Transfer {
     dir: PathBuf,
     open: Option<(u32, File)>,
     paths: Vec<PathBuf>,
+    last_piece_at: Instant,
 }
 
 impl Incoming {
     pub(super) fn new(scratch: Arc<Path>) -> Self {
-        Self { scratch, transfers: Mutex::default() }
+        Self { scratch, transfers: Arc::default() }
     }
 
     /// Takes a piece. At the last one: the vote with which Raft answered the whole snapshot.
@@ -101,8 +107,10 @@ impl Incoming {
             let dir = transfer_dir(&self.scratch);
             tokio::fs::create_dir_all(&dir).await?;
             let files = TempFiles::new(dir.clone(), SnapshotFiles { files: Vec::new() });
-            let transfer = Transfer { vote, meta, files, dir, open: None, paths: Vec::new() };
+            let last_piece_at = Instant::now();
+            let transfer = Transfer { vote, meta, files, dir, open: None, paths: Vec::new(), last_piece_at };
             transfers.insert(piece.transfer, transfer);
+            tokio::spawn(delete_when_abandoned(Arc::downgrade(&self.transfers), piece.transfer));
             return Ok(None);
         }
         if piece.last_piece {
@@ -112,11 +120,25 @@ impl Incoming {
         }
         let transfer = transfers.get_mut(&piece.transfer).ok_or_else(unknown)?;
         let written = transfer.write(piece.file, piece.data).await;
+        transfer.last_piece_at = Instant::now();
         if written.is_err() {
             // Its sender starts over. What is there takes up room, which may be what is missing.
             transfers.remove(&piece.transfer);
         }
         written.map(|()| None)
+    }
+}
+
+/// A leader that steps down stops sending but keeps its pipe. The files may hold content that is redacted later.
+async fn delete_when_abandoned(transfers: Weak<Transfers>, id: u64) {
+    loop {
+        tokio::time::sleep(IDLE_MAX).await;
+        let Some(transfers) = transfers.upgrade() else { return };
+        let mut transfers = transfers.lock().await;
+        if transfers.get(&id).is_none_or(|transfer| transfer.last_piece_at.elapsed() >= IDLE_MAX) {
+            transfers.remove(&id);
+            return;
+        }
     }
 }
 

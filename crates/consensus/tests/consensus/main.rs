@@ -6,4 +6,5 @@ mod groups;
 mod inherit;
 mod reads;
 mod removal;
+mod scrub;
 mod support;

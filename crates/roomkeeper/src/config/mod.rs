@@ -212,7 +212,7 @@ settings! {
         meta_election_max: Time => meta.election_max,
     }
 
-    /// Handling of a full or stalled disk.
+    /// Handling of a full or stalled disk, and of removed content.
     Disk {
         /// Writes are refused when free space drops below this size or 1 % of the disk, whichever is larger.
         reserve: Size => disk_reserve,
@@ -221,6 +221,9 @@ settings! {
         ballast: Size => disk_ballast,
         /// How long the disk may stall before the node gives up its shards until the disk responds again.
         stall_max: Time => disk_stall_max,
+        /// How often redacted, erased and deleted content is removed from this node's files. Each round rewrites the shards
+        /// that have such content.
+        scrub_interval: Time => disk_scrub_interval,
     }
 
     /// Scheduled backups.

@@ -134,6 +134,11 @@ impl Setting for GatewayConfig {
 /// The keys of the gateway, whose configuration is a type of that crate.
 const GATEWAY: &[(&str, Kind, &str)] = &[
     ("auto_create", Kind::Switch, "Whether joining or publishing to a room that does not exist creates it."),
+    (
+        "granted_rooms",
+        Kind::List,
+        "Patterns of room names, such as chat:*. New rooms that match have the access `granted`; existing rooms keep theirs.",
+    ),
     ("command_timeout", Kind::Text, "How long a command may take before it is answered with `timeout`."),
     ("hold", Kind::Text, "How long a request waits while a room's owner is being elected."),
     ("ping_interval", Kind::Text, "How long a socket may be idle before it is pinged."),

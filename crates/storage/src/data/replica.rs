@@ -148,6 +148,24 @@ impl ReplicaStore {
         flushed.map_err(|error| self.noted(Error::rocks("flushing rows")(error)))
     }
 
+    /// Removes from the files all values that were overwritten or deleted before the call. Blocks while it waits for older
+    /// [views](View), of any replica, and rewrites all rows.
+    ///
+    /// # Errors
+    /// Old values may remain: try again later. The rows are unharmed.
+    pub fn scrub(&self) -> Result<(), Error> {
+        let (name, family) = {
+            let current = self.cell.current.read();
+            let name = current.as_ref().ok_or(Error::NoReplica(self.cell.replica))?.family.clone();
+            (name, self.family_of(current.as_ref())?)
+        };
+        let db = &self.database.db;
+        self.database.takes_writes().map_err(|error| self.noted(error))?;
+        let scrubbed = db.scrubber.rewrite(db, &family, &name);
+        // A compaction that failed shows its error to writers.
+        self.database.takes_writes().and(scrubbed).map_err(|error| self.noted(error))
+    }
+
     /// Bytes of memory that hold rows not yet on disk, about; 0 if and only if all are on disk, or the store
     /// was removed.
     pub fn unflushed_bytes(&self) -> u64 {

@@ -96,6 +96,25 @@ impl DataStore {
         self.database.db.read_stalled_for()
     }
 
+    /// The database's folder.
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        self.database.db.path()
+    }
+
+    /// Returns when no file holds rows that a removal or a snapshot's installation dropped before the call. Blocks.
+    ///
+    /// # Errors
+    /// A view still reads such rows, or the disk failed: try again later.
+    pub fn scrub_dropped(&self) -> Result<(), Error> {
+        self.database.db.scrubber.delete_dropped_tables(&self.database.db)
+    }
+
+    /// Interrupts that and [`ReplicaStore::scrub`], now and later. Call it only after the last write. Blocks.
+    pub fn cancel_scrubs(&self) {
+        self.database.db.scrubber.cancel(&self.database.db);
+    }
+
     /// Replicas that have a store here, in order.
     pub fn replicas(&self) -> Vec<ReplicaId> {
         self.database.replicas.lock().keys().copied().collect()

@@ -17,7 +17,7 @@ use crate::released;
 use crate::rocks::{Db, VALUE_VERSION};
 use crate::{Error, rocks};
 
-const FAMILY: &str = "raft";
+pub(super) const FAMILY: &str = "raft";
 
 /// Small, because recent entries are read from the tail caches. Only lagging followers and restarts read blocks.
 const BLOCK_CACHE_BYTES: usize = 16 << 20;
@@ -63,6 +63,7 @@ fn add(batch: &mut WriteBatch, family: &Family<'_>, replica: ReplicaId, op: &Op)
             // Point deletes: range tombstones pile up and slow every read down, by orders of magnitude.
             delete(batch, family, replica, gone.clone());
         }
+        Op::Sync => {}
         Op::Remove => {
             let all = keys::all_of(replica);
             batch.delete_range_cf(family, all.start, all.end);

@@ -20,8 +20,8 @@ use super::queue::{Ack, Op, Queue, queue};
 use super::tail::Recovered;
 use super::writer::{Counters, Writer};
 use super::{GroupLog, LogOptions, recover};
-use crate::Error;
 use crate::rocks::Db;
+use crate::{Error, scrub};
 
 const DB_FOLDER: &str = "db";
 const MARKS_FILE: &str = "marks";
@@ -182,6 +182,24 @@ impl LogEngine {
         self.engine.db.flush_cf(&family).map_err(Error::rocks("flushing the raft log"))?;
         self.engine.db.compact_range_cf(&family, None::<&[u8]>, None::<&[u8]>);
         Ok(())
+    }
+
+    /// Removes from the files all entries whose purge, truncation or removal was [synced](GroupLog::sync) before the call.
+    /// Blocks while it rewrites the remaining entries.
+    ///
+    /// # Errors
+    /// Old entries may remain: try again later. The logs are unharmed.
+    pub fn scrub(&self) -> Result<(), Error> {
+        let db = &self.engine.db;
+        let family = disk::family(db)?;
+        let logs = scrub::logs_to_flush(db, &family)?;
+        db.scrubber.rewrite(db, &family, disk::FAMILY)?;
+        db.scrubber.wait_until_deleted(&logs)
+    }
+
+    /// Interrupts [`LogEngine::scrub`], now and later. Call it only after [`LogEngine::close`]. Blocks.
+    pub fn cancel_scrubs(&self) {
+        self.engine.db.scrubber.cancel(&self.engine.db);
     }
 
     /// Synced writes since the start. Each carries all the appends, votes and marks that were waiting.

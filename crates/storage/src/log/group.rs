@@ -176,6 +176,14 @@ impl GroupLog {
         Ok(())
     }
 
+    /// Returns when all earlier writes are on disk, purges included.
+    pub async fn sync(&self) -> Result<(), Error> {
+        let permit = self.permit(&Op::Sync).await?;
+        let (ack, waiter) = Ack::channel();
+        self.send(&mut *self.writable()?, Op::Sync, ack, permit)?;
+        waiter.wait().await
+    }
+
     /// The last entry to purge so that at most `max_bytes` of entries are left, give or take a MiB. `None`: there are not
     /// more.
     #[must_use]

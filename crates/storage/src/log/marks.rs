@@ -110,7 +110,7 @@ impl Marks {
             for job in run {
                 let replica = job.group.replica();
                 match &job.op {
-                    Op::Remove => {}
+                    Op::Sync | Op::Remove => {}
                     Op::Truncate { gone, kept } => {
                         changed |= table.change(replica, |mark| lower(mark, gone.start, *kept));
                     }
@@ -150,7 +150,7 @@ impl Marks {
                         own = true;
                         table.free(replica)
                     }
-                    Op::Committed(_) | Op::Purge { .. } => false,
+                    Op::Committed(_) | Op::Purge { .. } | Op::Sync => false,
                 };
             }
         });

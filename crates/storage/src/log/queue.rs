@@ -43,6 +43,8 @@ pub(super) enum Op {
         kept_from: u64,
         mark: Bytes,
     },
+    /// Changes nothing, but syncs all earlier jobs.
+    Sync,
     Remove,
 }
 
@@ -52,7 +54,7 @@ impl Op {
     pub(super) fn needs_sync(&self) -> bool {
         match self {
             Self::Append { entries, .. } => !entries.is_empty(),
-            Self::Vote { .. } | Self::Truncate { .. } | Self::Remove => true,
+            Self::Vote { .. } | Self::Truncate { .. } | Self::Sync | Self::Remove => true,
             Self::Committed(_) | Self::Purge { .. } => false,
         }
     }
@@ -65,7 +67,7 @@ impl Op {
                 Self::Vote { vote: mark, .. } | Self::Committed(Some(mark)) | Self::Purge { mark, .. } => {
                     mark.len()
                 }
-                Self::Committed(None) | Self::Truncate { .. } | Self::Remove => 0,
+                Self::Committed(None) | Self::Truncate { .. } | Self::Sync | Self::Remove => 0,
             }
     }
 

@@ -57,6 +57,7 @@ fn describe(op: &Op) -> String {
         Op::Committed(_) => "committed".to_owned(),
         Op::Truncate { gone, .. } => format!("truncate {gone:?}"),
         Op::Purge { gone, .. } => format!("purge {gone:?}"),
+        Op::Sync => "sync".to_owned(),
         Op::Remove => "remove".to_owned(),
     }
 }

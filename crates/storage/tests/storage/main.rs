@@ -8,4 +8,5 @@ mod data;
 mod full_disk;
 mod log;
 mod log_model;
+mod scrub;
 mod support;

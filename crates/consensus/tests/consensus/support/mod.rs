@@ -15,7 +15,7 @@ use futures::future::BoxFuture;
 use parking_lot::RwLock;
 use roomkeeper_consensus::{
     Committed, Consensus, Group, GroupId, Machine, Member, OpenError, PeerHandler, PeerIdentity,
-    ProposeError, Reply, Role, Run, Settings, Timing,
+    ProposeError, Reply, Role, Run, Settings, Timing, mark_for_scrub,
 };
 use roomkeeper_net::Credentials;
 use roomkeeper_room::{RowsError, Write};
@@ -46,6 +46,9 @@ pub(crate) const QUICK_ELECTIONS: Timing = Timing {
     election_max: Duration::from_millis(300),
 };
 
+/// An entry with this prefix deletes the counter that the rest names, and marks the rows for scrubbing.
+pub(crate) const FORGET: &[u8] = b"forget ";
+
 /// A table of counters: every entry is a key, and its reply says how often it was applied.
 pub(crate) struct Counters;
 
@@ -56,12 +59,17 @@ impl Machine for Counters {
 
     fn apply(&mut self, store: &ReplicaStore, entries: &[Committed]) -> Result<Run, RowsError> {
         let mut counts: HashMap<Bytes, u64> = HashMap::new();
-        let mut replies = Vec::new();
+        let (mut replies, mut removals) = (Vec::new(), Vec::new());
         for entry in entries {
             let Some(name) = &entry.payload else {
                 replies.push(Reply::None);
                 continue;
             };
+            if let Some(name) = name.strip_prefix(FORGET) {
+                removals.extend([Write::Delete(key(name)), mark_for_scrub(entry.at.index)]);
+                replies.push(Reply::None);
+                continue;
+            }
             let key = key(name);
             let known = match counts.get(&key) {
                 Some(count) => *count,
@@ -75,6 +83,7 @@ impl Machine for Counters {
             .map(|(key, count)| Write::Put(key, Bytes::copy_from_slice(&count.to_be_bytes())))
             .collect();
         writes.sort_by(|a, b| format!("{a:?}").cmp(&format!("{b:?}")));
+        writes.extend(removals);
         Ok(Run { writes, replies, after: None })
     }
 }

@@ -1,0 +1,239 @@
+//! Removes deleted content from a node's files, in one **round** per interval.
+//!
+//! A machine that removes content [marks](mark_for_scrub) its rows. The mark is written atomically with the removal and travels
+//! in snapshots, so every replica finds it, whatever it missed. A round does this:
+//!
+//! 1. It purges each replica's log up to its mark, and at least up to where the previous round found it. The latter covers
+//!    entries that left no rows, such as the retry of a redacted publish. Raft purges only what is flushed.
+//! 2. It rewrites the rows of each replica whose mark is new.
+//! 3. It rewrites the log database, which also holds entries of replicas that have left this node, and checks that their tables are
+//!    deleted.
+//!
+//! The node's [`Progress`] is saved after each step, so a restart neither postpones nor repeats a round.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use openraft::async_runtime::watch::WatchReceiver;
+use roomkeeper_room::{Rows, Write};
+use roomkeeper_storage::{ReplicaStore, read_checked, write_checked};
+use roomkeeper_types::{LogIndex, ReplicaId, Timestamp};
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use crate::registry::Local;
+use crate::{Consensus, disk_threads, versioned};
+
+/// The row with the index of the last entry that removed content. Earlier releases ignore it, and backups leave it out.
+const MARK_KEY: &[u8] = &[0x00, 0x02];
+/// Holds the [`Progress`], in the data database's folder. Earlier releases ignore it.
+const FILE: &str = "scrubbed";
+/// Of the mark and of the file.
+const VERSION: u8 = 1;
+
+/// Between two checks whether a round is due, or a replica that it waits for has started.
+const TICK: Duration = Duration::from_millis(500);
+/// After a step that failed, unless the interval is shorter.
+const RETRY_PAUSE: Duration = Duration::from_secs(300);
+/// Longest wait for Raft to apply, flush or purge.
+const RAFT_WAIT_MAX: Duration = Duration::from_secs(60);
+const RAFT_POLL: Duration = Duration::from_millis(100);
+
+/// The write by which a machine says that the entry `at` removed content, which must also leave the files.
+#[must_use]
+pub fn mark_for_scrub(at: LogIndex) -> Write {
+    Write::Put(Bytes::from_static(MARK_KEY), versioned::encode(VERSION, &at.get()))
+}
+
+/// How far the rounds are. The default makes the next round begin at once and scrub everything that has a mark.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Progress {
+    /// When the latest round began, in milliseconds since 1970.
+    began_ms: u64,
+    /// The replicas that this round has yet to handle. One that does not run stays here until it does.
+    pending: BTreeSet<ReplicaId>,
+    /// Whether the log database has yet to be rewritten.
+    is_log_pending: bool,
+    /// For each replica, the index (inclusive) up to which its marks have been handled.
+    handled: BTreeMap<ReplicaId, u64>,
+}
+
+impl Consensus {
+    /// Scrubs this node's files once per `interval` of the wall clock `now`. Never returns; drop it before
+    /// [`Consensus::shutdown`], which interrupts a compaction that is still running.
+    pub fn scrub_every(
+        &self,
+        interval: Duration,
+        now: impl Fn() -> Timestamp + Send + 'static,
+    ) -> BoxFuture<'static, ()> {
+        let consensus = self.clone();
+        Box::pin(async move {
+            let started = now();
+            let mut progress = consensus.load_progress(started).await.unwrap_or_else(|error| {
+                tracing::warn!(%error, "the last scrub is unknown, starting a new one");
+                Progress::default()
+            });
+            loop {
+                tokio::time::sleep(TICK).await;
+                let now_ms = now().millis();
+                // A clock that was set back must not postpone the round indefinitely.
+                let is_due = u128::from(now_ms.abs_diff(progress.began_ms)) >= interval.as_millis();
+                if let Err(error) = consensus.advance(&mut progress, is_due.then_some(now_ms)).await {
+                    tracing::warn!(%error, "removed content may still be in this node's files, will retry");
+                    tokio::time::sleep(RETRY_PAUSE.min(interval)).await;
+                }
+            }
+        })
+    }
+
+    /// Begins a round if `begin_ms` is given, and does what the current round can do now.
+    async fn advance(&self, progress: &mut Progress, begin_ms: Option<u64>) -> io::Result<()> {
+        if let Some(began_ms) = begin_ms {
+            let data = self.data.clone();
+            let stored = BTreeSet::from_iter(disk_threads::run(move || data.replicas()).await?);
+            progress.handled.retain(|replica, _| stored.contains(replica));
+            (progress.began_ms, progress.pending, progress.is_log_pending) = (began_ms, stored, true);
+            self.save_progress(progress).await?;
+        }
+        // One replica's failure must not hold up the others.
+        let mut result = Ok(());
+        let mut replicas = if progress.pending.is_empty() { Vec::new() } else { self.registry.all() };
+        replicas.retain(|local| progress.pending.contains(&local.replica));
+        for local in replicas {
+            let replica = local.replica;
+            match self.scrub_replica(local, progress.handled.get(&replica).copied()).await {
+                Ok(handled) => {
+                    progress.handled.extend(handled.map(|index| (replica, index)));
+                    progress.pending.remove(&replica);
+                    progress.is_log_pending = true;
+                    self.save_progress(progress).await?;
+                }
+                Err(error) => result = Err(io::Error::other(format!("{replica}: {error}"))),
+            }
+        }
+        if progress.is_log_pending {
+            self.check_space()?;
+            let (log, data) = (self.log.clone(), self.data.clone());
+            disk_threads::run(move || log.scrub().and_then(|()| data.scrub_dropped())).await??;
+            progress.is_log_pending = false;
+            self.save_progress(progress).await?;
+            tracing::info!(replicas_left = progress.pending.len(), "scrubbed removed content from the files");
+        }
+        result
+    }
+
+    /// Purges a replica's log, and rewrites its rows if their mark is beyond `handled`. Returns the new value of `handled`.
+    async fn scrub_replica(&self, local: Local, handled: Option<u64>) -> io::Result<Option<u64>> {
+        // A crash may have lost a mark that replaying the log writes again.
+        let last = Indexes::of(&local).last;
+        let is_replayed = || async {
+            let now = Indexes::of(&local);
+            Ok(now.applied >= last.min(now.last))
+        };
+        wait_until("its log is not applied: the group may lack a quorum", is_replayed).await?;
+        // In this order, so that the mark covers all entries up to `applied`.
+        let (applied, store) = (Indexes::of(&local).applied, local.store.clone());
+        let mark = disk_threads::run(move || read_mark(&store)).await??;
+        if let Some(upto) = mark.max(handled) {
+            purge(&local, upto).await?;
+        }
+        if mark > handled {
+            self.check_space()?;
+            let store = local.store.clone();
+            disk_threads::run(move || store.scrub()).await??;
+        }
+        Ok(handled.max(mark).max(applied))
+    }
+
+    fn check_space(&self) -> io::Result<()> {
+        match self.log_room.borrow().is_short {
+            true => Err(io::Error::other("the disk is too full to rewrite files")),
+            false => Ok(()),
+        }
+    }
+
+    /// A node without the file counts its first interval from `now`.
+    async fn load_progress(&self, now: Timestamp) -> io::Result<Progress> {
+        let path = self.progress_path();
+        if let Some(bytes) = disk_threads::run(move || read_checked(&path)).await?? {
+            return versioned::decode(VERSION, &bytes).map_err(io::Error::other);
+        }
+        let progress = Progress { began_ms: now.millis(), ..Progress::default() };
+        self.save_progress(&progress).await?;
+        Ok(progress)
+    }
+
+    async fn save_progress(&self, progress: &Progress) -> io::Result<()> {
+        let (path, bytes) = (self.progress_path(), versioned::encode(VERSION, progress));
+        Ok(disk_threads::run(move || write_checked(&path, &bytes)).await??)
+    }
+
+    fn progress_path(&self) -> PathBuf {
+        self.data.path().join(FILE)
+    }
+}
+
+/// A replica's log indexes, all inclusive: `purged ≤ flushed ≤ applied ≤ last`.
+struct Indexes {
+    purged: Option<u64>,
+    flushed: Option<u64>,
+    applied: Option<u64>,
+    last: Option<u64>,
+}
+
+impl Indexes {
+    fn of(local: &Local) -> Self {
+        let metrics = local.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        Self {
+            purged: metrics.purged.map(|id| id.index),
+            flushed: metrics.snapshot.map(|id| id.index),
+            applied: metrics.last_applied.map(|id| id.index),
+            last: metrics.last_log_index,
+        }
+    }
+}
+
+fn read_mark(store: &ReplicaStore) -> io::Result<Option<u64>> {
+    let row = store.get(MARK_KEY).map_err(io::Error::other)?;
+    row.map(|row| versioned::decode(VERSION, &row).map_err(io::Error::other)).transpose()
+}
+
+/// Purges the log up to `upto` (inclusive), and waits until that is on disk.
+///
+/// Both triggers are only requests. Raft ignores one for a snapshot while it builds another, and a leader postpones a purge
+/// while it sends those entries. A follower that is down does not hold it up, and later gets a snapshot.
+async fn purge(local: &Local, upto: u64) -> io::Result<()> {
+    let is_purged = || async {
+        let now = Indexes::of(local);
+        let is_stored = local.log.state().first.is_none_or(|first| first.get() > upto);
+        if now.purged >= Some(upto) && is_stored {
+            return Ok(true);
+        }
+        let requested = match now.flushed >= Some(upto) {
+            true => local.raft.trigger().purge_log(upto).await,
+            false => local.raft.trigger().snapshot().await,
+        };
+        requested.map(|()| false).map_err(io::Error::other)
+    };
+    wait_until("its log is not purged: a follower may still be reading it", is_purged).await?;
+    Ok(local.log.sync().await?)
+}
+
+async fn wait_until<F>(obstacle: &str, is_met: impl Fn() -> F) -> io::Result<()>
+where
+    F: Future<Output = io::Result<bool>>,
+{
+    let deadline = Instant::now() + RAFT_WAIT_MAX;
+    while !is_met().await? {
+        if Instant::now() >= deadline {
+            return Err(io::Error::other(obstacle));
+        }
+        tokio::time::sleep(RAFT_POLL).await;
+    }
+    Ok(())
+}

@@ -1,0 +1,116 @@
+//! The claim: **after a scrub, no file holds what was removed before it**, and everything else is still there.
+//!
+//! The texts repeat no four bytes, so compression leaves them as they are. Each test first finds its text.
+
+use std::path::Path;
+
+use bytes::Bytes;
+use roomkeeper_room::{Rows, Write};
+use roomkeeper_storage::{DataStore, LogEngine};
+use roomkeeper_types::{LogIndex, ReplicaId};
+
+use crate::support::{all_rows, append, entry, files, put, write};
+
+const TEXTS: [&str; 3] = ["Qx7-vK2_mZ9+aT4", "pL0=wR8/cN5.hY1", "Jd3,sB6;uF!gE?o"];
+
+fn is_in(dir: &Path, text: &str) -> bool {
+    // A file may be deleted meanwhile.
+    let mut contents = files(dir, "").into_iter().filter_map(|file| std::fs::read(file).ok());
+    contents.any(|bytes| bytes.windows(text.len()).any(|window| window == text.as_bytes()))
+}
+
+#[test]
+fn overwritten_and_deleted_rows_leave_the_tables() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = DataStore::open(dir.path()).unwrap().replica(ReplicaId(1)).unwrap();
+    write(&store, &[put("a", TEXTS[0]), put("b", TEXTS[1]), put("c", TEXTS[2]), put("d", "stays")]);
+    // Into the last level, where old rows are.
+    store.scrub().unwrap();
+    let removals =
+        [put("a", "redacted"), Write::Delete("b".into()), Write::DeleteRange("c".into(), "d".into())];
+    write(&store, &removals);
+    store.flush().unwrap();
+    assert!(TEXTS.iter().all(|text| is_in(dir.path(), text)));
+
+    store.scrub().unwrap();
+    assert!(!TEXTS.iter().any(|text| is_in(dir.path(), text)));
+    let rows = [("a", "redacted"), ("d", "stays")].map(|(key, value)| (key.to_owned(), value.to_owned()));
+    assert_eq!(all_rows(&store).unwrap(), rows);
+}
+
+#[test]
+fn scrub_waits_for_an_older_view_and_then_removes_what_the_view_kept() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = DataStore::open(dir.path()).unwrap().replica(ReplicaId(1)).unwrap();
+    write(&store, &[put("a", TEXTS[0])]);
+    let view = store.view();
+    write(&store, &[put("a", "redacted")]);
+    // One table with both values.
+    store.flush().unwrap();
+    std::thread::scope(|threads| {
+        let scrubbing = threads.spawn(|| store.scrub());
+        std::thread::sleep(std::time::Duration::from_millis(200));
+        assert!(!scrubbing.is_finished() && is_in(dir.path(), TEXTS[0]));
+        assert_eq!(view.get(b"a").unwrap().unwrap(), TEXTS[0]);
+        drop(view);
+        scrubbing.join().unwrap().unwrap();
+    });
+    assert!(!is_in(dir.path(), TEXTS[0]));
+}
+
+#[test]
+fn cancelled_scrub_fails_instead_of_waiting() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = DataStore::open(dir.path()).unwrap();
+    let store = data.replica(ReplicaId(1)).unwrap();
+    let _view = store.view();
+    write(&store, &[put("a", "newer than the view")]);
+    std::thread::scope(|threads| {
+        let scrubbing = threads.spawn(|| store.scrub());
+        data.cancel_scrubs();
+        assert!(scrubbing.join().unwrap().unwrap_err().to_string().contains("the node is stopping"));
+    });
+}
+
+#[test]
+fn rows_of_a_removed_replica_leave_the_files() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = DataStore::open(dir.path()).unwrap();
+    let store = data.replica(ReplicaId(1)).unwrap();
+    write(&store, &[put("a", TEXTS[0])]);
+    store.flush().unwrap();
+    let view = store.view();
+    data.remove(ReplicaId(1)).unwrap();
+    assert!(is_in(dir.path(), TEXTS[0]));
+    drop(view);
+    data.scrub_dropped().unwrap();
+    assert!(!is_in(dir.path(), TEXTS[0]));
+}
+
+#[tokio::test]
+async fn purged_truncated_and_removed_entries_leave_the_tables_and_write_ahead_logs() {
+    for is_in_tables in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let (engine, database) = (LogEngine::open(dir.path()).unwrap(), LogEngine::database_in(dir.path()));
+        let (log, other) = (engine.group(ReplicaId(1)).unwrap(), engine.group(ReplicaId(2)).unwrap());
+        append(&log, 1, vec![TEXTS[0].into(), entry(2), TEXTS[1].into()]).await.unwrap();
+        append(&other, 1, vec![TEXTS[2].into()]).await.unwrap();
+        if is_in_tables {
+            engine.scrub().unwrap();
+        }
+        engine.remove(ReplicaId(2)).await.unwrap();
+        log.truncate_after(Some(LogIndex(2))).await.unwrap();
+        log.purge(LogIndex(1), Bytes::new()).await.unwrap();
+        log.sync().await.unwrap();
+        assert!(TEXTS.iter().all(|text| is_in(&database, text)));
+
+        engine.scrub().unwrap();
+        assert!(!TEXTS.iter().any(|text| is_in(&database, text)));
+        // With nothing to flush, and a write-ahead log that has only a sync.
+        log.sync().await.unwrap();
+        engine.scrub().unwrap();
+        drop((engine, log, other));
+        let log = LogEngine::open(dir.path()).unwrap().group(ReplicaId(1)).unwrap();
+        assert_eq!(log.entries(.., usize::MAX).unwrap(), [entry(2)]);
+    }
+}
