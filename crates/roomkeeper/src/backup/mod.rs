@@ -154,6 +154,9 @@ async fn restore(RestoreArgs { place, room, backup, name, replace, connect }: Re
         .await
         .with_context(|| format!("cannot restore {room}"))?;
     println!("Restored {name} from backup {id}, with {}.", print::count(imported.messages, "message"));
+    eprintln!(
+        "This undoes later redactions and erasures in the room. `roomkeeper user erased` lists the erasures to repeat."
+    );
     Ok(FINE)
 }
 

@@ -77,6 +77,10 @@ impl RestoreArgs {
         repository.restore(&manifest, dir, sizes, &|at| bar.show(at), stop).await?;
         drop(bar);
         tracing::info!(backup = %id, "restored");
+        tracing::warn!(
+            "erasures and redactions that finished after the backup began are undone: repeat them with \
+             `roomkeeper user erase` before you let clients in"
+        );
         Ok(())
     }
 }

@@ -1,0 +1,42 @@
+//! Exports and erases what a user has stored. `docs/erasure.md` says what that covers.
+//!
+//! No index leads from a user to their messages, because every publish would pay for it. So both operations walk all rooms, at each
+//! shard's owner and outside its log. Absent here: what an erasure does to a room (`room`), and to the files (`consensus`).
+
+// For the command line.
+mod download;
+mod report;
+
+// The admin API.
+mod routes;
+
+// Erasing: each node works on the shards that it owns.
+mod worker;
+
+mod record;
+mod survey;
+
+// Exporting.
+mod export;
+
+mod lines;
+
+// Reading a shard.
+mod walk;
+
+use std::sync::Arc;
+
+use roomkeeper_cluster::Node;
+use roomkeeper_rooms::Rooms;
+use tokio_util::sync::CancellationToken;
+
+pub use download::Download;
+pub use record::{Counts, Erasure};
+pub use routes::{ERASURES_PATH, EraseRequest, erasure_path, export_path};
+
+/// Starts this node's part, and returns the routes for the admin port.
+pub fn start(node: Node, rooms: Arc<Rooms>, stop: CancellationToken) -> axum::Router {
+    let exporter = export::Exporter::start(node.clone(), rooms.reads.clone(), stop.clone());
+    tokio::spawn(stop.run_until_cancelled_owned(worker::run(node.clone(), rooms)));
+    routes::router(node, exporter)
+}

@@ -1,0 +1,133 @@
+//! The lines of a user's export. `docs/erasure.md` describes them.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use roomkeeper_room::{Item, PayloadKind, Rows, RowsError, read};
+use roomkeeper_types::{Actions, ConsumerId, ItemKind, MessageId, Offset, RoomName, Timestamp, UserId, Via};
+use serde::Serialize;
+use serde_json::value::RawValue;
+
+use crate::walk::{Entry, Room, Visitor};
+
+/// Changes when an existing line changes its meaning.
+pub(crate) const VERSION: u32 = 1;
+
+/// An object with one field, which names the kind of the line.
+#[derive(Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Line<'a> {
+    Export { version: u32, user: &'a UserId, time: Timestamp },
+    PrivateRoom { room: &'a RoomName, created: Timestamp },
+    Grant { room: &'a RoomName, actions: Actions, since: Offset },
+    Cursor { room: &'a RoomName, consumer: &'a ConsumerId, offset: Offset },
+    Hold(ItemLine<'a>),
+    Item(ItemLine<'a>),
+    End { lines: u64 },
+    Error(&'a str),
+}
+
+#[derive(Serialize)]
+pub(crate) struct ItemLine<'a> {
+    room: &'a RoomName,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    offset: Option<Offset>,
+    kind: &'static str,
+    id: MessageId,
+    from: &'a UserId,
+    time: Timestamp,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    sent: Option<Timestamp>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    via: Option<Via>,
+    #[serde(rename = "ref", skip_serializing_if = "Option::is_none")]
+    reference: Option<MessageId>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    user: Option<UserId>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    redacted: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    data: Option<Box<RawValue>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    data_b64: Option<String>,
+}
+
+impl Line<'_> {
+    pub(crate) fn write(&self, out: &mut Vec<u8>) -> serde_json::Result<()> {
+        serde_json::to_writer(&mut *out, self).map(|()| out.push(b'\n'))
+    }
+}
+
+impl<'a> ItemLine<'a> {
+    fn of(room: &'a RoomName, item: &'a Item) -> Result<Self, RowsError> {
+        let (attributes, content) = item.payload.split();
+        let attributes = attributes.unwrap_or_default();
+        let json = || {
+            // JSON has line breaks only as white space.
+            let text = String::from_utf8_lossy(&content.bytes).replace(['\n', '\r'], " ");
+            RawValue::from_string(text).map_err(|error| RowsError::Io(error.into()))
+        };
+        Ok(Self {
+            room,
+            offset: (item.offset >= Offset::FIRST).then_some(item.offset),
+            kind: attributes.kind.name(),
+            id: item.id,
+            from: &item.from,
+            time: item.time,
+            sent: item.sent,
+            via: (item.via != Via::Client).then_some(item.via),
+            reference: attributes.reference,
+            user: attributes.user,
+            redacted: attributes.is_redacted,
+            data: (content.kind == PayloadKind::Json).then(json).transpose()?,
+            data_b64: (content.kind == PayloadKind::Binary).then(|| STANDARD.encode(&content.bytes)),
+        })
+    }
+}
+
+/// Writes the lines for what a walk finds of one user.
+pub(crate) struct Collector {
+    pub(crate) user: UserId,
+    pub(crate) lines: Vec<u8>,
+}
+
+impl Visitor for Collector {
+    const READS_APP_ROWS: bool = false;
+
+    fn visit<R: Rows>(&mut self, rows: &R, Room { life, row }: &Room, entry: Entry) -> Result<(), RowsError> {
+        let Self { user, lines } = self;
+        let (room, user) = (&row.name, &*user);
+        let mut write = |line: Line<'_>| line.write(lines).map_err(|error| RowsError::Io(error.into()));
+        let is_private = || room.user().is_some() && !room.is_audit() && room.belongs_to(user);
+        let is_own = |item: &Item| {
+            (&item.from, item.via) == (user, Via::Client)
+                && !room.is_audit()
+                && item
+                    .payload
+                    .attributes()
+                    .is_none_or(|it| matches!(it.kind, ItemKind::Message | ItemKind::Edit))
+        };
+        match entry {
+            Entry::Begin => {
+                if is_private() {
+                    write(Line::PrivateRoom { room, created: row.created })?;
+                }
+                if let Some(grant) = read::grant(rows, *life, user)? {
+                    write(Line::Grant { room, actions: grant.actions, since: grant.since })?;
+                }
+            }
+            Entry::Cursor(cursor, offset) if cursor.user == *user => {
+                write(Line::Cursor { room, consumer: &cursor.consumer, offset })?;
+            }
+            Entry::Hold(hold) => {
+                for item in hold.items.iter().filter(|item| is_own(item)) {
+                    write(Line::Hold(ItemLine::of(room, item)?))?;
+                }
+            }
+            Entry::Item(item) if is_own(&item) || is_private() => {
+                write(Line::Item(ItemLine::of(room, &item)?))?
+            }
+            Entry::Cursor(..) | Entry::AppRow { .. } | Entry::Item(_) | Entry::End => {}
+        }
+        Ok(())
+    }
+}

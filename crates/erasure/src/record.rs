@@ -1,0 +1,264 @@
+//! The cluster-wide record of an erasure: a version byte, then [`Erasure`] as JSON, under the user's name.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use roomkeeper_cluster::{Node, OperateError, RecordTable, Records};
+use roomkeeper_types::{ClusterId, MessageId, RoomName, ShardCount, ShardId, Timestamp, UserId};
+use serde::{Deserialize, Serialize};
+
+const TABLE: RecordTable = RecordTable::Erasures;
+const VERSION: u8 = 1;
+/// Rooms whose apps failed that a record names.
+const EXAMPLES_MAX: usize = 3;
+/// Each lost comparison means that another node has made progress.
+const UPDATE_ATTEMPTS: u32 = 100;
+
+/// The latest erasure of one user, running or finished.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Erasure {
+    /// The erased user.
+    pub user: UserId,
+    /// The operator who asked for it.
+    pub by: UserId,
+    /// When it began.
+    pub began: Timestamp,
+    /// When the last shard was done.
+    pub finished: Option<Timestamp>,
+    /// What the finished shards have done. A shard that changed its owner meanwhile counts only the last owner's work.
+    pub counts: Counts,
+    /// Tells this erasure from earlier ones, and deduplicates its event for apps.
+    pub(crate) id: MessageId,
+    pub(crate) stage: Stage,
+    /// The shards that have not finished the stage.
+    pub(crate) pending: BTreeSet<ShardId>,
+    shards: ShardCount,
+    /// The cluster in which the shards did their work.
+    cluster: ClusterId,
+}
+
+/// All shards finish one stage before any begins the next.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Stage {
+    /// Erase the user from all rooms. Apps may react by telling their private rooms.
+    Rooms,
+    /// Delete the private rooms.
+    PrivateRooms,
+}
+
+/// What an erasure has done.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Counts {
+    /// Messages and edits whose content was removed.
+    pub messages: u64,
+    /// Revoked grants.
+    pub grants: u64,
+    /// Removed cursors.
+    pub cursors: u64,
+    /// Dropped holds.
+    pub holds: u64,
+    /// Deleted sessions.
+    pub sessions: u64,
+    /// Deleted private rooms.
+    pub private_rooms: u64,
+    /// Rooms whose app handled the event `erased`.
+    pub apps_told: u64,
+    /// Rooms whose app refused it, usually for lack of a handler.
+    pub apps_refused: u64,
+    /// Rooms whose app failed or could not run.
+    pub apps_failed: u64,
+    /// The first three of those rooms.
+    pub failed_rooms: Vec<RoomName>,
+}
+
+impl Counts {
+    pub(crate) fn add_failure(&mut self, room: &RoomName) {
+        self.add(&Self { apps_failed: 1, failed_rooms: vec![room.clone()], ..Self::default() });
+    }
+
+    fn add(&mut self, other: &Self) {
+        self.messages += other.messages;
+        self.grants += other.grants;
+        self.cursors += other.cursors;
+        self.holds += other.holds;
+        self.sessions += other.sessions;
+        self.private_rooms += other.private_rooms;
+        self.apps_told += other.apps_told;
+        self.apps_refused += other.apps_refused;
+        self.apps_failed += other.apps_failed;
+        self.failed_rooms.extend_from_slice(&other.failed_rooms);
+        self.failed_rooms.truncate(EXAMPLES_MAX);
+    }
+}
+
+impl Erasure {
+    fn new(
+        (user, by): (UserId, UserId),
+        began: Timestamp,
+        (cluster, shards): (ClusterId, ShardCount),
+    ) -> Self {
+        let (id, stage, pending) = (MessageId::generate(), Stage::Rooms, shards.iter().collect());
+        Self {
+            user,
+            by,
+            began,
+            finished: None,
+            counts: Counts::default(),
+            id,
+            stage,
+            pending,
+            shards,
+            cluster,
+        }
+    }
+
+    /// How far it is, from 0 to 100. Only a finished erasure has 100.
+    pub(crate) fn percent(&self) -> usize {
+        let shards = self.shards.get() as usize;
+        match self.stage {
+            _ if self.finished.is_some() => 100,
+            Stage::Rooms => 99 * shards.saturating_sub(self.pending.len()) / shards,
+            Stage::PrivateRooms => 99,
+        }
+    }
+
+    /// Whether the shard has yet to do the work that `job` describes.
+    pub(crate) fn awaits(&self, job: &Self, shard: ShardId) -> bool {
+        (self.id, self.stage) == (job.id, job.stage) && self.pending.contains(&shard)
+    }
+
+    /// Notes that a pending shard has finished the stage.
+    pub(crate) fn complete(mut self, shard: ShardId, counts: &Counts, now: Timestamp) -> Self {
+        self.pending.remove(&shard);
+        self.counts.add(counts);
+        match self.stage {
+            _ if !self.pending.is_empty() => {}
+            Stage::Rooms => (self.stage, self.pending) = (Stage::PrivateRooms, self.shards.iter().collect()),
+            Stage::PrivateRooms => self.finished = Some(now),
+        }
+        self
+    }
+
+    /// An erasure that was running during a backup starts over after a restore: the backup reads the shards before this record.
+    fn in_cluster(self, cluster: ClusterId) -> Self {
+        if self.cluster == cluster || self.finished.is_some() {
+            return self;
+        }
+        Self { cluster, stage: Stage::Rooms, pending: self.shards.iter().collect(), ..self }
+    }
+
+    fn encode(&self) -> Result<Bytes, OperateError> {
+        let mut bytes = vec![VERSION];
+        serde_json::to_writer(&mut bytes, self).map_err(|error| OperateError::Refused(error.to_string()))?;
+        Ok(bytes.into())
+    }
+
+    fn decode(node: &Node, user: &str, bytes: &[u8]) -> Result<Self, OperateError> {
+        let read = match bytes {
+            [VERSION, json @ ..] => serde_json::from_slice::<Self>(json).map_err(|error| error.to_string()),
+            _ => Err("a newer release wrote it".to_owned()),
+        };
+        let unreadable =
+            |why| OperateError::Refused(format!("the record of erasing {user} is unreadable: {why}"));
+        Ok(read.map_err(unreadable)?.in_cluster(node.identity().cluster))
+    }
+}
+
+/// All erasures in `records`, the oldest first.
+pub(crate) fn all(node: &Node, records: &Records) -> Result<Vec<Erasure>, OperateError> {
+    let stored = records.iter().filter(|((table, _), _)| *table == TABLE);
+    let all = stored.map(|((_, user), bytes)| Erasure::decode(node, user, bytes));
+    let mut all = all.collect::<Result<Vec<_>, _>>()?;
+    all.sort_by_key(|erasure| erasure.began);
+    Ok(all)
+}
+
+/// The user's erasure, as far as this node knows.
+pub(crate) fn get(node: &Node, user: &UserId) -> Result<Option<Erasure>, OperateError> {
+    stored(node, user).map(|bytes| Erasure::decode(node, user.as_str(), &bytes)).transpose()
+}
+
+fn stored(node: &Node, user: &UserId) -> Option<Bytes> {
+    node.records().borrow().get(&(TABLE, user.to_string())).cloned()
+}
+
+/// Replaces the user's record with the result of `change`, atomically. Meta's leader has confirmed the returned record, even if
+/// nothing changed.
+pub(crate) async fn update(
+    node: &Node,
+    user: &UserId,
+    change: impl Fn(Option<Erasure>) -> Option<Erasure>,
+) -> Result<Option<Erasure>, OperateError> {
+    for _ in 0..UPDATE_ATTEMPTS {
+        let old = stored(node, user);
+        let new = change(old.as_ref().map(|bytes| Erasure::decode(node, user.as_str(), bytes)).transpose()?);
+        let value = new.as_ref().map(Erasure::encode).transpose()?;
+        if node.set_record(TABLE, user.to_string(), old, value).await? {
+            return Ok(new);
+        }
+    }
+    Err(OperateError::Unavailable(format!("this node's record of erasing {user} stays out of date")))
+}
+
+/// Begins an erasure, or returns the one that is running. A full table forgets its oldest finished erasure.
+pub(crate) async fn begin(node: &Node, user: &UserId, by: &UserId) -> Result<Erasure, OperateError> {
+    let records = node.records().borrow().clone();
+    let count = records.keys().filter(|(table, _)| *table == TABLE).count();
+    if count >= TABLE.records_max()
+        && stored(node, user).is_none()
+        && let Some(oldest) = all(node, &records)?.into_iter().find(|erasure| erasure.finished.is_some())
+    {
+        update(node, &oldest.user, |stored| stored.filter(|stored| stored.id != oldest.id)).await?;
+    }
+    let new = Erasure::new(
+        (user.clone(), by.clone()),
+        node.clock().now(),
+        (node.identity().cluster, node.shards()),
+    );
+    let keep_running =
+        |old: Option<Erasure>| old.filter(|old| old.finished.is_none()).or_else(|| Some(new.clone()));
+    Ok(update(node, user, keep_running).await?.unwrap_or(new))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CLUSTER: ClusterId = ClusterId([1; 16]);
+
+    /// An erasure in a cluster of two shards, after these have reported one message each.
+    fn after(shards: &[u32]) -> Erasure {
+        let names = ("ann".parse().unwrap(), "root".parse().unwrap());
+        let new = Erasure::new(names, Timestamp(1), (CLUSTER, ShardCount::new(2).unwrap()));
+        let counts = Counts { messages: 1, ..Counts::default() };
+        shards.iter().fold(new, |erasure, shard| erasure.complete(ShardId(*shard), &counts, Timestamp(9)))
+    }
+
+    #[test]
+    fn erasure_finishes_when_every_shard_has_done_both_stages() {
+        let state = |shards| {
+            let erasure = after(shards);
+            (erasure.stage, erasure.percent(), erasure.finished, erasure.counts.messages)
+        };
+        assert_eq!(state(&[1]), (Stage::Rooms, 49, None, 1));
+        assert_eq!(state(&[1, 0, 0]), (Stage::PrivateRooms, 99, None, 3));
+        assert_eq!(state(&[1, 0, 0, 1]), (Stage::PrivateRooms, 100, Some(Timestamp(9)), 4));
+    }
+
+    #[test]
+    fn late_report_of_an_earlier_stage_or_erasure_is_not_awaited() {
+        let job = after(&[0]);
+        assert!(job.awaits(&job, ShardId(1)) && !job.awaits(&job, ShardId(0)));
+        assert!(!after(&[0]).awaits(&job, ShardId(1)));
+        assert!(!job.clone().complete(ShardId(1), &Counts::default(), Timestamp(9)).awaits(&job, ShardId(1)));
+    }
+
+    #[test]
+    fn restore_restarts_a_running_erasure_and_keeps_a_finished_one() {
+        let (running, finished, restored) = (after(&[0, 1, 0]), after(&[0, 1, 0, 1]), ClusterId([2; 16]));
+        assert_eq!(running.clone().in_cluster(CLUSTER), running);
+        assert_eq!(running.in_cluster(restored).percent(), 0);
+        assert_eq!(finished.clone().in_cluster(restored), finished);
+    }
+}

@@ -1,0 +1,195 @@
+//! Decides what erasing some users takes in each room. No I/O but reading rows.
+//!
+//! The decisions follow from the rows alone, so an owner that takes over a half-erased room completes it, and a second erasure
+//! changes nothing in a room that is done.
+
+use std::collections::BTreeMap;
+
+use memchr::memmem::Finder;
+use roomkeeper_room::{HoldId, Item, Rows, RowsError, read};
+use roomkeeper_types::{Access, ConsumerId, ItemKind, LifeId, Offset, RoomName, UserId, Via};
+
+use crate::walk::{Entry, Room, Visitor};
+
+/// The row that every session has, and no table of an app. Same key in crates/apps/src/executor/placement.rs.
+const SESSION_ROW: &[u8] = b"\0session";
+
+/// What to do for one user in one room, as far as one page shows.
+#[derive(Debug, Default)]
+pub(crate) struct Work {
+    /// Messages and edits that are not redacted yet.
+    pub(crate) offsets: Vec<Offset>,
+    pub(crate) consumers: Vec<ConsumerId>,
+    pub(crate) holds: Vec<HoldId>,
+    /// Set in the page in which the room ends, if the room knows the user.
+    pub(crate) last: Option<Findings>,
+}
+
+/// What a whole room has of one user.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Findings {
+    pub(crate) has_grant: bool,
+    /// Whether readers may have cached content that no `erasure` item has told them to drop.
+    pub(crate) needs_item: bool,
+    /// Whether the room has an app, which must be told.
+    pub(crate) has_app: bool,
+    /// Whether the room is the user's session, which is deleted.
+    pub(crate) is_session: bool,
+}
+
+/// A room, and a user by its index in the survey.
+pub(crate) type Target = (LifeId, RoomName, usize);
+
+/// Looks for several users in one walk.
+pub(crate) struct Survey {
+    users: Vec<UserId>,
+    /// Each user's name as it appears in an app's key, and in JSON.
+    names: Vec<(usize, Finder<'static>)>,
+    /// The users that the current room knows.
+    known: BTreeMap<usize, Findings>,
+    work: BTreeMap<Target, Work>,
+}
+
+impl Survey {
+    pub(crate) fn new(users: Vec<UserId>) -> Self {
+        let mut names = Vec::new();
+        for (index, user) in users.iter().enumerate() {
+            // Names have no control characters, so JSON escapes only these two.
+            let escaped = user.as_str().replace('\\', r"\\").replace('"', "\\\"");
+            let forms = [Some(user.as_str()), (escaped != user.as_str()).then_some(&escaped)];
+            names.extend(forms.into_iter().flatten().map(|name| (index, Finder::new(name).into_owned())));
+        }
+        Self { users, names, known: BTreeMap::new(), work: BTreeMap::new() }
+    }
+
+    /// The work that the pages since the last call have found.
+    pub(crate) fn take_work(&mut self) -> BTreeMap<Target, Work> {
+        std::mem::take(&mut self.work)
+    }
+
+    /// The index of a user who is being erased. Notes that the room knows them.
+    fn meet(&mut self, user: &UserId) -> Option<(usize, &mut Findings)> {
+        let index = self.users.iter().position(|erased| erased == user)?;
+        Some((index, self.known.entry(index).or_default()))
+    }
+
+    /// The work for a user who is being erased, unless the room is their own, which is deleted as a whole.
+    fn work_for(&mut self, room: &Room, user: &UserId) -> Option<&mut Work> {
+        let (index, _) = self.meet(user).filter(|_| !is_private(room, user))?;
+        Some(self.work.entry((room.life, room.row.name.clone(), index)).or_default())
+    }
+
+    fn begin_room<R: Rows>(&mut self, rows: &R, room: &Room) -> Result<(), RowsError> {
+        self.known.clear();
+        for (index, user) in self.users.iter().enumerate() {
+            if room.row.options.access == Access::Granted && read::grant(rows, room.life, user)?.is_some() {
+                self.known.insert(index, Findings { has_grant: true, ..Findings::default() });
+            }
+        }
+        Ok(())
+    }
+
+    fn visit_item(&mut self, room: &Room, item: &Item) {
+        let attributes = item.payload.attributes().unwrap_or_default();
+        if let Some((index, _)) = attributes.user.as_ref().and_then(|user| self.meet(user))
+            && attributes.kind == ItemKind::Erasure
+        {
+            self.known.entry(index).and_modify(|findings| findings.needs_item = false);
+        }
+        if item.via != Via::Client {
+            return;
+        }
+        let Some((_, findings)) = self.meet(&item.from) else { return };
+        if matches!(attributes.kind, ItemKind::Message | ItemKind::Edit) {
+            findings.needs_item = true;
+            if !attributes.is_redacted
+                && let Some(work) = self.work_for(room, &item.from)
+            {
+                work.offsets.push(item.offset);
+            }
+        }
+    }
+
+    fn finish_room<R: Rows>(&mut self, rows: &R, room: &Room) -> Result<(), RowsError> {
+        let has_app = room.row.app.is_some();
+        for (index, user) in self.users.iter().enumerate() {
+            let is_session = has_app
+                && room.row.creator.as_ref() == Some(user)
+                && read::app_row(rows, room.life, SESSION_ROW)?.is_some();
+            let Some(Findings { has_grant, needs_item, .. }) =
+                self.known.remove(&index).or(is_session.then(Findings::default))
+            else {
+                continue;
+            };
+            let stays = !is_session && !is_private(room, user);
+            let needs_item = stays && (has_grant || needs_item);
+            let last = Findings { has_grant, needs_item, has_app: has_app && stays, is_session };
+            self.work.entry((room.life, room.row.name.clone(), index)).or_default().last = Some(last);
+        }
+        Ok(())
+    }
+}
+
+impl Visitor for Survey {
+    const READS_APP_ROWS: bool = true;
+
+    fn visit<R: Rows>(&mut self, rows: &R, room: &Room, entry: Entry) -> Result<(), RowsError> {
+        // Nodes write the audit log, under names that a user could have too.
+        if room.row.name.is_audit() && !matches!(entry, Entry::Cursor(..)) {
+            return Ok(());
+        }
+        match entry {
+            Entry::Begin => self.begin_room(rows, room)?,
+            Entry::Cursor(cursor, _) => {
+                if let Some(work) = self.work_for(room, &cursor.user) {
+                    work.consumers.push(cursor.consumer);
+                }
+            }
+            Entry::Hold(hold) => {
+                if let Some(work) = hold.items.first().and_then(|item| self.work_for(room, &item.from)) {
+                    work.holds.push(hold.id);
+                }
+            }
+            Entry::AppRow { key, value } => {
+                for (index, name) in &self.names {
+                    if has_word(&key, name) || has_word(&value, name) {
+                        self.known.entry(*index).or_default();
+                    }
+                }
+            }
+            Entry::Item(item) => self.visit_item(room, &item),
+            Entry::End => self.finish_room(rows, room)?,
+        }
+        Ok(())
+    }
+}
+
+fn is_private(room: &Room, user: &UserId) -> bool {
+    room.row.name.user().is_some() && !room.row.name.is_audit() && room.row.name.belongs_to(user)
+}
+
+/// Whether `text` has the word without a letter or digit next to it.
+fn has_word(text: &[u8], word: &Finder<'_>) -> bool {
+    let is_boundary = |byte: Option<&u8>| byte.is_none_or(|byte| !byte.is_ascii_alphanumeric());
+    word.find_iter(text)
+        .any(|at| is_boundary(text[..at].last()) && is_boundary(text.get(at + word.needle().len())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn name_is_found_in_rows_as_a_word_and_in_its_json_form() {
+        let survey = Survey::new(vec!["ann".parse().unwrap(), "o\"b".parse().unwrap()]);
+        let found = |text: &str| {
+            let names = survey.names.iter().filter(|(_, name)| has_word(text.as_bytes(), name));
+            names.map(|(index, _)| *index).collect::<Vec<_>>()
+        };
+        for text in ["ann", "members\0ann", r#"["hanna","dm:ann:bob"]"#] {
+            assert_eq!(found(text), [0], "{text}");
+        }
+        assert_eq!(found(r#"{"by":"o\"b"}"#), [1]);
+        assert!(found(r#"["anna","joann","Ann","ann2"]"#).is_empty());
+    }
+}

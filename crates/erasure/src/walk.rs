@@ -1,0 +1,220 @@
+//! Reads all rooms of a shard, a page at a time.
+//!
+//! Each page has a new view of the rows, so that a long walk keeps no removed content on disk. A walk sees everything that was stored
+//! when it began and is still there, and reads each row once.
+
+use std::ops::ControlFlow;
+
+use bytes::Bytes;
+use roomkeeper_cluster::{Ownership, Reads, SubmitError};
+use roomkeeper_room::read::{self, AppRange, OpenHold};
+use roomkeeper_room::row::{CursorRow, RoomRow};
+use roomkeeper_room::{CursorId, HoldId, Item, Rows, RowsError, keys};
+use roomkeeper_types::{ConsumerId, LifeId, Offset};
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
+
+/// A page ends once it has read this much.
+const PAGE_BYTES: usize = 1 << 20;
+/// One read of items, holds or an app's rows.
+const READ_BYTES: usize = 256 << 10;
+/// One read of cursors.
+const READ_CURSORS: usize = 1_000;
+/// The least that a read or a row counts for, so that a page of empty rooms ends too.
+const OVERHEAD_BYTES: usize = 256;
+
+/// Why a page was not read.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Error {
+    /// The shard has another owner, or no quorum. A retry may succeed.
+    #[error(transparent)]
+    Shard(#[from] SubmitError),
+    /// The disk failed.
+    #[error(transparent)]
+    Rows(#[from] RowsError),
+}
+
+/// Where a walk continues. It is valid on every replica of the shard.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Position {
+    /// The bytes of the least life that is not finished.
+    life: u128,
+    part: Part,
+}
+
+/// The parts of a room, in the order of the walk. Items follow holds, so that a hold that is confirmed meanwhile is not missed.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+enum Part {
+    #[default]
+    Begin,
+    /// From this key on.
+    Cursors(Vec<u8>),
+    /// After this index and ordinal.
+    Holds(Option<(u64, u32)>),
+    /// From this key on.
+    AppRows(Vec<u8>),
+    /// From this offset on.
+    Items(Offset),
+}
+
+/// The room that a walk is in.
+pub(crate) struct Room {
+    pub(crate) life: LifeId,
+    pub(crate) row: RoomRow,
+}
+
+/// What a walk finds in a room.
+pub(crate) enum Entry {
+    /// The first entry of each room.
+    Begin,
+    Cursor(CursorId, Offset),
+    Hold(OpenHold),
+    AppRow {
+        key: Bytes,
+        value: Bytes,
+    },
+    Item(Item),
+    /// The last entry of each room, unless the room is deleted between two pages.
+    End,
+}
+
+/// Receives the entries of a walk.
+pub(crate) trait Visitor: Send + 'static {
+    /// Whether it needs [`Entry::AppRow`].
+    const READS_APP_ROWS: bool;
+
+    /// Receives one entry. It may read more from `rows`.
+    fn visit<R: Rows>(&mut self, rows: &R, room: &Room, entry: Entry) -> Result<(), RowsError>;
+}
+
+/// Reads one page from current rows, and returns where to continue unless the walk is complete.
+///
+/// It then pauses for as long as the reading took, so a walk uses half of one core at most.
+pub(crate) async fn paced_page<V: Visitor>(
+    (owned, reads): (&Ownership, &Reads),
+    from: Position,
+    mut visitor: V,
+) -> Result<(V, Option<Position>), Error> {
+    let store = owned.read().await?;
+    let read = move || {
+        let began = Instant::now();
+        let next = page(&store.view().uncached(), from, &mut visitor)?;
+        Ok((visitor, next, began.elapsed()))
+    };
+    let (visitor, next, took) = reads.wait(read).await?;
+    sleep(took).await;
+    Ok((visitor, next))
+}
+
+fn page<R: Rows, V: Visitor>(
+    rows: &R,
+    mut at: Position,
+    visitor: &mut V,
+) -> Result<Option<Position>, RowsError> {
+    let mut bytes = 0;
+    while let Some(room) = first_room(rows, at.life)? {
+        let life = u128::from_be_bytes(room.life.to_bytes());
+        let mut next = Some(if life == at.life { at.part } else { Part::Begin });
+        while let Some(part) = next {
+            if bytes >= PAGE_BYTES {
+                return Ok(Some(Position { life, part }));
+            }
+            let (entries, rest) = read_part(rows, &room, part, V::READS_APP_ROWS)?;
+            bytes += OVERHEAD_BYTES + entries.iter().map(Entry::size).sum::<usize>();
+            entries.into_iter().try_for_each(|entry| visitor.visit(rows, &room, entry))?;
+            next = rest;
+        }
+        at = Position { life: life + 1, part: Part::Begin };
+    }
+    Ok(None)
+}
+
+/// Reads the next entries of a room, and returns the part that follows them.
+fn read_part<R: Rows>(
+    rows: &R,
+    Room { life, row }: &Room,
+    part: Part,
+    reads_app_rows: bool,
+) -> Result<(Vec<Entry>, Option<Part>), RowsError> {
+    Ok(match part {
+        Part::Begin => {
+            (vec![Entry::Begin], Some(Part::Cursors(keys::life_range(keys::CURSOR_TABLE, *life).0)))
+        }
+        Part::Cursors(from) => {
+            let found = scan(rows, (&from, &keys::life_range(keys::CURSOR_TABLE, *life).1), READ_CURSORS)?;
+            let next = found.last().map_or(Part::Holds(None), |(key, _)| Part::Cursors(key_after(key)));
+            let cursors = found.iter().filter_map(|(key, value)| cursor(key, value).transpose());
+            (cursors.collect::<Result<_, _>>()?, Some(next))
+        }
+        Part::Holds(after) => {
+            let after = after.map(|(index, ordinal)| HoldId { index, ordinal });
+            let holds = read::holds(rows, *life, after, READ_BYTES)?;
+            let next = match holds.last() {
+                Some(last) => Part::Holds(Some((last.id.index, last.id.ordinal))),
+                None if reads_app_rows && row.app.is_some() => Part::AppRows(Vec::new()),
+                None => Part::Items(row.first),
+            };
+            (holds.into_iter().map(Entry::Hold).collect(), Some(next))
+        }
+        Part::AppRows(from) => {
+            let range = AppRange { from: Some(&from), ..AppRange::default() };
+            let found = read::app_rows(rows, *life, range, usize::MAX, READ_BYTES)?;
+            let next = found.last().map_or(Part::Items(row.first), |(key, _)| Part::AppRows(key_after(key)));
+            (found.into_iter().map(|(key, value)| Entry::AppRow { key, value }).collect(), Some(next))
+        }
+        Part::Items(from) => {
+            let items = read::history(rows, *life, from, row.next, usize::MAX, READ_BYTES)?;
+            let next = items.last().map(|last| last.offset.next()).filter(|next| *next < row.next);
+            let end = next.is_none().then_some(Entry::End);
+            (items.into_iter().map(Entry::Item).chain(end).collect(), next.map(Part::Items))
+        }
+    })
+}
+
+impl Entry {
+    fn size(&self) -> usize {
+        match self {
+            Self::Begin | Self::End => 0,
+            Self::Cursor(..) => OVERHEAD_BYTES,
+            Self::Hold(hold) => hold.items.iter().map(Item::size).sum(),
+            Self::AppRow { key, value } => OVERHEAD_BYTES + key.len() + value.len(),
+            Self::Item(item) => item.size(),
+        }
+    }
+}
+
+/// The room with the least life from `life` on.
+fn first_room<R: Rows>(rows: &R, life: u128) -> Result<Option<Room>, RowsError> {
+    let from = keys::room(LifeId::from_bytes(life.to_be_bytes()));
+    let Some((key, value)) = scan(rows, (&from, &[keys::ROOM_TABLE + 1]), 1)?.pop() else { return Ok(None) };
+    let life = key[1..].try_into().map_err(|_| RowsError::corrupt(&key, "invalid life"))?;
+    Ok(Some(Room { life: LifeId::from_bytes(life), row: RoomRow::decode(&key, &value)? }))
+}
+
+/// `None` for a cursor of format 1, which has no user.
+fn cursor(key: &[u8], value: &[u8]) -> Result<Option<Entry>, RowsError> {
+    let invalid = || RowsError::corrupt(key, "invalid user or consumer");
+    let names =
+        key.get(1 + LifeId::LEN..).and_then(|names| str::from_utf8(names).ok()).ok_or_else(invalid)?;
+    let Some((user, consumer)) = names.split_once('\0') else { return Ok(None) };
+    let user = user.parse().map_err(|_| invalid())?;
+    let consumer = ConsumerId::from_stored(consumer).map_err(|_| invalid())?;
+    Ok(Some(Entry::Cursor(CursorId { user, consumer }, CursorRow::decode(key, value)?.offset)))
+}
+
+fn scan<R: Rows>(
+    rows: &R,
+    (from, to): (&[u8], &[u8]),
+    limit: usize,
+) -> Result<Vec<(Bytes, Bytes)>, RowsError> {
+    let mut found = Vec::new();
+    rows.scan(from, to, &mut |key, value| {
+        found.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
+        if found.len() < limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    })?;
+    Ok(found)
+}
+
+fn key_after(key: &[u8]) -> Vec<u8> {
+    [key, &[0]].concat()
+}

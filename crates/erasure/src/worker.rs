@@ -1,0 +1,317 @@
+//! Carries out the running erasures in the shards that this node owns, one shard at a time.
+//!
+//! The only durable progress is the set of pending shards in each record. Every step is idempotent, so after a failure or a change of
+//! owner the shard's stage starts over.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use roomkeeper_auth::Identity;
+use roomkeeper_cluster::{Completion, Node, OperateError, Ownership, Route, SubmitError};
+use roomkeeper_protocol::ErrorCode;
+use roomkeeper_room::read::{self, NameRange};
+use roomkeeper_room::{Command, Delete, Due, Erase, Outcome, Refusal, RowsError};
+use roomkeeper_rooms::{Call, Deadline, Rooms, publish_of};
+use roomkeeper_types::{LifeId, MessageId, NameError, RoomName, ShardId, Timestamp, UserId, Via};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep};
+
+use crate::record::{self, Counts, Erasure, Stage};
+use crate::survey::{Survey, Work};
+use crate::walk::{self, Position};
+
+/// The sender of the event `erased`. No such room exists.
+const SENDER: &str = "~cluster:erasure";
+/// Users whom one walk erases together.
+const USERS_MAX: usize = 64;
+/// Offsets, cursors and holds in one step, and private rooms in one read.
+const STEP_MAX: usize = 1_000;
+/// Pending events in one read.
+const TELL_BYTES_MAX: usize = 1 << 20;
+/// Between two checks for work, while any erasure is running.
+const POLL: Duration = Duration::from_millis(250);
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// Attempts to tell an app that cannot run at the moment.
+const TELL_ATTEMPTS: u32 = 4;
+/// How long a revocation may take to reach all nodes.
+const REVOCATION_SPREAD: Duration = Duration::from_secs(1);
+
+/// Why a shard's stage has to start over.
+#[derive(Debug, thiserror::Error)]
+enum Error {
+    #[error(transparent)]
+    Walk(#[from] walk::Error),
+    #[error(transparent)]
+    Shard(#[from] SubmitError),
+    #[error(transparent)]
+    Rows(#[from] RowsError),
+    #[error(transparent)]
+    Record(#[from] OperateError),
+    #[error(transparent)]
+    Name(#[from] NameError),
+    #[error("a step had the unexpected outcome {0:?}")]
+    Outcome(Box<Outcome>),
+}
+
+/// Works until the node stops.
+pub(crate) async fn run(node: Node, rooms: Arc<Rooms>) {
+    let (mut records, mut running) = (node.records(), Vec::new());
+    records.mark_changed();
+    loop {
+        if running.is_empty() || records.has_changed().unwrap_or(true) {
+            if records.changed().await.is_err() {
+                return;
+            }
+            let current = records.borrow_and_update().clone();
+            running = record::all(&node, &current).unwrap_or_else(|error| {
+                tracing::error!(%error, "no erasure can continue on this node");
+                Vec::new()
+            });
+            running.retain(|erasure| erasure.finished.is_none());
+        }
+        let mut is_idle = true;
+        for shard in node.shards().iter() {
+            let Route::Owned(owned) = node.route(shard) else { continue };
+            // A publish that was accepted before the revocation may wait this long for its room's owner.
+            let settling = rooms.config().hold + REVOCATION_SPREAD;
+            let Some((stage, jobs)) = next_batch(&running, shard, node.clock().now(), settling) else {
+                continue;
+            };
+            is_idle = false;
+            if let Err(error) = (Worker { node: &node, rooms: &rooms, owned }).run(stage, jobs).await {
+                tracing::warn!(%shard, %error, "an erasure was interrupted in this shard, and will start over there");
+                sleep(RETRY_PAUSE).await;
+            }
+        }
+        if is_idle && !running.is_empty() {
+            sleep(POLL).await;
+        }
+    }
+}
+
+/// The oldest erasures that wait for the shard in the same stage, among those that have run for `settling`.
+fn next_batch(
+    running: &[Erasure],
+    shard: ShardId,
+    now: Timestamp,
+    settling: Duration,
+) -> Option<(Stage, Vec<Erasure>)> {
+    let is_settled =
+        |job: &Erasure| Duration::from_millis(now.millis().abs_diff(job.began.millis())) >= settling;
+    let due = running.iter().filter(|job| is_settled(job) && job.pending.contains(&shard));
+    let stage = due.clone().next()?.stage;
+    Some((stage, due.filter(|job| job.stage == stage).take(USERS_MAX).cloned().collect()))
+}
+
+/// Works in one shard.
+struct Worker<'a> {
+    node: &'a Node,
+    rooms: &'a Arc<Rooms>,
+    owned: Ownership,
+}
+
+impl Worker<'_> {
+    async fn run(&self, stage: Stage, candidates: Vec<Erasure>) -> Result<(), Error> {
+        let shard = self.owned.shard();
+        // This node's records may be old, and the name may belong to a new user by now.
+        let mut jobs = Vec::new();
+        for job in candidates {
+            let current = record::update(self.node, &job.user, |stored| stored).await?;
+            jobs.extend(current.filter(|current| current.awaits(&job, shard)));
+        }
+        let mut counts = vec![Counts::default(); jobs.len()];
+        match stage {
+            _ if jobs.is_empty() => {}
+            Stage::Rooms => {
+                self.erase_in_rooms(&jobs, &mut counts).await?;
+                self.wait_for_outbox(&jobs).await?;
+            }
+            Stage::PrivateRooms => {
+                for (job, counts) in jobs.iter().zip(&mut counts) {
+                    self.delete_private_rooms(&job.user, counts).await?;
+                    self.request_scrub(&job.user).await?;
+                }
+            }
+        }
+        for (job, counts) in jobs.iter().zip(&counts) {
+            let complete = |stored: Erasure| match stored.awaits(job, shard) {
+                true => stored.complete(shard, counts, self.node.clock().now()),
+                false => stored,
+            };
+            record::update(self.node, &job.user, |stored| stored.map(complete)).await?;
+        }
+        Ok(())
+    }
+
+    async fn erase_in_rooms(&self, jobs: &[Erasure], counts: &mut [Counts]) -> Result<(), Error> {
+        let mut survey = Survey::new(jobs.iter().map(|job| job.user.clone()).collect());
+        let mut next = Some(Position::default());
+        while let Some(from) = next {
+            (survey, next) = walk::paced_page((&self.owned, &self.rooms.reads), from, survey).await?;
+            for ((life, room, index), work) in survey.take_work() {
+                self.erase_in_room((&room, life), &jobs[index], work, &mut counts[index]).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn erase_in_room(
+        &self,
+        (room, life): (&RoomName, LifeId),
+        job: &Erasure,
+        Work { offsets, consumers, holds, last }: Work,
+        counts: &mut Counts,
+    ) -> Result<(), Error> {
+        let last = last.unwrap_or_default();
+        let longest = offsets.len().max(consumers.len()).max(holds.len());
+        let steps = longest.div_ceil(STEP_MAX).max(usize::from(last.has_grant || last.needs_item));
+        for step in 0..steps {
+            let erase = Erase {
+                offsets: chunk(&offsets, step),
+                consumers: chunk(&consumers, step),
+                holds: chunk(&holds, step),
+                is_last: last.needs_item && step + 1 == steps,
+                ..empty_step(room.clone(), life, &job.user)
+            };
+            counts.messages += self.erase(erase).await?;
+        }
+        counts.cursors += consumers.len() as u64;
+        counts.holds += holds.len() as u64;
+        counts.grants += u64::from(last.has_grant);
+        if last.is_session {
+            counts.sessions += u64::from(self.delete(room.clone(), life).await?);
+        }
+        if last.has_app {
+            self.tell_app((room, life), job, counts).await?;
+        }
+        Ok(())
+    }
+
+    /// An app that fails must not hold up the erasure, so its failure is counted instead of returned.
+    async fn tell_app(
+        &self,
+        (room, life): (&RoomName, LifeId),
+        job: &Erasure,
+        counts: &mut Counts,
+    ) -> Result<(), Error> {
+        let event = serde_json::json!({ "type": "erased", "user": job.user }).to_string();
+        let publish = publish_of([(job.id, event.into())], Some(life));
+        let sender = Identity::of_app(&SENDER.parse()?, Via::Room);
+        for attempt in 1..=TELL_ATTEMPTS {
+            let deadline = Deadline::of_publish(&self.rooms.config(), Instant::now(), None);
+            let Err(failure) = self.rooms.publish(Call::new(room, deadline), &sender, &publish).await else {
+                counts.apps_told += 1;
+                return Ok(());
+            };
+            let code = failure.error.code;
+            if !self.owned.is_current() {
+                return Err(SubmitError::NotProposed.into());
+            } else if matches!(code, ErrorCode::NotFound | ErrorCode::Recreated) {
+                return Ok(());
+            } else if code.is_retryable() && attempt < TELL_ATTEMPTS {
+                sleep(RETRY_PAUSE).await;
+            } else if code.is_retryable() || failure.has_app_failed() {
+                tracing::warn!(%room, error = %failure.error, "the room's app did not handle an erasure");
+                counts.add_failure(room);
+                return Ok(());
+            } else {
+                break;
+            }
+        }
+        counts.apps_refused += 1;
+        Ok(())
+    }
+
+    /// Waits until the outbox has delivered this shard's due events for the users' private rooms. Those that apps have told
+    /// would create the rooms again.
+    async fn wait_for_outbox(&self, jobs: &[Erasure]) -> Result<(), Error> {
+        let (now, mut after) = (self.owned.now(), None::<Due>);
+        loop {
+            let (store, from) = (self.owned.read().await?, after.clone());
+            let read = move || read::tells(&store, Timestamp(0)..=now, from.as_ref(), TELL_BYTES_MAX);
+            let tells = self.rooms.reads.wait(read).await?;
+            if tells.is_empty() {
+                return Ok(());
+            }
+            for (due, tell) in tells {
+                if tell.via() != Via::Timer && jobs.iter().any(|job| tell.to.belongs_to(&job.user)) {
+                    sleep(POLL).await;
+                    break;
+                }
+                after = Some(due);
+            }
+        }
+    }
+
+    async fn delete_private_rooms(&self, user: &UserId, counts: &mut Counts) -> Result<(), Error> {
+        let mut after = None::<RoomName>;
+        loop {
+            let (store, prefix) = (self.owned.read().await?, RoomName::private_prefix(user));
+            let read = move || {
+                let range =
+                    NameRange { prefix: &prefix, below: None, after: after.as_ref().map(RoomName::as_str) };
+                let mut looks = STEP_MAX;
+                read::names(&store.view(), range, STEP_MAX, &mut looks, |name, _| Ok(!name.is_audit()))
+            };
+            let names = self.rooms.reads.wait(read).await?;
+            for (room, life) in names.found {
+                counts.private_rooms += u64::from(self.delete(room, life).await?);
+            }
+            let Some(next) = names.next else { return Ok(()) };
+            after = Some(next);
+        }
+    }
+
+    /// Any step makes the replicas scrub their files, which may hold trimmed messages of the user even where no room has any.
+    async fn request_scrub(&self, user: &UserId) -> Result<(), Error> {
+        let no_life = LifeId { shard: self.owned.shard(), index: u64::MAX, ordinal: 0 };
+        match self.submit(Command::Erase(empty_step(SENDER.parse()?, no_life, user))).await? {
+            Outcome::Erased { .. } => Ok(()),
+            other => Err(Error::Outcome(other.into())),
+        }
+    }
+
+    /// Returns how many messages and edits lost their content.
+    async fn erase(&self, step: Erase) -> Result<u64, Error> {
+        match self.submit(Command::Erase(step)).await? {
+            Outcome::Erased { messages } => Ok(messages),
+            other => Err(Error::Outcome(other.into())),
+        }
+    }
+
+    /// Returns whether the room still existed.
+    async fn delete(&self, room: RoomName, life: LifeId) -> Result<bool, Error> {
+        match self.submit(Command::Delete(Delete { room, life: Some(life) })).await? {
+            Outcome::Deleted { .. } => Ok(true),
+            Outcome::Refused(Refusal::NotFound | Refusal::Recreated { .. } | Refusal::WrongShard(_)) => {
+                Ok(false)
+            }
+            other => Err(Error::Outcome(other.into())),
+        }
+    }
+
+    async fn submit(&self, command: Command) -> Result<Outcome, SubmitError> {
+        let (done, outcome) = oneshot::channel();
+        self.owned.submit(command, Completion::new(move |result| drop(done.send(result)))).await;
+        outcome.await.unwrap_or_else(|_| Err(SubmitError::Unknown("the node is stopping".to_owned())))
+    }
+}
+
+/// A step that only revokes the user's grant.
+fn empty_step(room: RoomName, life: LifeId, user: &UserId) -> Erase {
+    let (offsets, consumers, holds) = Default::default();
+    Erase {
+        room,
+        life,
+        user: user.clone(),
+        offsets,
+        consumers,
+        holds,
+        seed: MessageId::generate(),
+        is_last: false,
+    }
+}
+
+fn chunk<T: Clone>(all: &[T], step: usize) -> Vec<T> {
+    all.chunks(STEP_MAX).nth(step).unwrap_or_default().to_vec()
+}
