@@ -140,7 +140,7 @@ async fn export(client: &Client, connect: &ConnectArgs, args: &ExportArgs) -> Re
         Line::Earlier(file::Earlier { earlier, proof }).write(&mut out)?;
     }
     let to = args.to.unwrap_or(u64::MAX).min(checkpoint.size);
-    let (mut from, mut written, mut trimmed) = (args.from.map(Offset), 0_u64, 0_u64);
+    let (mut from, mut written, mut removed) = (args.from.map(Offset), 0_u64, 0_u64);
     while from.is_none_or(|from| from.get() <= to) && to > 0 {
         let page = client.proofs(room, (life, checkpoint.size), from).await?;
         let Some(last) = page.last() else { break };
@@ -152,15 +152,15 @@ async fn export(client: &Client, connect: &ConnectArgs, args: &ExportArgs) -> Re
                     Line::Proof(Proof { proof: proven.proof }).write(&mut out)?;
                     written += 1;
                 }
-                None => trimmed += 1,
+                None => removed += 1,
             }
         }
     }
     out.into_inner()?.sync_all()?;
     std::fs::rename(&unfinished, &args.out)?;
     println!("wrote {} of {room} to {}, with proofs", print::count(written, "message"), args.out.display());
-    if trimmed > 0 {
-        println!("{} are not: the room has trimmed them", print::count(trimmed, "message"));
+    if removed > 0 {
+        println!("left out {}, trimmed or redacted", print::count(removed, "message"));
     }
     Ok(FINE)
 }

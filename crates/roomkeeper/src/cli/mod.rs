@@ -51,7 +51,7 @@ pub(crate) struct ConnectArgs {
     /// The profile of this cluster, and its file.
     pub(crate) profile: Option<(PathBuf, Profile)>,
     /// Then it is sent only over TLS, and only to the profile's cluster.
-    is_token_from_profile: bool,
+    pub(crate) is_token_from_profile: bool,
 }
 
 /// Whether an admin address is a loopback address without TLS.

@@ -90,6 +90,7 @@ fn next_step(error: &Error) -> Option<&'static str> {
         Error::Refused { .. } | Error::Unreadable { .. } => Some(
             "Is this a Roomkeeper node's client port (7700 by default)? Behind a proxy, the URL may need a path.",
         ),
+        _ if error.is_missing_grant() => None,
         Error::Server(error) => match error.code {
             ErrorCode::Unauthorized => Some(
                 "Give a token with ROOMKEEPER_TOKEN or --token; `roomkeeper token create` makes one, `roomkeeper login` gets one \

@@ -1,5 +1,6 @@
 //! `roomkeeper room …`: manages, reads and writes rooms.
 
+mod grants;
 mod publish;
 mod set;
 mod tail;
@@ -9,11 +10,11 @@ pub(crate) mod transfer;
 use std::io::{IsTerminal, Write};
 use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use clap::{Args, Subcommand};
 use roomkeeper_client::protocol::{Placement, RoomOptions, Rooms};
-use roomkeeper_client::types::{ConsumerId, Offset, RoomName, UserId};
-use roomkeeper_client::{Client, LocalCopy, RoomInfo};
+use roomkeeper_client::types::{Access, ConsumerId, Offset, RoomName, UserId};
+use roomkeeper_client::{Client, LocalCopy, NewRoom, RoomDetails, RoomInfo};
 use serde_json::json;
 
 use self::tail::{members_json, since};
@@ -29,9 +30,9 @@ pub(crate) struct RoomArgs {
     command: RoomCommand,
     #[command(flatten)]
     connect: ConnectArgs,
-    /// User name to act as
-    #[arg(long, global = true, default_value = "cli")]
-    user: String,
+    /// User name to act as, in a cluster without tokens [default: cli]
+    #[arg(long, global = true)]
+    user: Option<String>,
     /// Print JSON, one object per room or message
     #[arg(long, global = true)]
     json: bool,
@@ -47,6 +48,9 @@ enum RoomCommand {
         /// List at most this many rooms
         #[arg(long, default_value_t = 1_000)]
         limit: usize,
+        /// List only the rooms in which you have a grant, with unread count and last message
+        #[arg(long)]
+        granted: bool,
     },
     /// Show a room's owner, options, offsets and replicas
     #[command(alias = "info")]
@@ -63,6 +67,23 @@ enum RoomCommand {
         /// How to choose the room's shard
         #[arg(long, value_enum, default_value = "hash")]
         placement: PlacementArg,
+        /// Who may use the room: everybody whose token allows it, or only users who also have a grant
+        #[arg(long, value_parser = ["token", "granted"], default_value = "token")]
+        access: String,
+    },
+    /// Let a user into a room that was created with --access granted, or change the user's actions
+    Grant(grants::GrantArgs),
+    /// Remove a user's grant
+    Revoke {
+        /// The room
+        room: RoomName,
+        /// The user who loses the grant
+        member: UserId,
+    },
+    /// List a room's grants
+    Grants {
+        /// The room
+        room: RoomName,
     },
     /// Change a room's limits. Messages beyond the new limits are deleted for good
     Set(set::SetArgs),
@@ -84,6 +105,10 @@ enum RoomCommand {
     Tail(tail::TailArgs),
     /// Append a message, or one per line of standard input
     Publish(publish::PublishArgs),
+    /// Give one of your messages new content
+    Edit(publish::EditArgs),
+    /// Remove the content of a message and of its edits for good
+    Redact(publish::TargetArgs),
     /// Append the messages of a hold, and print their offsets
     Confirm(publish::HoldArgs),
     /// Discard the messages of a hold
@@ -158,13 +183,28 @@ impl From<PlacementArg> for Placement {
 
 /// Runs `roomkeeper room`.
 pub(crate) async fn run(args: RoomArgs) -> Result<()> {
-    let client = args.connect.client(&args.user).await?;
+    ensure!(
+        args.user.is_none() || !args.connect.is_token_from_profile,
+        "--user: the profile's token decides who you are. Leave out --user, or pass that user's token with --token"
+    );
+    let client = args.connect.client(args.user.as_deref().unwrap_or("cli")).await?;
     match args.command {
-        RoomCommand::List { prefix, limit } => list(&client, prefix, limit, args.json).await,
-        RoomCommand::Show { room } => show(&client, &room, args.json).await,
-        RoomCommand::Create { room, options, placement } => {
-            create(&client, room, (options.into(), placement.into()), args.json).await
+        RoomCommand::List { prefix, limit, granted: true } => {
+            grants::list(&client, prefix, limit, args.json).await
         }
+        RoomCommand::List { prefix, limit, .. } => list(&client, prefix, limit, args.json).await,
+        RoomCommand::Show { room } => show(&client, &room, args.json).await,
+        RoomCommand::Create { room, options, placement, access } => {
+            let mut settings = if access == "granted" { NewRoom::granted() } else { NewRoom::default() };
+            (settings.options, settings.placement) = (options.into(), Some(placement.into()));
+            create(&client, room, settings, args.json).await
+        }
+        RoomCommand::Grant(grant) => grants::grant(&client, grant, args.json).await,
+        RoomCommand::Revoke { room, member } => {
+            grants::show_change("revoked", client.revoke(&room, Some(member)).await?, args.json);
+            Ok(())
+        }
+        RoomCommand::Grants { room } => grants::grants(&client, &room, args.json).await,
         RoomCommand::Set(set) => set::set(&client, set, args.json).await,
         RoomCommand::Export(export) => transfer::export(&client, export).await,
         RoomCommand::Import(import) => transfer::import(&client, import, args.json).await,
@@ -172,6 +212,8 @@ pub(crate) async fn run(args: RoomArgs) -> Result<()> {
         RoomCommand::Delete { room, yes } => delete(&client, room, yes).await,
         RoomCommand::Tail(tail) => tail::tail(&client, tail, args.json).await,
         RoomCommand::Publish(publish) => publish::publish(&client, publish).await,
+        RoomCommand::Edit(edit) => publish::change(&client, edit.target, Some((&edit.text, edit.data))).await,
+        RoomCommand::Redact(target) => publish::change(&client, target, None).await,
         RoomCommand::Confirm(hold) => publish::confirm(&client, hold).await,
         RoomCommand::Rollback(hold) => publish::rollback(&client, hold).await,
         RoomCommand::Signal(signal) => publish::signal(&client, signal).await,
@@ -216,15 +258,18 @@ async fn list(client: &Client, prefix: Option<String>, limit: usize, json: bool)
         }
     }
     if !json {
-        print::show(&table);
-        let more = if after.is_some() { ", and more (--limit)" } else { "" };
-        println!("{}{more}", print::count(listed as u64, "room"));
+        show_rooms(&table, listed, after.is_some());
     }
     Ok(())
 }
 
+fn show_rooms(table: &print::Table, listed: usize, has_more: bool) {
+    print::show(table);
+    println!("{}{}", print::count(listed as u64, "room"), if has_more { ", and more (--limit)" } else { "" });
+}
+
 async fn show(client: &Client, room: &RoomName, json: bool) -> Result<()> {
-    let info = client.room_info(room).await?;
+    let RoomDetails { info, access, .. } = client.room_details(room).await?;
     let map = client.cluster_map().await?;
     let copies = map.nodes.iter().map(|node| async {
         // A node that does not answer has no copy to show; `status` is about nodes.
@@ -240,9 +285,10 @@ async fn show(client: &Client, room: &RoomName, json: bool) -> Result<()> {
         copies.into_iter().filter_map(|(node, copy)| Some((node, copy.transpose()?))).collect();
     if json {
         let copies: Vec<_> = copies.iter().filter_map(|(_, copy)| copy.as_ref().ok()).collect();
-        return print::json(&json!({ "info": info, "copies": copies }));
+        return print::json(&json!({ "info": info, "access": access, "copies": copies }));
     }
     show_info(&info);
+    println!("access    {}", if access == Access::Granted { "granted: users need a grant" } else { "token" });
     let mut table = print::table(["COPY ON", ">NEXT", ">LAG", "HASH"]);
     for (node, copy) in copies {
         let lag = info.replicas.iter().find(|replica| replica.node == node).and_then(|replica| replica.lag);
@@ -299,13 +345,8 @@ fn options_in_words(options: &RoomOptions) -> String {
     retained + presence + &members + proofs
 }
 
-async fn create(
-    client: &Client,
-    room: RoomName,
-    (options, placement): (RoomOptions, Placement),
-    json: bool,
-) -> Result<()> {
-    let ok = client.room(room.clone()).create(options, Some(placement)).await?;
+async fn create(client: &Client, room: RoomName, settings: NewRoom, json: bool) -> Result<()> {
+    let ok = client.room(room.clone()).create_with(settings).await?;
     if json {
         return print::json(&json!({
             "room": room, "owner": ok.owner, "epoch": ok.epoch, "life": ok.life.to_string(),

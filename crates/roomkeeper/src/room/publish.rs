@@ -1,11 +1,11 @@
-//! `roomkeeper room publish`, `confirm`, `rollback` and `signal`.
+//! `roomkeeper room publish`, `edit`, `redact`, `confirm`, `rollback` and `signal`.
 
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
 use bytes::Bytes;
 use clap::Args;
-use roomkeeper_client::protocol::{Data, NewMessage};
+use roomkeeper_client::protocol::{Data, From, NewMessage};
 use roomkeeper_client::types::{MessageId, Offset, RoomName};
 use roomkeeper_client::{Client, message};
 use serde::de::IgnoredAny;
@@ -26,6 +26,27 @@ pub(super) struct PublishArgs {
     /// `room rollback`
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     hold: Option<Duration>,
+}
+
+/// A stored message.
+#[derive(Debug, Args)]
+pub(super) struct TargetArgs {
+    /// The room
+    room: RoomName,
+    /// The message's offset, or its id
+    message: String,
+}
+
+/// Flags of `room edit`.
+#[derive(Debug, Args)]
+pub(super) struct EditArgs {
+    #[command(flatten)]
+    pub(super) target: TargetArgs,
+    /// The new text
+    pub(super) text: String,
+    /// Treat the text as JSON instead of wrapping it in a JSON string
+    #[arg(long)]
+    pub(super) data: bool,
 }
 
 /// A hold.
@@ -113,6 +134,25 @@ async fn hold(room: &roomkeeper_client::Room, messages: Vec<NewMessage>, time: D
     let ids: Vec<MessageId> = messages.iter().map(|message| message.id).collect();
     room.hold(messages, time).await?;
     ids.iter().for_each(|id| println!("{id}"));
+    Ok(())
+}
+
+/// Edits a message, or redacts it if there is no `text`, and prints the offset of the change. `text` says whether it is JSON.
+pub(super) async fn change(client: &Client, target: TargetArgs, text: Option<(&str, bool)>) -> Result<()> {
+    let (room, name) = (client.room(target.room), target.message);
+    let id = match (name.parse::<MessageId>(), super::parse_offset(&name)) {
+        (Ok(id), _) => id,
+        (_, Ok(offset @ Offset(1..))) => {
+            let page = room.history(From::Range(offset, offset), 1).await?;
+            page.items.first().with_context(|| format!("{} has no offset {name}", room.name()))?.id
+        }
+        _ => bail!("MESSAGE: \"{name}\" is neither an offset from 1 on nor a message's id"),
+    };
+    let ok = match text {
+        Some((text, is_json)) => room.edit(id, data_of(text, is_json)?).await?,
+        None => room.redact(id).await?,
+    };
+    show_stored(&ok.offsets, &ok.answers);
     Ok(())
 }
 

@@ -7,8 +7,8 @@ use anyhow::{Context, Result};
 use clap::{Args, ValueEnum};
 use futures::StreamExt;
 use roomkeeper_client::protocol::{self, Data, Item, Member};
-use roomkeeper_client::types::{ConsumerId, Offset, RoomName, Timestamp};
-use roomkeeper_client::{Client, Event, Presence, SubscribeOptions};
+use roomkeeper_client::types::{ConsumerId, ItemKind, Offset, RoomName, Timestamp};
+use roomkeeper_client::{Client, Event, LogItem, Presence, SubscribeOptions};
 use serde_json::{Value, json};
 
 use crate::cli::print::harmless;
@@ -73,12 +73,12 @@ impl TailArgs {
 /// Prints messages to standard output, and what else happens to standard error; as JSON all to standard output.
 pub(super) async fn tail(client: &Client, args: TailArgs, json: bool) -> Result<()> {
     let room = client.room(args.room.clone());
-    let mut subscription = room.subscribe(args.options()).await?;
+    let mut subscription = room.subscribe_log(args.options()).await?;
     let mut left = args.count.unwrap_or(u64::MAX);
     while left > 0 {
         let Some(event) = subscription.next().await else { break };
         let event = event?;
-        let Event::Items(items) = event else {
+        let Event::Log(items) = event else {
             if json {
                 event_json(&event).map_or(Ok(()), print)?;
             } else {
@@ -102,15 +102,32 @@ fn print(line: String) -> Result<()> {
     writeln!(std::io::stdout(), "{}", harmless(&line)).context("writing to standard output")
 }
 
-fn item_line(item: &Item) -> String {
-    format!("{} {} <{}> {}", item.offset.get(), time(item.time), item.from, text(&item.data))
+fn item_line(item: &LogItem) -> String {
+    let (from, attributes) = (&item.from, &item.attributes);
+    let target = attributes.reference.map_or(String::new(), |id| id.to_string());
+    let user = attributes.user.as_ref().map_or("", |user| user.as_str());
+    // Only messages begin with `<`, so that none can pose as another kind.
+    let what = match attributes.kind {
+        ItemKind::Message => format!("<{from}> {}", text(item)),
+        ItemKind::Edit => format!("* {from} edited {target}: {}", text(item)),
+        ItemKind::Redaction => format!("* {from} redacted {target}"),
+        ItemKind::Grant => format!("* {from} granted {user} {}", super::grants::names(attributes.actions)),
+        ItemKind::Revocation => format!("* {from} revoked the grant of {user}"),
+        ItemKind::Erasure => format!("* the messages of {user} were erased"),
+        _ => "* an item of a later version".to_owned(),
+    };
+    format!("{} {} {what}", item.offset.get(), time(item.time))
+}
+
+pub(super) fn text(item: &LogItem) -> String {
+    if item.attributes.is_redacted { "(redacted)".to_owned() } else { data_text(&item.data) }
 }
 
 fn time(at: Timestamp) -> String {
     humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(at.millis())).to_string()
 }
 
-fn text(data: &Data) -> String {
+fn data_text(data: &Data) -> String {
     match data {
         // A JSON string reads better without its quotes.
         Data::Json(json) => serde_json::from_slice::<String>(json)
@@ -120,18 +137,29 @@ fn text(data: &Data) -> String {
     }
 }
 
-fn item_json(item: &Item) -> Value {
+/// As in the protocol, only messages have `data`; that of an edit is `content`.
+pub(super) fn item_json(item: &LogItem) -> Value {
     let mut object = json!({
         "offset": item.offset, "epoch": item.epoch, "id": item.id, "from": item.from, "time": item.time,
     });
-    put_data(&mut object, &item.data);
+    let (attributes, kind) = (&item.attributes, item.attributes.kind);
+    let optional = [
+        ("kind", json!((kind != ItemKind::Message).then(|| kind.name()))),
+        ("ref", json!(attributes.reference)),
+        ("unread", json!(attributes.is_quiet.then_some(false))),
+        ("redacted", json!(attributes.is_redacted.then_some(true))),
+        ("user", json!(attributes.user)),
+        ("actions", json!((kind == ItemKind::Grant).then_some(attributes.actions))),
+    ];
+    optional.into_iter().filter(|(_, value)| !value.is_null()).for_each(|(key, value)| object[key] = value);
+    put_data(&mut object, if kind == ItemKind::Message { "data" } else { "content" }, &item.data);
     object
 }
 
-fn put_data(object: &mut Value, data: &Data) {
+fn put_data(object: &mut Value, key: &str, data: &Data) {
     match data {
-        Data::Json(json) => object["data"] = serde_json::from_slice(json).unwrap_or(Value::Null),
-        Data::Binary(bytes) => object["data_text"] = String::from_utf8_lossy(bytes).into(),
+        Data::Json(json) => object[key] = serde_json::from_slice(json).unwrap_or(Value::Null),
+        Data::Binary(bytes) => object[format!("{key}_text")] = String::from_utf8_lossy(bytes).into(),
         Data::Withheld => {}
     }
 }
@@ -144,11 +172,12 @@ fn event_lines(event: &Event) -> Vec<String> {
             let joined = joined.iter().map(|member| line("came", member));
             joined.chain(left.iter().map(|member| line("went", member))).collect()
         }
-        Event::Signal { from, data } => vec![format!("signal of {from}: {}", text(data))],
+        Event::Signal { from, data } => vec![format!("signal of {from}: {}", data_text(data))],
         Event::Held { items, expires } => {
             let until = time(*expires);
-            let line =
-                |item: &Item| format!("held until {until}: {} <{}> {}", item.id, item.from, text(&item.data));
+            let line = |item: &Item| {
+                format!("held until {until}: {} <{}> {}", item.id, item.from, data_text(&item.data))
+            };
             items.iter().map(line).collect()
         }
         Event::RolledBack(ids) => ids.iter().map(|id| format!("rolled back: {id}")).collect(),
@@ -176,11 +205,11 @@ fn event_json(event: &Event) -> Option<String> {
         }}),
         Event::Signal { from, data } => {
             let mut signal = json!({ "from": from });
-            put_data(&mut signal, data);
+            put_data(&mut signal, "data", data);
             json!({ "signal": signal })
         }
         Event::Held { items, expires } => {
-            let items: Vec<Value> = items.iter().map(item_json).collect();
+            let items: Vec<Value> = items.iter().map(|item| item_json(&item.clone().into())).collect();
             json!({"held": { "items": items, "expires": expires }})
         }
         Event::RolledBack(ids) => json!({"rolled_back": { "ids": ids }}),

@@ -1,0 +1,88 @@
+//! `roomkeeper room grant`, `revoke`, `grants` and `list --granted`.
+
+use anyhow::Result;
+use clap::Args;
+use roomkeeper_client::protocol::RoomSummary;
+use roomkeeper_client::types::{Action, Actions, Offset, RoomName, Since, UserId};
+use roomkeeper_client::{Client, Grant, GrantedRoom, NewGrant, RoomQuery};
+use serde_json::json;
+
+use super::PAGE;
+use super::tail::{item_json, text};
+use crate::cli::print;
+
+/// Flags of `room grant`.
+#[derive(Debug, Args)]
+pub(super) struct GrantArgs {
+    /// The room
+    room: RoomName,
+    /// The user who gets the grant
+    member: UserId,
+    /// What the user may do, from publish, subscribe, history, presence, delete and manage
+    #[arg(long, value_delimiter = ',', default_value = "publish,subscribe,history,presence")]
+    actions: Vec<Action>,
+    /// `now` hides all earlier messages from a new member; `beginning` shows them again
+    #[arg(long, value_parser = ["now", "beginning"])]
+    since: Option<String>,
+}
+
+pub(super) async fn grant(client: &Client, args: GrantArgs, json: bool) -> Result<()> {
+    let mut grant = NewGrant::to(args.member).actions(args.actions);
+    if let Some(since) = args.since {
+        grant = grant.since(if since == "now" { Since::Now } else { Since::Beginning });
+    }
+    show_change("granted", client.grant(&args.room, grant).await?, json);
+    Ok(())
+}
+
+pub(super) fn show_change(what: &str, offset: Offset, json: bool) {
+    let words = format!("{what} as of offset {}", offset.get());
+    println!("{}", if json { json!({ "offset": offset }).to_string() } else { words });
+}
+
+pub(super) async fn grants(client: &Client, room: &RoomName, json: bool) -> Result<()> {
+    let mut table = print::table(["USER", "ACTIONS", ">SINCE"]);
+    for Grant { user, actions, since, .. } in client.grants(room).await? {
+        match json {
+            true => println!("{}", json!({ "user": user, "actions": actions, "since": since })),
+            false => table.add_row([user.to_string(), names(actions), since.get().to_string()]),
+        }
+    }
+    if !json {
+        print::show(&table);
+    }
+    Ok(())
+}
+
+pub(super) async fn list(client: &Client, prefix: Option<String>, limit: usize, json: bool) -> Result<()> {
+    let mut table = print::table(["ROOM", ">UNREAD", "ACTIONS", "LAST MESSAGE"]);
+    let (mut query, mut listed) = (RoomQuery::default(), 0);
+    query.prefix = prefix;
+    while listed < limit {
+        query.limit = Some(u32::try_from(limit - listed).unwrap_or(PAGE).min(PAGE));
+        let page = client.granted_rooms(&query).await?;
+        listed += page.rooms.len();
+        for GrantedRoom { summary: RoomSummary { room, .. }, actions, unread, last, .. } in page.rooms {
+            if json {
+                let last = last.as_ref().map(item_json);
+                println!("{}", json!({ "room": room, "actions": actions, "unread": unread, "last": last }));
+            } else {
+                let last = last.map_or(String::new(), |last| format!("<{}> {:.60}", last.from, text(&last)));
+                let unread = unread.map_or("-".to_owned(), print::number);
+                table.add_row([room.to_string(), unread, names(actions), last]);
+            }
+        }
+        query.after = page.next;
+        if query.after.is_none() {
+            break;
+        }
+    }
+    if !json {
+        super::show_rooms(&table, listed, query.after.is_some());
+    }
+    Ok(())
+}
+
+pub(super) fn names(actions: Actions) -> String {
+    actions.iter().map(Action::name).collect::<Vec<_>>().join(",")
+}
