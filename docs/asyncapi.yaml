@@ -56,6 +56,7 @@ components:
     Offset: {type: integer, minimum: 1, maximum: 9007199254740991}
     Count: {type: integer, minimum: 0, maximum: 9007199254740991}
     Time: {description: Milliseconds since the Unix epoch., type: integer, minimum: 0}
+    Actions: {type: array, minItems: 1, items: {enum: [publish, subscribe, history, create, delete, presence, manage]}}
     Item:
       type: object
       required: [offset, epoch, id, from, time]
@@ -69,6 +70,14 @@ components:
         via: {description: Only where no client published it., type: string}
         data: {description: Any JSON value.}
         data_b64: {type: string}
+        kind: {description: "Absent in a message. `edit`, `redaction`, `grant`, `revocation` or `erasure`; skip items of other kinds.", type: string}
+        ref: {description: "The message that it replies to, edits or redacts.", $ref: "#/components/schemas/Uuid"}
+        unread: {description: "`false` if the message does not count as unread.", type: boolean}
+        redacted: {description: The content of this message or edit was removed., type: boolean}
+        content: {description: "An edit's new content: any JSON value."}
+        content_b64: {type: string}
+        user: {description: "The user of a grant, revocation or erasure.", type: string}
+        actions: {$ref: "#/components/schemas/Actions"}
     HeldItem:
       type: object
       required: [epoch, id, from, time]
@@ -99,6 +108,8 @@ components:
         data: {description: Any JSON value.}
         data_b64: {type: string}
         sent: {$ref: "#/components/schemas/Time"}
+        ref: {description: "The message that it replies to, edits or redacts.", $ref: "#/components/schemas/Uuid"}
+        unread: {description: Whether a message counts as unread., type: boolean, default: true}
     Start:
       oneOf:
         - enum: [latest, beginning, committed]
@@ -118,6 +129,11 @@ components:
         create: {$ref: "#/components/schemas/create"}
         join: {$ref: "#/components/schemas/join"}
         publish: {$ref: "#/components/schemas/publish"}
+        edit: {$ref: "#/components/schemas/edit"}
+        redact: {$ref: "#/components/schemas/redact"}
+        grant: {$ref: "#/components/schemas/grant"}
+        revoke: {$ref: "#/components/schemas/revoke"}
+        grants: {$ref: "#/components/schemas/grants"}
         signal: {$ref: "#/components/schemas/signal"}
         history: {$ref: "#/components/schemas/history"}
         commit: {$ref: "#/components/schemas/commit"}
@@ -150,6 +166,13 @@ components:
         - {"id": 18, "watch": {"room": "poll:talk", "view": "result"}}
         - {"id": 19, "publish": {"room": "poll:talk", "messages": [{"id": "0191d2c4-7a10-7a3e-9d51-1c1f6a0b7e14", "data": {"type": "vote", "choice": "tea"}}]}}
         - {"id": 20, "unwatch": {"room": "poll:talk", "view": "result"}}
+        - {"id": 21, "edit": {"room": "talk", "messages": [{"id": "0191d2c4-7a10-7a3e-9d51-1c1f6a0b7e15", "ref": "0191d2c4-7a10-7a3e-9d51-1c1f6a0b7e11", "data": {"text": "hello!"}}]}}
+        - {"id": 22, "redact": {"room": "talk", "messages": [{"id": "0191d2c4-7a10-7a3e-9d51-1c1f6a0b7e16", "ref": "0191d2c4-7a10-7a3e-9d51-1c1f6a0b7e11"}]}}
+        - {"id": 23, "create": {"room": "staff", "options": {"access": "granted"}}}
+        - {"id": 24, "grant": {"room": "staff", "user": "bob", "actions": ["subscribe", "history"], "since": "now"}}
+        - {"id": 25, "grants": {"room": "staff", "limit": 10}}
+        - {"id": 26, "rooms": {"granted": true, "consumer": "laptop", "last": true}}
+        - {"id": 27, "revoke": {"room": "staff", "user": "bob"}}
         - {"id": 15, "leave": {"room": "talk"}}
         - {"id": 16, "delete": {"room": "talk"}}
     hello:
@@ -191,6 +214,59 @@ components:
         expect: {$ref: "#/components/schemas/Offset"}
         hold_ms: {$ref: "#/components/schemas/Offset"}
         timeout_ms: {$ref: "#/components/schemas/Offset"}
+    edit:
+      type: object
+      required: [messages]
+      additionalProperties: false
+      properties:
+        room: {$ref: "#/components/schemas/RoomName"}
+        life: {$ref: "#/components/schemas/Life"}
+        messages:
+          type: array
+          minItems: 1
+          maxItems: 1000
+          items: {allOf: [{$ref: "#/components/schemas/NewMessage"}], required: [ref], oneOf: [{required: [data]}, {required: [data_b64]}]}
+        expect: {$ref: "#/components/schemas/Offset"}
+        timeout_ms: {$ref: "#/components/schemas/Offset"}
+    redact:
+      type: object
+      required: [messages]
+      additionalProperties: false
+      properties:
+        room: {$ref: "#/components/schemas/RoomName"}
+        life: {$ref: "#/components/schemas/Life"}
+        messages:
+          type: array
+          minItems: 1
+          maxItems: 1000
+          items: {allOf: [{$ref: "#/components/schemas/NewMessage"}], required: [ref], properties: {data: false, data_b64: false}}
+        expect: {$ref: "#/components/schemas/Offset"}
+        timeout_ms: {$ref: "#/components/schemas/Offset"}
+    grant:
+      type: object
+      required: [user]
+      additionalProperties: false
+      properties:
+        room: {$ref: "#/components/schemas/RoomName"}
+        life: {$ref: "#/components/schemas/Life"}
+        user: {type: string}
+        actions: {$ref: "#/components/schemas/Actions"}
+        since: {enum: [beginning, now]}
+    revoke:
+      type: object
+      additionalProperties: false
+      properties:
+        room: {$ref: "#/components/schemas/RoomName"}
+        life: {$ref: "#/components/schemas/Life"}
+        user: {type: string}
+    grants:
+      type: object
+      additionalProperties: false
+      properties:
+        room: {$ref: "#/components/schemas/RoomName"}
+        life: {$ref: "#/components/schemas/Life"}
+        after: {type: string}
+        limit: {$ref: "#/components/schemas/Offset"}
     signal:
       type: object
       additionalProperties: false
@@ -249,6 +325,9 @@ components:
         after: {type: string}
         limit: {$ref: "#/components/schemas/Offset"}
         page: {$ref: "#/components/schemas/Count"}
+        granted: {type: boolean}
+        consumer: {type: string}
+        last: {type: boolean}
     rollback:
       type: object
       required: [ids]
@@ -356,7 +435,7 @@ components:
         members: {$ref: "#/components/schemas/Count"}
         committed: {$ref: "#/components/schemas/Count"}
         unread: {$ref: "#/components/schemas/Count"}
-    ok_publish:
+    ok_publish: &published
       type: object
       required: [epoch, offsets, duplicates]
       properties:
@@ -366,6 +445,28 @@ components:
         held: {type: boolean}
         expires: {$ref: "#/components/schemas/Time"}
         answers: {description: "What the room's app answered, one for each message.", type: array, items: {}}
+    ok_edit: *published
+    ok_redact: *published
+    ok_grant: &granted
+      type: object
+      required: [offset]
+      properties:
+        offset: {$ref: "#/components/schemas/Count"}
+    ok_revoke: *granted
+    ok_grants:
+      type: object
+      required: [grants]
+      properties:
+        grants:
+          type: array
+          items:
+            type: object
+            required: [user, actions, since]
+            properties:
+              user: {type: string}
+              actions: {$ref: "#/components/schemas/Actions"}
+              since: {$ref: "#/components/schemas/Offset"}
+        next: {type: string}
     ok_signal:
       type: object
     ok_history:

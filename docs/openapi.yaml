@@ -16,6 +16,7 @@ security:
 tags:
   - {name: rooms}
   - {name: messages}
+  - {name: grants}
   - {name: cursors}
   - {name: proofs}
   - {name: sessions}
@@ -31,6 +32,9 @@ paths:
         - {name: after, in: query, description: Only names after this one., schema: {type: string, maxLength: 128}}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
         - {name: page, in: query, description: Adds this many of each room's first messages., schema: {type: integer, minimum: 0, maximum: 100}}
+        - {name: granted, in: query, description: Only rooms where the user has a grant., schema: {type: boolean, default: false}}
+        - {name: consumer, in: query, description: Adds each room's `unread` for this consumer., schema: {$ref: "#/components/schemas/Consumer"}}
+        - {name: last, in: query, description: Adds each room's `last` message., schema: {type: boolean, default: false}}
       responses:
         "200":
           description: One page, possibly empty. `next` is the `after` of the next page, and is absent at the end.
@@ -111,7 +115,7 @@ paths:
     delete:
       operationId: delete
       tags: [rooms]
-      summary: Deletes a room with its messages, cursors and holds.
+      summary: Deletes a room with its messages, cursors, holds and grants.
       responses:
         "200": {$ref: "#/components/responses/Done"}
         "307": {$ref: "#/components/responses/Elsewhere"}
@@ -243,6 +247,122 @@ paths:
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Published"}
+        "307": {$ref: "#/components/responses/Elsewhere"}
+        default: {$ref: "#/components/responses/Refused"}
+  /v1/rooms/{room}/edit:
+    parameters:
+      - {$ref: "#/components/parameters/room"}
+      - {$ref: "#/components/parameters/life"}
+    post:
+      operationId: edit
+      tags: [messages]
+      summary: Appends new content for messages, all or none. Only their author may, unless the room has an app.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/Edit"}
+      responses:
+        "200":
+          description: The edits' offsets.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Published"}
+        "307": {$ref: "#/components/responses/Elsewhere"}
+        default: {$ref: "#/components/responses/Refused"}
+  /v1/rooms/{room}/redact:
+    parameters:
+      - {$ref: "#/components/parameters/room"}
+      - {$ref: "#/components/parameters/life"}
+    post:
+      operationId: redact
+      tags: [messages]
+      summary: Removes the content of messages and of their edits on every replica, all or none.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/Redact"}
+      responses:
+        "200":
+          description: The redactions' offsets.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Published"}
+        "307": {$ref: "#/components/responses/Elsewhere"}
+        default: {$ref: "#/components/responses/Refused"}
+  /v1/rooms/{room}/grant:
+    parameters:
+      - {$ref: "#/components/parameters/room"}
+      - {$ref: "#/components/parameters/life"}
+    post:
+      operationId: grant
+      tags: [grants]
+      summary: Sets a user's actions in a room with the access `granted`. Needs `manage`.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/Grant"}
+      responses:
+        "200":
+          description: The grant is in effect.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/GrantChanged"}
+        "307": {$ref: "#/components/responses/Elsewhere"}
+        default: {$ref: "#/components/responses/Refused"}
+  /v1/rooms/{room}/revoke:
+    parameters:
+      - {$ref: "#/components/parameters/room"}
+      - {$ref: "#/components/parameters/life"}
+    post:
+      operationId: revoke
+      tags: [grants]
+      summary: Removes a user's grant. Needs `manage`, unless it is your own.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/Revoke"}
+      responses:
+        "200":
+          description: The user has no grant.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/GrantChanged"}
+        "307": {$ref: "#/components/responses/Elsewhere"}
+        default: {$ref: "#/components/responses/Refused"}
+  /v1/rooms/{room}/grants:
+    parameters:
+      - {$ref: "#/components/parameters/room"}
+      - {$ref: "#/components/parameters/life"}
+    get:
+      operationId: grants
+      tags: [grants]
+      summary: Lists a room's grants by user.
+      parameters:
+        - {name: after, in: query, description: The `next` of the previous page., schema: {$ref: "#/components/schemas/User"}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+      responses:
+        "200":
+          description: One page. `next` is absent at the end.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [grants]
+                properties:
+                  grants:
+                    type: array
+                    items:
+                      type: object
+                      required: [user, actions, since]
+                      properties:
+                        user: {$ref: "#/components/schemas/User"}
+                        actions: {$ref: "#/components/schemas/Actions"}
+                        since: {description: The first offset that the user may read., $ref: "#/components/schemas/Offset"}
+                  next: {$ref: "#/components/schemas/User"}
         "307": {$ref: "#/components/responses/Elsewhere"}
         default: {$ref: "#/components/responses/Refused"}
   /v1/rooms/{room}/confirm:
@@ -391,7 +511,7 @@ paths:
         - {name: user, in: query, description: "Whose consumer it is, if not your own. Needs the action `manage`.", schema: {type: string, minLength: 1, maxLength: 128}}
       responses:
         "200":
-          description: The cursor (0 if there is none), and the number of messages after it.
+          description: The cursor (0 if there is none), and the number of unread messages after it.
           content:
             application/json:
               schema:
@@ -452,7 +572,7 @@ paths:
                       required: [offset, proof]
                       properties:
                         offset: {$ref: "#/components/schemas/Offset"}
-                        message: {description: One line of JSON. Absent if the message was trimmed., type: string}
+                        message: {description: One line of JSON. Absent if the message was trimmed or redacted., type: string}
                         proof: {$ref: "#/components/schemas/Proof"}
         "307": {$ref: "#/components/responses/Elsewhere"}
         default: {$ref: "#/components/responses/Refused"}
@@ -756,6 +876,8 @@ components:
   schemas:
     RoomName: {type: string, minLength: 1, maxLength: 128, pattern: "^(~[^:\\x00-\\x1f\\x7f-\\x9f]+:[A-Za-z0-9._~:-]|[A-Za-z0-9_:-]|\\.[A-Za-z0-9_~:-]|\\.\\.[A-Za-z0-9._~:-])[A-Za-z0-9._~:-]*$"}
     Consumer: {type: string, pattern: "^([A-Za-z0-9 _:-]|\\.[A-Za-z0-9 _:-]|\\.\\.[A-Za-z0-9 ._:-])[A-Za-z0-9 ._:-]{0,125}$"}
+    User: {type: string, minLength: 1, maxLength: 128}
+    Actions: {type: array, minItems: 1, items: {enum: [publish, subscribe, history, create, delete, presence, manage]}}
     Uuid: {type: string, format: uuid}
     Offset: {type: integer, minimum: 1, maximum: 9007199254740991}
     Time: {description: Milliseconds since the Unix epoch., type: integer, minimum: 0, maximum: 9007199254740991}
@@ -773,6 +895,14 @@ components:
         via: {description: Only where no client published it., type: string}
         data: {$ref: "#/components/schemas/Data"}
         data_b64: {type: string}
+        kind: {description: "Absent in a message. `edit`, `redaction`, `grant`, `revocation` or `erasure`; skip items of other kinds.", type: string}
+        ref: {description: "The message that it replies to, edits or redacts.", $ref: "#/components/schemas/Uuid"}
+        unread: {description: "`false` if the message does not count as unread.", type: boolean}
+        redacted: {description: The content of this message or edit was removed., type: boolean}
+        content: {description: "An edit's new content: any JSON value."}
+        content_b64: {type: string}
+        user: {description: "The user of a grant, revocation or erasure.", type: string}
+        actions: {$ref: "#/components/schemas/Actions"}
     Proof: {description: Hashes in base64., type: array, items: {type: string, minLength: 44, maxLength: 44}}
     Member:
       type: object
@@ -791,6 +921,7 @@ components:
         presence: {type: boolean}
         max_members: {type: integer, minimum: 1, maximum: 4294967295}
         proofs: {type: boolean}
+        access: {description: "With `granted`, users also need a grant.", enum: [token, granted]}
     Create:
       type: object
       properties:
@@ -832,6 +963,9 @@ components:
         next: {type: integer}
         members: {type: integer}
         items: {type: array, items: {$ref: "#/components/schemas/Item"}}
+        actions: {description: "The user's grant, if any.", $ref: "#/components/schemas/Actions"}
+        unread: {description: Only with `consumer`., type: integer, minimum: 0}
+        last: {description: "The newest message that counts as unread, with the content of its latest edit.", $ref: "#/components/schemas/Item"}
     Publish:
       type: object
       required: [messages]
@@ -847,9 +981,46 @@ components:
               id: {$ref: "#/components/schemas/Uuid"}
               data: {$ref: "#/components/schemas/Data"}
               sent: {$ref: "#/components/schemas/Time"}
+              ref: {description: The message that it replies or reacts to. Not checked., $ref: "#/components/schemas/Uuid"}
+              unread: {description: Whether it counts as unread., type: boolean, default: true}
         expect: {$ref: "#/components/schemas/Offset"}
         hold_ms: {type: integer, minimum: 1, maximum: 86400000}
         timeout_ms: {description: The server accepts 1 or more, but a time below 500 mostly ends in `timeout`., type: integer, minimum: 500, maximum: 60000}
+    Edit:
+      type: object
+      required: [messages]
+      properties:
+        messages:
+          type: array
+          minItems: 1
+          maxItems: 1000
+          items:
+            type: object
+            required: [id, ref, data]
+            properties:
+              id: {$ref: "#/components/schemas/Uuid"}
+              ref: {description: The id of the message to change., $ref: "#/components/schemas/Uuid"}
+              data: {$ref: "#/components/schemas/Data"}
+              sent: {$ref: "#/components/schemas/Time"}
+        expect: {$ref: "#/components/schemas/Offset"}
+        timeout_ms: {type: integer, minimum: 500, maximum: 60000}
+    Redact:
+      type: object
+      required: [messages]
+      properties:
+        messages:
+          type: array
+          minItems: 1
+          maxItems: 1000
+          items:
+            type: object
+            required: [id, ref]
+            properties:
+              id: {$ref: "#/components/schemas/Uuid"}
+              ref: {description: The id of the message to change., $ref: "#/components/schemas/Uuid"}
+              sent: {$ref: "#/components/schemas/Time"}
+        expect: {$ref: "#/components/schemas/Offset"}
+        timeout_ms: {type: integer, minimum: 500, maximum: 60000}
     Published:
       type: object
       required: [epoch, offsets, duplicates]
@@ -860,6 +1031,24 @@ components:
         held: {type: boolean}
         expires: {$ref: "#/components/schemas/Time"}
         answers: {description: "What the room's app answered, one for each message.", type: array, items: {}}
+    Grant:
+      type: object
+      required: [user]
+      additionalProperties: false
+      properties:
+        user: {$ref: "#/components/schemas/User"}
+        actions: {description: "The default is publish, subscribe, history and presence.", $ref: "#/components/schemas/Actions"}
+        since: {description: "`now` hides all before a new grant; `beginning` shows all that the granting user sees.", enum: [beginning, now]}
+    Revoke:
+      type: object
+      additionalProperties: false
+      properties:
+        user: {description: The default is yourself., $ref: "#/components/schemas/User"}
+    GrantChanged:
+      type: object
+      required: [offset]
+      properties:
+        offset: {description: "The offset of the change's item, or the room's last if nothing changed.", type: integer, minimum: 0}
     HoldOffsets:
       type: object
       required: [offsets]
