@@ -13,7 +13,7 @@ use crate::apply::Stop;
 use crate::message_log::{IdState, KnownId};
 use crate::open::OpenRoom;
 use crate::overlay::Run;
-use crate::row::{V1, read_v1};
+use crate::row::{V1, decode_edits};
 use crate::{Effect, Item, NewMessage, Refusal, Rows, RowsError, TargetError, keys};
 
 /// Most edits of one message: a redaction rewrites them all. Replicas agree on it: never change it.
@@ -55,10 +55,6 @@ pub(crate) fn kind_of(messages: &[NewMessage]) -> Result<ItemKind, Refusal> {
         return Err(Refusal::Malformed("ref: a command changes each message once"));
     }
     Ok(common.unwrap_or_default())
-}
-
-pub(crate) fn decode_edits(key: &[u8], value: &[u8]) -> Result<Vec<Offset>, RowsError> {
-    read_v1(key, value, |row| (0..row.left() / 8).map(|_| row.offset()).collect())
 }
 
 /// The kind and the target of an edit or redaction.

@@ -68,6 +68,11 @@ impl CursorRow {
     }
 }
 
+/// Reads the offsets of a message's edits; `edits.rs` has the layout.
+pub(crate) fn decode_edits(key: &[u8], value: &[u8]) -> Result<Vec<Offset>, RowsError> {
+    read_v1(key, value, |row| (0..row.left() / 8).map(|_| row.offset()).collect())
+}
+
 /// The value of a row whose key says everything: a version.
 pub(crate) const EMPTY: &[u8] = &[V1];
 

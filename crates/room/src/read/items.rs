@@ -3,9 +3,8 @@
 use roomkeeper_types::{LifeId, MessageId, Offset};
 
 use super::{RoomInfo, history};
-use crate::edits::decode_edits;
 use crate::message_log::{IdState, KnownId, MessageLog};
-use crate::row::read_v1;
+use crate::row::{decode_edits, read_v1};
 use crate::scan::{Order, collect};
 use crate::{Item, Payload, Rows, RowsError, keys};
 

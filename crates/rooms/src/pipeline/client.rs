@@ -120,8 +120,6 @@ pub struct Client {
     resumed: OnceLock<String>,
     /// Rooms that were deleted while the client was joined, until it joins or leaves them. Replies to heartbeats name them.
     deleted: Mutex<HashSet<RoomName>>,
-    /// Rooms that the client receives without a check of its grant.
-    exempt_in: Mutex<HashSet<RoomName>>,
     /// Notified by each successful `hello`.
     renewed: Notify,
     /// Why the connection ends, unless the node stops.
@@ -158,7 +156,6 @@ impl Client {
             watches: Watches::default(),
             who: Mutex::new(setup.principal),
             deleted: Mutex::default(),
-            exempt_in: Mutex::default(),
             renewed: Notify::new(),
             end_reason: OnceLock::new(),
             resumed: OnceLock::new(),
@@ -307,25 +304,7 @@ impl Client {
     pub(crate) fn may_receive(&self, room: &RoomName) -> bool {
         let who = self.who.lock();
         // Without a change, every subscription is allowed.
-        who.changes() == 0
-            || (who.identity().allows(Action::Subscribe, room)
-                && (who.identity().is_exempt(room) || !self.exempt_in.lock().contains(room)))
-    }
-
-    /// Notes whether the client is exempt in a room that it may be about to receive. If so, it must join again once a new token is not.
-    pub(crate) fn note_exemption(&self, room: &RoomName) {
-        // A relaying node watches its clients' tokens itself.
-        if !self.is_relay && self.identity().is_exempt(room) {
-            self.exempt_in.lock().insert(room.clone());
-        }
-    }
-
-    /// Forgets that, unless the client is still exempt and `stays` in the room.
-    pub(crate) fn forget_exemption(&self, room: &RoomName, stays: bool) {
-        let who = self.who.lock();
-        if !stays || !who.identity().is_exempt(room) {
-            self.exempt_in.lock().remove(room);
-        }
+        who.changes() == 0 || who.identity().allows(Action::Subscribe, room)
     }
 
     /// Resolves when the client has not identified itself in time, or its token has expired, was revoked or lost its key; with the reason.

@@ -5,12 +5,13 @@
 //! bound to the room is closed soon afterwards.
 //!
 //! - `window`: the publishes in flight, and the rule that keeps their order.
-//! - `requests`: all other commands. `views`, `watches`: the views that a client watches.
+//! - `requests`: all other commands. `views`, `watches`: the views that a client watches. `exemption`: tokens that lose `manage`.
 //! - `upstream`, `remote`: where commands go. `moves`: finding the owner, and following the room.
 //! - `client`, `multiplexer`, `deliveries`: what all pipelines of a client share.
 
 mod client;
 mod deliveries;
+mod exemption;
 mod moves;
 mod multiplexer;
 mod remote;
@@ -26,7 +27,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roomkeeper_protocol::{CloseCode, Command, Error, OwnerHint, Publish, Push, RoomRef, Seen};
-use roomkeeper_types::{Action, LifeId, RoomName};
+use roomkeeper_types::{LifeId, RoomName};
 use tokio::time::{Instant, Sleep, timeout_at};
 
 use crate::call::Deadline;
@@ -35,6 +36,7 @@ use crate::limits::{Exceeded, Publisher};
 use crate::local::LocalRoom;
 use crate::subscription::DeliveredFrom;
 use client::Outgoing;
+use exemption::Exemption;
 use remote::RelayPool;
 use upstream::{LocalUpstream, Upstream};
 use window::{InFlight, Window};
@@ -65,6 +67,8 @@ pub enum PipelineEvent {
     Deadline,
     /// The room has moved, and every command of this bound client is answered.
     Left,
+    /// The client has a new token, which needs a grant.
+    NewToken,
 }
 
 /// One room for one client.
@@ -91,6 +95,8 @@ pub struct Pipeline {
     leaving: Option<Instant>,
     /// The limit that refused a publish, and until when. Later publishes are refused too, so that none overtakes it.
     limited: Option<(Exceeded, Instant)>,
+    /// Shared with the multiplexer.
+    exemption: Arc<Exemption>,
     timer: Pin<Box<Sleep>>,
     armed: Option<Instant>,
 }
@@ -118,6 +124,7 @@ impl Pipeline {
             relays,
             leaving: None,
             limited: None,
+            exemption: Arc::default(),
             timer: Box::pin(tokio::time::sleep(Duration::ZERO)),
             armed: None,
         }
@@ -183,14 +190,10 @@ impl Pipeline {
 
     /// Disconnects a bound client whose new token does not allow its subscription or views.
     pub fn recheck_bound(&mut self) {
+        self.exemption.note_token(&self.client, &self.room);
         let receives = self.joined || self.client.watches.has(&self.room);
         if receives && !self.client.may_receive(&self.room) {
-            match self.client.identity().allows(Action::Subscribe, &self.room) {
-                true => self.client.end(CloseCode::Moved, "the new token may need a grant: join again"),
-                false => {
-                    self.client.end(CloseCode::Forbidden, "the new token does not allow this subscription")
-                }
-            }
+            self.client.end(CloseCode::Forbidden, "the new token does not allow this subscription");
         }
     }
 
@@ -208,6 +211,9 @@ impl Pipeline {
 
     /// Waits for the next event. Cancel-safe.
     pub async fn watch(&mut self) -> PipelineEvent {
+        if self.exemption.is_due() {
+            return PipelineEvent::NewToken;
+        }
         let lost = async {
             match &mut self.upstream {
                 Some(upstream) => tokio::select! {
@@ -244,6 +250,10 @@ impl Pipeline {
     pub async fn react(&mut self, event: PipelineEvent) -> Flow {
         if event == PipelineEvent::Left {
             return self.close();
+        }
+        if event == PipelineEvent::NewToken {
+            Box::pin(self.recheck_exemption()).await;
+            return Flow::On;
         }
         if event == PipelineEvent::Deadline {
             let next = self.window.expire(Instant::now());

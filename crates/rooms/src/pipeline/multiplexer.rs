@@ -11,6 +11,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::task::TaskTracker;
 
 use super::client::Client;
+use super::exemption::Exemption;
 use super::remote::RelayPool;
 use super::window::Responder;
 use super::{LAST_OUTCOMES, Pipeline};
@@ -32,6 +33,7 @@ struct PipelineHandle {
     has_beat: Arc<AtomicBool>,
     /// Whether the pipeline was last told that its client may not have the room's messages.
     is_forbidden: bool,
+    exemption: Arc<Exemption>,
 }
 
 /// An entry of a pipeline's queue.
@@ -40,6 +42,8 @@ enum Work {
     Beat(Seen),
     /// The client may not have the room's messages any more.
     Forbidden,
+    /// Wakes the pipeline, whose client may need a grant from now on.
+    Recheck,
 }
 
 impl Multiplexer {
@@ -80,24 +84,23 @@ impl Multiplexer {
         // Cannot fail: the receiver is still here.
         drop(sender.send(work));
         let pipeline = Pipeline::with_relays(self.client.clone(), room.clone(), self.relays.clone());
-        let has_beat = Arc::<AtomicBool>::default();
+        let (has_beat, exemption) = (Arc::<AtomicBool>::default(), pipeline.exemption.clone());
         let running = self.running.track_future(run_pipeline(pipeline, receiver, has_beat.clone()));
         self.client.rooms.spawn_for_client(running);
-        self.rooms.insert(room, PipelineHandle { work: sender, has_beat, is_forbidden: false });
+        self.rooms.insert(room, PipelineHandle { work: sender, has_beat, is_forbidden: false, exemption });
     }
 
     /// Tells the pipelines of rooms whose messages the client may not have any more. Once after each command is enough,
     /// as only commands subscribe.
     pub fn forbid(&mut self) {
         for (room, pipeline) in &mut self.rooms {
-            if !pipeline.work.is_closed() {
-                // A join that is under way may profit from the new token.
-                self.client.note_exemption(room);
-            }
             if !pipeline.is_forbidden && !self.client.may_receive(room) {
                 pipeline.is_forbidden = true;
                 // A pipeline that has ended is not joined.
                 drop(pipeline.work.send(Work::Forbidden));
+            }
+            if pipeline.exemption.note_token(&self.client, room) {
+                drop(pipeline.work.send(Work::Recheck));
             }
         }
     }
@@ -165,6 +168,8 @@ async fn serve_pipeline(pipeline: &mut Pipeline, work: &mut UnboundedReceiver<Wo
                     pipeline.beat(seen).await;
                 }
                 Some(Work::Forbidden) => pipeline.forbid(),
+                // `watch` returns it next.
+                Some(Work::Recheck) => {}
                 None => break,
             },
             event = pipeline.watch() => {

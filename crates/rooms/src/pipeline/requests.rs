@@ -45,8 +45,7 @@ impl Pipeline {
             responder.note_commit(self.room.clone(), commit);
         }
         if matches!(command, Command::Join(_) | Command::Watch(_)) {
-            self.forget_exemption(true);
-            self.client.note_exemption(&self.room);
+            self.exemption.note_token(&self.client, &self.room);
         }
         // A client that joins again without having been sent away starts afresh.
         let past = self.handed.filter(|_| !self.joined);
@@ -130,7 +129,6 @@ impl Pipeline {
         let starts_afresh =
             self.life.is_none() && !self.client.is_bound && !self.window.is_fenced_since(responder.taken());
         (self.life, self.handed) = (None, None);
-        self.forget_exemption(false);
         // A relaying node keeps its client's order itself.
         if starts_afresh || self.client.is_relay {
             self.window.reopen();
@@ -142,13 +140,6 @@ impl Pipeline {
                 self.client.send(Outgoing::Unsubscribe(self.room.clone()));
                 responder.answer(Ok(Reply::Leave));
             }
-        }
-    }
-
-    /// Forgets whether the client was exempt from grants, once it receives nothing of the room.
-    pub(super) fn forget_exemption(&self, stays: bool) {
-        if !self.joined && !self.client.watches.has(&self.room) {
-            self.client.forget_exemption(&self.room, stays);
         }
     }
 

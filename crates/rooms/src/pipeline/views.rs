@@ -53,7 +53,6 @@ impl Pipeline {
         if let Some(upstream) = &self.upstream {
             upstream.end_views(vec![view]);
         }
-        self.forget_exemption(false);
         responder.answer(Ok(Reply::Unwatch));
     }
 

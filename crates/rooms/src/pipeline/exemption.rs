@@ -1,0 +1,65 @@
+//! A client that began to receive a room while its token needed no grant, and whose new token does.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use roomkeeper_protocol::{CloseCode, Command, Grants, Reply, RoomRef};
+use roomkeeper_types::RoomName;
+use tokio::time::Instant;
+
+use super::Pipeline;
+use super::client::Client;
+use super::upstream::Upstream;
+use crate::call::Deadline;
+
+/// Shared by a pipeline and whoever applies the client's new tokens.
+#[derive(Default)]
+pub(super) struct Exemption {
+    /// Whether the client may receive the room without a check of its grant.
+    was_exempt: AtomicBool,
+    is_due: AtomicBool,
+}
+
+impl Exemption {
+    /// Called for each new token, which a join under way may see, and before each join and watch. Returns whether a check has just
+    /// become due.
+    pub(super) fn note_token(&self, client: &Client, room: &RoomName) -> bool {
+        // A relaying node watches its clients' tokens itself.
+        let is_exempt = !client.is_relay && client.identity().is_exempt(room);
+        let is_lost = self.was_exempt.fetch_or(is_exempt, Ordering::AcqRel) && !is_exempt;
+        is_lost && !self.is_due.swap(true, Ordering::AcqRel)
+    }
+
+    pub(super) fn is_due(&self) -> bool {
+        self.is_due.load(Ordering::Acquire)
+    }
+}
+
+impl Pipeline {
+    /// Makes such a client join again, so that its grant is checked, unless the room has no grants.
+    pub(super) async fn recheck_exemption(&mut self) {
+        self.exemption.is_due.store(false, Ordering::Release);
+        if self.client.identity().is_exempt(&self.room) {
+            return;
+        }
+        self.exemption.was_exempt.store(false, Ordering::Release);
+        let receives = self.joined || self.client.watches.has(&self.room);
+        if !receives || self.client.rooms.host.has_format_2() {
+            return;
+        }
+        let ask = Command::Grants(Grants { room: RoomRef::default(), after: None, limit: Some(1) });
+        let deadline = Deadline::of_command(&self.client.rooms.config(), Instant::now());
+        let reply = match &mut self.upstream {
+            Some(Upstream::Local(upstream)) => upstream.execute(&self.client, ask, deadline).await,
+            Some(Upstream::Remote(upstream)) => upstream.call(ask).await,
+            None => return,
+        };
+        // A room with grants lists the client's own, or refuses it.
+        match reply {
+            Ok(Reply::Grants(page)) if page.grants.is_empty() => {}
+            _ if self.client.is_bound => {
+                self.client.end(CloseCode::Moved, "the new token needs a grant: join again")
+            }
+            _ => self.forbid(),
+        }
+    }
+}
