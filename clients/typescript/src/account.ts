@@ -196,10 +196,11 @@ export class Account {
     return entries.map(([key]) => key).filter((key) => /^[mr]\//.test(key) && isOwn(key.slice(2)));
   }
 
-  /** Names the user's rooms among the entries of `r/`. */
-  cachedRooms(entries: readonly Entry[]): string[] {
+  /** The name and life of each of the user's rooms, from the entries of `r/`. */
+  lives(entries: readonly Entry[]): (readonly [room: string, life: string | undefined])[] {
     const own = JSON.stringify(this.writer ?? "");
-    return this.cached(entries).map((key) => key.slice(key.startsWith(own, 2) ? 2 + own.length : 2));
+    const metas = new Map(entries as readonly (readonly [string, { life?: string } | null])[]);
+    return this.cached(entries).map((key) => [key.slice(key.startsWith(own, 2) ? 2 + own.length : 2), metas.get(key)?.life]);
   }
 
   /** Returns the changes that delete the user's data, and keep that of other users. */

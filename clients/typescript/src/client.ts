@@ -104,6 +104,7 @@ class ClientState {
     this.#notices = new Notices(this.#account, this.#connection, this.#vault, {
       room: (name) => this.#room(name),
       loaded: () => [...this.#rooms.values()].filter((room) => room.isLoaded).map((room) => room.name),
+      isOpen: (name) => this.#rooms.get(name)?.isUsed === true,
       changed: () => {
         void this.#granted.refresh();
         for (const room of this.#rooms.values()) room.regranted();
@@ -206,7 +207,7 @@ class ClientState {
   }
 
   #suspect(name: string): void {
-    // The notices have the same news, and are read until that succeeds.
+    // That check repeats until it succeeds.
     this.#verify(name, false).catch(() => this.#notices.check());
   }
 

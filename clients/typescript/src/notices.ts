@@ -7,13 +7,25 @@ import type { Room, Unsubscribe } from "./types.js";
 import type { Vault } from "./vault.js";
 import { isUnknown } from "./wire.js";
 
-/** If more notices are new, the client asks about every room that it has a copy of. */
+/** If more notices are new, the client asks about every granted room that it has a copy of. */
 const READ_MAX = 20;
+
+type Notice = { readonly type?: string; readonly room?: string };
+
+/** What the device remembers of its last check. */
+interface Checked {
+  /** The offset after the last notice. */
+  readonly next: number | undefined;
+  /** The lives of cached rooms that cannot be revoked. */
+  readonly settled: readonly string[];
+}
 
 export interface NoticesHost {
   room: (name: string) => Room;
   /** Names of the rooms in memory. */
   loaded: () => string[];
+  /** Whether something subscribes to a room. */
+  isOpen: (name: string) => boolean;
   /** The user's grants may have changed. */
   changed: () => void;
   /** Deletes the copy of a room if the server says that the user has no grant. `isNamed`: a notice has said so too. */
@@ -24,7 +36,7 @@ export class Notices {
   #uses = 0;
   #joined: { readonly room: Room; readonly stop: Unsubscribe } | undefined;
   /** The offset after the last notice that was handled, by user. */
-  readonly #next = new Map<string, number>();
+  readonly #next = new Map<string, number | undefined>();
   #checking = Promise.resolve();
   #isDue = false;
 
@@ -68,7 +80,7 @@ export class Notices {
     this.#joined?.room.rejoin();
   }
 
-  /** Deletes the copies of the rooms that the user has lost, also of those that are not open. */
+  /** Deletes the copies of the rooms that the user has lost, if they are not open. */
   check(): void {
     if (this.#isDue || !this.connection.has("grants")) return;
     this.#isDue = true;
@@ -78,8 +90,8 @@ export class Notices {
         try {
           return await this.#check();
         } catch (error) {
-          // A definite refusal: there are no notices yet, or this token has no private rooms.
-          if (error instanceof RoomkeeperError && !isUnknown(error) && !error.retry) return;
+          // The client was closed.
+          if (isFinal(error)) return;
           await pause(backoff(tries));
         }
       }
@@ -87,28 +99,60 @@ export class Notices {
   }
 
   async #check(): Promise<void> {
-    const { account, connection, vault } = this;
+    const { account, vault } = this;
     const { user } = account;
     if (user === undefined) return;
-    const room = noticesOf(user);
-    const key = `m/${account.keyOf("")}/notices`;
-    const cached = account.cachedRooms((await vault.list("r/")) ?? []);
-    const copies = new Set([...cached, ...this.host.loaded()].filter((name) => name !== room));
-    if (copies.size === 0) return;
-    const known = this.#next.get(user) ?? Number((await vault.list(key))?.[0]?.[1] ?? 1);
-    const { items, next } = await connection.request("history", { room, from: { last: READ_MAX } });
-    if (next === known) return void this.#next.set(user, next);
-    const notices = items.filter(({ offset }) => offset >= known).map(({ data }) => data as { type?: string; room?: string } | undefined);
-    const named = new Set(notices.map((notice) => notice?.type === "revoked" && notice.room));
-    const hasAll = notices.length === next - known;
-    for (const name of copies) {
+    const key = `m/${account.keyOf("")}/checked`;
+    const lives = new Map([
+      ...this.host.loaded().map((name) => [name, undefined] as const),
+      ...account.lives((await vault.list("r/")) ?? []),
+    ]);
+    const before = (await vault.list(key))?.[0]?.[1] as Partial<Checked> | undefined;
+    const existing = new Set(lives.values());
+    const settled = new Set(before?.settled?.filter((life) => existing.has(life)));
+    // An open room finds out when it joins.
+    const copies = [...lives].filter(([name, life]) => name !== noticesOf(user) && !settled.has(life ?? "") && !this.host.isOpen(name));
+    if (copies.length === 0) return;
+    const { next, revoked, hasAll } = await this.#read(user, this.#next.get(user) ?? before?.next);
+    for (const [name, life] of copies) {
       if (user !== account.user) return;
-      if (named.has(name) || !hasAll) await this.host.verify(name, named.has(name));
+      if ((revoked.has(name) || !hasAll) && (await this.#probe(name, revoked.has(name))) && life !== undefined) settled.add(life);
     }
     if (user !== account.user) return;
     this.#next.set(user, next);
-    vault.cache([[key, next]]);
+    vault.cache([[key, { next, settled: [...settled] } satisfies Checked]]);
   }
+
+  /** The rooms that the notices from offset `known` on name as revoked, and whether these are all notices since then. */
+  async #read(user: string, known: number | undefined): Promise<{ next: number | undefined; revoked: Set<unknown>; hasAll: boolean }> {
+    try {
+      const { items, next } = await this.connection.request("history", { room: noticesOf(user), from: { last: READ_MAX } });
+      const notices = items.filter(({ offset }) => offset >= (known ?? 0)).map(({ data }) => data as Notice | undefined);
+      const revoked = new Set(notices.map((notice) => notice?.type === "revoked" && notice.room));
+      return { next, revoked, hasAll: known !== undefined && notices.length === next - known };
+    } catch (error) {
+      if (!isFinal(error)) throw error;
+      // The server keeps notices only for users who have joined them once.
+      return { next: undefined, revoked: new Set(), hasAll: false };
+    }
+  }
+
+  /** Has the copy of a room deleted if the user has lost it. Returns true if this life of the room has no grants, or has ended. */
+  async #probe(room: string, isNamed: boolean): Promise<boolean> {
+    try {
+      await this.connection.request("grants", { room, limit: 1 });
+      if (isNamed) await this.host.verify(room, true);
+      return false;
+    } catch (error) {
+      if (!isFinal(error)) throw error;
+      if (error.code !== "bad_request") await this.host.verify(room, isNamed);
+      return error.code === "bad_request" || error.code === "not_found";
+    }
+  }
+}
+
+function isFinal(error: unknown): error is RoomkeeperError {
+  return error instanceof RoomkeeperError && !isUnknown(error) && !error.retry;
 }
 
 function noticesOf(user: string): string {

@@ -278,6 +278,18 @@ it("a server without the features gets nothing that it would ignore", async () =
   expect(new Set(server.commands)).toEqual(new Set(["hello", "join", "publish"]));
 });
 
+it("a device asks only once whether a closed room has grants", async () => {
+  await close((await page()).client);
+  server.intercept = (command) => {
+    if (command === "grants") throw new Refusal("bad_request");
+  };
+  for (let visits = 0; visits < 2; visits++) {
+    connect();
+    await pass();
+  }
+  expect(server.commands.filter((command) => command === "grants" || command === "history")).toEqual(["history", "grants"]);
+});
+
 describe("a refusal for lack of a grant", () => {
   const refuse = (...commands: string[]) => {
     server.intercept = (command, { room }) => {

@@ -104,6 +104,23 @@ it.each([
   expect(after.outbox.getSnapshot().messages).toMatchObject(isSending ? [refused] : []);
 });
 
+it("a notice deletes the copy of a room that is not open", async () => {
+  const { name, room, user } = await setUp();
+  await room.grant(user);
+  const storage = memoryStorage();
+  const before = await connect(user, { storage });
+  const theirs = open(before, name);
+  await expect.poll(() => stored(theirs)).toEqual(["secret"]);
+  await before.close();
+
+  const after = await connect(user, { storage });
+  after.grantedRooms.subscribe(() => {});
+  // The device has checked its rooms, and from now on relies on the notices.
+  await expect.poll(() => contentOf(storage)).toMatch(/"next":\d/);
+  await room.revoke(user);
+  await expect.poll(() => contentOf(storage)).not.toContain("secret");
+});
+
 it("the user's rooms follow grants and joined rooms, and are there offline without content", async () => {
   const { ann, name, room, user } = await setUp();
   const storage = memoryStorage();
