@@ -54,6 +54,7 @@ test("a granted room: add a user, edit, delete, and remove the user", async () =
   await bob.getByRole("switch").click();
   await bob.getByText("You have no grant for this room.").waitFor();
   await bob.getByText("Not stored: no grant").waitFor();
+  expect(await bob.getByText("Outbox empty").count()).toBe(0);
   await expect.poll(() => isOnDisk(bob, "Friday")).toBe(false);
   await picture(bob, "grants-5-removed");
 });

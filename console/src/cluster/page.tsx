@@ -96,8 +96,8 @@ export function ClusterPage({ access, address }: ClusterPageProps): ReactNode {
       <Nodes map={map} rates={rates} mayDrain={access === "operator"} />
       {access === "operator" ? (
         <>
-          <Events />
           <Webhooks />
+          <Events />
         </>
       ) : (
         <section className="panel">

@@ -15,7 +15,10 @@ export function OutboxBar(): ReactNode {
   const client = useClient();
   const { status } = useConnection();
   const waiting = messages.filter(({ state }) => state === "queued" || state === "sending").length;
-  const { drained, isDraining } = useDrain(waiting, status === "online");
+  const drain = useDrain(waiting, status === "online");
+  const { isDraining } = drain;
+  // Refused messages stop waiting too, but were not stored.
+  const drained = messages.length > waiting ? undefined : drain.drained;
   const isOffline = status === "offline";
   // A message that is sent at once has its mark in the list.
   const isWaiting = waiting > 0 && (status !== "online" || isDraining);

@@ -20,7 +20,7 @@ interface RoomRowProps {
 export function RoomRow({ name, isOpen, onHeard }: RoomRowProps): ReactNode {
   const row = useRef<HTMLLIElement>(null);
   const room = useFollowed(name, useSeen(row));
-  const last = room?.messages.at(-1);
+  const last = room?.messages.findLast(({ state }) => state !== "refused");
   const isEmpty = room?.status === "live" && room.items.length === 0 && !room.hasOlder;
   const unread = isOpen ? 0 : (room?.unread ?? 0);
   const time = last?.time;
