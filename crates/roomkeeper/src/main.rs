@@ -1,8 +1,8 @@
 //! `roomkeeper`: a node, a cluster on one machine, and the tools around them.
 
-// First, so that its `println!` is that of all other modules.
+// Its `println!` replaces that of `std` in all modules.
 #[macro_use]
-mod cli;
+extern crate roomkeeper_cli as cli;
 
 mod app;
 mod audit;
@@ -26,7 +26,9 @@ mod setup;
 mod status;
 mod token;
 mod upgrade;
+mod user;
 mod version;
+mod webhook;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -83,6 +85,10 @@ enum Command {
     Recover(recover::RecoverArgs),
     /// List, show, create, delete, read and write rooms
     Room(room::RoomArgs),
+    /// Export or erase everything that a user has stored
+    User(user::UserArgs),
+    /// Send the messages of rooms to your backend
+    Webhook(webhook::WebhookArgs),
     /// Deploy and manage apps, and read their logs
     App(app::AppArgs),
     /// Show the audit log, and export or verify proofs of messages
@@ -196,6 +202,8 @@ async fn run(command: Command) -> ExitCode {
         Command::Backup(command) => backup::run(command).await,
         Command::Recover(args) => recover::run(args).await,
         Command::Room(args) => room::run(args).await.map(|()| FINE),
+        Command::User(args) => user::run(args).await,
+        Command::Webhook(args) => webhook::run(args).await,
         Command::App(args) => app::run(args).await,
         Command::Audit(args) => audit::run(args).await,
         Command::Login(args) => login::run(args).await.map(|()| FINE),

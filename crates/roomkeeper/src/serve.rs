@@ -344,9 +344,13 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     let monitor = Monitor::start(node.clone(), rooms.clone(), backup_metrics.clone());
     let scheduled = schedule
         .map(|it| tokio::spawn(it.run(node.clone(), backups.clone(), backup_metrics, asked.stop.clone())));
+    let webhooks = roomkeeper_webhooks::start(node.clone(), rooms.clone(), &mut registry, stop.clone());
+    let erasure = roomkeeper_erasure::start(node.clone(), rooms.clone(), stop.clone());
     let figures = metrics::router(registry);
     let for_operators = roomkeeper_gateway::admin::router(node.clone(), self::apps(false, |_| {}))
         .merge(backups::router(backups))
+        .merge(webhooks)
+        .merge(erasure)
         .merge(figures.clone())
         .merge(monitor.router())
         .merge(settings::router(node.clone()));

@@ -27,10 +27,11 @@ const MAY_USE: &[(&str, &str)] = &[
     ("consensus", "types sabotage tls net room storage"),
     ("meta", "types auth room storage consensus"),
     ("detector", "types tls net consensus"),
+    ("datadir", "types telemetry net storage consensus meta"),
     ("planner", "types protocol ring consensus meta"),
     (
         "cluster",
-        "types sabotage telemetry protocol auth ring room tls net storage consensus meta detector planner",
+        "types sabotage telemetry protocol auth ring room tls net storage consensus meta datadir detector planner",
     ),
     // Its `ring` is the library of ciphers, which has the name of ours.
     ("backup", "types text ring room export storage consensus meta cluster"),
@@ -43,13 +44,16 @@ const MAY_USE: &[(&str, &str)] = &[
         "types telemetry protocol auth room export tls net sandbox cluster identity relay rooms apps",
     ),
     ("monitoring", "types telemetry net cluster backup rooms"),
+    ("webhooks", "types text sabotage protocol auth ring room tls net meta cluster rooms"),
+    ("erasure", "types protocol auth room export meta cluster relay rooms"),
     ("client", "types text protocol tls net"),
     ("bench", "text client"),
+    ("cli", "types auth backup client bench text tls"),
     (
         "roomkeeper",
-        "types sabotage text protocol auth tls net sandbox cluster backup identity rooms gateway monitoring client bench",
+        "types sabotage text protocol auth tls net sandbox cluster backup identity rooms gateway monitoring webhooks erasure client bench cli",
     ),
-    ("chaos-tests", "types sabotage protocol auth tls client bench"),
+    ("chaos-tests", "types sabotage auth tls client bench"),
 ];
 
 /// Crates from outside that only these of ours may name.
@@ -71,7 +75,7 @@ const ONLY: &[(&str, &[&str])] = &[
     ("tokio-tungstenite", &["gateway", "relay", "client", "bench", "chaos-tests"]),
     ("http", &["gateway", "relay"]),
     // The binary adds the console and some admin routes.
-    ("axum", &["gateway", "monitoring", "roomkeeper"]),
+    ("axum", &["gateway", "monitoring", "webhooks", "erasure", "roomkeeper"]),
 ];
 
 /// What the pure crates must not have: a runtime, files, sockets, randomness.

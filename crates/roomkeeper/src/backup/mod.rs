@@ -117,7 +117,7 @@ pub(crate) async fn run(command: BackupCommand) -> Result<u8> {
     match command {
         BackupCommand::Create { place, full, connect, admin } => {
             let repository = open(&place.place, place.key_file.as_deref(), true)?;
-            let (source, bar, stop) = (Remote::new(*connect, admin), Bar::new(), stop_on_signal()?);
+            let (source, bar, stop) = (Remote::new(*connect, admin), Bar::default(), stop_on_signal()?);
             let Created { id, manifest } =
                 repository.create(&source, full, &|at| bar.show(at), &stop).await?;
             drop(bar);
@@ -226,7 +226,7 @@ async fn verify(repository: &Repository, id: Option<BackupId>, all: bool) -> Res
     for id in ids {
         let (id, verified) = match repository.choose(id).await {
             Ok((id, manifest)) => {
-                let bar = Bar::new();
+                let bar = Bar::default();
                 (Some(id), repository.verify(&manifest, &|at| bar.show(at)).await.map(|()| manifest.bytes()))
             }
             Err(error) => (id, Err(error)),

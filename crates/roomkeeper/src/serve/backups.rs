@@ -73,7 +73,7 @@ impl RestoreArgs {
         };
         let (id, manifest, dir) = stop.run_until_cancelled(begin).await.ok_or(Error::Interrupted)??;
         tracing::info!(backup = %id, former_cluster = %manifest.cluster, bytes = manifest.bytes(), "restoring");
-        let (bar, sizes) = (Bar::new(), (config.cluster.replicas, config.cluster.initial_nodes));
+        let (bar, sizes) = (Bar::default(), (config.cluster.replicas, config.cluster.initial_nodes));
         repository.restore(&manifest, dir, sizes, &|at| bar.show(at), stop).await?;
         drop(bar);
         tracing::info!(backup = %id, "restored");

@@ -9,9 +9,9 @@ use roomkeeper_client::Roots;
 use roomkeeper_client::types::Token;
 use roomkeeper_tls::Certificate;
 
-use crate::cli::credentials::Login;
-use crate::cli::profile::Profile;
-use crate::cli::{ConnectArgs, input};
+use crate::credentials::Login;
+use crate::profile::Profile;
+use crate::{ConnectArgs, input};
 
 const DEFAULT_URL: &str = "http://127.0.0.1:7700";
 

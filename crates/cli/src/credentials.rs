@@ -15,7 +15,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::cli::print::harmless;
+use crate::print::harmless;
 
 /// A token that is good for less than this is renewed first.
 const LEFT_MIN: Duration = Duration::from_secs(30);
@@ -26,14 +26,16 @@ const ANSWER_MAX: Duration = Duration::from_secs(25);
 /// Which of a provider's tokens a cluster accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum TokenKind {
+pub enum TokenKind {
+    /// The ID token.
     IdToken,
+    /// The access token.
     AccessToken,
 }
 
 /// The tokens that a provider answers with.
 #[derive(Deserialize)]
-pub(crate) struct Granted {
+pub struct Granted {
     access_token: Option<String>,
     id_token: Option<String>,
     refresh_token: Option<String>,
@@ -43,13 +45,14 @@ pub(crate) struct Granted {
 /// Why a provider gives nothing (RFC 6749, section 5.2).
 #[derive(Debug, Deserialize, thiserror::Error)]
 #[error("{}", harmless(.error_description.as_ref().unwrap_or(.error)))]
-pub(crate) struct Refusal {
-    pub(crate) error: String,
+pub struct Refusal {
+    /// The provider's error code.
+    pub error: String,
     error_description: Option<String>,
 }
 
 /// The answer of the first of these nodes that has one, at a path below `/v1/sign-in`. A provider's answer to a `request` may also be a refusal.
-pub(crate) async fn ask<T: DeserializeOwned>(
+pub async fn ask<T: DeserializeOwned>(
     urls: &[String],
     roots: &Roots,
     path: &str,
@@ -69,7 +72,7 @@ pub(crate) async fn ask<T: DeserializeOwned>(
     }
     // A node behind a proxy may have told an address where others can listen.
     let is_encrypted = urls.iter().any(|url| url.starts_with("https://"));
-    let client = crate::cli::http(roots).https_only(is_encrypted);
+    let client = crate::http(roots).https_only(is_encrypted);
     let client = client.connect_timeout(CONNECT_MAX).timeout(ANSWER_MAX).build()?;
     let mut last = anyhow!("--url names no node");
     for url in urls {
@@ -93,7 +96,8 @@ pub(crate) async fn ask<T: DeserializeOwned>(
     Err(last)
 }
 
-pub(crate) fn trimmed(url: &str) -> String {
+/// A URL in the form in which logins and profiles compare it.
+pub fn trimmed(url: &str) -> String {
     url.trim_end_matches('/').to_owned()
 }
 
@@ -104,22 +108,25 @@ fn now() -> u64 {
 
 /// A token, and how to get the next one.
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct Login {
+pub struct Login {
     /// Client URLs of the cluster's nodes: nobody else gets the token.
-    pub(crate) urls: Vec<String>,
+    pub urls: Vec<String>,
     /// The cluster's name for it. Earlier versions asked the provider themselves, and did not keep the name.
     #[serde(default)]
-    pub(crate) provider: Option<String>,
-    pub(crate) kind: TokenKind,
-    pub(crate) token: String,
+    pub provider: Option<String>,
+    /// Which of the provider's tokens `token` is.
+    pub kind: TokenKind,
+    /// The token for the cluster.
+    pub token: String,
     /// When the token runs out, seconds since 1970.
-    pub(crate) expires: u64,
-    pub(crate) refresh_token: Option<String>,
+    pub expires: u64,
+    /// Renews the token.
+    pub refresh_token: Option<String>,
 }
 
 impl Login {
     /// The login at the cluster with any of these URLs.
-    pub(crate) fn at(urls: &[String]) -> Option<Self> {
+    pub fn at(urls: &[String]) -> Option<Self> {
         match Store::read() {
             Ok(logins) => logins.into_iter().find(|login| login.is_for(urls)),
             Err(error) => {
@@ -129,7 +136,8 @@ impl Login {
         }
     }
 
-    pub(crate) fn is_for(&self, urls: &[String]) -> bool {
+    /// Whether it is for the cluster with any of these URLs.
+    pub fn is_for(&self, urls: &[String]) -> bool {
         urls.iter().any(|url| self.urls.contains(&trimmed(url)))
     }
 
@@ -141,7 +149,7 @@ impl Login {
     ///
     /// # Errors
     /// The provider gives no other one: the user has to sign in again.
-    pub(crate) async fn token(self, roots: Roots) -> Result<String> {
+    pub async fn token(self, roots: Roots) -> Result<String> {
         if self.is_fresh() {
             return Ok(self.token);
         }
@@ -166,12 +174,13 @@ impl Login {
     }
 
     /// Asks the provider for tokens.
-    pub(crate) async fn ask(&self, roots: &Roots, grant: Value) -> Result<Result<Granted, Refusal>> {
+    pub async fn ask(&self, roots: &Roots, grant: Value) -> Result<Result<Granted, Refusal>> {
         let provider = self.provider.as_ref().context("sign in again with `roomkeeper login`")?;
         ask(&self.urls, roots, &format!("/{provider}/device/token"), Some(&grant)).await
     }
 
-    pub(crate) fn take(&mut self, granted: Granted) -> Result<()> {
+    /// Takes the tokens of a provider's answer.
+    pub fn take(&mut self, granted: Granted) -> Result<()> {
         let token = match self.kind {
             TokenKind::IdToken => granted.id_token.context("the provider returned no ID token")?,
             TokenKind::AccessToken => {
@@ -189,15 +198,16 @@ impl Login {
 }
 
 /// This user's configuration folder.
-pub(crate) fn user_folder() -> Result<PathBuf> {
+pub fn user_folder() -> Result<PathBuf> {
     let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let config = variable("XDG_CONFIG_HOME").or_else(|| Some(variable("HOME")?.join(".config")));
     Ok(config.context("neither HOME nor XDG_CONFIG_HOME is set")?.join("roomkeeper"))
 }
 
 /// All logins of this user. Others wait until it is dropped.
-pub(crate) struct Store {
-    pub(crate) logins: Vec<Login>,
+pub struct Store {
+    /// One for each cluster.
+    pub logins: Vec<Login>,
     _lock: Flock<File>,
 }
 
@@ -216,7 +226,8 @@ impl Store {
         }
     }
 
-    pub(crate) fn open() -> Result<Self> {
+    /// Locks and reads the logins.
+    pub fn open() -> Result<Self> {
         let folder = user_folder()?;
         let context = || format!("cannot use {}", folder.display());
         DirBuilder::new().recursive(true).mode(0o700).create(&folder).with_context(context)?;
@@ -225,7 +236,8 @@ impl Store {
         Ok(Self { logins: Self::read()?, _lock: lock })
     }
 
-    pub(crate) fn save(&self) -> Result<()> {
+    /// Replaces the file of logins.
+    pub fn save(&self) -> Result<()> {
         let path = Self::file()?;
         let new = path.with_extension("new");
         let context = || format!("cannot write {}", new.display());

@@ -12,14 +12,15 @@ use roomkeeper_client::{ClusterMap, Roots};
 use roomkeeper_tls::replace_files;
 use serde::{Deserialize, Serialize};
 
-use crate::cli::credentials::{trimmed, user_folder};
-use crate::cli::input;
+use crate::credentials::{trimmed, user_folder};
+use crate::input;
 
 /// Its name in the user's configuration folder and in a node's set-up folder.
-pub(crate) const FILE: &str = "profile.toml";
+pub const FILE: &str = "profile.toml";
 /// The default set-up folder, and the variable that names another one.
-pub(crate) const SETUP_DIR: &str = "/etc/roomkeeper";
-pub(crate) const SETUP_DIR_VARIABLE: &str = "ROOMKEEPER_SETUP_DIR";
+pub const SETUP_DIR: &str = "/etc/roomkeeper";
+/// The environment variable that names the folder of this machine's node set-up.
+pub const SETUP_DIR_VARIABLE: &str = "ROOMKEEPER_SETUP_DIR";
 /// Names the user's profile, instead of the one in the configuration folder.
 const VARIABLE: &str = "ROOMKEEPER_PROFILE";
 /// Commands warn during the last quarter of a token's life, for at most this long.
@@ -27,12 +28,13 @@ const WARN_MAX: Duration = Duration::from_secs(30 * 24 * 3600);
 
 /// A profile's file.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Profile {
+pub struct Profile {
     /// Client URLs of the cluster's nodes, all `https://`.
-    pub(crate) urls: Vec<String>,
-    pub(crate) token: Option<String>,
+    pub urls: Vec<String>,
+    /// The token for commands.
+    pub token: Option<String>,
     /// The CAs of the nodes' certificates in PEM format; none: the system's.
-    pub(crate) authority: Option<String>,
+    pub authority: Option<String>,
 }
 
 impl std::fmt::Debug for Profile {
@@ -49,13 +51,13 @@ fn path_in(variable: &str) -> Result<Option<PathBuf>> {
 }
 
 /// Where this user's profile is, or would be.
-pub(crate) fn user_file() -> Result<PathBuf> {
+pub fn user_file() -> Result<PathBuf> {
     path_in(VARIABLE)?.map_or_else(|| Ok(user_folder()?.join(FILE)), Ok)
 }
 
 impl Profile {
     /// Parses the text of the file `origin`. Errors never repeat the text, which has a token.
-    pub(crate) fn parse(text: &str, origin: &Path) -> Result<Self> {
+    pub fn parse(text: &str, origin: &Path) -> Result<Self> {
         let wrong =
             || format!("{} is not a profile (`roomkeeper profile create` prints one)", origin.display());
         let profile: Self = toml::from_str(text).ok().with_context(wrong)?;
@@ -68,13 +70,14 @@ impl Profile {
         Ok(profile)
     }
 
-    pub(crate) fn text(&self) -> Result<String> {
+    /// The profile as its file has it.
+    pub fn text(&self) -> Result<String> {
         let heading = "# The cluster that `roomkeeper` commands talk to. The token is a secret.";
         Ok(format!("{heading}\n{}", toml::to_string_pretty(self)?))
     }
 
     /// The first profile that has all of these URLs: the user's, then that of this machine's node.
-    pub(crate) fn find(urls: &[String]) -> Result<Option<(PathBuf, Self)>> {
+    pub fn find(urls: &[String]) -> Result<Option<(PathBuf, Self)>> {
         let places = match path_in(VARIABLE)? {
             Some(named) => vec![(named, true)],
             None => {
@@ -99,21 +102,23 @@ impl Profile {
         Ok(None)
     }
 
-    pub(crate) fn has_all(&self, urls: &[String]) -> bool {
+    /// Whether all these URLs are the profile's.
+    pub fn has_all(&self, urls: &[String]) -> bool {
         urls.iter().all(|url| self.urls.iter().any(|own| trimmed(own) == trimmed(url)))
     }
 
     /// Whether this PEM text has the profile's CAs, and no others.
-    pub(crate) fn has_authority(&self, pem: &str) -> bool {
+    pub fn has_authority(&self, pem: &str) -> bool {
         self.authority.as_ref().is_some_and(|own| own.split_whitespace().eq(pem.split_whitespace()))
     }
 
-    pub(crate) fn roots(&self, origin: &Path) -> Result<Option<Roots>> {
+    /// The profile's authorities. `origin` names its file in errors.
+    pub fn roots(&self, origin: &Path) -> Result<Option<Roots>> {
         Ok(self.authority.clone().map(|pem| Roots::parse(origin, pem.into_bytes())).transpose()?)
     }
 
     /// Says so if the token has expired, or will soon.
-    pub(crate) fn warn_of_expiry(&self, path: &Path) {
+    pub fn warn_of_expiry(&self, path: &Path) {
         let claims = self.token.as_ref().and_then(|token| Peek::at(token).ok()?.claims().ok());
         let Some(claims) = claims else { return };
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
@@ -129,7 +134,7 @@ impl Profile {
 
     /// Stores the URLs of the cluster's current nodes, so that commands still work when the first ones are gone. A profile that names
     /// only a load balancer stays as it is.
-    pub(crate) fn follow(&self, path: &Path, map: &ClusterMap) {
+    pub fn follow(&self, path: &Path, map: &ClusterMap) {
         let urls = map.nodes.iter().map(|node| trimmed(&node.url)).filter(|url| url.starts_with("https://"));
         let mut urls: Vec<String> = urls.collect();
         urls.sort();
@@ -147,7 +152,7 @@ impl Profile {
     }
 
     /// Makes it this user's profile. That of another cluster is kept beside it.
-    pub(crate) fn import(&self) -> Result<()> {
+    pub fn import(&self) -> Result<()> {
         let path = user_file()?;
         if let Some(folder) = path.parent() {
             let made = DirBuilder::new().recursive(true).mode(0o700).create(folder);

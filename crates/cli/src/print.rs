@@ -2,25 +2,26 @@
 
 use anyhow::Result;
 use comfy_table::{CellAlignment, presets};
-pub(crate) use roomkeeper_bench::numbers::{count, grouped as number};
+pub use roomkeeper_bench::numbers::{count, grouped as number};
 use serde::Serialize;
 
 /// A table whose cells are [`harmless`].
-pub(crate) struct Table(comfy_table::Table);
+pub struct Table(comfy_table::Table);
 
 impl Table {
-    pub(crate) fn add_row(&mut self, cells: impl IntoIterator<Item = impl AsRef<str>>) {
+    /// Appends a row.
+    pub fn add_row(&mut self, cells: impl IntoIterator<Item = impl AsRef<str>>) {
         self.0.add_row(cells.into_iter().map(|cell| harmless(cell.as_ref())));
     }
 
     /// The head, then one line per row.
-    pub(crate) fn lines(&self) -> impl Iterator<Item = String> {
+    pub fn lines(&self) -> impl Iterator<Item = String> {
         self.0.lines()
     }
 }
 
 /// A table without lines. Columns whose head begins with `>` are aligned to the right.
-pub(crate) fn table<const N: usize>(heads: [&str; N]) -> Table {
+pub fn table<const N: usize>(heads: [&str; N]) -> Table {
     let mut table = comfy_table::Table::new();
     table.load_preset(presets::NOTHING);
     table.set_header(heads.map(|head| head.trim_start_matches('>')));
@@ -34,7 +35,7 @@ pub(crate) fn table<const N: usize>(heads: [&str; N]) -> Table {
 }
 
 /// Prints a table without the blanks that its last column would leave at the end of lines.
-pub(crate) fn show(table: &Table) {
+pub fn show(table: &Table) {
     for line in table.lines() {
         println!("{}", line.trim_end());
     }
@@ -42,7 +43,7 @@ pub(crate) fn show(table: &Table) {
 
 /// Escapes control characters and bidirectional overrides in a line of untrusted text or JSON, so that it cannot control the
 /// terminal.
-pub(crate) fn harmless(line: &str) -> String {
+pub fn harmless(line: &str) -> String {
     let steers = |c: char| {
         let turns = matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
         (c.is_control() && c != '\t') || turns
@@ -61,7 +62,7 @@ pub(crate) fn harmless(line: &str) -> String {
 
 /// `text`, which was formatted from `template`, made [`harmless`] but for the template's own line breaks. If an argument has brought one,
 /// only those that begin and end the template can be told from it, and stay.
-pub(crate) fn harmless_arguments(template: &str, text: &str) -> String {
+pub fn harmless_arguments(template: &str, text: &str) -> String {
     if text.matches('\n').count() == template.matches('\n').count() {
         return text.split('\n').map(harmless).collect::<Vec<_>>().join("\n");
     }
@@ -72,17 +73,17 @@ pub(crate) fn harmless_arguments(template: &str, text: &str) -> String {
 }
 
 /// Prints several lines. Other people's text in them must be [`harmless`] already, or it could add lines.
-pub(crate) fn lines(text: &str) {
+pub fn lines(text: &str) {
     text.split_terminator('\n').for_each(|line| println!("{line}"));
 }
 
 /// As [`lines`], to standard error.
-pub(crate) fn error_lines(text: &str) {
+pub fn error_lines(text: &str) {
     text.split_terminator('\n').for_each(|line| eprintln!("{line}"));
 }
 
 /// Prints one JSON object, indented.
-pub(crate) fn json(value: &impl Serialize) -> Result<()> {
+pub fn json(value: &impl Serialize) -> Result<()> {
     lines(&serde_json::to_string_pretty(value)?);
     Ok(())
 }

@@ -10,25 +10,25 @@ use roomkeeper_client::protocol::ErrorCode;
 use super::print;
 
 /// Nothing to complain about.
-pub(crate) const FINE: u8 = 0;
+pub const FINE: u8 = 0;
 /// The answer is no: rooms differ from their logs, the cluster is degraded, the server refused.
-pub(crate) const NO: u8 = 1;
+pub const NO: u8 = 1;
 /// There is no answer: wrong usage, or no cluster to talk to.
-pub(crate) const NO_ANSWER: u8 = 2;
+pub const NO_ANSWER: u8 = 2;
 
 /// An invalid configuration. Unlike other errors, its text may span several lines.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub(crate) struct ConfigError(pub(crate) String);
+pub struct ConfigError(pub String);
 
 /// Prints an error with what to do about it, and chooses the exit code.
-pub(crate) fn report(error: &anyhow::Error) -> ExitCode {
+pub fn report(error: &anyhow::Error) -> ExitCode {
     print::error_lines(&explain(error));
     ExitCode::from(code(error))
 }
 
 /// Prints what is wrong with the arguments, or the help that they ask for. An argument may have been copied from somebody else.
-pub(crate) fn report_usage(mut error: clap::Error) -> ExitCode {
+pub fn report_usage(mut error: clap::Error) -> ExitCode {
     if !error.use_stderr() {
         error.exit();
     }
@@ -51,7 +51,7 @@ pub(crate) fn report_usage(mut error: clap::Error) -> ExitCode {
 }
 
 /// The exit code of an error.
-pub(crate) fn code(error: &anyhow::Error) -> u8 {
+pub fn code(error: &anyhow::Error) -> u8 {
     match error.downcast_ref::<Error>() {
         Some(Error::Server(_) | Error::Deleted | Error::Recreated | Error::Trimmed { .. }) => NO,
         _ => NO_ANSWER,

@@ -11,17 +11,17 @@ use roomkeeper_tls::explain;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::cli::{ConnectArgs, admin_answer, admin_url, is_loopback};
+use crate::{ConnectArgs, admin_answer, admin_url, is_loopback};
 
 /// Longer than a node waits for meta's leader.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The `--admin` flag.
 #[derive(Debug, Clone, Args)]
-pub(crate) struct AdminArgs {
+pub struct AdminArgs {
     /// Admin addresses of one or more nodes, comma-separated, prefixed with https:// if they use TLS; defaults to the addresses
     /// that the nodes advertise
-    #[arg(long, value_delimiter = ',', value_name = "HOST:PORT|URL,…", value_parser = crate::cli::input::value::<String>)]
+    #[arg(long, value_delimiter = ',', value_name = "HOST:PORT|URL,…", value_parser = crate::input::value::<String>)]
     admin: Vec<String>,
     /// Advertised addresses that are not asked.
     #[arg(skip)]
@@ -30,7 +30,7 @@ pub(crate) struct AdminArgs {
 
 /// The result of a requested change.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum AdminReply {
+pub enum AdminReply {
     /// The change was made.
     Done,
     /// The change was refused for this reason.
@@ -39,12 +39,12 @@ pub(crate) enum AdminReply {
 
 impl AdminArgs {
     /// These addresses.
-    pub(crate) fn at(admin: Vec<String>) -> Self {
+    pub fn at(admin: Vec<String>) -> Self {
         Self { admin, skipped: Vec::new() }
     }
 
     /// The same without these advertised addresses.
-    pub(crate) fn except(self, addresses: impl Iterator<Item = String>) -> Self {
+    pub fn except(self, addresses: impl Iterator<Item = String>) -> Self {
         Self { skipped: addresses.collect(), ..self }
     }
 
@@ -52,7 +52,7 @@ impl AdminArgs {
     ///
     /// # Errors
     /// As [`AdminArgs::send`].
-    pub(crate) async fn ask(&self, connect: &ConnectArgs, method: Method, path: &str) -> Result<AdminReply> {
+    pub async fn ask(&self, connect: &ConnectArgs, method: Method, path: &str) -> Result<AdminReply> {
         self.ask_with(connect, method, path, &()).await
     }
 
@@ -60,7 +60,7 @@ impl AdminArgs {
     ///
     /// # Errors
     /// As [`AdminArgs::send`].
-    pub(crate) async fn ask_with(
+    pub async fn ask_with(
         &self,
         connect: &ConnectArgs,
         method: Method,
@@ -75,7 +75,7 @@ impl AdminArgs {
     ///
     /// # Errors
     /// As [`AdminArgs::send`], or the answer is something else.
-    pub(crate) async fn get<T: DeserializeOwned>(&self, connect: &ConnectArgs, path: &str) -> Result<T> {
+    pub async fn get<T: DeserializeOwned>(&self, connect: &ConnectArgs, path: &str) -> Result<T> {
         let body = self.send(connect, Method::GET, path, &()).await?.map_err(anyhow::Error::msg)?;
         serde_json::from_slice(&body).with_context(|| format!("unexpected response to {path}"))
     }
@@ -84,7 +84,7 @@ impl AdminArgs {
     ///
     /// # Errors
     /// None does, or none advertises an admin address.
-    pub(crate) async fn send(
+    pub async fn send(
         &self,
         connect: &ConnectArgs,
         method: Method,
@@ -98,7 +98,7 @@ impl AdminArgs {
     ///
     /// # Errors
     /// As [`AdminArgs::send`].
-    pub(crate) async fn send_to_any(
+    pub async fn send_to_any(
         &self,
         connect: &ConnectArgs,
         method: Method,

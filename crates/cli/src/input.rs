@@ -15,15 +15,16 @@ use tokio::sync::mpsc;
 const READ_AHEAD: usize = 64;
 
 /// Reads a text file.
-pub(crate) fn read(path: &Path) -> Result<String> {
+pub fn read(path: &Path) -> Result<String> {
     roomkeeper_text::read(path).with_context(|| format!("cannot read {}", path.display()))
 }
 
 /// The lines of standard input.
-pub(crate) struct Stdin(mpsc::Receiver<io::Result<Line>>);
+pub struct Stdin(mpsc::Receiver<io::Result<Line>>);
 
 impl Stdin {
-    pub(crate) fn open() -> Self {
+    /// Begins to read on a thread of its own.
+    pub fn open() -> Self {
         let (sender, lines) = mpsc::channel(READ_AHEAD);
         tokio::task::spawn_blocking(move || {
             for line in Lines::new(io::stdin().lock()) {
@@ -36,7 +37,7 @@ impl Stdin {
     }
 
     /// The next line's number and text.
-    pub(crate) async fn next(&mut self) -> Result<Option<(usize, String)>> {
+    pub async fn next(&mut self) -> Result<Option<(usize, String)>> {
         let numbered = |line: Line| Ok((line.number, line.into_text()?));
         let line = self.0.recv().await.map(|line| line.and_then(numbered));
         line.transpose().context("cannot read standard input")
@@ -44,31 +45,31 @@ impl Stdin {
 }
 
 /// What is wrong with one line of JSON. The parser's own text would call every line "line 1".
-pub(crate) fn json_fault(error: &serde_json::Error) -> String {
+pub fn json_fault(error: &serde_json::Error) -> String {
     error.to_string().replace(" at line 1 column ", " at column ")
 }
 
 /// A value without the blanks, line ends and quotes around it. Docker's `--env-file` keeps all three.
-pub(crate) fn bare(text: &str) -> &str {
+pub fn bare(text: &str) -> &str {
     let text = trim(text);
     let inside = |quote: char| text.strip_prefix(quote)?.strip_suffix(quote).filter(|it| !it.contains(quote));
     inside('"').or_else(|| inside('\'')).map_or(text, trim)
 }
 
 /// Parses a flag's [`bare`] value.
-pub(crate) fn value<T: std::str::FromStr>(text: &str) -> Result<T, T::Err> {
+pub fn value<T: std::str::FromStr>(text: &str) -> Result<T, T::Err> {
     bare(text).parse()
 }
 
 /// Parses a token, which may have been copied with `Bearer` or across wrapped lines. It never fails, because clap would print the token.
-pub(crate) fn token(text: &str) -> Result<Token, Infallible> {
+pub fn token(text: &str) -> Result<Token, Infallible> {
     let text = bare(text);
     let text = text.strip_prefix("Bearer ").unwrap_or(text);
     Ok(text.replace(|c: char| c.is_whitespace() || c.is_control(), "").into())
 }
 
 /// Parses a flag that names a file or folder: see [`resolve`].
-pub(crate) fn path() -> impl TypedValueParser<Value = PathBuf> {
+pub fn path() -> impl TypedValueParser<Value = PathBuf> {
     PathBufValueParser::new().try_map(|path| resolve(&path))
 }
 
@@ -78,7 +79,7 @@ pub(crate) fn path() -> impl TypedValueParser<Value = PathBuf> {
 ///
 /// # Errors
 /// It begins with another variable, or the home folder is unknown.
-pub(crate) fn resolve(written: &Path) -> Result<PathBuf, String> {
+pub fn resolve(written: &Path) -> Result<PathBuf, String> {
     let Some(text) = written.to_str() else { return Ok(written.to_owned()) };
     let meant = expand(bare(text));
     if meant.as_deref() == Ok(written) || !written.try_exists().unwrap_or(true) {

@@ -6,15 +6,15 @@ use indicatif::{HumanBytes, ProgressBar, ProgressFinish, ProgressStyle};
 use roomkeeper_backup::{Error, Key, Place, Progress, Repository};
 use roomkeeper_tls::Roots;
 
-use crate::cli::{http, input};
+use crate::{http, input};
 
 /// The admin route that takes a cut.
-pub(crate) const CUT_PATH: &str = "/v1/backup";
+pub const CUT_PATH: &str = "/v1/backup";
 /// The admin route that reads it.
-pub(crate) const STEP_PATH: &str = "/v1/backup/step";
+pub const STEP_PATH: &str = "/v1/backup/step";
 
 /// Parses a flag or setting that names a place.
-pub(crate) fn place(text: &str) -> Result<Place, String> {
+pub fn place(text: &str) -> Result<Place, String> {
     match input::value(text)? {
         Place::Folder(_) => input::resolve(Path::new(text)).map(Place::Folder),
         bucket => Ok(bucket),
@@ -22,7 +22,7 @@ pub(crate) fn place(text: &str) -> Result<Place, String> {
 }
 
 /// Opens a place. S3's certificate is checked against the system's CAs.
-pub(crate) fn open(place: &Place, key_file: Option<&Path>, may_create: bool) -> Result<Repository, Error> {
+pub fn open(place: &Place, key_file: Option<&Path>, may_create: bool) -> Result<Repository, Error> {
     let key = key_file.map(Key::read).transpose()?;
     if may_create {
         place.prepare()?;
@@ -31,16 +31,19 @@ pub(crate) fn open(place: &Place, key_file: Option<&Path>, may_create: bool) -> 
 }
 
 /// A progress bar on standard error, if that is a terminal. It vanishes when it is dropped.
-pub(crate) struct Bar(ProgressBar);
+pub struct Bar(ProgressBar);
 
-impl Bar {
-    pub(crate) fn new() -> Self {
+impl Default for Bar {
+    fn default() -> Self {
         let style = ProgressStyle::with_template("{wide_bar} {percent:>3} %  {msg}  {elapsed}");
         let style = style.unwrap_or_else(|_| ProgressStyle::default_bar());
         Self(ProgressBar::no_length().with_style(style).with_finish(ProgressFinish::AndClear))
     }
+}
 
-    pub(crate) fn show(&self, Progress { done, total, bytes }: Progress) {
+impl Bar {
+    /// Moves the bar.
+    pub fn show(&self, Progress { done, total, bytes }: Progress) {
         self.0.set_length(total as u64);
         self.0.set_position(done as u64);
         self.0.set_message(HumanBytes(bytes).to_string());

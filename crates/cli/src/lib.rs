@@ -3,14 +3,14 @@
 #[macro_use]
 mod macros;
 
-pub(crate) mod admin;
-pub(crate) mod backups;
-pub(crate) mod credentials;
+pub mod admin;
+pub mod backups;
+pub mod credentials;
 mod flags;
-pub(crate) mod input;
-pub(crate) mod print;
-pub(crate) mod profile;
-pub(crate) mod trouble;
+pub mod input;
+pub mod print;
+pub mod profile;
+pub mod trouble;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -30,7 +30,7 @@ const FIRST_CONTACT: Duration = Duration::from_secs(3);
 const ADMIN_CONNECT: Duration = Duration::from_secs(2);
 
 /// What an admin port answered, or why it did not do what it was asked.
-pub(crate) async fn admin_answer(answer: reqwest::Response) -> Result<reqwest::Response, String> {
+pub async fn admin_answer(answer: reqwest::Response) -> Result<reqwest::Response, String> {
     let status = answer.status();
     if status.is_success() {
         return Ok(answer);
@@ -43,36 +43,40 @@ pub(crate) async fn admin_answer(answer: reqwest::Response) -> Result<reqwest::R
 
 /// Which cluster a command talks to, and as whom: from [flags], the environment and the [profile].
 #[derive(Debug, Clone)]
-pub(crate) struct ConnectArgs {
-    pub(crate) urls: Vec<String>,
-    pub(crate) token: Option<Token>,
-    pub(crate) ca: Option<Roots>,
-    pub(crate) cert: Option<Certificate>,
+pub struct ConnectArgs {
+    /// Client URLs of some of its nodes.
+    pub urls: Vec<String>,
+    /// The token that was given, if any.
+    pub token: Option<Token>,
+    /// The authorities to trust instead of the system's.
+    pub ca: Option<Roots>,
+    /// An operator's certificate.
+    pub cert: Option<Certificate>,
     /// The profile of this cluster, and its file.
-    pub(crate) profile: Option<(PathBuf, Profile)>,
+    pub profile: Option<(PathBuf, Profile)>,
     /// Then it is sent only over TLS, and only to the profile's cluster.
-    pub(crate) is_token_from_profile: bool,
+    pub is_token_from_profile: bool,
 }
 
 /// Whether an admin address is a loopback address without TLS.
-pub(crate) fn is_loopback(address: &str) -> bool {
+pub fn is_loopback(address: &str) -> bool {
     address.parse::<SocketAddr>().is_ok_and(|address| address.ip().is_loopback())
 }
 
 /// An HTTP client that accepts these authorities' certificates.
-pub(crate) fn http(roots: &Roots) -> reqwest::ClientBuilder {
+pub fn http(roots: &Roots) -> reqwest::ClientBuilder {
     roomkeeper_client::http_builder().tls_backend_preconfigured(roots.client_config())
 }
 
 /// The URL of a path at an admin address, which is `host:port`, or `https://host:port` where it needs TLS.
-pub(crate) fn admin_url(address: &str, path: &str) -> String {
+pub fn admin_url(address: &str, path: &str) -> String {
     let scheme = if address.contains("://") { "" } else { "http://" };
     format!("{scheme}{}{path}", address.trim_end_matches('/'))
 }
 
 impl ConnectArgs {
     /// For admin ports of this machine, which are named and ask for no token.
-    pub(crate) const fn nowhere() -> Self {
+    pub const fn nowhere() -> Self {
         Self {
             urls: Vec::new(),
             token: None,
@@ -85,7 +89,7 @@ impl ConnectArgs {
 
     /// The same for this admin address. The profile's token needs TLS, and an address that the cluster advertises or a host of the
     /// profile: its authority may be public, and vouch for other clusters too.
-    pub(crate) fn towards(&self, address: &str, is_advertised: bool) -> Self {
+    pub fn towards(&self, address: &str, is_advertised: bool) -> Self {
         let host = |url: &str| Some(reqwest::Url::parse(url).ok()?.host_str()?.to_owned());
         let mut own = self.profile.iter().flat_map(|(_, profile)| &profile.urls).filter_map(|url| host(url));
         let is_own = is_advertised || own.any(|own| Some(own) == host(address));
@@ -96,7 +100,7 @@ impl ConnectArgs {
     }
 
     /// The settings of a client that starts from these URLs.
-    pub(crate) fn config(&self) -> ClientConfig {
+    pub fn config(&self) -> ClientConfig {
         let urls = self.urls.iter().map(|url| url.trim_end_matches('/'));
         let login = || {
             let (login, roots) = (Login::at(&self.urls)?, self.roots());
@@ -107,12 +111,12 @@ impl ConnectArgs {
     }
 
     /// Whether all URLs are encrypted. Then nothing may be sent in the clear either.
-    pub(crate) fn is_encrypted(&self) -> bool {
+    pub fn is_encrypted(&self) -> bool {
         self.urls.iter().all(|url| url.starts_with("https://") || url.starts_with("wss://"))
     }
 
     /// The CAs that node certificates are checked against.
-    pub(crate) fn roots(&self) -> Roots {
+    pub fn roots(&self) -> Roots {
         self.ca.clone().unwrap_or_default()
     }
 
@@ -120,7 +124,7 @@ impl ConnectArgs {
     ///
     /// # Errors
     /// It cannot be made.
-    pub(crate) fn http(&self, timeout: Duration) -> reqwest::Result<reqwest::Client> {
+    pub fn http(&self, timeout: Duration) -> reqwest::Result<reqwest::Client> {
         http(&self.roots()).connect_timeout(ADMIN_CONNECT).timeout(timeout).build()
     }
 
@@ -129,7 +133,7 @@ impl ConnectArgs {
     ///
     /// # Errors
     /// The token cannot be renewed or sent.
-    pub(crate) async fn operator(&self, timeout: Duration) -> anyhow::Result<reqwest::Client> {
+    pub async fn operator(&self, timeout: Duration) -> anyhow::Result<reqwest::Client> {
         let mut headers = HeaderMap::new();
         headers.insert("roomkeeper-admin", HeaderValue::from_static("cli"));
         let user = ["SUDO_USER", "USER"].into_iter().find_map(|name| std::env::var(name).ok());
@@ -165,7 +169,7 @@ impl ConnectArgs {
     ///
     /// # Errors
     /// Those of [`ConnectArgs::map`].
-    pub(crate) async fn client(&self, user: &str) -> Result<Client, Error> {
+    pub async fn client(&self, user: &str) -> Result<Client, Error> {
         self.map().await?;
         let user: UserId = user
             .parse()
@@ -177,7 +181,7 @@ impl ConnectArgs {
     ///
     /// # Errors
     /// Those of [`ConnectArgs::map`].
-    pub(crate) async fn all_nodes(&self) -> Result<(ClusterMap, ClientConfig), Error> {
+    pub async fn all_nodes(&self) -> Result<(ClusterMap, ClientConfig), Error> {
         let (map, mut config) = (self.map().await?, self.config());
         // Behind a load balancer the advertised URLs may lead nowhere, or to another cluster.
         let client = Client::new(config.clone())?;
@@ -195,7 +199,7 @@ impl ConnectArgs {
     ///
     /// # Errors
     /// Those of [`ConnectArgs::map`], or the node that answers knows no other yet.
-    pub(crate) async fn map_with_nodes(&self) -> anyhow::Result<ClusterMap> {
+    pub async fn map_with_nodes(&self) -> anyhow::Result<ClusterMap> {
         let map = self.map().await?;
         anyhow::ensure!(
             !map.nodes.is_empty(),
@@ -209,7 +213,7 @@ impl ConnectArgs {
     ///
     /// # Errors
     /// The error of the last node tried.
-    pub(crate) async fn map(&self) -> Result<ClusterMap, Error> {
+    pub async fn map(&self) -> Result<ClusterMap, Error> {
         let client = Client::new(ClientConfig { deadline: FIRST_CONTACT, ..self.config() })?;
         let map = client.cluster_map().await.map_err(|error| match error {
             Error::Deadline { last: Some(error), .. } => *error,
