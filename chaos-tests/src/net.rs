@@ -48,6 +48,14 @@ impl Net {
         }
     }
 
+    /// The address at which nodes reach the harness.
+    pub(crate) fn host(&self) -> IpAddr {
+        match self {
+            Self::Loopback => Ipv4Addr::LOCALHOST.into(),
+            Self::Bridged(bridged) => address(bridged.subnet, 1).into(),
+        }
+    }
+
     /// Cuts links between nodes until the cut is dropped.
     ///
     /// # Errors

@@ -7,6 +7,7 @@ use roomkeeper_types::{ConsumerId, Offset, ShardId};
 
 use super::apps::refusal;
 use super::i25_credit::against_limit;
+use super::{i33_revocation, i34_redaction, i35_webhooks};
 use crate::history::event::Change;
 use crate::history::features::Word;
 use crate::history::{At, Fault, History, Outcome, ReadOutcome, Room, SubEvent};
@@ -77,6 +78,23 @@ pub const TOLD: &str = "told";
 /// Publishes that apps refused.
 pub const APP_REFUSALS: &str = "app_refusals";
 
+/// Subscriptions at the owner that received their user's revocation.
+pub const REVOKED_DIRECT: &str = "revoked_direct";
+/// The same at a node that relays.
+pub const REVOKED_RELAYED: &str = "revoked_relayed";
+/// Publishes refused because their sender had no grant.
+pub const PUBLISHES_WITHOUT_GRANT: &str = "publishes_without_grant";
+/// Messages that were requested and received after the ack of their redaction.
+pub const REDACTED_MESSAGES_READ: &str = "redacted_messages_read";
+/// The same for their edits.
+pub const REDACTED_EDITS_READ: &str = "redacted_edits_read";
+/// Rooms that were read from an owner whose replica came from a snapshot.
+pub const REBUILT_OWNERS: &str = "rebuilt_owners";
+/// Requests that the webhook's receiver refused.
+pub const WEBHOOK_REFUSALS: &str = "webhook_refusals";
+/// Quiet rooms whose undelivered message passed to a new owner.
+pub const BACKLOGS_INHERITED: &str = "backlogs_inherited";
+
 /// The name of the count of one nemesis' faults.
 #[must_use]
 pub fn of_nemesis(nemesis: &str) -> String {
@@ -134,6 +152,9 @@ pub fn counts(history: &History) -> BTreeMap<String, u64> {
         let ran_out = guest.end.as_ref().is_some_and(|(_, end)| end.code == Some(UNAUTHORIZED));
         add(TOKENS_RUN_OUT, usize::from(ran_out));
     }
+    i33_revocation::count(history, &mut add);
+    i34_redaction::count(history, &mut add);
+    i35_webhooks::count(history, &mut add);
     add(ELECTIONS, elections(history).len());
     for fault in history.faults.iter().filter(|fault| fault.begin.nemesis == THROTTLE) {
         let (changes, unowned) = tenures(history, fault);

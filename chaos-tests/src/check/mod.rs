@@ -38,6 +38,9 @@ mod i29_told_once;
 mod i30_no_guess;
 mod i31_app_versions;
 mod i32_views;
+mod i33_revocation;
+mod i34_redaction;
+mod i35_webhooks;
 mod lost;
 mod verdict;
 
@@ -114,6 +117,9 @@ pub const INVARIANTS: &[Invariant] = &[
     safety("I30", "no refusal from a guess", i30_no_guess::check),
     safety("I31", "no older app behind a newer one", i31_app_versions::check),
     safety("I32", "views show what is stored", i32_views::check),
+    safety("I33", "a revocation holds from its offset", i33_revocation::check),
+    safety("I34", "redacted content never returns", i34_redaction::check),
+    safety("I35", "webhooks get every message in order", i35_webhooks::check),
 ];
 
 /// Judges a history by all invariants, and whether it could have shown that they are broken.

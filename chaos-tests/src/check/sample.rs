@@ -1,6 +1,7 @@
 //! Small hand-made histories for the checkers' tests, each step a millisecond after the one before.
 
 pub(crate) mod apps;
+pub(crate) mod chat;
 mod features;
 
 use std::time::Duration;

@@ -11,6 +11,7 @@ use roomkeeper_types::{ConsumerId, Epoch, MessageId, NodeId, Offset, RoomName, S
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::chat::ChatEvent;
 use super::features::{
     CommitInvoke, Company, Following, GuestAsked, GuestEnd, GuestIn, GuestTold, HoldInvoke, HoldOk,
     MemberJoin, SettleInvoke,
@@ -328,6 +329,15 @@ pub enum Event {
         room: RoomName,
         /// What is in it.
         left: i64,
+    },
+
+    /// Something happened in a room of the chat load.
+    #[serde(rename = "chat")]
+    Chat {
+        /// The room.
+        room: RoomName,
+        /// What happened.
+        what: ChatEvent,
     },
 
     /// Something is about to be done to the cluster.

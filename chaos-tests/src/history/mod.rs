@@ -4,6 +4,7 @@
 //! [`History::load`] reads it back as [`view`] describes it. Lines and views of what only some clients do are
 //! in [`features`].
 
+pub mod chat;
 pub mod event;
 pub mod features;
 mod load;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use roomkeeper_types::{ConsumerId, Epoch, MessageId, NodeId, Offset, RoomName, ShardId, Via};
 use serde_json::Value;
 
+use super::chat::ChatEvent;
 use super::event::{At, Change, Content, FaultBegin, Id, NodeIndex, Phase, Place, RunInfo, Seen, SendInvoke};
 use super::features::{Commit, Company, Following, Guest, Hold, Member, Picture};
 
@@ -20,6 +21,8 @@ pub struct History {
     pub phases: Vec<(At, Phase)>,
     /// What happened in each room.
     pub rooms: BTreeMap<RoomName, Room>,
+    /// What happened in each room of the chat load, in order.
+    pub chat: BTreeMap<RoomName, Vec<(At, ChatEvent)>>,
     /// What was done to the cluster, in order.
     pub faults: Vec<Fault>,
     /// Beginnings and ends of ownership, in order.

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use super::{Scenario, Step, cuts, mix, regions, upgrade};
-use crate::check::counts::{OWNER_CHANGES, UNOWNED_MS_MAX};
+use super::{Scenario, Step, chat, cuts, mix, regions, upgrade};
+use crate::check::counts::{OWNER_CHANGES, REBUILT_OWNERS, UNOWNED_MS_MAX};
 use crate::cluster::Timers;
 use crate::disk::DiskKind;
 use crate::disk::wreck::{Damage, Part};
@@ -79,6 +79,11 @@ fn few_retries(seed: u64) -> Plan {
 /// Time clocks and purses beside a plain room.
 fn with_apps(seed: u64) -> Plan {
     Plan { seed, ..Plan::new("r", 1).with_apps() }
+}
+
+/// Grants, edits, redactions and a webhook beside a plain room.
+fn with_chat(seed: u64) -> Plan {
+    Plan { seed, chat: true, pause: ms(50), ..Plan::new("r", 1) }
 }
 
 /// Large messages: a database sets tens of MiB aside for its log, and lives on that while a disk is full.
@@ -188,6 +193,18 @@ pub const SUITE: &[Scenario] = &[
             ]
         },
         at_least: &[("kills", 4), ("elections", 4), ("deduped", 1), ("faults.deploy", 1)],
+        at_most: &[],
+    },
+    Scenario {
+        name: "chat",
+        about: "grants, redactions and a webhook under kills, partitions (as root) and a rebuild from a snapshot",
+        needs: &[],
+        nodes: 3,
+        disk: DiskKind::Folder,
+        timers: Timers::Production,
+        plan: with_chat,
+        steps: chat::steps,
+        at_least: &[("kills", 6), ("elections", 4), (REBUILT_OWNERS, 1)],
         at_most: &[],
     },
     Scenario {

@@ -4,6 +4,7 @@
 //! all of them, [`run::soak`] random mixes for as long as asked.
 
 pub mod catalogue;
+mod chat;
 mod cuts;
 mod mix;
 mod regions;

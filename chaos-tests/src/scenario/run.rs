@@ -20,7 +20,7 @@ use crate::machine::{Machine, Need};
 use crate::nemesis::{Attack, ENDED, Field};
 use crate::outboxes::Outboxes;
 use crate::run::Run;
-use crate::workload::{Plan, Workload, deploy};
+use crate::workload::{Chat, Plan, Workload, deploy};
 
 /// Acks of every room before the first fault, after each, and after all.
 const SOME: u64 = 10;
@@ -101,14 +101,20 @@ pub async fn run(scenario: &Scenario, options: &Options, machine: &Machine) -> R
     fs::create_dir_all(out).with_context(|| format!("cannot create {}", out.display()))?;
     let mut plan = (scenario.plan)(seed);
     plan.seed = seed;
-    let setup = scenario.setup(nodes);
+    let mut setup = scenario.setup(nodes);
+    let mut info = info(scenario, &plan, nodes);
+    if plan.chat && machine.refuses(&[Need::Partitions]).is_none() {
+        setup.bridged = true;
+        info = info.with_gate("packets_dropped", 1);
+    }
     // Off loopback they ask for tokens anyway.
     let settings = if setup.bridged { Vec::new() } else { crate::admission::of_trusting_node() };
     let mut settings: Vec<_> = settings.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
     settings.push(("ROOMKEEPER_LOG_FILTER", super::cuts::LOG_FILTER));
+    settings.extend(plan.chat.then_some(super::chat::SCRUB_SETTING));
     let release = machine.release().filter(|_| scenario.needs.contains(&Need::Release));
     let cluster = Cluster::start_logging_to(out, setup, &settings, release).await?;
-    let run = Run::begin(out, info(scenario, &plan, nodes))?;
+    let run = Run::begin(out, info)?;
     if plan.needs_apps() {
         deploy(&cluster, run.recorder(), 1).await?;
     }
@@ -117,9 +123,11 @@ pub async fn run(scenario: &Scenario, options: &Options, machine: &Machine) -> R
         0 => None,
         count => Some(Outboxes::start(count, &cluster.urls(), &out.join("outboxes"), seed).await?),
     };
+    let chat = if plan.chat { Some(Chat::start(&cluster, run.recorder(), &plan).await?) } else { None };
+    let rooms = chat.as_ref().map_or(&plan.rooms[..], Chat::rooms).to_vec();
     let rng = StdRng::seed_from_u64(seed);
     let recorder = run.recorder().clone();
-    let mut field = Field { cluster, rng, rooms: plan.rooms.clone(), recorder };
+    let mut field = Field { cluster, rng, rooms, recorder };
     let mut trouble = Vec::new();
     if let Err(error) = faults(scenario, options.duration, &mut field, &load, machine).await {
         field.say(format!("TROUBLE: {error:#}"));
@@ -140,6 +148,11 @@ pub async fn run(scenario: &Scenario, options: &Options, machine: &Machine) -> R
         Ok(Ok(())) => {}
         Ok(Err(error)) => trouble.push(format!("the load did not end well: {error:#}")),
         Err(_) => trouble.push(format!("the load did not end within {FINISH_LIMIT:?}")),
+    }
+    if let Some(chat) = chat
+        && let Err(error) = chat.finish().await
+    {
+        trouble.push(format!("the chat load did not end well: {error:#}"));
     }
     let logs: Vec<PathBuf> = (0..field.cluster.size()).map(|k| field.cluster.log(k).to_owned()).collect();
     let verdict = run.judge(field.cluster.client(), &plan.rooms, &logs).await?;

@@ -2,6 +2,7 @@
 //! [`features`]. Each notes in the history what it did and what it was told, and judges nothing.
 
 mod apps;
+mod chat;
 mod consumer;
 mod features;
 mod guests;
@@ -18,6 +19,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 pub use apps::deploy;
+pub use chat::Chat;
+pub(crate) use chat::{read_chat_room, shard_of};
 pub use plan::Plan;
 use roomkeeper_client::protocol::PublishOk;
 use roomkeeper_client::{Client, ClientConfig, Error, Route};

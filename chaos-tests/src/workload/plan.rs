@@ -57,6 +57,8 @@ pub struct Plan {
     pub members: bool,
     /// Whether guests try what their tokens do not allow: where nodes know the key of `admission`.
     pub guests: bool,
+    /// Whether a scenario also runs the [`Chat`](super::Chat) load.
+    pub chat: bool,
     /// Who all writers say they are: a message is known by its id only to the same sender.
     pub user: UserId,
     /// Decides sizes, ids and nodes.
@@ -99,6 +101,7 @@ impl Plan {
             features: 0,
             members: true,
             guests: false,
+            chat: false,
             user,
             seed: 1,
         }
@@ -157,6 +160,15 @@ impl Plan {
         let guests: &[(&str, u64)] =
             &[(counts::REFUSED_GUESTS, 10), (counts::TOLD_GUESTS, 10), (counts::TOKENS_RUN_OUT, 1)];
         let apps: &[(&str, u64)] = &[(counts::TOLD, 50), (counts::APP_REFUSALS, 10)];
+        let chat: &[(&str, u64)] = &[
+            (counts::REVOKED_DIRECT, 3),
+            (counts::REVOKED_RELAYED, 3),
+            (counts::PUBLISHES_WITHOUT_GRANT, 20),
+            (counts::REDACTED_MESSAGES_READ, 50),
+            (counts::REDACTED_EDITS_READ, 20),
+            (counts::WEBHOOK_REFUSALS, 20),
+            (counts::BACKLOGS_INHERITED, 3),
+        ];
         let gates = |wanted: bool, gates: &[(&str, u64)]| -> Vec<Gate> {
             let gates = gates.iter().filter(|_| wanted);
             gates.map(|(count, at_least)| Gate::new(count, *at_least)).collect()
@@ -167,6 +179,7 @@ impl Plan {
             gates(has_members, members),
             gates(self.guests, guests),
             gates(self.needs_apps(), apps),
+            gates(self.chat, chat),
         ]
         .concat()
     }

@@ -1,0 +1,92 @@
+//! Events of the chat load. Its rooms are not in [`History::rooms`](super::History::rooms): their logs hold grants and edits, and their
+//! content changes, which the invariants of plain rooms would report.
+
+use roomkeeper_client::LogItem;
+use roomkeeper_client::protocol::Data;
+use roomkeeper_types::{Epoch, ItemKind, MessageId, Offset, ShardId, Since, UserId};
+use serde::{Deserialize, Serialize};
+
+use super::event::At;
+
+/// What happened in a chat room. Acks are stamped when the client knew.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[expect(missing_docs, reason = "each variant describes its fields")]
+pub enum ChatEvent {
+    /// `user` is granted and revoked in turns, always with this `since`.
+    Member { user: UserId, since: Since },
+    /// A message or edit that was first sent at `began` is acked.
+    Stored { began: At, id: MessageId, offset: Offset },
+    /// The redaction of `target` is acked.
+    Redacted { target: MessageId },
+    /// A revocation is acked: `user` has no grant right after `offset`.
+    Revoked { user: UserId, offset: Offset },
+    /// A publish was refused, because its sender has no grant.
+    Refused,
+    /// A request failed otherwise. No checker reads this.
+    Failed { user: UserId, why: String },
+    /// `user` received items, from a read or subscription that was requested at `began`.
+    Received { user: UserId, began: At, path: Path, items: Vec<Item> },
+    /// The room's only message is acked, in this `epoch` of its `shard`.
+    Quiet { shard: ShardId, epoch: Epoch },
+    /// The webhook's receiver accepted a request with these items.
+    Posted(Vec<(Offset, MessageId)>),
+    /// The whole log after the load has ended.
+    Final(Vec<Item>),
+}
+
+/// How items reached a client.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Path {
+    /// A read of the log.
+    Read,
+    /// A subscription that began at the owner.
+    Direct,
+    /// A subscription that began at another node.
+    Relayed,
+}
+
+/// An item as a client received it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Item {
+    /// Its position.
+    pub offset: Offset,
+    /// Its id.
+    pub id: MessageId,
+    /// Its sender.
+    pub from: UserId,
+    /// What it does.
+    pub kind: Kind,
+    /// Whether it came with content.
+    pub has_content: bool,
+}
+
+/// What an item does.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Kind {
+    /// A message.
+    Message,
+    /// Edits this message.
+    Edit(MessageId),
+    /// Grants this user.
+    Grant(UserId),
+    /// Revokes this user.
+    Revocation(UserId),
+    /// Anything else, such as a redaction.
+    Other,
+}
+
+impl From<LogItem> for Item {
+    fn from(LogItem { offset, id, from, data, attributes, .. }: LogItem) -> Self {
+        let kind = match (attributes.kind, attributes.reference, attributes.user) {
+            (ItemKind::Message, ..) => Kind::Message,
+            (ItemKind::Edit, Some(target), _) => Kind::Edit(target),
+            (ItemKind::Grant, _, Some(user)) => Kind::Grant(user),
+            (ItemKind::Revocation, _, Some(user)) => Kind::Revocation(user),
+            _ => Kind::Other,
+        };
+        Self { offset, id, from, kind, has_content: data != Data::Withheld }
+    }
+}

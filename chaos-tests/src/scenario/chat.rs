@@ -1,0 +1,54 @@
+//! The faults of the scenario `chat`.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
+use tokio::time::sleep;
+
+use super::Step;
+use crate::check::counts::REBUILT_OWNERS;
+use crate::machine::{Machine, Need};
+use crate::nemesis::{Attack, Field, Kill, Partition, Shape, Target};
+use crate::workload::{read_chat_room, shard_of};
+
+/// A scrub purges a shard's Raft log up to its last redaction, so a replica that has missed one needs a snapshot.
+pub(super) const SCRUB_SETTING: (&str, &str) = ("ROOMKEEPER_DISK_SCRUB_INTERVAL", "4s");
+/// Long enough for a redaction and the next scrub.
+const ABSENCE: Duration = Duration::from_secs(8);
+
+pub(super) fn steps(_: &mut StdRng, machine: &Machine) -> Vec<Step> {
+    let kill = |target| Step::new(Kill(target), Duration::from_millis(1_500));
+    let mut steps = vec![kill(Target::Owner)];
+    if machine.refuses(&[Need::Partitions]).is_none() {
+        let cut = |target| Step::new(Partition::new(target, Shape::Isolate), Duration::from_secs(4));
+        steps.extend([cut(Target::Owner), cut(Target::Follower)]);
+    }
+    steps.extend([
+        Step::act("rebuild", |field| Box::pin(rebuild(field))),
+        kill(Target::All),
+        kill(Target::Owner),
+    ]);
+    steps
+}
+
+/// Kills a room's owner, whose replica keeps content that is redacted meanwhile. Reads the room once that node owns it again.
+async fn rebuild(field: &mut Field) -> Result<String> {
+    let room = field.rooms.choose(&mut field.rng).context("there is no room with load")?.clone();
+    field.cluster.wait_owners_settled().await?;
+    let node = field.cluster.owner_of(&room).await?;
+    let lengths = (0..field.cluster.size()).map(|k| field.log_length(k)).collect::<Result<Vec<_>>>()?;
+    let attack = Attack::begin(Box::new(Kill(Target::Node(node))), field).await?;
+    sleep(ABSENCE).await;
+    attack.end(field).await?;
+    field.cluster.wait_owners_settled().await?;
+    read_chat_room(&field.recorder, &field.cluster.urls(), &room).await?;
+    let (line, mut has_snapshot) = (format!("sending a snapshot group={} ", shard_of(&room)), false);
+    for (k, length) in lengths.into_iter().enumerate() {
+        has_snapshot |= field.has_said(k, length, &line)?;
+    }
+    let is_owner = field.cluster.owner_of(&room).await? == node;
+    field.recorder.count(REBUILT_OWNERS, u64::from(has_snapshot && is_owner));
+    Ok(format!("{room} on node {node}: snapshot {has_snapshot}, owner {is_owner}"))
+}

@@ -1,0 +1,147 @@
+//! The chat load: granted rooms whose members come and go, edits, redactions, and a webhook for all of it.
+
+mod receiver;
+mod users;
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use anyhow::{Context, Result};
+use roomkeeper_client::protocol::From;
+use roomkeeper_client::{Client, ClientConfig, NewRoom, Route};
+use roomkeeper_types::{Offset, RoomName, ShardCount, ShardId, Since};
+use serde_json::json;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use self::receiver::Receiver;
+use self::users::User;
+use super::{Plan, all_ended};
+use crate::admission;
+use crate::cluster::{Cluster, SHARDS};
+use crate::history::chat::{ChatEvent, Item, Path};
+use crate::history::{Event, Recorder};
+
+const ROOMS: [&str; 2] = ["chat:0", "chat:1"];
+/// Creates the rooms, writes, edits and redacts in them, and manages their grants.
+const AUTHOR: &str = "author";
+const MEMBERS: [(&str, Since); 2] = [("ann", Since::Beginning), ("bob", Since::Now)];
+/// Of one request. Its outcome may stay unknown: the checkers rely on acks and on the final log.
+const DEADLINE: Duration = Duration::from_secs(5);
+const TOKEN_LIFETIME: Duration = Duration::from_secs(7 * 24 * 3_600);
+
+/// A running chat load.
+#[derive(Debug)]
+pub struct Chat {
+    recorder: Recorder,
+    urls: Vec<String>,
+    rooms: Vec<RoomName>,
+    receiver: Receiver,
+    stop: watch::Sender<bool>,
+    tasks: JoinSet<()>,
+}
+
+impl Chat {
+    /// Adds the webhook, creates the rooms and starts their users.
+    ///
+    /// # Errors
+    /// The receiver cannot listen, or the cluster refuses the webhook or a room.
+    pub async fn start(cluster: &Cluster, recorder: &Recorder, plan: &Plan) -> Result<Self> {
+        let receiver = Receiver::start(cluster.net().host(), recorder.clone()).await?;
+        cluster.operate(&["webhook", "add", "chaos", "--rooms", "chat:*", "--url", receiver.url()]).await?;
+        let rooms: Vec<RoomName> = ROOMS.iter().map(|name| name.parse()).collect::<Result<_, _>>()?;
+        let (urls, stop, mut tasks) = (cluster.urls(), watch::Sender::new(false), JoinSet::new());
+        for (number, room) in rooms.iter().enumerate() {
+            let author = user(recorder, &urls, AUTHOR, room)?;
+            author
+                .open()
+                .create_with(NewRoom::granted())
+                .await
+                .with_context(|| format!("cannot create {room}"))?;
+            for (name, since) in MEMBERS {
+                let (member, rng) = (user(recorder, &urls, name, room)?, plan.rng(name, number));
+                member.record(ChatEvent::Member { user: member.name.clone(), since });
+                tasks.spawn(until(&stop, author.clone().manage(member.name.clone(), since, rng)));
+                tasks.spawn(until(&stop, member.clone().listen()));
+                tasks.spawn(until(&stop, member.talk(receiver.backlog())));
+            }
+            tasks.spawn(until(&stop, author.write(receiver.backlog(), plan.rng(AUTHOR, number))));
+        }
+        tasks.spawn(until(
+            &stop,
+            user(recorder, &urls, AUTHOR, &rooms[0])?.fill_quiet_rooms(receiver.backlog()),
+        ));
+        Ok(Self { recorder: recorder.clone(), urls, rooms, receiver, stop, tasks })
+    }
+
+    /// The granted rooms.
+    #[must_use]
+    pub fn rooms(&self) -> &[RoomName] {
+        &self.rooms
+    }
+
+    /// Stops the users, records the final logs, and waits for the webhook.
+    ///
+    /// # Errors
+    /// A room cannot be read, a user panicked, or the receiver failed.
+    pub async fn finish(mut self) -> Result<()> {
+        self.stop.send_replace(true);
+        all_ended(&mut self.tasks).await?;
+        for room in &self.rooms {
+            let log = read_chat_room(&self.recorder, &self.urls, room).await?;
+            self.recorder.record(Event::Chat { room: room.clone(), what: ChatEvent::Final(log) });
+        }
+        self.receiver.finish().await
+    }
+}
+
+/// Reads a granted room's whole log from its present owner, and records the read.
+pub(crate) async fn read_chat_room(
+    recorder: &Recorder,
+    urls: &[String],
+    room: &RoomName,
+) -> Result<Vec<Item>> {
+    let author = user(recorder, urls, AUTHOR, room)?;
+    let (handle, mut log, mut next) = (author.open(), Vec::new(), Offset::FIRST);
+    loop {
+        let began = recorder.now();
+        let page = handle.read_log(From::Offset(next), 1_000).await;
+        let page = page.with_context(|| format!("cannot read {room} from {next}"))?;
+        if page.items.is_empty() {
+            return Ok(log);
+        }
+        next = page.next;
+        log.extend(page.items.iter().cloned().map(Item::from));
+        author.record_items(began, Path::Read, page.items);
+    }
+}
+
+/// The shard of a room that is placed by its name.
+pub(crate) fn shard_of(room: &RoomName) -> ShardId {
+    room.hash_shard(ShardCount::new(SHARDS).expect("a valid number of shards"))
+}
+
+/// The token lacks `manage`, so the user needs grants. Each socket stays at a random node, which relays unless it is the owner.
+fn user(recorder: &Recorder, urls: &[String], name: &str, room: &RoomName) -> Result<User> {
+    let expires = (SystemTime::now() + TOKEN_LIFETIME).duration_since(UNIX_EPOCH)?.as_secs();
+    let scopes =
+        json!([{ "rooms": "chat:*", "actions": ["publish", "subscribe", "history", "presence", "create"] }]);
+    let client = Client::new(ClientConfig {
+        token: Some(admission::token_of(name, expires, scopes)?.into()),
+        route: Route::Proxy,
+        deadline: DEADLINE,
+        fill_holes: false,
+        ..ClientConfig::new(urls)
+    })?;
+    Ok(User { name: name.parse()?, room: room.clone(), client, recorder: recorder.clone() })
+}
+
+/// Runs `work` until the load stops.
+fn until<F: Future<Output = ()>>(stop: &watch::Sender<bool>, work: F) -> impl Future<Output = ()> + use<F> {
+    let mut stopped = stop.subscribe();
+    async move {
+        tokio::select! {
+            () = work => {}
+            _ = stopped.wait_for(|is_stopped| *is_stopped) => {}
+        }
+    }
+}

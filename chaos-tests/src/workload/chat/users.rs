@@ -1,0 +1,178 @@
+//! What the users of the chat load do. Each loop runs until it is dropped.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use futures::TryStreamExt;
+use rand::RngExt;
+use rand::rngs::StdRng;
+use roomkeeper_client::protocol::{Data, From, PublishOk};
+use roomkeeper_client::{Client, Draft, Error, Event as Push, LogItem, NewGrant, Room};
+use roomkeeper_types::{MessageId, Offset, RoomName, Since, UserId};
+use tokio::time::{sleep, timeout};
+
+use super::receiver::Backlog;
+use super::{DEADLINE, shard_of};
+use crate::history::chat::{ChatEvent, Item, Path};
+use crate::history::{At, Event, Recorder};
+
+const WRITE_PAUSE: Duration = Duration::from_millis(40);
+const MEMBER_PAUSE: Duration = Duration::from_millis(200);
+/// Between two quiet rooms. The receiver refuses each for longer, so several are pending at every failover.
+const QUIET_PAUSE: Duration = Duration::from_millis(400);
+/// How long a grant lasts, and the time until the next one.
+const TURN_MS: Range<u64> = 500..1_500;
+/// How far back a member asks: beyond the start of a new grant.
+const RECENT: u32 = 40;
+
+/// A user in one room.
+#[derive(Clone)]
+pub(super) struct User {
+    pub(super) name: UserId,
+    pub(super) room: RoomName,
+    pub(super) client: Client,
+    pub(super) recorder: Recorder,
+}
+
+impl User {
+    /// Grants and revokes a member in turns.
+    pub(super) async fn manage(self, member: UserId, since: Since, mut rng: StdRng) {
+        loop {
+            self.note(self.client.grant(&self.room, NewGrant::to(member.clone()).since(since)).await);
+            sleep(Duration::from_millis(rng.random_range(TURN_MS))).await;
+            if let Some(offset) = self.note(self.client.revoke(&self.room, Some(member.clone())).await) {
+                self.record(ChatEvent::Revoked { user: member.clone(), offset });
+            }
+            sleep(Duration::from_millis(rng.random_range(TURN_MS))).await;
+        }
+    }
+
+    /// Reads and subscribes, with or without a grant.
+    pub(super) async fn listen(self) {
+        loop {
+            let room = self.open();
+            self.note(self.read(&room, From::Beginning).await);
+            self.note(self.follow(&room, From::Last(RECENT.into()), Offset(u64::MAX)).await);
+            sleep(MEMBER_PAUSE).await;
+        }
+    }
+
+    /// Publishes, with or without a grant.
+    pub(super) async fn talk(self, backlog: Backlog) {
+        let room = self.open();
+        loop {
+            self.store(&room, &backlog, MessageId::generate(), Draft::message(content())).await;
+            sleep(MEMBER_PAUSE).await;
+        }
+    }
+
+    /// Publishes, edits and redacts. Some targets are still in the feeds, and others are older than the last fault.
+    pub(super) async fn write(self, backlog: Backlog, mut rng: StdRng) {
+        let (room, mut messages) = (self.open(), Vec::new());
+        loop {
+            let id = MessageId::generate();
+            if let Some(ok) = self.store(&room, &backlog, id, Draft::message(content())).await {
+                messages.push((id, ok.offsets[0]));
+                let index =
+                    if rng.random() { messages.len() - 1 } else { rng.random_range(0..messages.len()) };
+                if rng.random() {
+                    let edit = Draft::edit(messages[index].0, content());
+                    self.store(&room, &backlog, MessageId::generate(), edit).await;
+                }
+                if rng.random_ratio(1, 3) {
+                    self.redact(&room, messages.remove(index), rng.random_ratio(1, 4)).await;
+                }
+            }
+            sleep(WRITE_PAUSE).await;
+        }
+    }
+
+    /// Redacts a message, perhaps repeats its publish, and at once looks for it through a random node.
+    async fn redact(&self, room: &Room, (target, offset): (MessageId, Offset), repeats: bool) {
+        let Some(ok) = self.note(room.redact(target).await) else { return };
+        self.record(ChatEvent::Redacted { target });
+        if repeats {
+            self.note(room.submit(vec![(target, Draft::message(content()))]).await);
+        }
+        let (other, from) = (self.open(), From::Offset(offset));
+        let last = ok.offsets[0].min(Offset(offset.get() + u64::from(RECENT)));
+        // A node that is cut off may never deliver. The items until then are recorded.
+        if let Ok(result) = timeout(DEADLINE, self.follow(&other, from, last)).await {
+            self.note(result);
+        }
+        self.note(self.read(&other, from).await);
+    }
+
+    /// Publishes one message each to new rooms.
+    pub(super) async fn fill_quiet_rooms(self, backlog: Backlog) {
+        for number in 0_u64.. {
+            let room = format!("chat:quiet-{number}").parse().expect("a valid room name");
+            let (user, draft) = (Self { room, ..self.clone() }, Draft::message(content()));
+            if let Some(ok) = user.store(&user.open(), &backlog, MessageId::generate(), draft).await {
+                user.record(ChatEvent::Quiet { shard: shard_of(&user.room), epoch: ok.epoch });
+            }
+            sleep(QUIET_PAUSE).await;
+        }
+    }
+
+    async fn store(&self, room: &Room, backlog: &Backlog, id: MessageId, draft: Draft) -> Option<PublishOk> {
+        let began = self.recorder.now();
+        let result = room.submit(vec![(id, draft)]).await;
+        if result.as_ref().is_err_and(Error::is_missing_grant) {
+            self.record(ChatEvent::Refused);
+        }
+        let ok = self.note(result)?;
+        self.record(ChatEvent::Stored { began, id, offset: ok.offsets[0] });
+        backlog.expect(&self.room, ok.offsets[0]);
+        Some(ok)
+    }
+
+    async fn read(&self, room: &Room, from: From) -> Result<(), Error> {
+        let began = self.recorder.now();
+        self.record_items(began, Path::Read, room.read_log(from, RECENT).await?.items);
+        Ok(())
+    }
+
+    /// Subscribes until `last` has arrived.
+    async fn follow(&self, room: &Room, from: From, last: Offset) -> Result<(), Error> {
+        let node = room.connect().await?.node;
+        let began = self.recorder.now();
+        let mut subscription = room.subscribe_log(from).await?;
+        let path = if subscription.joined().owner == node { Path::Direct } else { Path::Relayed };
+        while let Some(push) = subscription.try_next().await? {
+            let Push::Log(items) = push else { continue };
+            let is_done = items.last().is_some_and(|item| item.offset >= last);
+            self.record_items(began, path, items);
+            if is_done {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// A new socket.
+    pub(super) fn open(&self) -> Room {
+        self.client.room(self.room.clone())
+    }
+
+    /// Records an error, unless it is the expected one of a missing grant.
+    fn note<T>(&self, result: Result<T, Error>) -> Option<T> {
+        if let Some(error) = result.as_ref().err().filter(|error| !error.is_missing_grant()) {
+            self.record(ChatEvent::Failed { user: self.name.clone(), why: error.to_string() });
+        }
+        result.ok()
+    }
+
+    pub(super) fn record_items(&self, began: At, path: Path, items: Vec<LogItem>) {
+        let items = items.into_iter().map(Item::from).collect();
+        self.record(ChatEvent::Received { user: self.name.clone(), began, path, items });
+    }
+
+    pub(super) fn record(&self, what: ChatEvent) {
+        self.recorder.record(Event::Chat { room: self.room.clone(), what });
+    }
+}
+
+fn content() -> Data {
+    Data::json_string("hello")
+}
