@@ -2,6 +2,7 @@
 //!
 //! A pass delivers page by page, in order, and waits for its receivers. The passes of different apps run side by side, so that none
 //! waits for a slow app's handlers. They share one table, so a large backlog delays the others by up to [`SCAN_EVERY`].
+//! A backlog of notices is read only once, and then skipped.
 
 use std::collections::{HashMap, HashSet};
 use std::panic::resume_unwind;
@@ -9,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roomkeeper_room::row::TellRow;
-use roomkeeper_room::{Due, RowsError, is_notice_room, read};
+use roomkeeper_room::{Due, RowsError, read};
 use roomkeeper_rooms::host::{Owned, Route, View};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{AppName, Apps, ShardId, Timestamp};
@@ -17,7 +18,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::backoff::Backoff;
-use super::{Outbox, RETRY, between, sweep, waits};
+use super::{Outbox, RETRY, between, is_notice, sweep, waits};
 
 /// Longest pause between two scans of a shard: it may have a new owner.
 const SCAN_EVERY: Duration = Duration::from_secs(1);
@@ -42,10 +43,10 @@ enum Group {
     Other,
 }
 
-fn group_of(tell: &TellRow, deployed: &Apps) -> Group {
+fn group_of(due: &Due, tell: &TellRow, deployed: &Apps) -> Group {
     match tell.to.app().filter(|app| deployed.contains_key(app)) {
+        _ if is_notice(due) => Group::Notices,
         Some(app) => Group::App(app),
-        None if is_notice_room(&tell.to) => Group::Notices,
         None => Group::Other,
     }
 }
@@ -93,6 +94,10 @@ struct Dispatcher {
     begun: Option<Instant>,
     /// Nothing is due before this time: a store may be slow to pass what was deleted there.
     earliest: Timestamp,
+    /// Only notices are due before this time.
+    earliest_event: Timestamp,
+    /// When the oldest notice was due, as of the start of their running pass.
+    oldest_notice: Option<Timestamp>,
     /// The last deploy or change of owner.
     changed: Instant,
     passes: JoinSet<(Group, Backoff)>,
@@ -114,6 +119,8 @@ impl Dispatcher {
         Self {
             begun: owned.map(|owned| owned.begun()),
             earliest: forgets.map_or(Timestamp(0), |owned| owned.now()),
+            earliest_event: Timestamp(0),
+            oldest_notice: None,
             changed: Instant::now(),
             passes: JoinSet::new(),
             busy: HashSet::new(),
@@ -135,12 +142,18 @@ impl Dispatcher {
             return Ok(delay);
         }
         self.delays.clear();
-        let (mut pages, started, mut oldest) = (Pages::new(owned, self.earliest), Instant::now(), None);
+        let from = self.earliest_for(self.oldest_notice.is_none());
+        let (mut pages, started, mut oldest) = (Pages::new(owned, from), Instant::now(), self.oldest_notice);
+        let (mut oldest_event, mut newest_notice) = (None, Timestamp(0));
         let (apps, mut starting) = (outbox.rooms.host.apps().borrow().clone(), HashSet::new());
         while let Some(page) = pages.next(outbox).await? {
             for (due, tell) in page {
-                oldest.get_or_insert(due.time);
-                let group = group_of(&tell, &apps);
+                oldest = Some(oldest.map_or(due.time, |oldest| oldest.min(due.time)));
+                let group = group_of(&due, &tell, &apps);
+                match group {
+                    Group::Notices => newest_notice = due.time,
+                    _ => oldest_event = oldest_event.or(Some(due.time)),
+                }
                 let backoff = self.backoffs.get(&group);
                 if starting.contains(&group) {
                     continue;
@@ -149,6 +162,9 @@ impl Dispatcher {
                     let kib = u32::try_from(tell.event.len() / 1_024).unwrap_or(u32::MAX);
                     *self.delays.entry(group).or_default() += DELAY_PER_WAITING + kib * DELAY_PER_WAITING;
                     continue;
+                }
+                if group == Group::Notices {
+                    self.oldest_notice = oldest;
                 }
                 self.start_pass(outbox, owned, group.clone());
                 starting.insert(group);
@@ -159,6 +175,8 @@ impl Dispatcher {
         outbox.executor.metrics.overdue.set(owned.shard(), oldest.map(|oldest| between(oldest, now)));
         let settled = Timestamp(now.millis().saturating_sub(IN_FLIGHT_MAX));
         self.earliest = self.earliest.max(settled.min(oldest.unwrap_or(now)));
+        // A notice is due at its entry's stamp, and later entries add nothing before that.
+        self.earliest_event = self.earliest_event.max(newest_notice.min(oldest_event.unwrap_or(now)));
         self.scanned = Instant::now();
         let retries = self.backoffs.values_mut().filter_map(|backoff| backoff.forget_before(started));
         let retries = retries.map(|at| at.saturating_duration_since(Instant::now()).max(RETRY));
@@ -167,10 +185,16 @@ impl Dispatcher {
             .fold(SCAN_EVERY, Duration::min))
     }
 
+    /// Where a read begins.
+    fn earliest_for(&self, needs_notices: bool) -> Timestamp {
+        if needs_notices { self.earliest } else { self.earliest.max(self.earliest_event) }
+    }
+
     fn start_pass(&mut self, outbox: &Arc<Outbox>, owned: &Owned, group: Group) {
         let mut backoff = self.backoffs.remove(&group).unwrap_or_else(|| Backoff::new(self.changed));
         self.busy.insert(group.clone());
-        let (outbox, owned, earliest) = (outbox.clone(), owned.clone(), self.earliest);
+        let (outbox, owned, earliest) =
+            (outbox.clone(), owned.clone(), self.earliest_for(group == Group::Notices));
         self.passes.spawn(async move {
             if let Err(pause) = pass(&outbox, &owned, earliest, &group, &mut backoff).await {
                 sleep(pause).await;
@@ -180,6 +204,9 @@ impl Dispatcher {
     }
 
     fn end_pass(&mut self, group: Group, backoff: Backoff) {
+        if group == Group::Notices {
+            self.oldest_notice = None;
+        }
         self.busy.remove(&group);
         self.delays.remove(&group);
         if backoff.since == self.changed {
@@ -209,7 +236,7 @@ async fn pass(
     let (mut pages, started) = (Pages::new(owned, earliest), Instant::now());
     let apps = outbox.rooms.host.apps().borrow().clone();
     while let Some(mut page) = pages.next(outbox).await.map_err(|error| unreadable(owned.shard(), &error))? {
-        page.retain(|(_, tell)| group_of(tell, &apps) == *group);
+        page.retain(|(due, tell)| group_of(due, tell, &apps) == *group);
         let count = page.len();
         let done = outbox.deliver_page(page, (pages.now, started), backoff).await;
         outbox.rooms.host.outbox_resumed().await;

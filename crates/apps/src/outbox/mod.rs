@@ -23,7 +23,7 @@ use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt, iter};
 use roomkeeper_protocol::Error;
 use roomkeeper_room::row::TellRow;
-use roomkeeper_room::{Command as Entry, Due};
+use roomkeeper_room::{Command as Entry, Due, DueKind};
 use roomkeeper_rooms::host::{Completion, Owned};
 use roomkeeper_rooms::{AppRuntime, Rooms};
 use roomkeeper_types::{RoomName, Timestamp};
@@ -171,6 +171,10 @@ impl Outbox {
             None => tracing::warn!(%from, %to, fate, %error, "a room did not take an app's event"),
         }
     }
+}
+
+fn is_notice(due: &Due) -> bool {
+    matches!(due.what, DueKind::Tell(id) if id.is_notice())
 }
 
 /// Zero if `later` is earlier.

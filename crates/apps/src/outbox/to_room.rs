@@ -6,14 +6,13 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use roomkeeper_auth::Identity;
 use roomkeeper_protocol::ErrorCode;
-use roomkeeper_room::DueKind;
 use roomkeeper_room::row::TellRow;
 use roomkeeper_rooms::{AppRuntime, Call, Deadline, Failure, LocalRoom, Rooms, errors, publish_of};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{MessageId, Via};
 use tokio::time::Instant;
 
-use super::{Destination, Pending, Undelivered};
+use super::{Destination, Pending, Undelivered, is_notice};
 use crate::executor::Executor;
 use crate::sessions::{Ending, fire_timer};
 
@@ -43,7 +42,7 @@ impl Destination for ToRoom {
             let Err(failure) = self.publish(first, events, left.is_zero()).await else { return Ok(()) };
             let code = failure.error.code;
             // Only users who have joined their room of notices want any.
-            if code == ErrorCode::NotFound && matches!(due.what, DueKind::Tell(id) if id.is_notice()) {
+            if code == ErrorCode::NotFound && is_notice(due) {
                 return Ok(());
             }
             // The owner creates the room once it has heard of the app that was just deployed.

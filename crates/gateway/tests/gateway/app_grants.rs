@@ -225,19 +225,25 @@ async fn notices_arrive_at_once_without_any_app_and_an_idle_outbox_reads_nothing
 }
 
 #[tokio::test(start_paused = true)]
-async fn notices_that_wait_hold_up_no_event_for_another_room() {
+async fn notices_that_wait_hold_up_no_other_event_and_arrive_afterwards() {
     let (cluster, node, mut ann) = with_club().await;
     let stalled = |room: &str| cluster.shard_of(room) != cluster.shard_of(ROOM);
     let bob = (0..100).map(|n| format!("bob{n}")).find(|bob| stalled(&format!("~{bob}:grants"))).unwrap();
     let plain = (0..100).map(|n| format!("plain{n}")).find(|room| !stalled(room)).unwrap();
     ann.ok("create", json!({ "room": plain })).await;
-    user(&node, &bob).await.ok("join", json!({ "room": format!("~{bob}:grants") })).await;
+    let mut notified = user(&node, &bob).await;
+    notified.ok("join", json!({ "room": format!("~{bob}:grants") })).await;
     until(&node, "app_tells_total{outcome=\"delivered\"}", 1.0).await;
     let shard = cluster.shard_of(&format!("~{bob}:grants"));
     let before = cluster.submissions(shard);
     cluster.set_log(shard, Log::Stalls);
     ask(&mut ann, invite(&bob)).await;
     cluster.submitted(shard, before + 1).await;
+    // Scans skip the first two from now on, although the running pass has only the first.
+    for event in [json!({ "type": "remove", "user": bob }), invite(&bob)] {
+        sleep(Duration::from_millis(20)).await;
+        ask(&mut ann, event).await;
+    }
 
     let begun = Instant::now();
     ask(&mut ann, json!({ "type": "pass", "to": plain })).await;
@@ -246,4 +252,8 @@ async fn notices_that_wait_hold_up_no_event_for_another_room() {
         sleep(Duration::from_millis(10)).await;
     }
     assert!(begun.elapsed() < Duration::from_millis(500), "{:?}", begun.elapsed());
+    cluster.set_log(shard, Log::Works);
+    let notices: Vec<_> =
+        notified.messages(3).await.iter().map(|item| item["data"]["type"].clone()).collect();
+    assert_eq!(notices, ["granted", "revoked", "granted"]);
 }
