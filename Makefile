@@ -22,11 +22,13 @@ DURATION ?= 60m
 .PHONY: demo build dist dist-npm dist-test test test-all prepare format lint programs rust rust-all doctests console sdk sdk-all chaos-short dependencies \
 	chaos soak soak-clients timing sabotage fix
 
-# A three-node cluster on this machine, with the example apps; prints the addresses to open. Built as the tests need it, with one small
-# test, so that `make test` continues from there.
+# A three-node cluster on this machine, with the example apps and the team chat; prints the addresses to open. Built as the tests need it,
+# with one small test, so that `make test` continues from there. If npm cannot build the team chat, the cluster starts without it.
 demo:
 	$(LOCK) sh -c '$(TEST) --test architecture --no-run && install -CD -t $(BIN) $(TARGET)/debug/roomkeeper'
-	$(BIN)/roomkeeper dev $(DEV)
+	@if scripts/npm.sh run --silent build -w clients/typescript -w clients/react -w examples/team-chat >/dev/null; \
+		then chat="node examples/team-chat/dist/server/demo.js"; else chat=; echo "The team chat was not built; starting without it." >&2; fi; \
+		exec $$chat $(BIN)/roomkeeper dev $(DEV)
 
 # The optimised binary, to install and to measure; beside it what it is made of, as CycloneDX.
 build:

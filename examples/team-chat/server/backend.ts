@@ -1,0 +1,97 @@
+/** Serves the page and its API, and registers the app and the webhook with the cluster. */
+import { execFile } from "node:child_process";
+import { createPrivateKey } from "node:crypto";
+import { once } from "node:events";
+import { readdirSync, readFileSync } from "node:fs";
+import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
+import type { AddressInfo } from "node:net";
+import { extname, join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+
+import { BACKEND, GENERAL, type Team } from "../app/model.ts";
+import { AwayNotifier } from "./away.ts";
+import { Cluster, HttpError, MEMBER } from "./cluster.ts";
+import { admit, openRoom, publicChannels } from "./rooms.ts";
+
+/** The example's folder, seen from the bundle in dist/server. */
+const ROOT = fileURLToPath(new URL("../..", import.meta.url));
+const TYPES: Record<string, string> = { ".html": "text/html", ".js": "text/javascript", ".css": "text/css" };
+const USERS = ["ann", "bob", "carol", "dan"];
+
+/** Replace this with your own sign-in. The demo believes the header, and therefore serves only this machine. */
+function userOf(request: IncomingMessage): string {
+  const user = USERS.find((name) => name === request.headers["demo-user"]);
+  if (!user) throw new HttpError(401, `The header Demo-User must be one of ${USERS.join(", ")}.`);
+  return user;
+}
+
+function readPage(): Map<string, { type: string; content: Buffer }> {
+  const folder = join(ROOT, "dist/web");
+  const names = ["index.html", ...readdirSync(join(folder, "assets")).map((name) => `assets/${name}`)];
+  const read = (name: string) => ({ type: TYPES[extname(name)] ?? "application/octet-stream", content: readFileSync(join(folder, name)) });
+  return new Map(names.map((name) => [name === "index.html" ? "/" : `/${name}`, read(name)]));
+}
+
+/** Starts the chat on the cluster at `url`, with the command line `program`. Rejects if it cannot, and then holds no port. */
+export async function startBackend(program: string, url: string, defaultPort: number): Promise<void> {
+  const keyFile = process.env["CHAT_KEY"];
+  const cluster = new Cluster(url, keyFile ? createPrivateKey(readFileSync(keyFile)) : undefined);
+  await cluster.discover().catch((error: HttpError) => {
+    throw error.status === 401 ? new Error(`${url}: ${error.message}. Set CHAT_KEY to the file of the private key "main".`) : error;
+  });
+  const page = readPage();
+  let notifier: AwayNotifier | undefined;
+
+  async function answer(request: IncomingMessage, response: ServerResponse): Promise<unknown> {
+    // Another site could otherwise point its own name at 127.0.0.1, and fetch tokens.
+    if (!/^(127\.0\.0\.1|localhost):\d+$/.test(request.headers.host ?? "")) throw new HttpError(403, "Open the demo as 127.0.0.1.");
+    const { pathname, searchParams } = new URL(request.url ?? "/", "http://localhost");
+    switch (`${request.method} ${pathname}`) {
+      case "GET /api/team":
+        return { nodes: cluster.nodes, users: USERS, hasTokens: Boolean(keyFile) } satisfies Team;
+      case "POST /api/token":
+        return cluster.token(userOf(request), MEMBER);
+      case "GET /api/channels":
+        userOf(request);
+        return publicChannels(cluster);
+      case "POST /api/open":
+        return openRoom(cluster, USERS, userOf(request), searchParams);
+      case "POST /webhook":
+        if (!notifier) throw new HttpError(503, "The backend is starting.");
+        return notifier.receive(request);
+    }
+    const file = page.get(pathname);
+    if (!file) throw new HttpError(404, "There is no such page.");
+    response.writeHead(200, { "Content-Type": file.type }).end(file.content);
+  }
+
+  const server = createServer(async (request, response) => {
+    const reply = (status: number, body: unknown) =>
+      response.writeHead(status, { "Content-Type": "application/json", "Cache-Control": "no-store" }).end(JSON.stringify(body ?? null));
+    try {
+      const body = await answer(request, response);
+      if (!response.headersSent) reply(200, body);
+    } catch (error) {
+      if (!(error instanceof HttpError)) console.error(error);
+      reply(error instanceof HttpError ? error.status : 500, { error: (error as Error).message });
+    }
+  }).listen(Number(process.env["CHAT_PORT"] ?? defaultPort), "127.0.0.1");
+  await once(server, "listening");
+  const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+
+  // In production an operator runs these commands, and the backend gets only the webhook's secret.
+  const token = cluster.token(BACKEND, MEMBER, { cluster_role: "admin" });
+  const env = { ...process.env, ROOMKEEPER_URL: url, ...(token && { ROOMKEEPER_TOKEN: token }) };
+  const roomkeeper = async (...args: string[]) => (await promisify(execFile)(program, args, { env })).stdout.trim();
+  try {
+    await roomkeeper("app", "deploy", join(ROOT, "app/team.ts"));
+    const secret = await roomkeeper("webhook", "add", "team-chat", "--rooms", "team:*", "--url", `${origin}/webhook`, "--replace");
+    notifier = new AwayNotifier(cluster, secret);
+    await admit(cluster, GENERAL, USERS, MEMBER);
+  } catch (error) {
+    server.close();
+    throw error;
+  }
+  console.log(`\nTeam chat: ${origin}`);
+}

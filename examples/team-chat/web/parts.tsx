@@ -1,0 +1,59 @@
+/** Small components without state. */
+import type { ReactNode } from "react";
+
+const ICONS = {
+  public: "M5 9h15M4 15h15M11 4 8 20M16 4l-3 16",
+  private: "M6 11h12v9H6zM8.5 11V8a3.5 3.5 0 0 1 7 0v3",
+  plus: "M12 5v14M5 12h14",
+  back: "m14 5-7 7 7 7",
+  close: "m6 6 12 12M18 6 6 18",
+  send: "M12 19V5M6 11l6-6 6 6",
+  edit: "m4 20 1-5L16 4l4 4L9 19zM14 6l4 4",
+  delete: "M4 7h16M9 7V4h6v3M6 7l1 13h10l1-13",
+  members: "M9 4a4 4 0 1 0 0 8 4 4 0 0 0 0-8M2 21c0-8 14-8 14 0M17 5c3 1 3 5 0 6M19 15c2 1 3 3 3 6",
+};
+
+export function Icon({ name }: { name: keyof typeof ICONS }) {
+  return (
+    <svg className="icon" viewBox="0 0 24 24" aria-hidden="true">
+      <path d={ICONS[name]} />
+    </svg>
+  );
+}
+
+export function IconButton({ icon, label, onClick }: { icon: keyof typeof ICONS; label: string; onClick: () => void }) {
+  return (
+    <button type="button" className={`quiet ${icon}`} aria-label={label} title={label} onClick={onClick}>
+      <Icon name={icon} />
+    </button>
+  );
+}
+
+export function Avatar({ user, isOnline = false }: { user: string; isOnline?: boolean }) {
+  const hue = [...user].reduce((sum, letter) => (sum * 41 + letter.charCodeAt(0)) % 360, 0);
+  return (
+    <span className={isOnline ? "avatar online" : "avatar"} style={{ background: `oklch(0.53 0.13 ${hue})` }} aria-hidden="true">
+      {user[0]}
+    </span>
+  );
+}
+
+export function Problem({ children }: { children: ReactNode }) {
+  return children ? <p role="alert">{children}</p> : null;
+}
+
+function showModal(dialog: HTMLDialogElement | null): void {
+  if (dialog && !dialog.open) dialog.showModal();
+}
+
+export function Dialog({ title, onClose, children }: { title: string; onClose: () => void; children: ReactNode }) {
+  return (
+    <dialog ref={showModal} onClose={onClose} aria-label={title}>
+      <header>
+        <h2>{title}</h2>
+        <IconButton icon="close" label="Close" onClick={onClose} />
+      </header>
+      {children}
+    </dialog>
+  );
+}

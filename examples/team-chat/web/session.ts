@@ -1,0 +1,39 @@
+/** The signed-in user, and the backend's API. */
+import { appRoom } from "@roomkeeper/client";
+import { useState } from "react";
+
+import type { Conversation } from "../app/model.ts";
+import type app from "../app/team.ts";
+
+/** The demo keeps the user in the address, so that each window can be somebody else. */
+export const me = new URLSearchParams(location.search).get("user") ?? "";
+
+/** Gives a room the types of the app, so that a misspelt event does not compile. */
+export const typed = (room: string) => appRoom<typeof app>(room);
+
+export async function api<Reply>(method: "GET" | "POST", path: string): Promise<Reply> {
+  const response = await fetch(`/api/${path}`, { method, headers: { "Demo-User": encodeURIComponent(me) } }).catch((cause) => {
+    throw new Error("The server is unreachable. Try again when you are online.", { cause });
+  });
+  const reply = await response.json();
+  if (!response.ok) throw new Error(reply.error);
+  return reply;
+}
+
+/** Joins or creates a conversation, and returns its room. */
+export const openRoom = (kind: Conversation["kind"], name: string) => api<string>("POST", `open?${new URLSearchParams({ kind, name })}`);
+
+/** Runs actions that need a connection, and keeps the last one's error. */
+export function useAction() {
+  const [state, setState] = useState({ isBusy: false, error: "" });
+  async function run(action: () => Promise<unknown>): Promise<void> {
+    setState({ isBusy: true, error: "" });
+    try {
+      await action();
+      setState({ isBusy: false, error: "" });
+    } catch (error) {
+      setState({ isBusy: false, error: (error as Error).message });
+    }
+  }
+  return { ...state, run };
+}

@@ -1,0 +1,68 @@
+/** Who may create and enter the team chat's rooms, and whom the backend notifies. */
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+
+import { freePorts } from "../../../clients/typescript/test/support/cluster.js";
+import { Program, repository } from "../support/program.js";
+import { BINARY, startChat } from "./start.js";
+
+let chat: Awaited<ReturnType<typeof startChat>>;
+
+beforeAll(async () => {
+  chat = await startChat(1);
+});
+afterAll(() => chat.stop());
+
+const say = (text: string) => ({ messages: [{ id: crypto.randomUUID(), data: { type: "say", text } }] });
+const open = async (user: string, kind: string, name: string): Promise<string> =>
+  (await chat.api(user, `open?kind=${kind}&name=${name}`)).json();
+const canRead = async (user: string, room: string) => (await chat.room(user, "GET", `${room}/messages`)).ok;
+
+test("a third user can neither claim nor enter a pair's room, and the pair cannot invite", async () => {
+  const room = "team:direct.ann.bob";
+  expect((await chat.room("carol", "PUT", room)).status).toBe(403);
+  expect((await chat.room("carol", "POST", `${room}/messages`, say("mine"))).status).toBe(404);
+  expect([await open("ann", "direct", "bob"), await open("bob", "direct", "ann")]).toEqual([room, room]);
+  expect((await chat.api("carol", "open?kind=direct&name=ann.bob")).status).toBe(400);
+  expect((await chat.room("ann", "POST", `${room}/grant`, { user: "carol" })).status).toBe(403);
+  expect([await canRead("bob", room), await canRead("carol", room)]).toEqual([true, false]);
+});
+
+test("anybody joins a public channel, but a private channel's name admits nobody and is not listed", async () => {
+  expect(await open("ann", "public", "design")).toBe(await open("bob", "public", "design"));
+  const room = await open("ann", "private", "plans");
+  expect(await open("bob", "private", "plans")).not.toBe(room);
+  expect([await canRead("bob", "team:public.design"), await canRead("bob", room)]).toEqual([true, false]);
+  const listed = await fetch(`${chat.origin}/api/channels`, { headers: { "Demo-User": "dan" } });
+  expect(await listed.json()).toEqual(["design", "general"]);
+});
+
+test("unknown users and unsigned webhooks are refused", async () => {
+  expect((await chat.api("team.backend", "token")).status).toBe(401);
+  expect((await chat.api("ann", "open?kind=direct&name=nobody")).status).toBe(404);
+  expect((await fetch(`${chat.origin}/webhook`, { method: "POST", body: "{}" })).status).toBe(401);
+});
+
+test("the demo starts the chat without tokens, prints notifications as plain text, and ends with Ctrl-C", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "roomkeeper-demo-"));
+  const port = await freePorts();
+  const command = `${BINARY} dev --nodes 1 --port ${port} --data ${folder}`;
+  const demo = new Program(`exec node examples/team-chat/dist/server/demo.js ${command}`, repository, { CHAT_PORT: "0" });
+  onTestFinished(async () => {
+    await demo.stop();
+    rmSync(folder, { recursive: true });
+  });
+  await demo.says(/Team chat: /);
+  const url = `http://127.0.0.1:${port}/v1/rooms/team:public.general/messages?user=ann`;
+  await fetch(url, { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(say("a\n\x1b[2Jb")) });
+  await demo.says(/Would notify dan: .*\n/);
+  expect(demo.output.match(/Would notify .*/g)).toEqual(
+    ["bob", "carol", "dan"].map((user) => `Would notify ${user}: ann in #general: a  [2Jb`),
+  );
+
+  await demo.stop();
+  await demo.ends();
+  await expect(fetch(url)).rejects.toThrow();
+});

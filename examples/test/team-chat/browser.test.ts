@@ -1,0 +1,154 @@
+/** Three people use the team chat in Chromium, each on another node. SCREENSHOTS=FOLDER keeps pictures. */
+import { readFileSync } from "node:fs";
+import type { Page, WebSocketRoute } from "playwright-core";
+import { expect, onTestFinished, test } from "vitest";
+
+import { launch, picture } from "../../../console/test/chromium.js";
+import { PATIENCE_MS } from "../support/program.js";
+import { startChat } from "./start.js";
+
+const MARKUP = "The heading still says <b>Beta</b>";
+
+const button = (page: Page, name: string | RegExp) => page.getByRole("button", { name, exact: true });
+const link = (page: Page, title: string) => page.locator("nav .room", { hasText: title });
+const message = (page: Page, text: string) => page.getByRole("article").filter({ hasText: text });
+const texts = async (page: Page) => (await page.locator(".body").allTextContents()).map((text) => text.trim());
+
+const offline = new Set<Page>();
+const sockets = new Map<Page, WebSocketRoute>();
+
+/** Chromium's own offline mode leaves open sockets connected. */
+async function goOffline(page: Page): Promise<void> {
+  offline.add(page);
+  await sockets.get(page)?.close();
+  await page.getByText("You are offline").waitFor();
+}
+
+async function goOnline(page: Page): Promise<void> {
+  offline.delete(page);
+  await page.evaluate(() => dispatchEvent(new Event("online")));
+}
+
+async function say(page: Page, text: string): Promise<void> {
+  await page.getByPlaceholder(/^Message /).fill(text);
+  await page.keyboard.press("Enter");
+}
+
+async function act(page: Page, text: string, action: string): Promise<void> {
+  await message(page, text).focus();
+  await message(page, text).getByRole("button", { name: action }).click();
+}
+
+async function manage(page: Page, user: string, action: string): Promise<void> {
+  await button(page, "Members").click();
+  const control = page.getByRole("listitem").filter({ hasText: user }).getByRole("button", { name: action });
+  await control.click();
+  await control.waitFor({ state: "detached" });
+  await picture(page, "team-members");
+  await button(page, "Close").click();
+}
+
+async function createChannel(page: Page, name: string, isPrivate: boolean): Promise<void> {
+  await button(page, "Add a channel").click();
+  await page.getByLabel("Name").fill(name);
+  await page.getByLabel("Private").setChecked(isPrivate);
+  await button(page, "Create").click();
+  await page.getByRole("heading", { name }).waitFor();
+}
+
+test("invite, chat, edit, remove a member, and lose the owner", { timeout: 600_000 }, async () => {
+  const chat = await startChat(3);
+  onTestFinished(chat.stop);
+  const browser = await launch();
+  onTestFinished(() => browser.close());
+  const errors: Error[] = [];
+  async function signIn(user: string, node: number): Promise<Page> {
+    const page = await browser.newPage({ viewport: { width: 1280, height: 800 } });
+    page.setDefaultTimeout(PATIENCE_MS);
+    page.on("pageerror", (error) => errors.push(error)).on("dialog", (dialog) => dialog.accept());
+    await page.routeWebSocket(/./, (socket) => {
+      if (offline.has(page)) return socket.close();
+      sockets.set(page, socket);
+      socket.connectToServer();
+    });
+    await page.goto(chat.origin);
+    await page.getByRole("link", { name: user }).click();
+    await page.getByText(`Connected to node ${node}`).waitFor();
+    return page;
+  }
+  const [ann, bob, carol] = [await signIn("ann", 1), await signIn("bob", 2), await signIn("carol", 3)];
+
+  // A public channel is there for everybody to join.
+  await createChannel(bob, "design", false);
+  await button(ann, "Add a channel").click();
+  await button(ann, "Join").click();
+  await ann.getByText("ann joined").waitFor();
+
+  // An invitation appears at once, and so do unread messages.
+  await createChannel(ann, "launch", true);
+  for (const user of ["bob", "carol", "dan"]) await manage(ann, user, "Invite");
+  await say(ann, "The release is on Tuesday.");
+  await expect.poll(() => link(bob, "launch").locator("mark").allTextContents()).toEqual(["1"]);
+  for (const page of [bob, carol]) await link(page, "launch").click();
+  await link(bob, "launch").locator("mark").waitFor({ state: "detached" });
+
+  // Only dan is away. Members are notified in alphabetical order, so no line can follow his.
+  await chat.backend.says(/Would notify dan: ann in #launch: The release is on Tuesday\./);
+  expect(chat.backend.output.match(/Would notify/g)).toHaveLength(1);
+
+  // Typing, markup that stays text, an edit, reactions and a deletion.
+  await expect
+    .poll(async () => {
+      await bob.getByPlaceholder("Message #launch").press("x");
+      return ann.getByRole("status").textContent();
+    })
+    .toBe("bob is typing…");
+  await say(bob, MARKUP);
+  await act(ann, "Tuesday", "Edit");
+  await ann.getByLabel("Edit message").fill("The release is on Thursday.");
+  await ann.keyboard.press("Enter");
+  for (const page of [bob, carol]) await act(page, "Thursday", "React with 🎉");
+  await button(ann, "🎉 2").waitFor();
+  await say(carol, "Wrong channel");
+  await act(carol, "Wrong channel", "Delete");
+  const expected = ["The release is on Thursday. (edited)", MARKUP, "This message was deleted"];
+  for (const page of [ann, bob, carol]) await expect.poll(() => texts(page)).toEqual(expected);
+
+  // Carol is removed while she is offline. Her message is refused, and her copy of the channel is gone.
+  await goOffline(carol);
+  await say(carol, "Am I still here?");
+  await carol.getByText("Waiting to be sent").waitFor();
+  await picture(carol, "team-offline");
+  await manage(ann, "carol", "Remove");
+  await goOnline(carol);
+  await carol.getByText("Not sent: Am I still here?").waitFor();
+  expect([await link(carol, "launch").count(), await texts(carol)]).toEqual([0, []]);
+  await picture(carol, "team-removed");
+
+  await link(carol, "ann").click();
+  await carol.getByRole("heading", { name: "ann", exact: true }).waitFor();
+  await say(carol, "Good luck with the release!");
+  await expect.poll(() => link(ann, "carol").locator("mark").allTextContents()).toEqual(["1"]);
+
+  // Bob writes offline, and the channel's owner dies. Each message arrives once.
+  await goOffline(bob);
+  await say(bob, "Fixed the heading on the train.");
+  const { owner } = await (await chat.room("ann", "GET", new URL(ann.url()).hash.slice(1))).json();
+  const [, pid] = new RegExp(`│ ${owner} +http.* (\\d+) +│`).exec(readFileSync(chat.log, "utf8")) ?? [];
+  process.kill(Number(pid), "SIGKILL");
+  await say(ann, "Is anything left to do?");
+  await message(ann, "anything left").locator(".pending").waitFor({ state: "detached" });
+  await goOnline(bob);
+  expected.push("Is anything left to do?", "Fixed the heading on the train.");
+  for (const page of [ann, bob]) await expect.poll(() => texts(page)).toEqual(expected);
+  await picture(ann, "team-chat");
+
+  // A phone shows the list instead of the conversation.
+  await ann.setViewportSize({ width: 390, height: 800 });
+  await button(ann, "All conversations").click();
+  await picture(ann, "team-list");
+  await ann.setViewportSize({ width: 390, height: 800 });
+  await link(ann, "carol").click();
+  await message(ann, "Good luck").waitFor();
+  expect(errors).toEqual([]);
+});

@@ -1,0 +1,39 @@
+/** The team chat's backend, on nodes that ask for tokens. */
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+
+import { startNodes } from "../../../clients/typescript/test/support/cluster.js";
+import { Program, repository } from "../support/program.js";
+
+export const BINARY = process.env["ROOMKEEPER_BIN"]!;
+
+export async function startChat(count: number) {
+  const folder = mkdtempSync(join(tmpdir(), "roomkeeper-chat-"));
+  const key = join(folder, "token.key");
+  execFileSync(BINARY, ["token", "key", "--out", key], { env: {}, stdio: "pipe" });
+  const nodes = await startNodes(count, { ROOMKEEPER_AUTH_KEYS: `main EdDSA file:${key}.pub` });
+  const url = `http://127.0.0.1:${nodes.port}`;
+  const env = { PATH: `${dirname(BINARY)}:${process.env["PATH"]}`, ROOMKEEPER_URL: url, CHAT_KEY: key, CHAT_PORT: "0" };
+  const backend = new Program("exec node examples/team-chat/dist/server/main.js", repository, env);
+  async function stop(): Promise<void> {
+    await backend.stop();
+    await nodes.stop();
+    rmSync(folder, { recursive: true });
+  }
+  const origin = await backend.says(/Team chat: (\S+)\n/).catch(async (error) => {
+    await stop();
+    throw error;
+  });
+
+  /** Calls the backend as a user. */
+  const api = (user: string, path: string) => fetch(`${origin}/api/${path}`, { method: "POST", headers: { "Demo-User": user } });
+
+  /** Calls a node with the token that the backend gives this user. */
+  async function room(user: string, method: string, path: string, body?: object): Promise<Response> {
+    const headers = { Authorization: `Bearer ${await (await api(user, "token")).json()}`, "Content-Type": "application/json" };
+    return fetch(`${url}/v1/rooms/${path}`, { method, headers, body: body ? JSON.stringify(body) : null });
+  }
+  return { origin, backend, log: nodes.log, api, room, stop };
+}
