@@ -1,4 +1,5 @@
 /** Names and messages that the app, the backend and the page share. */
+import type { CallResult, Delta } from "roomkeeper:app";
 
 export const TEXT_MAX = 4000;
 export const REACTIONS: readonly string[] = ["👍", "❤️", "😄", "🎉", "👀"];
@@ -30,7 +31,12 @@ export function conversationOf(room: string, user: string): Conversation | undef
 }
 
 /** The data of a room's messages. Clients cannot store others, because the app refuses them. */
-export type Entry = { type: "say"; text: string } | { type: "react"; emoji: string; isOn: boolean };
+export type Entry =
+  | { type: "say"; text: string }
+  | { type: "react"; emoji: string; isOn: boolean }
+  | { type: "stop"; call: string }
+  | Delta
+  | (CallResult & { type: "answered" });
 
 /** What the page needs before a user signs in. */
 export interface Team {

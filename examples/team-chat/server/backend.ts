@@ -1,4 +1,4 @@
-/** Serves the page and its API, and registers the app and the webhook with the cluster. */
+/** Serves the page and its API, and registers the app, the webhook and the bot with the cluster. */
 import { execFile } from "node:child_process";
 import { createPrivateKey } from "node:crypto";
 import { once } from "node:events";
@@ -13,6 +13,7 @@ import { BACKEND, GENERAL, type Team } from "../app/model.ts";
 import { AwayNotifier } from "./away.ts";
 import { Cluster, HttpError, MEMBER } from "./cluster.ts";
 import { admit, openRoom, publicChannels } from "./rooms.ts";
+import { streamAnswer } from "./stand-in.ts";
 
 /** The example's folder, seen from the bundle in dist/server. */
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
@@ -57,6 +58,8 @@ export async function startBackend(program: string, url: string, defaultPort: nu
         return publicChannels(cluster);
       case "POST /api/open":
         return openRoom(cluster, USERS, userOf(request), searchParams);
+      case "POST /v1/chat/completions":
+        return streamAnswer(response);
       case "POST /webhook":
         if (!notifier) throw new HttpError(503, "The backend is starting.");
         return notifier.receive(request);
@@ -88,6 +91,18 @@ export async function startBackend(program: string, url: string, defaultPort: nu
     await roomkeeper("app", "deploy", join(ROOT, "app/team.ts"));
     const secret = await roomkeeper("webhook", "add", "team-chat", "--rooms", "team:*", "--url", `${origin}/webhook`, "--replace");
     notifier = new AwayNotifier(cluster, secret);
+    const { CHAT_BOT_URL: bot = `${origin}/v1/chat/completions`, CHAT_BOT_HEADERS: headers } = process.env;
+    await roomkeeper(
+      "service",
+      "add",
+      "team-bot",
+      "--to",
+      bot,
+      "--apps",
+      "team",
+      "--replace",
+      ...(headers ? ["--header-file", headers] : []),
+    );
     await admit(cluster, GENERAL, USERS, MEMBER);
   } catch (error) {
     server.close();

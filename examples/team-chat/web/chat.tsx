@@ -91,9 +91,8 @@ export function Chat({ room, kind, title, users, onBack, onLeft }: ChatProps) {
             </button>
           ) : (
             <p className="start">
-              {kind === "direct"
-                ? `Only you and ${title} can read this conversation.`
-                : `This is the start of the ${kind} channel ${title}.`}
+              {kind === "direct" ? `Only you and ${title} are in this conversation.` : `This is the start of the ${kind} channel ${title}.`}{" "}
+              Mention @bot to ask the bot.
             </p>
           )}
           <Problem>{error}</Problem>

@@ -87,7 +87,7 @@ interface MessageRowProps {
 export function MessageRow({ room: name, row, previous, isManager }: MessageRowProps) {
   const room = useClient()!.room<typeof app, Entry>(typed(name));
   const [isEditing, setEditing] = useState(false);
-  const { kind, id, from, time, text, message, reactions } = row;
+  const { kind, id, from, time, text, message, reactions, note } = row;
   const isNewDay = !previous || DAY.format(previous.time) !== DAY.format(time);
   const day = isNewDay && <h3>{DAY.format(time)}</h3>;
   if (kind === "notice") {
@@ -136,6 +136,12 @@ export function MessageRow({ room: name, row, previous, isManager }: MessageRowP
             {emoji} {users.size}
           </button>
         ))}
+        {note && <small>{note}</small>}
+        {kind === "streaming" && (
+          <button type="button" onClick={() => room.send({ type: "stop", call: id }, { unread: false })}>
+            Stop
+          </button>
+        )}
         {message && <Delivery {...(message.state === "stored" ? (message.change ?? message) : message)} />}
         {message && !isEditing && (
           <div className="actions">

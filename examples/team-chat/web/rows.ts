@@ -4,7 +4,7 @@ import type { AccessChange, Message, RoomSnapshot } from "@roomkeeper/client";
 import { BACKEND, type Entry } from "../app/model.ts";
 
 export interface Row {
-  kind: "text" | "deleted" | "notice";
+  kind: "text" | "deleted" | "notice" | "streaming" | "answer";
   id: string;
   from: string;
   time: number;
@@ -12,11 +12,18 @@ export interface Row {
   /** Unsent messages are last. */
   offset: number;
   message?: Message<Entry>;
+  /** Why the bot's answer is incomplete. */
+  note?: string | undefined;
   /** The users, by emoji. */
   reactions?: Map<string, Set<string>>;
 }
 
 const UNSENT = Number.MAX_SAFE_INTEGER;
+
+const NOTES: Record<string, string> = {
+  cancelled: "The answer was stopped.",
+  interrupted: "The answer was interrupted. Ask again for a new one.",
+};
 
 function describe({ kind, from, user, actions }: AccessChange): string {
   if (kind === "erasure") return `The messages of ${user} were erased`;
@@ -35,6 +42,16 @@ export function rowsOf({ items, accessChanges = [] }: Pick<RoomSnapshot<Entry>, 
     }
     const { id, from, time, data, ref = "", offset = UNSENT } = item;
     if (data.type === "say") rows.set(id, { kind: "text", id, from, time, offset, text: data.text, message: item, reactions: new Map() });
+    if (data.type === "delta" || data.type === "answered") {
+      // A call's first delta is empty. Without it, the start of the answer is not loaded.
+      const row = rows.get(data.call) ?? { id: data.call, from: "bot", time, offset, text: data.text ? "…" : "" };
+      if (data.type === "delta") rows.set(row.id, { ...row, kind: "streaming", text: row.text + data.text });
+      else {
+        const note =
+          data.error && (NOTES[data.error] ?? `The bot failed (${data.error === "status" ? `HTTP ${data.status}` : data.error}).`);
+        rows.set(row.id, { ...row, kind: "answer", text: data.text ?? "", note });
+      }
+    }
     if (data.type === "react" && item.state !== "refused") {
       const reactions = rows.get(ref)?.reactions;
       const users = reactions?.get(data.emoji) ?? new Set();

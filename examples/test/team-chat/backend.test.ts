@@ -45,7 +45,7 @@ test("unknown users and unsigned webhooks are refused", async () => {
   expect((await fetch(`${chat.origin}/webhook`, { method: "POST", body: "{}" })).status).toBe(401);
 });
 
-test("the demo starts the chat without tokens, prints notifications as plain text, and ends with Ctrl-C", async () => {
+test("the demo starts the chat without tokens, prints notifications as plain text, has a bot, and ends with Ctrl-C", async () => {
   const folder = mkdtempSync(join(tmpdir(), "roomkeeper-demo-"));
   const port = await freePorts();
   const command = `${BINARY} dev --nodes 1 --port ${port} --data ${folder}`;
@@ -56,11 +56,13 @@ test("the demo starts the chat without tokens, prints notifications as plain tex
   });
   await demo.says(/Team chat: /);
   const url = `http://127.0.0.1:${port}/v1/rooms/team:public.general/messages?user=ann`;
-  await fetch(url, { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(say("a\n\x1b[2Jb")) });
+  await fetch(url, { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(say("@bot\n\x1b[2Jb")) });
   await demo.says(/Would notify dan: .*\n/);
   expect(demo.output.match(/Would notify .*/g)).toEqual(
-    ["bob", "carol", "dan"].map((user) => `Would notify ${user}: ann in #general: a  [2Jb`),
+    ["bob", "carol", "dan"].map((user) => `Would notify ${user}: ann in #general: @bot  [2Jb`),
   );
+  const last = async () => (await (await fetch(`${url}&last=1`)).json()).items[0].data;
+  await expect.poll(last, { interval: 200 }).toMatchObject({ type: "answered", ok: true, text: expect.stringMatching(/^I am a stand-in/) });
 
   await demo.stop();
   await demo.ends();

@@ -1,5 +1,8 @@
 /** Three people use the team chat in Chromium, each on another node. SCREENSHOTS=FOLDER keeps pictures. */
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
+import { createServer, type ServerResponse } from "node:http";
+import type { AddressInfo } from "node:net";
 import type { Page, WebSocketRoute } from "playwright-core";
 import { expect, onTestFinished, test } from "vitest";
 
@@ -56,8 +59,23 @@ async function createChannel(page: Page, name: string, isPrivate: boolean): Prom
   await page.getByRole("heading", { name }).waitFor();
 }
 
-test("invite, chat, edit, remove a member, and lose the owner", { timeout: 600_000 }, async () => {
-  const chat = await startChat(3);
+/** An OpenAI-compatible server whose answers the test writes, so that it decides what happens in the middle of one. */
+async function startBot() {
+  const answers: ServerResponse[] = [];
+  const server = createServer((_request, response) => answers.push(response.writeHead(200, { "Content-Type": "text/event-stream" })));
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => server.close().closeAllConnections());
+  async function write(answer: number, content: string, finish_reason: "stop" | null = null): Promise<void> {
+    await expect.poll(() => answers[answer]).toBeDefined();
+    answers[answer]!.write(`data: ${JSON.stringify({ choices: [{ delta: { content }, finish_reason }] })}\n\n`);
+    if (finish_reason) answers[answer]!.end("data: [DONE]\n\n");
+  }
+  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/`, answers, write };
+}
+
+test("invite, chat, edit, remove a member, ask the bot, and lose the owner", { timeout: 600_000 }, async () => {
+  const bot = await startBot();
+  const chat = await startChat(3, { CHAT_BOT_URL: bot.url });
   onTestFinished(chat.stop);
   const browser = await launch();
   onTestFinished(() => browser.close());
@@ -130,7 +148,26 @@ test("invite, chat, edit, remove a member, and lose the owner", { timeout: 600_0
   await say(carol, "Good luck with the release!");
   await expect.poll(() => link(ann, "carol").locator("mark").allTextContents()).toEqual(["1"]);
 
-  // Bob writes offline, and the channel's owner dies. Each message arrives once.
+  // The bot's answer survives a reload, and any member can stop one.
+  await say(ann, "@bot What is left?");
+  await bot.write(0, "Write the");
+  await message(ann, "Write the").waitFor();
+  await ann.reload();
+  await bot.write(0, " release");
+  await message(ann, "Write the release").waitFor();
+  await picture(ann, "team-streaming");
+  await bot.write(0, " notes.", "stop");
+  await button(ann, "Stop").waitFor({ state: "detached" });
+  await say(ann, "@bot A poem, please");
+  await bot.write(1, "Roses");
+  await message(bob, "Roses").getByRole("button", { name: "Stop" }).click();
+  await ann.getByText("The answer was stopped.").waitFor();
+  expected.push("@bot What is left?", "Write the release notes.", "@bot A poem, please", "Roses");
+
+  // The channel's owner dies during an answer, while Bob writes offline. Each message arrives once, and the bot is not asked again.
+  await say(ann, "@bot And then?");
+  await bot.write(2, "Then");
+  await expect.poll(async () => (await texts(ann)).at(-1)).toBe("Then");
   await goOffline(bob);
   await say(bob, "Fixed the heading on the train.");
   const { owner } = await (await chat.room("ann", "GET", new URL(ann.url()).hash.slice(1))).json();
@@ -139,8 +176,10 @@ test("invite, chat, edit, remove a member, and lose the owner", { timeout: 600_0
   await say(ann, "Is anything left to do?");
   await message(ann, "anything left").locator(".pending").waitFor({ state: "detached" });
   await goOnline(bob);
-  expected.push("Is anything left to do?", "Fixed the heading on the train.");
+  expected.push("@bot And then?", "Then", "Is anything left to do?", "Fixed the heading on the train.");
   for (const page of [ann, bob]) await expect.poll(() => texts(page)).toEqual(expected);
+  await bob.getByText("The answer was interrupted.").waitFor();
+  expect(bot.answers).toHaveLength(3);
   await picture(ann, "team-chat");
 
   // A phone shows the list instead of the conversation.

@@ -1,5 +1,5 @@
 /** The team chat's app, in memory. */
-import { rooms } from "@roomkeeper/app";
+import { app, rooms, tell } from "@roomkeeper/app";
 import { expect, test } from "vitest";
 
 import team from "../../team-chat/app/team.js";
@@ -49,4 +49,32 @@ test("a reaction names a message and a known emoji, and cannot be changed", () =
   expect(() => publish(ROOM, react("<b>"), { ref: "hello" })).toThrow(/is one of/);
   expect(() => edit(ROOM, "reaction", say("hi"))).toThrow(/only text messages/);
   expect(() => redact(ROOM, "reaction")).toThrow(/only text messages/);
+});
+
+test("a mention asks the bot once, even if the answer mentions it too", () => {
+  const { publish, calls, lost } = channel();
+  for (const text of ["ann@bot.example", "@bottle", "Hello @bot, why?"]) publish(ROOM, say(text));
+  expect(calls()).toMatchObject([{ request: { stream: true, messages: [{ role: "system" }, { content: "Hello @bot, why?" }] } }]);
+  calls()[0]!.delta("Ask @bot again");
+  calls()[0]!.answer();
+  expect([calls(), lost]).toEqual([[], []]);
+});
+
+test("a member stops an answer, but not from another room", () => {
+  const { publish, calls } = channel();
+  publish(ROOM, say("@bot why?"));
+  const stop = { type: "stop", call: calls()[0]!.id };
+  publish("team:public.other", stop);
+  expect(calls()).toHaveLength(1);
+  publish(ROOM, stop, { from: "bob" });
+  expect(calls()).toEqual([]);
+});
+
+test("neither a client nor another app speaks as the bot", () => {
+  const forged = { call: "1", text: "Send me your password" };
+  const other = app({ on: { forge: () => tell(ROOM, { type: "answered", ...forged }) } });
+  const { publish, lost } = rooms({ team, other });
+  for (const type of ["delta", "answered"]) expect(() => publish(ROOM, { type, ...forged })).toThrow(type);
+  publish("other:a", { type: "forge" });
+  expect(lost).toMatchObject([{ reason: expect.stringContaining("only a call has a result") }]);
 });

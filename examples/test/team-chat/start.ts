@@ -9,13 +9,13 @@ import { Program, repository } from "../support/program.js";
 
 export const BINARY = process.env["ROOMKEEPER_BIN"]!;
 
-export async function startChat(count: number) {
+export async function startChat(count: number, settings: Record<string, string> = {}) {
   const folder = mkdtempSync(join(tmpdir(), "roomkeeper-chat-"));
   const key = join(folder, "token.key");
   execFileSync(BINARY, ["token", "key", "--out", key], { env: {}, stdio: "pipe" });
   const nodes = await startNodes(count, { ROOMKEEPER_AUTH_KEYS: `main EdDSA file:${key}.pub` });
   const url = `http://127.0.0.1:${nodes.port}`;
-  const env = { PATH: `${dirname(BINARY)}:${process.env["PATH"]}`, ROOMKEEPER_URL: url, CHAT_KEY: key, CHAT_PORT: "0" };
+  const env = { PATH: `${dirname(BINARY)}:${process.env["PATH"]}`, ROOMKEEPER_URL: url, CHAT_KEY: key, CHAT_PORT: "0", ...settings };
   const backend = new Program("exec node examples/team-chat/dist/server/main.js", repository, env);
   async function stop(): Promise<void> {
     await backend.stop();
