@@ -185,6 +185,56 @@ export function value<Type>(name: string): Value<Type>;
  */
 export function tell(room: Room | string, event: Event, after_ms?: number): void;
 
+/** Why a call did not succeed. */
+export type CallError = "status" | "unreachable" | "too_large" | "not_configured" | "too_many_calls" | "timeout" | "interrupted" | "cancelled";
+
+/** The event that ends a call. It comes from `~cluster:calls`. */
+export interface CallResult<CallContext = any, Body = any> {
+  /** The call's `reply`. */
+  readonly type: string;
+  /** The call's id. */
+  readonly call: string;
+  readonly context: CallContext;
+  /** Whether a whole response with a status of 2xx arrived. */
+  readonly ok: boolean;
+  /** The HTTP status, if a response began. */
+  readonly status?: number;
+  /** The response's JSON, or else its text. A stream has none. */
+  readonly body?: Body;
+  /** With `stream`: the text of all deltas, also after a failure. */
+  readonly text?: string;
+  readonly error?: CallError;
+  /** The call's place in a chain of calls that results began, from 1. */
+  readonly depth: number;
+}
+
+/** A message with the next part of a streamed answer. The first one of each call has no text. */
+export interface Delta {
+  readonly type: "delta";
+  readonly call: string;
+  readonly text: string;
+}
+
+export interface CallOptions {
+  /** The handler of `told` that receives the `CallResult`. */
+  reply: string;
+  /** A JSON value that returns with the result. */
+  context?: unknown;
+  /** Publishes the text of the response's server-sent events as `Delta` messages, without running a handler. */
+  stream?: boolean | undefined;
+}
+
+/**
+ * Posts `request` as JSON to a service that the operator has added, once the event is stored. Returns the call's id, which is also its
+ * `Idempotency-Key`.
+ *
+ * The service may receive the request more than once. The result arrives once, also if nodes fail.
+ */
+export function call(service: string, request: unknown, options: CallOptions): string;
+
+/** Ends a call of this room early: its result has the error `cancelled`. Does nothing if the call has ended. */
+export function cancel(id: string): void;
+
 /** Publishes a message of the room's own, right behind the event. */
 export function send(data: unknown): void;
 
@@ -208,6 +258,20 @@ export interface Caller {
   from?: string;
   /** Whether its token has `manage`, so that it needs no grant. */
   manage?: boolean;
+}
+
+/** A call that waits for a test to answer it. */
+export interface OpenCall {
+  readonly id: string;
+  readonly room: string;
+  readonly service: string;
+  readonly request: any;
+  /** Streams a part of the answer: `sent(room)` gains a delta. Needs `stream: true`. */
+  delta(text: string): void;
+  /** Ends the call with a response. The default status is 200. */
+  answer(body?: unknown, status?: number): void;
+  /** Ends the call without a whole response. */
+  fail(error: Exclude<CallError, "status">): void;
 }
 
 /** Rooms in memory, for tests. A room's first client creates it. Without a grant, calls throw an error that begins with "no grant". */
@@ -236,7 +300,9 @@ export interface Rooms {
   advance(ms: number): void;
   /** Ends a session. */
   end(room: string, why: "idle" | "lifetime" | "closed"): void;
-  /** What the room's app sent. */
+  /** The calls that have no result yet, oldest first. */
+  calls(): OpenCall[];
+  /** What the room's app sent, and the deltas of its calls. */
   sent(room: string): unknown[];
   /** Events that apps told and that were refused. */
   readonly lost: readonly { from: string; room: string; event: Event; reason: string }[];

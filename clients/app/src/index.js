@@ -6,5 +6,5 @@ const memory = new Memory();
 const made = library(memory);
 
 export { Refused };
-export const { app, refuse, table, value, tell, send, grant, revoke } = made;
+export const { app, refuse, table, value, tell, send, grant, revoke, call, cancel } = made;
 export const rooms = (apps, options) => memory.rooms(made, apps, options);

@@ -159,6 +159,22 @@ function sinceOf(options) {
   throw new RangeError(`grant(user, actions, { since }) is "${String(since)}": expected "now" or "beginning"`);
 }
 
+/** The receiver of calls, and the sender of their results. The events are those of crates/apps/src/outbox/calls/intent.rs. */
+export const CALLS = "~cluster:calls";
+
+/** The options of a call, checked. */
+function callOptionsOf(options) {
+  if (typeof options !== "object" || options === null) {
+    throw new TypeError(`call(service, request, options) is ${nameOf(options)}: expected { reply }, the name of a handler of \`told\``);
+  }
+  const { reply, context, stream = false, ...others } = options;
+  for (const name of keys(others)) throw new TypeError(`call(service, request, { ${name} }): unknown, expected reply, context, stream`);
+  if (typeof stream !== "boolean") throw new TypeError(`call(service, request, { stream }) is ${nameOf(stream)}: expected a boolean`);
+  return { reply: text(reply, "call(service, request, { reply })"), context, stream };
+}
+
+const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
+
 const PLACES = ["local", "round_robin", "least_loaded"];
 const UNITS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 /** Shortest and longest idle time and lifetime of a session. */
@@ -216,6 +232,13 @@ const NO_DETAILS = freeze({ canManage: false });
  */
 export function library(host) {
   const apps = new WeakSet();
+  /** While a handler runs: `{ told, depth, isOverLimit }`. The last two are about the call whose result it handles. */
+  let running;
+
+  const current = (name) => {
+    if (running) return running;
+    throw new RangeError(`${name} works only in handlers of events`);
+  };
 
   const reject = (why, isSessionOver) => {
     host.refuse(why, isSessionOver);
@@ -301,6 +324,7 @@ export function library(host) {
 
     tell(room, event, after_ms = 0) {
       const name = text(typeof room === "object" && room !== null ? room.name : room, "tell(room)");
+      if (name === CALLS) throw new TypeError(`tell("${CALLS}"): this is no room, use call(service, request, { reply })`);
       if (typeof event?.type !== "string") throw new TypeError('tell(room, event): an event is an object with a "type"');
       host.tell(name, encodeSent(event, "event"), delay(after_ms));
     },
@@ -315,6 +339,25 @@ export function library(host) {
 
     revoke(user) {
       host.grant(text(user, "revoke(user)"), [], undefined);
+    },
+
+    call(service, request, options) {
+      const { told, depth, isOverLimit } = current("call");
+      const { reply, context, stream } = callOptionsOf(options);
+      if (!told[reply]) throw new TypeError(`call(service, request, { reply: "${reply}" }): the app needs the handler told.${reply}`);
+      if (request === undefined) throw new TypeError("call(service, request) is undefined: expected a JSON value");
+      const id = crypto.randomUUID();
+      const call = encodeSent({ id, service: text(service, "call(service)"), request, reply, context, stream, depth: depth + 1 }, "call");
+      // Otherwise an app that calls again after every failure would never stop.
+      if (isOverLimit) console.error(`call("${service}") was dropped: its handler runs for too_many_calls, so retry with a timer`);
+      else host.tell(CALLS, `{"call":${call}}`, 0);
+      return id;
+    },
+
+    cancel(id) {
+      current("cancel");
+      if (!UUID.test(text(id, "cancel(id)"))) throw new RangeError("cancel(id): expected the id that call() returned");
+      host.tell(CALLS, stringify({ cancel: id }), 0);
     },
 
     /** For the host: what it needs of an app to run it. Everything is JSON text, a string or a number. */
@@ -367,6 +410,24 @@ export function library(host) {
         return settled(handler(name === "edit" ? { target, data } : { target }, context), name);
       };
 
+      /** Runs the handler of an event or change. Returns its answer, if it has one. */
+      const dispatch = (data, context, change, target) => {
+        const { via, now, room } = context;
+        if (change) {
+          if (session) use(via, now, room.name);
+          const answer = decide(change, data, target, context);
+          return answer === undefined ? undefined : encodeSent(answer, "the answer");
+        }
+        if (typeof data?.type !== "string") refuse('an event is an object with a "type"');
+        if (session && via === "timer" && (data.type === "expire" || data.type === "end")) return end(data, context);
+        if (session) use(via, now, room.name);
+        const group = via === "client" ? "on" : "told";
+        const handler = find(groups[group], data.type, "event");
+        const answer = settled(handler(data, context), group, data.type);
+        return via === "client" && answer !== undefined ? encodeSent(answer, "the answer") : undefined;
+      };
+      const outsideChain = freeze({ told: groups.told, depth: 0, isOverLimit: false });
+
       return {
         about: encode(about, "app"),
 
@@ -379,18 +440,13 @@ export function library(host) {
           const data = read(event, "the event");
           const { ref, canManage, change, target } = details ? parse(details) : NO_DETAILS;
           const context = { id, from, via, now, room: roomOf(room), ref: ref ?? undefined, canManage };
-          if (change) {
-            if (session) use(via, now, room);
-            const answer = decide(change, data, target, context);
-            return answer === undefined ? undefined : encodeSent(answer, "the answer");
+          const isResult = via === "room" && from === CALLS;
+          running = isResult ? { told: groups.told, depth: data.depth, isOverLimit: data.error === "too_many_calls" } : outsideChain;
+          try {
+            return dispatch(data, context, change, target);
+          } finally {
+            running = undefined;
           }
-          if (typeof data?.type !== "string") refuse('an event is an object with a "type"');
-          if (session && via === "timer" && (data.type === "expire" || data.type === "end")) return end(data, context);
-          if (session) use(via, now, room);
-          const group = via === "client" ? "on" : "told";
-          const handler = find(groups[group], data.type, "event");
-          const answer = settled(handler(data, context), group, data.type);
-          return via === "client" && answer !== undefined ? encodeSent(answer, "the answer") : undefined;
         },
 
         /** Changes a room's rows from those of an older version to those of this one. */

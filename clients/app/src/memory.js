@@ -1,6 +1,7 @@
 // Rooms in memory, for tests of apps. Everything happens at once: an event, what it tells other rooms, and what they tell.
 import { Buffer } from "node:buffer";
-import { ACTIONS, actionsOf, MEMBER, Refused } from "./library.js";
+import { Calls } from "./calls.js";
+import { ACTIONS, actionsOf, CALLS, MEMBER, Refused } from "./library.js";
 import { sandboxed } from "./sandbox.js";
 
 /** Most rows that one list returns. */
@@ -134,7 +135,14 @@ export class Memory {
     const sentOf = (room) => sent.get(room) ?? sent.set(room, []).get(room);
     const idOf = () => `00000000-0000-7000-8000-${String(++ids).padStart(12, "0")}`;
 
+    const calls = new Calls({
+      send: (room, data) => sentOf(room).push(data),
+      tell: (room, event) => due.push({ from: CALLS, room, event: stringify(event), at: now }),
+      deliver: () => deliver(now),
+    });
+
     const forget = (room) => {
+      calls.forget(room);
       states.delete(room);
       sent.delete(room);
       for (let at = due.length - 1; at >= 0; at--) if (due[at].from === room && due[at].room === room) due.splice(at, 1);
@@ -164,7 +172,10 @@ export class Memory {
       }
       const [result, tells, sends] = [turns.map((turn) => turn.result), turns.flatMap((turn) => turn.tells), turns.flatMap((turn) => turn.sends)];
       sentOf(room).push(...sends.map((data) => parse(data)));
-      due.push(...tells.map((tell) => ({ ...tell, from: room, at: now + tell.after_ms })));
+      for (const tell of tells) {
+        if (tell.room === CALLS) calls.take(room, parse(tell.event));
+        else due.push({ ...tell, from: room, at: now + tell.after_ms });
+      }
       if (via === "timer" && result[0] !== undefined) forget(room);
       return result.map((answer) => answer && parse(answer));
     };
@@ -228,6 +239,7 @@ export class Memory {
         run(room, [JSON.stringify({ type: "end", why })], room, "timer");
         deliver(now);
       },
+      calls: () => calls.list(),
       sent: sentOf,
       lost,
     };

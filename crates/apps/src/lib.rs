@@ -2,7 +2,7 @@
 //!
 //! - `executor`: gives each room's events to the sandbox in rounds, proposes the results, and computes views.
 //! - `sessions`: rooms that belong to one visitor: where they are placed, and how they end.
-//! - `outbox`: delivers the events that apps tell, their timers, and the notices of grants.
+//! - `outbox`: delivers the events that apps tell, their timers, their calls to services, and the notices of grants.
 //!
 //! Absent here: JavaScript (the crate `sandbox`), and what an app's result does to a room's rows (the crate `room`).
 
@@ -12,5 +12,5 @@ mod outbox;
 mod sessions;
 
 pub use executor::Executor;
-pub use outbox::Outbox;
+pub use outbox::{Outbox, PostError, Response, Service, Services};
 pub use sessions::Sessions;

@@ -39,12 +39,37 @@ label! {
     }
 }
 
+label! {
+    /// How a call ended. Except for `ok`, the text is the result's `error`.
+    pub(crate) CallOutcome, "outcome" {
+        /// A whole response with a status of 2xx arrived.
+        Ok = "ok",
+        /// The response had another status.
+        Status = "status",
+        /// Every attempt's connection failed.
+        Unreachable = "unreachable",
+        /// The response exceeds a limit.
+        TooLarge = "too_large",
+        /// There is no such service for this app.
+        NotConfigured = "not_configured",
+        /// The call exceeds a limit of its room or node.
+        TooManyCalls = "too_many_calls",
+        /// The service took too long.
+        Timeout = "timeout",
+        /// The stream broke off, or the room's owner changed.
+        Interrupted = "interrupted",
+        /// The app cancelled it.
+        Cancelled = "cancelled",
+    }
+}
+
 /// Metrics of the apps of rooms owned here.
 #[derive(Debug, Clone)]
 pub(crate) struct AppMetrics {
     pub(crate) events: Table<EventOutcome, Counter>,
     pub(crate) run_duration: Histogram,
     pub(crate) tells: Table<TellOutcome, Counter>,
+    pub(crate) calls: Table<CallOutcome, Counter>,
     pub(crate) overdue: Overdue,
 }
 
@@ -54,6 +79,7 @@ impl Default for AppMetrics {
             events: Table::default(),
             run_duration: Histogram::new(&PUBLISH_BOUNDS),
             tells: Table::default(),
+            calls: Table::default(),
             overdue: Overdue::default(),
         }
     }
@@ -70,6 +96,8 @@ impl AppMetrics {
         of.register("app_workers_lost", help, Shared(workers_lost));
         let help = "Events that apps sent with `tell`, including timers, by outcome";
         of.register("app_tells", help, self.tells.clone());
+        let help = "Calls from apps to services, by outcome: `ok`, or the result's error";
+        of.register("app_calls", help, self.calls.clone());
         let help = "Time that the oldest undelivered event of an app has been due";
         of.register_with_unit("app_tells_overdue", help, Unit::Seconds, self.overdue.clone());
     }

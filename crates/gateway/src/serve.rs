@@ -16,7 +16,7 @@ use hyper::service::{Service, service_fn};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use prometheus_client::registry::Registry;
-use roomkeeper_apps::{Executor, Outbox, Sessions};
+use roomkeeper_apps::{Executor, Outbox, Services, Sessions};
 use roomkeeper_cluster::Reads;
 use roomkeeper_cluster::Relayed;
 use roomkeeper_identity::Access;
@@ -46,6 +46,7 @@ const HTTP_BUFFER: usize = 64 << 10;
 pub struct Gateway {
     edge: Arc<Edge>,
     pages: Pages,
+    services: Option<Arc<dyn Services>>,
 }
 
 /// Static files that anybody may have.
@@ -85,7 +86,7 @@ impl Gateway {
             origins: origins.into(),
             draining: Draining::default(),
         };
-        Self { edge: Arc::new(edge), pages: Pages::default() }
+        Self { edge: Arc::new(edge), pages: Pages::default(), services: None }
     }
 
     /// Adds web pages to the client port and to the admin port. They are served without authentication, so they must be
@@ -93,6 +94,12 @@ impl Gateway {
     #[must_use]
     pub fn with_pages(self, for_clients: Router, for_operators: Router) -> Self {
         Self { pages: Pages { for_clients, for_operators }, ..self }
+    }
+
+    /// Lets apps call these services.
+    #[must_use]
+    pub fn with_services(self, services: Arc<dyn Services>) -> Self {
+        Self { services: Some(services), ..self }
     }
 
     /// The rooms behind this gateway, for other transports.
@@ -178,11 +185,11 @@ impl Gateway {
         listener: TcpListener,
         shutdown: CancellationToken,
     ) -> BoxFuture<'static, io::Result<()>> {
-        let Self { edge, pages } = self;
+        let Self { edge, pages, services } = self;
         // Boxed, like the others, so that it is compiled in this crate and not again in every program that awaits it.
         Box::pin(async move {
             listener.local_addr()?;
-            let _background = spawn_background(&edge);
+            let _background = spawn_background(&edge, services);
             let router = routes::client(edge.clone()).merge(pages.for_clients);
             accept_until(&edge, (listener, Port::Client), edge.rooms.host.take_relays(), router, shutdown)
                 .await;
@@ -198,16 +205,17 @@ impl Gateway {
 }
 
 /// Starts the gateway's background work, which ends when the set is dropped. Each job has its own task, so that none delays fan-out.
-fn spawn_background(edge: &Arc<Edge>) -> JoinSet<()> {
-    let jobs: [fn(Arc<Edge>) -> BoxFuture<'static, ()>; 6] = [
+fn spawn_background(edge: &Arc<Edge>, services: Option<Arc<dyn Services>>) -> JoinSet<()> {
+    let jobs: [fn(Arc<Edge>) -> BoxFuture<'static, ()>; 5] = [
         |edge| Box::pin(async move { edge.rooms.hub.run(edge.rooms.host.clock()).await }),
         |edge| Box::pin(async move { edge.rooms.limiter.sweep().await }),
         |edge| Box::pin(async move { edge.rooms.access.follow_providers().await }),
         |edge| Box::pin(async move { match edge.executor.load().await {} }),
-        |edge| Box::pin(async move { Outbox::run(edge.rooms.clone(), edge.executor.clone()).await }),
         |edge| Box::pin(async move { edge.rooms.write_audit_log().await }),
     ];
-    jobs.into_iter().map(|job| job(edge.clone())).collect()
+    let outbox: BoxFuture<'_, ()> =
+        Box::pin(Outbox::run(edge.rooms.clone(), edge.executor.clone(), services));
+    jobs.into_iter().map(|job| job(edge.clone())).chain([outbox]).collect()
 }
 
 /// Leads a planned stop of a gateway that serves.

@@ -31,15 +31,17 @@ pub enum RecordTable {
     Webhooks = 0,
     /// Erasures of users.
     Erasures = 1,
+    /// The services that apps call, by name.
+    Services = 2,
 }
 
 impl RecordTable {
-    const ALL: [Self; 2] = [Self::Webhooks, Self::Erasures];
+    const ALL: [Self; 3] = [Self::Webhooks, Self::Erasures, Self::Services];
 
     /// The most records that the table holds.
     pub const fn records_max(self) -> usize {
         match self {
-            Self::Webhooks => 32,
+            Self::Webhooks | Self::Services => 32,
             Self::Erasures => 10_000,
         }
     }
@@ -50,6 +52,7 @@ impl fmt::Display for RecordTable {
         f.write_str(match self {
             Self::Webhooks => "webhooks",
             Self::Erasures => "erasures",
+            Self::Services => "services",
         })
     }
 }

@@ -21,6 +21,7 @@ mod recover;
 mod replay;
 mod room;
 mod serve;
+mod service;
 mod settings;
 mod setup;
 mod status;
@@ -89,6 +90,8 @@ enum Command {
     User(user::UserArgs),
     /// Send the messages of rooms to your backend
     Webhook(webhook::WebhookArgs),
+    /// Name the HTTP services that apps may call
+    Service(service::ServiceArgs),
     /// Deploy and manage apps, and read their logs
     App(app::AppArgs),
     /// Show the audit log, and export or verify proofs of messages
@@ -204,6 +207,7 @@ async fn run(command: Command) -> ExitCode {
         Command::Room(args) => room::run(args).await.map(|()| FINE),
         Command::User(args) => user::run(args).await,
         Command::Webhook(args) => webhook::run(args).await,
+        Command::Service(args) => service::run(args).await,
         Command::App(args) => app::run(args).await,
         Command::Audit(args) => audit::run(args).await,
         Command::Login(args) => login::run(args).await.map(|()| FINE),

@@ -328,6 +328,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     let app_log = node.app_log().clone();
     let apps = apps(args.dev_apps.is_some(), move |line| app_log.push(line));
     let gateway = Gateway::new(node.clone(), hub, config.gateway.clone(), access, apps)
+        .with_services(Arc::new(roomkeeper_services::Directory::new(node.clone())))
         .with_pages(for_clients.merge(console::sdk()).merge(pages_beside_apps), for_operators);
     let mut registry = metrics::registry(node.clone());
     gateway.register_metrics(&mut registry);
@@ -350,6 +351,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     let for_operators = roomkeeper_gateway::admin::router(node.clone(), self::apps(false, |_| {}))
         .merge(backups::router(backups))
         .merge(webhooks)
+        .merge(roomkeeper_services::router(node.clone()))
         .merge(erasure)
         .merge(figures.clone())
         .merge(monitor.router())

@@ -45,13 +45,14 @@ const MAY_USE: &[(&str, &str)] = &[
     ),
     ("monitoring", "types telemetry net cluster backup rooms"),
     ("webhooks", "types text sabotage protocol auth ring room tls net meta cluster rooms"),
+    ("services", "types auth cluster apps webhooks"),
     ("erasure", "types protocol auth room export meta cluster relay rooms"),
     ("client", "types text protocol tls net"),
     ("bench", "text client"),
     ("cli", "types auth backup client bench text tls"),
     (
         "roomkeeper",
-        "types sabotage text protocol auth tls net sandbox cluster backup identity rooms gateway monitoring webhooks erasure client bench cli",
+        "types sabotage text protocol auth tls net sandbox cluster backup identity rooms gateway monitoring webhooks services erasure client bench cli",
     ),
     ("chaos-tests", "types sabotage auth tls client bench"),
 ];
@@ -75,7 +76,7 @@ const ONLY: &[(&str, &[&str])] = &[
     ("tokio-tungstenite", &["gateway", "relay", "client", "bench", "chaos-tests"]),
     ("http", &["gateway", "relay"]),
     // The binary adds the console and some admin routes.
-    ("axum", &["gateway", "monitoring", "webhooks", "erasure", "roomkeeper"]),
+    ("axum", &["gateway", "monitoring", "webhooks", "services", "erasure", "roomkeeper"]),
 ];
 
 /// What the pure crates must not have: a runtime, files, sockets, randomness.

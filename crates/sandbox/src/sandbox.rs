@@ -113,7 +113,7 @@ impl Sandbox {
                 let library: Object = export(&ctx, "roomkeeper:library", source, "library")?.call((host,))?;
                 ctx.globals().set("roomkeeper", library.clone())?;
                 let source =
-                    "export const { app, refuse, table, value, tell, send, grant, revoke } = roomkeeper;";
+                    "export const { app, refuse, table, value, tell, send, grant, revoke, call, cancel } = roomkeeper;";
                 Module::evaluate(ctx.clone(), "roomkeeper:app", source)?.finish::<()>()?;
                 ctx.globals().remove("roomkeeper")?;
 
@@ -367,11 +367,13 @@ fn thrown(ctx: &Ctx<'_>, error: Error, origins: &Origins) -> (String, bool) {
 /// What to do about a name that an app does not have.
 fn missing(message: &str) -> &'static str {
     match message.strip_suffix(" is not defined") {
-        Some("app" | "refuse" | "table" | "value" | "tell" | "send" | "grant" | "revoke") => {
-            ": import it from \"roomkeeper:app\""
-        }
+        Some(
+            "app" | "refuse" | "table" | "value" | "tell" | "send" | "grant" | "revoke" | "call" | "cancel",
+        ) => ": import it from \"roomkeeper:app\"",
         Some("setTimeout" | "setInterval") => ": `tell(room, event, ms)` sends an event later",
-        Some("fetch" | "WebSocket" | "XMLHttpRequest") => ": apps have no network, only `tell(room, event)`",
+        Some("fetch" | "WebSocket" | "XMLHttpRequest") => {
+            ": apps have no network, only `tell(room, event)` and `call(service, request, { reply })`"
+        }
         Some("Intl") => ": apps have no locale data, so format in the client",
         _ => "",
     }

@@ -78,7 +78,8 @@ pub(crate) fn router(node: Node) -> Router {
 }
 
 /// A status and its reason, which also goes into the audit log.
-struct Refused(StatusCode, String);
+#[derive(Debug)]
+pub struct Refused(pub StatusCode, pub String);
 
 impl IntoResponse for Refused {
     fn into_response(self) -> Response {

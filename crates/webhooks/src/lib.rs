@@ -30,10 +30,10 @@ use roomkeeper_cluster::Node;
 use roomkeeper_rooms::Rooms;
 use tokio_util::sync::CancellationToken;
 
-pub use admin::{AddWebhook, Listed, Listing, PATH};
+pub use admin::{AddWebhook, Listed, Listing, PATH, Refused};
 pub use dispatcher::{Dispatcher, Environment, Handle};
 pub use progress::{Failures, Incident, Progress};
-pub use transport::{Failure, HttpTransport, Request, Transport};
+pub use transport::{Failure, HttpTransport, Request, Transport, describe, http_client, retry_after};
 pub use webhook::{Endpoint, Secret, Webhook, WebhookName};
 
 /// Starts this node's part, and returns the routes for the admin port.

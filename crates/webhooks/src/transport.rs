@@ -82,16 +82,23 @@ impl HttpTransport {
     /// # Errors
     /// The HTTP client cannot be built.
     pub fn new() -> reqwest::Result<Self> {
-        Client::builder()
-            .no_proxy()
-            .redirect(redirect::Policy::none())
-            .connect_timeout(CONNECT_TIMEOUT)
-            .pool_idle_timeout(IDLE_TIMEOUT)
-            .user_agent(concat!("roomkeeper/", env!("CARGO_PKG_VERSION")))
-            .tls_backend_preconfigured(Roots::default().client_config())
-            .build()
-            .map(Self)
+        http_client().map(Self)
     }
+}
+
+/// A client that connects directly and follows no redirects. Blocks while it reads the system's certificate authorities.
+///
+/// # Errors
+/// It cannot be built.
+pub fn http_client() -> reqwest::Result<Client> {
+    Client::builder()
+        .no_proxy()
+        .redirect(redirect::Policy::none())
+        .connect_timeout(CONNECT_TIMEOUT)
+        .pool_idle_timeout(IDLE_TIMEOUT)
+        .user_agent(concat!("roomkeeper/", env!("CARGO_PKG_VERSION")))
+        .tls_backend_preconfigured(Roots::default().client_config())
+        .build()
 }
 
 impl Transport for HttpTransport {
@@ -119,7 +126,8 @@ impl Transport for HttpTransport {
     }
 }
 
-fn retry_after(response: &Response) -> Option<Duration> {
+/// The header `Retry-After`, if it is a number of seconds.
+pub fn retry_after(response: &Response) -> Option<Duration> {
     response.headers().get(RETRY_AFTER)?.to_str().ok()?.parse().ok().map(Duration::from_secs)
 }
 
@@ -133,7 +141,7 @@ async fn discard_body(mut response: Response) {
 }
 
 /// The root cause, such as "cannot connect: Connection refused".
-fn describe(error: &reqwest::Error) -> String {
+pub fn describe(error: &reqwest::Error) -> String {
     let causes = std::iter::successors(Some(error as &dyn Error), |error| (*error).source());
     let cause = explain(error, "those that the node's system trusts, or SSL_CERT_FILE names")
         .or_else(|| causes.last().map(ToString::to_string))

@@ -95,7 +95,7 @@ impl fmt::Display for WebhookName {
 /// A receiver's URL. `Display` and `Debug` omit its user, password and query, which may be credentials.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub struct Endpoint(pub(crate) Url);
+pub struct Endpoint(pub Url);
 
 impl FromStr for Endpoint {
     type Err = &'static str;
@@ -106,9 +106,7 @@ impl FromStr for Endpoint {
         let url = url.ok_or(
             "expected a URL that starts with https:// or http://, such as https://example.com/hooks",
         )?;
-        (url.as_str().len() <= URL_LEN_MAX)
-            .then_some(Self(url))
-            .ok_or("a webhook's URL has at most 2048 characters")
+        (url.as_str().len() <= URL_LEN_MAX).then_some(Self(url)).ok_or("a URL has at most 2048 characters")
     }
 }
 

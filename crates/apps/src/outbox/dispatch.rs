@@ -2,7 +2,7 @@
 //!
 //! A pass delivers page by page, in order, and waits for its receivers. The passes of different apps run side by side, so that none
 //! waits for a slow app's handlers. They share one table, so a large backlog delays the others by up to [`SCAN_EVERY`].
-//! A backlog of notices is read only once, and then skipped.
+//! A backlog of notices is read only once, and then skipped. So are calls, which belong to no pass.
 
 use std::collections::{HashMap, HashSet};
 use std::panic::resume_unwind;
@@ -18,7 +18,8 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::backoff::Backoff;
-use super::{Outbox, RETRY, between, is_notice, sweep, waits};
+use super::calls::{Schedule, Skipped, is_call};
+use super::{Outbox, RETRY, between, is_notice, reading_delay, sweep, waits};
 
 /// Longest pause between two scans of a shard: it may have a new owner.
 const SCAN_EVERY: Duration = Duration::from_secs(1);
@@ -26,9 +27,6 @@ const SCAN_EVERY: Duration = Duration::from_secs(1);
 const PAGE_BYTES: usize = 256 << 10;
 /// An entry with a stamp this old, in milliseconds, is applied, or the shard has another owner by now.
 const IN_FLIGHT_MAX: u64 = 10 * 60_000;
-/// Each scan reads all events that wait. The next one is put off by this much for each event and each KiB: about 20 times the cost of
-/// reading them.
-const DELAY_PER_WAITING: Duration = Duration::from_micros(20);
 /// Timers cannot wait for less.
 const DELAY_MIN: Duration = Duration::from_millis(1);
 
@@ -75,6 +73,7 @@ pub(super) async fn serve(outbox: &Arc<Outbox>, shard: ShardId) {
                 // The node is stopping.
                 Err(_) => return,
             },
+            () = dispatcher.calls.task_ended() => {}
             // The new version may take what the old one failed at.
             Ok(()) = versions.changed() => dispatcher.forget_pauses(),
             () = sleep(pause) => {}
@@ -111,6 +110,7 @@ struct Dispatcher {
     scanned: Instant,
     /// By how much each group's waiting events put off the next scan, until its pass ends.
     delays: HashMap<Group, Duration>,
+    calls: Schedule,
 }
 
 impl Dispatcher {
@@ -128,6 +128,7 @@ impl Dispatcher {
             is_drained: false,
             scanned: Instant::now(),
             delays: HashMap::new(),
+            calls: Schedule::new(),
         }
     }
 
@@ -142,12 +143,18 @@ impl Dispatcher {
             return Ok(delay);
         }
         self.delays.clear();
-        let from = self.earliest_for(self.oldest_notice.is_none());
+        let from = self.calls.begin_scan(self.earliest_for(self.oldest_notice.is_none()));
+        let (mut skipped, mut newest_call) = (Skipped::default(), Timestamp(0));
         let (mut pages, started, mut oldest) = (Pages::new(owned, from), Instant::now(), self.oldest_notice);
         let (mut oldest_event, mut newest_notice) = (None, Timestamp(0));
         let (apps, mut starting) = (outbox.rooms.host.apps().borrow().clone(), HashSet::new());
         while let Some(page) = pages.next(outbox).await? {
             for (due, tell) in page {
+                if is_call(&tell) {
+                    newest_call = due.time;
+                    self.calls.offer((outbox, owned), (due, tell), &mut skipped);
+                    continue;
+                }
                 oldest = Some(oldest.map_or(due.time, |oldest| oldest.min(due.time)));
                 let group = group_of(&due, &tell, &apps);
                 match group {
@@ -159,8 +166,7 @@ impl Dispatcher {
                     continue;
                 }
                 if self.busy.contains(&group) || backoff.is_some_and(|it| waits(it, &tell, started)) {
-                    let kib = u32::try_from(tell.event.len() / 1_024).unwrap_or(u32::MAX);
-                    *self.delays.entry(group).or_default() += DELAY_PER_WAITING + kib * DELAY_PER_WAITING;
+                    *self.delays.entry(group).or_default() += reading_delay(&tell);
                     continue;
                 }
                 if group == Group::Notices {
@@ -170,10 +176,12 @@ impl Dispatcher {
                 starting.insert(group);
             }
         }
+        self.calls.end_scan(skipped);
         let now = pages.now;
         self.is_drained = oldest.is_none() && pages.next_due.is_none();
         outbox.executor.metrics.overdue.set(owned.shard(), oldest.map(|oldest| between(oldest, now)));
-        let settled = Timestamp(now.millis().saturating_sub(IN_FLIGHT_MAX));
+        // A call is due at its entry's stamp, like a notice.
+        let settled = Timestamp(now.millis().saturating_sub(IN_FLIGHT_MAX)).max(newest_call);
         self.earliest = self.earliest.max(settled.min(oldest.unwrap_or(now)));
         // A notice is due at its entry's stamp, and later entries add nothing before that.
         self.earliest_event = self.earliest_event.max(newest_notice.min(oldest_event.unwrap_or(now)));
@@ -181,6 +189,7 @@ impl Dispatcher {
         let retries = self.backoffs.values_mut().filter_map(|backoff| backoff.forget_before(started));
         let retries = retries.map(|at| at.saturating_duration_since(Instant::now()).max(RETRY));
         Ok(retries
+            .chain(self.calls.resume_at().map(|at| DELAY_MIN.max(at - Instant::now())))
             .chain(pages.next_due.map(|next| between(owned.now(), next)))
             .fold(SCAN_EVERY, Duration::min))
     }
@@ -236,7 +245,7 @@ async fn pass(
     let (mut pages, started) = (Pages::new(owned, earliest), Instant::now());
     let apps = outbox.rooms.host.apps().borrow().clone();
     while let Some(mut page) = pages.next(outbox).await.map_err(|error| unreadable(owned.shard(), &error))? {
-        page.retain(|(due, tell)| group_of(due, tell, &apps) == *group);
+        page.retain(|(due, tell)| !is_call(tell) && group_of(due, tell, &apps) == *group);
         let count = page.len();
         let done = outbox.deliver_page(page, (pages.now, started), backoff).await;
         outbox.rooms.host.outbox_resumed().await;

@@ -9,9 +9,11 @@
 //!
 //! A backup pauses the start of deliveries and sweeps for a moment, so that its views of the shards agree on each event.
 //!
-//! `dispatch` decides when to deliver, `backoff` when to retry, and `to_room` is the destination for rooms.
+//! `dispatch` decides when to deliver, `backoff` when to retry, and `to_room` is the destination for rooms. Events for services take
+//! their own path, `calls`.
 
 mod backoff;
+mod calls;
 mod dispatch;
 mod to_room;
 
@@ -33,7 +35,10 @@ use tokio::time::Instant;
 use crate::executor::Executor;
 use crate::metrics::TellOutcome;
 use backoff::{Backoff, Obstacle, Stream};
+use calls::Calls;
 use to_room::ToRoom;
+
+pub use calls::{PostError, Response, Service, Services};
 
 /// Pause before a failed delivery is retried. It doubles while nothing can be delivered.
 const RETRY: Duration = Duration::from_millis(250);
@@ -45,6 +50,9 @@ const AT_ONCE: usize = 64;
 const BATCH_MAX: usize = 64;
 /// Most events of one sweep.
 const SWEEP_MAX: usize = 256;
+/// Each scan reads all events that wait. The next one is put off by this much for each event and each KiB: about 20 times the cost of
+/// reading them.
+const DELAY_PER_WAITING: Duration = Duration::from_micros(20);
 
 /// An event in the outbox.
 type Pending = (Due, TellRow);
@@ -74,13 +82,14 @@ pub struct Outbox {
     rooms: Arc<Rooms>,
     executor: Arc<Executor>,
     to_room: ToRoom,
+    calls: Calls,
 }
 
 impl Outbox {
-    /// Delivers for as long as the node runs.
-    pub async fn run(rooms: Arc<Rooms>, executor: Arc<Executor>) {
+    /// Delivers for as long as the node runs. Without `services`, calls fail.
+    pub async fn run(rooms: Arc<Rooms>, executor: Arc<Executor>, services: Option<Arc<dyn Services>>) {
         let to_room = ToRoom { rooms: rooms.clone(), executor: executor.clone() };
-        let outbox = Arc::new(Self { rooms, executor, to_room });
+        let outbox = Arc::new(Self { rooms, executor, to_room, calls: Calls::new(services) });
         let shards = outbox.rooms.host.shards();
         let shards: FuturesUnordered<_> =
             shards.iter().map(|shard| dispatch::serve(&outbox, shard)).collect();
@@ -175,6 +184,11 @@ impl Outbox {
 
 fn is_notice(due: &Due) -> bool {
     matches!(due.what, DueKind::Tell(id) if id.is_notice())
+}
+
+/// By how much an event that waits puts off the next scan.
+fn reading_delay(tell: &TellRow) -> Duration {
+    DELAY_PER_WAITING + u32::try_from(tell.event.len() / 1_024).unwrap_or(u32::MAX) * DELAY_PER_WAITING
 }
 
 /// Zero if `later` is earlier.

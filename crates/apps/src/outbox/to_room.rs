@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use roomkeeper_auth::Identity;
-use roomkeeper_protocol::ErrorCode;
+use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::row::TellRow;
 use roomkeeper_rooms::{AppRuntime, Call, Deadline, Failure, LocalRoom, Rooms, errors, publish_of};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{MessageId, Via};
 use tokio::time::Instant;
 
-use super::{Destination, Pending, Undelivered, is_notice};
+use super::{Destination, Pending, Undelivered, calls, is_notice};
 use crate::executor::Executor;
 use crate::sessions::{Ending, fire_timer};
 
@@ -39,6 +39,12 @@ impl Destination for ToRoom {
     ) -> BoxFuture<'a, Result<(), Undelivered>> {
         Box::pin(async move {
             let Some(first @ (due, tell)) = events.first() else { return Ok(()) };
+            // A user named `cluster` may create a room of this name.
+            if tell.from.as_str() == calls::ADDRESS {
+                return Err(Undelivered::Refused(Error::bad_request(
+                    "only results of calls have this sender",
+                )));
+            }
             let Err(failure) = self.publish(first, events, left.is_zero()).await else { return Ok(()) };
             let code = failure.error.code;
             // Only users who have joined their room of notices want any.

@@ -5,8 +5,10 @@
 #![allow(clippy::unwrap_used, reason = "allowed in tests; clippy knows only functions with #[test] as such")]
 
 mod admin;
+mod app_calls;
 mod app_edits;
 mod app_grants;
+mod app_streams;
 mod apps;
 mod auth;
 mod bad_input;

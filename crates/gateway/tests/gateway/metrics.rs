@@ -10,7 +10,8 @@ use serde_json::json;
 use crate::common::{Client, Cluster, Log, Served, config, one_node, two_nodes, uuid};
 
 /// Every metric of docs/reference/metrics.md, with its type.
-const DOCUMENTED: [(&str, &str); 20] = [
+const DOCUMENTED: [(&str, &str); 21] = [
+    ("app_calls_total", "counter"),
     ("app_events_total", "counter"),
     ("app_run_duration_seconds", "histogram"),
     ("app_tells_overdue_seconds", "gauge"),

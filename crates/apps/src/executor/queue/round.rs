@@ -73,6 +73,8 @@ impl Found {
 enum Verdict {
     /// The log answers it without the app.
     Skipped,
+    /// It is stored without the app.
+    Own,
     Accepted(Accepted),
     Refused(AppRefusal),
 }
@@ -249,6 +251,7 @@ impl Queue {
                     None
                 }
                 Screened::Skipped => Some(Verdict::Skipped),
+                Screened::Own => Some(Verdict::Own),
                 Screened::Refused(refusal) => Some(Verdict::Refused(refusal)),
             });
         }
@@ -357,6 +360,13 @@ impl Queue {
             match verdict {
                 Verdict::Skipped => {}
                 Verdict::Refused(why) => refusal = Some(why),
+                Verdict::Own => {
+                    is_accepted = true;
+                    let count = job.publish.messages.len() as u64;
+                    found.at = before.map(|(life, next)| (life, Offset(next.get() + count)));
+                    // The room keeps its version, so that its next event still runs the upgrade.
+                    ran = Ran { upon: before, version: found.ran_last().unwrap_or_default(), ..ran };
+                }
                 Verdict::Accepted(accepted) => {
                     is_accepted = true;
                     tells = accepted.events.iter().any(|event| !event.tells.is_empty());

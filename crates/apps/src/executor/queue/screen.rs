@@ -22,6 +22,8 @@ pub(super) enum Screened {
     Open(Events),
     /// The log answers it: the room knows its ids, or its sender has no grant.
     Skipped,
+    /// The room's own messages, such as the deltas of a call. They are stored without running a handler.
+    Own,
     /// It is refused, unless the log has a more exact reason.
     Refused(Refusal),
 }
@@ -110,6 +112,10 @@ impl Facts {
         };
         if let Some(absence) = absence {
             return refuse(0, absence.reason(), absence.cause());
+        }
+        // What a room tells itself comes as a timer.
+        if publish.via == Via::Room && publish.from.as_str() == publish.room.as_str() {
+            return Screened::Own;
         }
         if self.overflow == Some(0) {
             let reason = "the messages to edit or redact exceed 16 MiB together: name fewer at a time";

@@ -7,12 +7,15 @@ mod gate;
 mod panics;
 mod rest;
 mod scrape;
+mod services;
 mod way;
 mod ws;
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::channel::mpsc;
+use futures::{FutureExt, StreamExt};
 use prometheus_client::registry::Registry;
 use roomkeeper_auth::{Behalf, Vouching};
 use roomkeeper_gateway::{Drain, Gateway};
@@ -21,7 +24,7 @@ use roomkeeper_rooms::{GatewayConfig, Hub, Rooms};
 use roomkeeper_sandbox::{Line, Options, Program};
 use roomkeeper_types::{AppLimits, NodeId};
 use tokio::net::TcpListener;
-use tokio::sync::watch;
+use tokio::sync::{Mutex, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -30,6 +33,7 @@ pub(crate) use cluster::{Cluster, FakeNode, Log};
 pub(crate) use gate::Gate;
 pub(crate) use rest::Rest;
 pub(crate) use scrape::Scrape;
+pub(crate) use services::{Body, Posted};
 pub(crate) use way::Way;
 pub(crate) use ws::{Client, PATIENCE};
 
@@ -43,6 +47,8 @@ pub(crate) struct Served {
     registry: Registry,
     /// What apps have logged here.
     app_log: watch::Receiver<Vec<Line>>,
+    /// The requests of its apps' calls.
+    calls: Mutex<mpsc::UnboundedReceiver<Posted>>,
     stop: DropGuard,
     task: JoinHandle<std::io::Result<()>>,
 }
@@ -80,13 +86,25 @@ impl Served {
             println!("{line:?}");
             lines.send_modify(|lines| lines.push(line));
         });
-        let gateway = Gateway::new(node.clone(), hub, config, access, Options { log, ..apps() });
+        let (posted, calls) = mpsc::unbounded();
+        let gateway = Gateway::new(node.clone(), hub, config, access, Options { log, ..apps() })
+            .with_services(Arc::new(services::FakeServices(posted)));
         let stop = CancellationToken::new();
         let (drain, rooms) = (gateway.drain(), gateway.rooms());
         let mut registry = Registry::default();
         gateway.register_metrics(&mut registry);
         let task = tokio::spawn(gateway.serve(listener, stop.clone()));
-        Self { node, url, drain, rooms, registry, app_log, stop: stop.drop_guard(), task }
+        Self {
+            node,
+            url,
+            drain,
+            rooms,
+            registry,
+            app_log,
+            calls: calls.into(),
+            stop: stop.drop_guard(),
+            task,
+        }
     }
 
     /// What apps have logged so far.
@@ -100,6 +118,19 @@ impl Served {
         let mut log = self.app_log.clone();
         let lines = tokio::time::timeout(PATIENCE, log.wait_for(|lines| find(lines).is_some())).await;
         find(&lines.unwrap_or_else(|_| panic!("no app logged {text:?}")).unwrap()).unwrap()
+    }
+
+    /// Waits until this node sends a request to a service.
+    pub(crate) async fn next_call(&self) -> Posted {
+        tokio::time::timeout(PATIENCE, self.calls.lock().await.next())
+            .await
+            .expect("no call was made")
+            .unwrap()
+    }
+
+    /// Takes such a request, if there is one.
+    pub(crate) fn has_call(&self) -> bool {
+        self.calls.try_lock().unwrap().next().now_or_never().is_some()
     }
 
     pub(crate) fn id(&self) -> NodeId {

@@ -370,6 +370,12 @@ impl Cluster {
         self.apply(shard, Command::Sweep(due));
     }
 
+    /// How many events and calls the shard's outbox holds, due or not.
+    pub(crate) fn tells(&self, shard: ShardId) -> usize {
+        let (state, always) = (self.shard(shard).state.lock(), Timestamp(0)..=Timestamp(u64::MAX));
+        read::tells(&state.rows, always, None, usize::MAX).unwrap().len()
+    }
+
     fn owner(&self, shard: ShardId) -> (Option<NodeId>, Epoch) {
         let state = self.shard(shard).state.lock();
         (state.owner, state.epoch)

@@ -1,0 +1,154 @@
+//! The room that made a call: what it has stored of the call, and how deltas and the result reach it.
+//!
+//! The result has the id of the call's row, and each delta an id derived from that. No client can foresee these ids, and every owner
+//! finds the same ones. The first delta has no text: it records that the request may have been sent.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use roomkeeper_auth::Identity;
+use roomkeeper_protocol::{ErrorCode, Publish};
+use roomkeeper_room::{RowsError, read};
+use roomkeeper_rooms::host::{Owned, View};
+use roomkeeper_rooms::{AppRuntime, Call, Deadline, Failure, LocalRoom, errors, publish_of};
+use roomkeeper_types::{AppName, Attributes, LifeId, MessageId, RoomName, Via};
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::super::{Outbox, RETRY, RETRY_MAX};
+use super::ADDRESS;
+use super::intent::json;
+
+/// Shortest pause after the app has failed at a result. Each attempt costs the worker's time.
+const APP_RETRY: Duration = Duration::from_secs(1);
+
+/// A message with the next part of a streamed answer.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "type", rename = "delta")]
+struct Delta {
+    call: MessageId,
+    text: String,
+}
+
+/// What a room has stored of a call.
+pub(super) enum Stored {
+    /// Nothing, so its app may send the request.
+    Nothing(AppName),
+    /// An earlier owner began the stream, and stored this text.
+    Begun(String),
+    /// The result, or the room was deleted.
+    Ended,
+}
+
+/// One call's room, under one ownership. The methods retry until that ownership ends, so drop their futures then.
+pub(super) struct Caller {
+    pub(super) outbox: Arc<Outbox>,
+    pub(super) owned: Owned,
+    pub(super) room: RoomName,
+    pub(super) life: LifeId,
+    /// The id of the call's row.
+    pub(super) id: MessageId,
+}
+
+impl Caller {
+    /// Reads after a quorum has confirmed the ownership, so a former owner sends nothing more.
+    pub(super) async fn stored(&self) -> Stored {
+        let (life, id) = (self.life, self.id);
+        loop {
+            if let Ok(view) = self.owned.read().await {
+                match self.outbox.rooms.reads.read(&view, move |rows| read_stored(rows, life, id)).await {
+                    Ok(stored) => return stored,
+                    Err(error) => tracing::error!(room = %self.room, %error, "rows are unreadable"),
+                }
+            }
+            sleep(APP_RETRY).await;
+        }
+    }
+
+    /// Stores the delta of this number, from 0.
+    ///
+    /// # Errors
+    /// The room was deleted, or refuses messages.
+    pub(super) async fn send_delta(&self, call: MessageId, number: u32, text: &str) -> Result<(), Failure> {
+        let delta = json(&Delta { call, text: text.to_owned() });
+        let mut publish = publish_of([(delta_id(self.id, number), delta)], Some(self.life));
+        publish.messages[0].attributes = Some(Box::new(Attributes::of_message(None, true)));
+        self.publish(&Identity::of_app(&self.room, Via::Room), &publish).await
+    }
+
+    /// Gives the result to the room's app. As for other events, a fault of the app is retried, since a deploy may fix it.
+    pub(super) async fn send_result(&self, result: Bytes) {
+        let from = Identity::of_app(&ADDRESS.parse().expect("the address is a room's name"), Via::Room);
+        let publish = publish_of([(self.id, result)], Some(self.life));
+        let (begun, mut versions) = (Instant::now(), self.outbox.executor.versions());
+        while let Err(failure) = self.publish(&from, &publish).await {
+            // `conflict`: the room has another result under this id.
+            if matches!(failure.error.code, ErrorCode::NotFound | ErrorCode::Recreated | ErrorCode::Conflict)
+            {
+                return;
+            }
+            let left = self.outbox.rooms.config().removed_app_grace.saturating_sub(begun.elapsed());
+            if !failure.has_app_failed() || left.is_zero() {
+                return self.log(format!("the result of a call was dropped: {}", failure.error));
+            }
+            self.log(format!("the result of a call is tried again for up to {} s", left.as_secs()));
+            let _ = timeout(APP_RETRY.max(3 * begun.elapsed()).min(left), versions.changed()).await;
+        }
+    }
+
+    /// Publishes until the outcome is known.
+    async fn publish(&self, from: &Identity, publish: &Publish) -> Result<(), Failure> {
+        let (rooms, mut pause) = (&self.outbox.rooms, RETRY);
+        loop {
+            let deadline = Deadline::of_publish(&rooms.config(), Instant::now(), None);
+            // A later ownership finds the call in its own outbox.
+            let local = |room: LocalRoom, _| async move {
+                if room.owned.tenure() != self.owned.tenure() {
+                    return Ok(Err(errors::no_owner().into()));
+                }
+                room.publish(from, publish.clone(), deadline.reply).await.map(|_| Ok(()))
+            };
+            let remote = |_, _| async { Ok(Err::<(), Failure>(errors::no_owner().into())) };
+            let published = rooms.call(Call::new(&self.room, deadline), local, remote).await;
+            match published.map_err(Failure::from).flatten() {
+                Err(failure) if failure.error.code.is_retryable() => sleep(pause).await,
+                known => return known,
+            }
+            pause = RETRY_MAX.min(2 * pause);
+        }
+    }
+
+    /// Writes to the log of the room's app.
+    pub(super) fn log(&self, text: String) {
+        match self.outbox.executor.named_by(&self.room) {
+            Some(app) => self.outbox.executor.log(&app, Some(&self.room), text),
+            None => tracing::warn!(room = %self.room, text, "a call failed"),
+        }
+    }
+}
+
+fn read_stored(rows: &View, life: LifeId, id: MessageId) -> Result<Stored, RowsError> {
+    let Some(app) = read::life(rows, life)?.and_then(|room| room.app) else { return Ok(Stored::Ended) };
+    if read::knows(rows, life, id)? {
+        return Ok(Stored::Ended);
+    }
+    let (mut text, mut count) = (String::new(), 0);
+    while read::knows(rows, life, delta_id(id, count))? {
+        // Trimmed and redacted deltas have no text.
+        let content = read::message(rows, life, delta_id(id, count))?.map(|item| item.payload.split().1);
+        let delta = content.and_then(|content| serde_json::from_slice::<Delta>(&content.bytes).ok());
+        text.extend(delta.map(|delta| delta.text));
+        count += 1;
+    }
+    Ok(if count == 0 { Stored::Nothing(app.name) } else { Stored::Begun(text) })
+}
+
+/// A UUID of version 8. Later releases must derive the same.
+fn delta_id(call: MessageId, number: u32) -> MessageId {
+    let mut id = [0; 16];
+    blake3::Hasher::new().update(&call.0).update(&number.to_be_bytes()).finalize_xof().fill(&mut id);
+    id[6] = 0x80 | id[6] & 0x0f;
+    id[8] = 0x80 | id[8] & 0x3f;
+    MessageId(id)
+}

@@ -1,0 +1,127 @@
+//! The JSON of calls: what the library tells, and the event that returns. Keep it in step with clients/app/src/library.js.
+
+use bytes::Bytes;
+use roomkeeper_rooms::metrics::Label;
+use roomkeeper_types::MessageId;
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
+use serde_json::value::RawValue;
+
+use crate::metrics::CallOutcome;
+
+/// Bytes of a result's body or text as JSON, with its type and context. The result then fits a message, and its text a row.
+const RESULT_BYTES_MAX: usize = 63 << 10;
+/// Deepest nesting of a body. Its event adds one level, and messages have at most 64.
+const BODY_DEPTH_MAX: usize = 63;
+
+/// An event for the address of calls.
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Order {
+    Call(Intent),
+    Cancel(MessageId),
+}
+
+/// A call, as its handler made it.
+#[derive(Deserialize)]
+pub(super) struct Intent {
+    /// Known to the app, the service and readers of the room.
+    pub(super) id: MessageId,
+    pub(super) service: String,
+    pub(super) request: Box<RawValue>,
+    reply: String,
+    #[serde(default, deserialize_with = "present")]
+    context: Option<Box<RawValue>>,
+    pub(super) stream: bool,
+    /// 1, or one more than the depth of the call whose result made this one.
+    pub(super) depth: u32,
+}
+
+/// Keeps `null` apart from a missing field.
+fn present<'de, D: Deserializer<'de>>(field: D) -> Result<Option<Box<RawValue>>, D::Error> {
+    Box::deserialize(field).map(Some)
+}
+
+/// How a call ended.
+pub(super) struct Ending {
+    pub(super) outcome: CallOutcome,
+    pub(super) status: Option<u16>,
+    pub(super) body: Option<Value>,
+    /// For the app's log.
+    pub(super) reason: Option<String>,
+}
+
+impl Ending {
+    pub(super) fn new(outcome: CallOutcome) -> Self {
+        Self { outcome, status: None, body: None, reason: None }
+    }
+
+    pub(super) fn failed(outcome: CallOutcome, reason: impl Into<String>) -> Self {
+        Self { reason: Some(reason.into()), ..Self::new(outcome) }
+    }
+}
+
+impl Intent {
+    /// Bytes that the result has left for its body and text.
+    pub(super) fn budget(&self) -> usize {
+        let context = self.context.as_ref().map_or(0, |context| context.get().len());
+        RESULT_BYTES_MAX.saturating_sub(json_len(&self.reply) + context)
+    }
+
+    /// The result. `text`: that of a stream's deltas.
+    pub(super) fn result(&self, ending: &Ending, text: &str) -> Bytes {
+        #[derive(Serialize)]
+        struct Event<'a> {
+            #[serde(rename = "type")]
+            kind: &'a str,
+            call: MessageId,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            context: Option<&'a RawValue>,
+            ok: bool,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            status: Option<u16>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            body: Option<&'a Value>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            text: Option<&'a str>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            error: Option<&'a str>,
+            depth: u32,
+        }
+        let ok = ending.outcome == CallOutcome::Ok;
+        json(&Event {
+            kind: &self.reply,
+            call: self.id,
+            context: self.context.as_deref(),
+            ok,
+            status: ending.status,
+            body: ending.body.as_ref(),
+            text: self.stream.then_some(text),
+            error: (!ok).then(|| ending.outcome.value()),
+            depth: self.depth,
+        })
+    }
+}
+
+/// A response's JSON, or else its text.
+pub(super) fn body_of(bytes: &[u8]) -> Value {
+    let parsed = serde_json::from_slice(bytes).ok().filter(|body| depth(body) <= BODY_DEPTH_MAX);
+    parsed.unwrap_or_else(|| String::from_utf8_lossy(bytes).into())
+}
+
+/// The parser has bounded the recursion.
+fn depth(value: &Value) -> usize {
+    match value {
+        Value::Array(items) => 1 + items.iter().map(depth).max().unwrap_or(0),
+        Value::Object(fields) => 1 + fields.values().map(depth).max().unwrap_or(0),
+        _ => 0,
+    }
+}
+
+pub(super) fn json(value: &(impl Serialize + ?Sized)) -> Bytes {
+    serde_json::to_vec(value).expect("strings, numbers and JSON values are valid JSON").into()
+}
+
+pub(super) fn json_len(value: &(impl Serialize + ?Sized)) -> usize {
+    json(value).len()
+}

@@ -1,0 +1,73 @@
+//! Calls from apps to services (`docs/calls.md`).
+//!
+//! A call is an event that its room tells the address [`ADDRESS`]. Its row stays in the outbox until the room has stored the result, so
+//! a new owner finds it. Each call has its own task, outside the outbox's passes: a slow service delays no other event. The row and the
+//! result are in one shard, so backups need not pause calls.
+//!
+//! `schedule` starts the tasks, `request` talks to the service, and `caller` to the room.
+
+mod caller;
+mod events;
+mod intent;
+mod request;
+mod schedule;
+mod service;
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use roomkeeper_room::row::TellRow;
+use roomkeeper_types::AppName;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::RETRY;
+use crate::metrics::CallOutcome;
+use intent::Ending;
+
+pub(super) use schedule::{Schedule, Skipped};
+pub use service::{PostError, Response, Service, Services};
+
+/// The receiver of calls, and the sender of their results. Same text in clients/app/src/library.js.
+pub(super) const ADDRESS: &str = "~cluster:calls";
+/// Requests that a node has open at one service.
+const REQUESTS_MAX: usize = 256;
+
+pub(super) fn is_call(tell: &TellRow) -> bool {
+    tell.to.as_str() == ADDRESS
+}
+
+/// What the calls of all shards share.
+pub(super) struct Calls {
+    services: Option<Arc<dyn Services>>,
+    /// By the name of a service that exists, or did.
+    slots: Mutex<HashMap<String, Arc<Semaphore>>>,
+}
+
+impl Calls {
+    pub(super) fn new(services: Option<Arc<dyn Services>>) -> Self {
+        Self { services, slots: Mutex::default() }
+    }
+
+    async fn find(&self, app: &AppName, name: &str) -> Result<Arc<dyn Service>, Ending> {
+        let not_configured = |why| Ending::failed(CallOutcome::NotConfigured, why);
+        let services =
+            self.services.as_ref().ok_or_else(|| not_configured("this node has no services".into()))?;
+        if let Ok(service) = services.find(app, name) {
+            return Ok(service);
+        }
+        // Another node may have added it a moment ago.
+        sleep(RETRY).await;
+        services.find(app, name).map_err(not_configured)
+    }
+
+    async fn slot(&self, service: &str, until: Instant) -> Result<OwnedSemaphorePermit, Ending> {
+        let new = || Arc::new(Semaphore::new(REQUESTS_MAX));
+        let slots = self.slots.lock().entry(service.to_owned()).or_insert_with(new).clone();
+        timeout_at(until, slots.acquire_owned()).await.ok().and_then(Result::ok).ok_or_else(|| {
+            let why = format!("the node has had {REQUESTS_MAX} open requests to this service for too long");
+            Ending::failed(CallOutcome::TooManyCalls, why)
+        })
+    }
+}

@@ -1,0 +1,205 @@
+//! Sends a call's request, retries it, and reads the response.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::StreamExt;
+use roomkeeper_types::AppName;
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
+use tokio_util::sync::CancellationToken;
+
+use super::super::RETRY;
+use super::caller::{Caller, Stored};
+use super::events::{Decoder, EventTooLarge, Part};
+use super::intent::{Ending, Intent, body_of, json_len};
+use super::service::{PostError, Response};
+use crate::metrics::CallOutcome;
+
+/// No attempt begins later than this after the first.
+const RETRY_FOR: Duration = Duration::from_secs(60);
+/// The longest pause between attempts, unless the service asks for more.
+const PAUSE_MAX: Duration = Duration::from_secs(16);
+/// Longest wait for a whole response, or for the next chunk of a stream.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Longest time and most bytes of a stream.
+const STREAM_TIMEOUT: Duration = Duration::from_secs(600);
+const STREAM_BYTES_MAX: usize = 16 << 20;
+/// Text that arrives within this time after a delta shares the next one.
+const DELTA_EVERY: Duration = Duration::from_millis(50);
+
+/// A call whose request this owner sends.
+pub(super) struct Request<'a> {
+    caller: &'a Caller,
+    intent: &'a Intent,
+    cancelled: &'a CancellationToken,
+    /// The streamed text so far, and its bytes as JSON.
+    text: String,
+    text_bytes: usize,
+    /// The deltas that are stored, and the bytes of `text` that they have.
+    deltas: u32,
+    stored_bytes: usize,
+}
+
+impl<'a> Request<'a> {
+    pub(super) fn new(caller: &'a Caller, intent: &'a Intent, cancelled: &'a CancellationToken) -> Self {
+        Self { caller, intent, cancelled, text: String::new(), text_bytes: 0, deltas: 0, stored_bytes: 0 }
+    }
+
+    /// Returns how the call ended, and the text of its deltas.
+    pub(super) async fn run(mut self, app: &AppName) -> (Ending, String) {
+        let (Ok(ending) | Err(ending)) = self.retry(app).await;
+        self.text.truncate(self.stored_bytes);
+        (ending, self.text)
+    }
+
+    /// `Err` ends the call, as `Ok` does.
+    async fn retry(&mut self, app: &AppName) -> Result<Ending, Ending> {
+        let (until, mut pause) = (Instant::now() + RETRY_FOR, RETRY);
+        loop {
+            let (ending, retry_after) = self.attempt(app, until).await?;
+            let Some(wait) = retry_after.map(|asked| asked.max(pause)) else { return Ok(ending) };
+            if wait > until.saturating_duration_since(Instant::now()) {
+                return Ok(ending);
+            }
+            // With jitter, because the calls of many rooms fail together.
+            self.unless_cancelled(sleep(wait + pause.mul_f64(rand::random::<f64>() / 4.0))).await?;
+            pause = PAUSE_MAX.min(2 * pause);
+            if matches!(self.caller.stored().await, Stored::Ended) {
+                return Ok(Ending::new(CallOutcome::Cancelled));
+            }
+        }
+    }
+
+    /// Sends the request once. Also returns the least pause before the next attempt, if there may be one.
+    async fn attempt(&mut self, app: &AppName, until: Instant) -> Result<(Ending, Option<Duration>), Ending> {
+        let Intent { id, service: name, request, stream, .. } = self.intent;
+        let calls = &self.caller.outbox.calls;
+        let service = self.unless_cancelled(calls.find(app, name)).await??;
+        let _slot = self.unless_cancelled(calls.slot(name, until)).await??;
+        if *stream && self.deltas == 0 {
+            self.store_delta().await?;
+        }
+        let (deadline, json) = (Instant::now() + RESPONSE_TIMEOUT, Bytes::from(request.get().to_owned()));
+        let unreachable = |why| Ok((Ending::failed(CallOutcome::Unreachable, why), Some(Duration::ZERO)));
+        let response = match self.unless_cancelled(timeout_at(deadline, service.post(*id, json))).await? {
+            Ok(Ok(response)) => response,
+            // The service may have begun to answer, so only the app may ask again.
+            Ok(Err(PostError::Unanswered(why))) if *stream => return Err(interrupted(why)),
+            Ok(Err(PostError::Unanswered(why) | PostError::Unsent(why))) => return unreachable(why),
+            Err(_) => return Err(timed_out("no response", RESPONSE_TIMEOUT)),
+        };
+        let (status, is_success) = (response.status, (200..300).contains(&response.status));
+        let retry_after = (status == 429 || status >= 500).then(|| response.retry_after.unwrap_or_default());
+        let ending = if *stream && is_success && response.is_event_stream {
+            let ended = self.read_stream(response).await;
+            let stored = if self.stored_bytes < self.text.len() { self.store_delta().await } else { Ok(()) };
+            ended.and(stored).err().unwrap_or_else(|| Ending::new(CallOutcome::Ok))
+        } else {
+            let read = self.unless_cancelled(timeout_at(deadline, self.read_body(response))).await?;
+            match read.unwrap_or_else(|_| Err(timed_out("no whole response", RESPONSE_TIMEOUT))) {
+                Ok(ending) if is_success => ending,
+                Err(broken) if is_success && !stream && broken.outcome == CallOutcome::Interrupted => {
+                    return unreachable(broken.reason.unwrap_or_default());
+                }
+                Err(ending) if is_success => ending,
+                Ok(Ending { body, .. }) | Err(Ending { body, .. }) => {
+                    let hint = if status < 400 { ": redirects are not followed" } else { "" };
+                    Ending { body, ..Ending::failed(CallOutcome::Status, format!("status {status}{hint}")) }
+                }
+            }
+        };
+        Ok((Ending { status: Some(status), ..ending }, retry_after))
+    }
+
+    async fn read_body(&self, mut response: Response) -> Result<Ending, Ending> {
+        let (mut bytes, budget) = (Vec::new(), self.intent.budget());
+        while let Some(chunk) = response.body.next().await {
+            bytes.extend_from_slice(&chunk.map_err(interrupted)?);
+            if bytes.len() > budget {
+                return Err(too_large("the response", budget));
+            }
+        }
+        let body = body_of(&bytes);
+        if json_len(&body) > budget {
+            return Err(too_large("the response", budget));
+        }
+        Ok(Ending { body: Some(body), ..Ending::new(CallOutcome::Ok) })
+    }
+
+    /// Stores the stream's text as deltas, except for the last part.
+    async fn read_stream(&mut self, mut response: Response) -> Result<(), Ending> {
+        let (mut decoder, mut bytes, mut is_finished) = (Decoder::default(), 0, false);
+        let (end, mut next_delta) = (Instant::now() + STREAM_TIMEOUT, Instant::now());
+        loop {
+            let chunk = tokio::select! {
+                biased;
+                () = self.cancelled.cancelled() => return Err(Ending::new(CallOutcome::Cancelled)),
+                () = sleep_until(end) => return Err(timed_out("no end of the stream", STREAM_TIMEOUT)),
+                () = sleep_until(next_delta), if self.stored_bytes < self.text.len() => {
+                    self.store_delta().await?;
+                    // From now, so that text which arrived during a slow commit is read before the next one.
+                    next_delta = Instant::now() + DELTA_EVERY;
+                    continue;
+                }
+                chunk = timeout(RESPONSE_TIMEOUT, response.body.next()) => chunk,
+            };
+            let chunk = match chunk {
+                Ok(Some(Ok(chunk))) => chunk,
+                _ if is_finished => return Ok(()),
+                Ok(Some(Err(why))) => return Err(interrupted(why)),
+                Ok(None) => return Err(interrupted("the stream ended without [DONE] or a finish_reason")),
+                Err(_) => return Err(timed_out("no event", RESPONSE_TIMEOUT)),
+            };
+            bytes += chunk.len();
+            if bytes > STREAM_BYTES_MAX {
+                return Err(too_large("the stream", STREAM_BYTES_MAX));
+            }
+            let parts = decoder.push(&chunk).map_err(|EventTooLarge(max)| too_large("an event", max))?;
+            for part in parts {
+                match part {
+                    Part::Text(text) => self.add_text(&text)?,
+                    Part::Finished => is_finished = true,
+                    Part::Done => return Ok(()),
+                    Part::Error(error) => {
+                        return Err(interrupted(format!("the service reports {error:.500}")));
+                    }
+                }
+            }
+        }
+    }
+
+    fn add_text(&mut self, text: &str) -> Result<(), Ending> {
+        // Without the quotes.
+        self.text_bytes += json_len(text) - 2;
+        if self.text_bytes > self.intent.budget() {
+            return Err(too_large("the text", self.intent.budget()));
+        }
+        self.text.push_str(text);
+        Ok(())
+    }
+
+    /// Never cancelled, so that the result has exactly the text of the deltas.
+    async fn store_delta(&mut self) -> Result<(), Ending> {
+        let stored =
+            self.caller.send_delta(self.intent.id, self.deltas, &self.text[self.stored_bytes..]).await;
+        stored.map_err(|failure| interrupted(format!("the room takes no delta: {}", failure.error)))?;
+        (self.deltas, self.stored_bytes) = (self.deltas + 1, self.text.len());
+        Ok(())
+    }
+
+    async fn unless_cancelled<T>(&self, work: impl Future<Output = T>) -> Result<T, Ending> {
+        self.cancelled.run_until_cancelled(work).await.ok_or_else(|| Ending::new(CallOutcome::Cancelled))
+    }
+}
+
+fn interrupted(why: impl Into<String>) -> Ending {
+    Ending::failed(CallOutcome::Interrupted, why)
+}
+
+fn timed_out(what: &str, limit: Duration) -> Ending {
+    Ending::failed(CallOutcome::Timeout, format!("{what} within {} s", limit.as_secs()))
+}
+
+fn too_large(what: &str, max: usize) -> Ending {
+    Ending::failed(CallOutcome::TooLarge, format!("{what} has more than {max} bytes"))
+}

@@ -1,0 +1,212 @@
+//! Starts a task for each call that a scan of the outbox finds, within the limits of its room and app.
+
+use std::collections::HashMap;
+use std::panic::resume_unwind;
+use std::sync::Arc;
+use std::time::Duration;
+
+use roomkeeper_room::Due;
+use roomkeeper_room::row::TellRow;
+use roomkeeper_rooms::AppRuntime;
+use roomkeeper_rooms::host::Owned;
+use roomkeeper_rooms::metrics::Label;
+use roomkeeper_types::{AppName, LifeId, MessageId, Timestamp};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+use super::super::{Outbox, RETRY, reading_delay, sweep};
+use super::caller::{Caller, Stored};
+use super::intent::{Ending, Intent, Order};
+use super::request::Request;
+use crate::metrics::CallOutcome;
+
+/// Tasks of one app in one shard. Further calls wait in the rows.
+const APP_TASKS_MAX: usize = 256;
+/// Open calls of one room.
+const ROOM_CALLS_MAX: usize = 100;
+/// Calls that one room may begin in each [`WINDOW`].
+const WINDOW_CALLS_MAX: u32 = 600;
+const WINDOW: Duration = Duration::from_secs(60);
+/// Longest chain of calls in which each result makes the next call. Same number in clients/app/src/calls.js.
+const DEPTH_MAX: u32 = 32;
+
+/// A row that a task works on.
+struct Task {
+    /// `None`: the room is not named after an app.
+    app: Option<AppName>,
+    /// The call's id and what cancels it, unless the row is no call, or a refused one.
+    open: Option<(MessageId, CancellationToken)>,
+}
+
+/// The calls of one ownership. Dropping it ends their tasks.
+pub(in crate::outbox) struct Schedule {
+    running: JoinSet<Due>,
+    tasks: HashMap<Due, Task>,
+    tasks_of_app: HashMap<Option<AppName>, usize>,
+    /// Calls by room since `window` began.
+    begun: HashMap<LifeId, u32>,
+    window: Instant,
+    /// When the oldest row without a task was due, and when such rows may be read again.
+    waiting: Option<(Timestamp, Instant)>,
+    /// Whether the current scan skips the rows that wait.
+    skips_waiting: bool,
+}
+
+impl Schedule {
+    pub(in crate::outbox) fn new() -> Self {
+        Self {
+            running: JoinSet::new(),
+            tasks: HashMap::new(),
+            tasks_of_app: HashMap::new(),
+            begun: HashMap::new(),
+            window: Instant::now(),
+            waiting: None,
+            skips_waiting: false,
+        }
+    }
+
+    /// Begins a scan that would read from `earliest` on. Returns where it has to begin. Rows with a task need not be read again.
+    pub(in crate::outbox) fn begin_scan(&mut self, earliest: Timestamp) -> Timestamp {
+        if self.window.elapsed() >= WINDOW {
+            (self.begun, self.window) = (HashMap::new(), Instant::now());
+        }
+        let waiting = self.waiting.filter(|(_, resume)| *resume <= Instant::now());
+        self.skips_waiting = self.waiting.is_some() && waiting.is_none();
+        waiting.map_or(earliest, |(oldest, _)| oldest.min(earliest))
+    }
+
+    /// Ends a scan that has read all its pages.
+    pub(in crate::outbox) fn end_scan(&mut self, skipped: Skipped) {
+        let Skipped { oldest, delay } = skipped;
+        if !self.skips_waiting || self.waiting.is_none() {
+            self.waiting = oldest.map(|oldest| (oldest, Instant::now() + delay));
+        }
+    }
+
+    /// When the rows that wait may be read again, if the last scan skipped them.
+    pub(in crate::outbox) fn resume_at(&self) -> Option<Instant> {
+        self.waiting.filter(|_| self.skips_waiting).map(|(_, resume)| resume)
+    }
+
+    /// Starts a task for the row, or adds it to `skipped`.
+    pub(in crate::outbox) fn offer(
+        &mut self,
+        (outbox, owned): (&Arc<Outbox>, &Owned),
+        (due, tell): (Due, TellRow),
+        skipped: &mut Skipped,
+    ) {
+        if self.tasks.contains_key(&due) {
+            return;
+        }
+        let order = serde_json::from_slice(&tell.event);
+        let app = outbox.executor.named_by(&tell.from);
+        // A cancellation stays in the rows while its call does, so that the next owner finds both.
+        let must_wait = match &order {
+            Ok(Order::Cancel(id)) => self.cancel(due.life, *id) || self.skips_waiting,
+            _ => false,
+        };
+        if must_wait || self.tasks_of_app.get(&app).is_some_and(|tasks| *tasks >= APP_TASKS_MAX) {
+            skipped.oldest.get_or_insert(due.time);
+            skipped.delay += reading_delay(&tell);
+            return;
+        }
+        let (outbox, owned) = (outbox.clone(), owned.clone());
+        let caller = Caller { outbox, owned, room: tell.from, life: due.life, id: tell.id };
+        let (mut task, cancelled) = (Task { app: app.clone(), open: None }, CancellationToken::new());
+        let call = match order {
+            Ok(Order::Call(intent)) => {
+                let refusal = self.admit(due.life, &intent).err();
+                task.open = refusal.is_none().then(|| (intent.id, cancelled.clone()));
+                Some((intent, refusal))
+            }
+            Ok(Order::Cancel(_)) => None,
+            Err(error) => {
+                caller.log(format!("an event for {} was dropped: {error}", tell.to));
+                None
+            }
+        };
+        *self.tasks_of_app.entry(app).or_default() += 1;
+        self.tasks.insert(due.clone(), task);
+        self.running.spawn(async move {
+            let work = async {
+                if let Some((intent, refusal)) = call {
+                    run(&caller, &intent, refusal, &cancelled).await;
+                }
+                while !sweep(&caller.owned, std::slice::from_ref(&due)).await {
+                    sleep(RETRY).await;
+                }
+            };
+            tokio::select! {
+                biased;
+                () = caller.owned.lost() => {}
+                () = work => {}
+            }
+            due
+        });
+    }
+
+    /// Waits until a task has ended. Safe to cancel.
+    pub(in crate::outbox) async fn task_ended(&mut self) {
+        let due = match self.running.join_next().await {
+            Some(Ok(due)) => due,
+            Some(Err(error)) if error.is_panic() => resume_unwind(error.into_panic()),
+            // There is no task, or the node is stopping.
+            None | Some(Err(_)) => return std::future::pending().await,
+        };
+        if let Some(tasks) = self.tasks.remove(&due).and_then(|task| self.tasks_of_app.get_mut(&task.app)) {
+            *tasks -= 1;
+        }
+    }
+
+    fn open_calls(&self, life: LifeId) -> impl Iterator<Item = &(MessageId, CancellationToken)> {
+        self.tasks.iter().filter(move |(due, _)| due.life == life).filter_map(|(_, task)| task.open.as_ref())
+    }
+
+    /// Returns whether the call is open.
+    fn cancel(&self, life: LifeId, call: MessageId) -> bool {
+        self.open_calls(life).find(|(id, _)| *id == call).inspect(|(_, token)| token.cancel()).is_some()
+    }
+
+    /// Counts a call, unless it exceeds a limit of its room.
+    fn admit(&mut self, life: LifeId, intent: &Intent) -> Result<(), String> {
+        let open = self.open_calls(life).count();
+        let begun = self.begun.entry(life).or_default();
+        if intent.depth > DEPTH_MAX {
+            Err(format!("results have made {DEPTH_MAX} calls in a row: does the app answer itself?"))
+        } else if open >= ROOM_CALLS_MAX {
+            Err(format!("the room has {ROOM_CALLS_MAX} open calls"))
+        } else if *begun >= WINDOW_CALLS_MAX {
+            Err(format!("the room has made {WINDOW_CALLS_MAX} calls within a minute"))
+        } else {
+            *begun += 1;
+            Ok(())
+        }
+    }
+}
+
+/// The rows that one scan left without a task.
+#[derive(Default)]
+pub(in crate::outbox) struct Skipped {
+    oldest: Option<Timestamp>,
+    /// How long to wait before reading them again.
+    delay: Duration,
+}
+
+/// Gives the call's room a result, unless it has one. `refusal`: the limit that the call exceeds.
+async fn run(caller: &Caller, intent: &Intent, refusal: Option<String>, cancelled: &CancellationToken) {
+    let (ending, text) = match (caller.stored().await, refusal) {
+        (Stored::Ended, _) => return,
+        (Stored::Begun(text), _) if cancelled.is_cancelled() => (Ending::new(CallOutcome::Cancelled), text),
+        (Stored::Begun(text), _) => {
+            (Ending::failed(CallOutcome::Interrupted, "the room's owner changed"), text)
+        }
+        (Stored::Nothing(_), Some(why)) => (Ending::failed(CallOutcome::TooManyCalls, why), String::new()),
+        (Stored::Nothing(app), None) => Request::new(caller, intent, cancelled).run(&app).await,
+    };
+    caller.outbox.executor.metrics.calls.of(ending.outcome).inc();
+    if let Some(reason) = &ending.reason {
+        caller.log(format!("call({:?}) failed with {}: {reason}", intent.service, ending.outcome.value()));
+    }
+    caller.send_result(intent.result(&ending, &text)).await;
+}

@@ -1,0 +1,126 @@
+//! The admin routes. Changes take the role admin, because a service receives what apps send it.
+
+use std::collections::BTreeSet;
+
+use axum::extract::{Extension, Path, State};
+use axum::http::StatusCode;
+use axum::routing::{get, put};
+use axum::{Json, Router};
+use bytes::Bytes;
+use roomkeeper_auth::Role;
+use roomkeeper_cluster::{Node, RecordTable};
+use roomkeeper_types::AppName;
+use roomkeeper_webhooks::Refused;
+use serde::{Deserialize, Serialize};
+
+use crate::definition::{Definition, ServiceName};
+
+/// The list of services on the admin port. Each service is below it, by name.
+pub const PATH: &str = "/v1/services";
+
+/// The response to `GET /v1/services`.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Listing {
+    /// By name.
+    pub services: Vec<Listed>,
+}
+
+/// A service without its credentials.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Listed {
+    /// Its name.
+    pub name: String,
+    /// Its URL without user, password and query.
+    pub url: String,
+    /// The names of its headers.
+    pub headers: Vec<String>,
+    /// The apps that may call it. `None`: all.
+    pub apps: Option<BTreeSet<AppName>>,
+    /// Why its record cannot be used.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+}
+
+/// The routes for the admin port.
+pub fn router(node: Node) -> Router {
+    Router::new()
+        .route(PATH, get(list))
+        .route(&format!("{PATH}/{{name}}"), put(add).delete(remove))
+        .with_state(node)
+}
+
+async fn list(State(node): State<Node>) -> Json<Listing> {
+    let records = node.records().borrow().clone();
+    let services = records.iter().filter(|((table, _), _)| *table == RecordTable::Services);
+    let services = services.map(|((_, name), record)| {
+        let listed = Listed { name: name.clone(), ..Listed::default() };
+        match Definition::decode(record) {
+            Ok(Definition { url, headers, apps }) => {
+                Listed { url: url.to_string(), headers: headers.into_keys().collect(), apps, ..listed }
+            }
+            Err(why) => Listed { error: Some(why.to_owned()), ..listed },
+        }
+    });
+    Json(Listing { services: services.collect() })
+}
+
+/// Adds or replaces. Succeeds with a note for the audit log.
+async fn add(
+    State(node): State<Node>,
+    Extension(role): Extension<Role>,
+    Path(name): Path<String>,
+    body: Bytes,
+) -> Result<(Extension<String>, StatusCode), Refused> {
+    check(role, &name)?;
+    let definition: Definition = serde_json::from_slice(&body).map_err(|error| {
+        // The parser quotes misplaced strings and unknown fields, which may be credentials.
+        let why = error.to_string();
+        let expected =
+            r#"expected {"url": "https://…", "headers": {"Authorization": "…"}, "apps": ["chat"]}"#;
+        bad_request(if why.contains(['"', '`']) { expected } else { &why })
+    })?;
+    definition.header_map().map_err(|why| bad_request(&why))?;
+    if definition.apps.as_ref().is_some_and(BTreeSet::is_empty) {
+        return Err(bad_request("apps: expected at least one app, or omit the field to allow all"));
+    }
+    set(&node, &name, record_of(&node, &name), Some(definition.encode())).await?;
+    Ok((Extension(format!("to {}", definition.url)), StatusCode::NO_CONTENT))
+}
+
+async fn remove(
+    State(node): State<Node>,
+    Extension(role): Extension<Role>,
+    Path(name): Path<String>,
+) -> Result<StatusCode, Refused> {
+    check(role, &name)?;
+    let unknown = || conflict(format!("there is no service {name}: `roomkeeper service list` shows all"));
+    let present = record_of(&node, &name).ok_or_else(unknown)?;
+    set(&node, &name, Some(present), None).await.map(|()| StatusCode::NO_CONTENT)
+}
+
+fn check(role: Role, name: &str) -> Result<(), Refused> {
+    if role < Role::Admin {
+        let why = format!("this takes the role {}, and you have {role}", Role::Admin);
+        return Err(Refused(StatusCode::FORBIDDEN, why));
+    }
+    name.parse::<ServiceName>().map(drop).map_err(bad_request)
+}
+
+fn record_of(node: &Node, name: &str) -> Option<Bytes> {
+    node.records().borrow().get(&(RecordTable::Services, name.to_owned())).cloned()
+}
+
+async fn set(node: &Node, name: &str, present: Option<Bytes>, record: Option<Bytes>) -> Result<(), Refused> {
+    let is_set = node.set_record(RecordTable::Services, name.to_owned(), present, record).await?;
+    is_set
+        .then_some(())
+        .ok_or_else(|| conflict(format!("the service {name} has just been changed: try again")))
+}
+
+fn bad_request(why: &str) -> Refused {
+    Refused(StatusCode::BAD_REQUEST, why.to_owned())
+}
+
+fn conflict(why: String) -> Refused {
+    Refused(StatusCode::CONFLICT, why)
+}

@@ -1,0 +1,102 @@
+//! A service's definition, and its stored form.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::str::FromStr;
+
+use bytes::Bytes;
+use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
+use roomkeeper_types::AppName;
+use roomkeeper_webhooks::Endpoint;
+use serde::{Deserialize, Serialize};
+
+const VERSION: u8 = 1;
+const NAME_LEN_MAX: usize = 64;
+/// Of all names and values.
+const HEADER_BYTES_MAX: usize = 16 << 10;
+/// The node sets these.
+const RESERVED_HEADERS: [&str; 4] = ["connection", "content-length", "idempotency-key", "transfer-encoding"];
+
+/// The body of `PUT /v1/services/NAME`. Stored as a version byte, then JSON.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Definition {
+    /// Receives the requests.
+    pub url: Endpoint,
+    /// Added to each request. The values may be credentials.
+    #[serde(default)]
+    pub headers: BTreeMap<String, String>,
+    /// The apps that may call it. `None`: all.
+    #[serde(default)]
+    pub apps: Option<BTreeSet<AppName>>,
+}
+
+impl fmt::Debug for Definition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Definition").field("url", &self.url).finish_non_exhaustive()
+    }
+}
+
+impl Definition {
+    /// The headers, as requests carry them.
+    ///
+    /// # Errors
+    /// What is wrong with one. It quotes no value, and no invalid name, which may be a misplaced value.
+    pub fn header_map(&self) -> Result<HeaderMap, String> {
+        if self.headers.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>() > HEADER_BYTES_MAX
+        {
+            return Err(format!("headers: expected at most {HEADER_BYTES_MAX} bytes in all"));
+        }
+        let mut map = HeaderMap::new();
+        for (name, value) in &self.headers {
+            let name = HeaderName::from_str(name)
+                .map_err(|_| "headers: a name is not valid: expected one such as Authorization")?;
+            if RESERVED_HEADERS.contains(&name.as_str()) {
+                return Err(format!("headers: the node sets {name}, so remove it"));
+            }
+            let mut value = HeaderValue::from_str(value)
+                .map_err(|_| format!("headers: the value of {name} has a control character"))?;
+            value.set_sensitive(true);
+            if map.insert(&name, value).is_some() {
+                return Err(format!("headers: {name} is given twice"));
+            }
+        }
+        Ok(map)
+    }
+
+    pub(crate) fn encode(&self) -> Bytes {
+        let mut out = vec![VERSION];
+        serde_json::to_writer(&mut out, self).expect("strings are valid JSON");
+        out.into()
+    }
+
+    /// The error never quotes the record.
+    pub(crate) fn decode(record: &[u8]) -> Result<Self, &'static str> {
+        match record {
+            [VERSION, json @ ..] => serde_json::from_slice(json).map_err(|_| "its record is damaged"),
+            _ => Err("its record has a version that this release cannot read"),
+        }
+    }
+}
+
+/// A service's name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ServiceName(String);
+
+impl FromStr for ServiceName {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
+        let is_valid = (1..=NAME_LEN_MAX).contains(&text.len()) && text.chars().all(is_allowed);
+        is_valid
+            .then(|| Self(text.to_owned()))
+            .ok_or("a service's name is 1 to 64 of the characters A-Z a-z 0-9 _ -")
+    }
+}
+
+impl fmt::Display for ServiceName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}

@@ -1,0 +1,12 @@
+//! The HTTP services that apps call (`docs/calls.md`): their cluster-wide records, their admin routes, and the requests to them.
+//!
+//! Absent here: retries, timeouts, limits and streams (apps), and who may use the admin routes (gateway).
+
+mod admin;
+mod directory;
+
+mod definition;
+
+pub use admin::{Listed, Listing, PATH, router};
+pub use definition::{Definition, ServiceName};
+pub use directory::{Directory, HttpService, LazyClient};
