@@ -2,10 +2,12 @@
 import type { CallResult, Delta } from "roomkeeper:app";
 
 export const TEXT_MAX = 4000;
-export const REACTIONS: readonly string[] = ["👍", "❤️", "😄", "🎉", "👀"];
+export const REACTIONS: readonly string[] = ["👍", "❤️", "🚀", "🎉", "👀"];
 
 /** Names of users and channels. They contain no dot, which separates the parts of a room's name. */
 export const NAME = /^[a-z0-9][a-z0-9-]{0,29}$/;
+
+export const BOT = "bot";
 
 /** The backend's user. No person can have this name. */
 export const BACKEND = "team.backend";

@@ -7,7 +7,7 @@ import { type Cluster, HttpError, MEMBER } from "./cluster.ts";
 /** Admits `user` to the conversation that the request names, and creates it if necessary. Returns the room's name. */
 export function openRoom(cluster: Cluster, users: string[], user: string, request: URLSearchParams): Promise<string> {
   const name = request.get("name") ?? "";
-  if (!NAME.test(name)) throw new HttpError(400, "A name has 1 to 30 lower-case letters, digits and hyphens, and starts with no hyphen.");
+  if (!NAME.test(name)) throw new HttpError(400, "A name needs 1 to 30 of a-z, 0-9 and hyphens, and cannot start with a hyphen.");
   switch (request.get("kind")) {
     case "public":
       return admit(cluster, publicRoom(name), [user], MEMBER);

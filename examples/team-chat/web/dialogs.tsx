@@ -25,14 +25,18 @@ export function AddChannel({ joined, onOpen, onClose }: AddChannelProps) {
 
   return (
     <Dialog title="Add a channel" onClose={onClose}>
-      <form action={() => void run(() => onOpen(isPrivate ? "private" : "public", name))}>
+      <form
+        onSubmit={(event) => {
+          event.preventDefault();
+          run(() => onOpen(isPrivate ? "private" : "public", name));
+        }}
+      >
         <label>
           Name
           <input required maxLength={30} value={name} onChange={({ target }) => setName(target.value.toLowerCase().replace(/\s/g, "-"))} />
         </label>
         <label>
-          <input type="checkbox" checked={isPrivate} onChange={({ target }) => setPrivate(target.checked)} /> Private: only invited members
-          can see it
+          <input type="checkbox" checked={isPrivate} onChange={({ target }) => setPrivate(target.checked)} /> Private, by invitation only
         </label>
         <button type="submit" disabled={isBusy}>
           Create

@@ -1,9 +1,12 @@
 /** Small components without state. */
 import type { ReactNode } from "react";
 
+import { BOT } from "../app/model.ts";
+
 const ICONS = {
   public: "M5 9h15M4 15h15M11 4 8 20M16 4l-3 16",
   private: "M6 11h12v9H6zM8.5 11V8a3.5 3.5 0 0 1 7 0v3",
+  bot: "M4 8h16v12H4zM12 8V3M9 13v2M15 13v2",
   plus: "M12 5v14M5 12h14",
   back: "m14 5-7 7 7 7",
   close: "m6 6 12 12M18 6 6 18",
@@ -30,6 +33,12 @@ export function IconButton({ icon, label, onClick }: { icon: keyof typeof ICONS;
 }
 
 export function Avatar({ user, isOnline = false }: { user: string; isOnline?: boolean }) {
+  if (user === BOT)
+    return (
+      <span className="avatar bot">
+        <Icon name="bot" />
+      </span>
+    );
   const hue = [...user].reduce((sum, letter) => (sum * 41 + letter.charCodeAt(0)) % 360, 0);
   return (
     <span className={isOnline ? "avatar online" : "avatar"} style={{ background: `oklch(0.53 0.13 ${hue})` }} aria-hidden="true">

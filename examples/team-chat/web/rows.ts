@@ -1,7 +1,7 @@
 /** Folds a room's log into the rows that the page shows. The SDK has already applied edits and redactions. */
 import type { AccessChange, Message, RoomSnapshot } from "@roomkeeper/client";
 
-import { BACKEND, type Entry } from "../app/model.ts";
+import { BACKEND, BOT, type Entry } from "../app/model.ts";
 
 export interface Row {
   kind: "text" | "deleted" | "notice" | "streaming" | "answer";
@@ -22,7 +22,7 @@ const UNSENT = Number.MAX_SAFE_INTEGER;
 
 const NOTES: Record<string, string> = {
   cancelled: "The answer was stopped.",
-  interrupted: "The answer was interrupted. Ask again for a new one.",
+  interrupted: "The answer was interrupted. Ask again.",
 };
 
 function describe({ kind, from, user, actions }: AccessChange): string {
@@ -44,12 +44,14 @@ export function rowsOf({ items, accessChanges = [] }: Pick<RoomSnapshot<Entry>, 
     if (data.type === "say") rows.set(id, { kind: "text", id, from, time, offset, text: data.text, message: item, reactions: new Map() });
     if (data.type === "delta" || data.type === "answered") {
       // A call's first delta is empty. Without it, the start of the answer is not loaded.
-      const row = rows.get(data.call) ?? { id: data.call, from: "bot", time, offset, text: data.text ? "…" : "" };
+      const row = rows.get(data.call) ?? { id: data.call, from: BOT, time, offset, text: data.text ? "…" : "" };
       if (data.type === "delta") rows.set(row.id, { ...row, kind: "streaming", text: row.text + data.text });
       else {
         const note =
           data.error && (NOTES[data.error] ?? `The bot failed (${data.error === "status" ? `HTTP ${data.status}` : data.error}).`);
-        rows.set(row.id, { ...row, kind: "answer", text: data.text ?? "", note });
+        // A server that does not stream sends its whole answer as the body.
+        const text = String(data.text || data.body?.choices?.[0]?.message?.content || "");
+        rows.set(row.id, { ...row, kind: "answer", text, note });
       }
     }
     if (data.type === "react" && item.state !== "refused") {

@@ -105,6 +105,8 @@ test("invite, chat, edit, remove a member, ask the bot, and lose the owner", { t
   // An invitation appears at once, and so do unread messages.
   await createChannel(ann, "launch", true);
   for (const user of ["bob", "carol", "dan"]) await manage(ann, user, "Invite");
+  const room = new URL(ann.url()).hash.slice(1);
+  await expect.poll(async () => (await (await chat.room("ann", "GET", `${room}/presence`)).json()).members?.length).toBe(3);
   await say(ann, "The release is on Tuesday.");
   await expect.poll(() => link(bob, "launch").locator("mark").allTextContents()).toEqual(["1"]);
   for (const page of [bob, carol]) await link(page, "launch").click();
@@ -170,7 +172,7 @@ test("invite, chat, edit, remove a member, ask the bot, and lose the owner", { t
   await expect.poll(async () => (await texts(ann)).at(-1)).toBe("Then");
   await goOffline(bob);
   await say(bob, "Fixed the heading on the train.");
-  const { owner } = await (await chat.room("ann", "GET", new URL(ann.url()).hash.slice(1))).json();
+  const { owner } = await (await chat.room("ann", "GET", room)).json();
   const [, pid] = new RegExp(`│ ${owner} +http.* (\\d+) +│`).exec(readFileSync(chat.log, "utf8")) ?? [];
   process.kill(Number(pid), "SIGKILL");
   await say(ann, "Is anything left to do?");
