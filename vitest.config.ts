@@ -12,6 +12,7 @@ const SLOW = [
   "console/test/sign-in/sign-in.test.ts",
   "examples/test/apps.test.ts",
   "examples/test/qt.test.ts",
+  "examples/test/team-chat/browser.test.ts",
   "examples/test/tutorial.test.ts",
 ];
 
@@ -21,6 +22,7 @@ const STANDALONE = [
   "examples/test/dev.test.ts",
   "examples/test/packages.test.ts",
   "examples/test/runtime.test.ts",
+  "examples/test/team-chat/*.test.ts",
   "examples/test/tutorial.test.ts",
 ];
 
