@@ -84,6 +84,8 @@ export interface Definition<On = Record<string, Handler>, Views = Record<string,
   redact?: (redaction: { readonly target: Target }, context: Context) => unknown;
   /** `granted`: users of new rooms need a grant as well as a token, and a room's creator has all actions. Default: `token`. */
   access?: "token" | "granted";
+  /** Whether `told.joined({ user })` and `told.left({ user })` run as users come and go. They come from `~cluster:presence`. Default: `false`. */
+  arrivals?: boolean;
   /**
    * `private`: events are stored without their data, also those that rooms tell and timers, and those that this app tells rooms of other
    * apps. What it `send`s, or tells a plain room, stays readable. Default: `public`, like any message of the room.
@@ -300,6 +302,10 @@ export interface Rooms {
   advance(ms: number): void;
   /** Ends a session. */
   end(room: string, why: "idle" | "lifetime" | "closed"): void;
+  /** A user joins the room: `told.joined` runs, if the app has `arrivals`. Default: `ann`. */
+  join(room: string, user?: string): void;
+  /** A user has left the room, and the grace time is over. */
+  leave(room: string, user?: string): void;
   /** The calls that have no result yet, oldest first. */
   calls(): OpenCall[];
   /** What the room's app sent, and the deltas of its calls. */

@@ -206,6 +206,9 @@ const EXPIRE = '{"type":"expire"}';
 /** The answer to the event that ended a session: the node deletes its room then. Same text in crates/apps/src/sessions.rs. */
 const OVER = '"over"';
 
+/** The sender of `joined` and `left`. Same text, and same key of a present user's row, in crates/apps/src/arrivals.rs. */
+export const PRESENCE = "~cluster:presence";
+
 let room = {};
 
 /** The room `name`, as handlers see it. Events often come to the same room as the one before. */
@@ -218,7 +221,7 @@ function roomOf(name) {
 
 const GROUPS = ["on", "told", "views"];
 const HANDLERS = ["edit", "redact", "ended", "upgrade"];
-const KNOWN = [...GROUPS, "access", "inputs", "session", ...HANDLERS];
+const KNOWN = [...GROUPS, "access", "arrivals", "inputs", "session", ...HANDLERS];
 /** The details of most events: they have no `ref`, and their sender does not manage the room. */
 const NO_DETAILS = freeze({ canManage: false });
 
@@ -267,13 +270,15 @@ export function library(host) {
       for (const name of keys(definition)) {
         if (!KNOWN.includes(name)) throw new TypeError(`app({ ${name} }): unknown, expected ${KNOWN.join(", ")}`);
       }
-      const { access = "token", inputs = "public", session } = definition;
+      const { access = "token", arrivals = false, inputs = "public", session } = definition;
+      if (typeof arrivals !== "boolean") throw new TypeError("app({ arrivals }): expected true or false");
+      if (arrivals && session) throw new TypeError("app({ arrivals }): a session has one visitor, so use its first event and `ended` instead");
       if (access !== "token" && access !== "granted") throw new TypeError('app({ access }): expected "token" or "granted"');
       if (inputs !== "public" && inputs !== "private") throw new TypeError('app({ inputs }): expected "public" or "private"');
       if (session !== undefined && (typeof session !== "object" || session === null)) {
         throw new TypeError("app({ session }): expected an object");
       }
-      const made = { ...definition, access, inputs, session: session && sessionOf(session) };
+      const made = { ...definition, access, arrivals, inputs, session: session && sessionOf(session) };
       for (const group of GROUPS) made[group] = handlersOf(definition, group);
       for (const name of HANDLERS) if (definition[name] !== undefined) handlerOf(definition[name], name);
       apps.add(freeze(made));
@@ -363,11 +368,11 @@ export function library(host) {
     /** For the host: what it needs of an app to run it. Everything is JSON text, a string or a number. */
     open(definition) {
       if (!apps.has(definition)) throw new TypeError("the file has no `export default app({ … })`");
-      const { access, inputs, session, ended, upgrade, ...groups } = definition;
+      const { access, arrivals, inputs, session, ended, upgrade, ...groups } = definition;
       const names = Object.fromEntries(GROUPS.map((group) => [group, keys(groups[group])]));
       const place = session?.place;
       const life = session && { ...session, place: typeof place === "function" ? "function" : place };
-      const about = { ...names, access, session: life, is_private: inputs === "private", upgrades: upgrade !== undefined };
+      const about = { ...names, access, arrivals, session: life, is_private: inputs === "private", upgrades: upgrade !== undefined };
 
       const clock = () => parse(host.get(...CLOCK) ?? "{}");
       const timeLeft = (began, last, now) => Math.min(last + session.idle_ms, began + session.lifetime_ms) - now;
@@ -410,6 +415,14 @@ export function library(host) {
         return settled(handler(name === "edit" ? { target, data } : { target }, context), name);
       };
 
+      /** Notes who is present, so that each user's `joined` and `left` alternate whatever a node repeats or drops. */
+      const arrive = (event, context) => {
+        const [key, isPresent] = [`present:${event.user}`, event.type === "joined"];
+        if ((host.get("", key) !== undefined) === isPresent) return;
+        host.set("", key, isPresent ? "true" : undefined);
+        if (arrivals) settled(groups.told[event.type]?.(event, context), "told", event.type);
+      };
+
       /** Runs the handler of an event or change. Returns its answer, if it has one. */
       const dispatch = (data, context, change, target) => {
         const { via, now, room } = context;
@@ -419,6 +432,7 @@ export function library(host) {
           return answer === undefined ? undefined : encodeSent(answer, "the answer");
         }
         if (typeof data?.type !== "string") refuse('an event is an object with a "type"');
+        if (via === "room" && context.from === PRESENCE) return arrive(data, context);
         if (session && via === "timer" && (data.type === "expire" || data.type === "end")) return end(data, context);
         if (session) use(via, now, room.name);
         const group = via === "client" ? "on" : "told";

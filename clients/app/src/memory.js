@@ -1,7 +1,7 @@
 // Rooms in memory, for tests of apps. Everything happens at once: an event, what it tells other rooms, and what they tell.
 import { Buffer } from "node:buffer";
 import { Calls } from "./calls.js";
-import { ACTIONS, actionsOf, CALLS, MEMBER, Refused } from "./library.js";
+import { ACTIONS, actionsOf, CALLS, MEMBER, PRESENCE, Refused } from "./library.js";
 import { sandboxed } from "./sandbox.js";
 
 /** Most rows that one list returns. */
@@ -204,6 +204,13 @@ export class Memory {
       return answers;
     };
 
+    const arrive = (type, room, user = "ann") => {
+      if (!parse(appOf(room).about).arrivals) return;
+      if (type === "joined") requireGrant(open(room, user), user, "subscribe");
+      due.push({ from: PRESENCE, room, event: stringify({ type, user }), at: now });
+      deliver(now);
+    };
+
     return {
       publish(room, event, { from = "ann", id, ref, manage } = {}) {
         const events = Array.isArray(event) ? event : [event];
@@ -239,6 +246,8 @@ export class Memory {
         run(room, [JSON.stringify({ type: "end", why })], room, "timer");
         deliver(now);
       },
+      join: (room, user) => arrive("joined", room, user),
+      leave: (room, user) => arrive("left", room, user),
       calls: () => calls.list(),
       sent: sentOf,
       lost,

@@ -16,7 +16,7 @@ use hyper::service::{Service, service_fn};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use prometheus_client::registry::Registry;
-use roomkeeper_apps::{Executor, Outbox, Services, Sessions};
+use roomkeeper_apps::{Arrivals, Executor, Outbox, Services, Sessions};
 use roomkeeper_cluster::Reads;
 use roomkeeper_cluster::Relayed;
 use roomkeeper_identity::Access;
@@ -206,11 +206,12 @@ impl Gateway {
 
 /// Starts the gateway's background work, which ends when the set is dropped. Each job has its own task, so that none delays fan-out.
 fn spawn_background(edge: &Arc<Edge>, services: Option<Arc<dyn Services>>) -> JoinSet<()> {
-    let jobs: [fn(Arc<Edge>) -> BoxFuture<'static, ()>; 5] = [
+    let jobs: [fn(Arc<Edge>) -> BoxFuture<'static, ()>; 6] = [
         |edge| Box::pin(async move { edge.rooms.hub.run(edge.rooms.host.clock()).await }),
         |edge| Box::pin(async move { edge.rooms.limiter.sweep().await }),
         |edge| Box::pin(async move { edge.rooms.access.follow_providers().await }),
         |edge| Box::pin(async move { match edge.executor.load().await {} }),
+        |edge| Box::pin(Arrivals::run(edge.rooms.clone(), edge.executor.clone())),
         |edge| Box::pin(async move { edge.rooms.write_audit_log().await }),
     ];
     let outbox: BoxFuture<'_, ()> =

@@ -89,6 +89,8 @@ pub struct About {
     pub is_private: bool,
     /// The access of the rooms that are created for it.
     pub access: Access,
+    /// Whether it is told of users who join and leave.
+    pub arrivals: bool,
     /// Whether a new version changes a room's rows before its first event.
     pub upgrades: bool,
     /// For rooms that are sessions: how they live.

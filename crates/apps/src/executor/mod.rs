@@ -169,6 +169,11 @@ impl Executor {
         self.wait_for(&app, version).await.is_err() || is_known().unwrap_or(true)
     }
 
+    /// Whether the app is deployed, and its running version asks for `joined` and `left`.
+    pub(crate) fn wants_arrivals(&self, app: &AppName) -> bool {
+        self.is_deployed(app) && self.abouts.lock().get(app).is_some_and(|about| about.arrivals)
+    }
+
     /// Whether any app is deployed, or was.
     pub(crate) fn has_apps(&self) -> bool {
         !self.deployed.borrow().is_empty() || !self.removed.borrow().is_empty()

@@ -13,6 +13,7 @@ use roomkeeper_types::{MessageId, Via};
 use tokio::time::Instant;
 
 use super::{Destination, Pending, Undelivered, calls, is_notice};
+use crate::arrivals;
 use crate::executor::Executor;
 use crate::sessions::{Ending, fire_timer};
 
@@ -39,10 +40,10 @@ impl Destination for ToRoom {
     ) -> BoxFuture<'a, Result<(), Undelivered>> {
         Box::pin(async move {
             let Some(first @ (due, tell)) = events.first() else { return Ok(()) };
-            // A user named `cluster` may create a room of this name.
-            if tell.from.as_str() == calls::ADDRESS {
+            // A user named `cluster` may create a room of such a name.
+            if [calls::ADDRESS, arrivals::SENDER].contains(&tell.from.as_str()) {
                 return Err(Undelivered::Refused(Error::bad_request(
-                    "only results of calls have this sender",
+                    "only the node's own events have this sender",
                 )));
             }
             let Err(failure) = self.publish(first, events, left.is_zero()).await else { return Ok(()) };

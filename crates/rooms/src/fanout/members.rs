@@ -186,6 +186,11 @@ impl Members {
         self.present.iter().map(|(id, present)| member(id, present.since)).collect()
     }
 
+    /// The user of each member, in order.
+    pub(super) fn users(&self) -> impl Iterator<Item = &UserId> {
+        self.present.keys().map(|id| &id.user)
+    }
+
     /// Members after `after`, as many as fit in a reply.
     pub(super) fn page(&self, after: Option<&MemberId>) -> PresenceOk {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);

@@ -77,6 +77,7 @@ pub struct Hub {
     /// Rooms with watched views.
     watched: rows::Watched,
     effect_listeners: RwLock<Vec<EffectListener>>,
+    member_listeners: RwLock<Vec<presence::MemberListener>>,
 }
 
 impl Hub {

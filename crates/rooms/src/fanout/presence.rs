@@ -2,12 +2,13 @@
 //!
 //! Changes are sent in batches, so that subscribers are woken at most a few times a second.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use roomkeeper_protocol::PresenceOk;
-use roomkeeper_types::{Epoch, LifeId, Timestamp};
+use roomkeeper_types::{Epoch, LifeId, RoomName, Timestamp, UserId};
 use tokio::time::Instant;
 
 use super::event::SharedPush;
@@ -17,6 +18,8 @@ use super::{Hub, Subscriber};
 
 /// Pause between two batches of changes.
 pub(super) const LOOK_EVERY: Duration = Duration::from_millis(200);
+
+pub(super) type MemberListener = Box<dyn Fn(&RoomName, LifeId) + Send + Sync>;
 
 /// One connection of a room's member. Dropping it leaves the room.
 pub(crate) struct Membership {
@@ -76,6 +79,17 @@ impl Drop for Membership {
 }
 
 impl Hub {
+    /// Shows `listener` each room whose members have changed, a few times a second. It delays fan-out, so it must be quick.
+    pub fn listen_to_members(&self, listener: MemberListener) {
+        self.member_listeners.write().push(listener);
+    }
+
+    /// The users who are members of a life under this ownership. Those of an earlier one may still come back.
+    pub fn users(&self, life: LifeId, epoch: Epoch) -> BTreeSet<UserId> {
+        let users = |members: &Members| members.users().cloned().collect();
+        self.counted(life, Counting { epoch, settles_at: None }, users).flatten().unwrap_or_default()
+    }
+
     /// The number of members of a life. `None`: not known yet.
     pub(crate) fn member_count(&self, life: LifeId, counting: Counting) -> Option<u64> {
         Some(self.counted(life, counting, Members::count)?.unwrap_or_default())
@@ -128,6 +142,7 @@ impl Hub {
             feed.members.lock().announce();
             feed.mark_events();
             self.mark_dirty(&feed);
+            self.member_listeners.read().iter().for_each(|listener| listener(&feed.room, feed.life));
         }
     }
 }

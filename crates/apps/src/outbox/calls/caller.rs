@@ -11,14 +11,15 @@ use roomkeeper_auth::Identity;
 use roomkeeper_protocol::{ErrorCode, Publish};
 use roomkeeper_room::{RowsError, read};
 use roomkeeper_rooms::host::{Owned, View};
-use roomkeeper_rooms::{AppRuntime, Call, Deadline, Failure, LocalRoom, errors, publish_of};
+use roomkeeper_rooms::{AppRuntime, Failure, publish_of};
 use roomkeeper_types::{AppName, Attributes, LifeId, MessageId, RoomName, Via};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::super::{Outbox, RETRY, RETRY_MAX};
+use super::super::Outbox;
 use super::ADDRESS;
 use super::intent::json;
+use crate::owner::publish_as_owner;
 
 /// Shortest pause after the app has failed at a result. Each attempt costs the worker's time.
 const APP_RETRY: Duration = Duration::from_secs(1);
@@ -97,26 +98,8 @@ impl Caller {
         }
     }
 
-    /// Publishes until the outcome is known.
     async fn publish(&self, from: &Identity, publish: &Publish) -> Result<(), Failure> {
-        let (rooms, mut pause) = (&self.outbox.rooms, RETRY);
-        loop {
-            let deadline = Deadline::of_publish(&rooms.config(), Instant::now(), None);
-            // A later ownership finds the call in its own outbox.
-            let local = |room: LocalRoom, _| async move {
-                if room.owned.tenure() != self.owned.tenure() {
-                    return Ok(Err(errors::no_owner().into()));
-                }
-                room.publish(from, publish.clone(), deadline.reply).await.map(|_| Ok(()))
-            };
-            let remote = |_, _| async { Ok(Err::<(), Failure>(errors::no_owner().into())) };
-            let published = rooms.call(Call::new(&self.room, deadline), local, remote).await;
-            match published.map_err(Failure::from).flatten() {
-                Err(failure) if failure.error.code.is_retryable() => sleep(pause).await,
-                known => return known,
-            }
-            pause = RETRY_MAX.min(2 * pause);
-        }
+        publish_as_owner(&self.outbox.rooms, (&self.owned, &self.room), from, publish).await
     }
 
     /// Writes to the log of the room's app.
