@@ -41,11 +41,13 @@ pub struct LogRoom {
     pub bytes: u64,
     /// The disk is full: what can be flushed or deleted is at once, so that there is room again.
     pub is_short: bool,
+    /// Free bytes beyond the reserve, which a scrub may use for a while.
+    pub spare: u64,
 }
 
 impl Default for LogRoom {
     fn default() -> Self {
-        Self { bytes: 4 << 30, is_short: false }
+        Self { bytes: 4 << 30, is_short: false, spare: u64::MAX }
     }
 }
 

@@ -286,6 +286,8 @@ impl RaftNetworkV2<Types> for Client {
         let SnapshotData::Local(store) = snapshot.snapshot else {
             return Err(failed("only a replica's own rows can be sent".to_owned()));
         };
+        // openraft retries at once, and an export writes all rows.
+        self.link.reach(APPEND_TIMEOUT).await.map_err(|error| failed(error.to_string()))?;
         let scratch = self.scratch.clone();
         let exported = disk_threads::run(move || export(&store, &scratch)).await.flatten();
         let (meta, files) = exported.map_err(|error| failed(error.to_string()))?;

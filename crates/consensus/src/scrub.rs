@@ -39,6 +39,10 @@ const VERSION: u8 = 1;
 const TICK: Duration = Duration::from_millis(500);
 /// After a step that failed, unless the interval is shorter.
 const RETRY_PAUSE: Duration = Duration::from_secs(300);
+/// How often a round begins to rewrite the log database. A damaged table there stops the node, and must not do so at every start.
+const LOG_ATTEMPTS_MAX: u8 = 2;
+/// A compaction frees its inputs after about this many bytes, however large the database is.
+const COMPACTION_BYTES_MAX: u64 = 2 << 30;
 /// Longest wait for Raft to apply, flush or purge.
 const RAFT_WAIT_MAX: Duration = Duration::from_secs(60);
 const RAFT_POLL: Duration = Duration::from_millis(100);
@@ -58,6 +62,8 @@ struct Progress {
     pending: BTreeSet<ReplicaId>,
     /// Whether the log database has yet to be rewritten.
     is_log_pending: bool,
+    /// Attempts at that in this round that did not succeed.
+    log_attempts: u8,
     /// For each replica, the index (inclusive) up to which its marks have been handled.
     handled: BTreeMap<ReplicaId, u64>,
 }
@@ -97,6 +103,7 @@ impl Consensus {
             let stored = BTreeSet::from_iter(disk_threads::run(move || data.replicas()).await?);
             progress.handled.retain(|replica, _| stored.contains(replica));
             (progress.began_ms, progress.pending, progress.is_log_pending) = (began_ms, stored, true);
+            progress.log_attempts = 0;
             self.save_progress(progress).await?;
         }
         // One replica's failure must not hold up the others.
@@ -116,10 +123,17 @@ impl Consensus {
             }
         }
         if progress.is_log_pending {
-            self.check_space()?;
+            if progress.log_attempts >= LOG_ATTEMPTS_MAX {
+                return Err(io::Error::other(
+                    "rewriting the Raft logs failed twice, and waits for the next round",
+                ));
+            }
+            self.check_space(self.log.table_bytes()?)?;
+            progress.log_attempts += 1;
+            self.save_progress(progress).await?;
             let (log, data) = (self.log.clone(), self.data.clone());
             disk_threads::run(move || log.scrub().and_then(|()| data.scrub_dropped())).await??;
-            progress.is_log_pending = false;
+            (progress.is_log_pending, progress.log_attempts) = (false, 0);
             self.save_progress(progress).await?;
             tracing::info!(replicas_left = progress.pending.len(), "scrubbed removed content from the files");
         }
@@ -142,15 +156,16 @@ impl Consensus {
             purge(&local, upto).await?;
         }
         if mark > handled {
-            self.check_space()?;
+            self.check_space(local.store.table_bytes()?)?;
             let store = local.store.clone();
             disk_threads::run(move || store.scrub()).await??;
         }
         Ok(handled.max(mark).max(applied))
     }
 
-    fn check_space(&self) -> io::Result<()> {
-        match self.log_room.borrow().is_short {
+    fn check_space(&self, table_bytes: u64) -> io::Result<()> {
+        let room = *self.log_room.borrow();
+        match room.is_short || room.spare < table_bytes.min(COMPACTION_BYTES_MAX) {
             true => Err(io::Error::other("the disk is too full to rewrite files")),
             false => Ok(()),
         }

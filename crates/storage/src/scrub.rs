@@ -140,6 +140,11 @@ pub(crate) fn logs_to_flush(db: &DB, family: &impl AsColumnFamilyRef) -> Result<
     Ok(logs)
 }
 
+/// The bytes of a family's tables. A scrub needs at most as many free ones.
+pub(crate) fn table_bytes(db: &DB, family: &impl AsColumnFamilyRef) -> Result<u64, Error> {
+    property(db.property_int_value_cf(family, "rocksdb.live-sst-files-size"))
+}
+
 /// The files in the database's folder that have this extension.
 fn files(db: &DB, extension: &str) -> Result<Files, Error> {
     let list = || fs::read_dir(db.path())?.map(|entry| Ok(entry?.path())).collect::<std::io::Result<Files>>();

@@ -147,7 +147,11 @@ impl SpaceWatch {
         }
         let full = self.space.full.load(Ordering::Acquire);
         let logs = LOG_BYTES_MAX.min(total / LOG_PART) / if full { SHORT_LOG_PART } else { 1 };
-        self.consensus.set_log_room(LogRoom { bytes: logs, is_short: full });
+        self.consensus.set_log_room(LogRoom {
+            bytes: logs,
+            is_short: full,
+            spare: left.saturating_sub(reserve),
+        });
         let starved = full && !there && free < ballast.bytes() / 2;
         self.space.starved.store(starved || left_files < open_files::RESERVE / 2, Ordering::Release);
         if full {

@@ -123,6 +123,12 @@ impl Link {
         }
     }
 
+    /// Waits until `timeout` for a connection to the peer.
+    pub(crate) async fn reach(self: &Arc<Self>, timeout: Duration) -> Result<(), PeerError> {
+        let out = tokio::time::timeout(timeout, self.out()).await;
+        out.map_err(|_| PeerError::Timeout(self.node.to_string(), timeout))?.map(drop)
+    }
+
     /// One connection's life.
     async fn connect(self: Arc<Self>) {
         match self.open().await {

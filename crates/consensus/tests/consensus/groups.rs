@@ -149,7 +149,7 @@ async fn change(group: &Group, change: Change) -> Result<(), GroupError> {
 async fn log_keeps_to_its_room_however_large_its_entries_are() {
     let (_cluster, nodes) = Cluster::three().await;
     for node in &nodes {
-        node.consensus.set_log_room(LogRoom { bytes: 4 << 20, is_short: false });
+        node.consensus.set_log_room(LogRoom { bytes: 4 << 20, ..LogRoom::default() });
     }
     let lead = elect(&nodes).await;
     for name in 0..16 {

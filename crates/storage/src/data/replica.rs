@@ -166,6 +166,14 @@ impl ReplicaStore {
         self.database.takes_writes().and(scrubbed).map_err(|error| self.noted(error))
     }
 
+    /// The bytes of the replica's tables, and so the most free space that [`ReplicaStore::scrub`] needs.
+    ///
+    /// # Errors
+    /// The store was removed.
+    pub fn table_bytes(&self) -> Result<u64, Error> {
+        crate::scrub::table_bytes(&self.database.db, &self.family()?)
+    }
+
     /// Bytes of memory that hold rows not yet on disk, about; 0 if and only if all are on disk, or the store
     /// was removed.
     pub fn unflushed_bytes(&self) -> u64 {

@@ -197,6 +197,14 @@ impl LogEngine {
         db.scrubber.wait_until_deleted(&logs)
     }
 
+    /// The bytes of the database's tables, and so the most free space that [`LogEngine::scrub`] needs.
+    ///
+    /// # Errors
+    /// RocksDB does not say.
+    pub fn table_bytes(&self) -> Result<u64, Error> {
+        scrub::table_bytes(&self.engine.db, &disk::family(&self.engine.db)?)
+    }
+
     /// Interrupts [`LogEngine::scrub`], now and later. Call it only after [`LogEngine::close`]. Blocks.
     pub fn cancel_scrubs(&self) {
         self.engine.db.scrubber.cancel(&self.engine.db);
