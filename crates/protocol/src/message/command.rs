@@ -358,12 +358,13 @@ pub struct Rooms {
 
 /// Create a room.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "CreateFields")]
 pub struct Create {
     /// The room.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub room: Option<RoomName>,
     /// What it is created with.
-    #[serde(default, deserialize_with = "fields::options", skip_serializing_if = "fields::is_default")]
+    #[serde(skip_serializing_if = "fields::is_default")]
     pub options: RoomOptions,
     /// Where to put it; `None`: by its name's hash.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -371,6 +372,30 @@ pub struct Create {
     /// The app that handles what is published there; `None`: the one that its name begins with, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub app: Option<AppName>,
+}
+
+/// A `create` as it is read. Ignoring a misplaced `access`, like other unknown fields, would make a private room public.
+#[derive(Deserialize)]
+struct CreateFields {
+    room: Option<RoomName>,
+    #[serde(default, deserialize_with = "fields::options")]
+    options: RoomOptions,
+    placement: Option<Placement>,
+    app: Option<AppName>,
+    access: Option<serde_json::Value>,
+}
+
+impl TryFrom<CreateFields> for Create {
+    type Error = &'static str;
+
+    fn try_from(
+        CreateFields { room, options, placement, app, access }: CreateFields,
+    ) -> Result<Self, Self::Error> {
+        match access.is_some_and(|access| access == "granted") && options.access != Some(Access::Granted) {
+            true => Err("access belongs inside options"),
+            false => Ok(Self { room, options, placement, app }),
+        }
+    }
 }
 
 /// A room's options. Those left out get the cluster's default.

@@ -28,6 +28,7 @@ fn bad_fields_are_refused_with_the_field_and_the_cause() {
         ("grants", r#"{"limit":0}"#, "limit: expected a whole number from 1 to 1000"),
         ("grants", r#"{"limit":1001}"#, "limit: expected a whole number from 1 to 1000"),
         ("create", r#"{"options":{"access":"open"}}"#, r#"options.access: expected "token" or "granted""#),
+        ("create", r#"{"access":"granted"}"#, "create: access belongs inside options"),
         ("rooms", r#"{"granted":"yes"}"#, "granted: expected true or false"),
     ];
     for (command, fields, says) in table {

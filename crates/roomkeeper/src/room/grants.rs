@@ -1,6 +1,6 @@
 //! `roomkeeper room grant`, `revoke`, `grants` and `list --granted`.
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clap::Args;
 use roomkeeper_client::protocol::RoomSummary;
 use roomkeeper_client::types::{Action, Actions, Offset, RoomName, Since, UserId};
@@ -32,6 +32,14 @@ pub(super) async fn grant(client: &Client, args: GrantArgs, json: bool) -> Resul
         grant = grant.since(if since == "now" { Since::Now } else { Since::Beginning });
     }
     show_change("granted", client.grant(&args.room, grant).await?, json);
+    Ok(())
+}
+
+/// The protocol accepts the revocation of a missing grant, which here would hide a mistyped name.
+pub(super) async fn revoke(client: &Client, room: &RoomName, member: UserId, json: bool) -> Result<()> {
+    let has_grant = client.grants(room).await?.iter().any(|grant| grant.user == member);
+    ensure!(has_grant, "{member} has no grant in {room}: `roomkeeper room grants {room}` lists them");
+    show_change("revoked", client.revoke(room, Some(member)).await?, json);
     Ok(())
 }
 

@@ -200,10 +200,7 @@ pub(crate) async fn run(args: RoomArgs) -> Result<()> {
             create(&client, room, settings, args.json).await
         }
         RoomCommand::Grant(grant) => grants::grant(&client, grant, args.json).await,
-        RoomCommand::Revoke { room, member } => {
-            grants::show_change("revoked", client.revoke(&room, Some(member)).await?, args.json);
-            Ok(())
-        }
+        RoomCommand::Revoke { room, member } => grants::revoke(&client, &room, member, args.json).await,
         RoomCommand::Grants { room } => grants::grants(&client, &room, args.json).await,
         RoomCommand::Set(set) => set::set(&client, set, args.json).await,
         RoomCommand::Export(export) => transfer::export(&client, export).await,

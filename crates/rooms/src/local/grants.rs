@@ -59,7 +59,7 @@ impl LocalRoom {
         let (info, granted) = self.read(view, move |view| info.clone().seen_by(view, &user)).await?;
         match actions.iter().any(|action| granted.has(*action)) {
             true => Ok(info),
-            false => Err(errors::no_grant(actions.first().copied().unwrap_or(Action::Subscribe))),
+            false => Err(errors::no_grant(if let [only] = actions { *only } else { Action::Subscribe })),
         }
     }
 
@@ -92,6 +92,11 @@ impl LocalRoom {
 
     /// The access of a new room: `granted` if its creator, the operator or its app says so.
     pub(super) async fn access_of_new(&self, asked: Access, app: Option<&AppName>) -> Result<Access, Error> {
+        if asked == Access::Granted && self.name.user().is_some() {
+            return Err(Error::bad_request(
+                "access: only its own user can use a room whose name begins with ~: choose another name",
+            ));
+        }
         if asked == Access::Granted || self.access_by_name() == Access::Granted {
             return Ok(Access::Granted);
         }
