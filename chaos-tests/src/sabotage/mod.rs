@@ -44,7 +44,10 @@ pub const fn scenario_for(bug: Bug) -> &'static str {
         Bug::DedupeNotInSnapshot => "long-absence",
         Bug::ZombieKeepsAcking | Bug::StaleRead => "zombies",
         Bug::ReplicaIdReused => "lost-log",
-        Bug::RelayIgnoresRevocation | Bug::EditNotRedacted | Bug::WebhookBacklogDropped => "chat",
+        Bug::RelayIgnoresRevocation
+        | Bug::EditNotRedacted
+        | Bug::WebhookBacklogDropped
+        | Bug::ResultStoredTwice => "chat",
         Bug::DedupeInMemory
         | Bug::PartialBulk
         | Bug::BatchOutOfOrder

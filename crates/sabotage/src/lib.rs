@@ -101,6 +101,8 @@ bugs! {
     EditNotRedacted = "edit_not_redacted",
     /// A new owner does not look for messages that webhooks have not received.
     WebhookBacklogDropped = "webhook_backlog_dropped",
+    /// Each owner gives a call's result a new id, so a call that is repeated after its result was stored counts twice.
+    ResultStoredTwice = "result_stored_twice",
 }
 
 /// The bug that this process was told to have. Always `None` without the feature `armed`.

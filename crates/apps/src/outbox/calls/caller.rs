@@ -12,6 +12,7 @@ use roomkeeper_protocol::{ErrorCode, Publish};
 use roomkeeper_room::{RowsError, read};
 use roomkeeper_rooms::host::{Owned, View};
 use roomkeeper_rooms::{AppRuntime, Failure, publish_of};
+use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{AppName, Attributes, LifeId, MessageId, RoomName, Via};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
@@ -81,7 +82,8 @@ impl Caller {
     /// Gives the result to the room's app. As for other events, a fault of the app is retried, since a deploy may fix it.
     pub(super) async fn send_result(&self, result: Bytes) {
         let from = Identity::of_app(&ADDRESS.parse().expect("the address is a room's name"), Via::Room);
-        let publish = publish_of([(self.id, result)], Some(self.life));
+        let id = if sabotage::is(Bug::ResultStoredTwice) { MessageId(rand::random()) } else { self.id };
+        let publish = publish_of([(id, result)], Some(self.life));
         let (begun, mut versions) = (Instant::now(), self.outbox.executor.versions());
         while let Err(failure) = self.publish(&from, &publish).await {
             // `conflict`: the room has another result under this id.
