@@ -102,9 +102,16 @@ async fn final_failure_returns_as_an_event_and_is_logged() {
     assert_eq!(failure().await, json!([false, "not_configured", null, null]));
     owner.logged(r#"call("missing") failed with not_configured: there is no such service"#).await;
 
+    // These bodies may quote the URL's query or the key.
+    for status in [302, 307, 401, 403, 407] {
+        ask_bot().await;
+        owner.next_call().await.answer(status, "key=hidden");
+        assert_eq!(failure().await, json!([false, "status", status, null]));
+    }
+
     ask_bot().await;
-    owner.next_call().await.answer(302, "elsewhere");
-    assert_eq!(failure().await, json!([false, "status", 302, "elsewhere"]));
+    owner.next_call().await.answer(400, "too long");
+    assert_eq!(failure().await, json!([false, "status", 400, "too long"]));
 
     ask_bot().await;
     owner.next_call().await.begin(503, false, Some(Duration::MAX));

@@ -104,6 +104,7 @@ impl<'a> Request<'a> {
                 Err(ending) if is_success => ending,
                 Ok(Ending { body, .. }) | Err(Ending { body, .. }) => {
                     let hint = if status < 400 { ": redirects are not followed" } else { "" };
+                    let body = body.filter(|_| !may_quote_credentials(status));
                     Ending { body, ..Ending::failed(CallOutcome::Status, format!("status {status}{hint}")) }
                 }
             }
@@ -190,6 +191,11 @@ impl<'a> Request<'a> {
     async fn unless_cancelled<T>(&self, work: impl Future<Output = T>) -> Result<T, Ending> {
         self.cancelled.run_until_cancelled(work).await.ok_or_else(|| Ending::new(CallOutcome::Cancelled))
     }
+}
+
+/// A redirect often repeats the URL's query, and a refusal the key. Readers of the room see a result's body.
+fn may_quote_credentials(status: u16) -> bool {
+    matches!(status, 300..=399 | 401 | 403 | 407)
 }
 
 fn interrupted(why: impl Into<String>) -> Ending {
