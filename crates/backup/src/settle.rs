@@ -7,12 +7,14 @@ use roomkeeper_room::message_log::{self, KnownId};
 use roomkeeper_room::row::{NameRow, TellRow};
 use roomkeeper_room::transfer::SESSION_OVER;
 use roomkeeper_room::{Applier, Batch, Command, Quotas, Rows, RowsError, Write, keys, read};
-use roomkeeper_types::{LogPosition, RoomName, ShardCount, ShardId, Timestamp};
+use roomkeeper_types::{LifeId, LogPosition, RoomName, ShardCount, ShardId, Timestamp};
 
 use crate::error::Error;
 
 /// Bytes of events that are read at a time.
 const PAGE_BYTES: usize = 256 << 10;
+/// The receiver of calls. Same text in crates/apps/src/outbox/calls/mod.rs.
+const CALLS: &str = "~cluster:calls";
 
 /// Settles all `shards`, which `write` changes. Blocks.
 pub(crate) fn settle<R: Rows>(
@@ -26,7 +28,7 @@ pub(crate) fn settle<R: Rows>(
             write(cluster.rows(home), &[forward])?;
         }
     }
-    // The outbox would deliver these events again, and the receiver would recognise their ids. But if the backup is old, retention may
+    // The outbox would find these events and calls again, and recognise them by their ids. But if the backup is old, retention may
     // remove the ids first.
     for shard in count.iter() {
         let (rows, mut after) = (cluster.rows(shard), None);
@@ -36,7 +38,7 @@ pub(crate) fn settle<R: Rows>(
             let Some((last, _)) = page.last() else { break };
             let mut delivered = Vec::new();
             for (due, tell) in &page {
-                if cluster.is_delivered(tell).map_err(Error::restore)? {
+                if cluster.is_delivered(due.life, tell).map_err(Error::restore)? {
                     delivered.push(due.clone());
                 }
             }
@@ -88,7 +90,11 @@ impl<R: Rows> Shards<'_, R> {
         found.into_iter().collect()
     }
 
-    fn is_delivered(&self, tell: &TellRow) -> Result<bool, RowsError> {
+    fn is_delivered(&self, sender: LifeId, tell: &TellRow) -> Result<bool, RowsError> {
+        // The room that made a call stores its result under the same id.
+        if tell.to.as_str() == CALLS {
+            return read::knows(self.rows(sender.shard), sender, tell.id);
+        }
         let home = tell.to.hash_shard(self.count);
         let rows = match self.name_row(home, &tell.to)? {
             Some(NameRow::Forward { shard, .. }) => self.rows(shard),
@@ -109,7 +115,7 @@ mod tests {
     use roomkeeper_room::message_log::IdState;
     use roomkeeper_room::row::RoomRow;
     use roomkeeper_room::{Due, DueKind, MemRows, RoomApp, RoomOptions, TellId, Visitor};
-    use roomkeeper_types::{Epoch, LifeId, MessageId, Offset};
+    use roomkeeper_types::{Epoch, MessageId, Offset};
 
     use super::*;
 
@@ -131,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn placed_room_gets_its_forward_and_only_undelivered_events_stay() {
+    fn placed_room_gets_its_forward_and_only_undelivered_events_and_calls_without_a_result_stay() {
         let (count, shards) = (ShardCount::new(2).unwrap(), [Shard::default(), Shard::default()]);
         let put = |life: LifeId, key: &[u8], value| {
             shards[life.shard.0 as usize]
@@ -142,23 +148,17 @@ mod tests {
         let (from, to): (RoomName, RoomName) = ("purse:a".parse().unwrap(), "purse:b".parse().unwrap());
         let sender = LifeId { shard: from.hash_shard(count), index: 1, ordinal: 0 };
         let receiver = LifeId { shard: ShardId(1 - to.hash_shard(count).0), index: 2, ordinal: 0 };
-        let tells = [0, 1].map(|place| {
+        // A delivered event, a call with a result, and one of each without.
+        let tells = [0, 1, 2, 3].map(|place| {
             let due = Due {
                 time: Timestamp(5),
                 life: sender,
                 what: DueKind::Tell(TellId { at: Offset(1), place }),
             };
-            (
-                due,
-                TellRow {
-                    id: MessageId([place as u8; 16]),
-                    from: from.clone(),
-                    to: to.clone(),
-                    event: "1".into(),
-                },
-            )
+            let to = if place % 2 == 0 { to.clone() } else { "~cluster:calls".parse().unwrap() };
+            (due, TellRow { id: MessageId([place as u8; 16]), from: from.clone(), to, event: "1".into() })
         });
-        let tell_bytes = tells[0].1.encode().len() as u64;
+        let tell_bytes: u64 = tells[..2].iter().map(|(_, tell)| tell.encode().len() as u64).sum();
         for (name, life) in [(&from, sender), (&to, receiver)] {
             let mut row =
                 RoomRow::new(name.clone(), "ann".parse().unwrap(), Timestamp(1), RoomOptions::default());
@@ -170,6 +170,7 @@ mod tests {
         let state = IdState::Stored { offset: Offset(1), epoch: Epoch(1) };
         let known = KnownId { digest: Digest([0; 16]), state, answer: None };
         put(receiver, &message_log::keys::id(receiver, tells[0].1.id), known.encode());
+        put(sender, &message_log::keys::id(sender, tells[1].1.id), known.encode());
 
         let write = |shard: &Shard, writes: &[Write]| {
             shard.0.lock().apply_writes(writes);
@@ -179,7 +180,7 @@ mod tests {
         let forward = Shards { shards: &shards, count }.name_row(to.hash_shard(count), &to).unwrap();
         assert_eq!(forward, Some(NameRow::Forward { shard: receiver.shard, life: receiver }));
         let rows = &shards[sender.shard.0 as usize];
-        assert_eq!(read::tells(rows, Timestamp(0)..=Timestamp(9), None, PAGE_BYTES).unwrap(), tells[1..]);
+        assert_eq!(read::tells(rows, Timestamp(0)..=Timestamp(9), None, PAGE_BYTES).unwrap(), tells[2..]);
         assert_eq!(read::room(rows, &from).unwrap().unwrap().app.unwrap().bytes, tell_bytes);
     }
 }

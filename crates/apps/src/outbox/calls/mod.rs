@@ -29,7 +29,7 @@ use intent::Ending;
 pub(super) use schedule::{Schedule, Skipped};
 pub use service::{PostError, Response, Service, Services};
 
-/// The receiver of calls, and the sender of their results. Same text in clients/app/src/library.js.
+/// The receiver of calls, and the sender of their results. Same text in clients/app/src/library.js and crates/backup/src/settle.rs.
 pub(super) const ADDRESS: &str = "~cluster:calls";
 /// Requests that a node has open at one service.
 const REQUESTS_MAX: usize = 256;
