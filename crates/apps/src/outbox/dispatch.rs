@@ -149,10 +149,11 @@ impl Dispatcher {
         let (mut oldest_event, mut newest_notice) = (None, Timestamp(0));
         let (apps, mut starting) = (outbox.rooms.host.apps().borrow().clone(), HashSet::new());
         while let Some(page) = pages.next(outbox).await? {
+            let mut calls = Vec::new();
             for (due, tell) in page {
                 if is_call(&tell) {
                     newest_call = due.time;
-                    self.calls.offer((outbox, owned), (due, tell), &mut skipped);
+                    calls.push((due, tell));
                     continue;
                 }
                 oldest = Some(oldest.map_or(due.time, |oldest| oldest.min(due.time)));
@@ -175,6 +176,7 @@ impl Dispatcher {
                 self.start_pass(outbox, owned, group.clone());
                 starting.insert(group);
             }
+            self.calls.offer((outbox, owned), (&pages.view, calls), &mut skipped).await?;
         }
         self.calls.end_scan(skipped);
         let now = pages.now;

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, advance, sleep};
 
 use crate::apps::{history, publish};
-use crate::common::{Cluster, Log, PATIENCE, Served, two_nodes};
+use crate::common::{Cluster, Log, PATIENCE, Posted, Served, two_nodes};
 use crate::metrics::until;
 
 pub(crate) const BOT: &str = "
@@ -16,7 +16,7 @@ pub(crate) const BOT: &str = "
     export default app({
       on: {
         ask: ({ service = 'bot', reply = 'answered', stream }) => call(service, { q: 1 }, { reply, context: [7], stream }),
-        many({ calls }) { while (calls--) call('bot', null, { reply: 'answered' }); },
+        many({ calls, reply = 'answered', bytes = 0 }) { while (calls--) call('bot', 'x'.repeat(bytes), { reply }); },
         stop: ({ id }) => cancel(id),
         later: (_, { room }) => tell(room, { type: 'rang' }, 20),
         add,
@@ -55,6 +55,15 @@ pub(crate) async fn results(owner: &Served, count: usize) -> Vec<Value> {
         assert!(Instant::now() < patience, "{results:?}");
         sleep(Duration::from_millis(10)).await;
     }
+}
+
+/// Waits until the node has sent this many requests.
+async fn next_calls(node: &Served, count: usize) -> Vec<Posted> {
+    let mut posted = Vec::new();
+    for _ in 0..count {
+        posted.push(node.next_call().await);
+    }
+    posted
 }
 
 /// Waits until the shard's outbox is empty.
@@ -173,6 +182,20 @@ async fn open_calls_delay_no_timer_and_their_number_has_a_bound() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn call_that_has_its_result_leaves_its_place_to_the_next_one() {
+    let (cluster, first, second) = with_bot().await;
+    ask(&first, json!({ "type": "many", "calls": 100, "reply": "again" })).await;
+    let mut open = next_calls(&first, 100).await;
+    open.pop().unwrap().answer(200, "");
+    let successor = first.next_call().await;
+    // The next owner finds 101 calls in the rows, and the result of one.
+    cluster.set_log(cluster.shard_of(ROOM), Log::LosesOwner(second.id()));
+    successor.answer(200, "");
+    let _repeated = next_calls(&second, 100).await;
+    assert!(results(&second, 2).await.iter().all(|result| result["ok"] == true));
+}
+
+#[tokio::test(start_paused = true)]
 async fn calls_beyond_the_tasks_of_an_app_wait_in_the_rows() {
     let (cluster, owner, _other) = with_bot().await;
     let mut client = owner.client("/v1/ws").await;
@@ -180,10 +203,7 @@ async fn calls_beyond_the_tasks_of_an_app_wait_in_the_rows() {
     for room in rooms.filter(|room| cluster.shard_of(room) == cluster.shard_of(ROOM)).take(3) {
         client.ok("publish", publish(&room, &[json!({ "type": "many", "calls": 90 })])).await;
     }
-    let mut open = Vec::new();
-    for _ in 0..256 {
-        open.push(owner.next_call().await);
-    }
+    let open = next_calls(&owner, 256).await;
     let id = ask(&owner, json!({ "type": "ask" })).await;
     ask(&owner, json!({ "type": "stop", "id": id })).await;
     sleep(Duration::from_millis(100)).await;

@@ -3,19 +3,19 @@
 use std::collections::HashMap;
 use std::panic::resume_unwind;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use roomkeeper_room::Due;
-use roomkeeper_room::row::TellRow;
+use roomkeeper_room::{Due, RowsError, read};
 use roomkeeper_rooms::AppRuntime;
-use roomkeeper_rooms::host::Owned;
+use roomkeeper_rooms::host::{Owned, View};
 use roomkeeper_rooms::metrics::Label;
 use roomkeeper_types::{AppName, LifeId, MessageId, Timestamp};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::super::{Outbox, RETRY, reading_delay, sweep};
+use super::super::{Outbox, Pending, RETRY, reading_delay, sweep};
 use super::caller::{Caller, Stored};
 use super::intent::{Ending, Intent, Order};
 use super::request::Request;
@@ -36,7 +36,21 @@ struct Task {
     /// `None`: the room is not named after an app.
     app: Option<AppName>,
     /// The call's id and what cancels it, unless the row is no call, or a refused one.
-    open: Option<(MessageId, CancellationToken)>,
+    call: Option<(MessageId, CancellationToken)>,
+    /// Set before the result is sent, because its handler may make the next call before this row is swept.
+    has_ended: Arc<AtomicBool>,
+}
+
+/// What a call's room has stored, as of the scan.
+struct Origin {
+    /// An earlier owner stored the result, and left the row.
+    has_result: bool,
+}
+
+impl Origin {
+    fn read(view: &View, life: LifeId, id: MessageId) -> Result<Self, RowsError> {
+        Ok(Self { has_result: read::knows(view, life, id)? })
+    }
 }
 
 /// The calls of one ownership. Dropping it ends their tasks.
@@ -89,16 +103,30 @@ impl Schedule {
         self.waiting.filter(|_| self.skips_waiting).map(|(_, resume)| resume)
     }
 
-    /// Starts a task for the row, or adds it to `skipped`.
-    pub(in crate::outbox) fn offer(
+    /// Starts a task for each of these rows of `view` that has none, or adds the row to `skipped`.
+    pub(in crate::outbox) async fn offer(
         &mut self,
         (outbox, owned): (&Arc<Outbox>, &Owned),
-        (due, tell): (Due, TellRow),
+        (view, mut rows): (&View, Vec<Pending>),
+        skipped: &mut Skipped,
+    ) -> Result<(), RowsError> {
+        rows.retain(|(due, _)| !self.tasks.contains_key(due));
+        let ids: Vec<_> = rows.iter().map(|(due, tell)| (due.life, tell.id)).collect();
+        let read = move |view: &View| ids.iter().map(|(life, id)| Origin::read(view, *life, *id)).collect();
+        let origins: Vec<_> = outbox.rooms.reads.read(view, read).await?;
+        for (row, origin) in rows.into_iter().zip(origins) {
+            self.start((outbox, owned), row, origin, skipped);
+        }
+        Ok(())
+    }
+
+    fn start(
+        &mut self,
+        (outbox, owned): (&Arc<Outbox>, &Owned),
+        (due, tell): Pending,
+        Origin { has_result }: Origin,
         skipped: &mut Skipped,
     ) {
-        if self.tasks.contains_key(&due) {
-            return;
-        }
         let order = serde_json::from_slice(&tell.event);
         let app = outbox.executor.named_by(&tell.from);
         // A cancellation stays in the rows while its call does, so that the next owner finds both.
@@ -113,11 +141,13 @@ impl Schedule {
         }
         let (outbox, owned) = (outbox.clone(), owned.clone());
         let caller = Caller { outbox, owned, room: tell.from, life: due.life, id: tell.id };
-        let (mut task, cancelled) = (Task { app: app.clone(), open: None }, CancellationToken::new());
+        let (cancelled, has_ended) = (CancellationToken::new(), Arc::<AtomicBool>::default());
+        let mut task = Task { app: app.clone(), call: None, has_ended: has_ended.clone() };
         let call = match order {
+            Ok(Order::Call(_)) if has_result => None,
             Ok(Order::Call(intent)) => {
                 let refusal = self.admit(due.life, &intent).err();
-                task.open = refusal.is_none().then(|| (intent.id, cancelled.clone()));
+                task.call = refusal.is_none().then(|| (intent.id, cancelled.clone()));
                 Some((intent, refusal))
             }
             Ok(Order::Cancel(_)) => None,
@@ -131,7 +161,7 @@ impl Schedule {
         self.running.spawn(async move {
             let work = async {
                 if let Some((intent, refusal)) = call {
-                    run(&caller, &intent, refusal, &cancelled).await;
+                    run(&caller, &intent, refusal, (&cancelled, &has_ended)).await;
                 }
                 while !sweep(&caller.owned, std::slice::from_ref(&due)).await {
                     sleep(RETRY).await;
@@ -159,18 +189,20 @@ impl Schedule {
         }
     }
 
-    fn open_calls(&self, life: LifeId) -> impl Iterator<Item = &(MessageId, CancellationToken)> {
-        self.tasks.iter().filter(move |(due, _)| due.life == life).filter_map(|(_, task)| task.open.as_ref())
+    fn tasks_of(&self, life: LifeId) -> impl Iterator<Item = &Task> {
+        self.tasks.iter().filter(move |(due, _)| due.life == life).map(|(_, task)| task)
     }
 
-    /// Returns whether the call is open.
+    /// Returns whether the call has a task.
     fn cancel(&self, life: LifeId, call: MessageId) -> bool {
-        self.open_calls(life).find(|(id, _)| *id == call).inspect(|(_, token)| token.cancel()).is_some()
+        let mut calls = self.tasks_of(life).filter_map(|task| task.call.as_ref());
+        calls.find(|(id, _)| *id == call).inspect(|(_, token)| token.cancel()).is_some()
     }
 
     /// Counts a call, unless it exceeds a limit of its room.
     fn admit(&mut self, life: LifeId, intent: &Intent) -> Result<(), String> {
-        let open = self.open_calls(life).count();
+        let is_open = |task: &&Task| task.call.is_some() && !task.has_ended.load(Ordering::Acquire);
+        let open = self.tasks_of(life).filter(is_open).count();
         let begun = self.begun.entry(life).or_default();
         if intent.depth > DEPTH_MAX {
             Err(format!("results have made {DEPTH_MAX} calls in a row: does the app answer itself?"))
@@ -194,7 +226,12 @@ pub(in crate::outbox) struct Skipped {
 }
 
 /// Gives the call's room a result, unless it has one. `refusal`: the limit that the call exceeds.
-async fn run(caller: &Caller, intent: &Intent, refusal: Option<String>, cancelled: &CancellationToken) {
+async fn run(
+    caller: &Caller,
+    intent: &Intent,
+    refusal: Option<String>,
+    (cancelled, has_ended): (&CancellationToken, &AtomicBool),
+) {
     let (ending, text) = match (caller.stored().await, refusal) {
         (Stored::Ended, _) => return,
         (Stored::Begun(text), _) if cancelled.is_cancelled() => (Ending::new(CallOutcome::Cancelled), text),
@@ -204,6 +241,7 @@ async fn run(caller: &Caller, intent: &Intent, refusal: Option<String>, cancelle
         (Stored::Nothing(_), Some(why)) => (Ending::failed(CallOutcome::TooManyCalls, why), String::new()),
         (Stored::Nothing(app), None) => Request::new(caller, intent, cancelled).run(&app).await,
     };
+    has_ended.store(true, Ordering::Release);
     caller.outbox.executor.metrics.calls.of(ending.outcome).inc();
     if let Some(reason) = &ending.reason {
         caller.log(format!("call({:?}) failed with {}: {reason}", intent.service, ending.outcome.value()));
