@@ -177,7 +177,8 @@ impl Arrivals {
             publish.messages[0].attributes = Some(Box::new(Attributes::of_message(None, true)));
         }
         let from = Identity::of_app(&SENDER.parse().expect("the sender is a room's name"), Via::Room);
-        if let Err(failure) = publish_as_owner(&self.rooms, (&room.owned, &room.name), &from, &publish).await
+        if let Err(failure) =
+            publish_as_owner(&self.rooms, (&room.owned, &room.name), &from, &publish, None).await
             && !matches!(failure.error.code, ErrorCode::NotFound | ErrorCode::Recreated)
         {
             let text = format!("the event {kind} of {user} was dropped: {}", failure.error);

@@ -14,15 +14,16 @@ use tokio::time::{Instant, sleep};
 const RETRY: Duration = Duration::from_millis(250);
 const RETRY_MAX: Duration = Duration::from_secs(4);
 
-/// Publishes until the outcome is known. Drop the future when the ownership ends.
+/// Publishes until the outcome is known, or an attempt fails after `until`. Drop the future when the ownership ends.
 ///
 /// # Errors
-/// The room was deleted, or refuses the publish.
+/// The room was deleted, refuses the publish, or is still unavailable after `until`.
 pub(crate) async fn publish_as_owner(
     rooms: &Arc<Rooms>,
     (owned, room): (&Owned, &RoomName),
     from: &Identity,
     publish: &Publish,
+    until: Option<Instant>,
 ) -> Result<(), Failure> {
     let mut pause = RETRY;
     loop {
@@ -35,8 +36,9 @@ pub(crate) async fn publish_as_owner(
         };
         let remote = |_, _| async { Ok(Err::<(), Failure>(errors::no_owner().into())) };
         let published = rooms.call(Call::new(room, deadline), local, remote).await;
+        let has_time = until.is_none_or(|until| Instant::now() < until);
         match published.map_err(Failure::from).flatten() {
-            Err(failure) if failure.error.code.is_retryable() => sleep(pause).await,
+            Err(failure) if failure.error.code.is_retryable() && has_time => sleep(pause).await,
             known => return known,
         }
         pause = RETRY_MAX.min(2 * pause);

@@ -148,3 +148,21 @@ async fn request_is_repeated_only_if_the_service_cannot_have_begun_its_answer() 
     assert_eq!(ending(&owner, 1).await, json!(["interrupted", ""]));
     assert_eq!(deltas(&owner, &id, "").await, [""]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn stream_ends_if_its_room_takes_no_delta_for_a_minute() {
+    let (cluster, owner, _other) = with_bot().await;
+    let (id, body) = open(&owner).await;
+    body.write(event("a"));
+    deltas(&owner, &id, "a").await;
+    cluster.remove_app("bot");
+    body.write(event("b"));
+    for (seconds, is_closed) in [(0, false), (50, false), (15, true)] {
+        advance(Duration::from_secs(seconds)).await;
+        sleep(Duration::from_millis(100)).await;
+        assert_eq!(body.is_closed(), is_closed);
+    }
+    cluster.deploy("bot", BOT);
+    assert_eq!(ending(&owner, 1).await, json!(["interrupted", "a"]));
+    deltas(&owner, &id, "a").await;
+}

@@ -71,12 +71,18 @@ impl Caller {
     /// Stores the delta of this number, from 0.
     ///
     /// # Errors
-    /// The room was deleted, or refuses messages.
-    pub(super) async fn send_delta(&self, call: MessageId, number: u32, text: &str) -> Result<(), Failure> {
+    /// The room was deleted, refuses messages, or is still unavailable after `until`.
+    pub(super) async fn send_delta(
+        &self,
+        call: MessageId,
+        number: u32,
+        text: &str,
+        until: Instant,
+    ) -> Result<(), Failure> {
         let delta = json(&Delta { call, text: text.to_owned() });
         let mut publish = publish_of([(delta_id(self.id, number), delta)], Some(self.life));
         publish.messages[0].attributes = Some(Box::new(Attributes::of_message(None, true)));
-        self.publish(&Identity::of_app(&self.room, Via::Room), &publish).await
+        self.publish(&Identity::of_app(&self.room, Via::Room), &publish, Some(until)).await
     }
 
     /// Gives the result to the room's app. As for other events, a fault of the app is retried, since a deploy may fix it.
@@ -85,7 +91,7 @@ impl Caller {
         let id = if sabotage::is(Bug::ResultStoredTwice) { MessageId(rand::random()) } else { self.id };
         let publish = publish_of([(id, result)], Some(self.life));
         let (begun, mut versions) = (Instant::now(), self.outbox.executor.versions());
-        while let Err(failure) = self.publish(&from, &publish).await {
+        while let Err(failure) = self.publish(&from, &publish, None).await {
             // `conflict`: the room has another result under this id.
             if matches!(failure.error.code, ErrorCode::NotFound | ErrorCode::Recreated | ErrorCode::Conflict)
             {
@@ -100,8 +106,13 @@ impl Caller {
         }
     }
 
-    async fn publish(&self, from: &Identity, publish: &Publish) -> Result<(), Failure> {
-        publish_as_owner(&self.outbox.rooms, (&self.owned, &self.room), from, publish).await
+    async fn publish(
+        &self,
+        from: &Identity,
+        publish: &Publish,
+        until: Option<Instant>,
+    ) -> Result<(), Failure> {
+        publish_as_owner(&self.outbox.rooms, (&self.owned, &self.room), from, publish, until).await
     }
 
     /// Writes to the log of the room's app.

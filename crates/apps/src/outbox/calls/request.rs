@@ -19,7 +19,7 @@ use crate::metrics::CallOutcome;
 const RETRY_FOR: Duration = Duration::from_secs(60);
 /// The longest pause between attempts, unless the service asks for more.
 const PAUSE_MAX: Duration = Duration::from_secs(16);
-/// Longest wait for a whole response, or for the next chunk of a stream.
+/// Longest wait for a whole response, for the next chunk of a stream, or for the room to take a delta.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Longest time and most bytes of a stream.
 const STREAM_TIMEOUT: Duration = Duration::from_secs(600);
@@ -48,7 +48,6 @@ impl<'a> Request<'a> {
     /// Returns how the call ended, and the text of its deltas.
     pub(super) async fn run(mut self, app: &AppName) -> (Ending, String) {
         let (Ok(ending) | Err(ending)) = self.retry(app).await;
-        self.text.truncate(self.stored_bytes);
         (ending, self.text)
     }
 
@@ -179,11 +178,13 @@ impl<'a> Request<'a> {
         Ok(())
     }
 
-    /// Never cancelled, so that the result has exactly the text of the deltas.
+    /// Drops the new text if it fails. Never cancelled, so that the result has exactly the text of the deltas.
     async fn store_delta(&mut self) -> Result<(), Ending> {
-        let stored =
-            self.caller.send_delta(self.intent.id, self.deltas, &self.text[self.stored_bytes..]).await;
-        stored.map_err(|failure| interrupted(format!("the room takes no delta: {}", failure.error)))?;
+        let (text, until) = (&self.text[self.stored_bytes..], Instant::now() + RESPONSE_TIMEOUT);
+        if let Err(failure) = self.caller.send_delta(self.intent.id, self.deltas, text, until).await {
+            self.text.truncate(self.stored_bytes);
+            return Err(interrupted(format!("the room takes no delta: {}", failure.error)));
+        }
         (self.deltas, self.stored_bytes) = (self.deltas + 1, self.text.len());
         Ok(())
     }
