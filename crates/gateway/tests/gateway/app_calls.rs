@@ -218,6 +218,27 @@ async fn calls_beyond_the_tasks_of_an_app_wait_in_the_rows() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn calls_of_a_room_that_is_not_named_after_its_app_count_and_are_logged_for_that_app() {
+    let (cluster, owner, _other) = with_bot().await;
+    cluster.deploy("other", BOT);
+    let mut client = owner.client("/v1/ws").await;
+    let rooms = (0..).map(|n| format!("plain{n}"));
+    let mut rooms = rooms.filter(|room| cluster.shard_of(room) == cluster.shard_of(ROOM));
+    let mut publish_in_new_room = async |app, event| {
+        let room = rooms.next().unwrap();
+        cluster.create_with_app(&room, Default::default(), Some(app));
+        client.ok("publish", publish(&room, &[event])).await;
+    };
+    for _ in 0..3 {
+        publish_in_new_room("bot", json!({ "type": "many", "calls": 90 })).await;
+    }
+    let _open = next_calls(&owner, 256).await;
+    publish_in_new_room("other", json!({ "type": "ask", "service": "second" })).await;
+    owner.next_call().await.answer(400, "");
+    assert_eq!(owner.logged(r#"call("second") failed"#).await.app.as_str(), "other");
+}
+
+#[tokio::test(start_paused = true)]
 async fn app_that_answers_every_result_with_a_call_is_stopped() {
     let (cluster, owner, _other) = with_bot().await;
     ask(&owner, json!({ "type": "ask", "reply": "again" })).await;

@@ -11,7 +11,7 @@ use roomkeeper_auth::Identity;
 use roomkeeper_protocol::{ErrorCode, Publish};
 use roomkeeper_room::{RowsError, read};
 use roomkeeper_rooms::host::{Owned, View};
-use roomkeeper_rooms::{AppRuntime, Failure, publish_of};
+use roomkeeper_rooms::{Failure, publish_of};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{AppName, Attributes, LifeId, MessageId, RoomName, Via};
 use serde::{Deserialize, Serialize};
@@ -48,6 +48,8 @@ pub(super) struct Caller {
     pub(super) outbox: Arc<Outbox>,
     pub(super) owned: Owned,
     pub(super) room: RoomName,
+    /// `None`: the room was deleted.
+    pub(super) app: Option<AppName>,
     pub(super) life: LifeId,
     /// The id of the call's row.
     pub(super) id: MessageId,
@@ -117,8 +119,8 @@ impl Caller {
 
     /// Writes to the log of the room's app.
     pub(super) fn log(&self, text: String) {
-        match self.outbox.executor.named_by(&self.room) {
-            Some(app) => self.outbox.executor.log(&app, Some(&self.room), text),
+        match &self.app {
+            Some(app) => self.outbox.executor.log(app, Some(&self.room), text),
             None => tracing::warn!(room = %self.room, text, "a call failed"),
         }
     }

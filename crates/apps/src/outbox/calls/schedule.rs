@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use roomkeeper_room::{Due, RowsError, read};
-use roomkeeper_rooms::AppRuntime;
 use roomkeeper_rooms::host::{Owned, View};
 use roomkeeper_rooms::metrics::Label;
 use roomkeeper_types::{AppName, LifeId, MessageId, Timestamp};
@@ -33,7 +32,7 @@ const DEPTH_MAX: u32 = 32;
 
 /// A row that a task works on.
 struct Task {
-    /// `None`: the room is not named after an app.
+    /// `None`: the room was deleted.
     app: Option<AppName>,
     /// The call's id and what cancels it, unless the row is no call, or a refused one.
     call: Option<(MessageId, CancellationToken)>,
@@ -43,13 +42,16 @@ struct Task {
 
 /// What a call's room has stored, as of the scan.
 struct Origin {
+    /// The room's name need not say which app it has. `None`: the room was deleted.
+    app: Option<AppName>,
     /// An earlier owner stored the result, and left the row.
     has_result: bool,
 }
 
 impl Origin {
     fn read(view: &View, life: LifeId, id: MessageId) -> Result<Self, RowsError> {
-        Ok(Self { has_result: read::knows(view, life, id)? })
+        let app = read::life(view, life)?.and_then(|room| room.app).map(|app| app.name);
+        Ok(Self { app, has_result: read::knows(view, life, id)? })
     }
 }
 
@@ -124,11 +126,10 @@ impl Schedule {
         &mut self,
         (outbox, owned): (&Arc<Outbox>, &Owned),
         (due, tell): Pending,
-        Origin { has_result }: Origin,
+        Origin { app, has_result }: Origin,
         skipped: &mut Skipped,
     ) {
         let order = serde_json::from_slice(&tell.event);
-        let app = outbox.executor.named_by(&tell.from);
         // A cancellation stays in the rows while its call does, so that the next owner finds both.
         let must_wait = match &order {
             Ok(Order::Cancel(id)) => self.cancel(due.life, *id) || self.skips_waiting,
@@ -140,7 +141,7 @@ impl Schedule {
             return;
         }
         let (outbox, owned) = (outbox.clone(), owned.clone());
-        let caller = Caller { outbox, owned, room: tell.from, life: due.life, id: tell.id };
+        let caller = Caller { outbox, owned, room: tell.from, app: app.clone(), life: due.life, id: tell.id };
         let (cancelled, has_ended) = (CancellationToken::new(), Arc::<AtomicBool>::default());
         let mut task = Task { app: app.clone(), call: None, has_ended: has_ended.clone() };
         let call = match order {
