@@ -2,7 +2,7 @@
 //!
 //! A pass delivers page by page, in order, and waits for its receivers. The passes of different apps run side by side, so that none
 //! waits for a slow app's handlers. They share one table, so a large backlog delays the others by up to [`SCAN_EVERY`].
-//! A backlog of notices is read only once, and then skipped. So are calls, which belong to no pass.
+//! A backlog of notices is read only once, and then skipped. So are calls, which belong to no pass, unless an older event waits.
 
 use std::collections::{HashMap, HashSet};
 use std::panic::resume_unwind;
@@ -108,7 +108,7 @@ struct Dispatcher {
     is_drained: bool,
     /// When the last scan ended.
     scanned: Instant,
-    /// By how much each group's waiting events put off the next scan, until its pass ends.
+    /// By how much each group's waiting events, and the calls behind them, put off the next scan, until its pass ends.
     delays: HashMap<Group, Duration>,
     calls: Schedule,
 }
@@ -148,16 +148,22 @@ impl Dispatcher {
         let (mut pages, started, mut oldest) = (Pages::new(owned, from), Instant::now(), self.oldest_notice);
         let (mut oldest_event, mut newest_notice) = (None, Timestamp(0));
         let (apps, mut starting) = (outbox.rooms.host.apps().borrow().clone(), HashSet::new());
+        // The group whose event keeps scans from skipping the calls behind it.
+        let mut blocking = self.oldest_notice.map(|_| Group::Notices);
         while let Some(page) = pages.next(outbox).await? {
             let mut calls = Vec::new();
             for (due, tell) in page {
                 if is_call(&tell) {
                     newest_call = due.time;
+                    if let Some(group) = &blocking {
+                        *self.delays.entry(group.clone()).or_default() += reading_delay(&tell);
+                    }
                     calls.push((due, tell));
                     continue;
                 }
                 oldest = Some(oldest.map_or(due.time, |oldest| oldest.min(due.time)));
                 let group = group_of(&due, &tell, &apps);
+                blocking.get_or_insert_with(|| group.clone());
                 match group {
                     Group::Notices => newest_notice = due.time,
                     _ => oldest_event = oldest_event.or(Some(due.time)),

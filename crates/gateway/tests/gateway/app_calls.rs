@@ -19,6 +19,7 @@ pub(crate) const BOT: &str = "
         many({ calls, reply = 'answered', bytes = 0 }) { while (calls--) call('bot', 'x'.repeat(bytes), { reply }); },
         stop: ({ id }) => cancel(id),
         later: (_, { room }) => tell(room, { type: 'rang' }, 20),
+        pass: ({ to, after }) => tell(to, { type: 'rang' }, after),
         add,
       },
       told: {
@@ -287,4 +288,28 @@ async fn room_that_is_named_like_the_sender_of_results_tells_nothing() {
     client.ok("publish", publish("~cluster:calls", &[json!({ "type": "later" })])).await;
     until(&owner, r#"app_tells_total{outcome="refused"}"#, 1.0).await;
     assert_eq!(history(&owner, ROOM).await, [] as [Value; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn calls_behind_an_event_that_waits_are_not_read_again_at_each_publish() {
+    let (cluster, owner, _other) = with_bot().await;
+    let mut rooms = (0..).map(|n| format!("bot:{n}"));
+    let to = rooms.find(|to| cluster.shard_of(to) != cluster.shard_of(ROOM)).unwrap();
+    cluster.set_owner(cluster.shard_of(&to), None);
+    let mut client = owner.client("/v1/ws").await;
+    let mut send = async |event| drop(client.ok("publish", publish(ROOM, &[event])).await);
+    send(json!({ "type": "pass", "to": to, "after": 0 })).await;
+    // Twenty pages, which put off the next scan by about 100 ms.
+    for _ in 0..100 {
+        send(json!({ "type": "many", "calls": 1, "bytes": 50_000 })).await;
+    }
+    let _open = next_calls(&owner, 100).await;
+    let before = cluster.scans();
+    // Each wakes the outbox.
+    for _ in 0..40 {
+        send(json!({ "type": "pass", "to": ROOM, "after": 3_600_000 })).await;
+        sleep(Duration::from_millis(5)).await;
+    }
+    let pages = cluster.scans() - before;
+    assert!(pages < 40 * 20 / 2, "{pages}");
 }
