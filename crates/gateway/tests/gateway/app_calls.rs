@@ -313,3 +313,25 @@ async fn calls_behind_an_event_that_waits_are_not_read_again_at_each_publish() {
     let pages = cluster.scans() - before;
     assert!(pages < 40 * 20 / 2, "{pages}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn room_begins_at_most_600_calls_a_minute() {
+    let (cluster, owner, _other) = with_bot().await;
+    for _ in 0..6 {
+        ask(&owner, json!({ "type": "many", "calls": 100 })).await;
+        next_calls(&owner, 100).await.into_iter().for_each(|posted| posted.answer(200, ""));
+        swept(&cluster).await;
+    }
+    ask(&owner, json!({ "type": "ask" })).await;
+    owner.logged("failed with too_many_calls: the room has made 600 calls within a minute").await;
+    assert!(!owner.has_call());
+    // Other rooms have their own count.
+    let mut rooms = (0..).map(|n| format!("bot:{n}"));
+    let room = rooms.find(|room| cluster.shard_of(room) == cluster.shard_of(ROOM)).unwrap();
+    owner.client("/v1/ws").await.ok("publish", publish(&room, &[json!({ "type": "ask" })])).await;
+    owner.next_call().await.answer(200, "");
+    swept(&cluster).await;
+    advance(Duration::from_secs(60)).await;
+    let id = ask(&owner, json!({ "type": "ask" })).await;
+    assert_eq!(owner.next_call().await.key, id);
+}
