@@ -32,9 +32,6 @@ impl Directory {
 
 impl Services for Directory {
     fn find(&self, app: &AppName, name: &str) -> Result<Arc<dyn Service>, String> {
-        if self.node.has_format_2() {
-            return Err("calls need format 3: run `roomkeeper upgrade finish`".to_owned());
-        }
         let record = self.node.records().borrow().get(&(RecordTable::Services, name.to_owned())).cloned();
         let record = record.ok_or("there is no such service: `roomkeeper service add` adds one")?;
         let definition = Definition::decode(&record)?;

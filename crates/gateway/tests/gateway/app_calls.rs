@@ -335,3 +335,20 @@ async fn room_begins_at_most_600_calls_a_minute() {
     let id = ask(&owner, json!({ "type": "ask" })).await;
     assert_eq!(owner.next_call().await.key, id);
 }
+
+#[tokio::test(start_paused = true)]
+async fn cluster_of_format_2_has_no_services_until_it_is_upgraded() {
+    let (cluster, owner, _other) = with_bot().await;
+    cluster.set_format_2(true);
+    for (count, stream) in [(1, false), (2, true)] {
+        ask(&owner, json!({ "type": "ask", "stream": stream })).await;
+        assert_eq!(results(&owner, count).await[count - 1]["error"], "not_configured");
+    }
+    owner.logged("roomkeeper upgrade finish").await;
+    // Nodes of format 2 could not read a delta.
+    assert!(!owner.has_call() && history(&owner, ROOM).await.iter().all(|data| data["type"] != "delta"));
+    cluster.set_format_2(false);
+    ask(&owner, json!({ "type": "ask" })).await;
+    owner.next_call().await.answer(200, "");
+    assert_eq!(results(&owner, 3).await[2]["ok"], true);
+}

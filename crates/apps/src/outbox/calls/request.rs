@@ -8,7 +8,7 @@ use roomkeeper_types::AppName;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use super::super::RETRY;
+use super::super::{Outbox, RETRY};
 use super::caller::{Caller, Stored};
 use super::events::{Decoder, EventTooLarge, Part};
 use super::intent::{Ending, Intent, body_of, json_len};
@@ -72,7 +72,11 @@ impl<'a> Request<'a> {
     /// Sends the request once. Also returns the least pause before the next attempt, if there may be one.
     async fn attempt(&mut self, app: &AppName, until: Instant) -> Result<(Ending, Option<Duration>), Ending> {
         let Intent { id, service: name, request, stream, .. } = self.intent;
-        let calls = &self.caller.outbox.calls;
+        let Outbox { calls, rooms, .. } = &*self.caller.outbox;
+        if rooms.host.has_format_2() {
+            let why = "calls need format 3: run `roomkeeper upgrade finish`";
+            return Err(Ending::failed(CallOutcome::NotConfigured, why));
+        }
         let service = self.unless_cancelled(calls.find(app, name)).await??;
         let _slot = self.unless_cancelled(calls.slot(name, until)).await??;
         if *stream && self.deltas == 0 {
