@@ -7,7 +7,7 @@ use roomkeeper_types::{ConsumerId, Offset, ShardId};
 
 use super::apps::refusal;
 use super::i25_credit::against_limit;
-use super::{i33_revocation, i34_redaction, i35_webhooks};
+use super::{i33_revocation, i34_redaction, i35_webhooks, i36_calls};
 use crate::history::event::Change;
 use crate::history::features::Word;
 use crate::history::{At, Fault, History, Outcome, ReadOutcome, Room, SubEvent};
@@ -94,6 +94,14 @@ pub const REBUILT_OWNERS: &str = "rebuilt_owners";
 pub const WEBHOOK_REFUSALS: &str = "webhook_refusals";
 /// Quiet rooms whose undelivered message passed to a new owner.
 pub const BACKLOGS_INHERITED: &str = "backlogs_inherited";
+/// Calls that the service answered with success more than once, because a new owner repeated them.
+pub const CALLS_ANSWERED_TWICE: &str = "calls_answered_twice";
+/// Calls that were repeated after the service had failed.
+pub const CALLS_RETRIED: &str = "calls_retried";
+/// Streamed answers that arrived whole.
+pub const STREAMS_COMPLETED: &str = "streams_completed";
+/// Streamed answers that a fault cut off.
+pub const STREAMS_INTERRUPTED: &str = "streams_interrupted";
 
 /// The name of the count of one nemesis' faults.
 #[must_use]
@@ -155,6 +163,7 @@ pub fn counts(history: &History) -> BTreeMap<String, u64> {
     i33_revocation::count(history, &mut add);
     i34_redaction::count(history, &mut add);
     i35_webhooks::count(history, &mut add);
+    i36_calls::count(history, &mut add);
     add(ELECTIONS, elections(history).len());
     for fault in history.faults.iter().filter(|fault| fault.begin.nemesis == THROTTLE) {
         let (changes, unowned) = tenures(history, fault);

@@ -41,6 +41,7 @@ mod i32_views;
 mod i33_revocation;
 mod i34_redaction;
 mod i35_webhooks;
+mod i36_calls;
 mod lost;
 mod verdict;
 
@@ -120,6 +121,7 @@ pub const INVARIANTS: &[Invariant] = &[
     safety("I33", "a revocation holds from its offset", i33_revocation::check),
     safety("I34", "redacted content never returns", i34_redaction::check),
     safety("I35", "webhooks get every message in order", i35_webhooks::check),
+    safety("I36", "a call's result counts once", i36_calls::check),
 ];
 
 /// Judges a history by all invariants, and whether it could have shown that they are broken.

@@ -33,6 +33,49 @@ pub enum ChatEvent {
     Posted(Vec<(Offset, MessageId)>),
     /// The whole log after the load has ended.
     Final(Vec<Item>),
+    /// The room's app calls a service.
+    Call(CallEvent),
+}
+
+/// What happened to calls. `ask` is the id of the event that started one.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[expect(missing_docs, reason = "each variant describes its fields")]
+pub enum CallEvent {
+    /// The event is acked.
+    Acked { ask: MessageId },
+    /// The service received a request with this idempotency key.
+    Requested { ask: MessageId, key: Option<String> },
+    /// The service begins to send this answer.
+    Answered { ask: MessageId, status: u16, text: String },
+    /// The whole log after the load has ended, and how many results the app has counted for each event.
+    Settled { log: Vec<(MessageId, CallItem)>, counts: Vec<(MessageId, u32)> },
+}
+
+/// A message of a room whose app makes calls.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+#[expect(missing_docs, reason = "each variant describes its fields")]
+pub enum CallItem {
+    /// Starts a call.
+    Ask,
+    /// The next text of this call's stream.
+    Delta { call: String, text: String },
+    /// Ends a call.
+    Answered(CallResult),
+}
+
+/// A call's result, with the fields of `docs/calls.md`. Its `context` is the id of the call's event, and only streams have a `text`.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the manual describes the fields")]
+pub struct CallResult {
+    pub call: String,
+    pub context: MessageId,
+    pub ok: bool,
+    pub status: Option<u16>,
+    pub body: Option<String>,
+    pub text: Option<String>,
+    pub error: Option<String>,
 }
 
 /// How items reached a client.

@@ -81,7 +81,7 @@ fn with_apps(seed: u64) -> Plan {
     Plan { seed, ..Plan::new("r", 1).with_apps() }
 }
 
-/// Grants, edits, redactions and a webhook beside a plain room.
+/// Grants, edits, redactions, a webhook and calls beside a plain room.
 fn with_chat(seed: u64) -> Plan {
     Plan { seed, chat: true, pause: ms(50), ..Plan::new("r", 1) }
 }
@@ -197,7 +197,7 @@ pub const SUITE: &[Scenario] = &[
     },
     Scenario {
         name: "chat",
-        about: "grants, redactions and a webhook under kills, partitions (as root) and a rebuild from a snapshot",
+        about: "grants, redactions, a webhook and calls under kills, partitions (as root) and a rebuild from a snapshot",
         needs: &[],
         nodes: 3,
         disk: DiskKind::Folder,

@@ -11,15 +11,17 @@ use super::Step;
 use crate::check::counts::REBUILT_OWNERS;
 use crate::machine::{Machine, Need};
 use crate::nemesis::{Attack, Field, Kill, Partition, Shape, Target};
-use crate::workload::{read_chat_room, shard_of};
+use crate::workload::{begin_burst, read_chat_room, shard_of};
 
 /// A scrub purges a shard's Raft log up to its last redaction, so a replica that has missed one needs a snapshot.
 pub(super) const SCRUB_SETTING: (&str, &str) = ("ROOMKEEPER_DISK_SCRUB_INTERVAL", "4s");
 /// Long enough for a redaction and the next scrub.
 const ABSENCE: Duration = Duration::from_secs(8);
+/// Of the other kills.
+const DOWNTIME: Duration = Duration::from_millis(1_500);
 
 pub(super) fn steps(_: &mut StdRng, machine: &Machine) -> Vec<Step> {
-    let kill = |target| Step::new(Kill(target), Duration::from_millis(1_500));
+    let kill = |target| Step::act("burst", move |field| Box::pin(kill_during_burst(field, target)));
     let mut steps = vec![kill(Target::Owner)];
     if machine.refuses(&[Need::Partitions]).is_none() {
         let cut = |target| Step::new(Partition::new(target, Shape::Isolate), Duration::from_secs(4));
@@ -31,6 +33,20 @@ pub(super) fn steps(_: &mut StdRng, machine: &Machine) -> Vec<Step> {
         kill(Target::Owner),
     ]);
     steps
+}
+
+/// Kills a room's owner, alone or with all nodes, while it stores the results of many calls.
+async fn kill_during_burst(field: &mut Field, target: Target) -> Result<String> {
+    let room = field.rooms.choose(&mut field.rng).context("there is no room with load")?.clone();
+    field.cluster.wait_owners_settled().await?;
+    // Now, because asking could take longer than the burst lasts.
+    let target =
+        if target == Target::Owner { Target::Node(field.cluster.owner_of(&room).await?) } else { target };
+    begin_burst(&field.recorder, &field.cluster.urls(), &room).await?;
+    let attack = Attack::begin(Box::new(Kill(target)), field).await?;
+    sleep(DOWNTIME).await;
+    attack.end(field).await?;
+    Ok(format!("in the shard of {room}"))
 }
 
 /// Kills a room's owner, whose replica keeps content that is redacted meanwhile. Reads the room once that node owns it again.

@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 pub use apps::deploy;
 pub use chat::Chat;
-pub(crate) use chat::{read_chat_room, shard_of};
+pub(crate) use chat::{begin_burst, read_chat_room, shard_of};
 pub use plan::Plan;
 use roomkeeper_client::protocol::PublishOk;
 use roomkeeper_client::{Client, ClientConfig, Error, Route};

@@ -168,6 +168,10 @@ impl Plan {
             (counts::REDACTED_EDITS_READ, 20),
             (counts::WEBHOOK_REFUSALS, 20),
             (counts::BACKLOGS_INHERITED, 3),
+            (counts::CALLS_ANSWERED_TWICE, 20),
+            (counts::CALLS_RETRIED, 5),
+            (counts::STREAMS_COMPLETED, 10),
+            (counts::STREAMS_INTERRUPTED, 1),
         ];
         let gates = |wanted: bool, gates: &[(&str, u64)]| -> Vec<Gate> {
             let gates = gates.iter().filter(|_| wanted);

@@ -1,6 +1,9 @@
-//! The chat load: granted rooms whose members come and go, edits, redactions, and a webhook for all of it.
+//! The chat load: granted rooms whose members come and go, edits, redactions, a webhook for all of it, and an app that calls a service.
 
+mod calls;
+mod http;
 mod receiver;
+mod service;
 mod users;
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -13,6 +16,8 @@ use serde_json::json;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+pub(crate) use self::calls::begin_burst;
+use self::http::Server;
 use self::receiver::Receiver;
 use self::users::User;
 use super::{Plan, all_ended};
@@ -36,18 +41,20 @@ pub struct Chat {
     urls: Vec<String>,
     rooms: Vec<RoomName>,
     receiver: Receiver,
+    service: Server,
     stop: watch::Sender<bool>,
     tasks: JoinSet<()>,
 }
 
 impl Chat {
-    /// Adds the webhook, creates the rooms and starts their users.
+    /// Adds the webhook, the service and the app, creates the rooms and starts their users.
     ///
     /// # Errors
-    /// The receiver cannot listen, or the cluster refuses the webhook or a room.
+    /// The harness cannot listen, or the cluster refuses one of these.
     pub async fn start(cluster: &Cluster, recorder: &Recorder, plan: &Plan) -> Result<Self> {
         let receiver = Receiver::start(cluster.net().host(), recorder.clone()).await?;
         cluster.operate(&["webhook", "add", "chaos", "--rooms", "chat:*", "--url", receiver.url()]).await?;
+        let service = calls::install(cluster, recorder).await?;
         let rooms: Vec<RoomName> = ROOMS.iter().map(|name| name.parse()).collect::<Result<_, _>>()?;
         let (urls, stop, mut tasks) = (cluster.urls(), watch::Sender::new(false), JoinSet::new());
         for (number, room) in rooms.iter().enumerate() {
@@ -65,12 +72,14 @@ impl Chat {
                 tasks.spawn(until(&stop, member.talk(receiver.backlog())));
             }
             tasks.spawn(until(&stop, author.write(receiver.backlog(), plan.rng(AUTHOR, number))));
+            let asker = calls::asker(recorder, &urls, room)?;
+            tasks.spawn(until(&stop, asker.keep_asking(plan.rng("asker", number))));
         }
         tasks.spawn(until(
             &stop,
             user(recorder, &urls, AUTHOR, &rooms[0])?.fill_quiet_rooms(receiver.backlog()),
         ));
-        Ok(Self { recorder: recorder.clone(), urls, rooms, receiver, stop, tasks })
+        Ok(Self { recorder: recorder.clone(), urls, rooms, receiver, service, stop, tasks })
     }
 
     /// The granted rooms.
@@ -79,17 +88,20 @@ impl Chat {
         &self.rooms
     }
 
-    /// Stops the users, records the final logs, and waits for the webhook.
+    /// Stops the users, records the final logs, and waits for the calls and the webhook.
     ///
     /// # Errors
-    /// A room cannot be read, a user panicked, or the receiver failed.
+    /// A room cannot be read, a user panicked, or a server of the harness failed.
     pub async fn finish(mut self) -> Result<()> {
         self.stop.send_replace(true);
         all_ended(&mut self.tasks).await?;
         for room in &self.rooms {
             let log = read_chat_room(&self.recorder, &self.urls, room).await?;
             self.recorder.record(Event::Chat { room: room.clone(), what: ChatEvent::Final(log) });
+            let asker = calls::asker(&self.recorder, &self.urls, room)?;
+            asker.settle_calls().await.with_context(|| format!("cannot read {}", asker.room))?;
         }
+        self.service.finish().context("the service failed")?;
         self.receiver.finish().await
     }
 }
@@ -123,8 +135,8 @@ pub(crate) fn shard_of(room: &RoomName) -> ShardId {
 /// The token lacks `manage`, so the user needs grants. Each socket stays at a random node, which relays unless it is the owner.
 fn user(recorder: &Recorder, urls: &[String], name: &str, room: &RoomName) -> Result<User> {
     let expires = (SystemTime::now() + TOKEN_LIFETIME).duration_since(UNIX_EPOCH)?.as_secs();
-    let scopes =
-        json!([{ "rooms": "chat:*", "actions": ["publish", "subscribe", "history", "presence", "create"] }]);
+    let actions = ["publish", "subscribe", "history", "presence", "create"];
+    let scopes = json!([{ "rooms": "chat:*", "actions": actions }, { "rooms": "bot:*", "actions": actions }]);
     let client = Client::new(ClientConfig {
         token: Some(admission::token_of(name, expires, scopes)?.into()),
         route: Route::Proxy,

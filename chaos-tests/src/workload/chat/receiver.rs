@@ -5,15 +5,13 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use parking_lot::Mutex;
 use roomkeeper_types::{MessageId, Offset, RoomName};
 use serde::Deserialize;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
+use super::http::{Connection, Server};
 use crate::check::counts::WEBHOOK_REFUSALS;
 use crate::history::chat::ChatEvent;
 use crate::history::{Event, Recorder};
@@ -24,7 +22,6 @@ const OUTAGE: Duration = Duration::from_secs(3);
 /// How long the backlog may take in the end. The refusals above cause retry delays of up to 16 s.
 const DRAIN_LIMIT: Duration = Duration::from_secs(40);
 const POLL: Duration = Duration::from_millis(50);
-const BODY_BYTES_MAX: usize = 1 << 20;
 
 /// What was acked and what was accepted, by room.
 #[derive(Debug, Clone, Default)]
@@ -93,23 +90,21 @@ struct Posted {
 /// Listens until it is dropped.
 #[derive(Debug)]
 pub(super) struct Receiver {
-    url: String,
     backlog: Backlog,
-    server: JoinSet<Result<()>>,
+    server: Server,
 }
 
 impl Receiver {
     pub(super) async fn start(host: IpAddr, recorder: Recorder) -> Result<Self> {
-        let listener =
-            TcpListener::bind((host, 0)).await.with_context(|| format!("cannot listen on {host}"))?;
-        let url = format!("http://{}/", listener.local_addr()?);
-        let (backlog, mut server) = (Backlog::default(), JoinSet::new());
-        server.spawn(serve(listener, backlog.clone(), recorder));
-        Ok(Self { url, backlog, server })
+        let backlog = Backlog::default();
+        let shared = backlog.clone();
+        let server =
+            Server::start(host, move |connection| answer(connection, shared.clone(), recorder.clone()));
+        Ok(Self { backlog, server: server.await? })
     }
 
     pub(super) fn url(&self) -> &str {
-        &self.url
+        &self.server.url
     }
 
     pub(super) fn backlog(&self) -> Backlog {
@@ -117,46 +112,22 @@ impl Receiver {
     }
 
     /// Accepts everything from now on, and waits for the backlog. I35 reports what is still missing then.
-    pub(super) async fn finish(mut self) -> Result<()> {
+    pub(super) async fn finish(self) -> Result<()> {
         self.backlog.0.lock().is_draining = true;
         let end = Instant::now() + DRAIN_LIMIT;
         while !self.backlog.is_empty() && Instant::now() < end {
             sleep(POLL).await;
         }
-        self.server.try_join_next().transpose()?.transpose().context("the webhook's receiver failed")?;
-        Ok(())
+        self.server.finish().context("the webhook's receiver failed")
     }
 }
 
-/// Ends only with an error.
-async fn serve(listener: TcpListener, backlog: Backlog, recorder: Recorder) -> Result<()> {
-    let mut connections = JoinSet::new();
-    loop {
-        tokio::select! {
-            accepted = listener.accept() => {
-                connections.spawn(answer(accepted?.0, backlog.clone(), recorder.clone()));
-            }
-            Some(ended) = connections.join_next() => ended??,
+async fn answer(mut connection: Connection, backlog: Backlog, recorder: Recorder) -> Result<()> {
+    while let Some(request) = connection.request().await? {
+        let is_accepted = backlog.offer(&recorder, serde_json::from_slice::<Body>(&request.body)?.data);
+        if !connection.respond(if is_accepted { 200 } else { 503 }, "").await {
+            break;
         }
-    }
-}
-
-/// A broken connection is no error, because nodes are killed. A malformed request is.
-async fn answer(socket: TcpStream, backlog: Backlog, recorder: Recorder) -> Result<()> {
-    let (mut socket, mut line, mut length) = (BufReader::new(socket), String::new(), 0);
-    while socket.read_line(&mut line).await.is_ok() && line.ends_with('\n') {
-        if let Some(value) = line.to_ascii_lowercase().strip_prefix("content-length:") {
-            length = value.trim().parse()?;
-            ensure!(length <= BODY_BYTES_MAX, "a request has {length} bytes");
-        } else if line == "\r\n" {
-            let mut body = vec![0; length];
-            let Ok(_) = socket.read_exact(&mut body).await else { break };
-            let is_accepted = backlog.offer(&recorder, serde_json::from_slice::<Body>(&body)?.data);
-            let status = if is_accepted { "200 OK" } else { "503 Service Unavailable" };
-            let response = format!("HTTP/1.1 {status}\r\ncontent-length: 0\r\n\r\n");
-            let Ok(()) = socket.write_all(response.as_bytes()).await else { break };
-        }
-        line.clear();
     }
     Ok(())
 }

@@ -156,7 +156,7 @@ impl User {
     }
 
     /// Records an error, unless it is the expected one of a missing grant.
-    fn note<T>(&self, result: Result<T, Error>) -> Option<T> {
+    pub(super) fn note<T>(&self, result: Result<T, Error>) -> Option<T> {
         if let Some(error) = result.as_ref().err().filter(|error| !error.is_missing_grant()) {
             self.record(ChatEvent::Failed { user: self.name.clone(), why: error.to_string() });
         }
