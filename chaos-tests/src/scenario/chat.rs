@@ -15,8 +15,8 @@ use crate::workload::{begin_burst, read_chat_room, shard_of};
 
 /// A scrub purges a shard's Raft log up to its last redaction, so a replica that has missed one needs a snapshot.
 pub(super) const SCRUB_SETTING: (&str, &str) = ("ROOMKEEPER_DISK_SCRUB_INTERVAL", "4s");
-/// Long enough for a redaction and the next scrub.
-const ABSENCE: Duration = Duration::from_secs(8);
+/// Tried in turn, until one has been long enough for a redaction and the next scrub.
+const ABSENCES: [Duration; 3] = [Duration::from_secs(8), Duration::from_secs(16), Duration::from_secs(32)];
 /// Of the other kills.
 const DOWNTIME: Duration = Duration::from_millis(1_500);
 
@@ -49,14 +49,25 @@ async fn kill_during_burst(field: &mut Field, target: Target) -> Result<String> 
     Ok(format!("in the shard of {room}"))
 }
 
-/// Kills a room's owner, whose replica keeps content that is redacted meanwhile. Reads the room once that node owns it again.
 async fn rebuild(field: &mut Field) -> Result<String> {
+    for absence in ABSENCES {
+        if let Some(rebuilt) = try_rebuild(field, absence).await? {
+            field.recorder.count(REBUILT_OWNERS, 1);
+            return Ok(rebuilt);
+        }
+    }
+    Ok("no owner came back from a snapshot".to_owned())
+}
+
+/// Kills a room's owner, whose replica keeps content that is redacted meanwhile. Reads the room once that node owns it again.
+/// `None`: the node needed no snapshot, or does not own the room.
+async fn try_rebuild(field: &mut Field, absence: Duration) -> Result<Option<String>> {
     let room = field.rooms.choose(&mut field.rng).context("there is no room with load")?.clone();
     field.cluster.wait_owners_settled().await?;
     let node = field.cluster.owner_of(&room).await?;
     let lengths = (0..field.cluster.size()).map(|k| field.log_length(k)).collect::<Result<Vec<_>>>()?;
     let attack = Attack::begin(Box::new(Kill(Target::Node(node))), field).await?;
-    sleep(ABSENCE).await;
+    sleep(absence).await;
     attack.end(field).await?;
     field.cluster.wait_owners_settled().await?;
     read_chat_room(&field.recorder, &field.cluster.urls(), &room).await?;
@@ -65,6 +76,5 @@ async fn rebuild(field: &mut Field) -> Result<String> {
         has_snapshot |= field.has_said(k, length, &line)?;
     }
     let is_owner = field.cluster.owner_of(&room).await? == node;
-    field.recorder.count(REBUILT_OWNERS, u64::from(has_snapshot && is_owner));
-    Ok(format!("{room} on node {node}: snapshot {has_snapshot}, owner {is_owner}"))
+    Ok((has_snapshot && is_owner).then(|| format!("{room} on node {node}")))
 }
