@@ -313,6 +313,9 @@ impl Shared {
             let expected = state.founded.map_or(1, |founded| founded.initial_nodes);
             return Err(format!("{} of {expected} nodes have joined", state.nodes.len()));
         }
+        if !state.nodes.contains_key(&self.identity.node) {
+            return Err("this node's copy of the cluster's state does not list it".to_owned());
+        }
         match self.shards_without_owner().first() {
             Some(shard) => Err(why_unowned(&state, &self.pings, *shard)),
             None => Ok(()),
