@@ -5,30 +5,24 @@ The data grows to each size in turn. It is random text, which does not compress.
 """
 
 import argparse
-import base64
 import json
 import os
-import random
-import re
 import shutil
 import subprocess
 import tempfile
 import threading
 import time
-import urllib.request
-import uuid
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from pathlib import Path
 from statistics import median
 
-MB = 1_000_000
+from local_nodes import MB, peak_bytes, publish, serving
+
 ROOMS = 100
 MESSAGE_BYTES = 1_000
 BATCH = 20
-HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 @dataclass(frozen=True)
@@ -37,29 +31,8 @@ class Run:
     peak_bytes: int
 
 
-def peak_bytes(pid: int) -> int:
-    status = Path(f"/proc/{pid}/status").read_text()
-    return int(re.findall(r"VmHWM:\s*(\d+)", status)[0]) * 1024
-
-
 def folder_bytes(folder: Path) -> int:
     return sum(path.stat().st_size for path in folder.rglob("*") if path.is_file())
-
-
-def message_id() -> str:
-    """A UUIDv7, as the SDKs make them."""
-    return str(uuid.UUID(int=time.time_ns() // 1_000_000 << 80 | 7 << 76 | 2 << 62 | random.getrandbits(62)))
-
-
-def wait_until_ready(url: str, process: subprocess.Popen[bytes]) -> None:
-    while process.poll() is None:
-        try:
-            HTTP.open(f"{url}/readyz").close()
-        except OSError:
-            time.sleep(0.02)
-        else:
-            return
-    raise SystemExit(f"{process.args!r} ended with code {process.returncode}")
 
 
 @dataclass(frozen=True)
@@ -73,25 +46,14 @@ class Bench:
     def url(self) -> str:
         return f"http://127.0.0.1:{self.port}"
 
-    @contextmanager
-    def serving(self, url: str, *args: str) -> Iterator[subprocess.Popen[bytes]]:
-        with (self.folder / "log").open("ab") as log:
-            process = subprocess.Popen([self.binary, *args], stdout=log, stderr=log)
-        try:
-            wait_until_ready(url, process)
-            yield process
-        finally:
-            process.terminate()
-            process.wait()
+    def serving(self, url: str, *args: str) -> AbstractContextManager[subprocess.Popen[bytes]]:
+        return serving(url, self.folder / "log", self.binary, *args)
 
     def publish(self, size: int) -> None:
         """Spreads this many bytes over all rooms."""
 
         def send(batch: int) -> None:
-            texts = (base64.b64encode(random.randbytes(MESSAGE_BYTES * 3 // 4)).decode() for _ in range(BATCH))
-            body = json.dumps({"messages": [{"id": message_id(), "data": text} for text in texts]})
-            url = f"{self.url}/v1/rooms/room{batch % ROOMS}/messages?route=proxy"
-            HTTP.open(urllib.request.Request(url, body.encode(), {"content-type": "application/json"})).close()
+            publish(self.url, f"room{batch % ROOMS}", BATCH, MESSAGE_BYTES)
 
         with ThreadPoolExecutor(8) as pool:
             list(pool.map(send, range(size // MESSAGE_BYTES // BATCH)))

@@ -52,7 +52,7 @@ pub(super) async fn run(target: Target, FanoutArgs { common, load }: FanoutArgs)
 /// Publishes to all subscribers until the span is over, and counts what they get.
 async fn fan_out(bench: &Bench, common: &CommonArgs, load: FanoutLoad) -> Result<Fanout> {
     let publisher = bench.room(0);
-    let mut subscribers = Subscribers::join(bench, load.subscribers).await?;
+    let mut subscribers = Subscribers::join(bench, 0, load.subscribers).await?;
     let (payload, window, span) = (load.size.payload(), load.window as usize, common.span());
     let speed = FullSpeed { payload: payload.clone(), window, batch: 1, span };
     let publishing = async { Ok(tokio::spawn(async move { speed.publish(&publisher).await }).await??) };

@@ -6,6 +6,7 @@
 mod app;
 mod cursors;
 mod fanout;
+mod grants;
 mod heartbeats;
 mod nodes;
 mod publish;
@@ -77,6 +78,8 @@ enum BenchCommand {
     Slow(slow::SlowArgs),
     /// Whether many durable cursors cost more than few
     Cursors(cursors::CursorsArgs),
+    /// CPU time per message in a room with many grants, against a plain room
+    Grants(grants::GrantsArgs),
     /// Throughput and latency of rooms with and without an app; requires `app deploy examples/apps/clock.ts`
     App(app::AppArgs),
     /// Time from a view change to its watchers; requires the same app
@@ -97,6 +100,7 @@ pub async fn run(target: Target, args: Benchmark) -> Result<Outcome> {
         BenchCommand::Heartbeats(args) => heartbeats::run(target, args).await,
         BenchCommand::Slow(args) => slow::run(target, args).await,
         BenchCommand::Cursors(args) => cursors::run(target, args).await,
+        BenchCommand::Grants(args) => grants::run(target, args).await,
         BenchCommand::App(args) => app::run(target, args).await,
         BenchCommand::View(args) => view::run(target, args).await,
         BenchCommand::Rooms(args) => rooms::run(target, args).await,

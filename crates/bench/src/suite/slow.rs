@@ -110,7 +110,7 @@ async fn measure(bench: &Bench, args: &SlowArgs) -> Result<Slow> {
         payload,
         // It holds as little as it can.
         slowly: Client::new(ClientConfig { buffer: 1, ..bench.client.config().clone() })?,
-        fast: Subscribers::join(bench, load.subscribers - load.slow).await?,
+        fast: Subscribers::join(bench, 0, load.subscribers - load.slow).await?,
         nodes: Arc::new(Nodes::of(&bench.target)?),
     };
     let (mut without, mut with) = (Vec::new(), Vec::new());

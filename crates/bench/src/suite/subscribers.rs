@@ -11,7 +11,7 @@ use super::{Bench, WINDOW, all};
 use crate::publish::{Payload, Span, metronome};
 use crate::times::Times;
 
-/// Subscribers of the run's first room, with one socket each.
+/// Subscribers of one of the run's rooms, with one socket each.
 pub(super) struct Subscribers(Vec<Subscription>);
 
 /// The deliveries within a span.
@@ -24,8 +24,8 @@ pub(super) struct Received {
 
 impl Subscribers {
     /// Subscribes at the end of the log.
-    pub(super) async fn join(bench: &Bench, count: u32) -> Result<Self, Error> {
-        all((0..count).map(|_| async { bench.room(0).subscribe(From::Latest).await })).await.map(Self)
+    pub(super) async fn join(bench: &Bench, room: usize, count: u32) -> Result<Self, Error> {
+        all((0..count).map(|_| async { bench.room(room).subscribe(From::Latest).await })).await.map(Self)
     }
 
     /// Reads until the span is over, while `publishing` runs. Times the last `timed` messages of each push.

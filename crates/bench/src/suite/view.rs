@@ -76,7 +76,7 @@ async fn compare(bench: &Bench, common: &CommonArgs, load: ViewLoad, clock: &Roo
     ensure_app_is_deployed(&room).await?;
     let (start, payload) = (Instant::now(), Payload::new(SIZE_MIN));
     room.publish(vec![entry("start", 0)]).await?;
-    let mut subscribers = Subscribers::join(bench, load.watchers).await?;
+    let mut subscribers = Subscribers::join(bench, 0, load.watchers).await?;
     // A node serves only so many connections of one user.
     let watching = bench.client.as_user("bench-watch".parse()?);
     let watch = || async { watching.room(clock.clone()).watch("since", Some(Bytes::from(DAY))).await };
