@@ -4,6 +4,9 @@
 const OPEN_MAX = 100;
 const DEPTH_MAX = 32;
 
+/** As on a node: these responses may quote a key, so their bodies are dropped. */
+const hidesBody = (status) => (status >= 300 && status < 400) || [401, 403, 407].includes(status);
+
 export class Calls {
   /** `{ room, text, ...intent }` by id. */
   #open = new Map();
@@ -54,7 +57,8 @@ export class Calls {
           call.text += text;
           this.#rooms.send(room, { type: "delta", call: id, text });
         },
-        answer: (body, status = 200) => end({ status, body, error: status >= 200 && status < 300 ? undefined : "status" }),
+        answer: (body, status = 200) =>
+          end({ status, body: hidesBody(status) ? undefined : body, error: status >= 200 && status < 300 ? undefined : "status" }),
         fail: (error) => end({ error }),
       };
     });

@@ -36,6 +36,13 @@ test("a call waits until the test answers it, once", () => {
   expect(() => first?.fail("timeout")).toThrow("has ended already");
 });
 
+test("a response that may quote a key loses its body", () => {
+  const { publish, calls, sent } = rooms({ bot });
+  const id = publish("bot:a", { type: "ask", options: { reply: "answered", context: [7] } });
+  calls()[0]?.answer("wrong key sk-1", 401);
+  expect(sent("bot:a")).toEqual([{ ...result, call: id, context: [7], ok: false, status: 401, error: "status" }]);
+});
+
 test("a stream sends deltas until its own room cancels it", () => {
   const { publish, calls, sent } = rooms({ bot });
   const id = publish("bot:a", { type: "ask", options: { reply: "answered", stream: true } });
