@@ -65,4 +65,6 @@ async fn member_is_invited_sees_edits_and_redactions_and_is_removed() {
     assert_eq!(notices.next().await.unwrap().unwrap(), Notice::Revoked(team.clone()));
     assert_eq!(client.granted_rooms(&RoomQuery::default()).await.unwrap().rooms, []);
     assert!(client.grants(&team).await.unwrap_err().is_missing_grant());
+    let (code, said) = cluster.roomkeeper(&["room", "revoke", "team", "bob"]).await.unwrap();
+    assert!(code != 0 && said.contains("bob has no grant in team"), "{said}");
 }
