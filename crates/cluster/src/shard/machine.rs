@@ -114,6 +114,7 @@ impl Machine for ShardMachine {
         self.apply_times.observe(begun.elapsed());
         self.id_filter.wrote(&writes);
         if let Some(time) = time {
+            self.id_filter.advance(time);
             self.traffic.applied(&effects, self.stamps.age(time));
         }
         let (shard, stamps, observer) = (self.shard, self.stamps.clone(), self.observer.clone());

@@ -7,10 +7,9 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use lru::LruCache;
-use roomkeeper_types::{LifeId, MessageId};
+use roomkeeper_types::{LifeId, MessageId, Timestamp};
 
 use super::keys;
-use crate::keys::{ID_TABLE, life_range};
 use crate::{Rows, RowsError, Visitor, Write};
 
 /// Rooms that are tracked per shard. The least recently used one is evicted.
@@ -21,10 +20,14 @@ const IDS_MAX: usize = 4_096;
 const IDS_READ: usize = 1_024;
 /// Lookups after which a room's greatest ids are loaded.
 const SEARCHES_MIN: u32 = 64;
+/// The ceiling stays between one and two of these spans ahead of the shard's time.
+const HEADROOM_MS: u64 = 3_600_000;
 
 /// The greatest message ids of a shard's busy rooms. Ids begin with the time at which they were made, so a new one is
 /// among the greatest, and is compared with those alone.
 pub struct IdFilter {
+    /// Ids from here on are left to the store. Random ones, like those of grants and of apps' messages, would displace all others.
+    ceiling: MessageId,
     rooms: RefCell<LruCache<LifeId, Room>>,
 }
 
@@ -34,7 +37,7 @@ enum Room {
     Known(Greatest),
 }
 
-/// Every id of the room's rows that is greater than `floor` is in `above`. An id in there may have gone from the rows.
+/// Every id of the room's rows between `floor` and the ceiling is in `above`. An id in there may have gone from the rows.
 struct Greatest {
     floor: Option<MessageId>,
     above: BTreeSet<MessageId>,
@@ -42,7 +45,7 @@ struct Greatest {
 
 impl Default for IdFilter {
     fn default() -> Self {
-        Self { rooms: RefCell::new(LruCache::new(ROOMS_MAX)) }
+        Self { ceiling: MessageId([0; 16]), rooms: RefCell::new(LruCache::new(ROOMS_MAX)) }
     }
 }
 
@@ -52,11 +55,20 @@ impl IdFilter {
         self.rooms.get_mut().clear();
     }
 
+    /// Tells the shard's time. Until then, every lookup reaches the store.
+    pub fn advance(&mut self, now: Timestamp) {
+        if first_id_after(now, HEADROOM_MS) > self.ceiling {
+            self.ceiling = first_id_after(now, 2 * HEADROOM_MS);
+            self.clear();
+        }
+    }
+
     /// Must be called with all writes, before or after they are made.
     pub fn wrote(&mut self, writes: &[Write]) {
         for write in writes {
             if let Write::Put(key, _) = write
                 && let Some((life, id)) = keys::read_id_key(key)
+                && id < self.ceiling
                 && let Some(Room::Known(room)) = self.rooms.get_mut().peek_mut(&life)
             {
                 room.add(id);
@@ -70,20 +82,28 @@ impl IdFilter {
     }
 
     fn is_new<R: Rows>(&self, rows: &R, life: LifeId, id: MessageId) -> Result<bool, RowsError> {
+        if id >= self.ceiling {
+            return Ok(false);
+        }
         let mut rooms = self.rooms.borrow_mut();
         let room = rooms.get_or_insert_mut(life, || Room::Searched(0));
         match room {
             Room::Known(room) => return Ok(room.lacks(id)),
             Room::Searched(searches) if *searches < SEARCHES_MIN => *searches += 1,
-            Room::Searched(_) => *room = Room::Known(Greatest::read(rows, life)?),
+            Room::Searched(_) => *room = Room::Known(Greatest::read(rows, life, self.ceiling)?),
         }
         Ok(false)
     }
 }
 
+/// The least UUIDv7 of that time: its first 48 bits are the milliseconds.
+fn first_id_after(time: Timestamp, millis: u64) -> MessageId {
+    MessageId((u128::from(time.millis().saturating_add(millis)) << 80).to_be_bytes())
+}
+
 impl Greatest {
-    fn read<R: Rows>(rows: &R, life: LifeId) -> Result<Self, RowsError> {
-        let (from, to) = life_range(ID_TABLE, life);
+    fn read<R: Rows>(rows: &R, life: LifeId, ceiling: MessageId) -> Result<Self, RowsError> {
+        let (from, to) = (keys::id(life, MessageId([0; 16])), keys::id(life, ceiling));
         let mut room = Self { floor: None, above: BTreeSet::new() };
         rows.scan_back(&from, &to, &mut |key, _| {
             let id = keys::read_id_key(key).map(|(_, id)| id);
@@ -174,14 +194,15 @@ mod tests {
         };
         let mut rows = Counted(MemRows::default(), Cell::new(0));
         let (mut new, mut published) = (IdFilter::default(), Vec::new());
+        // One message a second, so that the ceiling moves several times.
         for now in 0..MESSAGES {
+            new.advance(Timestamp(now * 1_000));
             let made = match random_below(100) {
                 // Seldom from a client whose clock is wrong, or that was offline.
                 0 => random_below(2 * MESSAGES),
                 _ => now.saturating_sub(random_below(500)),
             };
-            let mut id = [0; 16];
-            id[..8].copy_from_slice(&made.to_be_bytes());
+            let mut id = first_id_after(Timestamp(made * 1_000), 0).0;
             id[8..].copy_from_slice(&random_below(u64::MAX).to_be_bytes());
             let again = random_below(published.len() as u64 * 2 + 1) as usize;
             for id in [Some(MessageId(id)), published.get(again).copied()].into_iter().flatten() {
@@ -200,5 +221,26 @@ mod tests {
         }
         let searches = rows.1.get();
         assert!(searches < 15_000, "{searches} searches for {MESSAGES} new ids and 10,000 that were there");
+    }
+
+    #[test]
+    fn many_random_ids_in_a_room_cost_new_ids_no_search() {
+        let now = Timestamp(1_800_000_000_000);
+        let mut rows = Counted(MemRows::default(), Cell::new(0));
+        let mut filter = IdFilter::default();
+        filter.advance(now);
+        let mut publish = |id| {
+            let key = keys::id(LIFE, id);
+            assert_eq!(filter.over(&rows).get(&key).unwrap(), None);
+            let write = [Write::Put(key.to_vec().into(), Bytes::from_static(b"known"))];
+            rows.0.apply_writes(&write);
+            filter.wrote(&write);
+            rows.1.take()
+        };
+        for n in 0..2 * IDS_MAX {
+            publish(MessageId(*blake3::hash(&n.to_be_bytes()).as_bytes().first_chunk().unwrap()));
+        }
+        let searches: usize = (0..1_000).map(|n| publish(first_id_after(now, n))).sum();
+        assert!(searches <= SEARCHES_MIN as usize + 1, "{searches}");
     }
 }
