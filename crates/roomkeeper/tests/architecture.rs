@@ -55,6 +55,7 @@ const MAY_USE: &[(&str, &str)] = &[
         "types sabotage text protocol auth tls net sandbox cluster backup identity rooms gateway monitoring webhooks services erasure client bench cli",
     ),
     ("chaos-tests", "types sabotage auth tls client bench"),
+    ("comparison", "text"),
 ];
 
 /// Crates from outside that only these of ours may name.

@@ -1,0 +1,65 @@
+//! The command line.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Parser;
+use clap::builder::PossibleValuesParser;
+
+use crate::rows::{ROWS, Row};
+
+/// Runs Roomkeeper, NATS JetStream and Redis in turns on this machine, and prints a Markdown table. docs/benchmarks.md has the method.
+#[derive(Debug, Parser)]
+pub(crate) struct Args {
+    /// Rows to run, comma-separated [default: all]
+    #[arg(long, value_name = "ROW,…", value_delimiter = ',', value_parser = row_names())]
+    rows: Vec<String>,
+    /// Length of each measurement
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
+    pub(crate) duration: Duration,
+    /// Runs of each system in each row
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) turns: u32,
+    /// The Roomkeeper binary to measure
+    #[arg(long, value_name = "FILE", default_value = "target/release/roomkeeper")]
+    pub(crate) binary: PathBuf,
+    /// Compare with this Roomkeeper binary instead of the peers
+    #[arg(long, value_name = "FILE")]
+    pub(crate) against: Option<PathBuf>,
+    /// Keep the load of this row running on Roomkeeper until Ctrl-C, and print the nodes' pids for a profiler
+    #[arg(long, value_name = "ROW", value_parser = row_names(), conflicts_with_all = ["rows", "against", "json", "turns", "duration"])]
+    pub(crate) hold: Option<String>,
+    /// Chat logs with one message per line
+    #[arg(long, value_name = "FILE", num_args = 1.., default_value = "examples/logs/ubuntu-2008-04-20.txt")]
+    pub(crate) text: Vec<PathBuf>,
+    /// Append each run to this file, as a line of JSON
+    #[arg(long, value_name = "FILE")]
+    pub(crate) json: Option<PathBuf>,
+    /// Folder for the servers' data, on the disk to measure; each run removes its own
+    #[arg(long, value_name = "DIR", default_value = "target/comparison")]
+    pub(crate) data: PathBuf,
+    /// The NATS server, 2.10 or later
+    #[arg(long, value_name = "FILE", env = "NATS_SERVER", default_value = "nats-server")]
+    pub(crate) nats_server: PathBuf,
+    /// The Redis server
+    #[arg(long, value_name = "FILE", env = "REDIS_SERVER", default_value = "redis-server")]
+    pub(crate) redis_server: PathBuf,
+}
+
+impl Args {
+    /// The chosen rows, in the table's order.
+    pub(crate) fn rows(&self) -> Vec<&'static Row> {
+        let chosen: Vec<&str> = self.rows.iter().chain(&self.hold).map(String::as_str).collect();
+        ROWS.iter().filter(|row| chosen.is_empty() || chosen.contains(&row.name)).collect()
+    }
+}
+
+fn row_names() -> PossibleValuesParser {
+    PossibleValuesParser::new(ROWS.iter().map(|row| row.name))
+}
+
+fn parse_duration(text: &str) -> Result<Duration, &'static str> {
+    let allowed = Duration::from_secs(1)..=Duration::from_secs(3600);
+    let duration = humantime::parse_duration(text).ok().filter(|duration| allowed.contains(duration));
+    duration.ok_or("expected a time from 1s to 1h, for example 10s")
+}

@@ -1,0 +1,78 @@
+//! What runs measure, and the statistics over them.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Figure {
+    /// Acks per second; in a fan-out, deliveries.
+    PerSecond,
+    /// CPU time of all servers per ack; in a fan-out, per delivery.
+    CpuMicros,
+    P50Millis,
+    P99Millis,
+    MaxMillis,
+    /// The rate after the first tenth of a run, divided by the rate during it.
+    Sustained,
+    Reconnects,
+    /// CPU use of one idle node, in percent of a core.
+    IdlePercent,
+    /// Growth of the servers' resident memory per connection.
+    ConnectionKib,
+    /// Messages that were sent and acknowledged, including the warm-up's.
+    Messages,
+    ServerCores,
+    ClientCores,
+    OtherCores,
+}
+
+/// The results of one run.
+pub(crate) type Figures = BTreeMap<Figure, f64>;
+
+/// The smallest value that this percentage of the values does not exceed.
+pub(crate) fn percentile<T: Copy>(sorted: &[T], percent: usize) -> Option<T> {
+    sorted.get((sorted.len() * percent).div_ceil(100).checked_sub(1)?).copied()
+}
+
+/// One figure over several runs.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct Summary {
+    pub(crate) min: f64,
+    pub(crate) median: f64,
+    pub(crate) max: f64,
+}
+
+impl Summary {
+    /// `None`: no run has the figure.
+    pub(crate) fn of(runs: &[Figures], figure: Figure) -> Option<Self> {
+        let mut values: Vec<f64> = runs.iter().filter_map(|run| run.get(&figure).copied()).collect();
+        values.sort_by(f64::total_cmp);
+        let (min, max) = (*values.first()?, *values.last()?);
+        Some(Self { min, median: values[(values.len() - 1) / 2].midpoint(values[values.len() / 2]), max })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn percentile_is_the_nearest_rank() {
+        let values: Vec<u32> = (1..=150).collect();
+        assert_eq!(
+            [50, 99, 100].map(|percent| percentile(&values, percent)),
+            [Some(75), Some(149), Some(150)]
+        );
+        assert_eq!(percentile::<u32>(&[], 99), None);
+    }
+
+    #[test]
+    fn median_of_an_even_count_lies_between_the_middle_runs() {
+        let runs = [9.0, 1.0, 2.0, 4.0].map(|value| Figures::from([(Figure::PerSecond, value)]));
+        assert_eq!(Summary::of(&runs, Figure::PerSecond), Some(Summary { min: 1.0, median: 3.0, max: 9.0 }));
+        assert_eq!(Summary::of(&runs[..3], Figure::PerSecond).unwrap().median, 2.0);
+        assert_eq!(Summary::of(&runs, Figure::Reconnects), None);
+    }
+}

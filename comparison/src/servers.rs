@@ -1,0 +1,122 @@
+//! Server processes on loopback, and the folder of their data. Neither outlives a run.
+
+use std::fs::File;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail};
+use tempfile::TempDir;
+use tokio::time::{Instant, sleep, timeout_at};
+
+const START_TIMEOUT: Duration = Duration::from_secs(90);
+const LOG_TAIL_LINES: usize = 5;
+
+/// Finds different free ports on loopback.
+pub(crate) fn free_addresses(count: usize) -> Result<Vec<SocketAddr>> {
+    let listeners: Result<Vec<_>, _> =
+        (0..count).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).collect();
+    listeners
+        .context("cannot listen on loopback")?
+        .iter()
+        .map(|listener| Ok(listener.local_addr()?))
+        .collect()
+}
+
+/// A command for `program` that the kernel kills when this thread ends, even by SIGKILL. It inherits no settings of Roomkeeper.
+pub(crate) fn bound_command(program: &Path) -> Command {
+    let mut command = Command::new("setpriv");
+    command.args(["--pdeathsig", "KILL", "--"]).arg(program).stdin(Stdio::null());
+    for (name, _) in
+        std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"ROOMKEEPER_"))
+    {
+        command.env_remove(name);
+    }
+    command
+}
+
+#[derive(Debug)]
+pub(crate) struct Servers {
+    children: Vec<Child>,
+    folder: TempDir,
+}
+
+impl Servers {
+    pub(crate) fn new(parent: &Path) -> Result<Self> {
+        let folder = std::fs::create_dir_all(parent).and_then(|()| TempDir::with_prefix_in("run-", parent));
+        let folder =
+            folder.with_context(|| format!("--data: cannot create a folder in {}", parent.display()))?;
+        Ok(Self { children: Vec::new(), folder })
+    }
+
+    /// Starts a server in a new folder, after writing `config` there to the file `config`.
+    pub(crate) fn spawn(&mut self, program: &Path, arguments: &[&str], config: &str) -> Result<()> {
+        let folder = self.folder_of(self.children.len());
+        std::fs::create_dir(&folder)?;
+        std::fs::write(folder.join("config"), config)?;
+        let log = File::create(folder.join("log"))?;
+        let mut command = bound_command(program);
+        command.args(arguments).current_dir(folder).stdout(log.try_clone()?).stderr(log);
+        self.children.push(command.spawn().context("cannot run setpriv, which is part of util-linux")?);
+        Ok(())
+    }
+
+    pub(crate) fn pids(&self) -> Vec<u32> {
+        self.children.iter().map(Child::id).collect()
+    }
+
+    /// Repeats `probe` until it succeeds. Gives up when a server exits.
+    pub(crate) async fn wait_until<T>(&mut self, probe: impl AsyncFn() -> Result<T>) -> Result<T> {
+        let deadline = Instant::now() + START_TIMEOUT;
+        let mut cause = anyhow::anyhow!("no answer");
+        while let Ok(probed) = timeout_at(deadline, sleep_then(&probe)).await {
+            match probed {
+                Ok(value) => return Ok(value),
+                Err(error) => cause = error,
+            }
+            self.check_running()?;
+        }
+        Err(cause.context(format!("the servers are not ready after {START_TIMEOUT:?}")))
+    }
+
+    pub(crate) fn check_running(&mut self) -> Result<()> {
+        for (index, child) in self.children.iter_mut().enumerate() {
+            if let Some(status) = child.try_wait()? {
+                bail!("server {index} ended with {status}");
+            }
+        }
+        Ok(())
+    }
+
+    /// The last lines of each server's log.
+    pub(crate) fn log_tails(&self) -> String {
+        let tail = |index| {
+            let log = std::fs::read(self.folder_of(index).join("log"))
+                .unwrap_or_else(|error| error.to_string().into());
+            let log = String::from_utf8_lossy(&log);
+            let skipped = log.lines().count().saturating_sub(LOG_TAIL_LINES);
+            log.lines().skip(skipped).map(|line| format!("\n  server {index}: {line}")).collect::<String>()
+        };
+        (0..self.children.len()).map(tail).collect()
+    }
+
+    fn folder_of(&self, index: usize) -> PathBuf {
+        self.folder.path().join(index.to_string())
+    }
+}
+
+async fn sleep_then<T>(probe: &impl AsyncFn() -> T) -> T {
+    sleep(Duration::from_millis(100)).await;
+    probe().await
+}
+
+impl Drop for Servers {
+    fn drop(&mut self) {
+        for child in &mut self.children {
+            if let Err(error) = child.kill().and_then(|()| child.wait()) {
+                eprintln!("cannot end the server with pid {}: {error}", child.id());
+            }
+        }
+    }
+}

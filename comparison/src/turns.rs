@@ -1,0 +1,152 @@
+//! Runs the systems of each row in turns, and reports the results.
+
+use std::fs::File;
+use std::io::Write;
+use std::sync::Arc;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::json;
+
+use crate::args::Args;
+use crate::figures::{Figure, Summary};
+use crate::machine;
+use crate::rows::{Row, Scenario};
+use crate::run::{Settings, run};
+use crate::systems::{Kind, System};
+use crate::table::{self, Outcome, Side};
+use crate::text::Text;
+
+/// Does what the command line asks. A failed run fails the comparison, but only after the table.
+pub(crate) async fn compare(args: &Args) -> Result<()> {
+    let rows = args.rows();
+    let text = Arc::new(Text::read(&args.text)?);
+    let settings =
+        Settings { duration: args.duration, data: args.data.clone(), text, is_held: args.hold.is_some() };
+    let ours = System::new("Roomkeeper", Kind::Roomkeeper, &args.binary).context("--binary")?;
+    if settings.is_held {
+        let Row { name, scenario, .. } = rows[0];
+        ensure!(
+            !matches!(scenario, Scenario::Sdk),
+            "--hold: the row {name} is `roomkeeper bench publish`; run that instead"
+        );
+        return run(&ours, *scenario, &settings).await.map(drop);
+    }
+    let peers = find_peers(args, &rows)?;
+    let open = |path| {
+        File::options()
+            .create(true)
+            .append(true)
+            .open(path)
+            .with_context(|| format!("--json: cannot write {path:?}"))
+    };
+    let log = args.json.as_ref().map(open).transpose()?;
+    let comparison =
+        Comparison { settings, turns: args.turns, machine: machine::describe()?, ours, peers, log };
+    let mut outcomes = Vec::new();
+    for row in rows {
+        outcomes.push(comparison.run_row(row).await?);
+    }
+    println!("{}\n{}", table::render(&outcomes, args.against.is_none()), comparison.describe(&outcomes));
+    ensure!(
+        sides(&outcomes).all(|side| !side.has_failed),
+        "some runs failed; their errors are above the table"
+    );
+    Ok(())
+}
+
+/// The peers that these rows need.
+fn find_peers(args: &Args, rows: &[&Row]) -> Result<Vec<System>> {
+    if let Some(other) = &args.against {
+        return Ok(vec![System::new("Baseline", Kind::Roomkeeper, other).context("--against")?]);
+    }
+    let peers = [
+        ("JetStream", Kind::JetStream, &args.nats_server, "nats-server"),
+        ("Redis", Kind::Redis, &args.redis_server, "redis-server"),
+    ];
+    let needed = peers.iter().filter(|(_, kind, ..)| rows.iter().any(|row| row.peer == Some(*kind)));
+    needed
+        .map(|(name, kind, program, flag)| {
+            let hint = || format!("--{flag} (`scripts/peer.sh {flag}` fetches one)");
+            System::new(name, *kind, program).with_context(hint)
+        })
+        .collect()
+}
+
+fn sides(outcomes: &[Outcome]) -> impl Iterator<Item = &Side> {
+    outcomes.iter().flat_map(|outcome| std::iter::once(&outcome.ours).chain(&outcome.theirs))
+}
+
+struct Comparison {
+    settings: Settings,
+    turns: u32,
+    machine: String,
+    ours: System,
+    peers: Vec<System>,
+    log: Option<File>,
+}
+
+impl Comparison {
+    async fn run_row(&self, row: &'static Row) -> Result<Outcome> {
+        let peer =
+            self.peers.iter().find(|peer| peer.kind == Kind::Roomkeeper || Some(peer.kind) == row.peer);
+        let side = |system: &System| Side { name: system.name, ..Side::default() };
+        let (mut ours, mut theirs) = (side(&self.ours), peer.map(side));
+        let mut order: Vec<_> =
+            std::iter::once((&self.ours, &mut ours)).chain(peer.zip(theirs.as_mut())).collect();
+        for turn in 1..=self.turns {
+            for (system, side) in &mut order {
+                self.run_once(row, turn, system, side).await?;
+            }
+            // Neither system always runs first, so a drift in the machine's speed favours neither.
+            order.reverse();
+        }
+        Ok(Outcome { row, ours, theirs })
+    }
+
+    async fn run_once(&self, row: &Row, turn: u32, system: &System, side: &mut Side) -> Result<()> {
+        eprint!("{}, turn {turn} of {}, {}:", row.name, self.turns, system.name);
+        let mut record = json!({
+            "row": row.name, "turn": turn, "system": system.name, "version": system.version,
+            "seconds": self.settings.duration.as_secs_f64(), "machine": self.machine,
+        });
+        match run(system, row.scenario, &self.settings).await {
+            Ok(figures) => {
+                let shown = row.lines.iter().filter_map(|(_, figure, _)| figures.get(figure));
+                eprintln!("{}", shown.map(|value| format!(" {value:.2}")).collect::<String>());
+                record["figures"] = serde_json::to_value(&figures)?;
+                side.runs.push(figures);
+            }
+            Err(error) => {
+                eprintln!(" failed: {error:#}");
+                record["error"] = format!("{error:#}").into();
+                side.has_failed = true;
+            }
+        }
+        self.log.as_ref().map_or(Ok(()), |mut log| writeln!(log, "{record}")).context("--json: cannot write")
+    }
+
+    /// The machine, the settings and the versions, as a Markdown list.
+    fn describe(&self, outcomes: &[Outcome]) -> String {
+        let others = sides(outcomes).filter_map(|side| Summary::of(&side.runs, Figure::OtherCores));
+        let mut notes = vec![
+            format!("- Machine: {}, shared by servers and clients.", self.machine),
+            format!(
+                "- Runs per system: {} × {}, in turns; medians, with ranges in parentheses. Text: {} lines of chat.",
+                self.turns,
+                humantime::format_duration(self.settings.duration),
+                self.settings.text.line_count()
+            ),
+            "- CPU time is that of all servers together; in rows with one publisher and many subscribers, per delivery.".to_owned(),
+        ];
+        let others = others.map(|summary| summary.max).reduce(f64::max);
+        notes.extend(others.map(|cores| {
+            format!("- Other processes and the kernel used up to {cores:.2} cores during a run.")
+        }));
+        let systems = std::iter::once(&self.ours).chain(&self.peers);
+        notes.extend(
+            systems
+                .map(|system| format!("- {}: {}; {}.", system.name, system.version, system.kind.settings())),
+        );
+        notes.join("\n")
+    }
+}

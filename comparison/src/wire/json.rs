@@ -1,0 +1,74 @@
+//! Roomkeeper's JSON frames on a multiplexed socket, as the TypeScript SDK sends them.
+//!
+//! Payloads contain no quotes, so a search for a key cannot match inside one.
+
+use std::sync::LazyLock;
+
+use anyhow::{Context, Result, bail, ensure};
+use memchr::memchr;
+use memchr::memmem::Finder;
+use serde_json::json;
+use uuid::Uuid;
+
+use super::{Dialect, Event, Handler, Message, parse_decimal, push_decimal};
+
+pub(crate) const SUBPROTOCOL: &str = "roomkeeper.v1.json";
+
+static DATA: LazyLock<Finder<'_>> = LazyLock::new(|| Finder::new(r#""data":""#));
+static DUPLICATES: LazyLock<Finder<'_>> = LazyLock::new(|| Finder::new(r#""duplicates":["#));
+
+#[derive(Debug)]
+pub(crate) struct Json {
+    pub(crate) room: String,
+}
+
+impl Json {
+    /// Says hello and joins the room, without presence, which is the SDK's default.
+    pub(crate) fn greeting(&self, user: &str) -> Vec<Vec<u8>> {
+        let hello = json!({"id": 1, "hello": {"user": user}});
+        let join = json!({"id": 1, "join": {"room": self.room, "presence": false}});
+        vec![hello.to_string().into(), join.to_string().into()]
+    }
+}
+
+impl Dialect for Json {
+    fn publish(&self, message: Message<'_>, out: &mut Vec<u8>) {
+        out.extend(br#"{"id":"#);
+        push_decimal(message.sequence + 1, out);
+        out.extend(br#","publish":{"room":""#);
+        out.extend(self.room.as_bytes());
+        out.extend(br#"","messages":[{"id":""#);
+        out.extend(message.id.hyphenated().encode_lower(&mut Uuid::encode_buffer()).as_bytes());
+        out.extend(br#"","data":""#);
+        out.extend(message.payload);
+        out.extend(br#""}]}}"#);
+    }
+
+    fn parse(&mut self, frame: &[u8], handler: Handler<'_>) -> Result<usize> {
+        if let Some(mut rest) = frame.strip_prefix(br#"{"messages":"#) {
+            while let Some(key) = DATA.find(rest) {
+                let data = &rest[key + DATA.needle().len()..];
+                let (payload, behind) = data.split_at(memchr(b'"', data).context("a string has no end")?);
+                handler(Event::Delivery(payload))?;
+                rest = behind;
+            }
+            return Ok(frame.len());
+        }
+        let Some((id, ok)) = split_ok(frame) else { bail!("the server sent {}", frame.escape_ascii()) };
+        match DUPLICATES.find(ok).map(|key| &ok[key + DUPLICATES.needle().len()..]) {
+            Some(duplicates) => {
+                ensure!(duplicates.starts_with(b"false]"), "the server took a new message for a duplicate");
+                handler(Event::Ack(parse_decimal(id)?.checked_sub(1).context("an ack has no id")?))?;
+            }
+            None => handler(Event::Reply(ok))?,
+        }
+        Ok(frame.len())
+    }
+}
+
+/// Splits a successful reply into its id and the rest.
+fn split_ok(frame: &[u8]) -> Option<(&[u8], &[u8])> {
+    let rest = frame.strip_prefix(br#"{"id":"#)?;
+    let (id, rest) = rest.split_at(memchr(b',', rest)?);
+    Some((id, rest.strip_prefix(br#","ok":"#)?))
+}
