@@ -20,7 +20,7 @@ SEED ?= 1
 DURATION ?= 60m
 
 .PHONY: demo build dist dist-npm dist-test test test-all prepare format lint programs rust rust-all doctests console sdk sdk-all chaos-short dependencies \
-	chaos soak soak-clients timing sabotage fix
+	chaos soak soak-clients timing compare sabotage fix
 
 # A three-node cluster on this machine, with the example apps and the team chat; prints the addresses to open. Built as the tests need it,
 # with one small test, so that `make test` continues from there. If npm cannot build the team chat, the cluster starts without it.
@@ -125,6 +125,13 @@ soak-clients: programs
 # How long clients wait, in a release build: about fifteen minutes.
 timing:
 	$(LOCK) sh -c '$(CARGO) build --locked --release --bin roomkeeper && $(CARGO) run --locked --release -p chaos-tests --bin chaos-tests -- timing'
+
+# Roomkeeper, NATS JetStream and Redis in turns, as a table: about an hour and a half. ARGS=--help lists the flags; BINARY names a
+# Roomkeeper binary to measure instead of a new release build.
+compare: $(if $(BINARY),,build)
+	$(LOCK) sh -c '$(CARGO) build --locked --profile profiling --bin comparison && install -CD -t target/profiling $(TARGET)/profiling/comparison'
+	@NATS_SERVER=$$(scripts/peer.sh nats-server) && REDIS_SERVER=$$(scripts/peer.sh redis-server) && export NATS_SERVER REDIS_SERVER && \
+		exec target/profiling/comparison $(if $(BINARY),--binary "$(BINARY)") $(ARGS)
 
 # Every bug that can be put in on purpose has to be caught. The program that has them is set aside, and the real one put
 # back in its place.
