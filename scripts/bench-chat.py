@@ -30,7 +30,10 @@ class Cluster:
     nodes: list[int]
 
     def run(self, *args: str, url_flag: str = "--url") -> str:
-        return subprocess.check_output([self.binary, *args, url_flag, self.url], text=True)
+        done = subprocess.run([self.binary, *args, url_flag, self.url], capture_output=True, text=True, check=False)
+        if done.returncode != 0:
+            raise SystemExit(done.stderr)
+        return done.stdout
 
     def cpu_seconds(self) -> float:
         return sum(map(cpu_seconds, self.nodes))
@@ -118,7 +121,7 @@ def erasure(args: argparse.Namespace) -> None:
 
 def grants(args: argparse.Namespace) -> None:
     with new_cluster(args.binary, args.port) as cluster:
-        print(cluster.run("bench", "grants", f"--rounds={args.runs}", "--warmup=1s", "--duration=4s"), end="", flush=True)
+        print(cluster.run("bench", "grants", f"--rounds={3 * args.runs}", "--warmup=200ms", "--duration=2s"), end="", flush=True)
 
 
 def main() -> None:
@@ -127,8 +130,8 @@ def main() -> None:
     parser.add_argument("--only", choices=benchmarks, nargs="+", default=list(benchmarks))
     parser.add_argument("--binary", default="target/release/roomkeeper")
     parser.add_argument("--runs", type=int, default=3, help="of each measurement; the median counts")
-    parser.add_argument("--seconds", type=int, default=20, help="of each load on a webhook")
-    parser.add_argument("--messages", type=int, nargs="+", default=[200_000, 2_000_000], help="stored before an erasure")
+    parser.add_argument("--seconds", type=int, default=12, help="of each load on a webhook")
+    parser.add_argument("--messages", type=int, nargs="+", default=[100_000, 1_000_000], help="stored before an erasure")
     parser.add_argument("--port", type=int, default=27700)
     args = parser.parse_args()
     for name in args.only:

@@ -63,6 +63,8 @@ pub(super) async fn run(target: Target, GrantsArgs { common, load }: GrantsArgs)
     run_in_rooms(target, &common, (2, WINDOW), async |bench| {
         let nodes = Nodes::of(&bench.target)?;
         grant_all(bench, load.grants).await?;
+        // Each grant causes a notice, whose delivery would count towards the first rounds.
+        nodes.read_flushed().await?;
         let run = Run { bench, nodes, common: &common, load };
         Ok(Grants { load, publish: run.in_turns(0).await?, delivery: run.in_turns(load.subscribers).await? })
     })
