@@ -87,6 +87,7 @@ async fn call_is_retried_under_one_key_and_its_response_returns_as_an_event() {
     };
     next().await.begin(429, false, Some(Duration::from_secs(1)));
     let refused = Instant::now();
+    owner.logged(r#"call("bot") is tried again for up to 60 s: status 429"#).await;
     next().await.refuse_connection();
     assert!(refused.elapsed() >= Duration::from_secs(1));
     next().await.answer(503, "busy");
@@ -118,6 +119,7 @@ async fn final_failure_returns_as_an_event_and_is_logged() {
         owner.next_call().await.answer(status, "key=hidden");
         assert_eq!(failure().await, json!([false, "status", status, null]));
     }
+    owner.logged("status 401: check the key").await;
 
     ask_bot().await;
     owner.next_call().await.answer(400, "too long");

@@ -60,6 +60,13 @@ impl<'a> Request<'a> {
             if wait > until.saturating_duration_since(Instant::now()) {
                 return Ok(ending);
             }
+            if pause == RETRY {
+                let (service, reason) = (&self.intent.service, ending.reason.unwrap_or_default());
+                self.caller.log(format!(
+                    "call({service:?}) is tried again for up to {} s: {reason}",
+                    RETRY_FOR.as_secs()
+                ));
+            }
             // With jitter, because the calls of many rooms fail together.
             self.unless_cancelled(sleep(wait + pause.mul_f64(rand::random::<f64>() / 4.0))).await?;
             pause = PAUSE_MAX.min(2 * pause);
@@ -106,7 +113,11 @@ impl<'a> Request<'a> {
                 }
                 Err(ending) if is_success => ending,
                 Ok(Ending { body, .. }) | Err(Ending { body, .. }) => {
-                    let hint = if status < 400 { ": redirects are not followed" } else { "" };
+                    let hint = match status {
+                        ..400 => ": redirects are not followed",
+                        401 | 403 => ": check the key in the service's --header-file",
+                        _ => "",
+                    };
                     let body = body.filter(|_| !may_quote_credentials(status));
                     Ending { body, ..Ending::failed(CallOutcome::Status, format!("status {status}{hint}")) }
                 }
