@@ -111,6 +111,7 @@ async fn service_is_added_called_restored_replaced_and_removed() {
     let cluster = Cluster::start(1).await.unwrap();
     run(&cluster, &["app", "deploy", &app], 0).await;
     let added = run(&cluster, &[add(&["--apps", "bot"]), vec!["--header-file", &headers]].concat(), 0).await;
+    assert!(added.contains("Headers: authorization. Apps that may call it: bot."), "{added}");
     assert!(run(&cluster, &add(&[]), 1).await.contains("--replace"));
     check_refusals(&cluster, &url).await;
     let expected =

@@ -74,8 +74,12 @@ pub(crate) async fn run(ServiceArgs { command }: ServiceArgs) -> Result<u8> {
     let (reply, done) = match command {
         ServiceCommand::Add { name, to, header_file, apps, replace, cluster } => {
             let headers = header_file.as_deref().map(read_headers).transpose()?.unwrap_or_default();
+            let done = format!(
+                "The service {name} now posts to {to}\nHeaders: {}. Apps that may call it: {}.",
+                list_or("none", headers.keys().map(String::as_str)),
+                list_or("all", apps.iter().map(AppName::as_str))
+            );
             let apps = (!apps.is_empty()).then(|| apps.into_iter().collect());
-            let done = format!("The service {name} now posts to {to}");
             (add(&cluster, &name, &Definition { url: to, headers, apps }, replace).await?, done)
         }
         ServiceCommand::List { json, cluster: Cluster { admin, connect } } => {
@@ -114,6 +118,11 @@ async fn add(
     admin.ask_with(connect, Method::PUT, &format!("{PATH}/{name}"), service).await
 }
 
+fn list_or<'a>(empty: &str, names: impl Iterator<Item = &'a str>) -> String {
+    let names: Vec<_> = names.collect();
+    if names.is_empty() { empty.to_owned() } else { names.join(",") }
+}
+
 /// Errors quote no line, which may hold a key.
 fn read_headers(file: &Path) -> Result<BTreeMap<String, String>> {
     let (text, mut headers) = (input::read(file)?, BTreeMap::new());
@@ -136,8 +145,8 @@ fn show(Listing { services }: &Listing) {
     }
     let mut table = print::table(["NAME", "URL", "HEADERS", "APPS"]);
     for Listed { name, url, headers, apps, error } in services {
-        let apps = apps.as_ref().map(|apps| apps.iter().map(AppName::as_str).collect::<Vec<_>>().join(","));
-        let headers = if headers.is_empty() { "-".to_owned() } else { headers.join(",") };
+        let apps = apps.as_ref().map(|apps| list_or("-", apps.iter().map(AppName::as_str)));
+        let headers = list_or("-", headers.iter().map(String::as_str));
         table.add_row([
             name.as_str(),
             error.as_ref().unwrap_or(url),
