@@ -24,12 +24,13 @@ const hooks = "bun" in process.versions || "deno" in process.versions ? undefine
 
 /** Defines or deletes properties. Returns the changes that undo this. @type {(changes: Change[]) => Change[]} */
 function apply(changes) {
-  return changes.map(([object, name, property]) => {
-    const before = Object.getOwnPropertyDescriptor(object, name);
+  // Before any change: since Node.js 22, reading a descriptor loads a lazy global, whose code needs the others.
+  const before = changes.map(([object, name]) => /** @type {Change} */ ([object, name, Object.getOwnPropertyDescriptor(object, name)]));
+  for (const [object, name, property] of changes) {
     if (property) Reflect.defineProperty(object, name, property);
     else Reflect.deleteProperty(object, name);
-    return [object, name, before];
-  });
+  }
+  return before;
 }
 
 /** @type {(object: object, name: string, value: unknown) => Change} */
