@@ -6,7 +6,7 @@ import { REACTIONS, TEXT_MAX } from "./model.ts";
 /** The stand-in ignores the model. A real service needs the name of one of its own. */
 const MODEL = "stand-in";
 const PROMPT = "You are a bot in a team chat. Answer briefly, in plain text.";
-const MENTION = /(^|\s)@bot(?![\w-])/i;
+const MENTION = /(?<![\w.-])@bot(?![\w-])/i;
 
 function checkText(text: unknown): void {
   if (typeof text !== "string" || !text.trim() || text.length > TEXT_MAX) refuse(`a message needs 1 to ${TEXT_MAX} characters`);

@@ -11,6 +11,8 @@ import { rowsOf } from "./rows.ts";
 import { me, typed, useAction } from "./session.ts";
 
 const TYPING_INTERVAL_MS = 2000;
+/** Unsent text by room, kept while the user is in another conversation. */
+const drafts = new Map<string, string>();
 
 export const useRoom = (room: string) => useMessages<typeof app, Entry>(typed(room), { page: 200 });
 
@@ -67,8 +69,14 @@ export function Chat({ room, kind, title, users, onBack, onLeft }: ChatProps) {
 
   function say(text: string): void {
     send({ type: "say", text });
+    drafts.delete(room);
     announceTyping(false);
     log.current?.scrollTo(0, 0);
+  }
+
+  function keepDraft(text: string): void {
+    drafts.set(room, text);
+    announceTyping(true);
   }
 
   return (
@@ -103,7 +111,7 @@ export function Chat({ room, kind, title, users, onBack, onLeft }: ChatProps) {
       </div>
       <footer>
         {connection.status !== "online" && <p className="offline">You are offline. Your messages will be sent later.</p>}
-        <Editor label={`Message ${kind === "direct" ? "" : "#"}${title}`} onSubmit={say} onInput={() => announceTyping(true)} />
+        <Editor label={`Message ${kind === "direct" ? "" : "#"}${title}`} initial={drafts.get(room) ?? ""} onSubmit={say} onInput={keepDraft} />
         <small role="status">{typing.length > 0 && `${typing.join(" and ")} ${typing.length > 1 ? "are" : "is"} typing…`}</small>
       </footer>
       {areMembersShown && (

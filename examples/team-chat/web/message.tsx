@@ -18,7 +18,7 @@ interface EditorProps {
   label: string;
   initial?: string;
   onSubmit: (text: string) => void;
-  onInput?: () => void;
+  onInput?: (text: string) => void;
   onCancel?: () => void;
 }
 
@@ -43,18 +43,18 @@ export function Editor({ label, initial = "", onSubmit, onInput, onCancel }: Edi
   return (
     <div className="editor">
       <textarea
-        ref={initial ? focusAtEnd : null}
+        ref={onCancel ? focusAtEnd : null}
         rows={1}
         maxLength={TEXT_MAX}
         aria-label={label}
         placeholder={label}
         value={text}
         onChange={(event) => setText(event.target.value)}
-        onInput={onInput}
+        onInput={(event) => onInput?.(event.currentTarget.value)}
         onKeyDown={onKeyDown}
       />
       {onCancel && <IconButton icon="close" label="Cancel" onClick={onCancel} />}
-      <IconButton icon="send" label={initial ? "Save" : "Send"} onClick={submit} />
+      <IconButton icon="send" label={onCancel ? "Save" : "Send"} onClick={submit} />
     </div>
   );
 }

@@ -147,7 +147,11 @@ test("invite, chat, edit, remove a member, ask the bot, and lose the owner", { t
 
   await link(carol, "ann").click();
   await carol.getByRole("heading", { name: "ann", exact: true }).waitFor();
-  await say(carol, "Good luck with the release!");
+  await carol.getByPlaceholder("Message ann").fill("Good luck with the release!");
+  await link(carol, "general").click();
+  expect(await carol.getByPlaceholder("Message #general").inputValue()).toBe("");
+  await link(carol, "ann").click();
+  await carol.getByPlaceholder("Message ann").press("Enter");
   await expect.poll(() => link(ann, "carol").locator("mark").allTextContents()).toEqual(["1"]);
 
   // The bot's answer survives a reload, and any member can stop one.

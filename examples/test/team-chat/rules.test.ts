@@ -62,7 +62,7 @@ test("a mention asks the bot once, even if the answer mentions it too", () => {
 
 test("a member stops an answer, but not from another room", () => {
   const { publish, calls } = channel();
-  publish(ROOM, say("@bot why?"));
+  publish(ROOM, say("(@bot) why?"));
   const stop = { type: "stop", call: calls()[0]!.id };
   publish("team:public.other", stop);
   expect(calls()).toHaveLength(1);
