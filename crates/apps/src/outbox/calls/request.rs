@@ -114,7 +114,7 @@ impl<'a> Request<'a> {
                 Err(ending) if is_success => ending,
                 Ok(Ending { body, .. }) | Err(Ending { body, .. }) => {
                     let hint = match status {
-                        ..400 => ": redirects are not followed",
+                        300..=399 => ": redirects are not followed",
                         401 | 403 => ": check the key in the service's --header-file",
                         _ => "",
                     };
