@@ -8,7 +8,7 @@ use openraft::vote::RaftLeaderId;
 use roomkeeper_types::{Epoch, LogIndex, LogPosition, NodeId};
 
 use crate::Reply;
-use crate::timers::AlignedTimers;
+use crate::timers::Runtime;
 
 /// A group's command, opaque to Raft.
 #[derive(Clone, PartialEq, Eq)]
@@ -41,7 +41,7 @@ openraft::declare_raft_types!(
         NodeId = u64,
         Node = Home,
         LeaderId = leader_id_std::LeaderId<u64, u64>,
-        AsyncRuntime = AlignedTimers,
+        AsyncRuntime = Runtime,
 );
 
 pub(crate) type Entry = openraft::alias::EntryOf<Types>;

@@ -10,6 +10,7 @@ use roomkeeper_storage::{GroupLog, ReplicaStore};
 use roomkeeper_types::{Epoch, ReplicaId};
 
 use crate::durable::Synced;
+use crate::heartbeats::LeaderContact;
 use crate::machine::MachineAdapter;
 use crate::raft_types::{Types, position};
 use crate::{DurablePosition, GroupId, Members};
@@ -22,6 +23,7 @@ pub(crate) struct Local {
     pub(crate) store: ReplicaStore,
     pub(crate) log: GroupLog,
     pub(crate) synced: Synced,
+    pub(crate) contact: LeaderContact,
 }
 
 impl Local {

@@ -1,47 +1,24 @@
-//! Makes the timers of all groups go off together.
-//!
-//! Every group has a timer that ticks several times per heartbeat, at a phase of its own. On an idle node with 32 groups
-//! that is 660 wake-ups a second, and a third of what it computes. Here a tick waits for the next point of a
-//! grid that all groups share: one wake-up serves them all.
+//! The runtime that openraft runs on: tokio, with longer waits for answers.
 
-use std::sync::LazyLock;
 use std::time::Duration;
 
 use openraft::OptionalSend;
-use openraft::async_runtime::{AsyncRuntime, Instant};
+use openraft::async_runtime::AsyncRuntime;
 use openraft::impls::TokioRuntime as Tokio;
-
-/// Distance between two points of the grid. A timer is late by less than that.
-const GRID: Duration = Duration::from_millis(20);
 
 /// openraft drops the answer to a heartbeat after one heartbeat interval, so a leader would hear nobody over a link with a longer round
 /// trip. A late answer is safe: it counts from the time at which the heartbeat was sent.
 const ANSWER_WAIT_MIN: Duration = Duration::from_millis(500);
 
-/// Tokio with aligned timers.
+/// Tokio, with no timeout below [`ANSWER_WAIT_MIN`].
 #[derive(Debug)]
-pub(crate) struct AlignedTimers(Tokio);
+pub(crate) struct Runtime(Tokio);
 
-type InstantOfTokio = <Tokio as AsyncRuntime>::Instant;
-
-/// The next point of the grid. Waits that are shorter than half its distance are left as they are.
-fn align(deadline: InstantOfTokio) -> InstantOfTokio {
-    static ORIGIN: LazyLock<InstantOfTokio> = LazyLock::new(InstantOfTokio::now);
-    let origin = *ORIGIN;
-    if deadline < InstantOfTokio::now() + GRID / 2 {
-        return deadline;
-    }
-    let since = (deadline - origin).as_micros();
-    let late = since % GRID.as_micros();
-    let missing = if late == 0 { 0 } else { GRID.as_micros() - late };
-    deadline + Duration::from_micros(missing as u64)
-}
-
-impl AsyncRuntime for AlignedTimers {
+impl AsyncRuntime for Runtime {
     type JoinError = <Tokio as AsyncRuntime>::JoinError;
     type JoinHandle<T: OptionalSend + 'static> = <Tokio as AsyncRuntime>::JoinHandle<T>;
     type Sleep = <Tokio as AsyncRuntime>::Sleep;
-    type Instant = InstantOfTokio;
+    type Instant = <Tokio as AsyncRuntime>::Instant;
     type TimeoutError = <Tokio as AsyncRuntime>::TimeoutError;
     type Timeout<R, T: Future<Output = R> + OptionalSend> = <Tokio as AsyncRuntime>::Timeout<R, T>;
     type ThreadLocalRng = <Tokio as AsyncRuntime>::ThreadLocalRng;
@@ -51,7 +28,7 @@ impl AsyncRuntime for AlignedTimers {
     type Mutex<T: OptionalSend + 'static> = <Tokio as AsyncRuntime>::Mutex<T>;
 
     fn sleep_until(deadline: Self::Instant) -> Self::Sleep {
-        Tokio::sleep_until(align(deadline))
+        Tokio::sleep_until(deadline)
     }
 
     fn spawn<T>(future: T) -> Self::JoinHandle<T::Output>
@@ -94,25 +71,5 @@ impl AsyncRuntime for AlignedTimers {
 
     fn block_on<F: Future<Output = T>, T>(&mut self, future: F) -> T {
         self.0.block_on(future)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn timers_of_all_phases_go_off_at_a_few_points_and_never_early() {
-        let now = InstantOfTokio::now();
-        let later = now + Duration::from_secs(3_600);
-        let deadlines: Vec<_> = (0..50).map(|phase| later + Duration::from_millis(phase)).collect();
-        let mut points: Vec<_> = deadlines.iter().map(|deadline| align(*deadline)).collect();
-        for (deadline, point) in deadlines.iter().zip(&points) {
-            assert!(*point >= *deadline && *point - *deadline < GRID);
-        }
-        points.dedup();
-        assert!((3..=4).contains(&points.len()), "{points:?}");
-        let soon = now + Duration::from_millis(1);
-        assert_eq!(align(soon), soon);
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_consensus::{Member, Role, Status};
+use roomkeeper_consensus::{Member, Role, Status, next_shared_tick};
 use roomkeeper_telemetry::{Event, EventKind};
 use roomkeeper_types::{Epoch, NodeId};
 use tokio::time::Instant;
@@ -92,7 +92,7 @@ pub(crate) async fn watch_ownership(shared: Arc<Shared>, local: Arc<LocalShard>)
             }
         };
         let pause = match claim {
-            Some((_, until)) => OWNER_TICK.min(until.saturating_duration_since(Instant::now())),
+            Some((_, until)) => next_shared_tick(OWNER_TICK).min(until) - Instant::now(),
             None if status.role == Role::Leader => leader_tick,
             None => Duration::MAX,
         };

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use roomkeeper_consensus::next_shared_tick;
 use roomkeeper_room::{Command, Due, Rows, RowsError, read};
 use roomkeeper_types::Timestamp;
 use tokio::sync::oneshot;
@@ -17,7 +18,7 @@ use crate::shard::machine::read_stamp;
 use crate::shard::ownership::{Ownership, SubmitError};
 use roomkeeper_detector::Stamps;
 
-/// How long after a poll that found nothing the next one is.
+/// How long after a poll that found nothing the next one is, at most.
 const IDLE_PAUSE: Duration = Duration::from_millis(250);
 /// How long after a sweep the next poll is: there may be more, and others want to be served between.
 const BUSY_PAUSE: Duration = Duration::from_millis(10);
@@ -82,7 +83,7 @@ async fn scan_again(
 /// Proposes a sweep and waits for its end. Returns how long to wait for the next poll.
 async fn sweep(ownership: &Ownership, dues: Vec<Due>) -> Duration {
     if dues.is_empty() {
-        return IDLE_PAUSE;
+        return next_shared_tick(IDLE_PAUSE) - Instant::now();
     }
     let count = dues.len();
     let (done, outcome) = oneshot::channel();

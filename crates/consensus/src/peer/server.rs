@@ -321,6 +321,9 @@ impl PeerServer {
                 let (prev, last) = (request.prev_log_id, request.entries.last().map(|e| e.log_id));
                 let answer = local.raft.append_entries(request).await.map_err(|e| text(&e))?;
                 let result: StreamAppendResult<_> = answer.into_stream_result(prev, last.or(prev));
+                if result.is_ok() {
+                    local.contact.note();
+                }
                 Ok(Body::Appended(wire::appended_out(result)))
             }
             Body::Vote(vote) => {

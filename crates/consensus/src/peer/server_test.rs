@@ -76,7 +76,14 @@ async fn stream_that_ends_answers_what_is_under_way() {
     let network = Network { group: GroupId::Meta, links, scratch: dir.path().into() };
     let (store, entries) = (machine.store().clone(), log.entries());
     let raft = Raft::new(1, Arc::new(Config::default()), network, log, machine).await.unwrap();
-    let local = Local { replica: ReplicaId(1), raft, store, log: entries, synced: Default::default() };
+    let local = Local {
+        replica: ReplicaId(1),
+        raft,
+        store,
+        log: entries,
+        synced: Default::default(),
+        contact: Default::default(),
+    };
 
     // The log is empty, so that the first request conflicts and ends the stream.
     let request = AppendEntriesRequest::<Types> {
