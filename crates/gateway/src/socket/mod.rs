@@ -13,6 +13,7 @@
 mod conn;
 mod dispatch;
 pub(crate) mod handshake;
+mod own_waker;
 mod reader;
 mod settled;
 mod writer;
@@ -32,6 +33,7 @@ use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use crate::metrics::Closed;
 use conn::Conn;
 use dispatch::{ReadEnd, serve_multiplexed, serve_room};
+use own_waker::with_own_waker;
 use reader::Reader;
 use writer::{WriteError, Writer};
 
@@ -100,10 +102,11 @@ async fn serve(socket: Socket, conn: Arc<Conn>, deliveries: Box<Deliveries>, pur
             }
             std::future::pending().await
         };
+        tokio::pin!(reading, dismissal);
         tokio::select! {
             written = &mut writing => Some(written),
-            () = dismissal => None,
-            end = reading => match end {
+            () = with_own_waker(dismissal) => None,
+            end = with_own_waker(reading) => match end {
                 ReadEnd::Gone => None,
                 // Everything queued is still written, up to the close frame.
                 ReadEnd::Closing => {
