@@ -47,6 +47,9 @@ pub struct Protobuf(pub Bytes);
 
 /// Receives everything that comes over a socket, except replies.
 pub trait Listener: Send + Sync + 'static {
+    /// The size of the socket's read buffer. Most sockets serve one client, and are idle.
+    const READ_BYTES: usize = 4 << 10;
+
     /// A push, and the bytes that it arrived as. The socket is not read while it waits.
     fn push(&self, push: Push, encoded: Protobuf) -> impl Future<Output = ()> + Send;
 
@@ -72,7 +75,8 @@ pub struct RelaySocket {
 }
 
 struct Call {
-    command: Command,
+    /// Boxed, because even an empty queue has room for 32 calls.
+    command: Box<Command>,
     done: Done,
     /// Released when the command is written.
     permit: Option<OwnedSemaphorePermit>,
@@ -83,14 +87,14 @@ impl RelaySocket {
     ///
     /// # Errors
     /// The node cannot be reached, or refuses the handshake.
-    pub async fn open(
+    pub async fn open<L: Listener>(
         peers: &Peers,
         owner: &Owner,
         behalf: Behalf,
         hello: Hello,
-        listener: Arc<impl Listener>,
+        listener: Arc<L>,
     ) -> Relayed<Self> {
-        let stream = peers.dial(owner, &behalf).await?;
+        let stream = peers.dial(owner, &behalf, config(L::READ_BYTES)).await?;
         let (calls, queue) = mpsc::unbounded_channel();
         let socket =
             Self { calls, permits: Arc::new(Semaphore::new(CALLS_MAX)), gone: CancellationToken::new() };
@@ -112,13 +116,13 @@ impl RelaySocket {
     pub async fn call(&self, command: Command, done: Done) {
         // Never closed.
         let permit = self.permits.clone().acquire_owned().await.ok();
-        self.send(Call { command, done, permit });
+        self.send(Call { command: Box::new(command), done, permit });
     }
 
     /// Queues a command behind the earlier ones, and ignores its reply. There is no backpressure, so use it only for commands that an
     /// upstream sends once, such as its last `leave`: the number of rooms then bounds the queue.
     pub fn tell(&self, command: Command) {
-        self.send(Call { command, done: Box::new(drop), permit: None });
+        self.send(Call { command: Box::new(command), done: Box::new(drop), permit: None });
     }
 
     fn send(&self, call: Call) {
@@ -252,7 +256,7 @@ impl<L: Listener> Task<L> {
         if let Some(forgotten) = forgotten {
             (forgotten.done)(Err(lost()));
         }
-        Message::Binary(Codec::Proto.encode_request(&Request { id, command }).bytes().clone())
+        Message::Binary(Codec::Proto.encode_request(&Request { id, command: *command }).bytes().clone())
     }
 
     /// Whether the node is to give signs of life.
@@ -326,14 +330,14 @@ impl Peers {
     ///
     /// # Errors
     /// The node cannot be reached, or refuses the handshake.
-    async fn dial(&self, to: &Owner, behalf: &Behalf) -> Relayed<Dialled> {
-        match tokio::time::timeout(DIAL_TIMEOUT, self.open(to, behalf)).await {
+    async fn dial(&self, to: &Owner, behalf: &Behalf, config: WebSocketConfig) -> Relayed<Dialled> {
+        match tokio::time::timeout(DIAL_TIMEOUT, self.open(to, behalf, config)).await {
             Ok(opened) => opened,
             Err(_) => Err(RelayError::Unsent("it took too long".to_owned())),
         }
     }
 
-    async fn open(&self, to: &Owner, behalf: &Behalf) -> Relayed<Dialled> {
+    async fn open(&self, to: &Owner, behalf: &Behalf, config: WebSocketConfig) -> Relayed<Dialled> {
         let unreachable = |error: &dyn std::fmt::Display| RelayError::Unsent(error.to_string());
         let url = format!("{}/v1/ws", socket_url(&to.url));
         let mut request = url.into_client_request().map_err(|error| unreachable(&error))?;
@@ -342,7 +346,7 @@ impl Peers {
         self.mark(to.node, &mut request, behalf);
         let connected = self.connector.connect(to.node, request.uri()).await;
         let stream = connected.map_err(|error| unreachable(&reason(&error)))?;
-        match client_async_with_config(request, stream, Some(config())).await {
+        match client_async_with_config(request, stream, Some(config)).await {
             Ok((socket, _)) => Ok(socket),
             Err(tungstenite::Error::Http(response)) => {
                 Err(RelayError::Unsent(format!("the node refused the socket with {}", response.status())))
@@ -352,10 +356,10 @@ impl Peers {
     }
 }
 
-fn config() -> WebSocketConfig {
+fn config(read_bytes: usize) -> WebSocketConfig {
     let frame_max = FRAME_MAX as usize;
     WebSocketConfig::default()
-        .read_buffer_size(16 << 10)
+        .read_buffer_size(read_bytes)
         .write_buffer_size(16 << 10)
         .max_write_buffer_size(frame_max)
         .max_message_size(Some(frame_max))

@@ -292,6 +292,8 @@ impl Link {
 }
 
 impl Listener for Link {
+    const READ_BYTES: usize = 16 << 10;
+
     async fn push(&self, push: Push, encoded: Protobuf) {
         match push {
             Push::Messages { ref room, .. } => {

@@ -36,10 +36,10 @@ struct PipelineHandle {
     exemption: Arc<Exemption>,
 }
 
-/// An entry of a pipeline's queue.
+/// An entry of a pipeline's queue. Boxed, because even an empty queue has room for 32 of them.
 enum Work {
-    Command(Command, Responder),
-    Beat(Seen),
+    Command(Box<(Command, Responder)>),
+    Beat(Box<Seen>),
     /// The client may not have the room's messages any more.
     Forbidden,
     /// Wakes the pipeline, whose client may need a grant from now on.
@@ -56,7 +56,7 @@ impl Multiplexer {
 
     /// Hands a command to its room's pipeline.
     pub fn send(&mut self, room: RoomName, command: Command, responder: Responder) {
-        let work = Work::Command(command, responder);
+        let work = Work::Command(Box::new((command, responder)));
         let work = match self.rooms.get_mut(&room) {
             None => work,
             Some(pipeline) => match pipeline.work.send(work) {
@@ -75,7 +75,8 @@ impl Multiplexer {
         {
             self.client.rooms.metrics.limited(Limit::SocketRooms);
             let text = "too many rooms on one socket: leave some first";
-            if let Work::Command(_, responder) = work {
+            if let Work::Command(work) = work {
+                let (_, responder) = *work;
                 responder.answer(Err(Error::new(ErrorCode::RateLimited, text)));
             }
             return;
@@ -113,7 +114,7 @@ impl Multiplexer {
                 && !pipeline.has_beat.swap(true, Ordering::AcqRel)
             {
                 // A pipeline that has ended is not joined either.
-                drop(pipeline.work.send(Work::Beat(seen)));
+                drop(pipeline.work.send(Work::Beat(Box::new(seen))));
             }
         }
     }
@@ -154,7 +155,8 @@ async fn serve_pipeline(pipeline: &mut Pipeline, work: &mut UnboundedReceiver<Wo
         // Unbiased: a busy client must not hold up the timeout of an earlier publish.
         tokio::select! {
             next = work.recv() => match next {
-                Some(Work::Command(command, responder)) => {
+                Some(Work::Command(next)) => {
+                    let (command, responder) = *next;
                     let leaves = matches!(command, Command::Leave(_) | Command::Unwatch(_));
                     pipeline.handle(command, responder).await;
                     if leaves && pipeline.is_idle() && work.is_empty() {
@@ -165,7 +167,7 @@ async fn serve_pipeline(pipeline: &mut Pipeline, work: &mut UnboundedReceiver<Wo
                 }
                 Some(Work::Beat(seen)) => {
                     has_beat.store(false, Ordering::Release);
-                    pipeline.beat(seen).await;
+                    pipeline.beat(*seen).await;
                 }
                 Some(Work::Forbidden) => pipeline.forbid(),
                 // `watch` returns it next.
