@@ -58,7 +58,7 @@ pub use grants::{GRANTS_MAX, is_notice_room, notice_room};
 pub use hash::RoomHash;
 pub use item::{ITEM_OVERHEAD, Item};
 pub use mem::MemRows;
-pub use message_log::{IdFilter, Tree, TreeHash, leaf};
+pub use message_log::{FilterBudget, IdFilter, Tree, TreeHash, leaf};
 pub use outcome::{RefusedIds, TargetError};
 pub use quotas::{DEDUPE_MIN_MS, QuotaError, Quotas};
 pub use ran::Ran;

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use crate::observer::Observer;
 use crate::shard::traffic::Traffic;
+use crate::shard::write_path::WritePath;
 use roomkeeper_detector::Stamps;
 
 /// Key of the shard's last stamp: a table byte that the room core does not use. Value: version u8 = 1, then
@@ -48,9 +49,10 @@ impl ShardMachine {
         stamps: Arc<Stamps>,
         traffic: Arc<Traffic>,
         observer: Arc<dyn Observer>,
-        apply_times: Histogram,
+        path: &WritePath,
     ) -> Self {
-        Self { shard, shards, id_filter: IdFilter::default(), stamps, traffic, observer, apply_times }
+        let (id_filter, apply_times) = (IdFilter::new(path.id_filters.clone()), path.apply.clone());
+        Self { shard, shards, id_filter, stamps, traffic, observer, apply_times }
     }
 
     /// Applies a run over any rows.
@@ -174,7 +176,7 @@ mod tests {
             Arc::default(),
             Arc::default(),
             Arc::new(Seen::default()),
-            Histogram::default(),
+            &WritePath::new(Arc::default(), Quotas::NONE),
         )
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use parking_lot::RwLock;
-use roomkeeper_room::Quotas;
+use roomkeeper_room::{FilterBudget, Quotas};
 use roomkeeper_telemetry::Histogram;
 
 use crate::disk::space::Space;
@@ -13,6 +13,7 @@ pub(crate) struct WritePath {
     pub(crate) space: Arc<Space>,
     /// Each entry carries those that are current when it is proposed.
     pub(crate) quotas: RwLock<Quotas>,
+    pub(crate) id_filters: FilterBudget,
     pub(crate) queue: Histogram,
     pub(crate) commit: Histogram,
     pub(crate) apply: Histogram,
@@ -20,7 +21,7 @@ pub(crate) struct WritePath {
 
 impl WritePath {
     pub(crate) fn new(space: Arc<Space>, quotas: Quotas) -> Arc<Self> {
-        let (queue, commit, apply) = Default::default();
-        Arc::new(Self { space, quotas: RwLock::new(quotas), queue, commit, apply })
+        let (id_filters, queue, commit, apply) = Default::default();
+        Arc::new(Self { space, quotas: RwLock::new(quotas), id_filters, queue, commit, apply })
     }
 }

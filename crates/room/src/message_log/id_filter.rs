@@ -10,6 +10,7 @@ use lru::LruCache;
 use roomkeeper_types::{LifeId, MessageId, Timestamp};
 
 use super::keys;
+use super::random_ids::{FilterBudget, RandomIds};
 use crate::{Rows, RowsError, Visitor, Write};
 
 /// Rooms that are tracked per shard. The least recently used one is evicted.
@@ -23,15 +24,21 @@ const SEARCHES_MIN: u32 = 64;
 /// The ceiling stays between one and two of these spans ahead of the shard's time.
 const HEADROOM_MS: u64 = 3_600_000;
 
-/// The greatest message ids of a shard's busy rooms. Ids begin with the time at which they were made, so a new one is
-/// among the greatest, and is compared with those alone.
+/// The message ids of a shard's busy rooms. Most ids begin with the time at which they were made, so a new one is
+/// among the greatest, and is compared with those alone. Random ids need a Bloom filter of them all.
 pub struct IdFilter {
-    /// Ids from here on are left to the store. Random ones, like those of grants and of apps' messages, would displace all others.
+    /// Ids from here on count as random, like those of grants and of apps' messages. Among the greatest, they would displace all others.
     ceiling: MessageId,
     rooms: RefCell<LruCache<LifeId, Room>>,
+    budget: FilterBudget,
 }
 
-enum Room {
+struct Room {
+    ordered: Ordered,
+    random: RandomIds,
+}
+
+enum Ordered {
     /// How often the store was searched.
     Searched(u32),
     Known(Greatest),
@@ -43,19 +50,20 @@ struct Greatest {
     above: BTreeSet<MessageId>,
 }
 
-impl Default for IdFilter {
-    fn default() -> Self {
-        Self { ceiling: MessageId([0; 16]), rooms: RefCell::new(LruCache::new(ROOMS_MAX)) }
-    }
-}
-
 impl IdFilter {
+    /// An empty filter, whose Bloom filters take their memory from `budget`.
+    #[must_use]
+    pub fn new(budget: FilterBudget) -> Self {
+        Self { ceiling: MessageId([0; 16]), rooms: RefCell::new(LruCache::new(ROOMS_MAX)), budget }
+    }
+
     /// Forgets everything: the rows were replaced.
     pub fn clear(&mut self) {
         self.rooms.get_mut().clear();
     }
 
-    /// Tells the shard's time. Until then, every lookup reaches the store.
+    /// Tells the shard's time. Until then, all ids count as random. About once an hour the filter begins anew, without the ids that the rows
+    /// have forgotten.
     pub fn advance(&mut self, now: Timestamp) {
         if first_id_after(now, HEADROOM_MS) > self.ceiling {
             self.ceiling = first_id_after(now, 2 * HEADROOM_MS);
@@ -68,10 +76,13 @@ impl IdFilter {
         for write in writes {
             if let Write::Put(key, _) = write
                 && let Some((life, id)) = keys::read_id_key(key)
-                && id < self.ceiling
-                && let Some(Room::Known(room)) = self.rooms.get_mut().peek_mut(&life)
+                && let Some(room) = self.rooms.get_mut().peek_mut(&life)
             {
-                room.add(id);
+                if id >= self.ceiling {
+                    room.random.add(id);
+                } else if let Ordered::Known(greatest) = &mut room.ordered {
+                    greatest.add(id);
+                }
             }
         }
     }
@@ -82,15 +93,18 @@ impl IdFilter {
     }
 
     fn is_new<R: Rows>(&self, rows: &R, life: LifeId, id: MessageId) -> Result<bool, RowsError> {
-        if id >= self.ceiling {
-            return Ok(false);
-        }
         let mut rooms = self.rooms.borrow_mut();
-        let room = rooms.get_or_insert_mut(life, || Room::Searched(0));
-        match room {
-            Room::Known(room) => return Ok(room.lacks(id)),
-            Room::Searched(searches) if *searches < SEARCHES_MIN => *searches += 1,
-            Room::Searched(_) => *room = Room::Known(Greatest::read(rows, life, self.ceiling)?),
+        let room = rooms.get_or_insert_mut(life, || Room {
+            ordered: Ordered::Searched(0),
+            random: RandomIds::new(self.ceiling, self.budget.clone()),
+        });
+        if id >= self.ceiling {
+            return room.random.lacks(rows, life, id);
+        }
+        match &mut room.ordered {
+            Ordered::Known(greatest) => return Ok(greatest.lacks(id)),
+            Ordered::Searched(searches) if *searches < SEARCHES_MIN => *searches += 1,
+            Ordered::Searched(_) => room.ordered = Ordered::Known(Greatest::read(rows, life, self.ceiling)?),
         }
         Ok(false)
     }
@@ -193,7 +207,7 @@ mod tests {
             u64::from_be_bytes(bytes) % end
         };
         let mut rows = Counted(MemRows::default(), Cell::new(0));
-        let (mut new, mut published) = (IdFilter::default(), Vec::new());
+        let (mut new, mut published) = (IdFilter::new(FilterBudget::default()), Vec::new());
         // One message a second, so that the ceiling moves several times.
         for now in 0..MESSAGES {
             new.advance(Timestamp(now * 1_000));
@@ -223,11 +237,57 @@ mod tests {
         assert!(searches < 15_000, "{searches} searches for {MESSAGES} new ids and 10,000 that were there");
     }
 
+    fn random_id(n: usize) -> MessageId {
+        MessageId(*blake3::hash(&n.to_be_bytes()).as_bytes().first_chunk().unwrap())
+    }
+
+    /// Publishes the random ids of these numbers, and retries an older one after each. Returns the searches for the new ones.
+    fn publish_random(filter: &mut IdFilter, rows: &mut Counted, numbers: std::ops::Range<usize>) -> usize {
+        let mut searches = 0;
+        for n in numbers {
+            let key = keys::id(LIFE, random_id(n));
+            assert_eq!(filter.over(&*rows).get(&key).unwrap(), None);
+            searches += rows.1.take();
+            let write = [Write::Put(key.to_vec().into(), Bytes::from_static(b"known"))];
+            filter.wrote(&write);
+            rows.0.apply_writes(&write);
+            for older in [n, n / 2] {
+                let found = filter.over(&*rows).get(&keys::id(LIFE, random_id(older))).unwrap();
+                assert!(found.is_some(), "id {older} after id {n}");
+            }
+            rows.1.take();
+        }
+        searches
+    }
+
+    #[test]
+    fn random_ids_are_found_while_their_filter_loads_and_new_ones_need_few_searches() {
+        let mut rows = Counted(MemRows::default(), Cell::new(0));
+        let mut filter = IdFilter::new(FilterBudget::default());
+        for start in [0, 10_000, 20_000] {
+            filter.clear();
+            let searches = publish_random(&mut filter, &mut rows, start..start + 10_000);
+            assert!(searches < 600, "{searches} searches for 10,000 new ids after {start}");
+        }
+    }
+
+    #[test]
+    fn room_beyond_the_budget_is_searched_and_gives_its_memory_back() {
+        // The first filter, of 4,096 ids.
+        let budget = FilterBudget::new(8 << 10);
+        for _shard in 0..2 {
+            let mut rows = Counted(MemRows::default(), Cell::new(0));
+            let mut filter = IdFilter::new(budget.clone());
+            assert!(publish_random(&mut filter, &mut rows, 0..4_097) < 100);
+            assert_eq!(publish_random(&mut filter, &mut rows, 4_097..4_197), 100);
+        }
+    }
+
     #[test]
     fn many_random_ids_in_a_room_cost_new_ids_no_search() {
         let now = Timestamp(1_800_000_000_000);
         let mut rows = Counted(MemRows::default(), Cell::new(0));
-        let mut filter = IdFilter::default();
+        let mut filter = IdFilter::new(FilterBudget::default());
         filter.advance(now);
         let mut publish = |id| {
             let key = keys::id(LIFE, id);
@@ -238,7 +298,7 @@ mod tests {
             rows.1.take()
         };
         for n in 0..2 * IDS_MAX {
-            publish(MessageId(*blake3::hash(&n.to_be_bytes()).as_bytes().first_chunk().unwrap()));
+            publish(random_id(n));
         }
         let searches: usize = (0..1_000).map(|n| publish(first_id_after(now, n))).sum();
         assert!(searches <= SEARCHES_MIN as usize + 1, "{searches}");

@@ -5,6 +5,7 @@
 
 mod id_filter;
 pub mod keys;
+mod random_ids;
 mod tree;
 mod values;
 
@@ -16,6 +17,7 @@ use bytes::Bytes;
 use roomkeeper_types::{LifeId, MessageId, Offset};
 
 pub use id_filter::IdFilter;
+pub use random_ids::FilterBudget;
 use tree::TreeWriter;
 pub use tree::{Tree, TreeHash, leaf};
 pub use values::{IdState, KnownId, TreeRow};
