@@ -1,9 +1,9 @@
 //! Batches commands for a shard's log: one batch is in flight while the next one collects.
 //!
-//! No timer: a batch is whatever queued while the one before it was on its way. Commands of one caller keep their
-//! order, also across failures. When the outcome of a batch is unknown, or it was not proposed, every command that was
-//! submitted before that was known ends in the same way. So a client that sends them again in order has them stored in
-//! order. Each command carries the generation that it was submitted in, and a failure begins the next one. A caller may
+//! No timer: a batch is whatever queued while the one before it was on its way, or on a busy node its whole [round](super::rounds).
+//! Commands of one caller keep their order, also across failures. When the outcome of a batch is unknown, or it was not proposed, every
+//! command that was submitted before that was known ends in the same way. So a client that sends them again in order has them
+//! stored in order. Each command carries the generation that it was submitted in, and a failure begins the next one. A caller may
 //! submit its next command between a failure and the completion of its last one: a [`Sequence`](super::completion::Sequence) covers that.
 
 use std::sync::Arc;
@@ -210,8 +210,9 @@ impl Batcher {
 
     /// Proposes batch after batch until the ownership ends. All completions are called in here.
     pub(crate) async fn run(mut self) {
-        let ended = self.ended.clone();
+        let (ended, path) = (self.ended.clone(), self.path.clone());
         while let Some(first) = self.first(&ended).await {
+            path.rounds.wait().await;
             // Behind a hand-over that is in progress. When it succeeds the batch is refused as not proposed.
             let _turn = self.turn.clone().lock_owned().await;
             if ended.is_cancelled() {
@@ -219,6 +220,7 @@ impl Batcher {
             } else if let Some(first) = self.still_wanted(first) {
                 self.path.queue.observe(first.submitted.elapsed());
                 let (commands, waiting) = self.collect(first);
+                let _in_round = path.rounds.enter(commands.len());
                 self.propose(commands, waiting).await;
             }
         }

@@ -6,6 +6,7 @@ pub(crate) mod local;
 pub(crate) mod machine;
 pub(crate) mod ownership;
 pub(crate) mod reads;
+pub(crate) mod rounds;
 #[cfg(feature = "sabotage")]
 pub(crate) mod sabotaged;
 pub(crate) mod sweeper;

@@ -7,12 +7,14 @@ use roomkeeper_room::{FilterBudget, Quotas};
 use roomkeeper_telemetry::Histogram;
 
 use crate::disk::space::Space;
+use crate::shard::rounds::Rounds;
 
 /// The histograms are described at [`StageTimes`](crate::StageTimes).
 pub(crate) struct WritePath {
     pub(crate) space: Arc<Space>,
     /// Each entry carries those that are current when it is proposed.
     pub(crate) quotas: RwLock<Quotas>,
+    pub(crate) rounds: Rounds,
     pub(crate) id_filters: FilterBudget,
     pub(crate) queue: Histogram,
     pub(crate) commit: Histogram,
@@ -21,7 +23,7 @@ pub(crate) struct WritePath {
 
 impl WritePath {
     pub(crate) fn new(space: Arc<Space>, quotas: Quotas) -> Arc<Self> {
-        let (id_filters, queue, commit, apply) = Default::default();
-        Arc::new(Self { space, quotas: RwLock::new(quotas), id_filters, queue, commit, apply })
+        let (rounds, id_filters, queue, commit, apply) = Default::default();
+        Arc::new(Self { space, quotas: RwLock::new(quotas), rounds, id_filters, queue, commit, apply })
     }
 }
