@@ -69,8 +69,7 @@ mod tests {
     async fn timers_that_start_at_different_times_end_together() {
         const PERIOD: Duration = Duration::from_millis(250);
         // The origin may have been set by another test, on another clock.
-        next_shared_tick(PERIOD);
-        tokio::time::advance(Duration::from_secs(3_600)).await;
+        sleep_until(next_shared_tick(PERIOD) + Duration::from_secs(3_600)).await;
         tokio::time::advance(next_shared_tick(PERIOD) - Instant::now()).await;
         let next = Instant::now() + PERIOD;
         for _ in 0..5 {

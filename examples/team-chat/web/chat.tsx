@@ -111,7 +111,12 @@ export function Chat({ room, kind, title, users, onBack, onLeft }: ChatProps) {
       </div>
       <footer>
         {connection.status !== "online" && <p className="offline">You are offline. Your messages will be sent later.</p>}
-        <Editor label={`Message ${kind === "direct" ? "" : "#"}${title}`} initial={drafts.get(room) ?? ""} onSubmit={say} onInput={keepDraft} />
+        <Editor
+          label={`Message ${kind === "direct" ? "" : "#"}${title}`}
+          initial={drafts.get(room) ?? ""}
+          onSubmit={say}
+          onInput={keepDraft}
+        />
         <small role="status">{typing.length > 0 && `${typing.join(" and ")} ${typing.length > 1 ? "are" : "is"} typing…`}</small>
       </footer>
       {areMembersShown && (
