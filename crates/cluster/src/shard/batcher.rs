@@ -212,7 +212,10 @@ impl Batcher {
     pub(crate) async fn run(mut self) {
         let (ended, path) = (self.ended.clone(), self.path.clone());
         while let Some(first) = self.first(&ended).await {
-            path.rounds.wait().await;
+            // The commands behind a failure are refused one by one, and must not each wait for a round.
+            if self.is_current(&first) {
+                path.rounds.wait().await;
+            }
             // Behind a hand-over that is in progress. When it succeeds the batch is refused as not proposed.
             let _turn = self.turn.clone().lock_owned().await;
             if ended.is_cancelled() {
@@ -237,6 +240,11 @@ impl Batcher {
         }
     }
 
+    fn is_current(&self, job: &Job) -> bool {
+        job.generation == self.verdicts.current.load(Ordering::Acquire)
+            && !job.done.0.as_ref().is_some_and(Completion::is_behind_failure)
+    }
+
     /// The job, unless it was submitted before a failure was known: then it ends like that. While the disk is full, only what
     /// makes room is proposed, and at once: behind publishes that are refused all the time, it would never be.
     fn still_wanted(&self, job: Job) -> Option<Job> {
@@ -244,8 +252,7 @@ impl Batcher {
         if is_full && makes_room(&job.command) {
             return Some(job);
         }
-        let is_current = job.generation == self.verdicts.current.load(Ordering::Acquire)
-            && !job.done.0.as_ref().is_some_and(Completion::is_behind_failure);
+        let is_current = self.is_current(&job);
         if is_current && !is_full {
             return Some(job);
         }

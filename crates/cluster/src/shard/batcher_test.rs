@@ -151,6 +151,21 @@ async fn commands_during_a_batch_make_up_the_next() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn full_round_holds_up_the_next_batch_but_no_refusal() {
+    let bench = Bench::new(|_| {});
+    bench.submit("a").await;
+    bench.submit("b c").await;
+    let other_shards: Vec<_> = (0..10).map(|_| bench.path.rounds.enter(100)).collect();
+    bench.fail(unknown()).await;
+    assert_eq!(bench.said(), "a:unknown b:unknown c:unknown");
+    bench.submit("d e").await;
+    assert_eq!(bench.proposals(), 0);
+    drop(other_shards);
+    settle().await;
+    assert_eq!(bench.commit().await, ["d", "e"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn stamps_of_batches_never_fall() {
     let bench = Bench::new(|_| {});
     let mut last = Timestamp(0);
