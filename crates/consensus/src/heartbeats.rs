@@ -4,7 +4,7 @@
 //! per heartbeat, at the same instant, so their requests and answers share writes.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, Weak};
 use std::time::Duration;
 
 use openraft::Raft;
@@ -24,8 +24,8 @@ pub fn next_shared_tick(period: Duration) -> Instant {
 }
 
 /// Whether a follower has accepted a heartbeat since its last check.
-#[derive(Clone, Default)]
-pub(crate) struct LeaderContact(Arc<AtomicBool>);
+#[derive(Default)]
+pub(crate) struct LeaderContact(AtomicBool);
 
 impl LeaderContact {
     pub(crate) fn note(&self) {
@@ -37,11 +37,16 @@ impl LeaderContact {
     }
 }
 
-/// Runs until the replica stops.
-///
+/// Starts the heartbeats of a replica. They end when the replica stops, or when the returned value is dropped.
+pub(crate) fn start(raft: Raft<Types, MachineAdapter>, interval: Duration) -> Arc<LeaderContact> {
+    let contact = Arc::default();
+    tokio::spawn(run(raft, interval, Arc::downgrade(&contact)));
+    contact
+}
+
 /// A follower's ticks resume within two intervals of the last heartbeat. That is before its election timeout can end, so elections
 /// begin when they would with constant ticks.
-pub(crate) async fn run(raft: Raft<Types, MachineAdapter>, interval: Duration, contact: LeaderContact) {
+async fn run(raft: Raft<Types, MachineAdapter>, interval: Duration, contact: Weak<LeaderContact>) {
     let mut role = raft.server_metrics();
     loop {
         tokio::select! {
@@ -51,7 +56,8 @@ pub(crate) async fn run(raft: Raft<Types, MachineAdapter>, interval: Duration, c
                 Err(_) => return,
             },
             () = sleep_until(next_shared_tick(interval)) => {
-                let (leads, follows) = (raft.is_leader(), contact.take());
+                let Some(follows) = contact.upgrade().map(|contact| contact.take()) else { return };
+                let leads = raft.is_leader();
                 raft.runtime_config().tick(!leads && !follows);
                 if leads && raft.trigger().heartbeat().await.is_err() {
                     return;

@@ -17,7 +17,7 @@ use tonic::transport::Server;
 use crate::Members;
 use crate::disk_threads;
 use crate::flush::{self, LogRoom};
-use crate::heartbeats::{self, LeaderContact};
+use crate::heartbeats;
 use crate::log_store::LogStore;
 use crate::machine::{Machine, MachineAdapter, applied_in};
 use crate::network::Network;
@@ -228,8 +228,7 @@ impl Consensus {
             let entries = log.entries();
             let raft = Raft::new(replica.0, Arc::new(config), network, log, machine).await;
             let raft = raft.map_err(OpenError::failed)?;
-            let contact = LeaderContact::default();
-            tokio::spawn(heartbeats::run(raft.clone(), timing.heartbeat, contact.clone()));
+            let contact = heartbeats::start(raft.clone(), timing.heartbeat);
             let local =
                 Local { replica, raft: raft.clone(), store: store.clone(), log: entries, synced, contact };
             self.registry.insert(group, local);

@@ -23,7 +23,7 @@ pub(crate) struct Local {
     pub(crate) store: ReplicaStore,
     pub(crate) log: GroupLog,
     pub(crate) synced: Synced,
-    pub(crate) contact: LeaderContact,
+    pub(crate) contact: Arc<LeaderContact>,
 }
 
 impl Local {
