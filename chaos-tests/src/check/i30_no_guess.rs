@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 
-use roomkeeper_types::{MessageId, Offset};
+use roomkeeper_types::{MessageId, Offset, RefusalCause};
 
 use super::Findings;
 use super::acked_before::AckedBefore;
@@ -25,7 +25,10 @@ pub(super) fn check(history: &History) -> Findings {
             let first = before.highest_offset(asked).map_or(0, place);
             let last = later.first_after(ended).map_or(fold.states.len(), place);
             let states = fold.states.get(first..last).unwrap_or_default();
-            if !states.iter().any(|state| refuses(state, send) == Some((said.0, said.1.to_owned()))) {
+            let is_said = |(index, reason): (usize, String)| {
+                said == (index, &reason) || said.1 == RefusalCause::REFUSED_EARLIER_REASON
+            };
+            if !states.iter().filter_map(|state| refuses(state, send)).any(is_said) {
                 findings.wrong(fold.name, send.ended, || {
                     format!(
                         "publish {} was refused ({why}), and the room was never so meanwhile",
@@ -109,6 +112,15 @@ mod tests {
         apps.refused("clock:a", &[start("b")], 0, "a is still running");
         apps.stored("clock:a", &[start("a")], &[]);
         assert_found(&check(&apps.history), "a is still running), and the room was never so meanwhile");
+    }
+
+    #[test]
+    fn remembered_refusal_needs_a_state_that_refuses() {
+        let mut apps = Apps::default();
+        apps.refused("clock:a", &[stop("a")], 0, RefusalCause::REFUSED_EARLIER_REASON);
+        assert_fine(&check(&apps.history), 1);
+        apps.refused("clock:a", &[start("a")], 0, RefusalCause::REFUSED_EARLIER_REASON);
+        assert_found(&check(&apps.history), "the room was never so meanwhile");
     }
 
     #[test]

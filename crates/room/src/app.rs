@@ -43,7 +43,8 @@ impl<R: Rows> Applier<'_, R> {
         stamp: Stamp,
         effects: &mut Vec<Effect>,
     ) -> Result<Outcome, Stop> {
-        self.check_upon(slot, &ran)?;
+        self.check_upon(slot, (&publish, &ran), stamp)?;
+        self.overlay.run().check_refusals(&publish)?;
         let change = self.change(slot, &publish.room, &ran)?;
         self.check_grants(slot, &ran, options)?;
         if self.overlay.room(slot).is_none() {
@@ -83,17 +84,20 @@ impl<R: Rows> Applier<'_, R> {
         Ok(Outcome::Published { life, epoch, offsets, duplicates, answers })
     }
 
-    /// Whether the app saw the room as it is.
-    fn check_upon(&self, slot: Slot, ran: &Ran) -> Result<(), Refusal> {
+    /// Whether the app saw the room as it is, and accepted the publish.
+    fn check_upon(&mut self, slot: Slot, (publish, ran): (&Publish, &Ran), stamp: Stamp) -> Result<(), Stop> {
         let room = self.overlay.room(slot);
         let app = room.and_then(|room| room.row.app.as_ref());
         if let Some(other) = app.filter(|app| app.name != ran.app) {
-            return Err(Refusal::NeedsApp(other.name.clone()));
+            return Err(Refusal::NeedsApp(other.name.clone()).into());
         }
         let now = room.map(|room| (room.life, Offset(room.row.next.get() - room.row.tallies.admin_items)));
         let version = app.map(|app| app.version).unwrap_or_default();
-        if ran.upon != now || ran.version < version {
-            return Err(Refusal::Stale { now, version });
+        if ran.is_refusal && ran.upon == now {
+            self.overlay.run().remember_refusal(publish, stamp)?;
+        }
+        if ran.is_refusal || ran.upon != now || ran.version < version {
+            return Err(Refusal::Stale { now, version }.into());
         }
         Ok(())
     }

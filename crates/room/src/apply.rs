@@ -88,7 +88,7 @@ impl<'r, R: Rows> Applier<'r, R> {
     /// Invariants:
     /// - Rows, outcomes and effects follow from the rows before and the entries alone, and do not depend on
     ///   how the entries are cut into runs.
-    /// - A refused command changes nothing; a publish appends all its messages or none, and creates a room
+    /// - A refused command changes nothing, except that an app's refusal is remembered; a publish appends all its messages or none, and creates a room
     ///   only together with its first message, as a hold does.
     /// - A hold counts as dropped from its time on: nothing but effects depends on when it is swept.
     /// - The rows of a room's app follow from the room's log: they change only with an event that the app handled, in
@@ -96,7 +96,7 @@ impl<'r, R: Rows> Applier<'r, R> {
     /// - A room's offsets are dense, from 1 or from where its import began. A life is never used again: entries are
     ///   applied once each, in the order of their index.
     /// - Rows are read by `get` only: at most two per room of the run, one per level of its tree if it has proofs, one
-    ///   per message and per cursor, one per message trimmed, one per row of an app that is written, one per user who has
+    ///   per message and per cursor, one per message trimmed, one per publish that an app handled and per row that it writes, one per user who has
     ///   a hold or cursor made or ended or a room created or deleted, of a sweep three more per due, of an
     ///   import two per record, up to three per grant that is checked or changed, and a few per message and edit that is redacted.
     ///

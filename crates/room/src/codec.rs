@@ -24,12 +24,14 @@
 //!           19 │ as 14 │ exempt flag │ the app's changes of grants                          publish, with grants
 //!           20 │ room │ see `access_codec.rs`                                               grant
 //!           21 │ room │ see `access_codec.rs`                                               erase
+//!           22 │ as 19                                                                      publish, refused by the app
 //!
 //! quotas                rooms, cursors, holds u32 each │ held bytes, ids u64 each
 //! messages, ids, dues   count u32, and as many
 //! due                   time u64 │ life │ 1 │ hold id      or 2 │ message id (16)      or 3
 //!                                       or 4 │ consumer, 00      or 5 │ user, 00 │ consumer, 00
 //!                                       or 6 │ at: offset u64 │ place u32      or 7      or 8 │ timer u32      or 9 │ slot u32
+//!                                       or 10 │ publish id (16)
 //! expect                offset u64                         life   16 bytes        ran   see `ran.rs`
 //! ```
 //!
@@ -44,7 +46,7 @@ use roomkeeper_types::{LifeId, MessageId, OptionsChange, ShardId, Via};
 use crate::wire::{Reader, Reason, WriteExt, messages_len, option_len, options_len};
 use crate::{
     Batch, Command, Commit, Create, CursorId, Delete, Due, DueKind, Erase, Forward, Grant, GrantChange, Hold,
-    HoldRef, Import, Publish, Quotas, Ran, RoomOptions, SetOptions, TellId,
+    HoldRef, Import, Publish, PublishId, Quotas, Ran, RoomOptions, SetOptions, TellId,
 };
 
 const V1: u8 = 1;
@@ -69,6 +71,7 @@ const IMPORT: u8 = 18;
 const PUBLISH_WITH_GRANTS: u8 = 19;
 const GRANT: u8 = 20;
 const ERASE: u8 = 21;
+const PUBLISH_REFUSED: u8 = 22;
 
 const DUE_HOLD: u8 = 1;
 const DUE_ID: u8 = 2;
@@ -79,6 +82,7 @@ const DUE_TELL: u8 = 6;
 const DUE_IMPORT: u8 = 7;
 const DUE_TIMERS: u8 = 8;
 const DUE_GRANTS: u8 = 9;
+const DUE_REFUSAL: u8 = 10;
 
 /// Bytes of the smallest command (a delete of a room with a name of one character), and of the smallest due: no
 /// count can be larger than the bytes left divided by these.
@@ -271,6 +275,7 @@ impl Command {
             Self::Import(_) => IMPORT,
             Self::Grant(_) => GRANT,
             Self::Erase(_) => ERASE,
+            Self::Publish(publish) if publish.is_refusal() => PUBLISH_REFUSED,
             Self::Publish(publish) if has_grants(publish) => PUBLISH_WITH_GRANTS,
             Self::Publish(publish) if is_of_app(publish) => PUBLISH_OF_APP,
             Self::Publish(publish) if unusual(publish.create).is_some() => PUBLISH_WITH,
@@ -299,7 +304,7 @@ fn is_of_app(publish: &Publish) -> bool {
 
 /// Whether a publish needs what follows that layout, too.
 fn has_grants(publish: &Publish) -> bool {
-    publish.is_exempt || !publish.grant_changes().is_empty()
+    publish.is_exempt || !publish.grant_changes().is_empty() || publish.is_refusal()
 }
 
 /// The options of a create that are not the default ones, which a flag says.
@@ -392,9 +397,8 @@ pub(crate) fn read_numbered(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -
             }
         }
         DELETE => Ok(Command::Delete(Delete { room: entry.room()?, life: entry.option(Reader::life)? })),
-        number @ (PUBLISH | PUBLISH_PLACED | PUBLISH_WITH | PUBLISH_OF_APP | PUBLISH_WITH_GRANTS) => {
-            Ok(Command::Publish(read_publish(entry, bytes, number)?))
-        }
+        number @ (PUBLISH | PUBLISH_PLACED | PUBLISH_WITH | PUBLISH_OF_APP | PUBLISH_WITH_GRANTS
+        | PUBLISH_REFUSED) => Ok(Command::Publish(read_publish(entry, bytes, number)?)),
         number @ (HOLD | HOLD_WITH) => Ok(Command::Hold(read_hold(entry, bytes, number)?)),
         SET_OPTIONS => {
             let (room, life) = (entry.room()?, entry.option(Reader::life)?);
@@ -425,8 +429,10 @@ fn read_publish(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -> Result<Pub
     let (room, life, from) = (entry.room()?, entry.option(Reader::life)?, entry.user()?);
     let expect = entry.option(Reader::offset)?;
     let (mut via, mut ran) = (Via::Client, None);
+    let with_grants = matches!(number, PUBLISH_WITH_GRANTS | PUBLISH_REFUSED);
+    let of_app = with_grants || number == PUBLISH_OF_APP;
     let (create, placed) = match number {
-        PUBLISH_OF_APP | PUBLISH_WITH_GRANTS => {
+        _ if of_app => {
             let create = (entry.option(Reader::options)?, entry.flag()?);
             via = entry.via()?;
             ran = entry.option(|entry| Ran::read(entry, bytes))?.map(Box::new);
@@ -436,17 +442,16 @@ fn read_publish(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -> Result<Pub
         _ => (read_usual(entry)?, number == PUBLISH_PLACED),
     };
     let (messages, mut is_exempt) = (entry.messages(bytes)?, false);
-    if number == PUBLISH_WITH_GRANTS {
+    if with_grants {
         is_exempt = entry.flag()?;
         match (entry.list(GrantChange::MIN_LEN, GrantChange::read)?, &mut ran) {
-            (changes, Some(ran)) => ran.grants = changes,
-            (changes, None) if changes.is_empty() => {}
-            (_, None) => return Err("only an app changes grants with a publish"),
+            (changes, Some(ran)) => (ran.grants, ran.is_refusal) = (changes, number == PUBLISH_REFUSED),
+            (changes, None) if changes.is_empty() && number != PUBLISH_REFUSED => {}
+            (_, None) => return Err("only an app changes grants with a publish, or refuses it"),
         }
     }
     let publish = Publish { room, life, from, messages, expect, create, placed, via, is_exempt, ran };
-    let layout = (matches!(number, PUBLISH_OF_APP | PUBLISH_WITH_GRANTS), number == PUBLISH_WITH_GRANTS);
-    if layout == (is_of_app(&publish), has_grants(&publish)) {
+    if (of_app, with_grants) == (is_of_app(&publish), has_grants(&publish)) {
         Ok(publish)
     } else {
         Err("non-canonical encoding of a publish")
@@ -507,6 +512,10 @@ pub(crate) fn put_due(out: &mut Vec<u8>, due: &Due) {
             out.put_u8(DUE_GRANTS);
             out.put_u32(*below);
         }
+        DueKind::Refusal(id) => {
+            out.put_u8(DUE_REFUSAL);
+            out.put_slice(&id.0);
+        }
     }
 }
 
@@ -524,6 +533,7 @@ pub(crate) fn read_due(bytes: &mut Reader<'_>) -> Result<Due, Reason> {
         DUE_IMPORT => DueKind::Import,
         DUE_TIMERS => DueKind::Timers(bytes.u32()?),
         DUE_GRANTS => DueKind::Grants(bytes.u32()?),
+        DUE_REFUSAL => DueKind::Refusal(PublishId(bytes.array()?)),
         _ => return Err("unknown kind of scheduled task"),
     };
     Ok(Due { time, life, what })
@@ -532,7 +542,7 @@ pub(crate) fn read_due(bytes: &mut Reader<'_>) -> Result<Due, Reason> {
 pub(crate) fn due_len(due: &Due) -> usize {
     let what = match &due.what {
         DueKind::Hold(_) => 12,
-        DueKind::Id(_) => 16,
+        DueKind::Id(_) | DueKind::Refusal(_) => 16,
         DueKind::Age | DueKind::Import => 0,
         DueKind::Timers(_) | DueKind::Grants(_) => 4,
         DueKind::FormerCursor(consumer) => consumer.as_str().len() + 1,

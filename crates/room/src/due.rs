@@ -4,7 +4,7 @@ use std::fmt;
 
 use roomkeeper_types::{ConsumerId, LifeId, MessageId, Offset, Timestamp};
 
-use crate::CursorId;
+use crate::{CursorId, PublishId};
 
 /// The place of the entry that made a hold: unique within a shard, in the order of the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -77,4 +77,6 @@ pub enum DueKind {
     /// Index and announce the grants in the slots below this one, of a room that was imported or deleted. Unlike the others it is not
     /// void when its life is over.
     Grants(u32),
+    /// Forget that an app refused a publish. Its life names the command that refused, and no room.
+    Refusal(PublishId),
 }

@@ -24,10 +24,12 @@
 //! granted   11 │ user, 00 │ room name                                                    nothing but a version
 //! edits     12 │ life (16)                 │ message id (16)                             see `edits.rs`
 //! uncounted 13 │ life (16)                 │ offset u64                                  see `edits.rs`
+//! refusal   14 │ publish id (16)                                                         nothing but a version
 //!
 //! kinds and rests of dues      1 │ hold: index u64, ordinal u32     2 │ message id (16)     3 │ nothing
 //!                              4 │ consumer, 00 (nothing is done)   5 │ user, 00 │ consumer, 00
 //!                              7 │ nothing                          8 │ timer u32           9 │ slot u32
+//!                             10 │ publish id (16)
 //! kind and rest of tells       6 │ at: offset u64, place u32
 //! ```
 //!
@@ -42,7 +44,7 @@ use roomkeeper_types::{LifeId, MessageId, Offset, RoomName, Timestamp, UserId};
 
 use crate::codec::{due_len, put_due, read_due};
 use crate::wire::{Reader, WriteExt};
-use crate::{CursorId, Due, DueKind, HoldId, RowsError};
+use crate::{CursorId, Due, DueKind, HoldId, PublishId, RowsError};
 
 /// Room name → life, or the shard that holds it.
 pub const NAME_TABLE: u8 = 0x01;
@@ -83,6 +85,8 @@ pub const GRANTED_TABLE: u8 = 0x11;
 pub const EDITS_TABLE: u8 = 0x12;
 /// Life and offset, for each item that does not count as unread.
 pub const UNCOUNTED_TABLE: u8 = 0x13;
+/// The publishes that apps have refused lately.
+pub const REFUSAL_TABLE: u8 = 0x14;
 
 pub(crate) const LIFE_END: usize = 1 + LifeId::LEN;
 
@@ -159,6 +163,10 @@ pub(crate) fn edits(life: LifeId, target: MessageId) -> Vec<u8> {
 
 pub(crate) fn uncounted(life: LifeId, offset: Offset) -> Vec<u8> {
     under(UNCOUNTED_TABLE, life, &offset.get().to_be_bytes())
+}
+
+pub(crate) fn refusal(id: PublishId) -> Vec<u8> {
+    [&[REFUSAL_TABLE], &id.0[..]].concat()
 }
 
 /// Key of how many rooms of the shard a user created.
@@ -309,6 +317,7 @@ pub(crate) mod tests {
             Just(DueKind::Import),
             any::<u32>().prop_map(DueKind::Timers),
             any::<u32>().prop_map(DueKind::Grants),
+            any::<[u8; 16]>().prop_map(|id| DueKind::Refusal(PublishId(id))),
             "[a-c]{1,3}".prop_map(|name| DueKind::FormerCursor(name.parse().unwrap())),
             any_cursor().prop_map(DueKind::Cursor),
             (0..3_u64, any::<u32>()).prop_map(|(at, place)| DueKind::Tell(TellId { at: Offset(at), place })),

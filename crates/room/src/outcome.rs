@@ -170,7 +170,7 @@ pub enum Refusal {
     /// Messages for a room whose app has not handled them, or another app has.
     #[error("the room accepts only messages that its app {0} has handled")]
     NeedsApp(AppName),
-    /// The room's app refused a message, or failed at it (invalid). Apply never says so, but the owner that ran the app.
+    /// The room's app refused a message, or failed at it (invalid). The owner that ran the app says so, and apply only of a copy.
     #[error("the room's app refused message {index}: {reason}")]
     Invalid {
         /// The message's place in the publish, from 0.

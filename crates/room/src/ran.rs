@@ -11,7 +11,7 @@
 
 use bytes::{BufMut, Bytes};
 use roomkeeper_types::{
-    AppLimits, AppName, AppVersion, Handled, LifeId, MessageId, Offset, RowWrite, Tell, Timestamp,
+    AppLimits, AppName, AppVersion, Handled, LifeId, MessageId, Offset, RowWrite, ShardId, Tell, Timestamp,
 };
 
 use crate::wire::{Reader, Reason, WriteExt, option_len};
@@ -39,6 +39,9 @@ pub struct Ran {
     pub handled: Vec<Handled>,
     /// Changes of grants, in order. Their items follow the messages that the app sent. `codec.rs` stores them behind the publish.
     pub grants: Vec<GrantChange>,
+    /// The app refused the publish. The outcome is [`Stale`](crate::Refusal::Stale) in any case. If that names `upon`, the refusal stands, and the
+    /// log remembers it. `codec.rs` stores this in the command's number.
+    pub is_refusal: bool,
 }
 
 /// Bytes of the smallest of each: no count can be larger than the bytes left divided by these.
@@ -48,6 +51,9 @@ const TELL_MIN: usize = 18;
 const HANDLED_MIN: usize = 14;
 
 impl Ran {
+    /// A state that no room has, as no room's next offset is 0. A publish upon it stores nothing, and learns the room's state.
+    pub const NOWHERE: (LifeId, Offset) = (LifeId { shard: ShardId(0), index: 0, ordinal: 0 }, Offset(0));
+
     /// The id of an event that the app told, or of a message that it sent, which stands at `what.at`: a UUID of version 8
     /// from the first bytes of BLAKE3 of `seed (16) │ life │ at: offset u64 │ place u32`. All replicas make the same.
     #[must_use]
@@ -113,6 +119,7 @@ impl Ran {
             },
             upgrade: read_writes(entry, whole)?,
             grants: Vec::new(),
+            is_refusal: false,
             handled: entry.list(HANDLED_MIN, |entry| {
                 Ok(Handled {
                     writes: read_writes(entry, whole)?,
@@ -133,6 +140,10 @@ impl Publish {
     /// The changes of grants that the room's app made with it.
     pub(crate) fn grant_changes(&self) -> &[GrantChange] {
         self.ran.as_ref().map_or(&[], |ran| &ran.grants)
+    }
+
+    pub(crate) fn is_refusal(&self) -> bool {
+        self.ran.as_ref().is_some_and(|ran| ran.is_refusal)
     }
 }
 

@@ -10,8 +10,8 @@ use roomkeeper_types::{LifeId, Timestamp};
 use crate::RowsError;
 use crate::keys::{
     APP_TABLE, CURSOR_TABLE, DUE_TABLE, EDITS_TABLE, GRANT_TABLE, GRANTED_TABLE, HOLD_TABLE, ID_TABLE,
-    MESSAGE_TABLE, NAME_TABLE, ROOM_TABLE, ROOMS_TABLE, SHARE_TABLE, SLOT_TABLE, STAGING_TABLE, STAMP_TABLE,
-    TELL_TABLE, TREE_TABLE, UNCOUNTED_TABLE,
+    MESSAGE_TABLE, NAME_TABLE, REFUSAL_TABLE, ROOM_TABLE, ROOMS_TABLE, SHARE_TABLE, SLOT_TABLE,
+    STAGING_TABLE, STAMP_TABLE, TELL_TABLE, TREE_TABLE, UNCOUNTED_TABLE,
 };
 use crate::row::NameRow;
 
@@ -57,7 +57,7 @@ impl RestoreTag {
                 };
                 return Ok((key, row.encode()));
             }
-            Some(STAMP_TABLE | ROOMS_TABLE | GRANTED_TABLE) => return Ok((key, value)),
+            Some(STAMP_TABLE | ROOMS_TABLE | GRANTED_TABLE | REFUSAL_TABLE) => return Ok((key, value)),
             Some(
                 ROOM_TABLE | MESSAGE_TABLE | ID_TABLE | CURSOR_TABLE | HOLD_TABLE | SHARE_TABLE | APP_TABLE
                 | TREE_TABLE | STAGING_TABLE | GRANT_TABLE | SLOT_TABLE | EDITS_TABLE | UNCOUNTED_TABLE,

@@ -7,7 +7,7 @@ use crate::message_log::IdState;
 use crate::open::OpenRoom;
 use crate::overlay::Run;
 use crate::retention::{TRIM_MAX, after};
-use crate::{DEDUPE_MIN_MS, Due, DueKind, Effect, Outcome, Rows, RowsError};
+use crate::{DEDUPE_MIN_MS, Due, DueKind, Effect, Outcome, Rows, RowsError, keys};
 
 impl<R: Rows> Applier<'_, R> {
     /// Carries out dues that are in the due table and not later than `now`; the others are passed over. At most
@@ -32,6 +32,11 @@ impl<R: Rows> Applier<'_, R> {
             if let DueKind::Grants(below) = due.what {
                 self.overlay.run().delete_due(due.clone());
                 left -= self.sweep_grants((due.life, below), left, now)?;
+                continue;
+            }
+            if let DueKind::Refusal(id) = due.what {
+                self.overlay.run().delete(keys::refusal(id));
+                self.overlay.run().delete_due(due.clone());
                 continue;
             }
             let slot = self.overlay.find_life(due.life)?;
@@ -85,8 +90,9 @@ fn carry_out<R: Rows>(
             return Ok((run.release_timers(room.life, *from, now)?, None));
         }
         // A tell was delivered, or refused for good. An import has finished.
-        DueKind::Age | DueKind::FormerCursor(_) | DueKind::Tell(_) | DueKind::Import | DueKind::Grants(_) => {
-        }
+        DueKind::Age | DueKind::FormerCursor(_) | DueKind::Tell(_) | DueKind::Import => {}
+        // These need no room.
+        DueKind::Grants(_) | DueKind::Refusal(_) => {}
         // It takes its own due out, or moves it.
         DueKind::Cursor(id) => {
             if room.cursor(run, id)?.is_some_and(|cursor| cursor.due == due.time) {

@@ -35,6 +35,8 @@ pub enum RefusalCause {
 impl RefusalCause {
     /// The reason that a sender reads with [`RefusalCause::AppFailed`].
     pub const APP_FAILED_REASON: &'static str = "the app failed at this, and its log says why";
+    /// The reason that a sender reads if only the log remembers the refusal.
+    pub const REFUSED_EARLIER_REASON: &'static str = "an earlier attempt was refused";
 }
 
 impl RoomName {

@@ -135,9 +135,10 @@ impl Ownership {
     /// no outcome, those submitted before that was known get none either.
     ///
     /// If this future is dropped before it returns, the command is not queued and `done` is not called.
-    pub async fn submit(&self, command: Command, done: Completion) {
-        if let Some(why) = command.needs_format_3()
+    pub async fn submit(&self, mut command: Command, done: Completion) {
+        if command.needs_format_3().is_some()
             && self.inner.meta.borrow().format() == Format::UNMARKED
+            && let Err(why) = command.fit_format_2()
         {
             // Not on the caller's stack.
             tokio::spawn(async move { done.complete(Ok(Outcome::Refused(Refusal::Malformed(why)))) });

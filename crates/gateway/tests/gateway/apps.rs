@@ -295,6 +295,23 @@ async fn copy_of_a_refused_event_is_refused_whatever_the_room_is_by_then() {
     client.ok("publish", publish("clock:a", &[start("b", 4)])).await;
 }
 
+/// A paused node passes its copy on when it resumes.
+#[tokio::test(start_paused = true)]
+async fn copy_of_a_refused_event_is_refused_by_the_next_owner() {
+    let (cluster, first, second) = two_nodes().await;
+    cluster.deploy("clock", CLOCK);
+    let mut client = first.client("/v1/ws").await;
+    let event = publish("clock:a", &[stop("a", 2)]);
+    assert_eq!(client.code("publish", event.clone()).await, "invalid");
+    client.ok("publish", publish("clock:a", &[start("a", 1)])).await;
+
+    cluster.set_owner_of_all(second.id());
+    let mut client = second.client("/v1/ws").await;
+    let error = client.call("publish", event).await.unwrap_err();
+    assert_eq!(error["items"][0]["reason"], "an earlier attempt was refused");
+    client.ok("publish", publish("clock:a", &[stop("a", 3)])).await;
+}
+
 #[tokio::test(start_paused = true)]
 async fn app_that_fails_or_loops_costs_its_event_only() {
     let (_cluster, _node, mut client) = with_sum().await;

@@ -2,12 +2,25 @@
 
 use roomkeeper_types::{Access, RoomName};
 
-use crate::{Command, NewMessage, PayloadKind, RoomOptions};
+use crate::{Command, NewMessage, PayloadKind, Ran, RoomOptions};
 
 /// The refusal of grants, edits, redactions, erasures and references while the cluster has format 2.
 pub const ATTRIBUTES_NEED_FORMAT_3: &str = "grants, edits, redactions, `ref` and `unread` need format 3: an operator has to run `roomkeeper upgrade finish`";
 
 impl Command {
+    /// Turns an app's refusal into a publish that format 2 reads. Its outcome is the same, but the log does not remember it.
+    ///
+    /// # Errors
+    /// The command [needs format 3](Self::needs_format_3) for another reason.
+    pub fn fit_format_2(&mut self) -> Result<(), &'static str> {
+        if let Self::Publish(publish) = self
+            && let Some(ran) = publish.ran.as_mut().filter(|ran| ran.is_refusal)
+        {
+            (ran.upon, ran.is_refusal) = (Some(Ran::NOWHERE), false);
+        }
+        self.needs_format_3().map_or(Ok(()), Err)
+    }
+
     /// Why format 2 cannot store the command, in words for its sender; `None` if it can.
     #[must_use]
     pub fn needs_format_3(&self) -> Option<&'static str> {
@@ -38,6 +51,7 @@ impl Command {
             Self::Hold(hold) => has(hold.create, &hold.messages),
             Self::Publish(publish) => {
                 publish.is_exempt
+                    || publish.is_refusal()
                     || !publish.grant_changes().is_empty()
                     || has(publish.create, &publish.messages)
             }

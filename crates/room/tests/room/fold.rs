@@ -166,6 +166,7 @@ impl World {
         let handled = handled.collect();
         let ran = Ran {
             grants: Vec::new(),
+            is_refusal: false,
             upon: info.map(|info| (info.life, info.next)),
             app: "chain".parse().unwrap(),
             version: AppVersion(1),

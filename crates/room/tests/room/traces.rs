@@ -137,6 +137,7 @@ traces! {
     id_in_a_crowd
     id_of_dropped_message
     app_runs
+    app_refusal_remembered
     app_room_absent
     app_ran_upon_other_state
     app_ran_upon_former_life

@@ -5,9 +5,9 @@
 //! may start from the state that the last one left, without reading the rows, and may run a publish that is already stored: the log
 //! answers that one as a duplicate. That offset does not count grants, revocations and erasures, because commands append those at any time.
 //!
-//! A refusal goes through the log too, as a publish on a state that no room has. The log answers as it would without an app, or else
-//! reports the room's state. If that is the state that the app saw, the refusal stands. So no message is refused that an earlier attempt
-//! has stored or may still store. Nor is a refused one accepted later: the queue remembers its last refusals for copies in flight.
+//! A refusal goes through the log too. The log answers as it would without an app, or else reports the room's state. If that is the state
+//! that the app saw, the refusal stands. So no message is refused that an earlier attempt has stored or may still store. Nor is a copy
+//! accepted later: the log remembers the refusal, and the queue remembers its last refusals with their reasons.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -20,8 +20,7 @@ use roomkeeper_rooms::host::{Completion, Sequence, SubmitError, View};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_sandbox::{Accepted, Error as RunError, Outcome as Handling, Refusal as AppRefusal, Run};
 use roomkeeper_types::{
-    Access, AppName, AppVersion, Handled, ItemKind, LifeId, MessageId, Offset, RoomName, ShardId, Timestamp,
-    Via,
+    Access, AppName, AppVersion, Handled, ItemKind, LifeId, MessageId, Offset, RoomName, Timestamp, Via,
 };
 use tokio::sync::oneshot;
 use tokio::task::unconstrained;
@@ -36,7 +35,7 @@ use crate::metrics::EventOutcome;
 /// Bytes of data after which a round takes no more publishes.
 const ROUND_BYTES: usize = 4 << 20;
 
-/// Refusals that a queue remembers. A copy that comes after that many others is handled anew.
+/// Refusals that a queue remembers. For a copy that comes after that many others, the app runs again.
 const REFUSALS_MAX: usize = 256;
 
 /// The room as a round finds it.
@@ -346,7 +345,7 @@ impl Queue {
             }
             let before = found.at;
             let mut ran = Ran {
-                upon: Some(NOWHERE),
+                upon: Some(Ran::NOWHERE),
                 app: app.clone(),
                 version: AppVersion::default(),
                 time: now,
@@ -355,11 +354,17 @@ impl Queue {
                 upgrade: Vec::new(),
                 handled: Vec::new(),
                 grants: Vec::new(),
+                is_refusal: false,
             };
             let (mut is_accepted, mut tells, mut refusal) = (false, false, None);
             match verdict {
                 Verdict::Skipped => {}
-                Verdict::Refused(why) => refusal = Some(why),
+                Verdict::Refused(why) => {
+                    if is_final(&job.publish, &why) {
+                        ran = Ran { upon: before, is_refusal: true, ..ran };
+                    }
+                    refusal = Some(why);
+                }
                 Verdict::Own => {
                     is_accepted = true;
                     let count = job.publish.messages.len() as u64;
@@ -472,11 +477,10 @@ impl Queue {
 
     /// The answer for the publisher, which is remembered for copies. What is wrong with the app is for its author.
     fn refused(&mut self, app: &AppName, publish: &Publish, refusal: AppRefusal) -> Refusal {
+        let is_final = is_final(publish, &refusal);
         let AppRefusal { index, reason, cause, fault } = refusal;
         let outcome = if fault.is_some() { EventOutcome::Failed } else { EventOutcome::Refused };
         self.apps.metrics.events.of(outcome).inc();
-        // The outbox sends an event again that the app failed at, but alone.
-        let is_final = fault.is_none() || publish.via == Via::Client || publish.messages.len() > 1;
         if let Some(fault) = fault {
             self.apps.log(app, Some(&self.room), fault);
         }
@@ -492,8 +496,10 @@ impl Queue {
     }
 }
 
-/// A state that no room has: no room's next offset is 0.
-const NOWHERE: (LifeId, Offset) = (LifeId { shard: ShardId(0), index: 0, ordinal: 0 }, Offset(0));
+/// Whether a refusal holds for copies. The outbox sends an event again that the app failed at, but alone.
+fn is_final(publish: &Publish, refusal: &AppRefusal) -> bool {
+    refusal.fault.is_none() || publish.via == Via::Client || publish.messages.len() > 1
+}
 
 fn unreadable() -> SubmitError {
     SubmitError::Unknown("the room's rows cannot be read now".to_owned())

@@ -160,6 +160,7 @@ fn event(number: u32, upon: (LifeId, u64), grants: Vec<GrantChange>) -> Command 
         upgrade: Vec::new(),
         handled: vec![Handled::default()],
         grants,
+        is_refusal: false,
     };
     Command::Publish(Publish { ran: Some(Box::new(ran)), ..publish })
 }

@@ -302,19 +302,22 @@ pub(crate) fn any_ran() -> impl Strategy<Value = Ran> {
         limits,
         any_writes(),
         vec(any_handled(), 0..3),
-        vec(grant, 0..2),
+        (vec(grant, 0..2), any::<bool>()),
     )
-        .prop_map(|(upon, (app, version), time, seed, limits, upgrade, handled, grants)| Ran {
-            upon,
-            app,
-            version,
-            time,
-            seed,
-            limits,
-            upgrade,
-            handled,
-            grants,
-        })
+        .prop_map(
+            |(upon, (app, version), time, seed, limits, upgrade, handled, (grants, is_refusal))| Ran {
+                upon,
+                app,
+                version,
+                time,
+                seed,
+                limits,
+                upgrade,
+                handled,
+                grants,
+                is_refusal,
+            },
+        )
 }
 
 pub(crate) fn any_room_app() -> impl Strategy<Value = RoomApp> {

@@ -30,6 +30,7 @@ fn ran() -> Ran {
     };
     Ran {
         grants: Vec::new(),
+        is_refusal: false,
         upon: Some((LIFE, Offset(2))),
         app: "clock".parse().unwrap(),
         version: AppVersion(6),
@@ -125,6 +126,16 @@ fn stored_bytes_of_apps_are_frozen() {
     );
     assert_eq!(hex(&keys::app(LIFE, b"k")), "0b000000030000000000000005000000016b");
     assert_eq!(hex(&encode_app_row(b"1")), "0131");
+}
+
+#[test]
+fn refusal_has_a_number_of_its_own_and_a_form_for_format_2() {
+    let mut refusal = publish(Via::Client, Some(Ran { is_refusal: true, ..ran() }));
+    let accepted = encoded(publish(Via::Client, Some(ran())));
+    assert_eq!(encoded(refusal.clone()), [&[22], &accepted[1..], &[0; 5]].concat());
+    assert!(refusal.needs_format_3().is_some());
+    assert_eq!(refusal.fit_format_2(), Ok(()));
+    assert_eq!(refusal, publish(Via::Client, Some(Ran { upon: Some(Ran::NOWHERE), ..ran() })));
 }
 
 /// One encoding per value.

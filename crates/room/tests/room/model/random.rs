@@ -221,8 +221,18 @@ fn any_running() -> impl Strategy<Value = Running> {
         (wrong(), wrong()),
     )
         .prop_map(|(app, (version, time), seed, limits, upgrade, handled, (is_stale, is_short))| {
-            let ran =
-                Ran { upon: None, app, version, time, seed, limits, upgrade, handled, grants: Vec::new() };
+            let ran = Ran {
+                upon: None,
+                app,
+                version,
+                time,
+                seed,
+                limits,
+                upgrade,
+                handled,
+                grants: Vec::new(),
+                is_refusal: false,
+            };
             Running { ran, is_stale, is_short }
         })
 }

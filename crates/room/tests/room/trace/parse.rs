@@ -114,6 +114,7 @@ fn ran(words: &Words<'_>) -> Ran {
     let usual = AppLimits::default();
     let mut ran = Ran {
         grants: Vec::new(),
+        is_refusal: words.flag("refused"),
         upon: words.option("upon").map(upon),
         app: words.value("app").unwrap(),
         version: AppVersion(words.value("version").unwrap_or(1)),

@@ -149,6 +149,7 @@ pub(crate) fn due(due: &Due) -> String {
         DueKind::Import => String::from("import"),
         DueKind::Timers(from) => format!("timers-{from}"),
         DueKind::Grants(below) => format!("grants-{below}"),
+        DueKind::Refusal(id) => format!("refusal-{:032x}", u128::from_be_bytes(id.0)),
         DueKind::Tell(tell) => format!("tell-{}-{}", tell.at.get(), tell.place),
     };
     format!("{}:{}:{what}\n", due.time.millis(), due.life)
@@ -171,6 +172,7 @@ pub(crate) fn rows(rows: &MemRows) -> String {
             keys::APP_TABLE => format!("app's rows {}", life()),
             keys::TELL_TABLE => String::from("tells"),
             keys::TREE_TABLE => format!("tree {}", life()),
+            keys::REFUSAL_TABLE => String::from("refusals"),
             // What is counted for quotas; the model has a look at it.
             keys::SHARE_TABLE | keys::ROOMS_TABLE => continue,
             other => panic!("nothing writes table {other}"),

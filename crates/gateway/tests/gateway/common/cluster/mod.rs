@@ -258,6 +258,7 @@ impl Cluster {
             upgrade: Vec::new(),
             handled: vec![Handled { writes: vec![write], ..Handled::default() }],
             grants: Vec::new(),
+            is_refusal: false,
         };
         let payload = Payload { kind: PayloadKind::Json, bytes: "{}".into() };
         let publish = Publish {

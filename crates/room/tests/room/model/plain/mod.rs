@@ -251,7 +251,11 @@ impl Model {
             DueKind::Hold(id) => room.drop_hold(*id, now, &mut self.dues, effects),
             DueKind::Id(id) => room.forget(*id),
             DueKind::Cursor(id) => room.look_at_cursor(id, now, &mut self.dues),
-            DueKind::FormerCursor(_) | DueKind::Import | DueKind::Timers(_) | DueKind::Grants(_) => {}
+            DueKind::FormerCursor(_)
+            | DueKind::Import
+            | DueKind::Timers(_)
+            | DueKind::Grants(_)
+            | DueKind::Refusal(_) => {}
             DueKind::Age => room.age(now, &mut self.dues, effects),
             DueKind::Tell(_) => unreachable!("it is in a table of its own"),
         }
