@@ -4,8 +4,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Parser;
-use clap::builder::PossibleValuesParser;
+use clap::builder::{PossibleValuesParser, RangedU64ValueParser};
 
+use crate::growth::Series;
 use crate::rows::{ROWS, Row};
 
 /// Runs Roomkeeper, NATS JetStream and Redis in turns on this machine, and prints a Markdown table. docs/benchmarks.md has the method.
@@ -29,6 +30,15 @@ pub(crate) struct Args {
     /// Keep the load of this row running on Roomkeeper until Ctrl-C, and print the nodes' pids for a profiler
     #[arg(long, value_name = "ROW", value_parser = row_names(), conflicts_with_all = ["rows", "against", "json", "turns", "duration"])]
     pub(crate) hold: Option<String>,
+    /// Instead of the table, plot how Roomkeeper's cost grows with these, comma-separated
+    #[arg(long, value_name = "SERIES,…", value_delimiter = ',', conflicts_with_all = ["rows", "against", "json", "hold"])]
+    pub(crate) growth: Vec<Series>,
+    /// The sizes for --growth, instead of each series' own
+    #[arg(long, value_name = "N,…", value_delimiter = ',', requires = "growth", value_parser = RangedU64ValueParser::<usize>::new().range(1..))]
+    pub(crate) sizes: Vec<usize>,
+    /// Folder for the plots of --growth
+    #[arg(long, value_name = "DIR", default_value = "docs/growth")]
+    pub(crate) plots: PathBuf,
     /// Chat logs with one message per line
     #[arg(long, value_name = "FILE", num_args = 1.., default_value = "examples/logs/ubuntu-2008-04-20.txt")]
     pub(crate) text: Vec<PathBuf>,

@@ -21,6 +21,12 @@ pub(crate) enum Figure {
     IdlePercent,
     /// Growth of the servers' resident memory per connection.
     ConnectionKib,
+    /// The average resident memory of a server.
+    NodeMib,
+    /// The time from killing a node until it is ready again.
+    RestartSeconds,
+    /// Thousands of stored messages that a new node receives per second.
+    FillThousands,
     /// Messages that were sent and acknowledged, including the warm-up's.
     Messages,
     ServerCores,

@@ -1,10 +1,12 @@
 //! Measures Roomkeeper, NATS JetStream and Redis in turns. docs/benchmarks.md describes the method.
 //!
 //! [`rows`] lists what is measured. [`turns`] alternates between the [`systems`], and each [`run`] starts new [`servers`] and puts
-//! a [`load`] on them, whose clients speak the protocols in [`wire`]. [`table`] presents the [`figures`].
+//! a [`load`] on them, whose clients speak the protocols in [`wire`]. [`table`] presents the [`figures`]. [`growth`] measures Roomkeeper
+//! alone, at several sizes of a load.
 
 mod args;
 mod figures;
+mod growth;
 mod load;
 mod machine;
 mod rows;

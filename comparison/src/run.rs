@@ -17,7 +17,7 @@ use crate::systems::{Cluster, JetStream, Kind, Redis, Roomkeeper, System};
 use crate::text::Text;
 use crate::wire::Endpoint;
 
-const WARM_UP: Duration = Duration::from_secs(1);
+pub(crate) const WARM_UP: Duration = Duration::from_secs(1);
 /// A longer measurement would hide a stall that follows the deletion.
 const AFTER_FLOOD_MAX: Duration = Duration::from_secs(5);
 /// Long enough for each idle connection to be pinged.
@@ -44,21 +44,26 @@ pub(crate) async fn run(system: &System, scenario: Scenario, settings: &Settings
     figures.map_err(|error| anyhow!("{error:#}{}", servers.log_tails()))
 }
 
-struct Run<'a, C> {
-    cluster: C,
-    pids: Vec<u32>,
-    settings: &'a Settings,
+pub(crate) struct Run<'a, C> {
+    pub(crate) cluster: C,
+    pub(crate) pids: Vec<u32>,
+    pub(crate) settings: &'a Settings,
 }
 
 impl<'a, C: Cluster> Run<'a, C> {
+    /// Starts the cluster.
+    pub(crate) async fn new(program: &Path, servers: &mut Servers, settings: &'a Settings) -> Result<Self> {
+        let cluster = C::start(program, servers).await?;
+        Ok(Self { cluster, pids: servers.pids(), settings })
+    }
+
     async fn perform(
         program: &Path,
         servers: &mut Servers,
         scenario: Scenario,
         settings: &'a Settings,
     ) -> Result<Figures> {
-        let cluster = C::start(program, servers).await?;
-        let run = Self { cluster, pids: servers.pids(), settings };
+        let run = Self::new(program, servers, settings).await?;
         let figures = match scenario {
             Scenario::IdleNodes(load) if settings.is_held => run.hold(Load { listeners: 0, ..load }).await,
             Scenario::Steady(load)
@@ -78,7 +83,7 @@ impl<'a, C: Cluster> Run<'a, C> {
         servers.check_running().and(figures)
     }
 
-    async fn start(&self, load: Load, endpoints: Vec<Endpoint>) -> Result<Running> {
+    pub(crate) async fn start(&self, load: Load, endpoints: Vec<Endpoint>) -> Result<Running> {
         Running::start(load, endpoints, self.settings.text.clone()).await
     }
 
@@ -160,7 +165,7 @@ impl<'a, C: Cluster> Run<'a, C> {
     }
 
     /// Measures the rate and the CPU time of a running load.
-    async fn sample(&self, running: &mut Running, load: Load, duration: Duration) -> Result<Figures> {
+    pub(crate) async fn sample(&self, running: &mut Running, load: Load, duration: Duration) -> Result<Figures> {
         let done = |counts: Counts| if load.listeners > 0 { counts.delivered } else { counts.acked };
         let (start, before) = (CpuTimes::now(&self.pids)?, done(running.counts()));
         running.watch(duration).await?;
@@ -176,7 +181,7 @@ impl<'a, C: Cluster> Run<'a, C> {
     }
 
     /// Ends a load, and checks that the system stores exactly what it acknowledged. Latencies include the last, slowest messages.
-    async fn finish(&self, mut running: Running, group: &str, mut figures: Figures) -> Result<Figures> {
+    pub(crate) async fn finish(&self, mut running: Running, group: &str, mut figures: Figures) -> Result<Figures> {
         let Counts { acked, .. } = running.drain().await?;
         if let Some(stored) = self.cluster.count_stored(group).await? {
             ensure!(stored == acked, "{acked} messages were acknowledged, but {stored} are stored");

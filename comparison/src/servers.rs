@@ -10,7 +10,8 @@ use anyhow::{Context, Result, bail};
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep, timeout_at};
 
-const START_TIMEOUT: Duration = Duration::from_secs(90);
+/// Long enough to fill a new node.
+const START_TIMEOUT: Duration = Duration::from_secs(300);
 const LOG_TAIL_LINES: usize = 5;
 
 /// Finds different free ports on loopback.
@@ -39,6 +40,8 @@ pub(crate) fn bound_command(program: &Path) -> Command {
 #[derive(Debug)]
 pub(crate) struct Servers {
     children: Vec<Child>,
+    /// The command that started each child.
+    commands: Vec<Command>,
     folder: TempDir,
 }
 
@@ -47,7 +50,7 @@ impl Servers {
         let folder = std::fs::create_dir_all(parent).and_then(|()| TempDir::with_prefix_in("run-", parent));
         let folder =
             folder.with_context(|| format!("--data: cannot create a folder in {}", parent.display()))?;
-        Ok(Self { children: Vec::new(), folder })
+        Ok(Self { children: Vec::new(), commands: Vec::new(), folder })
     }
 
     /// Starts a server in a new folder, after writing `config` there to the file `config`.
@@ -59,6 +62,15 @@ impl Servers {
         let mut command = bound_command(program);
         command.args(arguments).current_dir(folder).stdout(log.try_clone()?).stderr(log);
         self.children.push(command.spawn().context("cannot run setpriv, which is part of util-linux")?);
+        self.commands.push(command);
+        Ok(())
+    }
+
+    /// Kills a server, and starts it again on its data.
+    pub(crate) fn restart(&mut self, index: usize) -> Result<()> {
+        self.children[index].kill()?;
+        self.children[index].wait()?;
+        self.children[index] = self.commands[index].spawn()?;
         Ok(())
     }
 

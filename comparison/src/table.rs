@@ -87,7 +87,7 @@ pub(crate) fn render(outcomes: &[Outcome], has_goals: bool) -> String {
 }
 
 /// At least three digits, with thousands separated.
-fn format_number(number: f64) -> String {
+pub(crate) fn format_number(number: f64) -> String {
     match number {
         1e3.. => {
             let whole = number.round();

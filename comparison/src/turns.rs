@@ -9,12 +9,12 @@ use serde_json::json;
 
 use crate::args::Args;
 use crate::figures::{Figure, Summary};
-use crate::machine;
 use crate::rows::{Row, Scenario};
 use crate::run::{Settings, run};
 use crate::systems::{Kind, System};
 use crate::table::{self, Outcome, Side};
 use crate::text::Text;
+use crate::{growth, machine};
 
 /// Does what the command line asks. A failed run fails the comparison, but only after the table.
 pub(crate) async fn compare(args: &Args) -> Result<()> {
@@ -23,6 +23,9 @@ pub(crate) async fn compare(args: &Args) -> Result<()> {
     let settings =
         Settings { duration: args.duration, data: args.data.clone(), text, is_held: args.hold.is_some() };
     let ours = System::new("Roomkeeper", Kind::Roomkeeper, &args.binary).context("--binary")?;
+    if !args.growth.is_empty() {
+        return growth::measure(args, &ours.program, &settings).await;
+    }
     if settings.is_held {
         let Row { name, scenario, .. } = rows[0];
         ensure!(

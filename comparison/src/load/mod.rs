@@ -8,6 +8,7 @@ pub(crate) use running::{Counts, Running};
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Load {
+    /// With more rooms than clients, each of Roomkeeper's sessions publishes to several in rotation.
     pub(crate) rooms: usize,
     /// Connections that publish, spread evenly over the rooms.
     pub(crate) publishers: usize,
@@ -70,8 +71,12 @@ pub(crate) struct Role {
 }
 
 impl Load {
+    pub(crate) fn clients(self) -> usize {
+        self.publishers + self.listeners
+    }
+
     pub(crate) fn roles(self) -> impl Iterator<Item = Role> {
-        (0..self.publishers + self.listeners).map(move |index| {
+        (0..self.clients()).map(move |index| {
             let sender = (index < self.publishers).then_some(index / self.rooms);
             let subscribes = sender.is_none() || self.pace == Pace::Echo;
             Role { index, room: index % self.rooms, sender, subscribes }

@@ -1,7 +1,7 @@
 //! Roomkeeper. Direct clients use a room socket at the owner, with protobuf; sessions use the multiplexed socket, with JSON.
 
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -29,6 +29,9 @@ const HTTP_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
 pub(crate) struct Roomkeeper {
+    program: PathBuf,
+    /// The first node's address for peers.
+    seed: SocketAddr,
     /// Each node's id and address for clients.
     nodes: Vec<(Value, SocketAddr)>,
 }
@@ -37,23 +40,14 @@ impl Cluster for Roomkeeper {
     async fn start(program: &Path, servers: &mut Servers) -> Result<Self> {
         let addresses = free_addresses(3 * NODES)?;
         let (by_node, _) = addresses.as_chunks();
-        for (index, [client, peer, admin]) in by_node.iter().enumerate() {
-            let membership = match index {
-                0 => format!("--bootstrap --initial-nodes {NODES}"),
-                _ => format!("--join {}", by_node[0][1]),
-            };
-            let arguments = format!(
-                "serve --config config --zone z{index} --listen {client} --listen-peer {peer} --listen-admin {admin} {membership}"
-            );
-            servers.spawn(program, &arguments.split(' ').collect::<Vec<_>>(), CONFIG)?;
+        let mut cluster = Self { program: program.to_owned(), seed: by_node[0][1], nodes: Vec::new() };
+        for (index, addresses) in by_node.iter().enumerate() {
+            cluster.spawn(servers, index, *addresses)?;
         }
-        let mut nodes = Vec::new();
         for [client, ..] in by_node {
-            servers.wait_until(async || http(*client, "GET", "/readyz").await).await?;
-            nodes.push((http(*client, "GET", "/healthz").await?["node"].take(), *client));
+            cluster.nodes.push((wait_for_node(servers, *client).await?, *client));
         }
-        let cluster = Self { nodes };
-        servers.wait_until(async || cluster.check_settled().await).await?;
+        cluster.settle(servers).await?;
         Ok(cluster)
     }
 
@@ -63,26 +57,34 @@ impl Cluster for Roomkeeper {
 
     async fn create(&self, group: &str, load: Load) -> Result<Vec<Endpoint>> {
         let mut owners = Vec::new();
-        for room in 0..load.rooms {
+        // Further rooms are created by their first message.
+        for room in 0..load.rooms.min(load.clients()) {
             let created =
                 http(self.address(), "PUT", &format!("/v1/rooms/{group}.{room}?route=proxy")).await?;
             let owner = self.nodes.iter().find(|(id, _)| *id == created["owner"]);
             owners.push(owner.with_context(|| format!("the owner is unknown: {created}"))?.1);
         }
         let endpoint = |role: Role| {
-            let room = format!("{group}.{}", role.room);
+            let rooms = (role.room..load.rooms).step_by(load.clients());
+            let rooms: Vec<_> = rooms.map(|room| format!("{group}.{room}")).collect();
             match load.access {
-                Access::Direct => room_socket(owners[role.room], &room, role),
-                Access::Session(_) => multiplexed_socket(self.nodes[role.index % NODES].1, room, role),
+                Access::Direct => room_socket(owners[role.room], &rooms[0], role),
+                Access::Session(_) => multiplexed_socket(self.nodes[role.index % NODES].1, rooms, role),
             }
         };
         Ok(load.roles().map(endpoint).collect())
     }
 
     async fn count_stored(&self, group: &str) -> Result<Option<u64>> {
-        let list = http(self.address(), "GET", &format!("/v1/rooms?prefix={group}.&limit=1000")).await?;
-        let rooms = list["rooms"].as_array().context("the list of rooms is missing")?;
-        Ok(Some(rooms.iter().filter_map(|room| room["messages"].as_u64()).sum()))
+        let (mut stored, mut after) = (0, String::new());
+        loop {
+            let path = format!("/v1/rooms?prefix={group}.&limit=1000{after}");
+            let list = http(self.address(), "GET", &path).await?;
+            let rooms = list["rooms"].as_array().context("the list of rooms is missing")?;
+            stored += rooms.iter().filter_map(|room| room["messages"].as_u64()).sum::<u64>();
+            let Some(next) = list["next"].as_str() else { return Ok(Some(stored)) };
+            after = format!("&after={next}");
+        }
     }
 
     async fn delete(&self, group: &str, load: Load) -> Result<()> {
@@ -94,15 +96,58 @@ impl Cluster for Roomkeeper {
 }
 
 impl Roomkeeper {
-    /// Fails while a shard lacks a replica or may still move, which would close its room sockets.
-    async fn check_settled(&self) -> Result<()> {
+    fn spawn(&self, servers: &mut Servers, index: usize, [client, peer, admin]: [SocketAddr; 3]) -> Result<()> {
+        let membership = match index {
+            0 => format!("--bootstrap --initial-nodes {NODES}"),
+            _ => format!("--join {}", self.seed),
+        };
+        let arguments = format!(
+            "serve --config config --zone z{index} --listen {client} --listen-peer {peer} --listen-admin {admin} {membership}"
+        );
+        servers.spawn(&self.program, &arguments.split(' ').collect::<Vec<_>>(), CONFIG)
+    }
+
+    /// Adds a node, and waits until it has its replicas. Returns the share of the shards that it has replicas of.
+    pub(crate) async fn add_node(&mut self, servers: &mut Servers) -> Result<f64> {
+        let addresses = free_addresses(3)?;
+        self.spawn(servers, self.nodes.len(), addresses.as_chunks().0[0])?;
+        let id = wait_for_node(servers, addresses[0]).await?;
+        self.nodes.push((id.clone(), addresses[0]));
+        let shards = self.settle(servers).await?;
+        let replicas = shards.iter().filter_map(|shard| shard["replicas"].as_array()).flatten();
+        Ok(replicas.filter(|replica| replica["node"] == id).count() as f64 / shards.len() as f64)
+    }
+
+    /// Kills the newest node, and waits until it is ready again.
+    pub(crate) async fn restart_node(&self, servers: &mut Servers) -> Result<()> {
+        let index = self.nodes.len() - 1;
+        servers.restart(index)?;
+        wait_for_node(servers, self.nodes[index].1).await.map(drop)
+    }
+
+    /// Waits until no shard lacks a replica or may still move, which would close its room sockets. Returns the shards.
+    pub(crate) async fn settle(&self, servers: &mut Servers) -> Result<Vec<Value>> {
+        servers.wait_until(async || self.settled_shards().await).await
+    }
+
+    async fn settled_shards(&self) -> Result<Vec<Value>> {
         let cluster = http(self.address(), "GET", "/v1/cluster").await?;
-        for shard in cluster["shards"].as_array().context("the list of shards is missing")? {
+        let shards = cluster["shards"].as_array().context("the list of shards is missing")?;
+        for (id, _) in &self.nodes {
+            ensure!(shards.iter().any(|shard| shard["owner"] == *id), "the node {id} owns no shard yet");
+        }
+        for shard in shards {
             let is_placed = shard["missing_voters"].is_null() && shard["moving_to"].is_null();
             ensure!(is_placed && shard["owner"] == shard["preferred"], "a shard has not settled: {shard}");
         }
-        Ok(())
+        Ok(shards.clone())
     }
+}
+
+/// Waits until a node is ready, and returns its id.
+async fn wait_for_node(servers: &mut Servers, address: SocketAddr) -> Result<Value> {
+    servers.wait_until(async || http(address, "GET", "/readyz").await).await?;
+    Ok(http(address, "GET", "/healthz").await?["node"].take())
 }
 
 fn room_socket(address: SocketAddr, room: &str, role: Role) -> Endpoint {
@@ -113,11 +158,11 @@ fn room_socket(address: SocketAddr, room: &str, role: Role) -> Endpoint {
     Endpoint { address, upgrade: Some(upgrade), dialect: Box::new(Protobuf), greeting }
 }
 
-fn multiplexed_socket(address: SocketAddr, room: String, role: Role) -> Endpoint {
+fn multiplexed_socket(address: SocketAddr, rooms: Vec<String>, role: Role) -> Endpoint {
     let upgrade =
         Upgrade { path: "/v1/ws".into(), subprotocol: Some(json::SUBPROTOCOL), opcode: Opcode::Text };
-    let dialect = Json { room };
-    let greeting = dialect.greeting(&format!("user{}", role.index));
+    let dialect = Json { rooms };
+    let greeting = dialect.greeting(&format!("user{}", role.index), role.subscribes);
     Endpoint { address, upgrade: Some(upgrade), dialect: Box::new(dialect), greeting }
 }
 

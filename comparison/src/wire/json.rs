@@ -19,15 +19,16 @@ static DUPLICATES: LazyLock<Finder<'_>> = LazyLock::new(|| Finder::new(r#""dupli
 
 #[derive(Debug)]
 pub(crate) struct Json {
-    pub(crate) room: String,
+    /// The rooms that it publishes to in rotation.
+    pub(crate) rooms: Vec<String>,
 }
 
 impl Json {
-    /// Says hello and joins the room, without presence, which is the SDK's default.
-    pub(crate) fn greeting(&self, user: &str) -> Vec<Vec<u8>> {
+    /// Says hello. A subscriber also joins the first room, without presence, which is the SDK's default.
+    pub(crate) fn greeting(&self, user: &str, subscribes: bool) -> Vec<Vec<u8>> {
         let hello = json!({"id": 1, "hello": {"user": user}});
-        let join = json!({"id": 1, "join": {"room": self.room, "presence": false}});
-        vec![hello.to_string().into(), join.to_string().into()]
+        let join = json!({"id": 1, "join": {"room": self.rooms[0], "presence": false}});
+        std::iter::once(hello).chain(subscribes.then_some(join)).map(|frame| frame.to_string().into()).collect()
     }
 }
 
@@ -36,7 +37,7 @@ impl Dialect for Json {
         out.extend(br#"{"id":"#);
         push_decimal(message.sequence + 1, out);
         out.extend(br#","publish":{"room":""#);
-        out.extend(self.room.as_bytes());
+        out.extend(self.rooms[message.sequence as usize % self.rooms.len()].as_bytes());
         out.extend(br#"","messages":[{"id":""#);
         out.extend(message.id.hyphenated().encode_lower(&mut Uuid::encode_buffer()).as_bytes());
         out.extend(br#"","data":""#);

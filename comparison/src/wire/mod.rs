@@ -43,7 +43,7 @@ pub(crate) enum Event<'a> {
 /// Receives the events of a parser.
 pub(crate) type Handler<'a> = &'a mut dyn FnMut(Event<'_>) -> Result<()>;
 
-/// A protocol, for one connection and one room.
+/// A protocol, for one connection.
 pub(crate) trait Dialect: Send {
     /// Appends the command that publishes `message`.
     fn publish(&self, message: Message<'_>, out: &mut Vec<u8>);

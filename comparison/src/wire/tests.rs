@@ -52,7 +52,7 @@ fn jetstream_refusals_and_duplicates_are_not_acks() {
 
 #[test]
 fn json_frames_yield_only_new_acks_and_deliveries() {
-    let parse = |frame: &str| events(Json { room: "r".into() }, frame.as_bytes(), 200);
+    let parse = |frame: &str| events(Json { rooms: vec!["r".into()] }, frame.as_bytes(), 200);
     assert_eq!(parse(r#"{"id":8,"ok":{"offsets":[1],"duplicates":[false]}}"#).unwrap(), ["ack 7"]);
     assert_eq!(parse(r#"{"messages":{"items":[{"data":"a"},{"data":"b"}]}}"#).unwrap(), ["a", "b"]);
     assert!(parse(r#"{"id":8,"ok":{"offsets":[1],"duplicates":[true]}}"#).is_err());
