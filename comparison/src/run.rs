@@ -165,7 +165,12 @@ impl<'a, C: Cluster> Run<'a, C> {
     }
 
     /// Measures the rate and the CPU time of a running load.
-    pub(crate) async fn sample(&self, running: &mut Running, load: Load, duration: Duration) -> Result<Figures> {
+    pub(crate) async fn sample(
+        &self,
+        running: &mut Running,
+        load: Load,
+        duration: Duration,
+    ) -> Result<Figures> {
         let done = |counts: Counts| if load.listeners > 0 { counts.delivered } else { counts.acked };
         let (start, before) = (CpuTimes::now(&self.pids)?, done(running.counts()));
         running.watch(duration).await?;
@@ -181,7 +186,12 @@ impl<'a, C: Cluster> Run<'a, C> {
     }
 
     /// Ends a load, and checks that the system stores exactly what it acknowledged. Latencies include the last, slowest messages.
-    pub(crate) async fn finish(&self, mut running: Running, group: &str, mut figures: Figures) -> Result<Figures> {
+    pub(crate) async fn finish(
+        &self,
+        mut running: Running,
+        group: &str,
+        mut figures: Figures,
+    ) -> Result<Figures> {
         let Counts { acked, .. } = running.drain().await?;
         if let Some(stored) = self.cluster.count_stored(group).await? {
             ensure!(stored == acked, "{acked} messages were acknowledged, but {stored} are stored");

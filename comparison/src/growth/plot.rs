@@ -34,7 +34,9 @@ pub(super) fn render(unit: &str, sizes: &[usize], panels: &[Panel]) -> String {
             let x = left + MARGIN + step * (place as f64 + 0.5);
             let height = BAR_HEIGHT_MAX * value / highest;
             let (edge, top) = (x - 20.0, BASELINE - height);
-            lines.push(format!(r#"<rect x="{edge:.0}" y="{top:.1}" width="40" height="{height:.1}" fill="steelblue"/>"#));
+            lines.push(format!(
+                r#"<rect x="{edge:.0}" y="{top:.1}" width="40" height="{height:.1}" fill="steelblue"/>"#
+            ));
             lines.push(text(x, top - 5.0, &format_number(value)));
             lines.push(text(x, BASELINE + 18.0, &format_size(size)));
         }

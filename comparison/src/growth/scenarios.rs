@@ -31,7 +31,11 @@ impl Run<'_, Roomkeeper> {
     }
 
     pub(super) async fn subscribers(&self, listeners: usize) -> Result<Figures> {
-        self.after(Load { rooms: 1, publishers: 1, listeners, pace: Pace::Lead(64), access: SESSION, ..CHAT }, 0).await
+        self.after(
+            Load { rooms: 1, publishers: 1, listeners, pace: Pace::Lead(64), access: SESSION, ..CHAT },
+            0,
+        )
+        .await
     }
 
     /// With 20,000 open files each, three nodes would not accept 15,000 clients.

@@ -96,7 +96,12 @@ impl Cluster for Roomkeeper {
 }
 
 impl Roomkeeper {
-    fn spawn(&self, servers: &mut Servers, index: usize, [client, peer, admin]: [SocketAddr; 3]) -> Result<()> {
+    fn spawn(
+        &self,
+        servers: &mut Servers,
+        index: usize,
+        [client, peer, admin]: [SocketAddr; 3],
+    ) -> Result<()> {
         let membership = match index {
             0 => format!("--bootstrap --initial-nodes {NODES}"),
             _ => format!("--join {}", self.seed),

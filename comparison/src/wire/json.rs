@@ -28,7 +28,10 @@ impl Json {
     pub(crate) fn greeting(&self, user: &str, subscribes: bool) -> Vec<Vec<u8>> {
         let hello = json!({"id": 1, "hello": {"user": user}});
         let join = json!({"id": 1, "join": {"room": self.rooms[0], "presence": false}});
-        std::iter::once(hello).chain(subscribes.then_some(join)).map(|frame| frame.to_string().into()).collect()
+        std::iter::once(hello)
+            .chain(subscribes.then_some(join))
+            .map(|frame| frame.to_string().into())
+            .collect()
     }
 }
 
