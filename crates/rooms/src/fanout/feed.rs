@@ -30,8 +30,8 @@ const AGE_MAX: Duration = Duration::from_secs(2);
 pub(crate) struct Feed {
     pub(crate) room: RoomName,
     pub(crate) life: LifeId,
-    /// Whether it is in the hub's list of feeds whose subscribers must be woken.
-    pub(super) dirty: AtomicBool,
+    /// Whether it is in the hub's list of feeds whose subscribers must be woken, or they are being woken.
+    dirty: AtomicBool,
     /// Whether there are messages for which subscribers were not woken yet.
     fresh: AtomicU64,
     /// How often a user has gained or lost access since the feed began.
@@ -229,20 +229,30 @@ impl Feed {
         [state.events[0].next(), state.events[1].next()]
     }
 
-    pub(super) fn wake_all(&self) {
+    /// The subscribers to wake for what has happened since the last call, and the number of new messages. The end of the life wakes all of
+    /// them right here.
+    pub(super) fn take_waiters(&self) -> (Vec<Arc<Waiter>>, u64) {
+        let (mut due, mut fresh) = (Vec::new(), 0);
         if self.has_events.swap(false, Ordering::AcqRel) {
-            self.event_waiters.lock().values().for_each(|waiter| waiter.wake());
+            due.extend(self.event_waiters.lock().values().cloned());
         }
         if self.has_end.swap(false, Ordering::AcqRel) {
             self.waiters.lock().values().for_each(|waiter| waiter.wake_anyway());
         }
-        if !self.has_messages.swap(false, Ordering::AcqRel) {
-            return;
+        if self.has_messages.swap(false, Ordering::AcqRel) {
+            fresh = self.fresh.swap(0, Ordering::Relaxed);
+            let waiters = self.waiters.lock();
+            due.extend(waiters.values().cloned());
+            self.listeners.delivered(fresh, waiters.len() as u64);
         }
-        let fresh = self.fresh.swap(0, Ordering::Relaxed);
-        let waiters = self.waiters.lock();
-        waiters.values().for_each(|waiter| waiter.wake());
-        self.listeners.delivered(fresh, waiters.len() as u64);
+        (due, fresh)
+    }
+
+    /// Notes that the waiters which were taken are woken. Returns whether more has happened meanwhile.
+    pub(super) fn end_pass(&self) -> bool {
+        // A swap, so that this sees the flag of whoever found the feed dirty.
+        self.dirty.swap(false, Ordering::AcqRel);
+        [&self.has_events, &self.has_end, &self.has_messages].iter().any(|has| has.load(Ordering::Acquire))
     }
 
     pub(super) fn register(&self, id: u64, waiter: Arc<Waiter>) {

@@ -19,6 +19,7 @@ mod recent;
 mod rows;
 #[cfg(test)]
 mod tests;
+mod wakes;
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -35,6 +36,7 @@ use tokio::time::Instant;
 
 use crate::metrics::FanOut;
 use feed::{Audiences, Feed};
+use wakes::Passes;
 
 pub(crate) use event::{Batch, EventNumber, Found};
 pub use event::{SharedPush, to_protocol};
@@ -104,9 +106,12 @@ impl Hub {
         sweep.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut look = tokio::time::interval(presence::LOOK_EVERY);
         look.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut passes = Passes::default();
         loop {
             tokio::select! {
-                () = self.dirtied.notified() => self.wake_dirty(),
+                () = self.dirtied.notified(), if passes.is_empty() => passes.step(self),
+                // Resumes once the woken tasks have had their turn.
+                () = tokio::task::yield_now(), if !passes.is_empty() => passes.step(self),
                 _ = sweep.tick() => self.sweep(Instant::now(), clock.now()),
                 _ = look.tick() => self.announce_members(Instant::now()),
             }
@@ -207,15 +212,6 @@ impl Hub {
         if feed.mark_dirty() {
             self.dirty.lock().push(feed.clone());
             self.dirtied.notify_one();
-        }
-    }
-
-    fn wake_dirty(&self) {
-        let dirty = std::mem::take(&mut *self.dirty.lock());
-        for feed in dirty {
-            // Before the wakes, so that a later batch marks it again.
-            feed.dirty.store(false, Ordering::Release);
-            feed.wake_all();
         }
     }
 

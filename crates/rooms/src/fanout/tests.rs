@@ -10,6 +10,7 @@ use roomkeeper_types::{Epoch, LifeId, MessageId, Offset, RoomName, ShardId, Time
 use tokio::time::Instant;
 
 use super::feed::Step;
+use super::wakes::{Passes, STEP};
 use super::{Batch, Hub, Ready, Subscriber, Waiter};
 
 const LIFE: LifeId = LifeId { shard: ShardId(3), index: 9, ordinal: 0 };
@@ -216,15 +217,39 @@ fn batches_wake_each_subscriber_once_until_it_looks() {
     let (subscriber, ready, waiter) = subscribe(&hub);
     apply(&hub, vec![appended(LIFE, 1..=1, 10)]);
     apply(&hub, vec![appended(LIFE, 2..=2, 10)]);
-    hub.wake_dirty();
+    Passes::default().step(&hub);
     apply(&hub, vec![appended(LIFE, 3..=3, 10)]);
-    hub.wake_dirty();
+    Passes::default().step(&hub);
     assert_eq!(ready_ids(&ready), [7]);
     waiter.taken();
     apply(&hub, vec![appended(LIFE, 4..=4, 10)]);
-    hub.wake_dirty();
+    Passes::default().step(&hub);
     assert_eq!(ready_ids(&ready), [7]);
     drop(subscriber);
+}
+
+#[test]
+fn large_room_is_woken_in_steps_except_for_a_lone_message() {
+    let hub = Hub::new();
+    let large: Vec<_> = (0..2 * STEP + 1).map(|_| subscribe(&hub)).collect();
+    let woken = || large.iter().filter(|(_, ready, _)| !ready_ids(ready).is_empty()).count();
+    let small = Arc::new(Ready::default());
+    let _subscriber = hub.subscribe(&room(), OTHER, Waiter::new(8, small.clone()));
+    let mut passes = Passes::default();
+
+    apply(&hub, vec![appended(LIFE, 1..=2, 10)]);
+    passes.step(&hub);
+    assert_eq!(woken(), STEP);
+    apply(&hub, vec![appended(LIFE, 3..=3, 10), appended(OTHER, 1..=1, 10)]);
+    passes.step(&hub);
+    assert_eq!((woken(), ready_ids(&small)), (STEP, vec![8]), "another room does not wait");
+    passes.step(&hub);
+    assert_eq!(woken(), 1);
+
+    large.iter().for_each(|(.., waiter)| waiter.taken());
+    passes.step(&hub);
+    assert_eq!(woken(), large.len(), "for the message that came during the first pass");
+    assert!(passes.is_empty() && hub.dirty.lock().is_empty());
 }
 
 /// A subscriber that registers while messages are being appended sees every one from its start on, whether it
@@ -278,11 +303,11 @@ fn audience_counts_listeners_and_what_they_are_handed() {
     let second = subscribe(&hub);
     apply(&hub, vec![appended(LIFE, 1..=3, 10)]);
     apply(&hub, vec![appended(LIFE, 4..=4, 10), appended(OTHER, 1..=9, 10)]);
-    hub.wake_dirty();
+    Passes::default().step(&hub);
     assert_eq!(hub.audiences(), [(LIFE.shard, Audience { subscribers: 2, deliveries: 8 })]);
     drop(second);
     apply(&hub, vec![appended(LIFE, 5..=5, 10)]);
-    hub.wake_dirty();
+    Passes::default().step(&hub);
     drop(first);
     assert_eq!(hub.audiences(), [(LIFE.shard, Audience { subscribers: 0, deliveries: 9 })]);
 }
