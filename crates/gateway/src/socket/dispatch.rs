@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures::Stream;
+use futures::future::BoxFuture;
 use roomkeeper_protocol::{Command, Error, Heartbeat, Reply};
 use roomkeeper_rooms::{Flow, Multiplexer, Pipeline, Responder, errors};
 use roomkeeper_types::{RoomName, Token};
@@ -33,38 +34,37 @@ where
     let stop = &conn.client.stop;
     while !stop.is_cancelled() {
         // Unbiased: a client that keeps the socket busy must not hold up the timeout of an earlier publish.
-        let flow = tokio::select! {
+        let step: BoxFuture<'_, Flow> = tokio::select! {
             input = reader.next(), if pipeline.takes_commands() => match input {
-                Input::Command(command, responder) => match target(conn, command, Some(pipeline.room())) {
-                    Target::Room(_, command) => pipeline.handle(command, responder).await,
-                    Target::Socket(Command::Heartbeat(heartbeat)) => {
-                        answer_beat(conn, &heartbeat, responder);
-                        for (_, seen) in heartbeat.rooms {
-                            pipeline.beat(seen).await;
-                        }
-                        Flow::On
-                    }
-                    Target::Socket(command) => {
-                        serve_socket(conn, command, responder, || pipeline.recheck_bound()).await;
-                        Flow::On
-                    }
-                    Target::Refused(error) => {
-                        responder.answer(Err(error));
-                        Flow::On
-                    }
-                },
+                Input::Command(command, responder) => Box::pin(serve_bound(conn, pipeline, command, responder)),
                 Input::Gone => return ReadEnd::Gone,
                 Input::Refused => return ReadEnd::Closing,
             },
-            event = pipeline.watch() => pipeline.react(event).await,
-            () = stop.cancelled() => Flow::On,
+            event = pipeline.watch() => Box::pin(pipeline.react(event)),
+            () = stop.cancelled() => break,
         };
-        if flow == Flow::End {
+        if step.await == Flow::End {
             return ReadEnd::Closing;
         }
     }
-    pipeline.finish().await;
+    Box::pin(pipeline.finish()).await;
     ReadEnd::Closing
+}
+
+/// Serves one command of a room socket.
+async fn serve_bound(conn: &Conn, pipeline: &mut Pipeline, command: Command, responder: Responder) -> Flow {
+    match target(conn, command, Some(pipeline.room())) {
+        Target::Room(_, command) => return pipeline.handle(command, responder).await,
+        Target::Socket(Command::Heartbeat(heartbeat)) => {
+            answer_beat(conn, &heartbeat, responder);
+            for (_, seen) in heartbeat.rooms {
+                pipeline.beat(seen).await;
+            }
+        }
+        Target::Socket(command) => serve_socket(conn, command, responder, || pipeline.recheck_bound()).await,
+        Target::Refused(error) => responder.answer(Err(error)),
+    }
+    Flow::On
 }
 
 /// Serves a multiplexed socket's commands until its end.
@@ -79,7 +79,7 @@ where
             // First, or a client without a valid token could go on for as long as it sends without a pause.
             biased;
             () = stop.cancelled() => {
-                pipelines.finish().await;
+                Box::pin(pipelines.finish()).await;
                 return ReadEnd::Closing;
             }
             input = reader.next() => input,
@@ -92,7 +92,7 @@ where
                     pipelines.beat(heartbeat);
                 }
                 Target::Socket(command) => {
-                    serve_socket(conn, command, responder, || pipelines.forbid()).await;
+                    Box::pin(serve_socket(conn, command, responder, || pipelines.forbid())).await;
                 }
                 Target::Refused(error) => responder.answer(Err(error)),
             },

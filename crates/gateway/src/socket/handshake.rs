@@ -1,7 +1,5 @@
 //! `/v1/ws` and `/v1/rooms/{room}/ws`: WebSocket handshakes. They are read by hand, as the same port serves plain HTTP.
 
-use std::future::Future;
-use std::pin::pin;
 use std::sync::Arc;
 
 use axum::body::Body;
@@ -10,6 +8,7 @@ use axum::middleware::Next;
 use axum::response::Response;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use futures::FutureExt;
 use http::header::{
     CONNECTION, ORIGIN, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_PROTOCOL,
     SEC_WEBSOCKET_VERSION, UPGRADE,
@@ -21,7 +20,6 @@ use roomkeeper_identity::{Principal, forbidden};
 use roomkeeper_net::Connection;
 use roomkeeper_protocol::{CloseCode, Codec, Error, ErrorCode, Limits};
 use roomkeeper_rooms::host::{Owner, Route};
-use roomkeeper_rooms::limits::Peer;
 use roomkeeper_rooms::{Call, CallError, ClientSetup, Deadline};
 use roomkeeper_types::RoomName;
 use tokio::time::Instant;
@@ -162,40 +160,24 @@ impl Accepting {
             Purpose::Room(_, None) => ConnectionKind::Proxied,
             Purpose::Room(..) | Purpose::Redirect(_) | Purpose::Refusal(..) => ConnectionKind::Room,
         };
-        let (serving, limits, codec) = (edge.clone(), edge.limits(setup.is_relay), handshake.codec);
-        accept(&edge, handshake, (&parts, limits), async move |socket| {
-            let open = serving.metrics.open(kind);
-            let (client, deliveries) = serving.rooms.subscribe(setup);
-            let conn = Arc::new(Conn::new(serving, client, codec));
-            settled(pin!(serve(socket, conn, deliveries, purpose))).await;
-            drop(open);
-        })
+        let (response, limits, codec) = (handshake.response(), edge.limits(setup.is_relay), handshake.codec);
+        // Kept until the end: it holds this client's connection slot.
+        let peer = setup.peer.clone();
+        let address = peer.as_ref().map(|peer| peer.address);
+        let span = tracing::info_span!("socket", peer = ?address, path = parts.uri.path());
+        let rooms = edge.rooms.clone();
+        let upgrade = async move {
+            let Some(socket) = handshake.socket(&limits).await else { return };
+            let held = (edge.metrics.open(kind), peer);
+            let (client, deliveries) = edge.rooms.subscribe(setup);
+            let serving =
+                serve(socket, Arc::new(Conn::new(edge.clone(), client, codec)), deliveries, purpose);
+            // A task of its own, which needs no room for the handshake.
+            edge.rooms.spawn_for_client(settled(Box::pin(serving)).map(|()| drop(held)).in_current_span());
+        };
+        rooms.spawn_for_client(upgrade.instrument(span));
+        response
     }
-}
-
-/// Accepts a handshake, and serves the socket in a new task.
-fn accept<F>(
-    edge: &Edge,
-    handshake: Handshake,
-    (parts, limits): (&request::Parts, Limits),
-    serve: impl FnOnce(Socket) -> F + Send + 'static,
-) -> Response
-where
-    F: Future<Output = ()> + Send,
-{
-    let response = handshake.response();
-    // Kept until the end: it holds this client's connection slot.
-    let peer = parts.extensions.get::<Peer>().cloned();
-    let address = peer.as_ref().map(|peer| peer.address);
-    let span = tracing::info_span!("socket", peer = ?address, path = parts.uri.path());
-    let task = async move {
-        if let Some(socket) = handshake.socket(&limits).await {
-            serve(socket).await;
-        }
-        drop(peer);
-    };
-    edge.rooms.spawn_for_client(task.instrument(span));
-    response
 }
 
 /// A handshake that may be accepted.

@@ -22,12 +22,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
-use roomkeeper_net::{Connection, Progress};
+use futures::future::OptionFuture;
+use futures::stream::{SplitSink, SplitStream};
+use roomkeeper_net::{Connection, Progress, Traffic};
 use roomkeeper_protocol::{CloseCode, Error, Limits, OwnerHint, Push};
 use roomkeeper_rooms::{Deliveries, LocalRoom, Pipeline};
 use roomkeeper_types::RoomName;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 
 use crate::metrics::Closed;
@@ -65,16 +68,32 @@ pub(crate) enum Purpose {
 }
 
 /// Serves a client's socket to its end. One task: reading and writing take turns in it.
-async fn serve(socket: Socket, conn: Arc<Conn>, deliveries: Box<Deliveries>, purpose: Purpose) {
+///
+/// An idle client costs the size of this future, so large and short-lived parts of it are boxed. Splitting moves the socket to the heap.
+fn serve(
+    socket: Socket,
+    conn: Arc<Conn>,
+    deliveries: Box<Deliveries>,
+    purpose: Purpose,
+) -> impl Future<Output = ()> {
     let traffic = socket.get_ref().traffic();
-    let (sink, stream) = socket.split();
+    serve_halves(socket.split(), traffic, conn, deliveries, Box::new(purpose))
+}
+
+async fn serve_halves(
+    (sink, stream): (SplitSink<Socket, Message>, SplitStream<Socket>),
+    traffic: Arc<Traffic>,
+    conn: Arc<Conn>,
+    deliveries: Box<Deliveries>,
+    purpose: Box<Purpose>,
+) {
     let mut reader = Reader::new(stream, conn.clone());
     let mut writer = Writer::new(sink, Progress::new(traffic.clone()), conn.clone());
     let written = {
         let writing = writer.run(deliveries);
         tokio::pin!(writing);
         let reading = async {
-            match purpose {
+            match *purpose {
                 Purpose::Room(room, here) => {
                     serve_room(&conn, &mut reader, &mut Pipeline::bound(conn.client.clone(), room, here))
                         .await
@@ -131,9 +150,8 @@ async fn serve(socket: Socket, conn: Arc<Conn>, deliveries: Box<Deliveries>, pur
     let longest = conn.edge.rooms.config().write_stall;
     // Frees the client's connection slot and ends its presence now, however long its connection takes to end.
     drop(conn);
-    if let Ok(socket) = writer.into_sink().reunite(reader.into_stream()) {
-        Box::pin(close_gracefully(socket, longest)).await;
-    }
+    let socket = writer.into_sink().reunite(reader.into_stream()).ok();
+    OptionFuture::from(socket.map(|socket| Box::pin(close_gracefully(socket, longest)))).await;
 }
 
 /// Completes the closing handshake, whichever side began it, within `longest`. Reads what the client has already

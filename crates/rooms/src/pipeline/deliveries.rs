@@ -38,7 +38,8 @@ pub struct Deliveries {
     queue: UnboundedReceiver<Outgoing>,
     /// Taken from the queue by `ready`.
     received: Option<Outgoing>,
-    subscriptions: HashMap<SubscriptionId, Subscription>,
+    /// Boxed, because the table has spare slots.
+    subscriptions: HashMap<SubscriptionId, Box<Subscription>>,
     rooms: HashMap<RoomName, SubscriptionId>,
     /// Subscriptions that have something to send, in order. Each is here or in `suspended`, at most once.
     due: VecDeque<SubscriptionId>,
@@ -146,7 +147,7 @@ impl Deliveries {
                 self.unsubscribe(&room);
                 self.client.note_deleted(&room, false);
                 self.rooms.insert(room, id);
-                self.subscriptions.insert(id, *subscription);
+                self.subscriptions.insert(id, subscription);
                 // Its waiters may have fired before it arrived, and they fire only once until its turn.
                 self.update(id, |_| {});
             }

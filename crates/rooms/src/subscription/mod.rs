@@ -184,7 +184,10 @@ impl Subscription {
         if self.source.readiness() == Readiness::Doubtful {
             return Ok(Turn::Suspended);
         }
-        if let Some(turn) = self.answer_beat(rooms).await? {
+        // Whatever reads rows is boxed, because an idle client's task is as large as its largest future.
+        if self.beat.is_some()
+            && let Some(turn) = Box::pin(self.answer_beat(rooms)).await?
+        {
             return Ok(turn);
         }
         if self.to.is_some_and(|to| self.position > to) {
@@ -207,7 +210,7 @@ impl Subscription {
             && let Some(after) = events.unread_behind()
         {
             let of = (self.subscriber.room().clone(), self.subscriber.life());
-            match self.source.holds(rooms, of, after).await.map_err(LogGap::Unreadable)? {
+            match Box::pin(self.source.holds(rooms, of, after)).await.map_err(LogGap::Unreadable)? {
                 Some(open) => events.read_open(open),
                 None => return Ok(Turn::Suspended),
             }
@@ -224,10 +227,10 @@ impl Subscription {
                 if self.position < self.at_join.end
                     && !self.subscriber.has_batches_until(self.at_join.end) =>
             {
-                self.page(rooms, Offset(self.at_join.end.get() - 1)).await
+                Box::pin(self.page(rooms, Offset(self.at_join.end.get() - 1))).await
             }
             Some(Step::Batch(batch)) => Ok(Turn::Push(self.take(rooms, batch))),
-            Some(Step::Log(kept_to)) => self.page(rooms, kept_to).await,
+            Some(Step::Log(kept_to)) => Box::pin(self.page(rooms, kept_to)).await,
         }
     }
 
