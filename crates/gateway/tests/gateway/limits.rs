@@ -87,6 +87,21 @@ async fn multiplexed_socket_is_limited_to_max_rooms() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn socket_that_only_publishes_may_use_any_number_of_rooms() {
+    let cluster = Cluster::new(4);
+    let config = || GatewayConfig { max_rooms_per_socket: 2, ..config() };
+    let (owner, other) = (Served::start(&cluster, config()).await, Served::start(&cluster, config()).await);
+    cluster.set_owner_of_all(owner.id());
+    for (offset, node) in (1..).step_by(2).zip([&owner, &other]) {
+        let mut socket = node.client("/v1/ws").await;
+        for (round, room) in [(0, "a"), (0, "b"), (0, "c"), (1, "a"), (1, "b"), (1, "c")] {
+            assert_eq!(socket.publish(Some(room), json!(1)).await, offset + round);
+            tokio::time::sleep(Duration::from_secs(4)).await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn publish_of_the_largest_size_is_taken_and_delivered() {
     let (_cluster, node) = one_node().await;
     let mut socket = node.room("a").await;

@@ -180,7 +180,11 @@ const GATEWAY: &[(&str, Kind, &str)] = &[
         "Maximum number of connections per user on this node; 0: no limit; unset: a quarter of all client connections. \
          Anonymous clients are not counted.",
     ),
-    ("max_rooms_per_socket", Kind::Number, "Maximum number of rooms per multiplexed socket."),
+    (
+        "max_rooms_per_socket",
+        Kind::Number,
+        "Maximum number of rooms that a multiplexed socket has joined, watches or used in the last seconds.",
+    ),
     ("max_watches_per_socket", Kind::Number, "Maximum number of watched app views per socket."),
     (
         "max_watches_per_room",

@@ -140,6 +140,23 @@ impl Pipeline {
         self.life.is_none() && self.is_unused()
     }
 
+    /// Whether the client has joined the room, under this owner or a former one, or watches a view of it.
+    fn is_subscribed(&self) -> bool {
+        self.life.is_some() || self.client.watches.has(&self.room)
+    }
+
+    /// Whether a rate limit still refuses its publishes.
+    fn is_limited(&self) -> bool {
+        self.limited.is_some_and(|(_, until)| Instant::now() < until)
+    }
+
+    /// Gives up the upstream of an idle pipeline.
+    fn release(&mut self) {
+        if let Some(Upstream::Remote(upstream)) = self.upstream.take() {
+            upstream.release();
+        }
+    }
+
     /// Whether the client is not joined, and nothing that it sent depends on the upstream.
     fn is_unused(&self) -> bool {
         !self.joined && self.window.is_clear() && !self.client.watches.has(&self.room)

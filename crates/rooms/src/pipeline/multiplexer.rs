@@ -3,11 +3,13 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
+use parking_lot::Mutex;
 use roomkeeper_protocol::{Command, Error, ErrorCode, Heartbeat, Seen};
 use roomkeeper_types::RoomName;
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::task::TaskTracker;
 
 use super::client::Client;
@@ -17,11 +19,16 @@ use super::window::Responder;
 use super::{LAST_OUTCOMES, Pipeline};
 use crate::metrics::Limit;
 
+/// A pipeline without a subscription or view ends after this long without a command. A backend may publish to any number of rooms.
+const IDLE_MAX: Duration = Duration::from_secs(3);
+
 /// The pipelines of a client that uses many rooms.
 pub struct Multiplexer {
     client: Arc<Client>,
     relays: Arc<RelayPool>,
     rooms: HashMap<RoomName, PipelineHandle>,
+    /// The size of `rooms` at which the handles of ended pipelines are removed.
+    prune_at: usize,
     running: TaskTracker,
 }
 
@@ -29,11 +36,27 @@ pub struct Multiplexer {
 struct PipelineHandle {
     /// Unbounded by type; the client's units bound the commands in all pipelines together.
     work: UnboundedSender<Work>,
-    /// Whether a heartbeat is waiting. At most one waits.
-    has_beat: Arc<AtomicBool>,
+    shared: Arc<Shared>,
     /// Whether the pipeline was last told that its client may not have the room's messages.
     is_forbidden: bool,
     exemption: Arc<Exemption>,
+}
+
+/// What a pipeline shares with its handle.
+#[derive(Default)]
+struct Shared {
+    /// Whether a heartbeat is waiting. At most one waits.
+    has_beat: AtomicBool,
+    /// Held to send a command and to close the queue, so that an ending pipeline never gets a command that its successor could overtake.
+    gate: Mutex<()>,
+}
+
+impl PipelineHandle {
+    /// Returns the command if the pipeline has ended.
+    fn send(&self, command: Work) -> Result<(), Work> {
+        let _gate = self.shared.gate.lock();
+        self.work.send(command).map_err(|unsent| unsent.0)
+    }
 }
 
 /// An entry of a pipeline's queue. Boxed, because even an empty queue has room for 32 of them.
@@ -51,7 +74,7 @@ impl Multiplexer {
     #[must_use]
     pub fn new(client: Arc<Client>) -> Self {
         let relays = RelayPool::new(client.clone());
-        Self { client, relays, rooms: HashMap::new(), running: TaskTracker::new() }
+        Self { client, relays, rooms: HashMap::new(), prune_at: 0, running: TaskTracker::new() }
     }
 
     /// Hands a command to its room's pipeline.
@@ -59,20 +82,20 @@ impl Multiplexer {
         let work = Work::Command(Box::new((command, responder)));
         let work = match self.rooms.get_mut(&room) {
             None => work,
-            Some(pipeline) => match pipeline.work.send(work) {
+            Some(pipeline) => match pipeline.send(work) {
                 Ok(()) => return pipeline.is_forbidden = false,
-                // The pipeline ended after a leave.
-                Err(mpsc::error::SendError(work)) => work,
+                Err(work) => work,
             },
         };
         self.rooms.remove(&room);
-        if self.rooms.len() >= self.client.rooms.config().max_rooms_per_socket {
-            self.rooms.retain(|_, pipeline| !pipeline.work.is_closed());
-        }
         // A relaying node limits its clients itself; its link has the rooms of all of them.
-        if self.rooms.len() >= self.client.rooms.config().max_rooms_per_socket
-            && self.client.is_measured_here()
-        {
+        let is_full = self.client.is_measured_here()
+            && self.rooms.len() >= self.client.rooms.config().max_rooms_per_socket;
+        if is_full || self.rooms.len() >= self.prune_at {
+            self.rooms.retain(|_, pipeline| !pipeline.work.is_closed());
+            self.prune_at = 2 * self.rooms.len();
+        }
+        if is_full && self.rooms.len() >= self.client.rooms.config().max_rooms_per_socket {
             self.client.rooms.metrics.limited(Limit::SocketRooms);
             let text = "too many rooms on one socket: leave some first";
             if let Work::Command(work) = work {
@@ -85,10 +108,10 @@ impl Multiplexer {
         // Cannot fail: the receiver is still here.
         drop(sender.send(work));
         let pipeline = Pipeline::with_relays(self.client.clone(), room.clone(), self.relays.clone());
-        let (has_beat, exemption) = (Arc::<AtomicBool>::default(), pipeline.exemption.clone());
-        let running = self.running.track_future(run_pipeline(pipeline, receiver, has_beat.clone()));
+        let (shared, exemption) = (Arc::<Shared>::default(), pipeline.exemption.clone());
+        let running = self.running.track_future(run_pipeline(pipeline, receiver, shared.clone()));
         self.client.rooms.spawn_for_client(running);
-        self.rooms.insert(room, PipelineHandle { work: sender, has_beat, is_forbidden: false, exemption });
+        self.rooms.insert(room, PipelineHandle { work: sender, shared, is_forbidden: false, exemption });
     }
 
     /// Tells the pipelines of rooms whose messages the client may not have any more. Once after each command is enough,
@@ -111,7 +134,7 @@ impl Multiplexer {
         for (room, seen) in heartbeat.rooms {
             // A room without a pipeline is not joined: nothing can be missing.
             if let Some(pipeline) = room.and_then(|room| self.rooms.get(&room))
-                && !pipeline.has_beat.swap(true, Ordering::AcqRel)
+                && !pipeline.shared.has_beat.swap(true, Ordering::AcqRel)
             {
                 // A pipeline that has ended is not joined either.
                 drop(pipeline.work.send(Work::Beat(Box::new(seen))));
@@ -131,12 +154,12 @@ impl Multiplexer {
     }
 }
 
-/// Runs a pipeline until its client is gone, or a leave makes it idle. If this node disconnects the client, queued commands are still
+/// Runs a pipeline until its client is gone, or it is idle. If this node disconnects the client, queued commands are still
 /// served, for up to [`LAST_OUTCOMES`].
-async fn run_pipeline(mut pipeline: Pipeline, mut work: UnboundedReceiver<Work>, has_beat: Arc<AtomicBool>) {
+async fn run_pipeline(mut pipeline: Pipeline, mut work: UnboundedReceiver<Work>, shared: Arc<Shared>) {
     let stop = pipeline.client.stop.clone();
     {
-        let serving = serve_pipeline(&mut pipeline, &mut work, &has_beat);
+        let serving = serve_pipeline(&mut pipeline, &mut work, &shared);
         tokio::pin!(serving);
         tokio::select! {
             () = &mut serving => {}
@@ -149,9 +172,9 @@ async fn run_pipeline(mut pipeline: Pipeline, mut work: UnboundedReceiver<Work>,
 }
 
 /// Serves a pipeline until its queue is closed and empty.
-async fn serve_pipeline(pipeline: &mut Pipeline, work: &mut UnboundedReceiver<Work>, has_beat: &AtomicBool) {
-    let mut has_left = false;
+async fn serve_pipeline(pipeline: &mut Pipeline, work: &mut UnboundedReceiver<Work>, shared: &Shared) {
     loop {
+        let may_end = !pipeline.is_subscribed();
         // Unbiased: a busy client must not hold up the timeout of an earlier publish.
         tokio::select! {
             next = work.recv() => match next {
@@ -159,14 +182,12 @@ async fn serve_pipeline(pipeline: &mut Pipeline, work: &mut UnboundedReceiver<Wo
                     let (command, responder) = *next;
                     let leaves = matches!(command, Command::Leave(_) | Command::Unwatch(_));
                     pipeline.handle(command, responder).await;
-                    if leaves && pipeline.is_idle() && work.is_empty() {
-                        // Commands that are already queued are still served.
-                        work.close();
-                        has_left = true;
+                    if leaves && end_if_idle(pipeline, work, shared) {
+                        return;
                     }
                 }
                 Some(Work::Beat(seen)) => {
-                    has_beat.store(false, Ordering::Release);
+                    shared.has_beat.store(false, Ordering::Release);
                     pipeline.beat(*seen).await;
                 }
                 Some(Work::Forbidden) => pipeline.forbid(),
@@ -177,12 +198,25 @@ async fn serve_pipeline(pipeline: &mut Pipeline, work: &mut UnboundedReceiver<Wo
             event = pipeline.watch() => {
                 pipeline.react(event).await;
             }
+            () = async { sleep(IDLE_MAX).await }, if may_end => {
+                if !pipeline.is_limited() && end_if_idle(pipeline, work, shared) {
+                    return;
+                }
+            }
         }
     }
     if pipeline.client.stop.is_cancelled() {
         pipeline.settle().await;
-    } else if has_left {
-        // If a join came at that moment, the client has to join again.
-        pipeline.forbid();
     }
+}
+
+/// Closes the queue if nothing is lost by that. Returns whether it did.
+fn end_if_idle(pipeline: &mut Pipeline, work: &mut UnboundedReceiver<Work>, shared: &Shared) -> bool {
+    let _gate = shared.gate.lock();
+    let ends = work.is_empty() && pipeline.is_idle();
+    if ends {
+        pipeline.release();
+        work.close();
+    }
+    ends
 }

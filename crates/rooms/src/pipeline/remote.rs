@@ -256,6 +256,11 @@ impl RemoteUpstream {
         }
     }
 
+    /// Makes the relay forget a room that the client is not subscribed to.
+    pub(crate) fn release(self) {
+        self.relay.rooms.remove(&self.room);
+    }
+
     /// Lets the owner take publishes again: after an earlier upstream in the same room it may be waiting for a join.
     pub(crate) fn begin_anew(&self) {
         self.relay.leave(self.named(None));
