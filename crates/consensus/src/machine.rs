@@ -27,6 +27,10 @@ pub(crate) const APPLIED_KEY: &[u8] = &[0x00, 0x01];
 /// and are mostly far smaller.
 const RUN_ENTRIES: usize = 64;
 
+/// Larger runs are applied on a disk thread at once. With hundreds of ids, one lookup usually needs the disk, and the run would
+/// begin again.
+const INLINE_BYTES_MAX: usize = 32 << 10;
+
 /// One committed entry. `payload` is `None` for Raft's own entries (blank, membership).
 #[derive(Debug, Clone)]
 pub struct Committed {
@@ -131,11 +135,14 @@ impl MachineAdapter {
         &self.store
     }
 
-    /// Has the machine apply entries: on this thread if all rows are in memory, as they nearly always are.
+    /// Has the machine apply entries: on this thread if they are small and all rows are in memory, as they nearly always are.
     async fn run_machine(&self, entries: Vec<Committed>) -> io::Result<Run> {
-        match from_memory(|| self.machine.lock().apply(&self.store, &entries)) {
-            Err(RowsError::NotInMemory) => {}
-            run => return run.map_err(io::Error::other),
+        if entries.iter().flat_map(|entry| &entry.payload).map(Bytes::len).sum::<usize>() <= INLINE_BYTES_MAX
+        {
+            match from_memory(|| self.machine.lock().apply(&self.store, &entries)) {
+                Err(RowsError::NotInMemory) => {}
+                run => return run.map_err(io::Error::other),
+            }
         }
         let (machine, store) = (self.machine.clone(), self.store.clone());
         let run = disk_threads::run(move || machine.lock().apply(&store, &entries)).await?;
@@ -253,7 +260,7 @@ impl RaftStateMachine<Types> for MachineAdapter {
     }
 
     async fn get_snapshot_builder(&mut self) -> Flusher {
-        // Called between two runs: what is applied now is in the memtable as a whole.
+        // Called between two runs: the store has all that is applied now.
         Flusher {
             store: self.store.clone(),
             write_retry: self.write_retry.clone(),
