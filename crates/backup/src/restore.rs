@@ -136,7 +136,7 @@ fn writes(chunks: Vec<Bytes>, tag: Option<RestoreTag>) -> Result<Vec<Write>, Err
                 Some(tag) => tag.row(key, value).map_err(Error::restore)?,
                 None => (key, value),
             };
-            writes.push(Write::Put(key, value));
+            writes.push(Write::Insert(key, value));
         }
     }
     Ok(writes)

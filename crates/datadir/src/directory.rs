@@ -78,6 +78,13 @@ pub struct DataDir {
     memory: Mutex<Option<Memory>>,
 }
 
+/// Only in a directory that is closed to the releases that cannot read blocks.
+fn enable_blocks(data: &DataStore, format: Format) {
+    if format > Format::UNMARKED {
+        data.enable_blocks();
+    }
+}
+
 impl DataDir {
     /// Opens or creates the directory, which from then on only its owner may enter. Blocks.
     pub fn open(path: &Path, files: &FileBudget) -> Result<Self, DataDirError> {
@@ -119,6 +126,7 @@ impl DataDir {
             DataStore::open_with(&data_path, options)
         };
         let data = open_or_set_aside(path, (&data_path, DATA), open_data)?;
+        enable_blocks(&data, format);
         let memory = Memory::open(&path.join(PEERS))?;
         Ok(Self {
             path: path.to_owned(),
@@ -139,6 +147,7 @@ impl DataDir {
     pub fn mark(&self, format: Format) -> std::io::Result<()> {
         format.mark(&self.path)?;
         *self.format.lock() = format;
+        enable_blocks(&self.data, format);
         Ok(())
     }
 

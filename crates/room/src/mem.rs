@@ -16,11 +16,18 @@ pub struct MemRows {
 
 impl MemRows {
     /// Makes the writes in order.
+    ///
+    /// # Panics
+    /// If a row is inserted under a key that has one.
     pub fn apply_writes(&mut self, writes: &[Write]) {
         for write in writes {
             match write {
                 Write::Put(key, value) => {
                     self.rows.insert(key.clone(), value.clone());
+                }
+                Write::Insert(key, value) => {
+                    let former = self.rows.insert(key.clone(), value.clone());
+                    assert!(former.is_none(), "row {key:02x?} is inserted twice");
                 }
                 Write::Delete(key) => {
                     self.rows.remove(key);

@@ -67,9 +67,11 @@ pub trait Rows {
 pub enum Write {
     /// Store a row.
     Put(Bytes, Bytes),
+    /// Store a row under a key that has none, so that the store need not look for one.
+    Insert(Bytes, Bytes),
     /// Remove a row.
     Delete(Bytes),
-    /// Remove the rows from the first key (inclusive) to the second (exclusive).
+    /// Remove the rows from the first key (inclusive) to the second (exclusive). The range has all messages of a life or none.
     DeleteRange(Bytes, Bytes),
 }
 
@@ -92,6 +94,12 @@ impl WriteBuffer {
     pub(crate) fn put(&mut self, key: impl AsRef<[u8]>, value: Bytes) {
         let key = self.copy_key(key.as_ref());
         self.push(key[0], Write::Put(key, value));
+    }
+
+    /// Puts a row under a key that has none.
+    pub(crate) fn insert(&mut self, key: impl AsRef<[u8]>, value: Bytes) {
+        let key = self.copy_key(key.as_ref());
+        self.push(key[0], Write::Insert(key, value));
     }
 
     pub(crate) fn delete(&mut self, key: impl AsRef<[u8]>) {

@@ -5,20 +5,27 @@
 //! family that it does not point to is a leftover of a crash, dropped at open. So making, replacing and removing
 //! a store each have one moment, a synced row, at which they happen.
 //!
-//! What a replica's family holds after a crash is what it held after some earlier write: each write goes into
-//! one memtable as a whole, and a family's memtables reach the disk in order. There is no such promise between
-//! two replicas.
+//! What a replica's family holds after a crash is what it held after some earlier write: each write goes into its
+//! [`cache`] as a whole, the cache goes into one memtable as a whole, and a family's memtables reach the disk in order. There is no
+//! such promise between two replicas.
 
+mod block;
+mod cache;
+mod cell;
 mod damage;
 mod files;
 mod keys;
 mod options;
 mod replica;
 mod store;
+mod stored;
 mod view;
+mod write_back;
 
 #[cfg(test)]
 mod leftover_test;
+#[cfg(test)]
+mod write_back_test;
 
 pub use files::SnapshotFiles;
 pub use options::DataOptions;

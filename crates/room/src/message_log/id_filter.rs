@@ -74,7 +74,7 @@ impl IdFilter {
     /// Must be called with all writes, before or after they are made.
     pub fn wrote(&mut self, writes: &[Write]) {
         for write in writes {
-            if let Write::Put(key, _) = write
+            if let Write::Put(key, _) | Write::Insert(key, _) = write
                 && let Some((life, id)) = keys::read_id_key(key)
                 && let Some(room) = self.rooms.get_mut().peek_mut(&life)
             {

@@ -8,12 +8,26 @@
 
 use roomkeeper_types::{LifeId, MessageId, Offset};
 
-use crate::keys::{ID_TABLE, LIFE_END, MESSAGE_TABLE, TREE_TABLE, of_life};
+use crate::keys::{ID_TABLE, LIFE_END, MESSAGE_TABLE, TREE_TABLE, life_range, of_life};
 
 /// Key of a message.
 #[must_use]
 pub fn message(life: LifeId, offset: Offset) -> [u8; LIFE_END + 8] {
     of_offset(MESSAGE_TABLE, life, offset)
+}
+
+/// The inverse of [`message`]; `None` for other keys.
+#[must_use]
+pub fn read_message_key(key: &[u8]) -> Option<(LifeId, Offset)> {
+    let (life, offset) = split(MESSAGE_TABLE, key)?;
+    Some((life, Offset(u64::from_be_bytes(offset.try_into().ok()?))))
+}
+
+/// If `key` lies among the messages of a life, the least key beyond them all.
+#[must_use]
+pub fn end_of_messages(key: &[u8]) -> Option<Vec<u8>> {
+    let (life, _) = split(MESSAGE_TABLE, key).filter(|(_, rest)| !rest.is_empty())?;
+    Some(life_range(MESSAGE_TABLE, life).1)
 }
 
 /// Key of the hashes that a message adds to the room's tree.
@@ -32,9 +46,14 @@ pub fn id(life: LifeId, id: MessageId) -> [u8; LIFE_END + 16] {
 
 /// The inverse of [`id`]; `None` for keys of other tables.
 pub(super) fn read_id_key(key: &[u8]) -> Option<(LifeId, MessageId)> {
-    let (&[ID_TABLE], rest) = key.split_first_chunk()? else { return None };
-    let (life, id) = rest.split_first_chunk()?;
-    Some((LifeId::from_bytes(*life), MessageId(id.try_into().ok()?)))
+    let (life, id) = split(ID_TABLE, key)?;
+    Some((life, MessageId(id.try_into().ok()?)))
+}
+
+/// The life in a key of `table`, and the bytes after it.
+fn split(table: u8, key: &[u8]) -> Option<(LifeId, &[u8])> {
+    let (life, rest) = key.strip_prefix(&[table])?.split_first_chunk()?;
+    Some((LifeId::from_bytes(*life), rest))
 }
 
 fn of_offset(table: u8, life: LifeId, offset: Offset) -> [u8; LIFE_END + 8] {
@@ -48,7 +67,6 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::keys::life_range;
     use crate::keys::tests::any_life;
 
     proptest! {

@@ -1,7 +1,8 @@
 //! How a room's messages are stored: the messages, the index of their ids, and the Merkle tree of a room with proofs.
 //!
 //! Other modules use [`MessageLog`], which deals in batches, ranges of offsets and ids. Only this folder knows that each
-//! message and each id is one row. [`keys`] and the values' codecs are public for the tests that freeze the stored bytes.
+//! message and each id is one row. [`keys`] is public for the store, which packs message rows into blocks, and the values' codecs for the
+//! tests that freeze the stored bytes.
 
 mod id_filter;
 pub mod keys;
@@ -75,7 +76,7 @@ impl MessageLog {
         let items = messages.map(|Accepted { mut item, digest, answer }| {
             let value = item.encode();
             item.payload.bytes = value.slice(value.len() - item.payload.bytes.len()..);
-            writes.put(keys::message(self.life, item.offset), value);
+            writes.insert(keys::message(self.life, item.offset), value);
             let state = IdState::Stored { offset: item.offset, epoch: item.epoch };
             self.put_id(writes, item.id, KnownId { digest, state, answer });
             room.append(&item);

@@ -50,6 +50,11 @@ pub(super) fn family(replica: ReplicaId, generation: u64) -> String {
     format!("{replica}.{generation}")
 }
 
+/// The replica in a name that [`family`] made.
+pub(super) fn replica_of_family(name: &str) -> Option<ReplicaId> {
+    Some(ReplicaId(name.strip_prefix('r')?.split_once('.')?.0.parse().ok()?))
+}
+
 fn numbered(table: u8, replica: ReplicaId) -> [u8; 9] {
     let mut key = [table; 9];
     key[1..].copy_from_slice(&replica.0.to_be_bytes());

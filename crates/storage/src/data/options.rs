@@ -9,6 +9,8 @@ use crate::rocks;
 pub struct DataOptions {
     /// Cache of table blocks, filters and indexes, for all replicas together.
     pub block_cache_bytes: usize,
+    /// A replica's write-back cache, which one write may exceed. With more than 64 replicas, each gets a part of 64 such caches.
+    pub write_cache_bytes: usize,
     /// A replica's memtable; full, it is written out in the background.
     pub write_buffer_bytes: usize,
     /// All memtables of the node together: above it the oldest is written out in the background. What is in
@@ -26,6 +28,7 @@ impl Default for DataOptions {
     fn default() -> Self {
         Self {
             block_cache_bytes: 64 << 20,
+            write_cache_bytes: 256 << 10,
             write_buffer_bytes: 8 << 20,
             unflushed_bytes: 64 << 20,
             open_tables_max: 16_384,
@@ -34,6 +37,8 @@ impl Default for DataOptions {
     }
 }
 
+/// The write-back caches of a node take as much memory as this many of the full size.
+const FULL_CACHES_MAX: usize = 64;
 /// Files of a replica that may wait to be compacted (RocksDB's default).
 const LEVEL_ZERO_FILES_MAX: i32 = 36;
 /// Files of a replica that are compacted together. Each has rows of all tables, so a compaction writes the whole next level
@@ -41,6 +46,11 @@ const LEVEL_ZERO_FILES_MAX: i32 = 36;
 const LEVEL_ZERO_FILES: i32 = 12;
 
 impl DataOptions {
+    /// The size of each write-back cache on a node with this many replicas.
+    pub(super) fn write_cache_bytes_of(&self, replicas: usize) -> usize {
+        self.write_cache_bytes * FULL_CACHES_MAX / replicas.max(FULL_CACHES_MAX)
+    }
+
     pub(super) fn database(&self) -> Options {
         let mut options = rocks::database_options(self.open_tables_max);
         options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);

@@ -5,6 +5,7 @@ use std::fmt;
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
@@ -14,8 +15,8 @@ use rocksdb::{
 };
 use roomkeeper_types::ReplicaId;
 
+use super::cell::Cell;
 use super::damage::{Damage, table_in};
-use super::replica::Cell;
 use super::{DataOptions, ReplicaStore, keys};
 use crate::reads::is_memory_only;
 use crate::rocks::{Db, VALUE_VERSION};
@@ -35,8 +36,18 @@ pub(super) struct Database {
     damage: Damage,
     /// The stores there are. Locked while one is made or removed, so that both see the rows they decide on.
     replicas: Mutex<BTreeMap<ReplicaId, Arc<Cell>>>,
+    /// Their number, for threads that must not wait for that lock.
+    replica_count: AtomicUsize,
+    makes_blocks: AtomicBool,
     /// Held alone by what makes RocksDB hold up all writes while it waits for the disk, shared by writes from memory.
     held_up: RwLock<()>,
+}
+
+/// What a write does while RocksDB waits for its flushes or compactions.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum OnStall {
+    Fail,
+    Wait,
 }
 
 impl fmt::Debug for DataStore {
@@ -58,17 +69,28 @@ impl DataStore {
     pub fn open_with(path: &Path, options: DataOptions) -> Result<Self, Error> {
         let cache = Cache::new_lru_cache(options.block_cache_bytes);
         let names = rocks::families(path)?;
+        let damage = Damage::open(path)?;
         let families = names.iter().map(|name| {
-            let options = match name.as_str() {
+            let mut options = match name.as_str() {
                 DEFAULT_COLUMN_FAMILY_NAME => rocks::default_family_options(),
                 _ => options.family(&cache),
             };
+            // A compaction that meets damage stops all writes, including the removal of the damaged replica.
+            options
+                .set_disable_auto_compactions(keys::replica_of_family(name).is_some_and(|it| damage.has(it)));
             ColumnFamilyDescriptor::new(name, options)
         });
         let db = rocks::open(path, &options.database(), families.collect())?;
-        let damage = Damage::open(path)?;
-        let database =
-            Database { db, options, cache, damage, replicas: Mutex::default(), held_up: RwLock::default() };
+        let database = Database {
+            db,
+            options,
+            cache,
+            damage,
+            replicas: Mutex::default(),
+            replica_count: AtomicUsize::new(0),
+            makes_blocks: AtomicBool::new(false),
+            held_up: RwLock::default(),
+        };
 
         let pointers = database.pointers()?;
         let mut leftovers: BTreeSet<String> = names.into_iter().collect();
@@ -83,11 +105,17 @@ impl DataStore {
             tracing::info!(family = name, "dropping an unreferenced column family");
             database.db.drop_cf(&name).map_err(Error::rocks("dropping a column family"))?;
         }
+        database.replica_count.store(pointers.len(), Ordering::Relaxed);
         *database.replicas.lock() = pointers
             .into_iter()
             .map(|(replica, generation)| (replica, Arc::new(Cell::new(replica, generation))))
             .collect();
         Ok(Self { database: Arc::new(database) })
+    }
+
+    /// Stores new messages in blocks until the database is closed. Releases before format 3 cannot read those.
+    pub fn enable_blocks(&self) {
+        self.database.makes_blocks.store(true, Ordering::Relaxed);
     }
 
     /// The age of the oldest disk read in flight; zero if there is none.
@@ -155,6 +183,7 @@ impl DataStore {
             self.database.point(replica, first)?;
             let cell = Arc::new(Cell::new(replica, first));
             replicas.insert(replica, Arc::clone(&cell));
+            self.database.replica_count.store(replicas.len(), Ordering::Relaxed);
             cell
         };
         Ok(ReplicaStore::new(Arc::clone(&self.database), cell))
@@ -173,6 +202,7 @@ impl DataStore {
             None => self.database.write_default(batch)?,
         }
         replicas.remove(&replica);
+        self.database.replica_count.store(replicas.len(), Ordering::Relaxed);
         self.database.damage.forget(replica)
     }
 
@@ -182,7 +212,28 @@ impl DataStore {
     }
 }
 
+/// RocksDB flushes its memtables as it closes. If a cache does not get there, the next start applies its entries again.
+impl Drop for Database {
+    fn drop(&mut self) {
+        let cells: Vec<_> = self.replicas.lock().values().cloned().collect();
+        for cell in cells {
+            if let Err(error) = cell.write_back(self, OnStall::Fail) {
+                tracing::warn!(replica = %cell.replica(), %error, "the newest rows stay only in the log");
+            }
+        }
+    }
+}
+
 impl Database {
+    pub(super) fn makes_blocks(&self) -> bool {
+        self.makes_blocks.load(Ordering::Relaxed)
+    }
+
+    /// The size of each replica's write-back cache.
+    pub(super) fn write_cache_bytes(&self) -> usize {
+        self.options.write_cache_bytes_of(self.replica_count.load(Ordering::Relaxed))
+    }
+
     /// The generation of each replica's column family.
     fn pointers(&self) -> Result<BTreeMap<ReplicaId, u64>, Error> {
         let (from, to) = keys::POINTERS;
@@ -210,12 +261,15 @@ impl Database {
     }
 
     /// Writes a replica's rows.
-    pub(super) fn write_rows(&self, batch: WriteBatch, options: &WriteOptions) -> Result<(), Error> {
+    pub(super) fn write_rows(&self, batch: WriteBatch, on_stall: OnStall) -> Result<(), Error> {
+        let mut options = WriteOptions::default();
+        options.disable_wal(true);
+        options.set_no_slowdown(on_stall == OnStall::Fail);
         let free = self.held_up.try_read();
         if free.is_none() && is_memory_only() {
             return Err(Error::NotInMemory);
         }
-        self.db.write_opt(batch, options).map_err(Error::rocks("writing rows"))
+        self.db.write_opt(batch, &options).map_err(Error::rocks("writing rows"))
     }
 
     /// Runs an operation that blocks all RocksDB writes while it waits for the disk.

@@ -5,17 +5,18 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use rocksdb::{AsColumnFamilyRef, BoundColumnFamily, ReadOptions, Snapshot};
+use rocksdb::{BoundColumnFamily, Snapshot};
 use roomkeeper_room::message_log::is_id_index;
-use roomkeeper_room::{Rows, RowsError};
+use roomkeeper_room::{Rows, RowsError, Visitor};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use self_cell::self_cell;
 
-use super::replica::Cell;
+use super::cache::CacheView;
+use super::cell::Cell;
 use super::store::Database;
+use super::stored::{self, Order, Stored};
 use super::{SnapshotFiles, files};
 use crate::Error;
-use crate::rocks::{self, Db};
 
 /// A view of a replica's rows at one moment. Old rows stay on disk for it: not to be kept for long.
 pub struct View {
@@ -27,6 +28,7 @@ pub struct View {
 /// What keeps the rows of that moment. Borrows the database that it comes with.
 struct Moment<'db> {
     snapshot: Snapshot<'db>,
+    cache: CacheView,
     /// None if the store was removed before.
     family: Option<Arc<BoundColumnFamily<'db>>>,
 }
@@ -40,11 +42,13 @@ self_cell!(
 );
 
 impl View {
-    /// The caller sees to it that `family` is not dropped meanwhile.
-    pub(super) fn new(database: &Arc<Database>, cell: &Arc<Cell>, family: Option<&str>) -> Self {
-        let pinned = Pinned::new(Arc::clone(database), |database| Moment {
-            snapshot: database.db.snapshot(),
-            family: family.and_then(|name| database.db.cf_handle(name)),
+    pub(super) fn new(database: &Arc<Database>, cell: &Arc<Cell>) -> Self {
+        let pinned = Pinned::new(Arc::clone(database), |database| match &*cell.current() {
+            Some(current) => {
+                let (cache, snapshot) = CacheView::new(&current.cache, || database.db.snapshot());
+                Moment { snapshot, cache, family: database.db.cf_handle(&current.family) }
+            }
+            None => Moment { snapshot: database.db.snapshot(), cache: CacheView::default(), family: None },
         });
         Self { cell: Arc::clone(cell), pinned, fills_cache: true }
     }
@@ -58,68 +62,88 @@ impl View {
     /// Writes all rows of the view into files below `dir` (emptied first), fsynced. Blocks.
     pub fn export(&self, dir: &Path) -> Result<SnapshotFiles, Error> {
         let database = self.pinned.borrow_owner();
-        let mut options = self.read_options();
-        options.fill_cache(false);
         files::write(dir, &database.family_options(), database.options.snapshot_file_bytes, |visit| {
             let visit = &mut |key: &[u8], value: &[u8]| {
                 let is_left_out = sabotage::is(Bug::DedupeNotInSnapshot) && is_id_index(key);
                 if is_left_out { Ok(ControlFlow::Continue(())) } else { visit(key, value) }
             };
-            rocks::scan(&database.db, self.family()?, options, &[], None, visit)
+            self.merge(&Stored { fills_cache: false, ..self.stored()? }, (&[], None), Order::Forward, visit)
         })
-        .map_err(|error| database.noted(&self.cell, error))
+        .map_err(|error| self.noted(error))
     }
 
-    fn family(&self) -> Result<&Arc<BoundColumnFamily<'_>>, Error> {
-        self.pinned.borrow_dependent().family.as_ref().ok_or(Error::NoReplica(self.cell.replica()))
+    /// Visits the rows of a range: the cached ones, and the stored ones that have not changed.
+    fn merge(
+        &self,
+        stored: &Stored<'_>,
+        (from, to): (&[u8], Option<&[u8]>),
+        order: Order,
+        visit: stored::Visitor<'_>,
+    ) -> Result<(), Error> {
+        if to.is_some_and(|to| from >= to) {
+            return Ok(());
+        }
+        // The next change is the last one.
+        let mut changes = self.pinned.borrow_dependent().cache.range(from, to);
+        if order == Order::Forward {
+            changes.reverse();
+        }
+        let mut flow = ControlFlow::Continue(());
+        // Visits the changes up to a stored row, and then that row; without one, all changes that are left.
+        let mut visit_up_to = |mut row: Option<(&[u8], &[u8])>| {
+            let limit = row.map(|(key, _)| key);
+            let is_due = |key: &[u8]| match order {
+                Order::Forward => limit.is_none_or(|limit| key <= limit),
+                Order::Backward => limit.is_none_or(|limit| key >= limit),
+            };
+            while flow.is_continue()
+                && let Some((key, change)) = changes.pop_if(|(key, _)| is_due(key))
+            {
+                row = row.filter(|(stored, _)| **stored != *key);
+                if let Some(value) = &change.value {
+                    flow = visit(&key, value)?;
+                }
+            }
+            if let Some((key, value)) = row.filter(|_| flow.is_continue()) {
+                flow = visit(key, value)?;
+            }
+            Ok(flow)
+        };
+        stored.scan((from, to), order, &mut |key, value| visit_up_to(Some((key, value))))?;
+        visit_up_to(None).map(drop)
     }
 
-    fn read_options(&self) -> ReadOptions {
-        let mut options = ReadOptions::default();
-        options.set_snapshot(&self.pinned.borrow_dependent().snapshot);
-        options.fill_cache(self.fills_cache);
-        options
+    fn scan_in(&self, order: Order, (from, to): (&[u8], &[u8]), visit: Visitor<'_>) -> Result<(), RowsError> {
+        let scanned =
+            self.merge(&self.stored()?, (from, Some(to)), order, &mut |key, value| Ok(visit(key, value)));
+        Ok(scanned.map_err(|error| self.noted(error))?)
+    }
+
+    fn stored(&self) -> Result<Stored<'_>, Error> {
+        let Moment { snapshot, family, .. } = self.pinned.borrow_dependent();
+        let family = family.as_ref().ok_or(Error::NoReplica(self.cell.replica()))?;
+        let db = &self.pinned.borrow_owner().db;
+        Ok(Stored { db, family, snapshot: Some(snapshot), fills_cache: self.fills_cache })
+    }
+
+    fn noted(&self, error: Error) -> Error {
+        self.pinned.borrow_owner().noted(&self.cell, error)
     }
 }
 
 impl Rows for View {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, RowsError> {
-        let database = self.pinned.borrow_owner();
-        let row = get(&database.db, self.family()?, self.read_options(), key);
-        Ok(row.map_err(|error| database.noted(&self.cell, error))?)
+        match self.pinned.borrow_dependent().cache.get(key) {
+            Some(change) => Ok(change.value),
+            None => Ok(self.stored()?.get(key).map_err(|error| self.noted(error))?.map(|(value, _)| value)),
+        }
     }
 
-    fn scan(
-        &self,
-        from: &[u8],
-        to: &[u8],
-        visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
-    ) -> Result<(), RowsError> {
-        let database = self.pinned.borrow_owner();
-        let visit = &mut |key: &[u8], value: &[u8]| Ok(visit(key, value));
-        let scanned = rocks::scan(&database.db, self.family()?, self.read_options(), from, Some(to), visit);
-        Ok(scanned.map_err(|error| database.noted(&self.cell, error))?)
+    fn scan(&self, from: &[u8], to: &[u8], visit: Visitor<'_>) -> Result<(), RowsError> {
+        self.scan_in(Order::Forward, (from, to), visit)
     }
 
-    fn scan_back(
-        &self,
-        from: &[u8],
-        to: &[u8],
-        visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
-    ) -> Result<(), RowsError> {
-        let database = self.pinned.borrow_owner();
-        let visit = &mut |key: &[u8], value: &[u8]| Ok(visit(key, value));
-        let scanned = rocks::scan_back(&database.db, self.family()?, self.read_options(), (from, to), visit);
-        Ok(scanned.map_err(|error| database.noted(&self.cell, error))?)
+    fn scan_back(&self, from: &[u8], to: &[u8], visit: Visitor<'_>) -> Result<(), RowsError> {
+        self.scan_in(Order::Backward, (from, to), visit)
     }
-}
-
-pub(super) fn get(
-    db: &Db,
-    family: &impl AsColumnFamilyRef,
-    options: ReadOptions,
-    key: &[u8],
-) -> Result<Option<Bytes>, Error> {
-    let row = rocks::get(db, family, options, key)?;
-    Ok(row.map(|row| Bytes::copy_from_slice(&row)))
 }

@@ -16,7 +16,7 @@ use roomkeeper_room::{Rows, Write};
 use roomkeeper_storage::{DataOptions, DataStore, LogEngine, ReplicaStore};
 use roomkeeper_types::{LogIndex, ReplicaId};
 
-use crate::support::{all_rows, append, entries, entry, put, write};
+use crate::support::{all_rows, append, entries, entry, message, put, write};
 
 const REPLICA: ReplicaId = ReplicaId(1);
 const ORDERS: &str = "ROOMKEEPER_STORAGE_CRASH_CHILD";
@@ -120,9 +120,13 @@ fn step(number: u64) -> Vec<Write> {
     for part in 0..3 {
         writes.push(put(row(number * 7 + part), format!("{number} {}", "x".repeat(400))));
     }
-    match number % 5 {
-        0 => writes.push(Write::Delete(Bytes::from(row(number * 3)))),
+    writes.push(Write::Insert(message(0, number), format!("message {number}").into()));
+    match number % 25 {
+        0 | 5 | 10 => writes.push(Write::Delete(Bytes::from(row(number * 3)))),
         1 => writes.push(Write::DeleteRange(Bytes::from(row(number)), Bytes::from(row(number + 4)))),
+        // These rewrite blocks.
+        2 | 12 => writes.push(Write::Delete(message(0, number / 2))),
+        3 | 13 => writes.push(put(message(0, number / 3), format!("redacted by {number}"))),
         _ => {}
     }
     writes
@@ -134,11 +138,13 @@ fn last_step(store: &ReplicaStore) -> u64 {
 }
 
 fn small_buffers() -> DataOptions {
-    DataOptions { write_buffer_bytes: 128 << 10, ..DataOptions::default() }
+    DataOptions { write_cache_bytes: 16 << 10, write_buffer_bytes: 128 << 10, ..DataOptions::default() }
 }
 
 fn write_data(dir: &Path) {
-    let store = DataStore::open_with(dir, small_buffers()).unwrap().replica(REPLICA).unwrap();
+    let data = DataStore::open_with(dir, small_buffers()).unwrap();
+    data.enable_blocks();
+    let store = data.replica(REPLICA).unwrap();
     for number in last_step(&store) + 1.. {
         write(&store, &step(number));
         say("wrote", number);

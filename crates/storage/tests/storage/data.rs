@@ -133,7 +133,7 @@ fn unflushed_bytes_grow_with_any_write_and_are_none_after_a_flush() {
 #[test]
 fn memtables_of_all_replicas_over_their_bound_are_written_out_without_being_asked() {
     let dir = tempfile::tempdir().unwrap();
-    let options = DataOptions { unflushed_bytes: 4 << 20, ..DataOptions::default() };
+    let options = DataOptions { unflushed_bytes: 4 << 20, write_cache_bytes: 1, ..DataOptions::default() };
     let data = DataStore::open_with(dir.path(), options).unwrap();
     let stores: Vec<_> = (1..=8).map(|id| data.replica(ReplicaId(id)).unwrap()).collect();
     // 4 MB each: none fills its own memtable.
@@ -382,10 +382,10 @@ fn damage_met_while_compacting_is_put_down_to_the_replica_that_has_it() {
         let rows = [put("row 000000", round.to_string()), put("row 000999", round.to_string())];
         let written = store.write(&rows).and_then(|()| store.flush());
         std::thread::sleep(Duration::from_millis(20));
-        written.and_then(|()| innocent.write(&[put("a", "1")])).err()
+        written.and_then(|()| innocent.flush()).err()
     });
     assert!(matches!(refused, Some(Error::Corrupt { .. })), "{refused:?}");
-    innocent.write(&[put("a", "1")]).unwrap_err();
+    innocent.flush().unwrap_err();
     assert!(store.damage().borrow().is_some(), "nobody knows whose it is");
     assert!(innocent.damage().borrow().is_none(), "put down to another replica");
 }

@@ -5,6 +5,7 @@
 mod crash;
 mod damage;
 mod data;
+mod data_model;
 mod full_disk;
 mod log;
 mod log_model;

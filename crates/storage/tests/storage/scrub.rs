@@ -9,7 +9,7 @@ use roomkeeper_room::{Rows, Write};
 use roomkeeper_storage::{DataStore, LogEngine};
 use roomkeeper_types::{LogIndex, ReplicaId};
 
-use crate::support::{all_rows, append, entry, files, put, write};
+use crate::support::{all_rows, append, entry, files, message, put, write};
 
 const TEXTS: [&str; 3] = ["Qx7-vK2_mZ9+aT4", "pL0=wR8/cN5.hY1", "Jd3,sB6;uF!gE?o"];
 
@@ -39,10 +39,34 @@ fn overwritten_and_deleted_rows_leave_the_tables() {
 }
 
 #[test]
+fn redacted_and_trimmed_messages_leave_their_block() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = DataStore::open(dir.path()).unwrap();
+    data.enable_blocks();
+    let store = data.replica(ReplicaId(1)).unwrap();
+    let texts = (1..).zip([TEXTS[0], "stays", TEXTS[1], TEXTS[2]]);
+    let padded = |text: &str| format!("{text}{:500}", "").into();
+    write(
+        &store,
+        &texts.map(|(offset, text)| Write::Insert(message(0, offset), padded(text))).collect::<Vec<_>>(),
+    );
+    store.scrub().unwrap();
+    assert!(TEXTS.iter().all(|text| is_in(dir.path(), text)));
+
+    write(&store, &[Write::Delete(message(0, 1)), put(message(0, 3), "redacted")]);
+    store.scrub().unwrap();
+    assert_eq!(TEXTS.map(|text| is_in(dir.path(), text)), [false, false, true]);
+    let left: Vec<_> =
+        all_rows(&store).unwrap().into_iter().map(|(_, value)| value.trim_end().to_owned()).collect();
+    assert_eq!(left, ["stays", "redacted", TEXTS[2]]);
+}
+
+#[test]
 fn scrub_waits_for_an_older_view_and_then_removes_what_the_view_kept() {
     let dir = tempfile::tempdir().unwrap();
     let store = DataStore::open(dir.path()).unwrap().replica(ReplicaId(1)).unwrap();
-    write(&store, &[put("a", TEXTS[0])]);
+    // A deleted range bypasses the cache, so that the view needs this value from RocksDB.
+    write(&store, &[put("a", TEXTS[0]), Write::DeleteRange("x".into(), "y".into())]);
     let view = store.view();
     write(&store, &[put("a", "redacted")]);
     // One table with both values.

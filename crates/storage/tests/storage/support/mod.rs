@@ -4,9 +4,10 @@ use std::ops::{ControlFlow, Range};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use roomkeeper_room::message_log::keys;
 use roomkeeper_room::{Rows, RowsError, Write};
 use roomkeeper_storage::{Error, GroupLog, ReplicaStore};
-use roomkeeper_types::LogIndex;
+use roomkeeper_types::{LifeId, LogIndex, Offset, ShardId};
 
 pub(crate) fn entry(index: u64) -> Bytes {
     Bytes::from(format!("entry {index}"))
@@ -25,6 +26,15 @@ pub(crate) async fn append(log: &GroupLog, first: u64, entries: Vec<Bytes>) -> R
 
 pub(crate) fn put(key: impl Into<Bytes>, value: impl Into<Bytes>) -> Write {
     Write::Put(key.into(), value.into())
+}
+
+pub(crate) fn life(room: u64) -> LifeId {
+    LifeId { shard: ShardId(0), index: room, ordinal: 0 }
+}
+
+/// The key of a room's message.
+pub(crate) fn message(room: u64, offset: u64) -> Bytes {
+    keys::message(life(room), Offset(offset)).to_vec().into()
 }
 
 /// Writes as soon as the disk takes it.

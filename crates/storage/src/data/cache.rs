@@ -1,0 +1,133 @@
+//! A replica's write-back cache: its newest changes, which RocksDB does not have yet.
+//!
+//! The cache only grows, and is replaced by an empty one once its changes are written back. A reader of an earlier moment
+//! therefore needs only the number of changes at that moment.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::{Mutex, RwLock};
+use roomkeeper_room::Write;
+use smallvec::SmallVec;
+
+use super::block::Block;
+
+/// Keys of messages and ids need no allocation.
+pub(super) type Key = SmallVec<[u8; 40]>;
+
+/// What became of a row since the cache began.
+#[derive(Clone)]
+pub(super) struct Change {
+    /// `None`: the row is deleted.
+    pub value: Option<Bytes>,
+    /// Whether RocksDB is known to have no such row.
+    pub is_new: bool,
+}
+
+struct Version {
+    change: Change,
+    /// The place of the row's previous version.
+    previous: Option<usize>,
+}
+
+/// Changes of rows, sorted by key.
+#[derive(Default)]
+pub(super) struct Changes {
+    /// In the order of the writes.
+    versions: Vec<Version>,
+    /// The place of each row's latest version.
+    latest: BTreeMap<Key, usize>,
+    bytes: usize,
+}
+
+impl Changes {
+    /// Records a write. Of a range, only the cached rows are deleted.
+    pub(super) fn add(&mut self, write: &Write) {
+        match write {
+            Write::Insert(key, value) => self.change(key, Some(value), true),
+            Write::Put(key, value) => self.change(key, Some(value), false),
+            Write::Delete(key) => self.change(key, None, false),
+            Write::DeleteRange(from, to) => {
+                self.latest.retain(|key, _| !(&from[..]..&to[..]).contains(&&key[..]))
+            }
+        }
+    }
+
+    fn change(&mut self, key: &[u8], value: Option<&Bytes>, is_insert: bool) {
+        self.bytes += size_of::<Version>() + key.len() + value.map_or(0, Bytes::len);
+        let previous = self.latest.insert(Key::from_slice(key), self.versions.len());
+        let is_new = previous.map_or(is_insert, |place| self.versions[place].change.is_new);
+        self.versions.push(Version { change: Change { value: value.cloned(), is_new }, previous });
+    }
+
+    /// The memory that they take, about; 0 if there are none.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Each row's latest change, in key order.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&[u8], &Change)> {
+        self.latest.iter().map(|(key, &place)| (&key[..], &self.versions[place].change))
+    }
+
+    /// A row's latest change.
+    pub(super) fn get(&self, key: &[u8]) -> Option<&Change> {
+        self.latest.get(key).map(|&place| &self.versions[place].change)
+    }
+
+    /// The latest change among the first `count`, of the row whose latest version is at `place`.
+    fn before(&self, count: usize, place: usize) -> Option<&Change> {
+        let mut places = std::iter::successors(Some(place), |&place| self.versions[place].previous);
+        places.find(|&place| place < count).map(|place| &self.versions[place].change)
+    }
+}
+
+/// What a replica keeps in memory between two writes to RocksDB.
+#[derive(Default)]
+pub(super) struct Cache {
+    /// They never get a [`Write::DeleteRange`], which readers would miss.
+    pub changes: RwLock<Changes>,
+    /// The stored block that was read last. Retention reads all its messages, one at a time.
+    pub last_block: Mutex<Option<Block>>,
+}
+
+impl Cache {
+    /// The latest state of a row, if the cache knows it.
+    pub(super) fn get(&self, key: &[u8]) -> Option<Change> {
+        let changed = self.changes.read().get(key).cloned();
+        changed.or_else(|| {
+            Some(Change { value: Some(self.last_block.lock().as_ref()?.get(key)?), is_new: false })
+        })
+    }
+}
+
+/// A cache as it was at one moment.
+#[derive(Default)]
+pub(super) struct CacheView {
+    cache: Arc<Cache>,
+    count: usize,
+}
+
+impl CacheView {
+    /// The cache as it is now, and the result of `meanwhile`, during which it does not change.
+    pub(super) fn new<T>(cache: &Arc<Cache>, meanwhile: impl FnOnce() -> T) -> (Self, T) {
+        let changes = cache.changes.read();
+        (Self { cache: cache.clone(), count: changes.versions.len() }, meanwhile())
+    }
+
+    pub(super) fn get(&self, key: &[u8]) -> Option<Change> {
+        let changes = self.cache.changes.read();
+        changes.before(self.count, *changes.latest.get(key)?).cloned()
+    }
+
+    /// Copies the changes of a range that is not empty, so that a slow reader does not hold up the writer.
+    pub(super) fn range(&self, from: &[u8], to: Option<&[u8]>) -> Vec<(Key, Change)> {
+        let changes = self.cache.changes.read();
+        let range = (Bound::Included(from), to.map_or(Bound::Unbounded, Bound::Excluded));
+        let rows = changes.latest.range::<[u8], _>(range);
+        rows.filter_map(|(key, &place)| Some((key.clone(), changes.before(self.count, place)?.clone())))
+            .collect()
+    }
+}

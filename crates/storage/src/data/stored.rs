@@ -1,0 +1,110 @@
+//! Reads the rows that RocksDB has of a replica. Each message of a [block](super::block) appears as its own row.
+
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use rocksdb::{BoundColumnFamily, ReadOptions, Snapshot};
+use roomkeeper_room::keys::successor;
+use roomkeeper_room::message_log::keys::{self, end_of_messages};
+
+use super::block::{self, Block};
+use crate::Error;
+use crate::rocks::{self, Db, Visited};
+
+/// Is shown a row's key and value.
+pub(super) type Visitor<'v> = &'v mut dyn FnMut(&[u8], &[u8]) -> Visited;
+
+/// The direction of a scan.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Order {
+    Forward,
+    Backward,
+}
+
+/// A replica's column family.
+pub(super) struct Stored<'db> {
+    pub db: &'db Db,
+    pub family: &'db Arc<BoundColumnFamily<'db>>,
+    /// `None`: the latest rows.
+    pub snapshot: Option<&'db Snapshot<'db>>,
+    pub fills_cache: bool,
+}
+
+impl Stored<'_> {
+    /// A row's value, and the block that holds it, if one does.
+    pub(super) fn get(&self, key: &[u8]) -> Result<Option<(Bytes, Option<Block>)>, Error> {
+        if let Some(value) = rocks::get(self.db, self.family, self.options(), key)? {
+            return Ok(Some((Bytes::copy_from_slice(&value), None)));
+        }
+        self.next_of_life(key, |found, value| {
+            let value = Bytes::copy_from_slice(value);
+            Ok(match Block::read(found, &value)? {
+                Some(block) => block.get(key).map(|message| (message, Some(block))),
+                // Since the first read, its block may have lost all other messages.
+                None => (found == key).then_some((value, None)),
+            })
+        })
+    }
+
+    /// Visits the rows from `from` (inclusive) to `to` (exclusive; `None`: the end, when going forward).
+    pub(super) fn scan(
+        &self,
+        (from, to): (&[u8], Option<&[u8]>),
+        order: Order,
+        visit: Visitor<'_>,
+    ) -> Result<(), Error> {
+        let mut visit = |key: &[u8], value: &[u8]| match (order, key < from, to.is_some_and(|to| key >= to)) {
+            (_, false, false) => visit(key, value),
+            (Order::Forward, _, true) | (Order::Backward, true, _) => Ok(ControlFlow::Break(())),
+            _ => Ok(ControlFlow::Continue(())),
+        };
+        let mut visit = |key: &[u8], value: &[u8]| {
+            let Some(mut messages) = block::unpack(key, value)? else { return visit(key, value) };
+            if order == Order::Backward {
+                messages.reverse();
+            }
+            for ((life, offset), value) in messages {
+                if visit(&keys::message(life, offset), value)?.is_break() {
+                    return Ok(ControlFlow::Break(()));
+                }
+            }
+            Ok(ControlFlow::Continue(()))
+        };
+        // The range may end within a block, whose key is then beyond it.
+        match (order, to) {
+            (Order::Backward, Some(to)) => {
+                let next = self.next_of_life(to, |key, _| Ok(Some(successor(key.to_vec()))))?;
+                let range = (from, next.as_deref().unwrap_or(to));
+                rocks::scan_back(self.db, self.family, self.options(), range, &mut visit)
+            }
+            _ => {
+                let end = to.and_then(end_of_messages);
+                rocks::scan(self.db, self.family, self.options(), from, end.as_deref().or(to), &mut visit)
+            }
+        }
+    }
+
+    /// If `key` lies among the messages of a life, reads the first RocksDB row of that life at or after it.
+    fn next_of_life<T>(
+        &self,
+        key: &[u8],
+        read: impl Fn(&[u8], &[u8]) -> Result<Option<T>, Error>,
+    ) -> Result<Option<T>, Error> {
+        let (Some(end), mut found) = (end_of_messages(key), None) else { return Ok(None) };
+        rocks::scan(self.db, self.family, self.options(), key, Some(&end), &mut |key, value| {
+            found = read(key, value)?;
+            Ok(ControlFlow::Break(()))
+        })?;
+        Ok(found)
+    }
+
+    fn options(&self) -> ReadOptions {
+        let mut options = ReadOptions::default();
+        if let Some(snapshot) = self.snapshot {
+            options.set_snapshot(snapshot);
+        }
+        options.fill_cache(self.fills_cache);
+        options
+    }
+}

@@ -1,0 +1,54 @@
+//! What RocksDB gets from the write-back cache.
+
+use std::ops::ControlFlow;
+
+use bytes::Bytes;
+use rocksdb::ReadOptions;
+use roomkeeper_room::Write;
+use roomkeeper_room::message_log::keys;
+use roomkeeper_types::{LifeId, Offset, ReplicaId, ShardId};
+
+use super::{DataOptions, DataStore};
+use crate::rocks;
+
+fn key(offset: u64) -> Bytes {
+    keys::message(LifeId { shard: ShardId(0), index: 1, ordinal: 0 }, Offset(offset)).to_vec().into()
+}
+
+/// The rows that RocksDB has of the first replica.
+fn stored_rows(data: &DataStore) -> usize {
+    let (database, mut count) = (data.database(), 0);
+    let family = database.family(&super::keys::family(ReplicaId(1), 1)).unwrap();
+    let mut visit = |_: &[u8], _: &[u8]| {
+        count += 1;
+        Ok(ControlFlow::Continue(()))
+    };
+    rocks::scan(&database.db, &family, ReadOptions::default(), &[], None, &mut visit).unwrap();
+    count
+}
+
+#[test]
+fn messages_of_many_writes_share_a_row_only_once_blocks_are_enabled() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = DataStore::open(dir.path()).unwrap();
+    let store = data.replica(ReplicaId(1)).unwrap();
+    for (offsets, rows) in [(1..=10, 10), (11..=20, 11)] {
+        offsets.for_each(|offset| store.write(&[Write::Insert(key(offset), "text".into())]).unwrap());
+        store.flush().unwrap();
+        assert_eq!(stored_rows(&data), rows);
+        data.enable_blocks();
+    }
+}
+
+#[test]
+fn cache_is_written_back_when_full_and_is_smaller_on_a_node_with_many_replicas() {
+    let dir = tempfile::tempdir().unwrap();
+    let options = DataOptions { write_cache_bytes: 10_000, ..DataOptions::default() };
+    assert_eq!([1, 64, 640].map(|replicas| options.write_cache_bytes_of(replicas)), [10_000, 10_000, 1_000]);
+    let data = DataStore::open_with(dir.path(), options).unwrap();
+    let store = data.replica(ReplicaId(1)).unwrap();
+    for (offset, rows) in [(1, 0), (2, 0), (3, 2), (4, 2), (5, 4)] {
+        store.write(&[Write::Insert(key(offset), vec![0; 5_000].into())]).unwrap();
+        assert_eq!(stored_rows(&data), rows);
+    }
+}
