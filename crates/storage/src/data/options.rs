@@ -44,6 +44,9 @@ const LEVEL_ZERO_FILES_MAX: i32 = 36;
 /// Files of a replica that are compacted together. Each has rows of all tables, so a compaction writes the whole next level
 /// anew. With RocksDB's default, 4, that took a fifth of the CPU time of publishes of 1 KiB.
 const LEVEL_ZERO_FILES: i32 = 12;
+/// Compactions begin a new file at each table. A file of new messages then often overlaps none in the next level, and moves there
+/// without being rewritten. The Rust bindings have no setter for this.
+const FILE_PER_TABLE: &str = "sst_partitioner_factory={id=SstPartitionerFixedPrefixFactory;length=1}";
 
 impl DataOptions {
     /// The size of each write-back cache on a node with this many replicas.
@@ -81,12 +84,14 @@ impl DataOptions {
         options.set_arena_block_size(64 << 10);
         options.set_max_write_buffer_number(3);
         options.set_level_zero_file_num_compaction_trigger(LEVEL_ZERO_FILES);
+        // About as large as those files together, because their compaction rewrites this level too. The default is 256 MiB.
+        options.set_max_bytes_for_level_base(32 << 20);
         // Writers that are told to wait come again: slowing them down would only put their turn off each time. What
         // is left is the full stop, at 36 files that wait to be compacted.
         options.set_level_zero_slowdown_writes_trigger(LEVEL_ZERO_FILES_MAX);
         options.set_level_zero_stop_writes_trigger(LEVEL_ZERO_FILES_MAX);
         options.set_soft_pending_compaction_bytes_limit(0);
         options.set_target_file_size_base(32 << 20);
-        options
+        options.get_options_from_string(FILE_PER_TABLE).expect("RocksDB knows this option")
     }
 }
