@@ -132,11 +132,13 @@ fn writes(chunks: Vec<Bytes>, tag: Option<RestoreTag>) -> Result<Vec<Write>, Err
     let mut writes = Vec::new();
     for chunk in chunks {
         for (key, value) in chunk::rows(chunk).ok_or_else(|| Error::restore("a chunk is malformed"))? {
-            let (key, value) = match tag {
-                Some(tag) => tag.row(key, value).map_err(Error::restore)?,
-                None => (key, value),
-            };
-            writes.push(Write::Insert(key, value));
+            writes.push(match tag {
+                Some(tag) => tag
+                    .row(key, value)
+                    .map(|(key, value)| Write::Insert(key, value))
+                    .map_err(Error::restore)?,
+                None => Write::Put(key, value),
+            });
         }
     }
     Ok(writes)

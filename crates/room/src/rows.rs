@@ -67,7 +67,8 @@ pub trait Rows {
 pub enum Write {
     /// Store a row.
     Put(Bytes, Bytes),
-    /// Store a row under a key that has none, so that the store need not look for one.
+    /// Store a shard's row under a key that has none. The store packs such messages into blocks, so meta must not use this: some of
+    /// its keys look like those of messages.
     Insert(Bytes, Bytes),
     /// Remove a row.
     Delete(Bytes),
