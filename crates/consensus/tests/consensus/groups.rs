@@ -62,6 +62,8 @@ async fn leader_stopped_another_leads_in_a_higher_epoch_and_the_first_catches_up
         statuses.find_map(|(place, status)| (status.role == Role::Leader).then_some((place, status.epoch)))
     })
     .await;
+    // Followers stop their ticks once they have had heartbeats, and must resume them.
+    tokio::time::sleep(10 * QUICK_ELECTIONS.heartbeat).await;
     let stopped = nodes.remove(lead);
     let member = stopped.member;
     stopped.stop().await;
