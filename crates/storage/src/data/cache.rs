@@ -32,6 +32,17 @@ struct Version {
     previous: Option<usize>,
 }
 
+/// The memory that a write takes in a cache, about.
+pub(super) fn cached_bytes(write: &Write) -> usize {
+    size_of::<Version>()
+        + match write {
+            Write::Delete(key) => key.len(),
+            Write::Insert(first, second) | Write::Put(first, second) | Write::DeleteRange(first, second) => {
+                first.len() + second.len()
+            }
+        }
+}
+
 /// Changes of rows, sorted by key.
 #[derive(Default)]
 pub(super) struct Changes {
@@ -45,6 +56,7 @@ pub(super) struct Changes {
 impl Changes {
     /// Records a write. Of a range, only the cached rows are deleted.
     pub(super) fn add(&mut self, write: &Write) {
+        self.bytes += cached_bytes(write);
         match write {
             Write::Insert(key, value) => self.change(key, Some(value), true),
             Write::Put(key, value) => self.change(key, Some(value), false),
@@ -56,7 +68,6 @@ impl Changes {
     }
 
     fn change(&mut self, key: &[u8], value: Option<&Bytes>, is_insert: bool) {
-        self.bytes += size_of::<Version>() + key.len() + value.map_or(0, Bytes::len);
         let previous = self.latest.insert(Key::from_slice(key), self.versions.len());
         let is_new = previous.map_or(is_insert, |place| self.versions[place].change.is_new);
         self.versions.push(Version { change: Change { value: value.cloned(), is_new }, previous });

@@ -11,8 +11,8 @@ use roomkeeper_room::message_log::keys::end_of_messages;
 use roomkeeper_types::ReplicaId;
 use tokio::sync::watch;
 
-use super::cache::{Cache, Changes};
-use super::store::{Database, OnStall};
+use super::cache::{Cache, Changes, cached_bytes};
+use super::store::Database;
 use super::stored::Stored;
 use super::{keys, write_back};
 use crate::Error;
@@ -111,48 +111,45 @@ impl Cell {
         Ok(Some(value))
     }
 
-    /// Makes all writes, or none. A full cache is written back first. Writes that delete a range bypass the cache.
+    /// Makes all writes, or none. If they do not fit, the cache is written back first. They bypass it if they are larger, or delete a range.
     pub(super) fn write(&self, database: &Database, writes: &[Write]) -> Result<(), Error> {
         let _one_at_a_time = match is_memory_only() {
             true => self.changing.try_lock().ok_or(Error::NotInMemory)?,
             false => self.changing.lock(),
         };
-        let ranges = deleted_ranges(writes);
-        if !ranges.is_empty() || self.cached_bytes() >= database.write_cache_bytes() {
-            self.empty_cache(database, OnStall::Fail)?;
+        let (ranges, bytes) = (deleted_ranges(writes), writes.iter().map(cached_bytes).sum::<usize>());
+        let bytes_max = database.write_cache_bytes();
+        let is_cached = ranges.is_empty() && bytes <= bytes_max;
+        if !is_cached || self.cached_bytes() + bytes > bytes_max {
+            self.empty_cache(database)?;
         }
         let add_to = |changes: &mut Changes| writes.iter().for_each(|write| changes.add(write));
-        if ranges.is_empty() {
+        if is_cached {
             add_to(&mut self.cache()?.changes.write());
             return Ok(());
         }
         let mut changes = Changes::default();
         add_to(&mut changes);
-        self.store(database, (&ranges, &changes), OnStall::Fail)
+        self.store(database, (&ranges, &changes))
     }
 
     /// Moves the cache's changes into RocksDB, in one atomic step. Blocks.
-    pub(super) fn write_back(&self, database: &Database, on_stall: OnStall) -> Result<(), Error> {
+    pub(super) fn write_back(&self, database: &Database) -> Result<(), Error> {
         let _one_at_a_time = self.changing.lock();
-        self.empty_cache(database, on_stall)
+        self.empty_cache(database)
     }
 
-    fn empty_cache(&self, database: &Database, on_stall: OnStall) -> Result<(), Error> {
+    fn empty_cache(&self, database: &Database) -> Result<(), Error> {
         let cache = self.cache()?;
         let changes = cache.changes.read();
-        if changes.bytes() > 0 { self.store(database, (&[], &changes), on_stall) } else { Ok(()) }
+        if changes.bytes() > 0 { self.store(database, (&[], &changes)) } else { Ok(()) }
     }
 
     /// Writes to RocksDB, and begins a new cache.
-    fn store(
-        &self,
-        database: &Database,
-        changes: (&[Range<&[u8]>], &Changes),
-        on_stall: OnStall,
-    ) -> Result<(), Error> {
+    fn store(&self, database: &Database, changes: (&[Range<&[u8]>], &Changes)) -> Result<(), Error> {
         let family = self.family(database)?;
         let batch = write_back::batch(&latest(database, &family), changes, database.makes_blocks())?;
-        database.write_rows(batch, on_stall)?;
+        database.write_rows(batch)?;
         if let Some(current) = &mut *self.current.write() {
             current.cache = Arc::default();
         }

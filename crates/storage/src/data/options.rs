@@ -9,7 +9,7 @@ use crate::rocks;
 pub struct DataOptions {
     /// Cache of table blocks, filters and indexes, for all replicas together.
     pub block_cache_bytes: usize,
-    /// A replica's write-back cache, which one write may exceed. With more than 64 replicas, each gets a part of 64 such caches.
+    /// A replica's write-back cache. With more than 64 replicas, each gets a part of 64 such caches.
     pub write_cache_bytes: usize,
     /// A replica's memtable; full, it is written out in the background.
     pub write_buffer_bytes: usize,

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 
 use super::SnapshotFiles;
 use super::cell::Cell;
-use super::store::{Database, OnStall};
+use super::store::Database;
 use super::view::View;
 use crate::{Error, rocks};
 
@@ -156,9 +156,13 @@ impl ReplicaStore {
 
     /// Moves the cache into a memtable, and fails if the database takes no writes. Blocks.
     fn write_back(&self) -> Result<(), Error> {
-        let written =
-            self.database.takes_writes().and_then(|()| self.cell.write_back(&self.database, OnStall::Wait));
-        written.map_err(|error| self.noted(error))
+        loop {
+            // The first call waits for the end of a stall, without holding up the replica's writer.
+            match self.database.takes_writes().and_then(|()| self.cell.write_back(&self.database)) {
+                Err(Error::Stalled { .. }) => {}
+                written => return written.map_err(|error| self.noted(error)),
+            }
+        }
     }
 
     fn family(&self) -> Result<Arc<BoundColumnFamily<'_>>, Error> {

@@ -43,13 +43,6 @@ pub(super) struct Database {
     held_up: RwLock<()>,
 }
 
-/// What a write does while RocksDB waits for its flushes or compactions.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum OnStall {
-    Fail,
-    Wait,
-}
-
 impl fmt::Debug for DataStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("DataStore").field("path", &self.database.db.path()).finish_non_exhaustive()
@@ -140,6 +133,7 @@ impl DataStore {
 
     /// Interrupts that and [`ReplicaStore::scrub`], now and later. Call it only after the last write. Blocks.
     pub fn cancel_scrubs(&self) {
+        self.database.write_back_all();
         self.database.db.scrubber.cancel(&self.database.db);
     }
 
@@ -212,19 +206,23 @@ impl DataStore {
     }
 }
 
-/// RocksDB flushes its memtables as it closes. If a cache does not get there, the next start applies its entries again.
 impl Drop for Database {
     fn drop(&mut self) {
-        let cells: Vec<_> = self.replicas.lock().values().cloned().collect();
-        for cell in cells {
-            if let Err(error) = cell.write_back(self, OnStall::Fail) {
-                tracing::warn!(replica = %cell.replica(), %error, "the newest rows stay only in the log");
-            }
-        }
+        self.write_back_all();
     }
 }
 
 impl Database {
+    /// RocksDB flushes its memtables as it closes. If a cache does not get there, the next start applies its entries again.
+    fn write_back_all(&self) {
+        let cells: Vec<_> = self.replicas.lock().values().cloned().collect();
+        for cell in cells {
+            if let Err(error) = cell.write_back(self) {
+                tracing::warn!(replica = %cell.replica(), %error, "the newest rows stay only in the log");
+            }
+        }
+    }
+
     pub(super) fn makes_blocks(&self) -> bool {
         self.makes_blocks.load(Ordering::Relaxed)
     }
@@ -260,11 +258,11 @@ impl Database {
         self.hold_up(|| self.db.write_opt(batch, &options).map_err(Error::rocks("writing a row of the node")))
     }
 
-    /// Writes a replica's rows.
-    pub(super) fn write_rows(&self, batch: WriteBatch, on_stall: OnStall) -> Result<(), Error> {
+    /// Writes a replica's rows, or fails at once if RocksDB has stalled.
+    pub(super) fn write_rows(&self, batch: WriteBatch) -> Result<(), Error> {
         let mut options = WriteOptions::default();
         options.disable_wal(true);
-        options.set_no_slowdown(on_stall == OnStall::Fail);
+        options.set_no_slowdown(true);
         let free = self.held_up.try_read();
         if free.is_none() && is_memory_only() {
             return Err(Error::NotInMemory);

@@ -41,14 +41,14 @@ fn messages_of_many_writes_share_a_row_only_once_blocks_are_enabled() {
 }
 
 #[test]
-fn cache_is_written_back_when_full_and_is_smaller_on_a_node_with_many_replicas() {
+fn cache_never_exceeds_its_size_and_is_smaller_on_a_node_with_many_replicas() {
     let dir = tempfile::tempdir().unwrap();
     let options = DataOptions { write_cache_bytes: 10_000, ..DataOptions::default() };
     assert_eq!([1, 64, 640].map(|replicas| options.write_cache_bytes_of(replicas)), [10_000, 10_000, 1_000]);
     let data = DataStore::open_with(dir.path(), options).unwrap();
     let store = data.replica(ReplicaId(1)).unwrap();
-    for (offset, rows) in [(1, 0), (2, 0), (3, 2), (4, 2), (5, 4)] {
-        store.write(&[Write::Insert(key(offset), vec![0; 5_000].into())]).unwrap();
+    for (offset, (bytes, rows)) in (1..).zip([(4_000, 0), (4_000, 0), (4_000, 2), (10_000, 4), (4_000, 4)]) {
+        store.write(&[Write::Insert(key(offset), vec![0; bytes].into())]).unwrap();
         assert_eq!(stored_rows(&data), rows);
     }
 }

@@ -141,7 +141,7 @@ proptest! {
     #[test]
     fn store_and_its_views_read_like_a_map(
         steps in vec((any_step(), vec((any_bound(), any_bound(), 1..40_usize), 3)), 20..80),
-        cache_bytes in prop_oneof![Just(1), Just(4 << 10), Just(64 << 10)],
+        cache_bytes in prop_oneof![Just(1), Just(16 << 10), Just(256 << 10)],
     ) {
         let dir = tempfile::tempdir().unwrap();
         let (mut data, mut store) = open(dir.path(), cache_bytes);
