@@ -53,7 +53,10 @@ impl RestoreDir {
         let mut file = File::create(&marker).map_err(failed)?;
         file.write_all(source.as_bytes()).and_then(|()| file.sync_all()).map_err(failed)?;
         File::open(path).and_then(|folder| folder.sync_all()).map_err(failed)?;
-        Ok(Self { dir: DataDir::open_locked(path, files, Format::UNMARKED, lock)?, founder })
+        let dir = DataDir::open_locked(path, files, Format::UNMARKED, lock)?;
+        // Every backup has a format that allows them.
+        dir.data.enable_blocks();
+        Ok(Self { dir, founder })
     }
 
     /// The addresses, zone and weight of the node that will start here.
