@@ -145,7 +145,7 @@ impl Cell {
         if changes.bytes() > 0 { self.store(database, (&[], &changes)) } else { Ok(()) }
     }
 
-    /// Writes to RocksDB, and begins a new cache.
+    /// Writes to RocksDB, and begins a new cache: the old one's last block may be outdated.
     fn store(&self, database: &Database, changes: (&[Range<&[u8]>], &Changes)) -> Result<(), Error> {
         let family = self.family(database)?;
         let batch = write_back::batch(&latest(database, &family), changes, database.makes_blocks())?;

@@ -42,7 +42,8 @@ impl ReplicaStore {
     ///
     /// # Errors
     /// [`Error::Stalled`] and [`Error::NoSpace`]: to be tried again. It blocks while the cache is written back, or another replica
-    /// is made, replaced or removed; in [`from_memory`](crate::from_memory), a wait for the disk is [`Error::NotInMemory`].
+    /// is made, replaced or removed; in [`from_memory`](crate::from_memory), a wait for the disk is [`Error::NotInMemory`], and so
+    /// is rewriting many blocks.
     ///
     /// # Panics
     /// If a deleted range has only some of a life's messages.
@@ -130,8 +131,8 @@ impl ReplicaStore {
     /// Replaces all rows by those of exported files: ingested into a new column family, one synced pointer
     /// row switches, then the old family goes. A crash leaves either the old or the new rows. Blocks.
     ///
-    /// The files are moved into the database and must be on its file system. Writes made by others meanwhile
-    /// are lost with the old rows.
+    /// The files are moved into the database and must be on its file system. Writes of others wait, and then
+    /// change the new rows.
     pub fn install(&self, files: &SnapshotFiles) -> Result<(), Error> {
         self.cell.replace(&self.database, |family| self.ingest(family, files))
     }
@@ -154,7 +155,7 @@ impl ReplicaStore {
         rocks::scan(db, &family, read, &[], None, &mut |_, _| Ok(ControlFlow::Continue(())))
     }
 
-    /// Moves the cache into a memtable, and fails if the database takes no writes. Blocks.
+    /// Moves the cache into a memtable, and fails if the database takes no writes. Blocks for as long as RocksDB stalls, like a flush.
     fn write_back(&self) -> Result<(), Error> {
         loop {
             // The first call waits for the end of a stall, without holding up the replica's writer.

@@ -9,6 +9,10 @@ use super::block::{self, Block, Message};
 use super::cache::{Change, Changes};
 use super::stored::Stored;
 use crate::Error;
+use crate::reads::is_memory_only;
+
+/// The largest batch that a runtime's thread builds by rewriting blocks. Scattered redactions rewrite a block each.
+const INLINE_BYTES_MAX: usize = 1 << 20;
 
 /// The batch that deletes `ranges` and then makes `changes`. New messages go into blocks only if `makes_blocks`.
 pub(super) fn batch(
@@ -28,6 +32,9 @@ pub(super) fn batch(
         if message.is_some() && !is_new && !ranges.iter().any(|range| range.contains(&key)) {
             if *key < *rewritten {
                 continue;
+            }
+            if is_memory_only() && batch.size_in_bytes() > INLINE_BYTES_MAX {
+                return Err(Error::NotInMemory);
             }
             if let Some((_, Some(block))) = stored.get(key)? {
                 batch.delete_cf(family, &block.key);

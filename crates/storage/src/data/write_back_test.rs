@@ -4,12 +4,12 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use rocksdb::ReadOptions;
-use roomkeeper_room::Write;
 use roomkeeper_room::message_log::keys;
+use roomkeeper_room::{Rows, Write};
 use roomkeeper_types::{LifeId, Offset, ReplicaId, ShardId};
 
 use super::{DataOptions, DataStore};
-use crate::rocks;
+use crate::{Error, from_memory, rocks};
 
 fn key(offset: u64) -> Bytes {
     keys::message(LifeId { shard: ShardId(0), index: 1, ordinal: 0 }, Offset(offset)).to_vec().into()
@@ -51,4 +51,28 @@ fn cache_never_exceeds_its_size_and_is_smaller_on_a_node_with_many_replicas() {
         store.write(&[Write::Insert(key(offset), vec![0; bytes].into())]).unwrap();
         assert_eq!(stored_rows(&data), rows);
     }
+}
+
+#[test]
+fn runtime_thread_rewrites_a_few_blocks_but_not_many() {
+    const STEP: usize = 16;
+    let dir = tempfile::tempdir().unwrap();
+    let data = DataStore::open(dir.path()).unwrap();
+    data.enable_blocks();
+    let store = data.replica(ReplicaId(1)).unwrap();
+    let offsets = 1..=2_000;
+    let message = |offset| Write::Insert(key(offset), vec![0; 1_000].into());
+    store.write(&offsets.clone().map(message).collect::<Vec<_>>()).unwrap();
+    // A deleted range makes the write bypass the cache.
+    let deletions = |count| {
+        let messages = offsets.clone().step_by(STEP).take(count).map(|offset| Write::Delete(key(offset + 1)));
+        messages.chain([Write::DeleteRange("x".into(), "y".into())]).collect::<Vec<_>>()
+    };
+    let is_stored = |place: usize| store.get(&key((place * STEP + 2) as u64)).unwrap().is_some();
+
+    from_memory(|| store.write(&deletions(10))).unwrap();
+    assert!(matches!(from_memory(|| store.write(&deletions(120))), Err(Error::NotInMemory)));
+    assert_eq!([9, 10].map(is_stored), [false, true]);
+    store.write(&deletions(120)).unwrap();
+    assert_eq!([119, 120].map(is_stored), [false, true]);
 }
