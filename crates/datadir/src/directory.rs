@@ -300,6 +300,18 @@ mod tests {
     }
 
     #[test]
+    fn blocks_are_stored_only_once_the_directory_is_closed_to_older_releases() {
+        let dir = tempfile::tempdir().unwrap();
+        let open = || DataDir::open(dir.path(), &FileBudget::default()).unwrap();
+        let opened = open();
+        assert!(!opened.data.makes_blocks());
+        opened.mark(Format(3)).unwrap();
+        assert!(opened.data.makes_blocks());
+        drop(opened);
+        assert!(open().data.makes_blocks());
+    }
+
+    #[test]
     fn directory_is_closed_to_other_users() {
         let dir = tempfile::tempdir().unwrap();
         fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o755)).unwrap();

@@ -111,6 +111,12 @@ impl DataStore {
         self.database.makes_blocks.store(true, Ordering::Relaxed);
     }
 
+    /// Whether [blocks are enabled](Self::enable_blocks).
+    #[must_use]
+    pub fn makes_blocks(&self) -> bool {
+        self.database.makes_blocks()
+    }
+
     /// The age of the oldest disk read in flight; zero if there is none.
     #[must_use]
     pub fn read_stalled_for(&self) -> Duration {

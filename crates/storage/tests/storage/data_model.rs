@@ -185,7 +185,10 @@ proptest! {
 
 #[test]
 fn readers_miss_no_message_while_the_cache_is_written_back() {
-    const LAST: u64 = 20_000;
+    const ROUNDS: u64 = 200;
+    /// Several caches full.
+    const WRITES_PER_ROUND: u64 = 100;
+    const LAST: u64 = ROUNDS * WRITES_PER_ROUND;
     const KEPT: u64 = 50;
     let dir = tempfile::tempdir().unwrap();
     let (data, store) = open(dir.path(), 2 << 10);
@@ -193,35 +196,39 @@ fn readers_miss_no_message_while_the_cache_is_written_back() {
     let last_in = |rows: &dyn Rows| {
         rows.get(b"last").unwrap().map_or(0, |row| u64::from_be_bytes(row[..].try_into().unwrap()))
     };
-    std::thread::scope(|threads| {
-        let writer = threads.spawn(|| {
-            for offset in 1..=LAST {
-                let new = |room| Write::Insert(message(room, offset), "text".into());
-                let mut writes = vec![new(0), new(1), put("last", offset.to_be_bytes().to_vec())];
-                writes.extend(offset.checked_sub(KEPT).map(|trimmed| Write::Delete(message(0, trimmed))));
-                write(&store, &writes);
+    let append = |offset: u64| {
+        let new = |room| Write::Insert(message(room, offset), "text".into());
+        let mut writes = vec![new(0), new(1), put("last", offset.to_be_bytes().to_vec())];
+        writes.extend(offset.checked_sub(KEPT).map(|trimmed| Write::Delete(message(0, trimmed))));
+        write(&store, &writes);
+    };
+    let check = |view: &dyn Rows| {
+        let last = last_in(view);
+        let mut offsets = last.saturating_sub(KEPT) + 1..=last;
+        let mut visit = |key: &[u8], _: &[u8]| {
+            assert_eq!(key, message(0, offsets.next().unwrap()));
+            ControlFlow::Continue(())
+        };
+        view.scan(&message(0, last.saturating_sub(2 * KEPT)), &message(0, LAST + 1), &mut visit).unwrap();
+        assert_eq!(offsets.next(), None);
+        last
+    };
+    for round in 0..ROUNDS {
+        let (written, before) = (round * WRITES_PER_ROUND, store.view());
+        std::thread::scope(|threads| {
+            let writer = threads.spawn(|| (written + 1..=written + WRITES_PER_ROUND).for_each(append));
+            if round % 20 == 0 {
+                // Flushes write back from another thread.
+                threads.spawn(|| store.flush().unwrap());
+            }
+            while !writer.is_finished() {
+                check(&store.view());
+                let newest = last_in(&store);
+                assert!(newest == 0 || store.get(&message(1, newest)).unwrap().is_some());
             }
         });
-        for round in 0.. {
-            let (is_finished, view) = (writer.is_finished(), store.view());
-            let last = last_in(&view);
-            let mut offsets = last.saturating_sub(KEPT) + 1..=last;
-            let mut visit = |key: &[u8], _: &[u8]| {
-                assert_eq!(key, message(0, offsets.next().unwrap()));
-                ControlFlow::Continue(())
-            };
-            view.scan(&message(0, last.saturating_sub(2 * KEPT)), &message(0, LAST + 1), &mut visit).unwrap();
-            assert_eq!(offsets.next(), None);
-            let newest = last_in(&store);
-            assert!(newest == 0 || store.get(&message(1, newest)).unwrap().is_some());
-            if is_finished {
-                assert_eq!(last, LAST);
-                break;
-            }
-            // Flushes write back from another thread.
-            if round % 1_000 == 999 {
-                store.flush().unwrap();
-            }
-        }
-    });
+        // However the threads were scheduled, this view has outlived write-backs.
+        assert_eq!(check(&before), written);
+    }
+    assert_eq!(check(&store.view()), LAST);
 }
