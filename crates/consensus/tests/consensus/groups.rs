@@ -57,13 +57,8 @@ async fn leader_stopped_another_leads_in_a_higher_epoch_and_the_first_catches_up
     let cluster = Cluster { timing: QUICK_ELECTIONS, ..Cluster::new() };
     let mut nodes = cluster.begin(&[1, 2, 3]).await;
     commit(&nodes, A).await;
-    let (lead, before) = eventually("a leader", || {
-        let mut statuses = nodes.iter().map(|node| node.group.status()).enumerate();
-        statuses.find_map(|(place, status)| (status.role == Role::Leader).then_some((place, status.epoch)))
-    })
-    .await;
     // Followers stop their ticks once they have had heartbeats, and must resume them.
-    tokio::time::sleep(10 * QUICK_ELECTIONS.heartbeat).await;
+    let (lead, before) = support::leader_after_heartbeats(&nodes).await;
     let stopped = nodes.remove(lead);
     let member = stopped.member;
     stopped.stop().await;

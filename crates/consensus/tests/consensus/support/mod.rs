@@ -25,6 +25,7 @@ use roomkeeper_types::{ClusterId, Epoch, NodeId, ReplicaId, ShardId};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tonic::transport::server::TcpIncoming;
 
 pub(crate) use valve::Flow;
@@ -291,6 +292,16 @@ pub(crate) async fn leader(nodes: &[TestNode]) -> usize {
             let status = node.group.status();
             status.role == Role::Leader && status.term_applied && status.quorum_acked.is_some()
         })
+    })
+    .await
+}
+
+/// Waits until a quorum has acked a leader's heartbeat that is ten intervals newer than the call; returns that leader's place and epoch.
+pub(crate) async fn leader_after_heartbeats(nodes: &[TestNode]) -> (usize, Epoch) {
+    let due = Instant::now() + 10 * TIMING.heartbeat;
+    eventually("heartbeats", || {
+        let mut statuses = nodes.iter().map(|node| node.group.status()).enumerate();
+        statuses.find_map(|(place, status)| (status.quorum_acked? >= due).then_some((place, status.epoch)))
     })
     .await
 }
