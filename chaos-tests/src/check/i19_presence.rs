@@ -79,11 +79,19 @@ fn is_flap(told: &Sub, member: &Sub, at: At) -> bool {
         Ordering::Equal => {
             let mut next = member.events.iter().filter(|(event, _)| *event >= at).map(|(_, event)| event);
             let comes_back = next.find(|event| !matches!(event, SubEvent::Redirect { .. }));
-            at.since(heard) < AWAY && !matches!(comes_back, Some(SubEvent::Resumed(_)))
+            at.since(heard) < AWAY
+                && !matches!(comes_back, Some(SubEvent::Resumed(_)))
+                && !is_just_back(member, at)
         }
         // Somebody who has not heard of the new owner yet.
         Ordering::Greater => false,
     }
+}
+
+/// Whether a subscription has just returned to the same owner on a new socket. Others may hear of its absence only afterwards.
+fn is_just_back(sub: &Sub, at: At) -> bool {
+    let mut recent = sub.resumes().filter(|(resumed, _)| *resumed < at && at.since(*resumed) < TOLD_WITHIN);
+    recent.any(|(resumed, place)| place.epoch == epoch_at(sub, resumed))
 }
 
 /// The epoch of the owner that a subscription was with then.
@@ -201,6 +209,21 @@ mod tests {
         back.resume(sub, 1, 5);
         back.company(other, "ann/a", "", "ann/a");
         assert_eq!(check(&back.load()).violations(), []);
+    }
+
+    #[test]
+    fn absence_may_be_announced_just_after_the_member_returned_to_the_same_owner() {
+        let violations = |epoch, pause| {
+            let (mut story, sub) = story();
+            let other = story.subscribe(1, 5);
+            story.resume_in(other, epoch);
+            story.resume_in(sub, epoch);
+            story.wait(pause);
+            story.company(other, "", "ann/a", "");
+            check(&story.load()).violations().len()
+        };
+        let soon = Duration::from_millis(20);
+        assert_eq!([violations(1, soon), violations(1, LONG), violations(2, soon)], [0, 1, 1]);
     }
 
     #[test]
