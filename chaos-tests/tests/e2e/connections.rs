@@ -152,7 +152,10 @@ async fn answers(url: String) -> bool {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn strangers_on_every_port_keep_out_neither_nodes_nor_health_checks_nor_clients() {
     raise_own_limit();
-    let mut cluster = Cluster::start_with(Setup { files: Some(1_024), ..Setup::plain(3) }).await.unwrap();
+    // The socket is not read until the end, so it answers no pings.
+    let settings = [("ROOMKEEPER_GATEWAY_PING_INTERVAL", "5m")];
+    let setup = Setup { files: Some(1_024), ..Setup::plain(3) };
+    let mut cluster = Cluster::start_with_settings(setup, &settings).await.unwrap();
     let mut socket = Socket::open(&socket_url(&cluster.url(0), "/v1/ws"), &[]).await.unwrap();
     socket.ok("hello", json!({ "user": "ann" })).await.unwrap();
     let mut crowd = Crowd::new();
