@@ -19,7 +19,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
     pub(crate) duration: Duration,
     /// Runs of each system in each row
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
     pub(crate) turns: u32,
     /// The Roomkeeper binary to measure
     #[arg(long, value_name = "FILE", default_value = "target/release/roomkeeper")]
@@ -34,7 +34,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "SERIES,…", value_delimiter = ',', conflicts_with_all = ["rows", "against", "json", "hold"])]
     pub(crate) growth: Vec<Series>,
     /// The sizes for --growth, instead of each series' own
-    #[arg(long, value_name = "N,…", value_delimiter = ',', requires = "growth", value_parser = RangedU64ValueParser::<usize>::new().range(1..))]
+    #[arg(long, value_name = "N,…", value_delimiter = ',', requires = "growth", conflicts_with_all = ["rows", "against", "json", "hold"], value_parser = RangedU64ValueParser::<usize>::new().range(1..))]
     pub(crate) sizes: Vec<usize>,
     /// Folder for the plots of --growth
     #[arg(long, value_name = "DIR", default_value = "docs/growth")]
@@ -48,7 +48,7 @@ pub(crate) struct Args {
     /// Folder for the servers' data, on the disk to measure; each run removes its own
     #[arg(long, value_name = "DIR", default_value = "target/comparison")]
     pub(crate) data: PathBuf,
-    /// The NATS server, 2.10 or later
+    /// The NATS server; `make compare` provides 2.15
     #[arg(long, value_name = "FILE", env = "NATS_SERVER", default_value = "nats-server")]
     pub(crate) nats_server: PathBuf,
     /// The Redis server

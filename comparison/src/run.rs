@@ -157,6 +157,7 @@ impl<'a, C: Cluster> Run<'a, C> {
     async fn hold(&self, load: Load) -> Result<Figures> {
         let mut running = self.start(load, self.cluster.create("rooms", load).await?).await?;
         println!("pids {}", self.pids.iter().map(u32::to_string).collect::<Vec<_>>().join(","));
+        eprintln!("The load runs until Ctrl-C.");
         loop {
             let mut figures = self.sample(&mut running, load, HOLD_INTERVAL).await?;
             figures.extend(latency_figures(running.take_latencies()));

@@ -78,12 +78,19 @@ impl Outcome {
 /// The goals refer to the peers, so a comparison of two builds has none.
 pub(crate) fn render(outcomes: &[Outcome], has_goals: bool) -> String {
     let goal = if has_goals { " Goal |" } else { "" };
-    let head = format!("| Load | Roomkeeper | Peer | Ratio |{goal} CPU µs per message | Peer's | Ratio |");
+    let head =
+        format!("| Load | Roomkeeper | Peer | Ratio |{goal} CPU µs per message | Peer's | CPU ratio |");
     let mut table = format!("{head}\n{}|\n", "|---".repeat(head.matches('|').count() - 1));
     for outcome in outcomes {
         table.extend(outcome.row.lines.iter().map(|line| outcome.line(*line, has_goals)));
     }
     table
+}
+
+/// Figures with their names, for a line of progress.
+pub(crate) fn format_figures<'f>(figures: impl IntoIterator<Item = (&'f Figure, &'f f64)>) -> String {
+    let named = figures.into_iter().map(|(figure, value)| format!("{figure:?} {}", format_number(*value)));
+    named.collect::<Vec<_>>().join("; ")
 }
 
 /// At least three digits, with thousands separated.

@@ -114,8 +114,8 @@ impl Comparison {
         });
         match run(system, row.scenario, &self.settings).await {
             Ok(figures) => {
-                let shown = row.lines.iter().filter_map(|(_, figure, _)| figures.get(figure));
-                eprintln!("{}", shown.map(|value| format!(" {value:.2}")).collect::<String>());
+                let shown = row.lines.iter().filter_map(|(_, figure, _)| figures.get_key_value(figure));
+                eprintln!(" {}", table::format_figures(shown));
                 record["figures"] = serde_json::to_value(&figures)?;
                 side.runs.push(figures);
             }

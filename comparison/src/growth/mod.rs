@@ -14,6 +14,7 @@ use crate::figures::{Figures, Summary};
 use crate::run::{Run, Settings};
 use crate::servers::Servers;
 use crate::systems::Roomkeeper;
+use crate::table::format_figures;
 use plot::Panel;
 
 /// The dimension that grows.
@@ -74,7 +75,7 @@ pub(crate) async fn measure(args: &Args, program: &Path, settings: &Settings) ->
             for (&size, runs) in sizes.iter().zip(&mut runs) {
                 eprint!("{size} {}, turn {turn} of {}: ", series.name(), args.turns);
                 let figures = run(program, series, size, settings).await?;
-                eprintln!("{}", serde_json::to_string(&figures)?);
+                eprintln!("{}", format_figures(&figures));
                 runs.push(figures);
             }
         }
