@@ -1,6 +1,6 @@
 //! Sizes, and the RocksDB options that follow from them.
 
-use rocksdb::{BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, Options};
+use rocksdb::{BlockBasedIndexType, BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, Options};
 
 use crate::rocks;
 
@@ -73,6 +73,10 @@ impl DataOptions {
         // Every message asks once for an id that is not there, to find duplicates.
         table.set_bloom_filter(10.0, false);
         table.set_whole_key_filtering(true);
+        // The filters of some 20 million ids outgrow the cache. A miss then reads a partition of 4 KiB, and not a file's whole
+        // filter of a megabyte. RocksDB partitions filters only along with the index.
+        table.set_partition_filters(true);
+        table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
         let mut options = Options::default();
         options.set_block_based_table_factory(&table);
         options.set_memtable_whole_key_filtering(true);

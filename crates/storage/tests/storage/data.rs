@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
+use rocksdb::{PerfContext, PerfMetric, PerfStatsLevel, perf};
 use roomkeeper_room::{Rows, RowsError, Write};
 use roomkeeper_storage::{DataOptions, DataStore, Error, ReplicaStore, SnapshotFiles, from_memory};
 use roomkeeper_types::ReplicaId;
@@ -84,6 +85,35 @@ fn row_on_disk_is_not_read_from_memory_before_it_is_there() {
     assert_eq!(from_memory(|| store.get(key)).unwrap(), row);
     from_memory(|| store.write(&[put("new", "1")])).unwrap();
     assert_eq!(from_memory(|| store.get(b"new")).unwrap().as_deref(), Some(&b"1"[..]));
+}
+
+/// Each new message looks up an id that is not there.
+#[test]
+fn lookup_reads_little_and_misses_no_row_when_the_filters_outgrow_the_cache() {
+    let dir = tempfile::tempdir().unwrap();
+    let options = DataOptions { block_cache_bytes: 32 << 10, ..DataOptions::default() };
+    let store = DataStore::open_with(dir.path(), options).unwrap().replica(REPLICA).unwrap();
+    let key = |row: u32| format!("row {row:06}");
+    store.write(&(0..100_000).map(|row| put(key(2 * row), "value")).collect::<Vec<_>>()).unwrap();
+    // The filters of new files are pinned, until a compaction.
+    store.scrub().unwrap();
+
+    perf::set_perf_stats(PerfStatsLevel::EnableCount);
+    let mut reads = PerfContext::default();
+    for row in (0..200_000).step_by(2_000) {
+        reads.reset();
+        assert_eq!(store.get(key(row + 1).as_bytes()).unwrap(), None);
+        let bytes = reads.metric(PerfMetric::BlockReadByte);
+        assert!(bytes < 16 << 10, "{bytes} bytes for one lookup");
+
+        // The filter is in the cache now, and the index is not.
+        assert!(matches!(
+            from_memory(|| store.get(key(row).as_bytes())),
+            Ok(Some(_)) | Err(RowsError::NotInMemory)
+        ));
+        let scanned = from_memory(|| rows_between(&store, &key(row), &key(row + 2_000)));
+        assert!(matches!(scanned.map(|rows| rows.len()), Ok(1_000) | Err(RowsError::NotInMemory)));
+    }
 }
 
 #[test]
