@@ -76,3 +76,29 @@ fn runtime_thread_rewrites_a_few_blocks_but_not_many() {
     store.write(&deletions(120)).unwrap();
     assert_eq!([119, 120].map(is_stored), [false, true]);
 }
+
+#[test]
+fn stall_refuses_a_write_that_does_not_fit_and_keeps_the_cache_for_the_flush() {
+    let dir = tempfile::tempdir().unwrap();
+    let options = DataOptions { write_cache_bytes: 10_000, ..DataOptions::default() };
+    let data = DataStore::open_with(dir.path(), options).unwrap();
+    let store = data.replica(ReplicaId(1)).unwrap();
+    let write = |offset| store.write(&[Write::Insert(key(offset), vec![0; 6_000].into())]);
+    let stop_at = |files| {
+        let family = data.database().family(&super::keys::family(ReplicaId(1), 1)).unwrap();
+        data.database().db.set_options_cf(&family, &[("level0_stop_writes_trigger", files)]).unwrap();
+    };
+    write(1).unwrap();
+    store.flush().unwrap();
+    stop_at("1");
+
+    write(2).unwrap();
+    assert!(matches!(write(3), Err(Error::Stalled { .. })));
+    std::thread::scope(|scope| {
+        let flush = scope.spawn(|| store.flush());
+        assert_eq!([2, 3].map(|offset| store.get(&key(offset)).unwrap().is_some()), [true, false]);
+        stop_at("36");
+        flush.join().unwrap().unwrap();
+    });
+    assert_eq!((stored_rows(&data), store.unflushed_bytes()), (2, 0));
+}
