@@ -1,24 +1,23 @@
 //! A flooded shard leaves the runtime to the heartbeats and to other groups.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 use roomkeeper_consensus::{Committed, GroupId, Machine, Member, Role, Run};
 use roomkeeper_room::RowsError;
 use roomkeeper_storage::ReplicaStore;
-use roomkeeper_types::{ReplicaId, ShardId};
-use tokio::sync::Notify;
+use roomkeeper_types::{NodeId, ReplicaId, ShardId};
+use tokio::time::Instant;
 
-use crate::support::{
-    Cluster, Counters, PATIENCE, TIMING, commit, elect, eventually, leader_after_heartbeats,
-};
+use crate::support::{Cluster, Counters, PATIENCE, TIMING, commit, elect, eventually};
 
 /// Keeps its thread busy with each command for as long as the gate is locked.
 #[derive(Clone, Default)]
 struct Slow {
     gate: Arc<Mutex<()>>,
-    began: Arc<Notify>,
+    began: Arc<AtomicUsize>,
 }
 
 impl Machine for Slow {
@@ -28,7 +27,7 @@ impl Machine for Slow {
 
     fn apply(&mut self, store: &ReplicaStore, entries: &[Committed]) -> Result<Run, RowsError> {
         if entries.iter().any(|entry| entry.payload.is_some()) {
-            self.began.notify_one();
+            self.began.fetch_add(1, Ordering::SeqCst);
             assert!(self.gate.try_lock_for(PATIENCE).is_some(), "applying blocked the runtime");
         }
         Counters.apply(store, entries)
@@ -39,18 +38,25 @@ impl Machine for Slow {
 #[tokio::test]
 async fn heartbeats_and_other_groups_go_on_while_a_large_run_is_applied() {
     let (_cluster, nodes) = Cluster::three().await;
-    elect(&nodes).await;
-    let (slow, member) = (Slow::default(), Member { replica: ReplicaId(100), node: nodes[0].member.node });
-    let (id, voters) = (GroupId::Shard(ShardId(0)), [member]);
-    let shard = nodes[0].consensus.open(id, member.replica, TIMING, slow.clone(), &voters).await.unwrap();
+    let lead = elect(&nodes).await;
+    let voters =
+        [1, 2, 3].map(|node| Member { replica: ReplicaId(100 + u64::from(node)), node: NodeId(node) });
+    let (slow, id, mut replicas) = (Slow::default(), GroupId::Shard(ShardId(0)), Vec::new());
+    for (node, voter) in nodes.iter().zip(&voters) {
+        replicas.push(node.consensus.open(id, voter.replica, TIMING, slow.clone(), &voters).await.unwrap());
+    }
+    // That node is already connected to the others.
+    let shard = &replicas[lead];
     shard.campaign().await.unwrap();
     let leads = || Some(shard.status()).filter(|status| status.role == Role::Leader && status.term_applied);
     eventually("the shard's leader", leads).await;
 
     let gate = slow.gate.lock();
     let meanwhile = async {
-        slow.began.notified().await;
-        leader_after_heartbeats(&nodes).await;
+        eventually("all replicas to apply", || (slow.began.load(Ordering::SeqCst) >= 3).then_some(())).await;
+        let due = Instant::now() + 10 * TIMING.heartbeat;
+        eventually("the shard's heartbeats", || shard.status().quorum_acked.filter(|acked| *acked >= due))
+            .await;
         commit(&nodes, Bytes::from_static(b"a")).await;
         drop(gate);
     };
