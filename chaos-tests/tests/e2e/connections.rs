@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use chaos_tests::cluster::{Cluster, Setup};
-use chaos_tests::probe::{Http, Socket, socket_url};
+use chaos_tests::probe::{Http, Socket, socket_url, text_at};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -142,6 +142,26 @@ async fn stranger(address: SocketAddr, words: &'static [u8], stop: Arc<AtomicBoo
     }
 }
 
+/// Waits until strangers displace each other at every port of the node.
+async fn wait_until_full(admin: SocketAddr) {
+    let end = Instant::now() + PATIENCE;
+    loop {
+        let metrics = text_at(&format!("http://{admin}/metrics")).await;
+        let is_full = |port: &str| {
+            metrics.iter().flat_map(|text| text.lines()).any(|line| {
+                line.starts_with("roomkeeper_connections_displaced_total")
+                    && line.contains(&format!("port=\"{port}\""))
+                    && !line.ends_with(" 0")
+            })
+        };
+        if ["client", "peer", "admin"].into_iter().all(is_full) {
+            return;
+        }
+        assert!(Instant::now() < end, "{metrics:?}");
+        sleep(Duration::from_millis(100)).await;
+    }
+}
+
 async fn answers(url: String) -> bool {
     let probe = async { Http::new(url)?.get("/healthz").await };
     timeout(Duration::from_secs(5), probe)
@@ -171,8 +191,9 @@ async fn strangers_on_every_port_keep_out_neither_nodes_nor_health_checks_nor_cl
             crowd.add(|stop| stranger(address, words, stop));
         }
     }
-    // Long enough for them to take every place.
-    sleep(Duration::from_secs(5)).await;
+    for k in 0..cluster.size() {
+        wait_until_full(cluster.addresses(k).admin).await;
+    }
     cluster.kill9(2).await.unwrap();
     cluster.start_node(2).await.unwrap();
     for k in 0..cluster.size() {
