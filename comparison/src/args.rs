@@ -73,3 +73,17 @@ fn parse_duration(text: &str) -> Result<Duration, &'static str> {
     let duration = humantime::parse_duration(text).ok().filter(|duration| allowed.contains(duration));
     duration.ok_or("expected a time from 1s to 1h, for example 10s")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sizes_are_refused_without_a_growth_series() {
+        let parse = |line: &str| Args::try_parse_from(line.split(' '));
+        assert_eq!(parse("comparison --growth rooms --sizes 1,20").unwrap().sizes, [1, 20]);
+        for line in ["comparison --sizes 1", "comparison --rows chat --sizes 1"] {
+            assert!(parse(line).unwrap_err().to_string().contains("--sizes"), "{line}");
+        }
+    }
+}
