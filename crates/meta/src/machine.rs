@@ -52,7 +52,7 @@ pub struct MetaMachine {
 pub struct Published {
     /// With all versions.
     pub all: watch::Sender<Arc<Deployments>>,
-    /// What was removed. Set before `latest`.
+    /// What was removed. An app that moves between this and `latest` is briefly in both, and never in neither.
     pub removed: watch::Sender<Arc<RemovedApps>>,
     /// What runs. Set before `all`.
     pub latest: watch::Sender<Arc<Apps>>,
@@ -71,8 +71,9 @@ pub struct Published {
 impl Published {
     fn show(&self, apps: Arc<Deployments>) {
         let (latest, removed) = (Arc::new(apps.latest()), Arc::new(apps.removed()));
-        self.removed.send_replace(removed);
+        self.removed.send_modify(|known| Arc::make_mut(known).extend(RemovedApps::clone(&removed)));
         self.latest.send_replace(latest);
+        self.removed.send_replace(removed);
         // Last, because a deploy returns when it is here.
         self.all.send_replace(apps);
     }
@@ -229,5 +230,39 @@ pub fn read_state<R: Rows>(rows: &R) -> Result<MetaState, RowsError> {
     match rows.get(STATE_KEY)? {
         Some(row) => MetaState::decode(&row).map_err(|error| RowsError::Io(Box::new(error))),
         None => Ok(MetaState::default()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use roomkeeper_types::{AppCode, AppName};
+
+    use super::*;
+    use crate::{AppChange, AppOrder};
+
+    /// A new room of an app that is in neither list would store its events unchecked.
+    #[test]
+    fn app_that_comes_back_counts_as_removed_until_it_runs() {
+        let (published, app) = (Published::default(), "clock".parse::<AppName>().unwrap());
+        let mut deployments = Deployments::default();
+        let mut after = |change| {
+            deployments.apply(AppOrder { app: app.clone(), change, by: "ann".into(), at_ms: 1 });
+            Arc::new(deployments.clone())
+        };
+        let code = AppCode { entry: "a.ts".into(), files: [("a.ts".into(), "a".into())].into() };
+        after(AppChange::Deploy(code.clone()));
+        published.show(after(AppChange::Remove));
+
+        let (back, removed) = (after(AppChange::Deploy(code)), published.removed.subscribe());
+        std::thread::scope(|scope| {
+            // Holds up the change of this list.
+            let latest = published.latest.borrow();
+            scope.spawn(|| published.show(back));
+            while !removed.has_changed().unwrap() {
+                std::thread::yield_now();
+            }
+            assert!(!latest.contains_key(&app) && removed.borrow().contains_key(&app));
+        });
+        assert!(published.latest.borrow().contains_key(&app) && removed.borrow().is_empty());
     }
 }

@@ -176,7 +176,9 @@ impl Executor {
 
     /// Whether any app is deployed, or was.
     pub(crate) fn has_apps(&self) -> bool {
-        !self.deployed.borrow().is_empty() || !self.removed.borrow().is_empty()
+        let has_deployed = || !self.deployed.borrow().is_empty();
+        // Asked twice, because the only app may come back between the first two looks.
+        has_deployed() || !self.removed.borrow().is_empty() || has_deployed()
     }
 
     /// Resolves when a room in this shard has a new event or notice to deliver.

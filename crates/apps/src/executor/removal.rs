@@ -7,6 +7,7 @@
 
 use roomkeeper_cluster::NEVER_RAN;
 use roomkeeper_room::read;
+use roomkeeper_rooms::AppRuntime;
 use roomkeeper_rooms::host::Owned;
 use roomkeeper_types::{AppName, RefusalCause, RoomName, Timestamp};
 
@@ -53,10 +54,11 @@ impl Executor {
         self.absence(app, now).is_some()
     }
 
-    /// The removed app whose name is the first part of the room's, while it may come back.
+    /// The app whose name is the first part of the room's, if it was removed and may come back, or has come back since the caller
+    /// looked for a deployed one.
     pub(super) fn awaited_by(&self, room: &RoomName, now: Timestamp) -> Option<AppName> {
-        let app = room.app().filter(|app| self.removed.borrow().contains_key(app))?;
-        (self.absence(&app, now) != Some(Absence::Removed)).then_some(app)
+        let removed = room.app().filter(|app| self.removed.borrow().contains_key(app));
+        removed.filter(|app| self.absence(app, now) != Some(Absence::Removed)).or_else(|| self.named_by(room))
     }
 
     /// Whether the room waits for its app, which was removed.
