@@ -29,7 +29,7 @@ const SOME: u64 = 10;
 const RECOVERY_LIMIT: Duration = Duration::from_secs(20);
 /// The same with [`Timers::Relaxed`], and how long the load may then continue to meet its gates.
 const RELAXED_LIMIT: Duration = Duration::from_secs(60);
-/// How long the machine may stall in a run with [`Timers::Relaxed`].
+/// How long the machine may stall in a run with [`Timers::Relaxed`], or with outboxes.
 const STALL_US: u64 = 10_000_000;
 /// Between two faults.
 const REST: Duration = Duration::from_millis(500);
@@ -102,7 +102,7 @@ pub async fn run(scenario: &Scenario, options: &Options, machine: &Machine) -> R
     let mut plan = (scenario.plan)(seed);
     plan.seed = seed;
     let mut setup = scenario.setup(nodes);
-    let mut info = info(scenario, &plan, nodes);
+    let mut info = info(scenario, options, &plan, nodes);
     if plan.chat && machine.refuses(&[Need::Partitions]).is_none() {
         setup.bridged = true;
         info = info.with_gate("packets_dropped", 1);
@@ -165,7 +165,9 @@ pub async fn run(scenario: &Scenario, options: &Options, machine: &Machine) -> R
     Ok(Outcome::Judged(Box::new(Judged { verdict, trouble, took: begun.elapsed() })))
 }
 
-fn info(scenario: &Scenario, plan: &Plan, nodes: usize) -> RunInfo {
+fn info(scenario: &Scenario, options: &Options, plan: &Plan, nodes: usize) -> RunInfo {
+    // With outboxes beside the load, a small machine has no CPU time to spare.
+    let may_stall = scenario.timers == Timers::Relaxed || options.clients > 0;
     let gates = scenario.at_least.iter().map(|(count, least)| Gate::new(count, *least));
     RunInfo {
         scenario: scenario.name.to_owned(),
@@ -174,7 +176,7 @@ fn info(scenario: &Scenario, plan: &Plan, nodes: usize) -> RunInfo {
         binary: env!("CARGO_PKG_VERSION").to_owned(),
         gates: gates.chain(plan.gates()).collect(),
         op_limit_us: u64::try_from(OP_LIMIT.as_micros()).ok(),
-        stall_us: if scenario.timers == Timers::Relaxed { STALL_US } else { 0 },
+        stall_us: if may_stall { STALL_US } else { 0 },
         sabotage: std::env::var(roomkeeper_sabotage::VARIABLE).ok(),
         ..RunInfo::default()
     }
