@@ -33,7 +33,6 @@ mod webhook;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::time::Duration;
 
 use clap::{CommandFactory, Parser, Subcommand};
 use nix::sys::signal::{SigHandler, SigSet, Signal, signal};
@@ -137,9 +136,6 @@ enum ConfigCommand {
     Local(serve::ConfigCommand),
 }
 
-/// How long a process that ends waits for its databases to be closed.
-const CLOSE_MAX: Duration = Duration::from_secs(5);
-
 fn main() -> ExitCode {
     let command = match Cli::try_parse() {
         Ok(cli) => cli.command,
@@ -167,10 +163,6 @@ fn main() -> ExitCode {
     let code = runtime.block_on(run(command));
     // A read of standard input may still block a thread; it must not keep the process.
     runtime.shutdown_background();
-    // Its tasks may still hold databases, and are dropped only now.
-    if !roomkeeper_cluster::wait_until_closed(CLOSE_MAX) {
-        eprintln!("the databases did not close within {CLOSE_MAX:?}");
-    }
     code
 }
 

@@ -4,13 +4,13 @@ use std::ops::{ControlFlow, Deref};
 use std::path::Path;
 use std::time::Duration;
 
-use parking_lot::{Condvar, Mutex};
 use rocksdb::{
     AsColumnFamilyRef, ColumnFamilyDescriptor, DB, DBPinnableSlice, DBRawIterator,
     DEFAULT_COLUMN_FAMILY_NAME, LogLevel, Options, ReadOptions,
 };
 
 use crate::Error;
+use crate::exit::{self, Open};
 use crate::reads::Reads;
 use crate::scrub::Scrubber;
 
@@ -39,35 +39,6 @@ impl Db {
     pub(crate) fn read_stalled_for(&self) -> Duration {
         self.reads.stalled_for()
     }
-}
-
-/// Databases that this process has open.
-static OPEN: Mutex<usize> = Mutex::new(0);
-static CLOSED: Condvar = Condvar::new();
-
-struct Open;
-
-impl Open {
-    fn new() -> Self {
-        *OPEN.lock() += 1;
-        Self
-    }
-}
-
-impl Drop for Open {
-    fn drop(&mut self) {
-        *OPEN.lock() -= 1;
-        CLOSED.notify_all();
-    }
-}
-
-/// Waits until this process has closed all its databases, `longest` at most; whether it has. Blocks.
-///
-/// To be called before the process ends: RocksDB aborts it when a database is closed by one thread while another one
-/// runs the destructors of its static mutexes.
-pub fn wait_until_closed(longest: Duration) -> bool {
-    let mut open = OPEN.lock();
-    !CLOSED.wait_while_for(&mut open, |open| *open > 0, longest).timed_out()
 }
 
 /// The bytes of a stored value behind its version.
@@ -121,6 +92,7 @@ pub(crate) fn open(
 ) -> Result<Db, Error> {
     let open = Open::new();
     let db = DB::open_cf_descriptors(options, path, families).map_err(|error| open_error(path, error))?;
+    exit::wait_at_exit();
     Ok(Db { db, reads: Reads::default(), scrubber: Scrubber::default(), _open: open })
 }
 
