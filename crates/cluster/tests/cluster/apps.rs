@@ -33,6 +33,7 @@ async fn deploy_returns_when_every_node_has_the_app() {
         let known = |site: &Site| site.node().apps().borrow().get(&clock()).map(|release| release.version);
         assert_eq!(sites.each_ref().map(known), [Some(AppVersion(version)); 3]);
     }
+    stop_all(sites).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
