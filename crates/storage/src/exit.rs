@@ -52,3 +52,38 @@ extern "C" fn wait_until_closed() {
         drop(writeln!(std::io::stderr(), "the databases did not close within {CLOSE_MAX:?}"));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::path::PathBuf;
+    use std::process::Command;
+
+    use super::CLOSED;
+    use crate::DataStore;
+
+    /// Set in the child, which is this test run again: the folder of its database.
+    const FOLDER: &str = "ROOMKEEPER_STORAGE_EXIT_CHILD";
+
+    #[test]
+    fn exit_waits_for_a_database_that_another_thread_holds() {
+        if let Some(folder) = std::env::var_os(FOLDER).map(PathBuf::from) {
+            let store = DataStore::open(&folder.join("data")).unwrap();
+            std::thread::spawn(move || {
+                // True once the exit handler waits.
+                while !CLOSED.notify_one() {
+                    std::thread::yield_now();
+                }
+                std::fs::write(folder.join("closing"), "").unwrap();
+                drop(store);
+            });
+            return;
+        }
+        let folder = tempfile::tempdir().unwrap();
+        let child = Command::new(std::env::current_exe().unwrap())
+            .args(["--exact", "exit::tests::exit_waits_for_a_database_that_another_thread_holds"])
+            .env(FOLDER, folder.path())
+            .output()
+            .unwrap();
+        assert!(child.status.success() && folder.path().join("closing").exists(), "{child:?}");
+    }
+}

@@ -6,7 +6,6 @@ mod crash;
 mod damage;
 mod data;
 mod data_model;
-mod exit;
 mod full_disk;
 mod log;
 mod log_model;
