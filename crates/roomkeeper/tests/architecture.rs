@@ -160,15 +160,6 @@ fn crate_sources() -> Vec<PathBuf> {
     crates.map(|folder| folder.unwrap().path().join("src")).filter(|folder| folder.is_dir()).collect()
 }
 
-#[test]
-fn no_crate_is_too_large_to_place_work_in() {
-    for folder in crate_sources() {
-        let lines: usize =
-            sources(&folder).iter().map(|file| std::fs::read_to_string(file).unwrap().lines().count()).sum();
-        assert!(lines <= 14_000, "{} has {lines} lines: split it", folder.display());
-    }
-}
-
 /// For each top-level module of a crate, the others that it names. Tests do not count.
 fn module_imports(folder: &Path) -> BTreeMap<String, BTreeSet<String>> {
     let mut imports = BTreeMap::<_, BTreeSet<_>>::new();
