@@ -108,10 +108,11 @@ dependencies:
 	scripts/dependencies.sh
 
 # Every scenario, once: about thirteen minutes. Needs root for partitions, power cuts and disk faults; skips them without. The first run
-# also builds the release that the scenario `upgrade` starts from.
+# also builds the releases that the scenarios `upgrade…` start from.
 chaos: programs
 	rm -rf chaos-runs/suite
-	release=$$(scripts/release-binary.sh 89fa779) && $(CHAOS) suite --release "$$release" --out chaos-runs/suite
+	format2=$$(scripts/release-binary.sh 89fa779) && format3=$$(scripts/release-binary.sh 62b355e) && \
+		$(CHAOS) suite --release "$$format2" --release "$$format3" --out chaos-runs/suite
 
 # Faults at random for as long as asked: make soak DURATION=60m
 soak: programs

@@ -115,21 +115,36 @@ def add_rust(binary: Path, folder: Path) -> None:
 
 
 def copy_declarations(file: Path, target: Path) -> dict[str, str]:
-    """Copies a .d.ts file with those it imports. Returns its exports, each with the start of its declaration."""
+    """Copies a .d.ts file with those it imports. Returns its exports, each with the first line of its declaration."""
     text = file.read_text()
     target.mkdir(parents=True, exist_ok=True)
     # Later releases may add error codes, and an opaque type is equal only to itself.
     text = re.sub(r"(type ErrorCode =)", r'\1 import("@roomkeeper/client").ErrorCode |', text)
-    text = re.sub(r"interface App \{[^}]*\}", 'type App = import("@roomkeeper/app").App;', text)
+    text = re.sub(r"interface (App<[^\n]*>) \{\n.*?^\}", r'type \1 = import("@roomkeeper/app").App<On, Views>;', text, flags=re.M | re.S)
     (target / file.name).write_text(text)
     exports = {
-        match[2]: match[1] for match in re.finditer(r"^export (?:declare )?((?:class|function|const|interface|type) (\w+)<?)", text, re.M)
+        match[2]: match[1] for match in re.finditer(r"^export (?:declare )?((?:class|function|const|interface|type) (\w+).*)", text, re.M)
     }
     for statement, names, module in re.findall(r'^(import|export) (?:type )?(\*|\{.*?\}) from "\./(.*)\.js"', text, re.M):
         theirs = copy_declarations(file.with_name(f"{module}.d.ts"), target)
         if statement == "export":
             exports |= theirs if names == "*" else {name: theirs[name] for name in re.findall(r"(\w+)\s*[,}]", names)}
     return exports
+
+
+def type_arguments(declaration: str) -> str:
+    """Returns `<any, …>` with one argument for each parameter of a generic type, and nothing for another type."""
+    if not re.match(r"\w+ \w+<", declaration):
+        return ""
+    depth = 0
+    arguments = ["any"]
+    for sign in re.findall(r"[][<>(){},]", declaration.replace("=>", "")):
+        depth += (sign in "<([{") - (sign in ">)]}")
+        if depth == 0:
+            break
+        if sign == "," and depth == 1:
+            arguments.append("any")
+    return f"<{', '.join(arguments)}>"
 
 
 def write_exports(packages: dict[Path, dict[str, str]], entries: dict[str, list[str]], npm: Path) -> None:
@@ -142,7 +157,7 @@ def write_exports(packages: dict[Path, dict[str, str]], entries: dict[str, list[
             imports.append(f'import type * as released_{today} from "./{package.name}/{file.name.removesuffix(".d.ts")}.js";')
             for name, declaration in copy_declarations(file, npm / package.name).items():
                 if declaration.startswith(("interface", "type")):
-                    used = f"{name}<string>" if declaration.endswith("<") else name
+                    used = name + type_arguments(declaration)
                     types.append(f"  Has<{today}.{used}, keyof released_{today}.{used}>,")
                 else:
                     values.append(f'  "{specifier} {name}": {today}.{name} satisfies typeof released_{today}.{name},')

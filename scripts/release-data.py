@@ -3,9 +3,10 @@
 
     scripts/release-data.py COMMIT PATH/TO/roomkeeper
 
-Runs the release's binary on loopback, fills three small clusters, and writes chaos-tests/tests/releases/COMMIT/*.tar.gz.
-Each archive has the nodes' directories and stored.json: what was asked of the release, and what it answered.
-chaos-tests/tests/e2e/smoke/releases.rs opens every archive there with today's code.
+Runs the release's binary on loopback, fills small clusters, and writes chaos-tests/tests/releases/COMMIT/*.tar.gz.
+Each archive has stored.json: what was asked of the release, and what it answered. Beside it are the nodes' directories,
+a backup with exports, or the folder of `init`.
+chaos-tests/tests/e2e/smoke/releases opens every archive there with today's code.
 """
 
 import argparse
@@ -14,15 +15,19 @@ import gzip
 import hmac
 import json
 import os
+import random
 import subprocess
 import sys
 import tarfile
 import tempfile
+import threading
 import time
 import urllib.error
 import urllib.request
 import uuid
 from collections.abc import Callable
+from functools import partial
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
@@ -60,6 +65,19 @@ export default app({
   views: { total: () => total.get() ?? 0 },
 });
 """
+CALLER = """
+import { app, call, value } from "roomkeeper:app";
+
+const total = value<number>("total");
+
+export default app({
+  on: { ask: ({ stream }) => call("bot", { question: "how much?" }, { reply: "answered", context: 20, stream }) },
+  told: { answered({ body, context, error }) { total.set((total.get() ?? 0) + context + (error === "interrupted" ? 300 : body)); } },
+  views: { total: () => total.get() ?? 0 },
+});
+"""
+# Replaces the recording's folder in the configuration that `init` wrote.
+SETUP_DIR = "/etc/roomkeeper"
 
 
 def wait_for(what: str, is_done: Callable[[], bool]) -> None:
@@ -88,10 +106,13 @@ class Cluster:
             args = ["serve", "--data-dir", f"node{node}", "--listen", self.address(node, 0)]
             args += ["--listen-peer", self.address(node, 1), "--listen-admin", self.address(node, 2)]
             args += ["--bootstrap", "--initial-nodes", str(self.size)] if node == 1 else ["--join", self.address(1, 1)]
-            env = {"PATH": os.environ["PATH"], **ACCESS, **SETTINGS}
-            with (self.folder / "nodes.log").open("ab") as log:
-                self.running[node] = subprocess.Popen([self.binary, *args], cwd=self.folder, env=env, stdout=log, stderr=log)
+            self.spawn(node, args, ACCESS)
         wait_for("the nodes to be ready", lambda: all(self.is_ready(node) for node in nodes))
+
+    def spawn(self, node: int, args: list[str], settings: dict[str, str]) -> None:
+        env = {"PATH": os.environ["PATH"], **settings, **SETTINGS}
+        with (self.folder / "nodes.log").open("ab") as log:
+            self.running[node] = subprocess.Popen([self.binary, *args], cwd=self.folder, env=env, stdout=log, stderr=log)
 
     def is_ready(self, node: int) -> bool:
         if self.running[node].poll() is not None:
@@ -118,16 +139,24 @@ class Cluster:
     def ask(self, method: str, path: str, user: str = "ann", body: Json | None = None) -> Json:
         """Sends a request to node 1, which relays it to the room's owner."""
         url = f"http://{self.address(1, 0)}{path}{'&' if '?' in path else '?'}route=proxy"
+        answer: Json = json.loads(self.send(method, url, {"Roomkeeper-User": user}, body) or "{}")
+        return answer
+
+    def ask_admin(self, method: str, path: str, body: Json | None = None) -> Any:
+        return json.loads(self.send(method, f"http://{self.address(1, 2)}{path}", {"Roomkeeper-Admin": "1"}, body) or "{}")
+
+    def export(self, room: str) -> str:
+        return self.send("GET", f"http://{self.address(1, 0)}/v1/rooms/{room}/export?route=proxy", {}, None)
+
+    def send(self, method: str, url: str, headers: dict[str, str], body: Json | None) -> str:
         # As the test writes JSON: a message that is sent again must have the same bytes.
         data = None if body is None else json.dumps(body, separators=(",", ":"), sort_keys=True, ensure_ascii=False).encode()
-        request = urllib.request.Request(url, data, {"Roomkeeper-User": user, "Content-Type": "application/json"}, method=method)
+        request = urllib.request.Request(url, data, {**headers, "Content-Type": "application/json"}, method=method)
         try:
             with self.opener.open(request, timeout=WAIT_S) as response:
-                text = response.read().decode()
+                return str(response.read().decode())
         except urllib.error.HTTPError as error:
-            sys.exit(f"release-data.py: {method} {path}: {error.code} {error.read().decode()}")
-        answer: Json = json.loads(text or "{}")
-        return answer
+            sys.exit(f"release-data.py: {method} {url}: {error.code} {error.read().decode()}")
 
     def has_command(self, *words: str) -> bool:
         return subprocess.run([self.binary, *words, "--help"], capture_output=True, check=False).returncode == 0
@@ -137,6 +166,32 @@ class Cluster:
         # Without a URL, a command that needs the client port would ask the default one.
         env = {"PATH": os.environ["PATH"], "ROOMKEEPER_URL": f"http://{self.address(1, 0)}"}
         subprocess.run(command, cwd=self.folder, env=env, check=True, stdout=subprocess.DEVNULL)
+
+
+class Backend(ThreadingHTTPServer):
+    """Receives the webhook and the calls. The test listens at the same address, so each recording draws its own."""
+
+    def __init__(self) -> None:
+        host = f"127.28.{random.randrange(256)}.{random.randrange(1, 255)}"
+        super().__init__((host, FIRST_PORT), BackendRequest)
+        self.address = f"{host}:{FIRST_PORT}"
+        self.is_answering = True
+        self.keys: set[str] = set()
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+
+class BackendRequest(BaseHTTPRequestHandler):
+    server: Backend
+
+    def do_POST(self) -> None:
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.server.keys.add(self.headers.get("Idempotency-Key", ""))
+        if self.server.is_answering:
+            self.send_response_only(204)
+            self.end_headers()
+        else:
+            # Keeps the request open until the node disconnects.
+            self.rfile.read()
 
 
 def token_of(user: str) -> str:
@@ -161,6 +216,8 @@ class Recording:
         self.has_apps = cluster.has_command("app", "deploy")
         self.has_proofs = cluster.has_command("audit", "enable-proofs")
         self.has_revocations = cluster.has_command("token", "revoke")
+        self.has_format_3 = cluster.has_command("webhook", "add")
+        self.stored |= {name: [] for name in ("changes", "forbidden", "admin_reads", "erasing")}
 
     def send(self, room: str, user: str, data: list[Any], **fields: int) -> Json:
         messages = [{"id": str(uuid.uuid4()), "data": one} for one in data]
@@ -188,6 +245,10 @@ class Recording:
             self.create("ledger", options={"proofs": True})
             self.rooms.append("ledger")
             self.stored["proven"].append("ledger")
+        if self.has_format_3:
+            self.create("team", options={"access": "granted"})
+            self.cluster.ask("PATCH", "/v1/rooms/team", body={"options": {"max_members": 50}})
+            self.rooms += ["team", "long", "forum"]
 
     def fill(self, part: int) -> None:
         self.publish("chat", "ann", f"hello {part}")
@@ -208,6 +269,78 @@ class Recording:
         if self.has_revocations:
             self.cluster.operate("token", "revoke", "--user", f"eve-{part}")
             self.stored["tokens"] += [{"token": token_of(f"eve-{part}"), "status": 401}, {"token": token_of("ann"), "status": 200}]
+        if self.has_format_3:
+            self.fill_blocks()
+            self.fill_grants(part)
+            self.fill_erasure(part)
+
+    def change(self, room: str, how: str, **message: Any) -> None:
+        body = {"messages": [{"id": str(uuid.uuid4()), **message}]}
+        answer = self.cluster.ask("POST", f"/v1/rooms/{room}/{how}", body=body)
+        self.stored["changes"].append({"room": room, "how": how, "body": body, "offsets": answer["offsets"]})
+
+    def fill_blocks(self) -> None:
+        """Writes more than one block of 16 KiB. The second part changes messages in a block that the first part stored."""
+        self.send("long", "ann", [f"{number} {'long ' * 200}" for number in range(20)])
+        items = self.cluster.ask("GET", "/v1/rooms/long/messages?from=5")["items"]
+        edited, redacted, *_ = (item["id"] for item in items if "data" in item)
+        self.change("long", "edit", ref=edited, data="edited")
+        self.change("long", "edit", ref=redacted, data="edited, then redacted")
+        self.change("long", "redact", ref=redacted)
+        self.change("long", "messages", ref=edited, data="a reaction", unread=False)
+
+    def fill_grants(self, part: int) -> None:
+        reader = f"lee-{part}@example.com"
+        revoked = f"kim-{part}"
+        self.cluster.ask("PUT", f"/v1/rooms/~{reader}:grants", reader)
+        self.publish("team", "ann", "before the grant")
+        self.cluster.ask("POST", "/v1/rooms/team/grant", body={"user": reader, "actions": ["history"], "since": "now"})
+        self.cluster.ask("POST", "/v1/rooms/team/grant", body={"user": revoked})
+        self.send("team", revoked, ["before the revocation"])
+        self.cluster.ask("POST", "/v1/rooms/team/revoke", body={"user": revoked})
+        self.stored["forbidden"].append({"room": "team", "user": revoked})
+        notices = f"/v1/rooms/~{reader}:grants/messages"
+        wait_for("the notice", lambda: bool(self.cluster.ask("GET", notices, reader)["items"]))
+        self.read(notices, reader, ("items",))
+
+    def erase(self, user: str, room: str) -> str:
+        """Begins to erase a user who has a message in the room. Returns the erasure's path."""
+        self.send(room, user, ["to be erased"])
+        path = f"/v1/erasures/~{user}"
+        self.cluster.ask_admin("POST", path, {"revoke_for_ms": OPEN_MS})
+        return path
+
+    def fill_erasure(self, part: int) -> None:
+        self.stored["tokens"].append({"token": token_of(f"zed-{part}"), "status": 401})
+        path = self.erase(f"zed-{part}", "forum")
+        wait_for("the erasure", lambda: self.cluster.ask_admin("GET", path)["finished"] is not None)
+        self.stored["admin_reads"].append({"path": path, "answer": self.cluster.ask_admin("GET", path)})
+
+    def leave_work_open(self) -> Json:
+        """Leaves a webhook's backlog, a call, a stream and an erasure unfinished. Returns what the backend has yet to receive."""
+        backend = Backend()
+        secret = f"whsec_{base64.b64encode(TOKEN_KEY.encode()).decode()}"
+        webhook = {"rooms": ["hooked"], "url": f"http://{backend.address}/hook", "secret": secret}
+        self.cluster.ask_admin("PUT", "/v1/webhooks/search", webhook)
+        service = {"url": f"http://{backend.address}/bot", "headers": {"x-key": "not a secret"}, "apps": ["caller"]}
+        self.cluster.ask_admin("PUT", "/v1/services/bot", service)
+        (self.cluster.folder / "caller.ts").write_text(CALLER)
+        self.cluster.operate("app", "deploy", "caller.ts")
+
+        def is_cursor_stored() -> bool:
+            return any("~cluster:webhooks" in line and '"offset":1' in line for line in self.cluster.export("hooked").splitlines())
+
+        self.send("hooked", "ann", ["delivered"])
+        wait_for("the webhook's cursor", is_cursor_stored)
+        backend.is_answering = False
+        backlog = self.send("hooked", "ann", ["pending", "also pending"])["messages"]
+        call, stream = self.send("caller:a", "ann", [{"type": "ask", "stream": flag} for flag in (False, True)])["answer"]["answers"]
+        wait_for("the calls", lambda: {call, stream} <= backend.keys)
+        # Two contexts, the interrupted stream, and the 1 that the test's backend answers.
+        self.stored["totals"].append({"room": "caller:a", "total": 341})
+        self.erase("zoe", "erasing")
+        self.stored["erasing"].append({"room": "erasing", "user": "zoe"})
+        return {"address": backend.address, "webhook": webhook, "backlog": backlog, "call": call}
 
     def fill_holds(self, part: int) -> None:
         for user in ("ann", "bob"):
@@ -254,7 +387,13 @@ class Recording:
         if self.has_proofs:
             self.read("/v1/rooms/ledger/proofs?from=1")
             self.read("/v1/proof-keys")
-        return {"time_s": int(time.time()), "nodes": self.cluster.size, "settings": ACCESS, "rooms": self.rooms, **self.stored}
+        summary: Json = {"nodes": self.cluster.size, "settings": ACCESS, "rooms": self.rooms}
+        if self.has_format_3:
+            self.read("/v1/rooms/team/grants")
+            self.read("/v1/rooms/team/messages", "lee-2@example.com", ("items",))
+            self.read("/v1/rooms/long/cursors/unused", "bob")
+            summary["backend"] = self.leave_work_open()
+        return {"time_s": int(time.time()), **summary, **self.stored}
 
 
 def record(cluster: Cluster, is_killed: bool) -> Json:
@@ -278,16 +417,53 @@ def record(cluster: Cluster, is_killed: bool) -> Json:
     return stored
 
 
-def pack(folder: Path, archive: Path) -> None:
+def record_backup(cluster: Cluster) -> Json:
+    """Backs up after each part, so the second backup shares files with the first. Also exports a room of each kind."""
+    cluster.start(1)
+    recording = Recording(cluster)
+    recording.prepare()
+    recording.fill(1)
+    cluster.operate("backup", "create", "backup")
+    recording.fill(2)
+    stored = recording.finish()
+    cluster.operate("backup", "create", "backup")
+    # A restore gives each room a new life, and each log of proofs a new name.
+    stored["reads"] = [read for read in stored["reads"] if "/proof" not in read["path"]]
+    for read in stored["reads"]:
+        read["answer"].pop("life", None)
+    rooms = ("chat", "short", "empty", "ledger", "counter:1", "team", "long", "forum")
+    return stored | {"exports": {room: cluster.export(room) for room in rooms}}
+
+
+def record_setup(cluster: Cluster) -> Json:
+    """Runs the node that `init` sets up, and publishes with the profile that it leaves."""
+    setup = cluster.folder / "setup"
+    config = setup / "roomkeeper.toml"
+
+    def run(*words: str) -> None:
+        env = {"HOME": str(cluster.folder), "ROOMKEEPER_SETUP_DIR": str(setup)}
+        subprocess.run([cluster.binary, *words], env=env, check=True, stdout=subprocess.DEVNULL)
+
+    run("init", HOST, f"--port={FIRST_PORT + 10}", "--alias=127.0.0.1", "--nodes=1", "--no-start")
+    cluster.spawn(1, ["serve", f"--config={config}"], {})
+    wait_for("the node to be ready", lambda: cluster.is_ready(1))
+    run("room", "publish", "lobby", "stored by the release")
+    cluster.stop(1)
+    config.write_text(config.read_text().replace(str(setup), SETUP_DIR))
+    return {"time_s": int(time.time()), "folder": SETUP_DIR, "addresses": [cluster.address(1, port) for port in range(3)]}
+
+
+def pack(folder: Path, kept: str, archive: Path) -> None:
     """Leaves out RocksDB's text logs, which name paths and the machine, and the files' owners and times."""
     with gzip.GzipFile(archive, "wb", mtime=0) as zipped, tarfile.open(fileobj=zipped, mode="w") as tar:
-        for path in sorted([folder / "stored.json", *folder.glob("node*/**/*")]):
+        for path in sorted([folder / "stored.json", *folder.glob(f"{kept}/**/*")]):
             if not path.is_file() or path.name.startswith("LOG"):
                 continue
             if str(folder).encode() in path.read_bytes():
                 sys.exit(f"release-data.py: {path} names its folder")
             entry = tarfile.TarInfo(str(path.relative_to(folder)))
             entry.size = path.stat().st_size
+            entry.mode = path.stat().st_mode & 0o777
             with path.open("rb") as file:
                 tar.addfile(entry, file)
 
@@ -299,17 +475,27 @@ def main() -> None:
     args = parser.parse_args()
     target = Path(__file__).resolve().parent.parent / "chaos-tests/tests/releases" / args.commit
     target.mkdir(parents=True, exist_ok=True)
-    for name, size, is_killed in (("one-stopped", 1, False), ("one-killed", 1, True), ("three", 3, True)):
+    # The archive, the command that the release needs for it, its nodes, its folders and its recording.
+    archives: list[tuple[str, str, int, str, Callable[[Cluster], Json]]] = [
+        ("setup", "init", 1, "setup", record_setup),
+        ("backup", "backup", 1, "backup", record_backup),
+        ("one-stopped", "serve", 1, "node*", partial(record, is_killed=False)),
+        ("one-killed", "serve", 1, "node*", partial(record, is_killed=True)),
+        ("three", "serve", 3, "node*", partial(record, is_killed=True)),
+    ]
+    for name, command, size, kept, fill in archives:
         with tempfile.TemporaryDirectory() as temporary:
             folder = Path(temporary)
             cluster = Cluster(args.binary.resolve(), folder, size)
+            if not cluster.has_command(command):
+                continue
             try:
-                stored = record(cluster, is_killed)
+                stored = fill(cluster)
             finally:
                 cluster.kill()
             (folder / "stored.json").write_text(json.dumps(stored, indent=1, sort_keys=True))
             archive = target / f"{name}.tar.gz"
-            pack(folder, archive)
+            pack(folder, kept, archive)
             print(f"{archive}: {archive.stat().st_size // 1024} KiB")
 
 

@@ -29,6 +29,7 @@ NOTE_KEY = "PeterNeumann+c74f20a3+ARpc2QcUPDhMQegwxbzhKqiBfsVkmqq/LDE4izWy10TW"
 FILES = ["cert init", "cert issue node.example", "token key --algorithm eddsa --out token.key"]
 # An argument without a default gets the first of these that the release accepts.
 VALUES = ["1", "1s", "100", "1..2", f"{ID}1", "a", "ca.crt", "node.example.crt", "operator", "publish", "2030-01-01T00:00:00Z", NOTE_KEY]
+VALUES += ["bash", "2026-12-28T10-26-15Z", "127.0.0.1", "http://127.0.0.1:7700"]
 # For settings whose default is unset or empty.
 SETTINGS: dict[str, Any] = {
     "zone": "a",
@@ -39,6 +40,7 @@ SETTINGS: dict[str, Any] = {
     **dict.fromkeys(("tls.ca", "tls.operators", "cluster.ca"), "ca.crt"),
     "cluster.authority_key": "ca.key",
     "cluster.join": ["127.0.0.1:7711"],
+    "cluster.initial_peers": ["127.0.0.1:7711"],
     "cluster.secret": "not a secret: a sample of the settings",
     "advertise.client": "http://127.0.0.1:7700",
     "advertise.peer": "127.0.0.1:7701",
@@ -62,6 +64,10 @@ SETTINGS: dict[str, Any] = {
     "auth.issuer": "issuer",
     "auth.audience": "audience",
     "connections.shared_addresses": ["10.1.0.0/16"],
+    "backup.place": "backups",
+    "backup.key_file": "backup.key",
+    "traces.url": "http://127.0.0.1:4318",
+    "gateway.granted_rooms": ["team:*"],
     "gateway.allowed_origins": ["https://app.example"],
     "gateway.max_connections_per_user": 100,
     "gateway.room_defaults.retain": "7d",
@@ -72,6 +78,7 @@ APP = "import{app}from'roomkeeper:app';export default app({session:{idle:'20m'},
 REQUESTS = f"""
 client GET /healthz
 client GET /readyz
+client GET /routez
 client GET /v1/cluster
 client GET /
 client GET /console.js
@@ -107,6 +114,7 @@ client POST /v1/sign-in/corp/device {{}}
 client POST /v1/sign-in/corp/device/token {{}}
 admin GET /healthz
 admin GET /readyz
+admin GET /routez
 admin GET /metrics
 admin GET /
 admin GET /v1/sign-in
@@ -125,6 +133,7 @@ admin GET /v1/apps
 admin GET /v1/cluster/logs?app=counter&after=1:0
 client POST /v1/rooms/counter:a/messages {{"messages":[{{"id":"{ID}8","data":{{"type":"add"}}}}]}}
 client GET /v1/rooms/counter:a/views/total?args=%7B%7D
+client GET /v1/rooms/counter:a/rows?limit=1
 client POST /v1/sessions/counter?id={ID}5&timeout_ms=20000 {{"type":"add"}}
 client POST /v1/session?else=new {{"type":"add"}}
 client DELETE /v1/session
@@ -141,14 +150,49 @@ client GET /v1/rooms/b/consistency?from=1&to=2
 admin POST /v1/revocations?force=true {{"subject":{{"user":"eve"}},"issued_before":1}}
 admin GET /v1/revocations
 admin DELETE /v1/revocations {{"user":"eve"}}
+client GET /v1/cluster?node=1
+client PUT /v1/rooms/c?user=ann {{"options":{{"access":"granted"}}}}
+client PATCH /v1/rooms/c?user=ann {{"options":{{"retain_messages":99,"retain_ms":null}}}}
+client POST /v1/rooms/c/messages?user=ann {{"messages":[{{"id":"{ID}1","data":1}},{{"id":"{ID}2","data":2,"ref":"{ID}1","unread":false}}]}}
+client POST /v1/rooms/c/edit?user=ann {{"messages":[{{"id":"{ID}3","ref":"{ID}1","data":3}}]}}
+client POST /v1/rooms/c/redact?user=ann {{"messages":[{{"id":"{ID}4","ref":"{ID}2"}}]}}
+client POST /v1/rooms/c/grant?user=ann {{"user":"bob","actions":["history"],"since":"now"}}
+client GET /v1/rooms/c/grants?user=ann&after=a&limit=1
+client POST /v1/rooms/c/revoke?user=ann {{"user":"bob"}}
+client GET /v1/rooms/c/messages?user=ann&from=2
+client GET /v1/rooms/c/messages?user=ann&from=3
+client GET /v1/rooms/c/messages?user=ann&from=5
+client GET /v1/rooms/c/messages?user=bob
+client GET /v1/rooms?user=ann&granted=true&consumer=phone&last=true
+client GET /v1/rooms/c/export
+client POST /v1/rooms/d/import?replace=true {{}}
+admin POST /v1/apps/later/reserve
+admin GET /v1/cluster/config
+admin GET /v1/cluster/doctor
+admin GET /v1/upgrade
+admin POST /v1/upgrade
+admin PUT /v1/services/bot {{"url":"http://127.0.28.1:28100/","headers":{{"x-key":"a"}},"apps":["unused"]}}
+admin GET /v1/services
+admin DELETE /v1/services/bot
+admin PUT /v1/webhooks/old {{"rooms":["unused"],"url":"http://127.0.28.1:28100/","secret":"whsec_{"A" * 32}"}}
+admin DELETE /v1/webhooks/old
+admin PUT /v1/webhooks/new {{"rooms":["unused"],"url":"http://127.0.28.1:28100/","secret":"whsec_{"A" * 32}","replace":true}}
+admin GET /v1/webhooks
+admin POST /v1/backup
+admin POST /v1/backup/step
+admin POST /v1/backup/users/~ann
+admin POST /v1/erasures/~zed {{"revoke_for_ms":600000}}
+admin GET /v1/erasures/~zed
+admin GET /v1/erasures
 """.strip().splitlines()
 
 
 class Program:
-    """The release's binary, run in a folder that has `FILES`."""
+    """The release's binary, run in a folder that has `FILES` and a key for backups."""
 
     def __init__(self, binary: Path, folder: Path) -> None:
         self.binary, self.folder = binary, folder
+        (folder / "backup.key").write_text("0123456789abcdef" * 4)
         for command in FILES:
             self.run(command.split())
 
@@ -223,7 +267,8 @@ def shape(value: Any, name: str = "") -> Any:
     if isinstance(value, dict):
         return {name: shape(field, name) for name, field in value.items() if field is not None}
     if isinstance(value, list):
-        return [shape(element) for element in value[:1]]
+        # An erasure has pending shards only for a moment.
+        return [] if name == "pending" else [shape(element) for element in value[:1]]
     return value if name == "code" or value is None else 0 if isinstance(value, float) else type(value)()
 
 
@@ -232,7 +277,7 @@ def send(cluster: Any, listener: str, method: str, path: str, body: str = "") ->
     url = f"http://{cluster.address(1, 0 if listener == 'client' else 2)}{path}"
     try:
         with cluster.opener.open(urllib.request.Request(url, body.encode() or None, headers, method=method), timeout=60) as answer:
-            return answer.status, answer.read().decode()
+            return answer.status, answer.read().decode(errors="replace")
     except urllib.error.HTTPError as error:
         return error.code, error.read().decode()
 
@@ -244,8 +289,10 @@ def routes(cluster: Any, requests: list[str]) -> Iterator[str]:
         if status == 403 and "roomkeeper-admin" in text:
             listener = "admin+header"
             status, text = send(cluster, listener, *request)
-        # Sockets and sign-in refuse these requests as incomplete. Any other 400 means an option that the release lacks.
-        if (status != 400 or re.search("/ws|/sign-in", line)) and (status, text) != send(cluster, listener, "GET", "/nothing"):
+        # Sockets, sign-in, imports and backups refuse these requests as incomplete. Any other 400 means an option that the release lacks.
+        if (status != 400 or re.search("/ws|/sign-in|/import|/backup", line)) and (status, text) != send(
+            cluster, listener, "GET", "/nothing"
+        ):
             try:
                 answer = shape(json.loads(text))
             except json.JSONDecodeError:
@@ -256,9 +303,10 @@ def routes(cluster: Any, requests: list[str]) -> Iterator[str]:
 def check_complete(source: Path, recorded: list[str]) -> None:
     """Fails if the release's routers name a path that was not recorded."""
     asked = [line.split()[2].split("?")[0] for line in recorded]
-    for file in [*source.glob("crates/gateway/src/**/*.rs"), *source.glob("crates/roomkeeper/src/**/*.rs")]:
-        for path in re.findall(r'(?:\.route\(\s*|: &str = )"(/(?:v1|sdk|health|ready|metrics)[^"]*)"', file.read_text()):
-            if not any(re.fullmatch(re.sub(r"\{\w+\}", "[^/]+", path), one) for one in asked):
+    for file in source.glob("crates/*/src/**/*.rs"):
+        code = file.read_text().split("mod tests {")[0]
+        for path in re.findall(r'(?:\.route\(\s*|: &str = )"(/(?:v1|sdk|health|ready|route|metrics)[^"]*)"', code):
+            if not any(re.fullmatch(re.sub(r"\{\w+\}", "[^/]+", path) + "(/~.*)?", one) for one in asked):
                 sys.exit(f"release-interface.py: add a request for {path} to REQUESTS")
 
 

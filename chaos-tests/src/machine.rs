@@ -1,7 +1,11 @@
 //! What this machine can do: asked, never assumed.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::Context;
 
 use crate::command::succeeds;
 use crate::disk::{Disk, DiskKind, Slowed};
@@ -23,8 +27,37 @@ pub enum Need {
     Inject,
     /// Packets between network namespaces that can be delayed and lost.
     Distance,
-    /// The binary of release 89fa779, which founds the cluster.
-    Release,
+    /// The binary of a release, which founds the cluster.
+    Release(Release),
+}
+
+/// A release that can run beside today's code.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Release {
+    /// Its abbreviated commit.
+    pub commit: &'static str,
+    /// The format of the clusters that it founds.
+    pub format: u64,
+}
+
+impl Release {
+    /// The release of format 2.
+    pub const FORMAT_2: Self = Self { commit: "89fa779", format: 2 };
+    /// The release of format 3.
+    pub const FORMAT_3: Self = Self { commit: "62b355e", format: 3 };
+    const ALL: [Self; 2] = [Self::FORMAT_2, Self::FORMAT_3];
+
+    /// Identifies a binary by the format in its `--version`, which the release of format 2 omits.
+    fn of_binary(binary: &Path) -> anyhow::Result<Self> {
+        let output = Command::new(binary).arg("--version").output()?;
+        let version = String::from_utf8(output.stdout)?;
+        let format = match version.trim().split_once("format ") {
+            Some((_, number)) => number.trim_end_matches(')').parse()?,
+            None => Self::FORMAT_2.format,
+        };
+        let release = Self::ALL.into_iter().find(|release| release.format == format);
+        release.with_context(|| format!("no release has its format, {format}"))
+    }
 }
 
 impl fmt::Display for Need {
@@ -36,7 +69,7 @@ impl fmt::Display for Need {
             Self::Freeze => "fsfreeze (root; package util-linux)",
             Self::Inject => "strace (package strace), and leave to trace",
             Self::Distance => "TUN devices (root)",
-            Self::Release => "the binary of release 89fa779",
+            Self::Release(release) => return write!(f, "the binary of release {}", release.commit),
         })
     }
 }
@@ -45,7 +78,7 @@ impl fmt::Display for Need {
 #[derive(Debug, Clone)]
 pub struct Machine {
     lacks: Vec<(Need, String)>,
-    release: Option<PathBuf>,
+    binaries: BTreeMap<Release, PathBuf>,
 }
 
 /// Does on something small what a need is for.
@@ -55,31 +88,45 @@ impl Machine {
     /// Tries everything. Takes some tenths of a second and leaves nothing behind.
     #[must_use]
     pub fn look() -> Self {
-        let tries: [(Need, Attempt); 7] = [
+        let tries: [(Need, Attempt); 6] = [
             (Need::Partitions, partitions),
             (Need::PowerCuts, power_cuts),
             (Need::SlowDisk, slow_disk),
             (Need::Freeze, freeze),
             (Need::Inject, inject),
             (Need::Distance, crate::net::distance::probe),
-            (Need::Release, || anyhow::bail!("add --release \"$(scripts/release-binary.sh 89fa779)\"")),
         ];
         let failed =
             |(need, attempt): (Need, Attempt)| attempt().err().map(|error| (need, format!("{error:#}")));
-        Self { lacks: tries.into_iter().filter_map(failed).collect(), release: None }
+        let releases = Release::ALL.map(|release| {
+            (
+                Need::Release(release),
+                format!("add --release \"$(scripts/release-binary.sh {})\"", release.commit),
+            )
+        });
+        Self {
+            lacks: tries.into_iter().filter_map(failed).chain(releases).collect(),
+            binaries: BTreeMap::new(),
+        }
     }
 
-    /// The same machine with the binary of [`Need::Release`], if there is one.
-    #[must_use]
-    pub fn with_release(mut self, release: Option<PathBuf>) -> Self {
-        self.lacks.retain(|(need, _)| *need != Need::Release || release.is_none());
-        Self { release, ..self }
+    /// The same machine with the binary of a release.
+    ///
+    /// # Errors
+    /// The binary does not run, or has the format of no release.
+    pub fn with_release(mut self, binary: PathBuf) -> anyhow::Result<Self> {
+        let release =
+            Release::of_binary(&binary).with_context(|| format!("--release {}", binary.display()))?;
+        self.lacks.retain(|(need, _)| *need != Need::Release(release));
+        self.binaries.insert(release, binary);
+        Ok(self)
     }
 
-    /// The binary of [`Need::Release`].
+    /// The binary of the release among these needs.
     #[must_use]
-    pub fn release(&self) -> Option<&Path> {
-        self.release.as_deref()
+    pub fn release(&self, needs: &[Need]) -> Option<&Path> {
+        let needed = self.binaries.iter().find(|(release, _)| needs.contains(&Need::Release(**release)));
+        needed.map(|(_, binary)| binary.as_path())
     }
 
     /// Why one of these needs cannot be had, if one cannot.
@@ -140,7 +187,8 @@ mod tests {
 
     #[test]
     fn need_that_the_machine_lacks_is_refused_with_its_reason() {
-        let machine = Machine { lacks: vec![(Need::Freeze, "not root".to_owned())], release: None };
+        let machine =
+            Machine { lacks: vec![(Need::Freeze, "not root".to_owned())], binaries: BTreeMap::new() };
         assert_eq!(machine.refuses(&[Need::PowerCuts]), None);
         assert!(
             machine.refuses(&[Need::PowerCuts, Need::Freeze]).is_some_and(|why| why.contains("not root"))

@@ -18,14 +18,14 @@ const OUT: &str = "chaos-runs";
 /// What the machine has beyond what is found by trying.
 #[derive(Debug, Args)]
 struct MachineArgs {
-    /// The binary of release 89fa779, for the scenario `upgrade`: `scripts/release-binary.sh 89fa779` prints its path
+    /// The binary of a release, for the scenarios `upgrade…`; may be repeated. `scripts/release-binary.sh COMMIT` prints its path
     #[arg(long, value_name = "FILE")]
-    release: Option<PathBuf>,
+    release: Vec<PathBuf>,
 }
 
 impl MachineArgs {
-    fn look(self) -> Machine {
-        Machine::look().with_release(self.release)
+    fn look(self) -> Result<Machine> {
+        self.release.into_iter().try_fold(Machine::look(), Machine::with_release)
     }
 }
 
@@ -119,7 +119,7 @@ pub(crate) async fn one(args: RunArgs) -> Result<ExitCode> {
     let seed = seed_or(args.seed);
     let out = out_or(args.out, name, seed);
     let options = Options { seed, nodes: args.nodes, duration: args.duration, clients: args.clients, out };
-    Ok(match run(scenario, &options, &args.machine.look()).await? {
+    Ok(match run(scenario, &options, &args.machine.look()?).await? {
         Outcome::Skipped(why) => {
             println!("skipped: {why}");
             code(Class::Empty)
@@ -136,7 +136,7 @@ pub(crate) async fn all(args: SuiteArgs) -> Result<ExitCode> {
     let seed = seed_or(args.seed);
     let out = out_or(args.out, if args.short { "short" } else { "suite" }, seed);
     let chosen = if args.short { catalogue::SHORT } else { catalogue::SUITE };
-    Ok(code(suite(chosen, seed, &out, &args.machine.look()).await?))
+    Ok(code(suite(chosen, seed, &out, &args.machine.look()?).await?))
 }
 
 pub(crate) async fn long(args: SoakArgs) -> Result<ExitCode> {

@@ -7,7 +7,7 @@ use crate::check::counts::{OWNER_CHANGES, REBUILT_OWNERS, UNOWNED_MS_MAX};
 use crate::cluster::Timers;
 use crate::disk::DiskKind;
 use crate::disk::wreck::{Damage, Part};
-use crate::machine::Need;
+use crate::machine::{Need, Release};
 use crate::nemesis::{
     Corrupt, Deploy, DiskFull, Drain, FailingSync, FrozenDisk, HungReads, JoinAndLeave, Kill, LostQuorum,
     Means, OldCopy, Partition, Pause, PauseKill, PowerOff, ReconnectStorm, Replace, SILENT, Shape, SlowDisk,
@@ -416,16 +416,25 @@ pub const SUITE: &[Scenario] = &[
     Scenario {
         name: "upgrade",
         about: "release 89fa779 is upgraded node by node, rolled back, upgraded and finished; no publish fails",
-        needs: &[Need::Release],
-        nodes: 3,
-        disk: DiskKind::Folder,
-        timers: Timers::Relaxed,
-        plan: through_restarts,
-        steps: upgrade::steps,
-        at_least: &[("faults.upgrade", 6), ("faults.roll_back", 3), ("faults.finish", 1)],
-        at_most: &[("fails", 0), ("infos", 0)],
+        needs: &[Need::Release(Release::FORMAT_2)],
+        steps: |_, machine| upgrade::steps(Release::FORMAT_2, machine),
+        ..UPGRADE_62B355E
     },
+    UPGRADE_62B355E,
 ];
+
+const UPGRADE_62B355E: Scenario = Scenario {
+    name: "upgrade-62b355e",
+    about: "release 62b355e is upgraded node by node, rolled back, upgraded and finished; no publish fails",
+    needs: &[Need::Release(Release::FORMAT_3)],
+    nodes: 3,
+    disk: DiskKind::Folder,
+    timers: Timers::Relaxed,
+    plan: through_restarts,
+    steps: |_, machine| upgrade::steps(Release::FORMAT_3, machine),
+    at_least: &[("faults.upgrade", 6), ("faults.roll_back", 3), ("faults.finish", 1)],
+    at_most: &[("fails", 0), ("infos", 0)],
+};
 
 /// What `suite --short` and `make test` run. It needs no root, and its verdict does not depend on the machine's speed.
 pub const SHORT: &[Scenario] = &[Scenario {

@@ -112,7 +112,7 @@ pub async fn run(scenario: &Scenario, options: &Options, machine: &Machine) -> R
     let mut settings: Vec<_> = settings.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
     settings.push(("ROOMKEEPER_LOG_FILTER", super::cuts::LOG_FILTER));
     settings.extend(plan.chat.then_some(super::chat::SCRUB_SETTING));
-    let release = machine.release().filter(|_| scenario.needs.contains(&Need::Release));
+    let release = machine.release(scenario.needs);
     let cluster = Cluster::start_logging_to(out, setup, &settings, release).await?;
     let run = Run::begin(out, info)?;
     if plan.needs_apps() {

@@ -10,23 +10,19 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use rand::rngs::StdRng;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::Step;
 use crate::cluster::{Cluster, READY_LIMIT};
-use crate::machine::Machine;
+use crate::machine::{Machine, Need, Release};
 use crate::nemesis::{Deploy, Field};
 use crate::process::log_tail;
 
-/// The format of the release that founds the cluster.
-const RELEASED_FORMAT: u64 = 2;
-
-pub(super) fn steps(_: &mut StdRng, machine: &Machine) -> Vec<Step> {
+pub(super) fn steps(from: Release, machine: &Machine) -> Vec<Step> {
     let upgrade = |k| Step::act("upgrade", move |field| Box::pin(restart(field, k, None)));
     let with_release = || {
-        let release = machine.release().map(Path::to_owned);
+        let release = machine.release(&[Need::Release(from)]).map(Path::to_owned);
         move || release.clone()
     };
     let roll_back = |k| {
@@ -46,9 +42,9 @@ pub(super) fn steps(_: &mut StdRng, machine: &Machine) -> Vec<Step> {
         upgrade(2),
         Step::act("join", |field| Box::pin(join(field))),
         upgrade(0),
-        Step::act("finish_too_early", |field| Box::pin(refuse_finish(field, 1))),
+        Step::act("finish_too_early", move |field| Box::pin(refuse_finish(field, 1, from))),
         upgrade(1),
-        Step::act("finish", |field| Box::pin(finish(field))),
+        Step::act("finish", move |field| Box::pin(finish(field, from))),
         Step::act("release_on_new_data", move |field| Box::pin(refuse_directory(field, 1, for_directory()))),
         Step::act("release_joins", move |field| Box::pin(refuse_join(field, for_join()))),
     ]
@@ -90,19 +86,19 @@ async fn formats(cluster: &Cluster) -> Result<(u64, u64)> {
 }
 
 /// `upgrade finish` has to name node `k` as the obstacle, and to change nothing.
-async fn refuse_finish(field: &mut Field, k: usize) -> Result<String> {
+async fn refuse_finish(field: &mut Field, k: usize, from: Release) -> Result<String> {
     let node = field.cluster.node_id(k).await?;
     let (code, said) = upgrade_command(&field.cluster, &["finish"]).await?;
     ensure!(code != 0 && said.contains(&node.to_string()), "{node} is no obstacle: exit code {code}: {said}");
     let (format, _) = formats(&field.cluster).await?;
-    ensure!(format == RELEASED_FORMAT, "the cluster has format {format} after a refusal");
+    ensure!(format == from.format, "the cluster has format {format} after a refusal");
     Ok(said)
 }
 
 /// Refused while a node is silent; then accepted, twice.
-async fn finish(field: &mut Field) -> Result<String> {
+async fn finish(field: &mut Field, from: Release) -> Result<String> {
     field.cluster.stop(2).await?;
-    let refusal = refuse_finish(field, 2).await?;
+    let refusal = refuse_finish(field, 2, from).await?;
     field.say(refusal);
     field.cluster.start_node(2).await?;
     field.cluster.wait_whole().await?;
@@ -111,7 +107,7 @@ async fn finish(field: &mut Field) -> Result<String> {
         ensure!(code == 0, "`upgrade finish`: exit code {code}: {said}");
     }
     let (format, newest) = formats(&field.cluster).await?;
-    ensure!(format == newest && format > RELEASED_FORMAT, "the cluster has format {format} of {newest}");
+    ensure!(format == newest && format > from.format, "the cluster has format {format} of {newest}");
     Ok(format!("format {format}"))
 }
 

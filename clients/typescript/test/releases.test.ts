@@ -17,7 +17,7 @@ const releases = readdirSync(RELEASES).filter((release) => existsSync(join(RELEA
 
 let pages: Pages;
 beforeAll(async () => {
-  expect(releases).toContain("89fa779");
+  expect(releases).toEqual(expect.arrayContaining(["89fa779", "62b355e"]));
   pages = await Pages.open();
   await allReady();
 });
@@ -64,13 +64,15 @@ describe.each(releases)("release %s", (release) => {
     await ann.outbox.drained();
     await mine.grant("bob");
 
+    // That release ignores edits.
+    const first = release === "89fa779" ? "one" : "uno";
     const contents = (room: today.Room) => room.getSnapshot().messages.map(({ data, state }) => `${data} ${state}`);
     for (const room of [mine, theirs]) room.subscribe(() => {});
     mine.edit(edited!, "uno");
     mine.send("reply", { ref: edited! });
     await ann.outbox.drained();
     theirs.send("two");
-    await expect.poll(() => contents(theirs)).toEqual(stored("one", "reply", "two"));
+    await expect.poll(() => contents(theirs)).toEqual(stored(first, "reply", "two"));
     await expect.poll(() => contents(mine)).toEqual(stored("uno", "reply", "two"));
 
     await mine.revoke("bob");
@@ -78,7 +80,7 @@ describe.each(releases)("release %s", (release) => {
     await mine.grant("bob");
     theirs.rejoin();
     theirs.send("three");
-    await expect.poll(() => contents(theirs)).toEqual(stored("one", "reply", "two", "three"));
+    await expect.poll(() => contents(theirs)).toEqual(stored(first, "reply", "two", "three"));
   });
 
   it("today's SDK opens its folder, and sends what is unsent", async () => {

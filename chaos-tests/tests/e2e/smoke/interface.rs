@@ -30,6 +30,7 @@ struct Shell(Scratch);
 impl Shell {
     fn new() -> Self {
         let shell = Self(Scratch::new().unwrap());
+        fs::write(shell.0.path().join("backup.key"), "0123456789abcdef".repeat(4)).unwrap();
         for command in ["cert init", "cert issue node.example", "token key --algorithm eddsa --out token.key"]
         {
             shell.run(command.split(' '), "").unwrap();
@@ -94,10 +95,8 @@ async fn routes_answer_and_metrics_are_served() {
         for line in fs::read_to_string(release.join("routes.txt")).unwrap().lines() {
             faults.extend(check_route(&cluster, line, deadline).await.err());
         }
-        let scrape = text_at(&format!("http://{}/metrics", cluster.addresses(0).admin)).await.unwrap();
-        for line in fs::read_to_string(release.join("metrics.txt")).unwrap().lines() {
-            faults.extend(missing_series(&scrape, line));
-        }
+        let metrics = fs::read_to_string(release.join("metrics.txt")).unwrap();
+        faults.extend(check_metrics(&cluster, &metrics, deadline).await);
         faults.into_iter().map(|fault| format!("{}: {fault}", release.display())).collect::<Vec<_>>()
     };
     let faults = join_all(releases().into_iter().map(check)).await.concat();
@@ -149,6 +148,18 @@ fn fits(value: &Value, shape: &Value) -> bool {
         }
         (Value::String(text), Value::String(code)) => code.is_empty() || text == code,
         _ => std::mem::discriminant(value) == std::mem::discriminant(shape),
+    }
+}
+
+/// Returns the series that are still missing at the deadline. Those of a webhook appear only once it has started.
+async fn check_metrics(cluster: &Cluster, metrics: &str, deadline: Instant) -> Vec<String> {
+    loop {
+        let scrape = text_at(&format!("http://{}/metrics", cluster.addresses(0).admin)).await.unwrap();
+        let missing: Vec<_> = metrics.lines().flat_map(|line| missing_series(&scrape, line)).collect();
+        if missing.is_empty() || Instant::now() > deadline {
+            return missing;
+        }
+        sleep(Duration::from_millis(50)).await;
     }
 }
 

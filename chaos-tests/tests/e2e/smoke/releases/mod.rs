@@ -2,10 +2,16 @@
 //!
 //! The claim: **what a release stored opens whole**, after a clean stop and after `kill -9`, also where each of three nodes had
 //! applied a different part of the logs. Today's nodes answer as the release did, know its ids, end its holds, continue its
-//! cursors, and fire its timers. A single node keeps what follows across another `kill -9`.
+//! cursors, and fire its timers. A single node keeps what follows across another `kill -9`. The same holds for
+//! a restored backup, and for imported exports.
 //!
 //! The nodes' clocks show one hour after the recording, whenever the test runs, because holds last a day at most.
 
+mod backend;
+mod chat;
+mod setup;
+
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -15,19 +21,22 @@ use chaos_tests::ports::{Addresses, Reserved};
 use chaos_tests::probe::{Answer, Http};
 use chaos_tests::process::{Launch, Process};
 use chaos_tests::scratch::Scratch;
-use futures::future::join_all;
+use futures::future::{OptionFuture, join_all};
 use reqwest::Method;
 use roomkeeper_types::MessageId;
 use serde::Deserialize;
-use serde_json::{Map, Value, json};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 
 /// Only ends a test that hangs.
 const LIMIT: Duration = Duration::from_secs(120);
 const PAUSE: Duration = Duration::from_millis(50);
 const SINCE_RECORDING_S: i64 = 3_600;
+const BACKUP: &str = "backup.tar.gz";
 
 /// Nobody is suspected. Elections stay short, since every group needs one; a request that meets another one is repeated.
-const TIMERS: [(&str, &str); 4] = [
+const TIMERS: [(&str, &str); 5] = [
+    ("ROOMKEEPER_CLUSTER_BOOTSTRAP_WAIT", "0s"),
     ("ROOMKEEPER_FAILOVER_SUSPECT_AFTER", "60s"),
     ("ROOMKEEPER_FAILOVER_QUORUM_AGE_MAX", "60s"),
     ("ROOMKEEPER_DISK_STALL_MAX", "60s"),
@@ -39,7 +48,7 @@ const TIMERS: [(&str, &str); 4] = [
 struct Stored {
     time_s: i64,
     nodes: usize,
-    settings: Map<String, Value>,
+    settings: BTreeMap<String, String>,
     /// The rooms whose messages stay.
     rooms: Vec<String>,
     reads: Vec<Read>,
@@ -56,6 +65,12 @@ struct Stored {
     /// Rooms with proofs.
     proven: Vec<String>,
     tokens: Vec<Token>,
+    #[serde(flatten)]
+    chat: chat::Stored,
+    backend: Option<backend::Pending>,
+    /// By room.
+    #[serde(default)]
+    exports: BTreeMap<String, String>,
 }
 
 /// A GET, and the fields of its answer that must not change.
@@ -99,22 +114,9 @@ struct Opened {
 
 impl Opened {
     fn unpack(archive: &Path, clock: &Path) -> Self {
-        let folder = Scratch::new().unwrap();
-        let unpacked = Command::new("tar").arg("-xzmf").arg(archive).arg("-C").arg(folder.path()).status();
-        assert!(unpacked.unwrap().success(), "{}", archive.display());
-        let stored = fs::read(folder.path().join("stored.json")).unwrap();
-        let stored: Stored = serde_json::from_slice(&stored).unwrap();
-
-        let now_s = i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs()).unwrap();
-        let ahead_s = (stored.time_s + SINCE_RECORDING_S - now_s).to_string();
-        let clocks = [
-            ("LD_PRELOAD", clock.to_str().unwrap()),
-            ("CLOCKS", folder.path().to_str().unwrap()),
-            ("CLOCK_AHEAD_S", ahead_s.as_str()),
-        ];
-        let settings = stored.settings.iter().map(|(name, value)| (name.as_str(), value.as_str().unwrap()));
-        let env = settings.chain(clocks).chain(TIMERS);
-        let env: Vec<_> = env.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        let (folder, stored) = unpack::<Stored>(archive);
+        let mut env = environment(&folder, clock, stored.time_s);
+        env.extend(stored.settings.clone());
 
         let reserved: Vec<_> = (0..stored.nodes).map(|_| Reserved::new().unwrap()).collect();
         let addresses: Vec<_> = reserved.iter().map(|reserved| reserved.addresses).collect();
@@ -130,6 +132,10 @@ impl Opened {
             ];
             // All nodes have new addresses, so they have to be told where the others are.
             args.extend((peers.len() > 1).then(|| format!("--join={}", peers.join(","))));
+            let backup = folder.path().join("backup");
+            if backup.exists() {
+                args.extend(["--bootstrap".to_owned(), format!("--restore={}", backup.display())]);
+            }
             Launch { args, env: env.clone(), ..Launch::default() }
         };
         let launches = addresses.iter().enumerate().map(launch).collect();
@@ -149,13 +155,8 @@ impl Opened {
         let log = |k: usize| self.folder.path().join(format!("node{}.log", k + 1));
         let start = |(k, launch)| Process::start(launch, &log(k)).unwrap();
         self.processes = self.launches.iter().enumerate().map(start).collect();
-        let begun = Instant::now();
         for (client, process) in self.clients.iter().zip(&mut self.processes) {
-            while !client.get("/readyz").await.is_ok_and(|answer| answer.status == 200) {
-                let is_waiting = process.ended().unwrap().is_none() && begun.elapsed() < LIMIT;
-                assert!(is_waiting, "{}: a node does not start:\n{}", self.name, process.log_tail(20));
-                tokio::time::sleep(PAUSE).await;
-            }
+            await_ready(&self.name, client, process).await;
         }
     }
 
@@ -220,6 +221,15 @@ impl Opened {
         }
         for room in &self.stored.deleted {
             self.expect(&self.get("ann", &format!("/v1/rooms/{room}")).await, &error("not_found"));
+        }
+    }
+
+    /// Replaces rooms by their exports, so that the later checks see what was imported.
+    async fn import_rooms(&self) {
+        for (room, export) in &self.stored.exports {
+            let path = format!("/v1/rooms/{room}/import?replace=true");
+            let answer = self.client("ann").send(Method::POST, &path, export.clone()).await.unwrap();
+            self.expect(&answer.body, &json!({ "room": room }));
         }
     }
 
@@ -320,10 +330,13 @@ impl Opened {
         }
     }
 
-    /// A cluster of format 2 keeps it until the upgrade is finished. One of format 1 has no way back, and switches at once.
+    /// A cluster keeps its format until the upgrade is finished. One of format 1 has no way back, and switches at once.
     async fn finish_upgrade(&self) {
         let before = self.admin.get("/v1/upgrade").await.unwrap().body;
-        for (_, format) in [("324a01a", 3), ("89fa779", 2)].iter().filter(|it| self.name.contains(it.0)) {
+        for (_, format) in [("324a01a", 3), ("89fa779", 2), ("62b355e/one", 3), ("62b355e/three", 3)]
+            .iter()
+            .filter(|it| self.name.contains(it.0))
+        {
             self.expect(&before, &json!({ "format": format }));
         }
         let create = async || {
@@ -366,6 +379,36 @@ impl Opened {
     }
 }
 
+/// Unpacks an archive into a new folder, and reads its `stored.json`.
+fn unpack<T: DeserializeOwned>(archive: &Path) -> (Scratch, T) {
+    let folder = Scratch::new().unwrap();
+    let unpacked = Command::new("tar").arg("-xzmf").arg(archive).arg("-C").arg(folder.path()).status();
+    assert!(unpacked.unwrap().success(), "{}", archive.display());
+    let stored = fs::read(folder.path().join("stored.json")).unwrap();
+    (folder, serde_json::from_slice(&stored).unwrap())
+}
+
+/// The variables that relax a process's timers, and set its clock to one hour after the recording.
+fn environment(folder: &Scratch, clock: &Path, recorded_s: i64) -> Vec<(String, String)> {
+    let now_s = i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs()).unwrap();
+    let ahead_s = (recorded_s + SINCE_RECORDING_S - now_s).to_string();
+    let clocks = [
+        ("LD_PRELOAD", clock.to_str().unwrap()),
+        ("CLOCKS", folder.path().to_str().unwrap()),
+        ("CLOCK_AHEAD_S", ahead_s.as_str()),
+    ];
+    clocks.into_iter().chain(TIMERS).map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+}
+
+async fn await_ready(name: &str, client: &Http, process: &mut Process) {
+    let begun = Instant::now();
+    while !client.get("/readyz").await.is_ok_and(|answer| answer.status == 200) {
+        let is_waiting = process.ended().unwrap().is_none() && begun.elapsed() < LIMIT;
+        assert!(is_waiting, "{name}: a node does not start:\n{}", process.log_tail(20));
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
 /// Whether `answer` has everything in `fields`. Its objects may have gained fields.
 fn contains(answer: &Value, fields: &Value) -> bool {
     match (answer, fields) {
@@ -388,10 +431,17 @@ fn ids(sent: &Sent) -> Value {
     json!({ "ids": sent.messages.iter().map(|message| &message["id"]).collect::<Vec<_>>() })
 }
 
-async fn check_archive(archive: PathBuf, clock: &Path) {
+/// `prepare` runs once the nodes are ready.
+async fn check_archive(archive: PathBuf, clock: &Path, prepare: impl AsyncFn(&Opened)) {
     let mut opened = Opened::unpack(&archive, clock);
+    let backend = OptionFuture::from(opened.stored.backend.take().map(backend::Backend::listen)).await;
     opened.start().await;
+    prepare(&opened).await;
     opened.check_reads().await;
+    chat::check(&opened).await;
+    if let Some(backend) = &backend {
+        backend.check(&opened).await;
+    }
     opened.check_dues().await;
     opened.check_ids().await;
     opened.end_holds().await;
@@ -407,34 +457,59 @@ async fn check_archive(archive: PathBuf, clock: &Path) {
     }
     opened.delete_room().await;
     opened.check_logs();
+    // The nodes end before another test can take the backend's address.
+    drop(opened);
 }
 
-/// Checks the archive of this name of every release.
-async fn check_releases(name: &str) {
-    let folder = Scratch::new().unwrap();
+/// Compiles the library that shifts a process's clock.
+fn compile_clock(folder: &Scratch) -> PathBuf {
     let clock = folder.path().join("wrong_clock.so");
     let compiled = Command::new("cc")
         .args(["-shared", "-fPIC", "tests/e2e/wrong_clock.c", "-ldl", "-o"])
         .arg(&clock)
         .status();
     assert!(compiled.unwrap().success());
-    let archives: Vec<_> =
-        fs::read_dir("tests/releases").unwrap().map(|release| release.unwrap().path().join(name)).collect();
-    assert!(archives.len() >= 2, "releases are missing: {archives:?}");
-    join_all(archives.into_iter().map(|archive| check_archive(archive, &clock))).await;
+    clock
+}
+
+/// The archives of this name of all releases, except those that predate backups and `init`.
+fn archives(name: &str) -> Vec<PathBuf> {
+    let earlier: &[&str] =
+        if matches!(name, BACKUP | setup::ARCHIVE) { &["324a01a", "89fa779"] } else { &[] };
+    let releases: Vec<_> =
+        fs::read_dir("tests/releases").unwrap().map(|release| release.unwrap().path()).collect();
+    assert!(releases.len() >= 3, "releases are missing: {releases:?}");
+    let later = releases.iter().filter(|release| !earlier.iter().any(|commit| release.ends_with(commit)));
+    later.map(|release| release.join(name)).collect()
+}
+
+async fn check_releases(name: &str, prepare: impl AsyncFn(&Opened)) {
+    let folder = Scratch::new().unwrap();
+    let clock = compile_clock(&folder);
+    join_all(archives(name).into_iter().map(|archive| check_archive(archive, &clock, &prepare))).await;
 }
 
 #[tokio::test]
 async fn node_that_was_stopped_opens_whole() {
-    check_releases("one-stopped.tar.gz").await;
+    check_releases("one-stopped.tar.gz", async |_| {}).await;
 }
 
 #[tokio::test]
 async fn node_that_was_killed_opens_whole() {
-    check_releases("one-killed.tar.gz").await;
+    check_releases("one-killed.tar.gz", async |_| {}).await;
 }
 
 #[tokio::test]
 async fn three_nodes_that_applied_different_parts_open_whole() {
-    check_releases("three.tar.gz").await;
+    check_releases("three.tar.gz", async |_| {}).await;
+}
+
+#[tokio::test]
+async fn backup_is_restored_whole() {
+    check_releases(BACKUP, async |_| {}).await;
+}
+
+#[tokio::test]
+async fn exports_are_imported_whole() {
+    check_releases(BACKUP, Opened::import_rooms).await;
 }
