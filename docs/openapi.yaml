@@ -769,6 +769,15 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/Health"}
         "503": {$ref: "#/components/responses/Health"}
+  /routez:
+    get:
+      operationId: routez
+      tags: [cluster]
+      summary: Says whether a balancer should send clients to the node, even if some shards have no owner.
+      security: [{}]
+      responses:
+        "200": {$ref: "#/components/responses/Health"}
+        "503": {$ref: "#/components/responses/Health"}
 components:
   securitySchemes:
     token: {type: http, scheme: bearer, bearerFormat: JWT}

@@ -127,7 +127,10 @@ pub(crate) fn health(edge: Arc<Edge>) -> Router {
 }
 
 fn health_paths() -> Router<Arc<Edge>> {
-    Router::new().route("/healthz", get(show::alive)).route("/readyz", get(show::ready))
+    Router::new()
+        .route("/healthz", get(show::alive))
+        .route("/readyz", get(show::ready))
+        .route("/routez", get(show::routable))
 }
 
 async fn wrong_method() -> Response {

@@ -132,7 +132,7 @@ impl Gateway {
         self.edge.executor.register_metrics(registry);
     }
 
-    /// Serves operators until `shutdown`: `/healthz`, `/readyz`, `/v1/cluster` and what the binary adds. Off loopback
+    /// Serves operators until `shutdown`: the probes, `/v1/cluster` and what the binary adds. Off loopback
     /// all but the first two need a token with a `cluster_role`. Added paths find the caller's
     /// [`Role`](roomkeeper_auth::Role) as an extension of the request, at least `Operator` where something changes, and its
     /// [`UserId`](roomkeeper_types::UserId) as another one.
@@ -156,7 +156,7 @@ impl Gateway {
         })
     }
 
-    /// Serves monitoring until `shutdown`: `/healthz`, `/readyz` and what the binary adds, without authentication.
+    /// Serves monitoring until `shutdown`: the probes and what the binary adds, without authentication.
     ///
     /// # Errors
     /// The listener cannot be used.
@@ -230,7 +230,7 @@ impl Drain {
         Self { edge }
     }
 
-    /// From now on `/readyz` says `draining`, and HTTP connections are closed after their next answer. Everything is
+    /// From now on `/readyz` and `/routez` say `draining`, and HTTP connections are closed after their next answer. Everything is
     /// still served. Room sockets are sent to the new owners as their rooms move.
     pub fn begin(&self) {
         self.edge.draining.begun.cancel();

@@ -452,7 +452,7 @@ fn share_out_files(config: &Config) -> Result<FileBudget, ServeError> {
 }
 
 /// How long a node that owns nothing any more still takes requests: other nodes may have redirected them to it
-/// before they heard, and load balancers look at `/readyz` only now and then.
+/// before they heard, and load balancers look at `/routez` only now and then.
 const LINGER: Duration = Duration::from_millis(500);
 /// How long a node that stops waits for a scheduled backup to release its lock.
 const UNLOCK_MAX: Duration = Duration::from_secs(3);

@@ -74,11 +74,17 @@ pub trait Host: Send + Sync + 'static {
     /// Nodes and shards, as this node sees them.
     fn map(&self) -> ClusterMap;
 
-    /// Whether the node may serve, else why not.
+    /// Whether the node can serve every room, else why not.
     ///
     /// # Errors
     /// What is missing, for people.
     fn ready(&self) -> Result<(), String>;
+
+    /// Whether a balancer should send clients to the node, even if some shards have no owner.
+    ///
+    /// # Errors
+    /// The reason against it, for operators.
+    fn routable(&self) -> Result<(), String>;
 
     /// The shard that holds the room or would hold it, according to the owner of its name's hash shard.
     fn locate<'a>(&'a self, room: &'a RoomName, deadline: Instant) -> Located<'a>;
@@ -263,6 +269,10 @@ impl Host for cluster::Node {
 
     fn ready(&self) -> Result<(), String> {
         self.ready()
+    }
+
+    fn routable(&self) -> Result<(), String> {
+        self.routable()
     }
 
     fn locate<'a>(&'a self, room: &'a RoomName, deadline: Instant) -> Located<'a> {

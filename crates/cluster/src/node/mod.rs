@@ -12,6 +12,7 @@ pub(crate) mod map;
 pub(crate) mod meta_replica;
 pub(crate) mod meter;
 pub(crate) mod monitor;
+mod probes;
 pub(crate) mod records;
 pub(crate) mod relay_key;
 pub(crate) mod relays;
@@ -49,7 +50,6 @@ use crate::node::relays::Relayed;
 use crate::node::relays::Relays;
 use crate::observer::Observer;
 use crate::peer::message::Fact;
-use crate::placement::bootstrap::why_unowned;
 use crate::recovery::quarantine::Quarantine;
 use crate::router::announce::Announcer;
 use crate::router::table::{Known, Table};
@@ -238,14 +238,6 @@ impl Node {
         self.shared.events.after(after)
     }
 
-    /// Ready: meta has a quorum, and this node knows the time and an owner of every shard.
-    ///
-    /// # Errors
-    /// Why not, in words.
-    pub fn ready(&self) -> Result<(), String> {
-        self.shared.ready()
-    }
-
     /// Returns when the node cannot go on (a storage error), with the reason: the process must exit.
     pub async fn failed(&self) -> String {
         self.shared.failure.wait().await
@@ -295,31 +287,6 @@ impl Shared {
 
     fn client_url(&self, node: NodeId) -> Option<String> {
         self.meta.state().nodes.get(&node).map(|record| record.spec.client_url.clone())
-    }
-
-    fn ready(&self) -> Result<(), String> {
-        if let Some(reason) = self.failure.known() {
-            return Err(reason);
-        }
-        if let Some(why) = self.contacts.addresses.why_unreached() {
-            return Err(why);
-        }
-        self.contacts.check_quorum()?;
-        if !self.pings.clock().is_known() {
-            return Err("too few of the other nodes have reported their time".to_owned());
-        }
-        let state = self.meta.state();
-        if state.shards.is_empty() || state.awaits_initial_nodes() {
-            let expected = state.founded.map_or(1, |founded| founded.initial_nodes);
-            return Err(format!("{} of {expected} nodes have joined", state.nodes.len()));
-        }
-        if !state.nodes.contains_key(&self.identity.node) {
-            return Err("this node's copy of the cluster's state does not list it".to_owned());
-        }
-        match self.shards_without_owner().first() {
-            Some(shard) => Err(why_unowned(&state, &self.pings, *shard)),
-            None => Ok(()),
-        }
     }
 
     /// The shards without an owner, as far as this node knows. A dead owner does not count.

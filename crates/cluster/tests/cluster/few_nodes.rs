@@ -94,6 +94,7 @@ async fn second_node_learns_and_has_a_copy() {
     let (mut a, mut b) = (Site::new().await, Site::new().await);
     a.start(bootstrap(2, 2)).await;
     assert!(a.node().ready().is_err_and(|why| why.contains("1 of 2 nodes")));
+    assert_eq!(a.node().routable(), a.node().ready());
     b.start(a.join()).await;
     let nodes = [a.node(), b.node()];
     until_ready(&nodes).await;

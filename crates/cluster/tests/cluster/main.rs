@@ -15,6 +15,7 @@ mod first_install;
 mod load;
 mod membership;
 mod outages;
+mod probes;
 mod quarantine;
 mod records;
 mod second_process;

@@ -90,8 +90,12 @@ async fn relay_to(edge: &Edge, node: NodeId, path: String, headers: HeaderMap) -
 }
 
 fn readiness(edge: &Edge) -> Result<(), String> {
+    check_running(edge).and_then(|()| edge.rooms.host.ready())
+}
+
+fn check_running(edge: &Edge) -> Result<(), String> {
     let stops = edge.draining.has_begun() || edge.rooms.stop.is_cancelled();
-    if stops { Err("draining".to_owned()) } else { edge.rooms.host.ready() }
+    if stops { Err("draining".to_owned()) } else { Ok(()) }
 }
 
 /// `GET /v1/cluster`: nodes and shards, enough for a client to find rooms by itself.
@@ -116,7 +120,16 @@ pub(crate) async fn alive(State(edge): State<Arc<Edge>>) -> Response {
 
 /// `GET /readyz`: there is a quorum, the owners of all shards are known, and the node is not about to stop.
 pub(crate) async fn ready(State(edge): State<Arc<Edge>>) -> Response {
-    match readiness(&edge) {
+    probe_response(readiness(&edge))
+}
+
+/// `GET /routez`: balancers should send clients here. Shards without an owner do not fail it.
+pub(crate) async fn routable(State(edge): State<Arc<Edge>>) -> Response {
+    probe_response(check_running(&edge).and_then(|()| edge.rooms.host.routable()))
+}
+
+fn probe_response(verdict: Result<(), String>) -> Response {
+    match verdict {
         Ok(()) => json(StatusCode::OK, &Health { status: "ready", reason: None }),
         Err(reason) => {
             json(StatusCode::SERVICE_UNAVAILABLE, &Health { status: "not ready", reason: Some(reason) })

@@ -12,8 +12,10 @@ async fn draining_node_is_not_ready_and_serves_on() {
     let (_cluster, first, _second) = two_nodes().await;
     assert_eq!(first.rest().get("/readyz").await.status, 200);
     first.drain.begin();
-    let ready = first.rest().get("/readyz").await;
-    assert_eq!((ready.status.as_u16(), &ready.body["reason"]), (503, &json!("draining")));
+    for probe in ["/readyz", "/routez"] {
+        let ready = first.rest().get(probe).await;
+        assert_eq!((ready.status.as_u16(), &ready.body["reason"]), (503, &json!("draining")));
+    }
     assert_eq!(first.rest().get("/healthz").await.status, 200);
     let body = json!({ "messages": [{ "id": uuid(), "data": 1 }] });
     let published = first.rest().post("/v1/rooms/a/messages", body).await;

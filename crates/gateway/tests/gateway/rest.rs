@@ -133,6 +133,7 @@ async fn health_and_map_tell_the_state_of_the_cluster() {
     assert_eq!(map["shards"][0]["owner"], 1);
     cluster.set_owner(cluster.shard_of("a"), None);
     assert_eq!(rest.get("/readyz").await.status, StatusCode::SERVICE_UNAVAILABLE);
+    assert_eq!(rest.get("/routez").await.status, StatusCode::OK);
     assert_eq!(rest.get("/healthz").await.status, StatusCode::OK);
 }
 

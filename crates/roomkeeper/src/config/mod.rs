@@ -74,7 +74,7 @@ settings! {
         /// Address for operators. A non-loopback address requires auth.keys or auth.providers, and accepts only tokens with a
         /// cluster_role.
         admin: SocketAddr = local(7702),
-        /// Address that serves /metrics, /healthz and /readyz without authentication; unset: they are served on listen.admin
+        /// Address that serves /metrics, /healthz, /readyz and /routez without authentication; unset: they are served on listen.admin
         /// only.
         metrics: Option<SocketAddr>,
         /// Ports on which other machines may use unencrypted HTTP: client, admin, metrics. Meant for ports behind a TLS proxy or

@@ -31,14 +31,18 @@ pub(crate) fn answer_clients(listener: &TcpListener, connections: Connections) -
     let same = std::net::TcpListener::from(listener.as_fd().try_clone_to_owned()?);
     let listener = Listener::new(TcpListener::from_std(same)?, Port::Client, connections, None);
     let healthz = || async { Json(json!({ "status": "starting", "process": process_id() })) };
-    let readyz = || async {
+    let not_ready = || async {
         (StatusCode::SERVICE_UNAVAILABLE, Json(json!({ "status": "not ready", "reason": REASON })))
     };
     let other = || async {
         let error = encode_error_json(&Error::new(ErrorCode::Unavailable, REASON));
         (StatusCode::SERVICE_UNAVAILABLE, [(CONTENT_TYPE, "application/json")], error).into_response()
     };
-    let router = Router::new().route("/healthz", get(healthz)).route("/readyz", get(readyz)).fallback(other);
+    let router = Router::new()
+        .route("/healthz", get(healthz))
+        .route("/readyz", get(not_ready))
+        .route("/routez", get(not_ready))
+        .fallback(other);
     let stop = CancellationToken::new();
     let serving = axum::serve(Entrance { listener, address }, router)
         .with_graceful_shutdown(stop.clone().cancelled_owned());

@@ -159,7 +159,7 @@ async fn service_map_and_rooms_ask_for_a_token_and_health_does_not() {
         assert_eq!(super::rest(&owner, None).get(path).await.status, 401, "{path}");
         assert_eq!(super::rest(&owner, Some(&token("ann", json!([])))).get(path).await.status, 200, "{path}");
     }
-    for path in ["/healthz", "/readyz"] {
+    for path in ["/healthz", "/readyz", "/routez"] {
         assert_eq!(super::rest(&owner, None).get(path).await.status, 200, "{path}");
     }
 }

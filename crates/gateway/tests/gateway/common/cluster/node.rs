@@ -247,6 +247,10 @@ impl Host for FakeNode {
         self.cluster.0.removed_apps.subscribe()
     }
 
+    fn routable(&self) -> Result<(), String> {
+        Ok(())
+    }
+
     fn ready(&self) -> Result<(), String> {
         let electing = self.cluster.count().iter().find(|shard| self.cluster.owner(*shard).0.is_none());
         electing.map_or(Ok(()), |shard| Err(format!("shard {} has no owner", shard.0)))
