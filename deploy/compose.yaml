@@ -19,7 +19,12 @@ x-node: &node
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   healthcheck:
-    test: [CMD, roomkeeper, status]
+    # Proxies drop unhealthy containers, so this judges the node and not the cluster. The image has no curl.
+    test:
+      - CMD
+      - bash
+      - -c
+      - exec 3<>/dev/tcp/127.0.0.1/7700 && printf 'GET /routez HTTP/1.0\r\n\r\n' >&3 && head -n 1 <&3 | grep -w 200
     interval: 10s
     start_period: 2m
 

@@ -2,15 +2,14 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, test } from "vitest";
-import { parseAllDocuments } from "yaml";
 
+import { render } from "./support/chart.js";
 import { expectAppRuns, expectConsole, expectHealthy, expectMessage, publish } from "./support/checks.js";
 import { Container, type Image, unpackImage } from "./support/container.js";
-import { artifact, DIST, repository, run, scratchFolder } from "./support/dist.js";
+import { repository, run, scratchFolder } from "./support/dist.js";
 import { Network } from "./support/network.js";
 
 const folder = scratchFolder();
-const chart = join(DIST, artifact(/^roomkeeper-chart-/));
 let image: Image;
 beforeAll(async () => {
   image = await unpackImage(folder);
@@ -43,7 +42,10 @@ test("the Compose file runs a cluster that survives a restart", async () => {
   const [first, second] = containers as [Container, Container];
   for (const container of containers) container.start();
   await expectHealthy(first, 3);
-  await second.exec(...services["node2"]!.healthcheck.test.slice(1));
+  // The hosts share one loopback, so a route gives the check a local source address instead.
+  const address = network.address("node2");
+  await run(...network.enter, "ip", "route", "replace", "local", address, "dev", "lo", "table", "local", "src", "127.0.0.1");
+  await second.exec(...services["node2"]!.healthcheck.test.slice(1).map((word) => word.replace("127.0.0.1", address)));
   await publish(first, "hello from Compose");
   await expectAppRuns(first);
   await expectConsole(network, "https://node1:7700", join(folder, "keys/ca.crt"));
@@ -54,12 +56,6 @@ test("the Compose file runs a cluster that survives a restart", async () => {
   await expectMessage(second, "hello from Compose");
 });
 
-async function render(...values: string[]) {
-  const flags = ["image.repository=roomkeeper", ...values].flatMap((value) => ["--set", value]);
-  const rendered = await run("helm", "template", "chat", chart, "--namespace", "apps", ...flags);
-  return parseAllDocuments(rendered).map((document) => document.toJS());
-}
-
 test("the chart runs a cluster, which its first pod rejoins after losing its volume", async () => {
   const objects = await render("spread.replicasByZone=true");
   const { metadata, spec } = objects.find(({ kind }) => kind === "StatefulSet");
@@ -68,6 +64,8 @@ test("the chart runs a cluster, which its first pod rejoins after losing its vol
   expect(container.image).toBe(image.tag);
   const headless = objects.find(({ kind, metadata }) => kind === "Service" && metadata.name === spec.serviceName);
   expect(headless.spec).toMatchObject({ clusterIP: "None", publishNotReadyAddresses: true });
+  expect(container.readinessProbe.httpGet.path).toBe("/routez");
+  const configMap = (name: string): Record<string, string> => objects.find(({ metadata }) => metadata.name === name).data;
   const names = Array.from({ length: spec.replicas }, (_, ordinal) => `${metadata.name}-${ordinal}`);
   const hostOf = (pod: string) => `${pod}.${spec.serviceName}.apps.svc.cluster.local`;
   const network = await Network.create(folder, names.map(hostOf), ["chat-roomkeeper.apps.svc"]);
@@ -82,13 +80,24 @@ test("the chart runs a cluster, which its first pod rejoins after losing its vol
       const secret = objects.find(({ kind, metadata }) => kind === "Secret" && metadata.name === volume.secret.secretName);
       writeFileSync(join(path, file), atob(secret.data[key]), { mode: volume.secret.defaultMode });
     }
+    for (const [file, text] of Object.entries(volume?.configMap ? configMap(volume.configMap.name) : {})) {
+      writeFileSync(join(path, file), text);
+    }
     return path;
   }
 
   async function startPod(pod: string): Promise<Container> {
-    const fields: Record<string, string> = { "metadata.name": pod, "metadata.labels['topology.kubernetes.io/zone']": `zone-${pod}` };
+    const fields: Record<string, string> = {
+      "metadata.name": pod,
+      "status.podIP": network.address(hostOf(pod)),
+      "metadata.labels['controller-revision-hash']": "first",
+      "metadata.labels['topology.kubernetes.io/zone']": `zone-${pod}`,
+    };
     const env: Record<string, string> = {};
-    for (const { name, value, valueFrom } of container.env) env[name] = value ?? fields[valueFrom.fieldRef.fieldPath];
+    for (const { name, value, valueFrom } of container.env) {
+      const entry = valueFrom?.configMapKeyRef;
+      env[name] = value ?? (entry ? configMap(entry.name)[entry.key] : fields[valueFrom.fieldRef.fieldPath]);
+    }
     const args = container.args.map((arg: string) => arg.replace(/\$\((\w+)\)/g, (text, name) => env[name] ?? text));
     const mounts = [];
     for (const { name, mountPath, readOnly } of container.volumeMounts) {
@@ -100,16 +109,20 @@ test("the chart runs a cluster, which its first pod rejoins after losing its vol
     return started;
   }
 
-  async function passProbes(pod: string): Promise<void> {
-    for (const { httpGet } of [container.startupProbe, container.livenessProbe, container.readinessProbe]) {
+  async function passProbes(pod: Container): Promise<void> {
+    await expect.poll(() => pod.exec(...container.startupProbe.exec.command)).toBe("");
+    for (const { httpGet } of [container.livenessProbe, container.readinessProbe]) {
       const { containerPort } = container.ports.find(({ name }: { name: string }) => name === httpGet.port);
-      await expect.poll(() => network.get(`http://${network.address(hostOf(pod))}:${containerPort}${httpGet.path}`)).toBeTruthy();
+      await expect
+        .poll(() => network.get(`http://${network.address(pod.specification.host)}:${containerPort}${httpGet.path}`))
+        .toBeTruthy();
     }
   }
 
-  const [first, second] = (await Promise.all(names.map(startPod))) as [Container, Container];
+  const pods = await Promise.all(names.map(startPod));
+  const [first, second] = pods as [Container, Container];
   const [firstName, secondName] = names as [string, string];
-  for (const name of names) await passProbes(name);
+  for (const pod of pods) await passProbes(pod);
   await expectHealthy(first, 3);
   await publish(first, "hello from the chart");
   await expectAppRuns(first);
@@ -119,13 +132,13 @@ test("the chart runs a cluster, which its first pod rejoins after losing its vol
   await second.stop();
   await run("rm", "-r", join(folder, secondName, "setup"));
   const restarted = await startPod(secondName);
-  await passProbes(secondName);
+  await passProbes(restarted);
   await expectHealthy(restarted, 3);
 
   await first.stop();
   await run("rm", "-r", join(folder, firstName));
   const emptied = await startPod(firstName);
-  await passProbes(firstName);
+  await passProbes(emptied);
   await expectMessage(emptied, "hello from the chart");
   await emptied.roomkeeper("node", "remove", "1", "--force");
   await expectHealthy(emptied, 3);
@@ -133,7 +146,7 @@ test("the chart runs a cluster, which its first pod rejoins after losing its vol
 
 test("the chart uses an existing authority instead of creating one", async () => {
   const objects = await render("authority.existingSecret=ours");
-  expect(objects.map(({ kind }) => kind).sort()).toEqual(["PodDisruptionBudget", "Service", "Service", "StatefulSet"]);
+  expect(objects.map(({ kind }) => kind).sort()).toEqual(["ConfigMap", "Job", "PodDisruptionBudget", "Service", "Service", "StatefulSet"]);
   expect(objects.find(({ kind }) => kind === "StatefulSet").spec.template.spec.volumes[0].secret.secretName).toBe("ours");
 });
 

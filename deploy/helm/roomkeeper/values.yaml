@@ -10,6 +10,11 @@ imagePullSecrets: []
 # Before you lower it, drain and remove the nodes with the highest ordinals: docs/install.md.
 replicas: 3
 
+# With OnDelete, an upgrade restarts no pod: delete each one yourself, once `roomkeeper status` reports a healthy cluster.
+updateStrategy: RollingUpdate
+# Lets an upgrade begin and continue while a node is down. Shards can then lose their majority.
+unguardedRollout: false
+
 # The authority that issues the nodes' certificates. The key that signs tokens is derived from its key.
 authority:
   # A Secret of type kubernetes.io/tls with the authority's certificate and its key in PKCS #8. Empty: Helm creates one, and keeps it across

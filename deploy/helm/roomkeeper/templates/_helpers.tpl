@@ -17,3 +17,16 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- define "roomkeeper.authority" -}}
 {{- .Values.authority.existingSecret | default (printf "%s-authority" (include "roomkeeper.name" .)) -}}
 {{- end }}
+
+{{- define "roomkeeper.image" -}}
+{{ required "image.repository: name the registry path to which you pushed the image" .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+{{- end }}
+
+{{- define "roomkeeper.domain" -}}
+{{ include "roomkeeper.name" . }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{/* The DNS names of the first `count` pods, separated by commas. `root` is the chart's context. */}}
+{{- define "roomkeeper.peers" -}}
+{{- range until (int .count) }}{{ if . }},{{ end }}{{ include "roomkeeper.name" $.root }}-{{ . }}.{{ include "roomkeeper.domain" $.root }}{{ end }}
+{{- end }}

@@ -1,10 +1,5 @@
 {{- $name := include "roomkeeper.name" . }}
 {{- $service := printf "%s.%s" $name .Release.Namespace }}
-{{- $domain := printf "%s-nodes.%s.svc.%s" $name .Release.Namespace .Values.clusterDomain }}
-{{- $peers := list }}
-{{- range until (int .Values.replicas) }}
-{{- $peers = append $peers (printf "%s-%d.%s" $name . $domain) }}
-{{- end }}
 {{- $aliases := list $name $service (printf "%s.svc" $service) (printf "%s.svc.%s" $service .Values.clusterDomain) "localhost" "127.0.0.1" }}
 {{- $defaults := dict "ROOMKEEPER_SETUP_DIR" "/run/roomkeeper/node" "ROOMKEEPER_LISTEN_METRICS" "0.0.0.0:7703" "ROOMKEEPER_LISTEN_PLAIN" "metrics" }}
 apiVersion: apps/v1
@@ -16,8 +11,13 @@ metadata:
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ .Values.replicas }}
-  # No node is ready without a majority, so all start at once. Updates still replace one at a time.
+  # No node is ready without a majority, so all start at once. Updates then ignore pods that are down: see files/rollout.sh.
   podManagementPolicy: Parallel
+  {{- if eq (toString .Values.updateStrategy) "OnDelete" }}
+  updateStrategy: { type: OnDelete, rollingUpdate: null }
+  {{- else }}
+  updateStrategy: { type: RollingUpdate }
+  {{- end }}
   minReadySeconds: 10
   selector:
     matchLabels: {{- include "roomkeeper.selector" . | nindent 6 }}
@@ -57,13 +57,13 @@ spec:
           {{- end }}
       containers:
         - name: roomkeeper
-          image: "{{ required "image.repository: name the registry path to which you pushed the image" .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+          image: {{ include "roomkeeper.image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args:
             - init
-            - $(POD_NAME).{{ $domain }}
+            - $(POD_NAME).{{ include "roomkeeper.domain" . }}
             - --keys=/var/lib/roomkeeper-keys
-            - --peers={{ join "," $peers }}
+            - --peers=$(PEERS)
             - --alias={{ concat $aliases .Values.authority.extraNames | join "," }}
             # A subfolder, because the volume's root belongs to root and may hold lost+found.
             - --data-dir=/var/lib/roomkeeper/data
@@ -71,6 +71,15 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: POD_IP
+              valueFrom: { fieldRef: { fieldPath: status.podIP } }
+            - name: POD_REVISION
+              valueFrom: { fieldRef: { fieldPath: "metadata.labels['controller-revision-hash']" } }
+            - name: PEERS
+              valueFrom: { configMapKeyRef: { name: {{ $name }}-peers, key: peers } }
+            - { name: PEERS_FILE, value: /run/roomkeeper-peers/peers }
+            - { name: REVISION_FILE, value: /var/lib/roomkeeper/revision }
+            - { name: PROBE_PORT, value: "7703" }
             {{- if .Values.spread.replicasByZone }}
             - name: ROOMKEEPER_ZONE
               valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
@@ -84,17 +93,26 @@ spec:
             - { name: peer, containerPort: 7701 }
             - { name: admin, containerPort: 7702 }
             - { name: metrics, containerPort: 7703 }
-          # Allows ten minutes for finding the peers and opening the data.
           startupProbe:
+            {{- if .Values.unguardedRollout }}
+            # Allows ten minutes for finding the peers and opening the data.
             httpGet: { path: /healthz, port: metrics }
             periodSeconds: 2
             failureThreshold: 300
+            {{- else }}
+            exec:
+              command: [bash, -c, {{ .Files.Get "files/rollout.sh" | quote }}, rollout.sh, started]
+            periodSeconds: 2
+            timeoutSeconds: 30
+            # Never gives up: that would stop this node while another one is down.
+            failureThreshold: 1000000000
+            {{- end }}
           livenessProbe:
             httpGet: { path: /healthz, port: metrics }
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: { path: /readyz, port: metrics }
+            httpGet: { path: /routez, port: metrics }
             periodSeconds: 5
             timeoutSeconds: 3
           resources: {{- toYaml .Values.resources | nindent 12 }}
@@ -105,6 +123,7 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /var/lib/roomkeeper }
             - { name: authority, mountPath: /var/lib/roomkeeper-keys, readOnly: true }
+            - { name: peers, mountPath: /run/roomkeeper-peers, readOnly: true }
             - { name: setup, mountPath: /run/roomkeeper }
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
@@ -116,6 +135,8 @@ spec:
             items:
               - { key: tls.crt, path: ca.crt }
               - { key: tls.key, path: ca.key }
+        - name: peers
+          configMap: { name: {{ $name }}-peers }
         # `init` rewrites the keys and the configuration at each start, so they stay out of volume snapshots.
         - name: setup
           emptyDir: { medium: Memory, sizeLimit: 16Mi }
