@@ -3,20 +3,24 @@
 //!
 //! openraft's policies count entries. Memory, the time of a restart and the space that logs take depend on bytes and age
 //! instead, so this requests a snapshot (a flush, see [`crate::machine`]) or a purge before one of them grows too much.
+//!
+//! Entries that a [follower has pinned](crate::followers) stay, for as long as the disk can spare their space.
 
 use std::collections::HashMap;
 use std::io;
 use std::time::Duration;
 
+use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::Fatal;
+use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_storage::LogEngine;
-use roomkeeper_types::{LogPosition, ReplicaId};
+use roomkeeper_types::{LogIndex, LogPosition, ReplicaId};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::disk_threads;
 use crate::raft_types::{Types, position};
 use crate::registry::{Local, Registry};
+use crate::{Member, disk_threads};
 
 /// How often replicas are checked. Until then a log may grow beyond its part.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -27,6 +31,13 @@ const RECLAIM_INTERVAL: Duration = Duration::from_secs(10);
 const BYTES_MAX: u64 = 4 << 20;
 /// Rows that were applied this long ago are flushed.
 const AGE_MAX: Duration = Duration::from_secs(60);
+
+/// Entries that a log keeps behind its last flush, so that a follower that restarts needs no snapshot. A longer log would slow
+/// down the node's start, which verifies every entry.
+pub(crate) fn entries_to_keep() -> u64 {
+    // The bug needs snapshots, and a test has no time for ten thousand entries.
+    if sabotage::is(Bug::DedupeNotInSnapshot) { 50 } else { 10_000 }
+}
 
 /// Since when a replica has had rows that are not on disk, and from which position on.
 struct Unflushed {
@@ -41,7 +52,7 @@ pub struct LogRoom {
     pub bytes: u64,
     /// The disk is full: what can be flushed or deleted is at once, so that there is room again.
     pub is_short: bool,
-    /// Free bytes beyond the reserve, which a scrub may use for a while.
+    /// Free bytes beyond the reserve, which scrubs, snapshots and pinned entries may use for a while.
     pub spare: u64,
 }
 
@@ -69,7 +80,7 @@ pub(crate) async fn run(
         let (room, replicas) = (*room.borrow(), registry.all());
         let part = room.bytes / replicas.len().max(1) as u64;
         for local in replicas {
-            if let Err(error) = limit(&local, part, room.is_short, &mut unflushed).await {
+            if let Err(error) = limit(&local, part, room, &mut unflushed).await {
                 tracing::debug!(replica = %local.replica, %error, "a stopped replica is not flushed");
             }
         }
@@ -88,26 +99,61 @@ pub(crate) async fn run(
 /// Cuts a replica's log to its part, and flushes the rows if they are due or hold up the cut.
 async fn limit(
     local: &Local,
-    log_bytes: u64,
-    is_short: bool,
+    part_bytes: u64,
+    room: LogRoom,
     unflushed: &mut HashMap<ReplicaId, Unflushed>,
 ) -> Result<(), Fatal<Types>> {
-    let (applied, flushed) = {
-        use openraft::async_runtime::watch::WatchReceiver;
-        let metrics = local.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        (metrics.last_applied.as_ref().map(position), metrics.snapshot.as_ref().map(position))
-    };
-    let excess = local.log.excess(log_bytes);
-    if let Some(last) = excess {
-        // Entries that are not flushed stay.
-        local.raft.trigger().purge_log(last.get()).await?;
+    let Positions { purged, flushed, applied } = observe(local);
+    let flushed_index = flushed.map(|flushed| flushed.index.get());
+    let beyond = |bytes| local.log.excess(bytes).map(LogIndex::get);
+    let too_many = flushed_index.and_then(|flushed| flushed.checked_sub(entries_to_keep()));
+    let pin = local.followers.lock().pin(Instant::now()).unwrap_or(u64::MAX);
+    let unwanted = beyond(part_bytes).max(too_many).min(Some(pin));
+    // The spare space shrinks as pinned entries take it, so they get about half of it.
+    let unaffordable = beyond(part_bytes.saturating_add(room.spare));
+    let excess = unwanted.max(unaffordable);
+
+    // Entries that are not flushed stay.
+    if let Some(upto) = excess.min(flushed_index).filter(|upto| Some(*upto) > purged) {
+        local.raft.trigger().purge_log(upto).await?;
     }
-    let holds_up = excess > flushed.map(|flushed| flushed.index);
-    if is_due(local, applied, flushed, unflushed) || (holds_up || is_short) && applied > flushed {
+    // On a full disk the log stops growing, and no snapshot could replace it: followers may finish reading it.
+    let forced = if room.is_short { None } else { unaffordable.min(flushed_index) };
+    local.followers.lock().release(purged.max(forced));
+
+    let holds_up = excess > flushed_index;
+    if is_due(local, applied, flushed, unflushed) || (holds_up || room.is_short) && applied > flushed {
         local.raft.trigger().snapshot().await?;
     }
     Ok(())
+}
+
+/// The last entries of a replica that are purged, flushed and applied.
+struct Positions {
+    purged: Option<u64>,
+    flushed: Option<LogPosition>,
+    applied: Option<LogPosition>,
+}
+
+/// Reads the replica's positions, and updates those of its followers.
+fn observe(local: &Local) -> Positions {
+    let metrics = local.raft.metrics();
+    let metrics = metrics.borrow_watched();
+    let others = metrics.membership_config.nodes().filter(|(replica, _)| **replica != local.replica.0);
+    let matched = others.filter_map(|(replica, home)| {
+        let matched = metrics.replication.as_ref()?.get(replica)?;
+        Some((Member { replica: ReplicaId(*replica), node: home.0 }, matched.map(|id| id.index)))
+    });
+    local.followers.lock().observe(
+        metrics.last_log_index.unwrap_or_default(),
+        &matched.collect(),
+        Instant::now(),
+    );
+    Positions {
+        purged: metrics.purged.map(|id| id.index),
+        flushed: metrics.snapshot.as_ref().map(position),
+        applied: metrics.last_applied.as_ref().map(position),
+    }
 }
 
 fn is_due(

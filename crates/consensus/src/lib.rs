@@ -4,9 +4,11 @@
 //! [`Group`] is one replica of one group; its [`Machine`] says what committed entries do. What peers tell each
 //! other beside Raft goes through [`PeerHandler`], opaque to this crate.
 
+mod append;
 mod disk_threads;
 mod durable;
 mod flush;
+mod followers;
 mod format;
 mod group;
 mod heartbeats;

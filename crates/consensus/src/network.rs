@@ -1,9 +1,7 @@
 //! openraft's network on the peer links.
 
 use std::future::Future;
-use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -16,33 +14,40 @@ use openraft::raft::{
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, alias::SnapshotOf};
-use tokio::sync::{mpsc, watch};
+use roomkeeper_types::ReplicaId;
+use tokio::sync::watch;
 
-use crate::GroupId;
-use crate::disk_threads;
-use crate::peer::{Lane, Link, Links, PeerError, snapshots};
+use crate::followers::SharedFollowers;
+use crate::peer::{CatchUpBudget, Lane, Link, Links, PeerError};
 use crate::raft_types::{Home, Types, Vote};
-use crate::snapshot::{SnapshotData, export};
-use crate::wire::{self, Body, pb};
+use crate::snapshot::{SnapshotData, SnapshotSender};
+use crate::wire::{self, Body};
+use crate::{GroupId, LogRoom, Member, append};
 
-/// Timeout of an append, which includes the follower's fsync. The link notices a dead peer earlier. openraft gives up on
+/// Timeout of a single append, which includes the follower's fsync. The link notices a dead peer earlier. openraft gives up on
 /// heartbeats sooner: see `timers.rs`.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Maximum number of unanswered append requests of one stream.
-const APPENDS_IN_FLIGHT: usize = 64;
 
 /// Creates a group's clients for its other replicas.
 pub(crate) struct Network {
     pub(crate) group: GroupId,
     pub(crate) links: Arc<Links>,
     pub(crate) scratch: Arc<std::path::Path>,
+    pub(crate) followers: SharedFollowers,
+    pub(crate) log_room: watch::Receiver<LogRoom>,
 }
 
 impl Network {
-    fn client(&self, target: u64, home: &Home, lane: Lane) -> Client {
-        let (group, scratch) = (self.group, self.scratch.clone());
-        Client { group, target, link: self.links.to(home.0, lane), single: lane == Lane::Ping, scratch }
+    fn client(&self, replica: u64, home: &Home, lane: Lane) -> Client {
+        let target = Target {
+            group: self.group,
+            member: Member { replica: ReplicaId(replica), node: home.0 },
+            link: self.links.to(home.0, lane),
+            budget: self.links.budget(home.0),
+            followers: self.followers.clone(),
+        };
+        let snapshots = SnapshotSender::new(target.clone(), self.scratch.clone(), self.log_room.clone());
+        Client { target, single: lane == Lane::Ping, snapshots }
     }
 }
 
@@ -62,41 +67,52 @@ impl RaftNetworkFactory<Types> for Network {
     }
 }
 
+/// Another replica of a group, and the way to it.
+#[derive(Clone)]
+pub(crate) struct Target {
+    pub(crate) group: GroupId,
+    pub(crate) member: Member,
+    pub(crate) link: Arc<Link>,
+    pub(crate) budget: CatchUpBudget,
+    /// Those of the local replica.
+    pub(crate) followers: SharedFollowers,
+}
+
+impl Target {
+    pub(crate) async fn ask(&self, body: Body, timeout: Duration) -> Result<Body, PeerError> {
+        self.link.ask(self.group, self.member.replica.0, body, timeout).await
+    }
+}
+
 /// A group's client for one other replica.
 pub(crate) struct Client {
-    group: GroupId,
-    target: u64,
-    link: Arc<Link>,
+    target: Target,
     /// Heartbeats come as streams of one request: asking once is cheaper than a stream.
     single: bool,
-    scratch: Arc<std::path::Path>,
+    snapshots: SnapshotSender,
 }
 
 /// Every failure is `Unreachable`: openraft then waits before it tries again, and a vote is not granted.
-fn unreachable(error: &PeerError) -> RPCError<Types> {
+pub(crate) fn unreachable(error: &(impl std::error::Error + 'static)) -> RPCError<Types> {
     RPCError::Unreachable(Unreachable::new(error))
 }
 
-fn unreadable(error: &io::Error) -> RPCError<Types> {
-    RPCError::Unreachable(Unreachable::new(error))
-}
-
-fn unexpected() -> RPCError<Types> {
+pub(crate) fn unexpected() -> RPCError<Types> {
     RPCError::Unreachable(Unreachable::from_string("the peer's answer does not fit the request"))
 }
 
 impl Client {
     async fn ask(&self, body: Body, timeout: Duration) -> Result<Body, RPCError<Types>> {
-        self.link.ask(self.group, self.target, body, timeout).await.map_err(|error| unreachable(&error))
+        self.target.ask(body, timeout).await.map_err(|error| unreachable(&error))
     }
 
     async fn append_once(
         &self,
         request: AppendEntriesRequest<Types>,
     ) -> Result<StreamAppendResult<Types>, RPCError<Types>> {
-        let body = Body::Append(wire::append_out(&request, 0).map_err(|error| unreadable(&error))?);
+        let body = Body::Append(wire::append_out(&request, 0).map_err(|error| unreachable(&error))?);
         match self.ask(body, APPEND_TIMEOUT).await? {
-            Body::Appended(answer) => wire::appended_in(answer).map_err(|error| unreadable(&error)),
+            Body::Appended(answer) => wire::appended_in(answer).map_err(|error| unreachable(&error)),
             _ => Err(unexpected()),
         }
     }
@@ -109,106 +125,8 @@ impl Client {
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
         let body = Body::Vote(wire::request_vote_out(&request, pre_vote));
         match self.ask(body, option.hard_ttl()).await? {
-            Body::Voted(answer) => wire::voted_in(answer).map_err(|error| unreadable(&error)),
+            Body::Voted(answer) => wire::voted_in(answer).map_err(|error| unreachable(&error)),
             _ => Err(unexpected()),
-        }
-    }
-
-    /// Sends the requests of a stream as they come; ends when they do, or with the first failure.
-    ///
-    /// openraft takes an ack for the answer to *all* requests that end at the acked entry, even to one without entries that it made
-    /// later, and would confirm a read by it. So the next request is taken from `input` only if it is sure to have entries, or when
-    /// openraft has `handled` all answers (docs/decisions/0002-openraft-alpha.md).
-    async fn pump(
-        link: Arc<Link>,
-        group: GroupId,
-        to: u64,
-        mut input: impl Stream<Item = AppendEntriesRequest<Types>> + Unpin,
-        answers: mpsc::Sender<Result<Body, PeerError>>,
-        sent: Arc<AtomicU64>,
-        mut handled: watch::Receiver<u64>,
-    ) {
-        let stream = link.next_call();
-        let group_number = wire::group_number(group);
-        let envelope = |call, body| pb::Envelope { call, group: group_number, to, body: Some(body) };
-        let mut connection = None;
-        loop {
-            let Ok(place) = answers.clone().reserve_owned().await else { break };
-            let Some(request) = (tokio::select! {
-                request = input.next() => request,
-                () = answers.closed() => None,
-            }) else {
-                break;
-            };
-            // Without entries it only says what is committed: so do the next entries, and heartbeats. Only meta's followers are told at
-            // once, because nodes act on what they apply of it.
-            if request.entries.is_empty() && connection.is_some() && group != GroupId::Meta {
-                continue;
-            }
-            let result = match wire::append_out(&request, stream) {
-                Ok(append) => {
-                    let envelope = envelope(link.next_call(), Body::Append(append));
-                    sent.fetch_add(1, Ordering::Relaxed);
-                    link.send(connection, envelope, Some(place)).await
-                }
-                Err(error) => Err(PeerError::Refused("the local log".to_owned(), error.to_string())),
-            };
-            match result {
-                Ok(generation) => connection = Some(generation),
-                Err(error) => {
-                    // If nobody listens any more, nobody needs the error.
-                    drop(answers.send(Err(error)).await);
-                    break;
-                }
-            }
-            let is_catching_up =
-                request.entries.last().is_some_and(|last| request.leader_commit > Some(last.log_id));
-            let sent = sent.load(Ordering::Relaxed);
-            if !is_catching_up && handled.wait_for(|handled| *handled >= sent).await.is_err() {
-                break;
-            }
-        }
-        if connection.is_some() {
-            let end = envelope(0, Body::AppendEnd(pb::AppendEnd { stream }));
-            if let Err(error) = link.send(connection, end, None).await {
-                tracing::trace!(%error, "append stream ended with its connection");
-            }
-        }
-    }
-}
-
-/// The answers of an append stream, in order.
-struct Answers {
-    received: mpsc::Receiver<Result<Body, PeerError>>,
-    /// Requests sent so far.
-    sent: Arc<AtomicU64>,
-    /// Answers received so far.
-    got: u64,
-    /// Answers that openraft is done with: it has asked for the next one.
-    handled: watch::Sender<u64>,
-}
-
-impl Answers {
-    /// The next answer; an error when a request has waited for [`APPEND_TIMEOUT`]; `None` at the end.
-    async fn next(&mut self) -> Option<Result<StreamAppendResult<Types>, RPCError<Types>>> {
-        self.handled.send_replace(self.got);
-        loop {
-            let waiting = self.sent.load(Ordering::Relaxed) > self.got;
-            match tokio::time::timeout(APPEND_TIMEOUT, self.received.recv()).await {
-                Ok(None) => return None,
-                Ok(Some(Ok(Body::Appended(answer)))) => {
-                    self.got += 1;
-                    return Some(wire::appended_in(answer).map_err(|error| unreadable(&error)));
-                }
-                Ok(Some(Ok(_))) => return Some(Err(unexpected())),
-                Ok(Some(Err(error))) => return Some(Err(unreachable(&error))),
-                Err(_) if waiting => {
-                    let why = format!("no answer to an append within {APPEND_TIMEOUT:?}");
-                    return Some(Err(RPCError::Unreachable(Unreachable::from_string(why))));
-                }
-                // An idle stream has nothing to answer.
-                Err(_) => {}
-            }
         }
     }
 }
@@ -242,20 +160,7 @@ impl RaftNetworkV2<Types> for Client {
             };
             return async move { Ok(once.into_stream().filter_map(std::future::ready).boxed()) }.boxed();
         }
-        let (answers, received) = mpsc::channel(APPENDS_IN_FLIGHT);
-        let sent = Arc::new(AtomicU64::new(0));
-        let (handled, progress) = watch::channel(0);
-        let link = self.link.clone();
-        tokio::spawn(Self::pump(link, self.group, self.target, input, answers, sent.clone(), progress));
-        let results = futures::stream::unfold(
-            Some(Answers { received, sent, got: 0, handled }),
-            |answers| async move {
-                let mut answers = answers?;
-                let result = answers.next().await?;
-                let next = matches!(result, Ok(Ok(_))).then_some(answers);
-                Some((result, next))
-            },
-        );
+        let results = append::stream(self.target.clone(), input);
         async move { Ok(results.boxed()) }.boxed()
     }
 
@@ -286,15 +191,9 @@ impl RaftNetworkV2<Types> for Client {
         let SnapshotData::Local(store) = snapshot.snapshot else {
             return Err(failed("only a replica's own rows can be sent".to_owned()));
         };
-        // openraft retries at once, and an export writes all rows.
-        self.link.reach(APPEND_TIMEOUT).await.map_err(|error| failed(error.to_string()))?;
-        let scratch = self.scratch.clone();
-        let exported = disk_threads::run(move || export(&store, &scratch)).await.flatten();
-        let (meta, files) = exported.map_err(|error| failed(error.to_string()))?;
-        tracing::info!(group = %self.group, replica = self.target, upto = ?meta.last_log_id, "sending a snapshot");
-        let sending = snapshots::send(&self.link, self.group, self.target, &vote, &meta, files.files());
+        let base = snapshot.meta.last_log_id.map_or(0, |last| last.index);
         tokio::select! {
-            sent = sending => match sent {
+            sent = self.snapshots.send(store, base, vote) => match sent {
                 Ok(vote) => Ok(SnapshotResponse::new(vote)),
                 Err(error) => Err(failed(error.to_string())),
             },

@@ -10,13 +10,14 @@ use futures::{Stream, StreamExt};
 use openraft::{Config, Raft, SnapshotPolicy};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_storage::{DataStore, Error as StorageError, LogEngine, ReplicaStore};
-use roomkeeper_types::{Epoch, NodeId, ReplicaId};
+use roomkeeper_types::{Epoch, NodeId, ReplicaId, Transfer};
 use tokio::sync::watch;
 use tonic::transport::Server;
 
 use crate::Members;
 use crate::disk_threads;
 use crate::flush::{self, LogRoom};
+use crate::followers::SharedFollowers;
 use crate::heartbeats;
 use crate::log_store::LogStore;
 use crate::machine::{Machine, MachineAdapter, applied_in};
@@ -27,6 +28,7 @@ use crate::peer::{
 };
 use crate::registry::{Local, Registry};
 use crate::removal;
+use crate::snapshot::SnapshotReceiver;
 use crate::wire::{Body, pb};
 use crate::write_retry::WriteRetry;
 use crate::{DurablePosition, Group, GroupError, GroupId, Inspection, Member, Running};
@@ -105,6 +107,7 @@ impl OpenError {
 /// A node's share of consensus. Cheap to clone.
 #[derive(Clone)]
 pub struct Consensus {
+    node: NodeId,
     links: Arc<Links>,
     incarnations: Arc<Incarnations>,
     pub(crate) registry: Registry,
@@ -139,10 +142,22 @@ impl Consensus {
         let incarnations = Incarnations::draw(identity.node);
         let links =
             Links::new(identity.clone(), incarnations.clone(), handler.clone(), stopped.clone()).into();
-        let (seen, folder) = (incarnations.clone(), scratch.clone());
-        let server = PeerServer::new(identity, seen, handler, registry.clone(), folder, stopped);
+        let node = identity.node;
+        let server = PeerServer::new(identity, incarnations.clone(), handler, registry.clone(), stopped);
         let (write_retry, log_room) = (WriteRetry::default(), watch::Sender::default());
-        Ok(Self { links, incarnations, registry, server, log, data, scratch, write_retry, log_room, stop })
+        Ok(Self {
+            node,
+            links,
+            incarnations,
+            registry,
+            server,
+            log,
+            data,
+            scratch,
+            write_retry,
+            log_room,
+            stop,
+        })
     }
 
     /// Serves peers on these connections, and keeps what is not on disk within bounds, until
@@ -224,13 +239,28 @@ impl Consensus {
             }
             // Before anybody can reach the replica: a vote without a log could never become one with a log.
             log.begin(first_voters).await.map_err(OpenError::failed)?;
-            let network = Network { group, links: self.links.clone(), scratch: self.scratch.clone() };
+            let followers = SharedFollowers::default();
+            let network = Network {
+                group,
+                links: self.links.clone(),
+                scratch: self.scratch.clone(),
+                followers: followers.clone(),
+                log_room: self.log_room.subscribe(),
+            };
             let entries = log.entries();
             let raft = Raft::new(replica.0, Arc::new(config), network, log, machine).await;
             let raft = raft.map_err(OpenError::failed)?;
             let contact = heartbeats::start(raft.clone(), timing.heartbeat);
-            let local =
-                Local { replica, raft: raft.clone(), store: store.clone(), log: entries, synced, contact };
+            let local = Local {
+                replica,
+                raft: raft.clone(),
+                store: store.clone(),
+                log: entries,
+                synced,
+                contact,
+                followers,
+                snapshots: SnapshotReceiver::new(self.scratch.clone()),
+            };
             self.registry.insert(group, local);
             Ok(Group::new(group, replica, raft, store, applied_epoch))
         })
@@ -289,6 +319,12 @@ impl Consensus {
         self.registry.all().into_iter().map(running).collect()
     }
 
+    /// The replicas that catch up with the leaders on this node.
+    #[must_use]
+    pub fn transfers(&self) -> Vec<Transfer> {
+        self.registry.transfers(self.node)
+    }
+
     /// How much other replicas have on disk, at least. A leader knows this of its followers, and every replica of the
     /// one that it voted for.
     #[must_use]
@@ -332,6 +368,14 @@ impl Consensus {
     /// As of [`Consensus::ask`].
     pub async fn ask_bulk(&self, node: NodeId, body: Bytes, timeout: Duration) -> Result<Bytes, PeerError> {
         self.ask_on(Lane::Bulk, node, body, timeout).await
+    }
+
+    /// As [`Consensus::ask`], on behalf of a client. No number of these delays heartbeats.
+    ///
+    /// # Errors
+    /// As of [`Consensus::ask`].
+    pub async fn look_up(&self, node: NodeId, body: Bytes, timeout: Duration) -> Result<Bytes, PeerError> {
+        self.ask_on(Lane::Lookup, node, body, timeout).await
     }
 
     async fn ask_on(
@@ -427,8 +471,6 @@ fn open_log(logs: &LogEngine, rows: &ReplicaStore, replica: ReplicaId) -> Result
 
 fn raft_config(group: GroupId, timing: Timing) -> Config {
     let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-    // The bug needs snapshots, and a test has no time for ten thousand entries.
-    let log_to_keep = if sabotage::is(Bug::DedupeNotInSnapshot) { 50 } else { 10_000 };
     Config {
         cluster_name: group.to_string(),
         heartbeat_interval: millis(timing.heartbeat),
@@ -444,10 +486,9 @@ fn raft_config(group: GroupId, timing: Timing) -> Config {
         // than the rest of the failover.
         backoff: "5ms 10ms ...200ms".to_owned(),
         max_payload_entries: 1024,
-        purge_batch_size: log_to_keep.min(1024),
-        snapshot_policy: SnapshotPolicy::LogsSinceLast(2 * log_to_keep),
-        max_in_snapshot_log_to_keep: log_to_keep,
-        install_snapshot_timeout: 60_000,
+        snapshot_policy: SnapshotPolicy::LogsSinceLast(2 * flush::entries_to_keep()),
+        // openraft would purge entries that a snapshot's receiver needs next, so only `flush` purges.
+        max_in_snapshot_log_to_keep: u64::MAX,
         ..Config::default()
     }
 }

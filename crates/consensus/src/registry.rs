@@ -7,12 +7,15 @@ use openraft::Raft;
 use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::RwLock;
 use roomkeeper_storage::{GroupLog, ReplicaStore};
-use roomkeeper_types::{Epoch, ReplicaId};
+use roomkeeper_types::{Epoch, NodeId, ReplicaId, Transfer};
+use tokio::time::Instant;
 
 use crate::durable::Synced;
+use crate::followers::SharedFollowers;
 use crate::heartbeats::LeaderContact;
 use crate::machine::MachineAdapter;
 use crate::raft_types::{Types, position};
+use crate::snapshot::SnapshotReceiver;
 use crate::{DurablePosition, GroupId, Members};
 
 /// A replica that runs here.
@@ -24,6 +27,8 @@ pub(crate) struct Local {
     pub(crate) log: GroupLog,
     pub(crate) synced: Synced,
     pub(crate) contact: Arc<LeaderContact>,
+    pub(crate) followers: SharedFollowers,
+    pub(crate) snapshots: SnapshotReceiver,
 }
 
 impl Local {
@@ -66,6 +71,16 @@ impl Registry {
 
     pub(crate) fn all(&self) -> Vec<Local> {
         self.0.read().values().cloned().collect()
+    }
+
+    /// The transfers of the groups that this node, `me`, leads.
+    pub(crate) fn transfers(&self, me: NodeId) -> Vec<Transfer> {
+        let now = Instant::now();
+        self.0
+            .read()
+            .iter()
+            .flat_map(|(group, local)| local.followers.lock().transfers(*group, me, now))
+            .collect()
     }
 
     /// Takes out this replica, if it is the group's.

@@ -14,6 +14,7 @@ mod options;
 mod position;
 mod text;
 mod token;
+mod transfer;
 
 pub use access::{Access, Since};
 pub use action::{Action, Actions, UnknownAction};
@@ -27,3 +28,4 @@ pub use name::{ConsumerId, NameError, RoomName, UserId};
 pub use options::OptionsChange;
 pub use position::{Epoch, LogIndex, LogPosition, Offset, Timestamp};
 pub use token::Token;
+pub use transfer::{Transfer, TransferObstacle, TransferPhase};

@@ -13,7 +13,7 @@ use roomkeeper_consensus::Member;
 use roomkeeper_meta::{MetaCommand, MetaReply, Plan, PlanVersion, Refusal, ShardRecord};
 use roomkeeper_planner::{Step, next_step, wanted};
 use roomkeeper_telemetry::{Event, EventKind};
-use roomkeeper_types::{NodeId, ShardId};
+use roomkeeper_types::{LogIndex, NodeId, ShardId};
 use tokio::time::Instant;
 
 use crate::backoff::Backoff;
@@ -62,6 +62,23 @@ fn has_work(leadership: &Leadership, shard: ShardId, record: &ShardRecord) -> bo
     record.plan.is_some() || next_step(&wanted(record), &local.group.status(), |_| true) != Step::Nothing
 }
 
+/// The entry that a new replica must reach: the end of the log up to a second ago. Over a long link, a replica of a busy shard
+/// never gets close to the current end.
+#[derive(Default)]
+struct CatchUpGoal {
+    index: Option<LogIndex>,
+    set_at: Option<Instant>,
+}
+
+impl CatchUpGoal {
+    fn update(&mut self, last: Option<LogIndex>, now: Instant) -> Option<LogIndex> {
+        if self.set_at.is_none_or(|set_at| now >= set_at + TICK) {
+            *self = Self { index: last, set_at: Some(now) };
+        }
+        self.index
+    }
+}
+
 /// The result of a step.
 enum Outcome {
     /// There may be another one.
@@ -75,8 +92,9 @@ enum Outcome {
 async fn carry_out(leadership: &Leadership, held: &Ownership) {
     let begun = Instant::now();
     let mut backoff = Backoff::patient();
+    let mut goal = CatchUpGoal::default();
     while !held.has_ended() {
-        let pause = match step(leadership, held, begun).await {
+        let pause = match step(leadership, held, begun, &mut goal).await {
             Ok(Outcome::Over) => return,
             Ok(Outcome::Next) => {
                 backoff = Backoff::patient();
@@ -95,7 +113,12 @@ async fn carry_out(leadership: &Leadership, held: &Ownership) {
     }
 }
 
-async fn step(leadership: &Leadership, held: &Ownership, begun: Instant) -> Result<Outcome, String> {
+async fn step(
+    leadership: &Leadership,
+    held: &Ownership,
+    begun: Instant,
+    goal: &mut CatchUpGoal,
+) -> Result<Outcome, String> {
     let shard = held.shard();
     // This node's copy of meta may be old, and replicas that it names long gone.
     let fresh = leadership.meta.fresh(Instant::now() + ASK_TIMEOUT).await;
@@ -103,7 +126,8 @@ async fn step(leadership: &Leadership, held: &Ownership, begun: Instant) -> Resu
     let Some((record, local)) = fresh.shard(shard).zip(leadership.shards.get(shard)) else {
         return Ok(Outcome::Over);
     };
-    let status = local.group.status();
+    let mut status = local.group.status();
+    status.last = goal.update(status.last, Instant::now());
     match next_step(&wanted(record), &status, |node| leadership.pings.is_well(node)) {
         Step::Nothing => match &record.plan {
             Some(plan) => finish(leadership, held, record.version, plan, begun).await,
@@ -176,4 +200,18 @@ fn completed(held: &Ownership, plan: &Plan, duration: Duration) -> Event {
     };
     let event = Event::of(kind, held.shard(), held.epoch(), reason);
     Event { from: lost.first().copied(), to: gained.first().copied(), duration: Some(duration), ..event }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn goal_stands_still_for_a_second_while_the_log_grows() {
+        let mut goal = CatchUpGoal::default();
+        let start = Instant::now();
+        let goals = [0, 900, 1_000, 1_500]
+            .map(|ms| goal.update(Some(LogIndex(ms)), start + Duration::from_millis(ms)));
+        assert_eq!(goals, [0, 0, 1_000, 1_000].map(|index| Some(LogIndex(index))));
+    }
 }

@@ -11,7 +11,8 @@ use parking_lot::Mutex;
 use roomkeeper_net::Credentials;
 use roomkeeper_tls::{Protocol, explain};
 use roomkeeper_types::NodeId;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::runtime::Handle;
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Channel, Endpoint, Uri};
@@ -19,8 +20,8 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::incarnations::UrlCheck;
 use super::{
-    Incarnations, MAX_MESSAGE, PIPE_QUEUE, PeerError, PeerHandler, PeerIdentity, SECOND_PROCESS, header,
-    incarnation_in,
+    Incarnations, MAX_MESSAGE, PIPE_QUEUE, PeerError, PeerHandler, PeerIdentity, SECOND_PROCESS, SendWindow,
+    header, incarnation_in,
 };
 use crate::GroupId;
 use crate::wire::pb::{Envelope, peer_client::PeerClient};
@@ -40,6 +41,8 @@ pub(crate) enum Lane {
     Ping,
     /// Snapshots and backups.
     Bulk,
+    /// Questions that clients cause. Their answers wait for heartbeats, so on that lane enough of them would block each other.
+    Lookup,
 }
 
 /// A place in an append stream's queue of answers, reserved before its request goes out: that bounds what is
@@ -112,7 +115,7 @@ impl Link {
                         return Err(self.unreachable(&pipe.why));
                     }
                     pipe.connecting = true;
-                    tokio::spawn(self.clone().connect());
+                    self.dialer.runtime.spawn(self.clone().connect());
                 }
             }
             connected.await;
@@ -121,12 +124,6 @@ impl Link {
                 return Err(self.unreachable(&pipe.why));
             }
         }
-    }
-
-    /// Waits until `timeout` for a connection to the peer.
-    pub(crate) async fn reach(self: &Arc<Self>, timeout: Duration) -> Result<(), PeerError> {
-        let out = tokio::time::timeout(timeout, self.out()).await;
-        out.map_err(|_| PeerError::Timeout(self.node.to_string(), timeout))?.map(drop)
     }
 
     /// One connection's life.
@@ -321,6 +318,8 @@ struct Dialer {
     handler: Arc<dyn PeerHandler>,
     /// True when the node stops.
     stop: watch::Receiver<bool>,
+    /// The runtime of Raft. It runs every connection, even if a task of the clients' runtime was the first to need it.
+    runtime: Handle,
 }
 
 impl Dialer {
@@ -348,10 +347,21 @@ impl Dialer {
     }
 }
 
+/// Snapshots that travel to one node at a time. Each takes disk space at both ends until it is installed.
+const SNAPSHOTS_MAX: usize = 2;
+
+/// The limits that all groups share while their replicas on one node catch up.
+#[derive(Clone)]
+pub(crate) struct CatchUpBudget {
+    pub(crate) window: Arc<SendWindow>,
+    pub(crate) snapshots: Arc<Semaphore>,
+}
+
 /// The pipes of a node, made when first used.
 pub(crate) struct Links {
     dialer: Arc<Dialer>,
     links: Mutex<HashMap<(NodeId, Lane), Arc<Link>>>,
+    budgets: Mutex<HashMap<NodeId, CatchUpBudget>>,
 }
 
 impl Links {
@@ -361,8 +371,14 @@ impl Links {
         handler: Arc<dyn PeerHandler>,
         stop: watch::Receiver<bool>,
     ) -> Self {
-        let dialer = Arc::new(Dialer { identity, incarnations, handler, stop });
-        Self { dialer, links: Mutex::default() }
+        let dialer = Arc::new(Dialer { identity, incarnations, handler, stop, runtime: Handle::current() });
+        Self { dialer, links: Mutex::default(), budgets: Mutex::default() }
+    }
+
+    pub(crate) fn budget(&self, node: NodeId) -> CatchUpBudget {
+        let make =
+            || CatchUpBudget { window: Arc::default(), snapshots: Arc::new(Semaphore::new(SNAPSHOTS_MAX)) };
+        self.budgets.lock().entry(node).or_insert_with(make).clone()
     }
 
     pub(crate) fn to(&self, node: NodeId, lane: Lane) -> Arc<Link> {

@@ -9,8 +9,8 @@ mod link;
 mod server;
 #[cfg(test)]
 mod server_test;
-pub(crate) mod snapshots;
 mod stream;
+mod window;
 
 use std::time::Duration;
 
@@ -23,11 +23,12 @@ use tonic::metadata::MetadataMap;
 
 pub use caller::ask_address;
 pub use incarnations::{Incarnation, Incarnations};
-pub(crate) use link::{Lane, Link, Links};
+pub(crate) use link::{CatchUpBudget, Lane, Link, Links};
 pub(crate) use server::PeerServer;
 pub use server::answer_non_members;
 pub(crate) use stream::Incoming;
 pub use stream::{OnAuthenticated, PeerConnection};
+pub(crate) use window::{PIECE_BYTES_MIN, Reservation, SendWindow};
 
 /// Largest message between peers. Entries are at most 1 MiB plus one publish, and an append request holds
 /// about 1 MiB of them.

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -14,17 +15,18 @@ use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{ClusterId, NodeId};
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::time::{MissedTickBehavior, interval_at};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::MetadataMap;
 use tonic::transport::Server;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::incarnations::UrlCheck;
-use super::snapshots::Incoming;
 use super::stream::Caller;
 use super::{
     Incarnations, PIPE_QUEUE, PeerError, PeerHandler, PeerIdentity, SECOND_PROCESS, header, incarnation_in,
 };
+use crate::heartbeats::next_shared_tick;
 use crate::registry::{Local, Registry};
 use crate::wire::pb::{self, Envelope, peer_server};
 use crate::wire::{self, Body};
@@ -39,6 +41,10 @@ const APPEND_QUEUE: usize = 128;
 /// Connections to a node without an identity whose first bytes are waited for.
 const WELCOMING: usize = 64;
 
+/// A member's pipe gets an empty answer this often. Its caller pings only after a second of silence, and on a slow link that ping
+/// would time out behind a large request.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(750);
+
 type Out = mpsc::Sender<Result<Envelope, Status>>;
 
 /// The peer service of a node.
@@ -48,7 +54,6 @@ pub(crate) struct PeerServer {
     incarnations: Arc<Incarnations>,
     handler: Arc<dyn PeerHandler>,
     registry: Registry,
-    scratch: Arc<std::path::Path>,
     /// True when the node stops: pipes must end then, or the listener would never finish.
     stop: watch::Receiver<bool>,
 }
@@ -59,10 +64,9 @@ impl PeerServer {
         incarnations: Arc<Incarnations>,
         handler: Arc<dyn PeerHandler>,
         registry: Registry,
-        scratch: Arc<std::path::Path>,
         stop: watch::Receiver<bool>,
     ) -> Self {
-        Self { identity, incarnations, handler, registry, scratch, stop }
+        Self { identity, incarnations, handler, registry, stop }
     }
 
     /// For a node that is in no cluster yet: answers non-members only.
@@ -73,8 +77,7 @@ impl PeerServer {
     ) -> Self {
         let identity = PeerIdentity { cluster: ClusterId([0; 16]), node: NodeId::default(), credentials };
         let incarnations = Incarnations::draw(identity.node);
-        let no_snapshots: &std::path::Path = "".as_ref();
-        Self::new(identity.into(), incarnations, handler, Registry::default(), no_snapshots.into(), stop)
+        Self::new(identity.into(), incarnations, handler, Registry::default(), stop)
     }
 
     /// Authenticates the caller. A member names the cluster, itself and this node; a joining node names nothing. Both
@@ -178,7 +181,6 @@ impl peer_server::Peer for PeerServer {
             out,
             appends: HashMap::new(),
             answering: Arc::new(Semaphore::new(ANSWERING)),
-            incoming: Arc::new(Incoming::new(self.scratch.clone())),
         };
         tokio::spawn(serving.run(request.into_inner()));
         // Dropped with the connection, also while a request is waited for.
@@ -210,15 +212,21 @@ struct Serving {
     /// Append streams by group and number.
     appends: HashMap<(u32, u64), mpsc::Sender<(u64, pb::Append)>>,
     answering: Arc<Semaphore>,
-    incoming: Arc<Incoming>,
 }
 
 impl Serving {
     async fn run(mut self, mut requests: Streaming<Envelope>) {
         let mut stop = self.server.stop.clone();
+        let mut keep_alive = interval_at(next_shared_tick(KEEP_ALIVE_INTERVAL), KEEP_ALIVE_INTERVAL);
+        keep_alive.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
             let request = tokio::select! {
                 request = requests.message() => request,
+                _ = keep_alive.tick(), if self.from.is_some() => {
+                    // A full queue has answers that serve as well.
+                    drop(self.out.try_send(Ok(Envelope::default())));
+                    continue;
+                }
                 // A closed channel means that the node is gone: stop too.
                 _ = stop.wait_for(|stop| *stop) => break,
             };
@@ -242,9 +250,9 @@ impl Serving {
                 // Every other request gets a task, so that a slow answer delays no other.
                 let Ok(place) = self.answering.clone().acquire_owned().await else { return };
                 let (server, from) = (self.server.clone(), self.from);
-                let (out, incoming) = (self.out.clone(), self.incoming.clone());
+                let out = self.out.clone();
                 tokio::spawn(async move {
-                    let answer = server.answer(from, &incoming, group, to, body).await;
+                    let answer = server.answer(from, group, to, body).await;
                     send(&out, call, answer).await;
                     drop(place);
                 });
@@ -303,14 +311,7 @@ impl PeerServer {
         }
     }
 
-    async fn answer(
-        &self,
-        from: Option<NodeId>,
-        incoming: &Incoming,
-        group: u32,
-        to: u64,
-        body: Body,
-    ) -> Result<Body, String> {
+    async fn answer(&self, from: Option<NodeId>, group: u32, to: u64, body: Body) -> Result<Body, String> {
         let text = |error: &dyn std::fmt::Display| error.to_string();
         match body {
             Body::Ask(body) => self.handler.handle(from, body).await.map(Body::Answered),
@@ -346,7 +347,10 @@ impl PeerServer {
             }
             Body::Snapshot(piece) => {
                 let local = self.member(from, group, to)?;
-                let vote = incoming.take(&local, piece).await.map_err(|e| text(&e))?;
+                let sender = from.expect("only members reach a replica");
+                let received =
+                    local.snapshots.receive(&local.raft, sender, piece, self.handler.has_room()).await;
+                let vote = received.map_err(|e| text(&e))?;
                 Ok(Body::Snapshotted(pb::Snapshotted { vote: vote.as_ref().map(wire::vote_out) }))
             }
             _ => Err("an answer where a request was expected".to_owned()),

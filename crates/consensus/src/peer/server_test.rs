@@ -41,13 +41,11 @@ async fn second_process_is_told_where_the_first_one_was_reached() {
         Arc::new(PeerIdentity { cluster: ClusterId::generate(), node: me, credentials: Default::default() });
     let (_running, stop) = watch::channel(false);
     let incarnations = Incarnations::draw(me);
-    let scratch: &std::path::Path = "".as_ref();
     let server = PeerServer::new(
         identity,
         incarnations.clone(),
         Arc::new(Nobody(Some("advertised:7701"))),
         Registry::default(),
-        scratch.into(),
         stop,
     );
     let mut second = MetadataMap::new();
@@ -73,7 +71,13 @@ async fn stream_that_ends_answers_what_is_under_way() {
     });
     let (_running, stop) = watch::channel(false);
     let links = Links::new(identity, Incarnations::draw(NodeId(1)), Arc::new(Nobody(None)), stop).into();
-    let network = Network { group: GroupId::Meta, links, scratch: dir.path().into() };
+    let network = Network {
+        group: GroupId::Meta,
+        links,
+        scratch: dir.path().into(),
+        followers: Arc::default(),
+        log_room: watch::Sender::default().subscribe(),
+    };
     let (store, entries) = (machine.store().clone(), log.entries());
     let raft = Raft::new(1, Arc::new(Config::default()), network, log, machine).await.unwrap();
     let local = Local {
@@ -83,6 +87,8 @@ async fn stream_that_ends_answers_what_is_under_way() {
         log: entries,
         synced: Default::default(),
         contact: Default::default(),
+        followers: Arc::default(),
+        snapshots: crate::snapshot::SnapshotReceiver::new(dir.path().into()),
     };
 
     // The log is empty, so that the first request conflicts and ends the stream.

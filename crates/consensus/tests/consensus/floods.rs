@@ -62,3 +62,18 @@ async fn heartbeats_and_other_groups_go_on_while_a_large_run_is_applied() {
     };
     tokio::join!(shard.propose(None, vec![b'x'; 64 << 10].into()), meanwhile).0.unwrap();
 }
+
+/// The answer to a lookup waits for a heartbeat. If heartbeats waited behind lookups, every owner would lose its quorum.
+#[tokio::test(flavor = "multi_thread")]
+async fn leader_hears_its_quorum_while_lookups_fill_its_links() {
+    let (cluster, nodes) = Cluster::three().await;
+    let leader = &nodes[elect(&nodes).await];
+    let followers = nodes.iter().map(|node| node.member.node).filter(|node| *node != leader.member.node);
+    for node in followers.cycle().take(1_000) {
+        let consensus = leader.consensus.clone();
+        tokio::spawn(async move { consensus.look_up(node, Bytes::from_static(b"hold"), PATIENCE).await });
+    }
+    let held = &cluster.directory.held.count;
+    eventually("two full links", || (held.load(Ordering::SeqCst) == 2 * 256).then_some(())).await;
+    tokio::time::timeout(PATIENCE, leader.group.read_index()).await.unwrap().unwrap();
+}

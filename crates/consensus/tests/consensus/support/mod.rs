@@ -28,7 +28,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::transport::server::TcpIncoming;
 
-pub(crate) use valve::Flow;
+pub(crate) use valve::{Flow, Valve};
 
 /// The limit of every wait for something that must happen.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);

@@ -3,6 +3,9 @@
 //! The files may therefore be newer than the snapshot that Raft asked for, and state their own position. The receiver skips entries
 //! that it has already applied.
 
+mod receive;
+mod send;
+
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,6 +15,9 @@ use roomkeeper_storage::{ReplicaStore, SnapshotFiles};
 use crate::disk_threads;
 use crate::machine::snapshot_meta;
 use crate::raft_types::SnapshotMeta;
+
+pub(crate) use receive::SnapshotReceiver;
+pub(crate) use send::SnapshotSender;
 
 /// What openraft passes around as a snapshot's data.
 #[derive(Debug)]
@@ -30,13 +36,11 @@ pub(crate) struct TempFiles {
 }
 
 impl TempFiles {
-    pub(crate) fn new(dir: PathBuf, files: SnapshotFiles) -> Self {
-        Self { dir, files }
-    }
-
-    /// Names the files, once they are complete.
-    pub(crate) fn set_files(&mut self, files: Vec<PathBuf>) {
-        self.files.files = files;
+    /// No files yet, in a folder below `scratch` that no other transfer of this process uses.
+    fn below(scratch: &Path) -> Self {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        let dir = scratch.join(format!("transfer-{}", NEXT.fetch_add(1, Ordering::Relaxed)));
+        Self { dir, files: SnapshotFiles { files: Vec::new() } }
     }
 
     pub(crate) fn files(&self) -> &SnapshotFiles {
@@ -58,19 +62,12 @@ impl Drop for TempFiles {
     }
 }
 
-/// A folder below `scratch` that no other transfer of this process uses.
-pub(crate) fn transfer_dir(scratch: &Path) -> PathBuf {
-    static NEXT: AtomicU64 = AtomicU64::new(0);
-    scratch.join(format!("transfer-{}", NEXT.fetch_add(1, Ordering::Relaxed)))
-}
-
 /// Writes a store's rows to files, and says what they hold: both from one view, so they agree whatever is
 /// applied meanwhile. Blocks.
 pub(crate) fn export(store: &ReplicaStore, scratch: &Path) -> io::Result<(SnapshotMeta, TempFiles)> {
     let view = store.view();
-    let dir = transfer_dir(scratch);
     // First, so that an export that fails leaves no files.
-    let mut files = TempFiles::new(dir.clone(), SnapshotFiles { files: Vec::new() });
-    files.set_files(view.export(&dir)?.files);
+    let mut files = TempFiles::below(scratch);
+    files.files = view.export(&files.dir)?;
     Ok((snapshot_meta(&view)?, files))
 }
