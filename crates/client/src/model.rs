@@ -42,6 +42,9 @@ pub struct NodeReport {
     pub version: Option<NodeVersion>,
     /// Why it is not ready, if it is not and tells its version.
     pub not_ready: Option<String>,
+    /// The replicas that catch up with it.
+    #[serde(default)]
+    pub transfers: Vec<roomkeeper_types::Transfer>,
 }
 
 /// A node.

@@ -9,7 +9,7 @@ use crate::cli::admin::AdminArgs;
 use crate::cli::trouble::{FINE, NO};
 use crate::cli::{ConnectArgs, print};
 use crate::settings;
-use crate::status::{Picture, ask_everyone, summary};
+use crate::status::{Picture, ask_everyone, diagnose_transfer, summary};
 
 /// Flags of `doctor`.
 #[derive(Debug, Args)]
@@ -39,6 +39,7 @@ pub(crate) async fn run(args: DoctorArgs) -> Result<u8> {
     findings.extend(
         differences?.into_iter().map(|text| Finding::problem(Topic::Settings, &[], text + ".", advice)),
     );
+    findings.extend(picture.transfers.iter().filter_map(diagnose_transfer));
     if !picture.is_whole() {
         let summary = summary(&picture);
         let (state, step) =

@@ -3,7 +3,7 @@
 use roomkeeper_consensus::{Role, Status};
 use roomkeeper_meta::{MetaState, NodeRecord, NodeState, Plan, ShardRecord};
 use roomkeeper_protocol::admin::{NodeLoad, ReplicaEntry, ShardEntry};
-use roomkeeper_types::{ClusterId, NodeId, ReplicaId, ShardId};
+use roomkeeper_types::{ClusterId, NodeId, ReplicaId, ShardId, Transfer};
 use serde::Serialize;
 
 use crate::node::Shared;
@@ -28,6 +28,9 @@ pub struct ClusterMap {
     pub shards: Vec<ShardEntry>,
     /// By node id. None while this node starts and has not heard from meta.
     pub nodes: Vec<NodeEntry>,
+    /// The replicas that catch up with the node that answers.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub transfers: Vec<Transfer>,
 }
 
 /// One node.
@@ -75,6 +78,7 @@ impl Shared {
                 .collect(),
             shards: state.shards().map(|(shard, record)| self.shard_entry(&state, shard, record)).collect(),
             nodes: state.nodes.iter().map(|(node, record)| self.node_entry(*node, record)).collect(),
+            transfers: self.consensus.transfers(),
         }
     }
 

@@ -47,6 +47,7 @@ pub enum Topic {
     Backup,
     Suspicions,
     Availability,
+    Transfer,
 }
 
 /// Something that an operator should know.

@@ -6,6 +6,7 @@
 mod picture;
 mod survey;
 mod text;
+mod transfers;
 
 use anyhow::Result;
 use clap::Args;
@@ -13,6 +14,7 @@ pub(crate) use picture::{NodeState, Picture};
 use serde_json::json;
 pub(crate) use survey::{View, ask_everyone};
 pub(crate) use text::summary;
+pub(crate) use transfers::diagnose_transfer;
 
 use self::text::show;
 use crate::cli::trouble::{FINE, NO};

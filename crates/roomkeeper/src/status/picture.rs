@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use roomkeeper_client::types::{ClusterId, Epoch, NodeId, ReplicaId, ShardId};
+use roomkeeper_client::types::{ClusterId, Epoch, NodeId, ReplicaId, ShardId, Transfer};
 use roomkeeper_client::{ClusterMap, NodeLoad, NodeVersion, ShardEntry};
 use serde::Serialize;
 
@@ -22,6 +22,9 @@ pub(crate) struct Picture {
     pub(super) meta_has_majority: bool,
     pub(crate) nodes: Vec<NodeState>,
     pub(super) shards: Vec<ShardState>,
+    /// The replicas that catch up, by shard.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) transfers: Vec<Transfer>,
     /// Settings that should be equal on all nodes and are not. They differ during every rolling change, so `status` stays as it is.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) different_settings: Vec<String>,
@@ -148,6 +151,9 @@ impl Picture {
         let whole = nodes.iter().all(|node| node.ready && node.warnings.is_empty())
             && shards.iter().all(|shard| shard.problems.is_empty());
         let is_served = meta_has_majority && shards.iter().all(ShardState::is_served);
+        let answered = views.iter().filter(|view| view.map.is_ok());
+        let mut transfers: Vec<Transfer> = answered.flat_map(|view| view.transfers.clone()).collect();
+        transfers.sort_by_key(|transfer| (transfer.shard, transfer.to));
         Self {
             status: match (is_served, whole) {
                 (false, _) => "down",
@@ -158,6 +164,7 @@ impl Picture {
             meta_has_majority,
             nodes,
             shards,
+            transfers,
             different_settings: Vec::new(),
             settings_not_compared: None,
         }

@@ -50,6 +50,7 @@ fn map(alive: [bool; 3], owner: Option<u32>, epoch: u64, lags: [Option<u64>; 3])
 fn view(id: u32, map: ClusterMap) -> View {
     View {
         version: None,
+        transfers: Vec::new(),
         detour: None,
         node: node(id, true),
         map: Ok(map),
@@ -62,6 +63,7 @@ fn view(id: u32, map: ClusterMap) -> View {
 fn silent(id: u32) -> View {
     View {
         version: None,
+        transfers: Vec::new(),
         detour: None,
         node: node(id, true),
         map: Err("connection refused".into()),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Result;
 use futures::future::{join_all, join3};
 use roomkeeper_client::protocol::ErrorCode;
-use roomkeeper_client::types::{ClusterId, NodeId};
+use roomkeeper_client::types::{ClusterId, NodeId, Transfer};
 use roomkeeper_client::{Client, ClientConfig, ClusterMap, Error, NodeEntry, NodeVersion};
 
 use crate::cli::ConnectArgs;
@@ -25,6 +25,8 @@ pub(crate) struct View {
     pub(super) ready: Result<(), String>,
     /// What it runs. `None`: it did not say.
     pub(super) version: Option<NodeVersion>,
+    /// The replicas that catch up with it.
+    pub(super) transfers: Vec<Transfer>,
     /// Whether it asks clients for a token. `None`: it did not say.
     pub(super) asks_for_token: Option<bool>,
     /// Why it is not reached at its own URL from here, if another node had to ask it.
@@ -74,7 +76,17 @@ pub(crate) async fn ask_everyone(connect: &ConnectArgs) -> Result<Vec<View>, Err
         match client.report_of(entry, Some(node.node)).await {
             Ok(report) if report.map.node == Some(node.node) && report.map.cluster == cluster => {
                 let (map, ready) = (Ok(report.map), report.not_ready.map_or(Ok(()), Err));
-                (View { map, ready, version: report.version, detour: Some(detour), ..direct.0 }, None)
+                (
+                    View {
+                        map,
+                        ready,
+                        version: report.version,
+                        transfers: report.transfers,
+                        detour: Some(detour),
+                        ..direct.0
+                    },
+                    None,
+                )
             }
             Err(error) if is_shared && direct.0.map.is_err() => {
                 (View { map: Err(reason(&error)), ..direct.0 }, direct.1)
@@ -138,6 +150,7 @@ async fn ask(client: &Client, cluster: ClusterId, node: &NodeEntry) -> (View, Op
     let (report, ready, for_stranger) =
         join3(client.report_of(url, None), client.ready(url), stranger.cluster_map_of(url)).await;
     let version = report.as_ref().ok().and_then(|report| report.version.clone());
+    let transfers = report.as_ref().map(|report| report.transfers.clone()).unwrap_or_default();
     let map = report.map(|report| report.map);
     let distrust = map.as_ref().err().filter(|error| matches!(error, Error::Insecure { .. })).cloned();
     let view = View {
@@ -145,6 +158,7 @@ async fn ask(client: &Client, cluster: ClusterId, node: &NodeEntry) -> (View, Op
         other_cluster: map.as_ref().ok().map(|map| map.cluster).filter(|other| *other != cluster),
         map: map.map_err(|error| reason(&error)).and_then(|map| told_by((cluster, node.node), map)),
         version,
+        transfers,
         detour: None,
         ready: ready.map_err(|error| reason(&error)),
         asks_for_token: match for_stranger {

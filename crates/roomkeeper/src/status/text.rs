@@ -77,6 +77,10 @@ pub(super) fn show(picture: &Picture, all_shards: bool) {
         println!();
         print::show(&shards);
     }
+    if !picture.transfers.is_empty() {
+        println!();
+        print::show(&super::transfers::table(&picture.transfers));
+    }
     println!();
     print::lines(&summary(picture));
 }
