@@ -262,7 +262,14 @@ async fn accept_until(
     loop {
         let (connection, address) = tokio::select! {
             accepted = listener.accept() => accepted,
-            Some((connection, address)) = relays.recv() => (connection.with_write_stall(write_stall), address),
+            // The peer port belongs to the cluster's runtime, which must not poll the sockets of clients.
+            Some((connection, address)) = relays.recv() => match connection.into_this_runtime() {
+                Ok(connection) => (connection.with_write_stall(write_stall), address),
+                Err(error) => {
+                    tracing::warn!(%address, %error, "cannot serve a relay connection");
+                    continue;
+                }
+            },
             () = shutdown.cancelled() => return,
         };
         let peer = Peer::new(address, &connection, &edge.rooms.connections, &edge.rooms.limiter);

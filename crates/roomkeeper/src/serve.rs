@@ -1,6 +1,7 @@
 //! `roomkeeper serve`: one node.
 
 mod backups;
+mod cluster_runtime;
 mod console;
 mod founding;
 mod panics;
@@ -34,6 +35,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use self::backups::RestoreArgs;
+use self::cluster_runtime::ClusterRuntime;
 use self::reload::Reloader;
 use self::starting::{answer_clients, await_relay_key};
 use crate::cli::{input, print};
@@ -295,9 +297,11 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
         Err(BackupError::Start(error)) => return Err(error.into()),
         Err(error) => return Err(ServeError::Restore(error)),
     }
+    let cluster_runtime =
+        ClusterRuntime::new().map_err(|error| ServeError::System("cannot start threads", error))?;
     let start = async {
         founding::decide(&config, &mut node_config).await?;
-        Ok::<_, ServeError>(Node::start(node_config, peer, hub.clone()).await?)
+        Ok::<_, ServeError>(cluster_runtime.start_node(node_config, peer, hub.clone()).await?)
     };
     let node = tokio::select! {
         node = start => node?,

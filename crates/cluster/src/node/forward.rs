@@ -100,7 +100,7 @@ impl Node {
                 },
                 Route::Elsewhere(owner) => {
                     let left = deadline.saturating_duration_since(Instant::now()).min(ASK_TIMEOUT);
-                    let answer = self.shared.consensus.ask(owner.node, request.clone(), left).await;
+                    let answer = self.shared.consensus.look_up(owner.node, request.clone(), left).await;
                     match answer.map(|bytes| Answer::decode(&bytes)) {
                         Ok(Ok(Answer::Located(found))) => return Ok(found),
                         Ok(Ok(Answer::Later(why))) => why,

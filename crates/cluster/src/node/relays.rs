@@ -7,7 +7,7 @@ use roomkeeper_net::Connection;
 use tokio::sync::mpsc;
 
 /// Connections for Raft's service, and for the gateway, that wait to be served. Beyond that, new ones of the gateway are closed.
-pub(crate) const WAITING_MAX: usize = 64;
+pub(crate) const WAITING_MAX: usize = 1_024;
 
 /// A connection on which another node relays for its clients, and from where it comes.
 pub type Relayed = (Connection, SocketAddr);
