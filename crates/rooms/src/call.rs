@@ -86,7 +86,7 @@ pub struct Call<'a> {
     pub is_relayed: bool,
     /// Whether the next owner may run the operation although a former one may have run it.
     pub is_repeatable: bool,
-    /// Whether the operation only reads. Its result counts only if this node still owns the room afterwards.
+    /// Whether the operation only reads. It waits for admission, and its result counts only if this node still owns the room afterwards.
     pub is_read: bool,
     /// An ownership that has failed already, so that a newer one is preferred.
     pub stale: Option<Tenure>,
@@ -149,6 +149,10 @@ impl Rooms {
     {
         let Call { room: name, deadline, is_relayed, is_repeatable, is_read, mut stale } = call;
         let attempts = async {
+            let _slot = match is_read && !is_relayed {
+                true => Box::pin(self.admit_read(name, deadline.owner)).await.map_err(Error::from)?,
+                false => None,
+            };
             let mut attempt = Attempt { may_be_done: false };
             loop {
                 let route = self.router.route(name, is_relayed, stale, deadline.owner).await;

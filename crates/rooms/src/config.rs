@@ -66,6 +66,12 @@ pub struct GatewayConfig {
     pub max_watches_per_socket: usize,
     /// Watches that a room may have at once; further ones are refused. Kept by its owner.
     pub max_watches_per_room: usize,
+    /// Joins, watches and reads that this node's clients may have in progress at each owner.
+    pub max_concurrent_reads: u32,
+    /// Lists of rooms that this node's clients may have in progress.
+    pub max_concurrent_lists: u32,
+    /// Unanswered publishes of all sockets, beyond a few for each. A large publish counts several times.
+    pub max_pipelined_publishes: u32,
     /// Bytes of long replies that clients have asked for and not read yet: histories, lists, members. One user may have an
     /// eighth of them.
     pub max_unread_bytes: u64,
@@ -146,6 +152,9 @@ impl Default for GatewayConfig {
             max_rooms_per_socket: 10_000,
             max_watches_per_socket: 256,
             max_watches_per_room: 10_000,
+            max_concurrent_reads: 64,
+            max_concurrent_lists: 16,
+            max_pipelined_publishes: 8_192,
             max_unread_bytes: 256 << 20,
             max_sessions_per_address: 300,
             max_sessions_per_node: 20_000,
@@ -207,6 +216,9 @@ impl GatewayConfig {
             ("max_rooms_per_socket", self.max_rooms_per_socket),
             ("max_watches_per_socket", self.max_watches_per_socket),
             ("max_watches_per_room", self.max_watches_per_room),
+            ("max_concurrent_reads", self.max_concurrent_reads as usize),
+            ("max_concurrent_lists", self.max_concurrent_lists as usize),
+            ("max_pipelined_publishes", self.max_pipelined_publishes as usize),
         ];
         if let Some((field, _)) = counts.into_iter().find(|(_, count)| *count == 0) {
             return wrong(field, "expected 1 or more");

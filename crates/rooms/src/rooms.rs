@@ -22,7 +22,7 @@ use crate::config::GatewayConfig;
 use crate::errors;
 use crate::fanout::Hub;
 use crate::host::{Host, Route, Tenure};
-use crate::limits::Limiter;
+use crate::limits::{Admission, Limiter, PublishBudget};
 use crate::links::{Node, NodeLinks};
 use crate::metrics::Metrics;
 use crate::router::{Router, spread};
@@ -43,6 +43,8 @@ pub struct Rooms {
     pub connections: Connections,
     /// Rate limits and budgets.
     pub limiter: Limiter,
+    pub(crate) admission: Admission,
+    pub(crate) publishes: PublishBudget,
     /// Verifies clients.
     pub access: Arc<Access>,
     /// The client for other nodes.
@@ -104,6 +106,8 @@ impl Rooms {
         let audit = Audit::new(node, host.clock());
         Arc::new(Self {
             host,
+            admission: Admission::new(&config, metrics.limited.clone()),
+            publishes: PublishBudget::new(config.max_pipelined_publishes),
             config: ArcSwap::from_pointee(config),
             tracer: Tracer::default(),
             metrics,
@@ -128,8 +132,7 @@ impl Rooms {
         self.config.load()
     }
 
-    /// Replaces the settings, except `max_connections`, `removed_app_grace` and `write_stall`, which must not differ. Open sockets
-    /// keep their `limits`.
+    /// Replaces the settings, except those that need a restart, which must not differ. Open sockets keep their `limits`.
     pub fn reconfigure(&self, config: GatewayConfig) {
         self.limiter.configure(&config);
         self.config.store(Arc::new(config));

@@ -6,7 +6,6 @@ use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use roomkeeper_protocol::{CloseCode, Command, DecodeError, Error, Frame, Request, SizeLimit};
 use roomkeeper_rooms::{Claim, Responder, units};
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 use tokio_tungstenite::tungstenite;
 use tokio_tungstenite::tungstenite::Message;
@@ -57,10 +56,11 @@ where
     /// not read its replies. Answers frames that are not commands. Cancel-safe.
     pub(crate) async fn next(&mut self) -> Input {
         loop {
-            if let Some(Parked { units, .. }) = &self.parked {
-                let units = self.conn.client.admit(*units).await;
+            if let Some(Parked { units, request, .. }) = &self.parked {
+                let kind = request.as_ref().ok().map(|request| request.command.kind());
+                let claim = self.conn.client.admit(kind, *units).await;
                 if let Some(parked) = self.parked.take()
-                    && let Some(command) = self.unpark(parked, units)
+                    && let Some(command) = self.unpark(parked, claim)
                 {
                     return command;
                 }
@@ -79,10 +79,10 @@ where
     }
 
     /// The command of a frame that has its units. `None`: it is not a command, or exceeds a limit, and is answered.
-    fn unpark(&self, parked: Parked, units: Option<OwnedSemaphorePermit>) -> Option<Input> {
+    fn unpark(&self, parked: Parked, claim: Claim) -> Option<Input> {
         let now = Instant::now();
         let responder = |id, kind, charge| {
-            let claim = if parked.reads { Claim::of_long(units, charge) } else { Claim::new(units) };
+            let claim = if parked.reads { claim.with_long_reply(charge) } else { claim };
             Responder::new(id, (kind, now), self.conn.client.clone(), claim)
         };
         let limiter = &self.conn.edge.rooms.limiter;

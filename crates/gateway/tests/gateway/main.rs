@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used, reason = "allowed in tests; clippy knows only functions with #[test] as such")]
 
 mod admin;
+mod admission;
 mod app_arrivals;
 mod app_calls;
 mod app_edits;

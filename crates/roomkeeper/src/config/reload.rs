@@ -11,7 +11,14 @@ use super::{Config, Origins};
 /// Sections and keys that SIGHUP applies …
 const RELOADED: [&str; 6] = ["auth.keys", "auth.issuer", "auth.audience", "gateway", "quotas", "log.filter"];
 /// … except these.
-const FIXED: [&str; 3] = ["gateway.max_connections", "gateway.removed_app_grace", "gateway.write_stall"];
+const FIXED: [&str; 6] = [
+    "gateway.max_concurrent_lists",
+    "gateway.max_concurrent_reads",
+    "gateway.max_pipelined_publishes",
+    "gateway.max_connections",
+    "gateway.removed_app_grace",
+    "gateway.write_stall",
+];
 
 /// The settings after a reload.
 pub(crate) struct Reloaded {

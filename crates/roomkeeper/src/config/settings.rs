@@ -192,6 +192,23 @@ const GATEWAY: &[(&str, Kind, &str)] = &[
         "Maximum number of view watches per room; further watches are refused.",
     ),
     (
+        "max_concurrent_reads",
+        Kind::Number,
+        "Maximum number of joins, watches and reads that this node's clients have in progress at each owner. Sixteen times as many \
+         wait for up to 2 s; further ones are refused with a retry delay. Raise it if nodes are far apart.",
+    ),
+    (
+        "max_concurrent_lists",
+        Kind::Number,
+        "Maximum number of room lists in progress on this node. Further ones wait or are refused, like reads.",
+    ),
+    (
+        "max_pipelined_publishes",
+        Kind::Number,
+        "Maximum number of unanswered publishes of all sockets on this node, beyond eight per socket. A publish counts once more \
+         for each 4 KiB. At the limit, sockets are read more slowly.",
+    ),
+    (
         "max_unread_bytes",
         Kind::Number,
         "Maximum bytes of large replies that clients have requested but not yet read. One user may use an eighth of this.",

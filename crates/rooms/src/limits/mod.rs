@@ -4,6 +4,8 @@
 //! disconnected. The rate of a room is kept by its owner, those of a connection and its user by the node that the
 //! client is connected to.
 
+mod admission;
+mod backlog;
 mod bucket;
 mod connections;
 mod replies;
@@ -24,6 +26,8 @@ use connections::UserConnections;
 use replies::Replies;
 use starts::Starts;
 
+pub(crate) use admission::{Admission, Slot};
+pub(crate) use backlog::{PublishAllowance, PublishBudget};
 pub(crate) use bucket::{Bucket, Rate};
 pub use connections::Peer;
 pub use replies::Charge;

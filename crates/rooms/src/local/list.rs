@@ -204,7 +204,9 @@ impl Rooms {
     ///
     /// # Errors
     /// `unavailable`: a shard has no owner, or the owner did not answer in time. A list must not silently leave out rooms.
+    /// `rate_limited`: too many lists are in progress.
     pub async fn list(self: &Arc<Self>, reader: &Identity, ask: &ListRooms) -> Result<RoomsOk, Error> {
+        let _slot = self.admission.list().await?;
         let split = split(self, Instant::now() + self.config().hold).await?;
         let here = own_rooms(self, reader, &split.here, ask);
         let there = split.there.values().map(|(owner, shards)| ask_owner(self, reader, owner, shards, ask));

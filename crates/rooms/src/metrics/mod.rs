@@ -87,6 +87,10 @@ label! {
         MessageBytes = "message_bytes",
         /// `limits.max_batch`.
         BatchMessages = "batch_messages",
+        /// `max_concurrent_reads`.
+        ConcurrentReads = "concurrent_reads",
+        /// `max_concurrent_lists`.
+        ConcurrentLists = "concurrent_lists",
         /// `max_unread_bytes`.
         UnreadBytes = "unread_bytes",
         /// `max_sessions_per_address`.

@@ -13,7 +13,7 @@ use roomkeeper_auth::{Action, Identity};
 use roomkeeper_identity::{HelloError, Principal};
 use roomkeeper_net::Party;
 use roomkeeper_protocol::{
-    CloseCode, Command, CommandId, Error, ErrorCode, Heartbeat, Hello, Push, Reply, Seen,
+    CloseCode, Command, CommandId, CommandKind, Error, ErrorCode, Heartbeat, Hello, Push, Reply, Seen,
 };
 use roomkeeper_types::{RoomName, UserId};
 use tokio::sync::mpsc::UnboundedSender;
@@ -25,7 +25,7 @@ use super::watches::{NewValue, Watches};
 use crate::app_runtime::ViewId;
 use crate::errors;
 use crate::fanout::{Ready, SharedPush};
-use crate::limits::{Charge, Exceeded, Meter, Peer, REPLY_BYTES, reply_size};
+use crate::limits::{Charge, Exceeded, Meter, Peer, PublishAllowance, REPLY_BYTES, reply_size};
 use crate::metrics::{Asked, Limit};
 use crate::rooms::Rooms;
 use crate::subscription::{Grant, Subscription};
@@ -69,6 +69,8 @@ pub(crate) enum Outgoing {
 pub struct Claim {
     /// Units of its connection.
     units: Option<OwnedSemaphorePermit>,
+    /// A publish's place in the node's backlog. Freed with the reply, so that a client that does not read holds none.
+    backlog: Option<OwnedSemaphorePermit>,
     /// Whether its reply may be long.
     is_long: bool,
     /// If so, its share of the node's budget for unread replies.
@@ -76,19 +78,15 @@ pub struct Claim {
 }
 
 impl Claim {
-    /// For a command with a short reply.
+    /// The same for a command whose reply may be long.
     #[must_use]
-    pub fn new(units: Option<OwnedSemaphorePermit>) -> Self {
-        Self { units, ..Self::default() }
-    }
-
-    /// For a command whose reply may be long.
-    pub fn of_long(units: Option<OwnedSemaphorePermit>, charge: Option<Charge>) -> Self {
-        Self { units, is_long: true, charge: charge.map(Box::new) }
+    pub fn with_long_reply(self, charge: Option<Charge>) -> Self {
+        Self { is_long: true, charge: charge.map(Box::new), ..self }
     }
 
     /// The reply is made. A reply that could have been long now claims its real size.
     pub(crate) fn settle(&mut self, reply: &Result<Reply, Error>) {
+        self.backlog = None;
         if !self.is_long {
             return;
         }
@@ -127,6 +125,7 @@ pub struct Client {
     /// Unbounded by type. `units` bounds replies, permits bound relayed pushes, and each room or reply adds only a few other entries.
     out: UnboundedSender<Outgoing>,
     units: Arc<Semaphore>,
+    publishes: PublishAllowance,
     meter: Meter,
     peer: Option<Peer>,
     subscriptions: AtomicU64,
@@ -149,6 +148,7 @@ impl Client {
     pub(super) fn new(rooms: Arc<Rooms>, setup: ClientSetup, out: UnboundedSender<Outgoing>) -> Self {
         Self {
             stop: rooms.stop.child_token(),
+            publishes: rooms.publishes.for_socket(),
             rooms,
             is_bound: setup.is_bound,
             is_relay: setup.is_relay,
@@ -170,9 +170,13 @@ impl Client {
 
     /// Waits for the units of the next command; the transport reads nothing meanwhile. This bounds what a client has in flight, including
     /// replies that it does not read, to 1,024 small commands or 4 MiB.
-    pub async fn admit(&self, units: u32) -> Option<OwnedSemaphorePermit> {
+    /// A publish also waits for a place in the node's backlog, unless a relaying node has given it one. Cancel-safe.
+    pub async fn admit(&self, kind: Option<CommandKind>, units: u32) -> Claim {
         // It is never closed.
-        self.units.clone().acquire_many_owned(units).await.ok()
+        let own = self.units.clone().acquire_many_owned(units).await.ok();
+        let is_counted = kind == Some(CommandKind::Publish) && !self.is_relay;
+        let backlog = if is_counted { Some(self.publishes.acquire(units).await) } else { None };
+        Claim { units: own, backlog, ..Claim::default() }
     }
 
     /// Waits until every command is answered and its reply written.

@@ -17,8 +17,15 @@ use crate::subscription::{DeliveredFrom, Grant};
 pub(super) type Unanswered = Option<Responder>;
 
 impl Pipeline {
-    pub(super) async fn request(&mut self, command: Command, responder: Responder) {
+    pub(super) async fn request(&mut self, command: Command, mut responder: Responder) {
         let deadline = Deadline::of_command(&self.client.rooms.config(), responder.taken());
+        // A relaying node has admitted the command already, and a client that is leaving must not wait for the next owner.
+        if needs_admission(&command) && !self.client.is_relay && self.leaving.is_none() {
+            match self.client.rooms.admit_read(&self.room, deadline.owner).await {
+                Ok(slot) => responder.slot = slot,
+                Err(exceeded) => return responder.answer(Err(exceeded.into())),
+            }
+        }
         let (mut command, mut responder) = match command {
             Command::Leave(_) => return self.leave(responder).await,
             Command::Credit(credit) => return self.credit(credit, responder).await,
@@ -166,5 +173,30 @@ impl Pipeline {
         }
         responder.answer(Ok(Reply::Credit));
         self.client.send(Outgoing::Grant(self.room.clone(), Grant::More(credit.more)));
+    }
+}
+
+/// Whether the command begins new work at the owner, as opposed to serving a client that is already there.
+fn needs_admission(command: &Command) -> bool {
+    match command {
+        Command::Join(_)
+        | Command::Watch(_)
+        | Command::History(_)
+        | Command::Grants(_)
+        | Command::Presence(_) => true,
+        Command::Publish(_)
+        | Command::Confirm(_)
+        | Command::Rollback(_)
+        | Command::Signal(_)
+        | Command::Commit(_)
+        | Command::Credit(_)
+        | Command::Create(_)
+        | Command::Delete(_)
+        | Command::Grant(_)
+        | Command::Revoke(_)
+        | Command::Leave(_)
+        | Command::Unwatch(_) => false,
+        // These name no room, and never reach a pipeline.
+        Command::Hello(_) | Command::Heartbeat(_) | Command::Rooms(_) => false,
     }
 }

@@ -20,6 +20,7 @@ use tokio::time::Instant;
 use super::client::{Claim, Client, Outgoing};
 use crate::errors;
 use crate::host::Sequence;
+use crate::limits::Slot;
 use crate::metrics::{Asked, ServedBy};
 use crate::subscription::Grant;
 
@@ -282,6 +283,8 @@ pub struct Responder {
     served_by: ServedBy,
     client: Arc<Client>,
     claim: Claim,
+    /// Held until the reply, also while another node makes it.
+    pub(super) slot: Option<Slot>,
     answered: bool,
     /// Credit that a commit grants if it succeeds, and the room.
     credit: Option<(RoomName, Grant)>,
@@ -306,6 +309,7 @@ impl Responder {
             served_by: ServedBy::Nobody,
             client,
             claim,
+            slot: None,
             answered: false,
             credit: None,
         }

@@ -1,0 +1,56 @@
+//! Bounds the publishes that all sockets of a node have in flight.
+//!
+//! With a bound for each socket alone, many busy sockets would queue more than the cluster can store within the timeout, and most
+//! publishes would end unknown. A socket that gets no place is not read, so the excess waits at the client.
+
+use std::sync::Arc;
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// Publishes that a socket may have in flight even if other sockets have used up the shared budget.
+const RESERVED_PER_SOCKET: usize = 8;
+
+/// The budget that a node's sockets share, in the [units](crate::units) of their commands.
+#[derive(Clone)]
+pub(crate) struct PublishBudget {
+    units: Arc<Semaphore>,
+    units_max: u32,
+}
+
+/// One socket's access to the budget.
+pub(crate) struct PublishAllowance {
+    reserved: Arc<Semaphore>,
+    shared: PublishBudget,
+}
+
+impl PublishBudget {
+    pub(crate) fn new(units_max: u32) -> Self {
+        Self { units: Arc::new(Semaphore::new(units_max as usize)), units_max }
+    }
+
+    pub(crate) fn for_socket(&self) -> PublishAllowance {
+        PublishAllowance { reserved: Arc::new(Semaphore::new(RESERVED_PER_SOCKET)), shared: self.clone() }
+    }
+}
+
+impl PublishAllowance {
+    /// Waits for a place, which is held until the publish is answered. Cancel-safe.
+    pub(crate) async fn acquire(&self, units: u32) -> OwnedSemaphorePermit {
+        let units = units.min(self.shared.units_max);
+        let reserved = || self.reserved.clone();
+        let shared = || self.shared.units.clone();
+        if let Ok(place) = reserved().try_acquire_owned().or_else(|_| shared().try_acquire_many_owned(units))
+        {
+            return place;
+        }
+        // Boxed, because an idle client's task is as large as its largest future.
+        let first_free = Box::pin(async {
+            tokio::select! {
+                biased;
+                place = reserved().acquire_owned() => place,
+                place = shared().acquire_many_owned(units) => place,
+            }
+        });
+        first_free.await.expect("the semaphores are never closed")
+    }
+}
