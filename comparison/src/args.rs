@@ -7,6 +7,7 @@ use clap::Parser;
 use clap::builder::{PossibleValuesParser, RangedU64ValueParser};
 
 use crate::growth::Series;
+use crate::recovery::Trial;
 use crate::rows::{ROWS, Row};
 
 /// Runs Roomkeeper, NATS JetStream and Redis in turns on this machine, and prints a Markdown table. docs/benchmarks.md has the method.
@@ -33,6 +34,9 @@ pub(crate) struct Args {
     /// Instead of the table, plot how Roomkeeper's cost grows with these, comma-separated
     #[arg(long, value_name = "SERIES,…", value_delimiter = ',', conflicts_with_all = ["rows", "against", "json", "hold"])]
     pub(crate) growth: Vec<Series>,
+    /// Instead of the table, measure how Roomkeeper recovers in these trials, comma-separated
+    #[arg(long, value_name = "TRIAL,…", value_delimiter = ',', conflicts_with_all = ["rows", "against", "json", "hold", "growth"])]
+    pub(crate) recovery: Vec<Trial>,
     /// The sizes for --growth, instead of each series' own
     #[arg(long, value_name = "N,…", value_delimiter = ',', requires = "growth", conflicts_with_all = ["rows", "against", "json", "hold"], value_parser = RangedU64ValueParser::<usize>::new().range(1..))]
     pub(crate) sizes: Vec<usize>,

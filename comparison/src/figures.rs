@@ -27,6 +27,19 @@ pub(crate) enum Figure {
     RestartSeconds,
     /// Thousands of stored messages that a new node receives per second.
     FillThousands,
+    /// The time from starting a new node until it has replaced a replica.
+    RebuildSeconds,
+    Snapshots,
+    /// The resident memory of the largest server before a rebuild, or after a third of an overload.
+    EarlyMib,
+    /// The most that it reached afterwards.
+    PeakMib,
+    /// The rate under overload, divided by the best rate without.
+    ShareOfBest,
+    /// The time from the end of a load to its last ack.
+    DrainSeconds,
+    P50BeforeMillis,
+    OwnerChanges,
     /// Messages that were sent and acknowledged, including the warm-up's.
     Messages,
     ServerCores,

@@ -2,13 +2,14 @@
 //!
 //! [`rows`] lists what is measured. [`turns`] alternates between the [`systems`], and each [`run`] starts new [`servers`] and puts
 //! a [`load`] on them, whose clients speak the protocols in [`wire`]. [`table`] presents the [`figures`]. [`growth`] measures Roomkeeper
-//! alone, at several sizes of a load.
+//! alone, at several sizes of a load, and [`recovery`] during a rebuild or an overload.
 
 mod args;
 mod figures;
 mod growth;
 mod load;
 mod machine;
+mod recovery;
 mod rows;
 mod run;
 mod servers;

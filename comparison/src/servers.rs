@@ -113,7 +113,14 @@ impl Servers {
         (0..self.children.len()).map(tail).collect()
     }
 
-    fn folder_of(&self, index: usize) -> PathBuf {
+    /// How often a text occurs in the logs of all servers.
+    pub(crate) fn count_in_logs(&self, text: &str) -> Result<usize> {
+        let count =
+            |index| Ok(std::fs::read_to_string(self.folder_of(index).join("log"))?.matches(text).count());
+        (0..self.children.len()).map(count).sum()
+    }
+
+    pub(crate) fn folder_of(&self, index: usize) -> PathBuf {
         self.folder.path().join(index.to_string())
     }
 }

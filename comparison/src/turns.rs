@@ -14,7 +14,7 @@ use crate::run::{Settings, run};
 use crate::systems::{Kind, System};
 use crate::table::{self, Outcome, Side};
 use crate::text::Text;
-use crate::{growth, machine};
+use crate::{growth, machine, recovery};
 
 /// Does what the command line asks. A failed run fails the comparison, but only after the table.
 pub(crate) async fn compare(args: &Args) -> Result<()> {
@@ -25,6 +25,9 @@ pub(crate) async fn compare(args: &Args) -> Result<()> {
     let ours = System::new("Roomkeeper", Kind::Roomkeeper, &args.binary).context("--binary")?;
     if !args.growth.is_empty() {
         return growth::measure(args, &ours.program, &settings).await;
+    }
+    if !args.recovery.is_empty() {
+        return recovery::measure(args, &ours.program, &settings).await;
     }
     if settings.is_held {
         let Row { name, scenario, .. } = rows[0];

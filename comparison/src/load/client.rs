@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 
 use super::message::{SENDERS_MAX, Stamp, new_id};
 use super::{Load, Pace, Role};
@@ -18,6 +18,8 @@ use crate::wire::{Connection, Event, Message};
 
 /// With [`Pace::Lead`], the publisher continues whenever the average subscriber has received this many more messages.
 const LEAD_STEP: u64 = 16;
+/// With [`Pace::Offer`], the most unacknowledged messages of a publisher.
+const OFFER_WINDOW: u64 = 128;
 
 /// What the clients of a load have in common.
 #[derive(Debug)]
@@ -111,11 +113,26 @@ impl Client {
                     read = self.connection.read() => read?,
                     () = woken => continue,
                 }
+            } else if let Some(due) = self.offer_due(self.sent) {
+                tokio::select! {
+                    read = self.connection.read() => read?,
+                    () = sleep_until(due) => continue,
+                }
             } else {
                 self.connection.read().await?;
             }
             self.receive()?;
         }
+    }
+
+    /// With [`Pace::Offer`]: when a message is due, if the window has room for it.
+    fn offer_due(&self, sequence: u64) -> Option<Instant> {
+        let Pace::Offer { per_second } = self.shared.load.pace else { return None };
+        // The random part keeps publishers out of step.
+        let started =
+            *self.shared.progress.started.get()? + Duration::from_millis(self.first_id % 1_000) / per_second;
+        (self.sender.is_some() && sequence < self.acked + OFFER_WINDOW)
+            .then(|| due_time(started, sequence, per_second))
     }
 
     /// Queues the messages that the pace allows.
@@ -132,6 +149,11 @@ impl Client {
             Pace::Echo => self.acked.min(self.received[sender]) + 1,
             Pace::Lead(lead) => progress.delivered.load(SeqCst) / self.shared.step() * LEAD_STEP + lead,
             Pace::Rate(_) => progress.due.load(SeqCst),
+            Pace::Offer { .. } => {
+                let now = Instant::now();
+                let is_due = |sequence: &u64| self.offer_due(*sequence).is_some_and(|due| due <= now);
+                self.sent + (self.sent..).take_while(is_due).count() as u64
+            }
         };
         for sequence in self.sent..allowed {
             Stamp { sender, sequence }.write(text, load.size, &mut self.payload);

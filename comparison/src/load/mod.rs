@@ -32,6 +32,8 @@ pub(crate) enum Pace {
     Lead(u64),
     /// This often per second, whatever the server does: an open loop. For one publisher.
     Rate(u32),
+    /// Each publisher has a new message this often. As in an SDK's outbox, messages wait while 128 are unacknowledged.
+    Offer { per_second: u32 },
 }
 
 #[derive(Debug, Clone, Copy)]

@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use super::{Cluster, NODES};
 use crate::load::{Access, Load, Role};
-use crate::servers::{Servers, free_addresses};
+use crate::servers::{Servers, bound_command, free_addresses};
 use crate::wire::json::{self, Json};
 use crate::wire::protobuf::{self, Protobuf};
 use crate::wire::{Endpoint, Opcode, Upgrade};
@@ -30,6 +30,7 @@ const HTTP_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Debug)]
 pub(crate) struct Roomkeeper {
     program: PathBuf,
+    config: String,
     /// The first node's address for peers.
     seed: SocketAddr,
     /// Each node's id and address for clients.
@@ -38,17 +39,7 @@ pub(crate) struct Roomkeeper {
 
 impl Cluster for Roomkeeper {
     async fn start(program: &Path, servers: &mut Servers) -> Result<Self> {
-        let addresses = free_addresses(3 * NODES)?;
-        let (by_node, _) = addresses.as_chunks();
-        let mut cluster = Self { program: program.to_owned(), seed: by_node[0][1], nodes: Vec::new() };
-        for (index, addresses) in by_node.iter().enumerate() {
-            cluster.spawn(servers, index, *addresses)?;
-        }
-        for [client, ..] in by_node {
-            cluster.nodes.push((wait_for_node(servers, *client).await?, *client));
-        }
-        cluster.settle(servers).await?;
-        Ok(cluster)
+        Self::start_with(program, servers, "").await
     }
 
     fn address(&self) -> SocketAddr {
@@ -96,6 +87,26 @@ impl Cluster for Roomkeeper {
 }
 
 impl Roomkeeper {
+    /// Starts a cluster with further sections of configuration.
+    pub(crate) async fn start_with(program: &Path, servers: &mut Servers, sections: &str) -> Result<Self> {
+        let addresses = free_addresses(3 * NODES)?;
+        let (by_node, _) = addresses.as_chunks();
+        let mut cluster = Self {
+            program: program.to_owned(),
+            config: [CONFIG, sections].concat(),
+            seed: by_node[0][1],
+            nodes: Vec::new(),
+        };
+        for (index, addresses) in by_node.iter().enumerate() {
+            cluster.spawn(servers, index, *addresses)?;
+        }
+        for [client, ..] in by_node {
+            cluster.nodes.push((wait_for_node(servers, *client).await?, *client));
+        }
+        cluster.settle(servers).await?;
+        Ok(cluster)
+    }
+
     fn spawn(
         &self,
         servers: &mut Servers,
@@ -107,9 +118,9 @@ impl Roomkeeper {
             _ => format!("--join {}", self.seed),
         };
         let arguments = format!(
-            "serve --config config --zone z{index} --listen {client} --listen-peer {peer} --listen-admin {admin} {membership}"
+            "serve --config config --data-dir node --zone z{index} --listen {client} --listen-peer {peer} --listen-admin {admin} {membership}"
         );
-        servers.spawn(&self.program, &arguments.split(' ').collect::<Vec<_>>(), CONFIG)
+        servers.spawn(&self.program, &arguments.split(' ').collect::<Vec<_>>(), &self.config)
     }
 
     /// Adds a node, and waits until it has its replicas. Returns the share of the shards that it has replicas of.
@@ -121,6 +132,42 @@ impl Roomkeeper {
         let shards = self.settle(servers).await?;
         let replicas = shards.iter().filter_map(|shard| shard["replicas"].as_array()).flatten();
         Ok(replicas.filter(|replica| replica["node"] == id).count() as f64 / shards.len() as f64)
+    }
+
+    /// Adds a node, and begins to drain one that does not own the first shard. Returns the id of the latter.
+    pub(crate) async fn replace_follower(&mut self, servers: &mut Servers) -> Result<Value> {
+        let owner = self.settled_shards().await?[0]["owner"].take();
+        let (follower, _) =
+            self.nodes.iter().rfind(|(id, _)| *id != owner).context("there is no follower")?.clone();
+        let addresses = free_addresses(3)?;
+        self.spawn(servers, self.nodes.len(), addresses.as_chunks().0[0])?;
+        self.nodes.push((wait_for_node(servers, addresses[0]).await?, addresses[0]));
+        let mut drain = tokio::process::Command::from(bound_command(&self.program));
+        drain.args(["node", "drain", &follower.to_string(), "--url", &format!("http://{}", self.address())]);
+        let output = drain.output().await?;
+        ensure!(
+            output.status.success(),
+            "`node drain` failed: {}",
+            String::from_utf8_lossy(&output.stderr).trim()
+        );
+        Ok(follower)
+    }
+
+    pub(crate) async fn has_replicas(&self, node: &Value) -> Result<bool> {
+        let cluster = http(self.address(), "GET", "/v1/cluster").await?;
+        let shards = cluster["shards"].as_array().context("the list of shards is missing")?;
+        Ok(shards
+            .iter()
+            .filter_map(|shard| shard["replicas"].as_array())
+            .flatten()
+            .any(|replica| replica["node"] == *node))
+    }
+
+    /// The size of the files with the first node's rows.
+    pub(crate) fn table_bytes(servers: &Servers) -> Result<u64> {
+        let files = std::fs::read_dir(servers.folder_of(0).join("node/data"))?;
+        // A compaction may delete a file meanwhile.
+        Ok(files.filter_map(|file| Some(file.ok()?.metadata().ok()?.len())).sum())
     }
 
     /// Kills the newest node, and waits until it is ready again.
@@ -139,7 +186,10 @@ impl Roomkeeper {
         let cluster = http(self.address(), "GET", "/v1/cluster").await?;
         let shards = cluster["shards"].as_array().context("the list of shards is missing")?;
         for (id, _) in &self.nodes {
-            ensure!(shards.iter().any(|shard| shard["owner"] == *id), "the node {id} owns no shard yet");
+            ensure!(
+                shards.len() < self.nodes.len() || shards.iter().any(|shard| shard["owner"] == *id),
+                "the node {id} owns no shard yet"
+            );
         }
         for shard in shards {
             let is_placed = shard["missing_voters"].is_null() && shard["moving_to"].is_null();
