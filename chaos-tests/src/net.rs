@@ -67,6 +67,20 @@ impl Net {
         }
     }
 
+    /// Limits the bytes per second that reach node `k`, behind a router's queue of 200 ms. `None` ends the limit.
+    pub(crate) fn limit_rate(&self, k: usize, bytes_per_second: Option<u32>) -> Result<()> {
+        let Self::Bridged(bridged) = self else { bail!("a link on loopback cannot be slowed down") };
+        // The queue disappears with the cable, so the journal does not list it.
+        let cable = format!("{}p{k}", bridged.tag);
+        let arguments = match bytes_per_second {
+            Some(rate) => {
+                format!("qdisc replace dev {cable} root tbf rate {rate}bps burst 16k latency 200ms")
+            }
+            None => format!("qdisc delete dev {cable} root"),
+        };
+        run("tc", arguments.split(' '))
+    }
+
     /// Puts a distance between the present nodes, or changes it. Their packets bypass the bridge then, so cuts do not affect them.
     ///
     /// # Errors

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Scenario, Step, chat, cuts, mix, regions, upgrade};
+use super::{Scenario, Step, chat, cuts, mix, overload, regions, slow_rebuild, upgrade};
 use crate::check::counts::{OWNER_CHANGES, REBUILT_OWNERS, UNOWNED_MS_MAX};
 use crate::cluster::Timers;
 use crate::disk::DiskKind;
@@ -64,6 +64,17 @@ fn through_restarts(seed: u64) -> Plan {
 fn through_outages(seed: u64) -> Plan {
     let plan = few_retries(seed).with_relaxed_clients();
     Plan { members: false, pause: plan.pause * 3, ..plan }
+}
+
+/// Two plain rooms, for scenarios that bring their own load.
+fn background(seed: u64) -> Plan {
+    Plan {
+        seed,
+        pause: ms(200),
+        retry_every: 60,
+        retry_deadline: ms(500),
+        ..Plan::new("r", 2).with_relaxed_clients()
+    }
 }
 
 /// More batches, and every publish sent again through another node.
@@ -399,6 +410,30 @@ pub const SUITE: &[Scenario] = &[
         plan: through_outages,
         steps: cuts::recovery,
         at_least: &[("bytes_dropped", 1), ("faults.power_cut", 9)],
+        at_most: &[],
+    },
+    Scenario {
+        name: "slow-rebuild",
+        about: "a replica of a busy shard catches up over a link of 350 kB/s, from one snapshot",
+        needs: &[Need::Partitions, Need::PowerCuts],
+        nodes: 3,
+        disk: IMAGE,
+        timers: Timers::Relaxed,
+        plan: background,
+        steps: slow_rebuild::steps,
+        at_least: &[("snapshots", 1), ("progress_reports", 1)],
+        at_most: &[("snapshots", 1)],
+    },
+    Scenario {
+        name: "overload",
+        about: "one of five nodes is killed during 12,000 joins; all succeed, and no other node loses a shard",
+        needs: &[],
+        nodes: 5,
+        disk: DiskKind::Folder,
+        timers: Timers::Production,
+        plan: background,
+        steps: overload::steps,
+        at_least: &[("kills", 1)],
         at_most: &[],
     },
     Scenario {

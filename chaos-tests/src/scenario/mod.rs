@@ -7,8 +7,10 @@ pub mod catalogue;
 mod chat;
 mod cuts;
 mod mix;
+mod overload;
 mod regions;
 pub mod run;
+mod slow_rebuild;
 mod upgrade;
 
 use std::time::Duration;

@@ -4,6 +4,7 @@
 mod apps;
 mod chat;
 mod consumer;
+mod crowd;
 mod features;
 mod guests;
 mod holder;
@@ -21,6 +22,7 @@ use anyhow::{Context, Result, ensure};
 pub use apps::deploy;
 pub use chat::Chat;
 pub(crate) use chat::{begin_burst, read_chat_room, shard_of};
+pub(crate) use crowd::Crowd;
 pub use plan::Plan;
 use roomkeeper_client::protocol::PublishOk;
 use roomkeeper_client::{Client, ClientConfig, Error, Route};
