@@ -1,15 +1,17 @@
 /** Keeps one session socket open: reconnects, heartbeats and token renewal. */
 import type { NoToken } from "./account.js";
+import { Addresses } from "./addresses.js";
 import { RoomkeeperError } from "./errors.js";
+import { type Request, Retry, RetryBudget } from "./retry.js";
 import { Store } from "./store.js";
-import { background } from "./time.js";
+import { atLeast, background } from "./time.js";
 import { claimOf, parseToken } from "./token.js";
 import type { ClientOptions, ConnectionSnapshot } from "./types.js";
 import { ServerError } from "./wire.js";
 import type { Commands, Feature, Frame, HelloOk, Push } from "./wire.js";
 
 const SUBPROTOCOL = "roomkeeper.v1.json";
-/** Time limit for the handshake and the reply to `hello`. */
+/** Time limit for the handshake, and the shortest one for the reply to `hello`. */
 const OPEN_MS = 10_000;
 /** The token callback is called again if it has not answered within this time. A late answer still counts. */
 const TOKEN_MS = 10_000;
@@ -17,8 +19,9 @@ const TOKEN_MS = 10_000;
 const REFUSED_MS = [0, 1_000, 4_000];
 /** Heartbeat timeout after the device woke up or its network changed. */
 const PROBE_MS = 2_000;
-/** Heartbeat timeout otherwise. */
-const SILENCE_MS = 8_000;
+/** Heartbeat timeout otherwise. It grows while nodes are slow, because a reconnect costs them a join for every room. */
+const SILENCE_MS_MIN = 8_000;
+const SILENCE_MS_MAX = 32_000;
 /** Bytes that the slowest link sends in a millisecond: a heartbeat waits until what was sent before it has arrived. */
 const SLOWEST = 8;
 /** Bytes that the system takes from a socket before they are sent. */
@@ -88,10 +91,11 @@ export class Connection {
   limits = { max_frame: 1_048_576, max_message: 65_536, max_batch: 1_000 };
   /** Those of the last node that answered `hello`. */
   #features: readonly string[] = [];
-  /** The configured addresses, then those of other nodes that the cluster has named. */
-  readonly #urls: string[];
+  /** The configured addresses, and those of other nodes that the cluster has named. */
+  readonly #addresses: Addresses;
   #hasLearned = false;
-  #urlAt = 0;
+  readonly #budget = new RetryBudget();
+  #silenceMs = SILENCE_MS_MIN;
   #link: Link | undefined;
   /** Changes when the answers of the token callback that are still due become outdated. */
   #attempt = 0;
@@ -115,8 +119,7 @@ export class Connection {
   ) {
     const urls = options.url ?? globalThis.location?.origin;
     if (urls === undefined) throw new TypeError("url: expected the address of a node, such as http://127.0.0.1:7700");
-    this.#urls = (typeof urls === "string" ? [urls] : [...urls]).map((url) => new URL(url).href.replace(/\/$/, ""));
-    if (this.#urls.length === 0) throw new TypeError("url: expected at least one address");
+    this.#addresses = new Addresses(typeof urls === "string" ? [urls] : [...urls], options.spread ?? false);
   }
 
   get isOnline(): boolean {
@@ -149,7 +152,7 @@ export class Connection {
   /** Connects now instead of waiting for the next attempt. `url` is the node to try first. */
   connect(url?: string): void {
     if (this.isBusy) return;
-    if (url !== undefined) this.#urlAt = this.#urls.includes(url) ? this.#urls.indexOf(url) : this.#urls.push(url) - 1;
+    if (url !== undefined) this.#addresses.select(url);
     this.#attempt++;
     this.#tokensRefused = 0;
     this.#isWanted = true;
@@ -190,6 +193,11 @@ export class Connection {
     if (this.isClosed) return Promise.reject(closed());
     if (!this.#link || !this.isOnline) return Promise.reject(offline("there is no connection"));
     return this.#send(this.#link, command, fields, taken);
+  }
+
+  /** Paces the retries of a request together with all others on this connection. */
+  retrying(request: Request): Retry {
+    return new Retry(this.#budget, request);
   }
 
   #send<C extends keyof Commands>(link: Link, command: C, fields: Commands[C][0], taken?: (ok: Commands[C][1]) => void): Promise<Commands[C][1]> {
@@ -252,7 +260,7 @@ export class Connection {
     // Without a token the client still tries: a cluster for development needs none.
     const token = typeof answer === "string" ? answer : undefined;
     if (!this.#isSignedOut) this.#show({ status: "connecting" });
-    const url = this.#urls[this.#urlAt % this.#urls.length]!;
+    const url = this.#addresses.current;
     const Socket = this.options.WebSocket ?? globalThis.WebSocket;
     if (!Socket) {
       const message = 'there is no WebSocket here: install the package "ws" and pass its class, as in createClient({ WebSocket })';
@@ -263,15 +271,18 @@ export class Connection {
       socket = new Socket(`${url.replace(/^http/, "ws")}/v1/ws`, [SUBPROTOCOL]) as WebSocket;
     } catch (cause) {
       // For example an http address on an https page.
-      const isLasting = this.#urls.length === 1 && /^(Security|Syntax|Type)Error/.test(describe(cause));
+      const isLasting = this.#addresses.count === 1 && /^(Security|Syntax|Type)Error/.test(describe(cause));
       const error = new RoomkeeperError("client_protocol", `${url}: ${describe(cause)}`, !isLasting, { cause });
-      this.#urlAt++;
+      this.#addresses.failed();
       return isLasting ? this.#stop("failed", error) : this.#retry(error);
     }
     const link: Link = { socket, waiting: new Map(), token: answer, unsent: 0 };
     this.#link = link;
     this.#retryTimer = setTimeout(() => this.#lose(link, 1006, `${url} does not answer`), OPEN_MS);
     socket.onopen = () => {
+      if (link !== this.#link) return;
+      clearTimeout(this.#retryTimer);
+      this.#retryTimer = setTimeout(() => this.#timeOut(link, `${url} does not answer`), Math.max(OPEN_MS, this.#silenceMs));
       const { user } = this.options;
       const hello = { client: "roomkeeper-ts 0.1.0", device, ...(token && { token }), ...(user && { user }) };
       this.#send(link, "hello", hello).then(
@@ -296,6 +307,7 @@ export class Connection {
     if (link !== this.#link) return;
     clearTimeout(this.#retryTimer);
     link.greetedAt = Date.now();
+    this.#addresses.succeeded();
     this.limits = hello.limits;
     this.#features = hello.features ?? [];
     this.#aheadMs = hello.time === undefined ? 0 : Date.now() - hello.time;
@@ -317,7 +329,7 @@ export class Connection {
       // If this address is a load balancer's, clients may not reach the nodes' own addresses.
       if (!others.includes(url)) return;
       const { protocol } = new URL(url);
-      this.#urls.push(...others.filter((other) => !this.#urls.includes(other) && other.startsWith(protocol)));
+      for (const other of others) if (other.startsWith(protocol)) this.#addresses.add(other);
       this.#hasLearned = true;
     } catch {
       // Optional: without the list only the configured addresses are tried.
@@ -344,6 +356,16 @@ export class Connection {
     else waiting?.resolve(frame.ok as never);
   }
 
+  /** Gives up a silent node. It may only have been slow, so the next one gets twice the time. */
+  #timeOut(link: Link, reason: string): void {
+    this.#allowSilence(2 * this.#silenceMs);
+    this.#lose(link, 1006, reason);
+  }
+
+  #allowSilence(ms: number): void {
+    this.#silenceMs = Math.min(Math.max(ms, SILENCE_MS_MIN), SILENCE_MS_MAX);
+  }
+
   /** The socket was closed, or is given up. */
   #lose(link: Link, code: number, reason: string): void {
     if (link !== this.#link) return;
@@ -358,7 +380,7 @@ export class Connection {
       this.#stop("failed", says);
     } else {
       if (wasStable) this.#failures = 0;
-      this.#urlAt++;
+      this.#addresses.failed();
       this.#retry(error);
     }
     this.#drop(error.message);
@@ -390,7 +412,8 @@ export class Connection {
   }
 
   /** Schedules the next attempt, by default with full jitter, so that the clients of a failed node do not reconnect all at once. */
-  #retry(error: RoomkeeperError, delay = Math.random() * Math.min(RETRY_MS_MIN * 2 ** this.#failures++, RETRY_MS_MAX)): void {
+  #retry(error: RoomkeeperError, backoffMs = Math.random() * Math.min(RETRY_MS_MIN * 2 ** this.#failures++, RETRY_MS_MAX)): void {
+    const delay = atLeast(error.retryAfterMs ?? 0) + backoffMs;
     if (this.#isSignedOut) {
       // The refusal may end, for example when the node gets a new key or the backend's clock is corrected.
       this.#retryTimer = background(() => this.#open(), RETRY_MS_MAX / 4 + delay);
@@ -405,6 +428,7 @@ export class Connection {
   #drop(why: string): void {
     const link = this.#link;
     this.#link = undefined;
+    this.#budget.reset();
     if (!link) return;
     try {
       link.socket.close(1000);
@@ -418,7 +442,7 @@ export class Connection {
   #scheduleBeat([min, max]: [number, number]): void {
     const wait = min + Math.random() * (max - min) * 0.8;
     this.#beatTimer = setTimeout(() => {
-      this.#beat(SILENCE_MS);
+      this.#beat(this.#silenceMs);
       this.#scheduleBeat([min, max]);
     }, wait);
   }
@@ -427,7 +451,9 @@ export class Connection {
   #beat(withinMs: number): void {
     const link = this.#link;
     if (!link) return;
-    this.#send(link, "heartbeat", { rooms: this.host.beat() }).catch(() => {
+    const sentAt = Date.now();
+    const adapt = () => this.#allowSilence(Math.max(4 * (Date.now() - sentAt), 0.9 * this.#silenceMs));
+    this.#send(link, "heartbeat", { rooms: this.host.beat() }, adapt).catch(() => {
       // Fails if a room was deleted, which the push `deleted` reports. Any reply shows that the node is alive.
     });
     const unanswered = [...link.waiting.values()].reduce((sum, { size }) => sum + size, 0);
@@ -440,8 +466,8 @@ export class Connection {
       delete link.answerDue;
       // A late timer means that the page was suspended: the reply may be waiting to be read.
       if (Date.now() - due > PROBE_MS) this.#beat(PROBE_MS);
-      else if (link.socket.bufferedAmount < link.unsent) this.#beat(SILENCE_MS);
-      else this.#lose(link, 1006, "the node does not answer");
+      else if (link.socket.bufferedAmount < link.unsent) this.#beat(this.#silenceMs);
+      else this.#timeOut(link, "the node does not answer");
     }, due - Date.now());
   }
 

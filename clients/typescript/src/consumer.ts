@@ -3,7 +3,7 @@ import { type Connection, closed } from "./connection.js";
 import { RoomkeeperError } from "./errors.js";
 import type { SocketPool, Subscriber } from "./pool.js";
 import { gap, isRemoval, type Reader, type Row, redactedIds, scrub, toAccessChange, toItem } from "./rows.js";
-import { backoff, pause } from "./time.js";
+import { pause } from "./time.js";
 import type { ConsumedItem, Consumer, ConsumerOptions } from "./types.js";
 import { type From, isUnknown, type JoinOk, type Push } from "./wire.js";
 
@@ -111,16 +111,17 @@ export class RoomConsumer<T> implements Subscriber {
     this.#state = "joining";
     if (waitMs > 0) await pause(waitMs);
     let from: From = this.#position === undefined ? "committed" : { offset: this.#position + 1 };
-    for (let tries = 0; !isOver(); tries++) {
+    const retry = socket.retrying({ kind: "read", room: this.room, isOver });
+    while (!isOver()) {
       try {
         const fields = { ...this.#target(socket), from, credit: this.#credit, presence: false };
         // Taken at once: items may arrive before a promise goes on.
-        await socket.request("join", fields, (ok) => isOver() || this.#joined(ok));
+        await retry.track(socket.request("join", fields, (ok) => isOver() || this.#joined(ok)));
         return;
       } catch (error) {
         if (isOver() || !(error instanceof RoomkeeperError)) return;
         if (error.code === "trimmed") from = "beginning";
-        else if (isUnknown(error) || error.retry) await pause(error.retryAfterMs ?? backoff(tries));
+        else if (isUnknown(error) || error.retry) await retry.wait(error);
         else {
           this.#error = error;
           return this.#wake();
@@ -154,17 +155,18 @@ export class RoomConsumer<T> implements Subscriber {
       throw new TypeError(`offset: ${offset} is not the offset of an item that this consumer has received`);
     }
     if (offset === 0) return;
-    for (let tries = 0; ; tries++) {
+    const retry = (this.#socket ?? this.main).retrying({ kind: "write", room: this.room });
+    for (;;) {
       // Only a commit on the subscription's socket renews its credit.
       const socket = this.#socket ?? this.main;
       try {
-        await socket.request("commit", { ...this.#target(socket), offset });
+        await retry.track(socket.request("commit", { ...this.#target(socket), offset }));
         return;
       } catch (error) {
         if (!(error instanceof RoomkeeperError) || (!isUnknown(error) && !error.retry)) throw error;
         const failure = failureOf(this.main) ?? failureOf(socket);
         if (failure) throw failure;
-        await pause(error.retryAfterMs ?? backoff(tries));
+        await retry.wait(error);
       }
     }
   }

@@ -6,9 +6,8 @@ import { isExtended } from "./group.js";
 import type { Group } from "./group.js";
 import { errorOf } from "./queue.js";
 import type { Draft, Queue } from "./queue.js";
-import { backoff, pause } from "./time.js";
 import type { Json, Outbox } from "./types.js";
-import { isNoGrant, isUnknown, ServerError } from "./wire.js";
+import { type Commands, isNoGrant, isUnknown, ServerError } from "./wire.js";
 
 /** Size limit for several groups in one publish. A slow link must be able to send it before the heartbeat times out. */
 const PUBLISH_BYTES_MAX = 65_536;
@@ -103,15 +102,17 @@ export class Delivery {
 
   /** The reply was lost. The room knows the message, so publishing it again only returns the answer. */
   async #askAgain({ room, messages, user }: Group): Promise<Json> {
-    for (let tries = 0; ; tries++) {
+    const retry = this.connection.retrying({ kind: "write", room });
+    for (;;) {
       if (user !== this.queue.user) throw otherUser();
       try {
         // No room expects offset 2^53 - 1, so a new room of that name does not store it.
-        const { answers } = await this.connection.request("publish", { room, messages: [...messages], expect: Number.MAX_SAFE_INTEGER });
+        const fields = { room, messages: [...messages], expect: Number.MAX_SAFE_INTEGER };
+        const { answers } = await retry.track(this.connection.request("publish", fields));
         return answers?.[0] ?? null;
       } catch (error) {
         if (!isUnknown(error) && (error as RoomkeeperError).code !== "rate_limited") throw error;
-        await pause(backoff(tries));
+        await retry.wait(error);
         if (this.connection.isOnline && isUnknown(error)) await this.host.recover(room);
       }
     }
@@ -267,14 +268,15 @@ export class Delivery {
     const messages = groups.flatMap((group) => group.messages);
     const action = groups[0]!.action ?? "publish";
     const delivered = this.#delivered(groups);
-    for (let tries = 0; this.connection.isOnline; tries++) {
+    const retry = this.connection.retrying({ kind: "write", room });
+    while (this.connection.isOnline) {
       // Before each attempt: another user may have connected since the last one. Then the groups have left the queue, and wait on disk.
       if (user !== this.connection.state.getSnapshot().user) return this.#end(groups, "refused", otherUser());
       try {
         const sent = action === "redact" ? messages.map(({ data, ...message }) => message) : messages;
         const fields = { room, messages: sent, ...(life !== undefined && { life }) };
         const reply = this.connection.request(action, fields, ({ answers = [] }) => this.#answered(groups, answers));
-        const { offsets } = (await Promise.race([reply, delivered])) ?? {};
+        const { offsets } = (await Promise.race([retry.track(reply), delivered])) ?? {};
         if (!offsets) return void reply.catch(() => this.#answered(groups));
         let at = 0;
         const stored = groups.map((group) => {
@@ -288,7 +290,7 @@ export class Delivery {
         if (!this.connection.isOnline) return;
         if (isUnknown(error) || error.code === "rate_limited") {
           this.queue.mark(groups, true, error);
-          await pause(error.retryAfterMs ?? backoff(tries));
+          await retry.wait(error);
           if (isUnknown(error)) await this.host.recover(room);
         } else {
           if (isNoGrant(error)) this.host.noGrant(room);
@@ -335,7 +337,7 @@ export class Delivery {
     const age = this.connection.now() - tried;
     if (age < REMEMBERED_BUSY_MS) return false;
     try {
-      const { items, next } = await this.connection.request("history", { room, from: "beginning", limit: 1_000 });
+      const { items, next } = await this.#readOldest(room);
       const first = items[0]?.offset ?? next;
       // Nothing was trimmed since the attempt, so the server remembers its ids.
       if (first === 1 || (items[0] && items[0].time < tried - MINUTE)) return false;
@@ -346,6 +348,19 @@ export class Delivery {
     } catch (error) {
       // A deleted room forgets all ids. Other errors also occur when publishing, which handles them.
       return error instanceof ServerError && error.code === "not_found";
+    }
+  }
+
+  /** A busy node refuses reads but accepts publishes, so giving up here could store a message twice. */
+  async #readOldest(room: string): Promise<Commands["history"][1]> {
+    const retry = this.connection.retrying({ kind: "read", room });
+    for (;;) {
+      try {
+        return await retry.track(this.connection.request("history", { room, from: "beginning", limit: 1_000 }));
+      } catch (error) {
+        if (!(error instanceof ServerError) || !error.retry) throw error;
+        await retry.wait(error);
+      }
     }
   }
 

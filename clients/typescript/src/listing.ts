@@ -5,7 +5,7 @@ import { RoomkeeperError } from "./errors.js";
 import type { Notices } from "./notices.js";
 import { toItem } from "./rows.js";
 import { Store } from "./store.js";
-import { background, backoff, pause } from "./time.js";
+import { background } from "./time.js";
 import type { Client, GrantedRooms, GrantedRoomsSnapshot, Item, RoomInfo } from "./types.js";
 import type { Vault } from "./vault.js";
 import { type Commands, READER, type RoomEntry } from "./wire.js";
@@ -27,13 +27,14 @@ export async function listRooms(connection: Connection, query: Query): ReturnTyp
 }
 
 async function ask(connection: Connection, query: Commands["rooms"][0]): Promise<Commands["rooms"][1]> {
-  for (let tries = 0; ; tries++) {
+  const retry = connection.retrying({ kind: "list" });
+  for (;;) {
     try {
-      return await connection.request("rooms", query);
+      return await retry.track(connection.request("rooms", query));
     } catch (error) {
       // Some rooms have no owner for a moment when a node has failed.
       if (!(error instanceof RoomkeeperError) || !error.retry || !connection.isOnline) throw error;
-      await pause(error.retryAfterMs ?? backoff(tries));
+      await retry.wait(error);
     }
   }
 }

@@ -2,7 +2,6 @@
 import type { Account } from "./account.js";
 import type { Connection } from "./connection.js";
 import { RoomkeeperError } from "./errors.js";
-import { backoff, pause } from "./time.js";
 import type { Room, Unsubscribe } from "./types.js";
 import type { Vault } from "./vault.js";
 import { isUnknown } from "./wire.js";
@@ -86,13 +85,14 @@ export class Notices {
     this.#isDue = true;
     this.#checking = this.#checking.then(async () => {
       this.#isDue = false;
-      for (let tries = 0; this.connection.isOnline; tries++) {
+      const retry = this.connection.retrying({ kind: "read" });
+      while (this.connection.isOnline) {
         try {
-          return await this.#check();
+          return await retry.track(this.#check());
         } catch (error) {
           // The client was closed.
           if (isFinal(error)) return;
-          await pause(backoff(tries));
+          await retry.wait(error);
         }
       }
     });

@@ -19,7 +19,7 @@ import type { Queue } from "./queue.js";
 import { isRemoval, scrub, toItem } from "./rows.js";
 import type { Reader, Row } from "./rows.js";
 import { guard, Store } from "./store.js";
-import { backoff, LEAVE_MS, pause } from "./time.js";
+import { LEAVE_MS, pause } from "./time.js";
 import type { Entry, Hold, Item, Json, Message, Room, RoomOptions, RoomSnapshot, SendOptions, Signal, Unsubscribe } from "./types.js";
 import { uuid } from "./uuid.js";
 import type { Vault } from "./vault.js";
@@ -458,11 +458,12 @@ export class RoomState<T> {
     if (this.#status !== "live" && !this.#isRevoked) this.#show(this.#log.last === undefined ? "loading" : "stale");
     await this.#loaded();
     if (!isOver() && this.#status === "loading" && this.#log.last !== undefined) this.#show("stale");
-    for (let tries = 0; !isOver() && this.host.connection.isOnline; tries++) {
+    const retry = this.host.connection.retrying({ kind: "read", room: this.name, isOver });
+    while (!isOver() && this.host.connection.isOnline) {
       const notices = this.#notices;
       try {
         const last = this.#isIncomplete && this.host.connection.has("edits") ? undefined : this.#log.resumeAfter(CATCH_UP_MAX);
-        await this.#ask(last === undefined ? { last: this.#page } : { offset: last + 1 }, isOver);
+        await retry.track(this.#ask(last === undefined ? { last: this.#page } : { offset: last + 1 }, isOver));
         return;
       } catch (error) {
         if (isOver() || !(error instanceof RoomkeeperError)) return;
@@ -471,7 +472,7 @@ export class RoomState<T> {
         if (error.code === "recreated" || (error.code === "not_found" && this.#life !== undefined)) return this.deleted();
         if (!isUnknown(error) && !error.retry) return this.#show("failed", error);
         this.#show(this.#status, error);
-        await pause(error.retryAfterMs ?? backoff(tries));
+        await retry.wait(error);
       }
     }
   }
@@ -582,9 +583,10 @@ export class RoomState<T> {
     }
     const from: From = { range: [Math.max(first, last - this.#page + 1), last] };
     const life = this.#life === undefined ? {} : { life: this.#life };
-    for (let tries = 0; this.host.connection.isOnline && resets === this.#resets; tries++) {
+    const retry = this.host.connection.retrying({ kind: "read", room: this.name });
+    while (this.host.connection.isOnline && resets === this.#resets) {
       try {
-        const { items } = await this.host.connection.request("history", { room: this.name, from, limit: this.#page, ...life });
+        const { items } = await retry.track(this.host.connection.request("history", { room: this.name, from, limit: this.#page, ...life }));
         if (resets === this.#resets) this.#save(this.#add(items));
         return;
       } catch (error) {
@@ -594,7 +596,7 @@ export class RoomState<T> {
           return;
         }
         if (!(error instanceof RoomkeeperError) || !error.retry) throw error;
-        await pause(error.retryAfterMs ?? backoff(tries));
+        await retry.wait(error);
       }
     }
   }

@@ -20,5 +20,10 @@ export function backoff(tries: number): number {
   return Math.random() * Math.min(100 * 2 ** tries, 5_000);
 }
 
+/** Adds up to half to a delay, so that clients that were told the same delay do not return together. */
+export function atLeast(ms: number): number {
+  return ms * (1 + Math.random() / 2);
+}
+
 /** Delay before leaving what nothing subscribes to: React mounts components twice in development, and users navigate back. */
 export const LEAVE_MS = 2_500;

@@ -21,10 +21,12 @@ export interface Readable<T> {
 /** Settings of {@link Client}. */
 export interface ClientOptions {
   /**
-   * Addresses of one or more nodes, such as `http://127.0.0.1:7700`. Any node serves any room; if one fails, the client
-   * connects to the next. Default: the page's own origin.
+   * Addresses of one or more nodes, such as `http://127.0.0.1:7700`. Any node serves any room. The client starts with the first;
+   * if a node fails, it tries the others in random order. Default: the page's own origin.
    */
   readonly url?: string | readonly string[];
+  /** Whether to start at a random address of `url`, so that clients with the same list spread over the nodes. Default: false. */
+  readonly spread?: boolean;
   /**
    * Returns a token for the current user. Called before each connection, before the current token expires and after a token was
    * refused. Throw `RoomkeeperError.signedOut()` if nobody is signed in. It is called again after any other error, if it returns

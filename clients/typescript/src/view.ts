@@ -1,8 +1,9 @@
 /** A view of a room's app: its newest value, and the watch that keeps it up to date. */
 import type { Connection } from "./connection.js";
 import { RoomkeeperError } from "./errors.js";
+import type { Retry } from "./retry.js";
 import { Store } from "./store.js";
-import { backoff, LEAVE_MS, pause } from "./time.js";
+import { LEAVE_MS } from "./time.js";
 import type { ViewSnapshot } from "./types.js";
 import { isNoGrant, isUnknown, ServerError } from "./wire.js";
 import type { ViewPush, ViewRef } from "./wire.js";
@@ -34,8 +35,7 @@ export class View {
   /** Watches, if something subscribes: after connecting, and when the room has moved. Repeats that until it is answered. */
   async watch(): Promise<void> {
     if (!this.#isUsed) return;
-    const watch = (this.#watch = ++this.#watches);
-    const isOver = () => watch !== this.#watch || !this.connection.isOnline;
+    const isOver = this.#begin();
     if (this.#snapshot.status !== "live") this.#show({ status: "value" in this.#snapshot ? "stale" : "loading" });
     await this.#ask(isOver, 0);
   }
@@ -53,29 +53,42 @@ export class View {
     this.store.changed();
   }
 
-  async #ask(isOver: () => boolean, tries: number): Promise<void> {
+  /** Replaces the current watch. The result tells whether the new one has ended too. */
+  #begin(): () => boolean {
+    const watch = (this.#watch = ++this.#watches);
+    return () => watch !== this.#watch || !this.connection.isOnline;
+  }
+
+  #retrying(isOver: () => boolean): Retry {
+    return this.connection.retrying({ kind: "read", room: this.ref.room, isOver });
+  }
+
+  async #ask(isOver: () => boolean, refusals: number, retry = this.#retrying(isOver)): Promise<void> {
     if (isOver()) return;
     clearTimeout(this.#retryTimer);
     try {
       // Taken at once: the next push may arrive before a promise goes on.
-      await this.connection.request("watch", this.ref, (ok) => isOver() || this.push(ok));
+      await retry.track(this.connection.request("watch", this.ref, (ok) => isOver() || this.push(ok)));
     } catch (error) {
       if (isOver() || !(error instanceof RoomkeeperError)) return;
-      const isRefused = !isUnknown(error) && !error.retry;
+      if (isUnknown(error) || error.retry) return void retry.wait(error).then(() => this.#ask(isOver, refusals, retry));
       const isNews = this.#snapshot.status !== "failed" || this.#snapshot.error?.message !== error.message;
-      if (isRefused && isNews) this.#show({ status: "failed", error });
+      if (isNews) this.#show({ status: "failed", error });
       // A refused watch has ended on the server, so no push tells when the app allows it.
-      const refusedMs = Math.min(REFUSED_MS[0] * 2 ** tries, REFUSED_MS[1]) * (1 - Math.random() / 2);
-      this.#retryTimer = setTimeout(() => void this.#ask(isOver, tries + 1), isRefused ? refusedMs : (error.retryAfterMs ?? backoff(tries)));
+      const refusedMs = Math.min(REFUSED_MS[0] * 2 ** refusals, REFUSED_MS[1]) * (1 - Math.random() / 2);
+      this.#retryTimer = setTimeout(() => void this.#ask(isOver, refusals + 1), refusedMs);
     }
   }
 
   push({ value, error }: Pick<ViewPush, "value" | "error">): void {
     if (this.#watch === 0) return;
     if (!error) return this.#show({ status: "live", value: value as never });
-    this.#show({ status: error.retry ? "stale" : "failed", error: new ServerError(error) });
-    const watch = this.#watch;
-    if (error.retry) void pause(backoff(0)).then(() => (watch === this.#watch ? this.watch() : undefined));
+    const cause = new ServerError(error);
+    this.#show({ status: error.retry ? "stale" : "failed", error: cause });
+    if (!error.retry) return;
+    const isOver = this.#begin();
+    const retry = this.#retrying(isOver);
+    void retry.wait(cause).then(() => this.#ask(isOver, 0, retry));
   }
 
   close(): void {

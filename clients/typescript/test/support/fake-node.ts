@@ -5,6 +5,9 @@ import type { WebSocketConstructor } from "../../src/index.js";
 export interface Command {
   readonly hello?: { readonly token?: string };
   readonly join?: { readonly room: string };
+  readonly heartbeat?: object;
+  readonly history?: object;
+  readonly rooms?: object;
   readonly publish?: { readonly messages: readonly { readonly data: unknown }[] };
 }
 
@@ -20,6 +23,11 @@ export class FakeNode {
   readonly log: string[] = [];
   /** Replaces the usual reply. */
   intercept: (command: Command) => Reply | undefined = () => undefined;
+  /** The hosts that clients have dialled. */
+  readonly dials: string[] = [];
+  /** Hosts that close their sockets instead of replying. */
+  readonly dead = new Set<string>();
+  replyMs = 0;
   /** The user of a token. */
   nameOf = (token: string): string => JSON.parse(Buffer.from(token.split(".")[1]!, "base64url").toString()).sub;
   readonly WebSocket: WebSocketConstructor;
@@ -31,24 +39,32 @@ export class FakeNode {
       onmessage = (_: { data: string }) => {};
       onclose = (_: { code: number; reason: string }) => {};
       readonly #session = { user: "" };
-      constructor() {
+      readonly #host: string;
+      constructor(url: string) {
+        this.#host = new URL(url).host;
+        node.dials.push(this.#host);
         setTimeout(() => this.onopen());
       }
       send(text: string): void {
+        if (node.dead.has(this.#host)) {
+          setTimeout(() => this.onclose({ code: 1006, reason: "" }));
+          return;
+        }
         const { id, ...command } = JSON.parse(text) as Command & { id: number };
         const { close, ...reply } = node.intercept(command) ?? node.#reply(command, this.#session);
         setTimeout(() => {
           this.onmessage({ data: JSON.stringify({ id, ...reply }) });
           if (close) setTimeout(() => this.onclose({ code: close, reason: "" }));
-        });
+        }, node.replyMs);
       }
       close(): void {}
     };
   }
 
-  #reply({ hello, join, publish }: Command, session: { user: string }): Reply {
+  #reply({ hello, join, publish, rooms }: Command, session: { user: string }): Reply {
     if (publish) return { ok: { offsets: publish.messages.map(({ data }) => this.log.push(`${session.user}: ${data}`)) } };
     if (join) return { ok: { owner: 1, life: "1-1-1", first: 1, next: 1, from: 1 } };
+    if (rooms) return { ok: { rooms: [] } };
     if (!hello) return { ok: {} };
     if (hello.token === undefined) return { error: { code: "unauthorized", message: "a token is needed", retry: false } };
     session.user = this.nameOf(hello.token);
