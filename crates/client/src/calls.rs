@@ -6,6 +6,8 @@ use std::time::Duration;
 use roomkeeper_protocol::{Command, CommandId, CommandKind, Request};
 use tokio::time::Instant;
 
+use crate::retry::Access;
+
 /// First pause after `rate_limited`; while it is answered again, each is twice as long.
 pub(crate) const RATE_PAUSE: Duration = Duration::from_millis(100);
 /// No pause is longer than the first one times two to this.
@@ -101,6 +103,8 @@ pub(crate) struct Calls<W> {
     paused_until: Option<Instant>,
     /// Pauses since a command last succeeded.
     pauses: u32,
+    /// The kinds of commands that wait for [`Calls::resume`], also on the next connection.
+    suspended: Vec<CommandKind>,
     /// Publishes are answered in order, and until then those that wait have time, as one was answered lately.
     moving_until: Option<Instant>,
 }
@@ -113,6 +117,7 @@ impl<W> Calls<W> {
             next_id: 1,
             paused_until: None,
             pauses: 0,
+            suspended: Vec::new(),
             moving_until: None,
         }
     }
@@ -152,7 +157,36 @@ impl<W> Calls<W> {
 
     /// The command that is sent next.
     pub(crate) fn peek(&self) -> Option<&Command> {
-        self.outbox.front().map(|entry| &entry.request.command)
+        Some(&self.outbox[self.next_position()?].request.command)
+    }
+
+    /// Any command may overtake a suspended read. Only those that keep the session and its subscription going overtake a write.
+    fn next_position(&self) -> Option<usize> {
+        use CommandKind::{Commit, Credit, Heartbeat, Hello, Unwatch, Watch};
+        let mut is_behind_write = false;
+        for (position, entry) in self.outbox.iter().enumerate() {
+            let kind = entry.request.command.kind();
+            // An `unwatch` must stay behind its `watch`.
+            if self.suspended.contains(if kind == Unwatch { &Watch } else { &kind }) {
+                if kind == Hello {
+                    return None;
+                }
+                is_behind_write |= Access::of(kind) == Access::Write;
+            } else if !is_behind_write || matches!(kind, Hello | Heartbeat | Credit | Commit) {
+                return Some(position);
+            }
+        }
+        None
+    }
+
+    pub(crate) fn suspend(&mut self, kind: CommandKind) {
+        if !self.suspended.contains(&kind) {
+            self.suspended.push(kind);
+        }
+    }
+
+    pub(crate) fn resume(&mut self) {
+        self.suspended.clear();
     }
 
     /// Takes the next command to send; give it back with [`Calls::sent`].
@@ -160,7 +194,7 @@ impl<W> Calls<W> {
         if self.paused_until.is_some_and(|until| now < until) || self.is_exhausted() {
             return None;
         }
-        let mut entry = self.outbox.pop_front()?;
+        let mut entry = self.outbox.remove(self.next_position()?)?;
         entry.request.id = self.next_id;
         self.next_id += 1;
         if let Origin::Call { sent_before, .. } = &mut entry.origin {
@@ -192,8 +226,8 @@ impl<W> Calls<W> {
         self.sent.insert(position, entry);
     }
 
-    /// The command must be sent again on this connection, and nothing is sent before a pause is over.
-    pub(crate) fn pause(&mut self, entry: Outgoing<W>, now: Instant) {
+    /// The command must be sent again on this connection, and nothing is sent before a pause is over. Returns the rest of it.
+    pub(crate) fn pause(&mut self, entry: Outgoing<W>, now: Instant) -> Duration {
         // Those that were refused together share their pause.
         if self.paused_until.is_none_or(|until| until <= now) {
             self.paused_until = Some(now + RATE_PAUSE * 2u32.pow(self.pauses.min(RATE_DOUBLINGS)));
@@ -202,6 +236,7 @@ impl<W> Calls<W> {
         let before = |other: &&Outgoing<W>| (1..entry.request.id).contains(&other.request.id);
         let position = self.outbox.iter().take_while(before).count();
         self.outbox.insert(position, entry);
+        self.paused_until.map_or(Duration::ZERO, |until| until - now)
     }
 
     /// A command succeeded: the next pause is short again.

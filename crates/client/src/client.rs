@@ -12,6 +12,7 @@ use tokio::sync::watch;
 
 use crate::dial::{Targets, are_encrypted, parse_base};
 use crate::protocol::Codec;
+use crate::retry::Budget;
 use crate::{Connection, Error, Room, TokenSource, driver};
 
 /// Longest window: what a semaphore and a channel of that size cost is still small.
@@ -27,6 +28,7 @@ pub struct Client {
     pub(crate) seeds: Arc<[Url]>,
     pub(crate) http: reqwest::Client,
     metrics: Arc<Metrics>,
+    pub(crate) budget: Arc<Budget>,
 }
 
 impl Client {
@@ -55,14 +57,15 @@ impl Client {
                 url: "the HTTP client".into(),
                 reason: error.to_string(),
             })?;
-        Ok(Self { config: Arc::new(config), seeds, http, metrics: Arc::default() })
+        Ok(Self { config: Arc::new(config), seeds, http, metrics: Arc::default(), budget: Arc::default() })
     }
 
     /// The same client for another user; its counters are shared.
     #[must_use]
     pub fn as_user(&self, user: UserId) -> Self {
         let config = ClientConfig { user: Some(user), ..self.config.as_ref().clone() };
-        Self { config: Arc::new(config), ..self.clone() }
+        // One user's rate limit must not delay another.
+        Self { config: Arc::new(config), budget: Arc::default(), ..self.clone() }
     }
 
     /// The same client with this token, or without one; its counters are shared.
@@ -103,7 +106,8 @@ impl Client {
         let targets = Targets::new(self.seeds.to_vec(), &mut rand::rng());
         let told = connection.subscribe();
         let (config, metrics) = (self.config.clone(), self.metrics.clone());
-        let handle = driver::spawn(config, metrics, targets, name.clone(), life, connection);
+        let handle =
+            driver::spawn(config, metrics, self.budget.clone(), targets, name.clone(), life, connection);
         Room::new(name, handle, self.config.window, self.config.buffer, told)
     }
 }
@@ -146,7 +150,7 @@ impl Route {
 #[derive(Debug, Clone)]
 pub struct ClientConfig {
     /// Client URLs of some nodes, `https://host:port` or `http://host:port`; at least one. Any node will do, and after a
-    /// failure the next one is tried. If all are `https`, the client never goes to a node that is not. The URL of a
+    /// failure another one is tried. If all are `https`, the client never goes to a node that is not. The URL of a
     /// load balancer is enough, also with a path: `https://example.com/rk`.
     pub urls: Vec<String>,
     /// Whose certificates are trusted; by default those that the system trusts.
@@ -180,7 +184,8 @@ pub struct ClientConfig {
     /// something, and so does what it takes of a frame that is sent to it: none of these limits ends a slow transfer.
     pub idle_timeout: Duration,
     /// The same while calls wait for an answer: then a stopped owner must not cost more than its failover.
-    /// A server that answers the ping may take longer over the calls.
+    /// A server that answers the ping may take longer over the calls. If a room gives a node up and then reaches it again, the node
+    /// was only slow, and gets twice the time for a minute.
     pub answer_timeout: Duration,
     /// Redirects followed in a row before the client goes back to the seeds.
     pub hops_max: usize,

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{Either, select};
-use rand::{Rng, RngExt};
+use rand::Rng;
+use rand::seq::SliceRandom;
 use reqwest::Url;
 use roomkeeper_net::Tracked;
 use roomkeeper_protocol::decode_error_json;
@@ -22,13 +23,11 @@ use tokio_tungstenite::tungstenite::http::header::{
 };
 use tokio_tungstenite::tungstenite::http::{HeaderMap, Response, StatusCode};
 
+use crate::error::RETRY_AFTER_MAX;
 use crate::link::{Link, Socket, socket_config};
 use crate::rest::at;
 use crate::retry::PATIENCE;
 use crate::{ClientConfig, Error, Metrics, Route};
-
-/// Longest wait that a server can ask for with `Retry-After`.
-const RETRY_AFTER_MAX: Duration = Duration::from_secs(5);
 
 /// A node's answer to a handshake.
 enum Answer {
@@ -201,7 +200,8 @@ fn late(url: &Url, what: &str, after: Duration) -> Error {
     Error::unreachable(origin(url), std::io::Error::new(std::io::ErrorKind::TimedOut, text))
 }
 
-/// The seeds in turn, from a random one on, with the owner's address first whenever a server has told it.
+/// The seeds in turn, with the owner's address first whenever a server has told it. Their order is random, so that the clients of a
+/// failed node spread over the survivors.
 #[derive(Debug)]
 pub(crate) struct Targets {
     seeds: Vec<Url>,
@@ -212,9 +212,9 @@ pub(crate) struct Targets {
 }
 
 impl Targets {
-    pub(crate) fn new(seeds: Vec<Url>, rng: &mut impl Rng) -> Self {
-        let turn = if seeds.is_empty() { 0 } else { rng.random_range(0..seeds.len()) };
-        Self { seeds, turn, hint: None, failed: None }
+    pub(crate) fn new(mut seeds: Vec<Url>, rng: &mut impl Rng) -> Self {
+        seeds.shuffle(rng);
+        Self { seeds, turn: 0, hint: None, failed: None }
     }
 
     /// A server has named the owner: it is tried next, once. A dead owner redirects nobody, so after that
@@ -394,6 +394,18 @@ mod tests {
         starts.sort();
         starts.dedup();
         assert_eq!(starts.len(), 3);
+    }
+
+    #[test]
+    fn clients_of_a_failed_node_spread_over_the_others() {
+        let fallback = |mut targets: Targets| {
+            targets.next().filter(|first| first.host_str() == Some("a"))?;
+            targets.next()
+        };
+        let mut fallbacks: Vec<Url> = (0..64).map(targets).filter_map(fallback).collect();
+        fallbacks.sort();
+        fallbacks.dedup();
+        assert_eq!(fallbacks.len(), 2);
     }
 
     #[test]

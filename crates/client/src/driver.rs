@@ -10,13 +10,13 @@ use std::time::Duration;
 use roomkeeper_protocol::{CloseCode, DecodeError, ErrorCode, OwnerHint, ServerFrame};
 use roomkeeper_types::{LifeId, RoomName};
 use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::Instant;
 
 use crate::connection::{Connection, ConnectionState};
 use crate::dial::{Dialer, Targets};
 use crate::handle::{Handle, Op, Outlet, Reader, Waiter};
 use crate::link::{Io, Link};
-use crate::retry::{Backoff, hedge};
+use crate::retry::{Access, Backoff, Budget, Retry, at_least, hedge};
 use crate::session::{Effect, Session, Settings};
 use crate::silence::{Looks, Silence, Verdict};
 use crate::token::{Refusals, Renewal, blame_source};
@@ -29,6 +29,7 @@ const BATCH: usize = 256;
 pub(crate) fn spawn(
     config: Arc<ClientConfig>,
     metrics: Arc<Metrics>,
+    budget: Arc<Budget>,
     targets: Targets,
     room: RoomName,
     life: Option<LifeId>,
@@ -47,6 +48,7 @@ pub(crate) fn spawn(
         session: Session::new(hello, life, settings),
         renewal: Renewal::new(config.token.clone()),
         refusals: Refusals::new(&config),
+        silence: Silence::new(&config, Instant::now()),
         config,
         metrics,
         targets,
@@ -56,6 +58,8 @@ pub(crate) fn spawn(
         closing: false,
         outlet: Outlet::default(),
         backoff: Backoff::default(),
+        redial: Retry::new(budget.clone()),
+        resend: Retry::new(budget),
         hints: 0,
         looks: Looks::new(),
         sockets: 0,
@@ -80,6 +84,11 @@ struct Driver {
     renewal: Renewal,
     refusals: Refusals,
     backoff: Backoff,
+    /// Paces the sockets.
+    redial: Retry,
+    /// Paces the commands that were refused on an open socket.
+    resend: Retry,
+    silence: Silence,
     /// Hints of an owner followed since a command last succeeded.
     hints: usize,
     looks: Looks,
@@ -100,8 +109,6 @@ enum Outcome {
 
 impl Driver {
     async fn run(mut self) {
-        // An instant, so that the backoff does not start again when all calls give up during it.
-        let mut not_before = Instant::now();
         loop {
             if !self.idle().await {
                 return;
@@ -109,18 +116,21 @@ impl Driver {
             if !matches!(self.connection.borrow().state, ConnectionState::Waiting(_)) {
                 self.show(ConnectionState::Connecting);
             }
-            let outcome = match self.connect(not_before).await {
+            let outcome = match self.connect().await {
                 Ok(Some((link, token))) => self.serve(link, token).await,
                 // Everything was given up before there was a connection.
                 Ok(None) => continue,
                 Err(error) => Outcome::Reconnect(error, None),
             };
-            let wait = match outcome {
-                Outcome::Reconnect(cause, hint) => self.lost(cause, hint),
-                Outcome::Failed => Duration::ZERO,
+            self.resend.leave_queue();
+            match outcome {
+                Outcome::Reconnect(cause, hint) => {
+                    let backoff = self.lost(cause.clone(), hint);
+                    self.redial.failed(Access::Read, &cause, backoff);
+                }
+                Outcome::Failed => {}
                 Outcome::Finished => return self.show(ConnectionState::Offline),
-            };
-            not_before = Instant::now() + wait;
+            }
         }
     }
 
@@ -131,6 +141,7 @@ impl Driver {
             if self.session.has_work() {
                 return true;
             }
+            self.redial.leave_queue();
             if self.session.failure().is_none() {
                 self.show(ConnectionState::Offline);
             }
@@ -145,7 +156,7 @@ impl Driver {
     }
 
     /// Waits, then opens a socket to the next node, with the token for it; `None` if nobody needs it any more.
-    async fn connect(&mut self, not_before: Instant) -> Result<Option<(Link, Option<String>)>, Error> {
+    async fn connect(&mut self) -> Result<Option<(Link, Option<String>)>, Error> {
         let base = self.targets.next().ok_or(Error::NoUrl)?;
         let other = self.targets.peek(&base);
         let route = match self.config.route {
@@ -156,7 +167,6 @@ impl Driver {
         let (config, metrics, room) = (self.config.clone(), self.metrics.clone(), self.room.clone());
         let dialer = Dialer { config, metrics, seeds: self.targets.seeds().to_vec(), room, route };
         let dialing = async move {
-            sleep_until(not_before).await;
             let token = match &dialer.config.token {
                 Some(source) => Some(source.get().await?),
                 None => None,
@@ -171,8 +181,10 @@ impl Driver {
         let mut dialing = pin!(dialing);
         loop {
             self.looks.set_busy(true);
+            let is_waiting = self.redial.is_waiting();
             tokio::select! {
-                result = &mut dialing => return result.map(Some),
+                () = self.redial.ready(), if is_waiting => {}
+                result = &mut dialing, if !is_waiting => return result.map(Some),
                 reader = self.outlet.changed() => self.read_by(reader),
                 taken = self.ops.recv_many(&mut self.taken, BATCH), if !self.closing => self.take(taken),
                 now = self.looks.next(None) => self.session.tick(now),
@@ -190,7 +202,7 @@ impl Driver {
         self.sockets += 1;
         self.session.connected(token);
         self.metrics.republished(self.session.take_republished());
-        let mut silence = Silence::new(&self.config, Instant::now());
+        self.silence.connected(link.url(), Instant::now());
         let mut greeted = false;
         loop {
             if let Err(error) = self.transmit(&mut link) {
@@ -210,7 +222,7 @@ impl Driver {
             }
             let read = !self.outlet.is_full();
             if let Some(now) = self.looks.set_busy(self.session.is_busy()) {
-                silence.settle(now);
+                self.silence.settle(now);
             }
             // In this order, so that a busy socket starves neither the deadlines nor the subscriber; calls
             // get their turn because a read is bounded.
@@ -222,19 +234,20 @@ impl Driver {
                     // A frame may take longer than a server may be silent, either way. A socket that is not read says
                     // nothing about its server.
                     if link.has_moved(awaits) || !read {
-                        silence.heard(now);
+                        self.silence.heard(now);
                     }
-                    let verdict = silence.look(now, awaits, self.session.next_beat());
-                    if let Err(error) = act_on(verdict, &mut link) {
+                    let verdict = self.silence.look(now, awaits, self.session.next_beat());
+                    if let Err(error) = self.act_on(verdict, &mut link, now) {
                         return Outcome::Reconnect(error, None);
                     }
                 }
                 reader = self.outlet.changed() => self.read_by(reader),
+                () = self.resend.ready(), if self.resend.is_waiting() => self.session.resume(),
                 token = self.renewal.next() => self.session.renew(token),
                 io = link.io(read) => {
                     let now = Instant::now();
                     if !matches!(io, Ok(Io::Writable)) {
-                        silence.heard(now);
+                        self.silence.heard(now);
                     }
                     if let Some(outcome) = self.arrived(&mut link, io, now) {
                         return outcome;
@@ -242,6 +255,18 @@ impl Driver {
                     self.take_ready();
                 }
                 taken = self.ops.recv_many(&mut self.taken, BATCH), if !self.closing => self.take(taken),
+            }
+        }
+    }
+
+    /// Does what a server's silence asks for.
+    fn act_on(&mut self, verdict: Verdict, link: &mut Link, now: Instant) -> Result<(), Error> {
+        match verdict {
+            Verdict::Fine => Ok(()),
+            Verdict::Ping => link.ping(),
+            Verdict::Gone(silence) => {
+                self.silence.gave_up(link.url(), now);
+                Err(Error::disconnected(link.url(), format!("the server was silent for {silence:?}")))
             }
         }
     }
@@ -257,11 +282,7 @@ impl Driver {
             connection.state = ConnectionState::Waiting(error.clone());
             connection.losses += 1;
         });
-        let asked = match &error {
-            Error::Refused { retry_after, .. } => retry_after.unwrap_or_default(),
-            _ => Duration::ZERO,
-        };
-        let jitter = self.backoff.next(&mut rand::rng()).max(asked);
+        let jitter = self.backoff.next(&mut rand::rng());
         if let Error::Disconnected { url, .. } | Error::Unreachable { url, .. } = &error {
             self.targets.failed(url);
         }
@@ -445,8 +466,14 @@ impl Driver {
                 }
                 Effect::Healthy => {
                     self.backoff.reset();
+                    self.redial.answered();
                     self.hints = 0;
                 }
+                Effect::Throttled { kind, error, pause } => {
+                    self.session.suspend(kind);
+                    self.resend.failed(Access::of(kind), &error, at_least(pause));
+                }
+                Effect::Admitted => self.resend.answered(),
                 Effect::Expires(at) => self.renewal.expires(at),
                 Effect::Hole(offset) => {
                     tracing::warn!(room = %self.room, %offset, "the server skipped a message");
@@ -468,16 +495,5 @@ impl Driver {
             }
         }
         outcome
-    }
-}
-
-/// Does what a server's silence asks for.
-fn act_on(verdict: Verdict, link: &mut Link) -> Result<(), Error> {
-    match verdict {
-        Verdict::Fine => Ok(()),
-        Verdict::Ping => link.ping(),
-        Verdict::Gone(silence) => {
-            Err(Error::disconnected(link.url(), format!("the server was silent for {silence:?}")))
-        }
     }
 }

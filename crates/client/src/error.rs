@@ -7,6 +7,9 @@ use roomkeeper_protocol::{CloseCode, ErrorCode};
 use roomkeeper_tls::explain;
 use roomkeeper_types::Offset;
 
+/// Longest wait that a server or proxy can ask for with `Retry-After`.
+pub(crate) const RETRY_AFTER_MAX: Duration = Duration::from_secs(5);
+
 /// Why a call failed. The client has already retried what is worth it, up to the deadline.
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
@@ -208,6 +211,16 @@ impl Error {
             _ => return false,
         };
         reason.starts_with("no grant")
+    }
+
+    /// How long the server has asked the client to wait; never zero.
+    pub(crate) fn retry_after(&self) -> Option<Duration> {
+        let delay = match self {
+            Self::Server(error) => Duration::from_millis(error.retry_after_ms?.into()),
+            Self::Refused { retry_after, .. } => (*retry_after)?.min(RETRY_AFTER_MAX),
+            _ => return None,
+        };
+        (!delay.is_zero()).then_some(delay)
     }
 
     pub(crate) fn unreachable(url: impl ToString, reason: std::io::Error) -> Self {

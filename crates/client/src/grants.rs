@@ -12,7 +12,7 @@ use roomkeeper_types::{Access, Actions, ConsumerId, Offset, RoomName, Since, Use
 use serde::Deserialize;
 
 use crate::protocol::{self, Item, RoomOptions, RoomSummary};
-use crate::rest::{json, reply_to};
+use crate::rest::{LIST_PATH, json, reply_to};
 use crate::room::wrong_reply;
 use crate::session::{GRANTS, unsupported};
 use crate::{Client, Error, Event, LogItem, RoomInfo, SubscribeOptions};
@@ -228,7 +228,7 @@ impl Client {
         pairs.extend(query.prefix.clone().map(|prefix| ("prefix", prefix)));
         pairs.extend(query.after.as_ref().map(|after| ("after", after.as_str().to_owned())));
         pairs.extend(query.limit.map(|limit| ("limit", limit.to_string())));
-        let ok = match reply_to(CommandKind::Rooms, &self.get_any("/v1/rooms", &pairs).await?)? {
+        let ok = match reply_to(CommandKind::Rooms, &self.get_any(LIST_PATH, &pairs).await?)? {
             Reply::Rooms(ok) => ok,
             other => return Err(wrong_reply("rooms", &other)),
         };

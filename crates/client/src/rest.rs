@@ -13,12 +13,12 @@ use roomkeeper_protocol::{
 };
 use roomkeeper_types::{ConsumerId, MessageId, Offset, RoomName};
 use serde::de::DeserializeOwned;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::dial::{Targets, origin, parse_base};
 use crate::protocol::message::all;
 use crate::protocol::{NewMessage, RoomOptions, Rooms, RoomsOk};
-use crate::retry::{Backoff, hedge};
+use crate::retry::{Access, Backoff, Retry, at_least, hedge};
 use crate::room::{millis, wrong_reply};
 use crate::token::{Refusals, blame_source};
 use crate::{Client, ClusterMap, Error, LocalCopy, RoomInfo, Route};
@@ -41,7 +41,7 @@ impl Client {
                 pairs.push((name, number.to_string()));
             }
         }
-        match reply_to(CommandKind::Rooms, &self.get_any("/v1/rooms", &pairs).await?)? {
+        match reply_to(CommandKind::Rooms, &self.get_any(LIST_PATH, &pairs).await?)? {
             Reply::Rooms(rooms) => Ok(rooms.into()),
             other => Err(wrong_reply("rooms", &other)),
         }
@@ -296,6 +296,18 @@ fn is_not_found(error: &Error) -> bool {
 /// much of the body is sent.
 const SLOWEST: u64 = 2 << 10;
 
+pub(crate) const LIST_PATH: &str = "/v1/rooms";
+/// Shortest pause after a refused list, which costs every shard a quorum.
+const LIST_PAUSE: Duration = Duration::from_secs(1);
+
+/// What a request does, which decides how it is retried.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    List,
+    Read,
+    Write,
+}
+
 /// Names the user, where the cluster takes users at their word.
 const USER_HEADER: &str = "roomkeeper-user";
 
@@ -307,7 +319,8 @@ impl Client {
             let url = at(&base, path, query);
             async move { self.get(&url).await.map(|body| (url, body)) }
         };
-        self.until_answered(|base, other| match other {
+        let purpose = if path == LIST_PATH { Purpose::List } else { Purpose::Read };
+        self.until_answered(purpose, |base, other| match other {
             Some(other) => hedge(ask(base), ask(other)).boxed(),
             None => ask(base).boxed(),
         })
@@ -321,7 +334,7 @@ impl Client {
         path: &str,
         body: &Bytes,
     ) -> Result<(Url, Bytes), Error> {
-        self.until_answered(|base, _| {
+        self.until_answered(Purpose::Write, |base, _| {
             let url = at(&base, path, &[]);
             let (method, body) = (method.clone(), body.clone());
             async move { self.answer(method, &url, Some(body)).await.map(|body| (url, body)) }.boxed()
@@ -343,7 +356,7 @@ impl Client {
 
     /// A seed that answers, and accepts this client's token.
     pub(crate) async fn live_seed(&self) -> Result<Url, Error> {
-        self.until_answered(|base, _| {
+        self.until_answered(Purpose::Read, |base, _| {
             async move { self.get(&at(&base, "/v1/cluster", &[])).await.map(|_| base) }.boxed()
         })
         .await
@@ -357,6 +370,7 @@ impl Client {
     /// Asks seeds, each with the one that comes after it, until the deadline.
     pub(crate) async fn until_answered<'a, T>(
         &'a self,
+        purpose: Purpose,
         ask: impl Fn(Url, Option<Url>) -> BoxFuture<'a, Result<T, Error>>,
     ) -> Result<T, Error> {
         let deadline = self.config().deadline;
@@ -364,25 +378,44 @@ impl Client {
         let mut targets = Targets::new(self.seeds.to_vec(), &mut rand::rng());
         let mut backoff = Backoff::default();
         let mut refusals = Refusals::new(self.config());
+        let mut retry = Retry::new(self.budget.clone());
+        let access = if purpose == Purpose::Write { Access::Write } else { Access::Read };
         loop {
             let mut last = Error::NoUrl;
+            let mut pause = Duration::from_millis(10);
             for _ in 0..self.seeds.len() {
                 let Some(base) = targets.next() else { break };
                 let other = targets.peek(&base);
                 match ask(base, other).await {
-                    Ok(answer) => return Ok(answer),
+                    Ok(answer) => {
+                        retry.answered();
+                        return Ok(answer);
+                    }
                     Err(error) if error.is_retryable() => last = error,
                     Err(error) if error.code() == Some(ErrorCode::Unauthorized) && refusals.may_pass() => {
                         last = error
                     }
-                    Err(error) => return Err(error),
+                    Err(error) => {
+                        retry.answered();
+                        return Err(error);
+                    }
+                }
+                // The next seed would pass the request to the same owners.
+                let is_refused = matches!(last, Error::Server(_)) && last.is_retryable();
+                if is_refused && purpose == Purpose::List {
+                    pause = at_least(LIST_PAUSE);
+                    break;
+                }
+                if is_refused && last.retry_after().is_some() {
+                    break;
                 }
             }
-            let wait = backoff.next(&mut rand::rng()) + Duration::from_millis(10);
-            if Instant::now() + wait >= end {
+            pause += backoff.next(&mut rand::rng());
+            retry.failed(access, &last, pause);
+            let earliest = Instant::now() + pause + last.retry_after().unwrap_or_default();
+            if earliest >= end || timeout_at(end, retry.ready()).await.is_err() {
                 return Err(Error::Deadline { after: deadline, last: Some(Box::new(last)) });
             }
-            sleep(wait).await;
         }
     }
 

@@ -27,13 +27,46 @@ pub(crate) struct Silence {
     settled: Instant,
     idle_timeout: Duration,
     answer_timeout: Duration,
+    /// The node that was last given up.
+    slow: Option<SlowNode>,
+}
+
+/// How long a node keeps its longer timeout.
+const SLOW_FOR: Duration = Duration::from_secs(60);
+
+/// If this node accepts the next socket, it was only slow. Giving it up as quickly again would add to its load.
+#[derive(Debug)]
+struct SlowNode {
+    url: String,
+    answer_timeout: Duration,
+    until: Instant,
 }
 
 impl Silence {
     /// It begins now.
     pub(crate) fn new(config: &ClientConfig, now: Instant) -> Self {
         let ClientConfig { idle_timeout, answer_timeout, .. } = *config;
-        Self { heard: now, settled: now, idle_timeout, answer_timeout }
+        Self { heard: now, settled: now, idle_timeout, answer_timeout, slow: None }
+    }
+
+    /// A socket to this node has opened.
+    pub(crate) fn connected(&mut self, url: &str, now: Instant) {
+        self.heard = now;
+        self.settled = now;
+        self.slow.take_if(|slow| slow.url != url);
+    }
+
+    /// The socket to this node is closed because of [`Verdict::Gone`].
+    pub(crate) fn gave_up(&mut self, url: &str, now: Instant) {
+        let answer_timeout = self.answer_limit(now).saturating_mul(2).min(self.idle_timeout);
+        self.slow = Some(SlowNode { url: url.to_owned(), answer_timeout, until: now + SLOW_FOR });
+    }
+
+    fn answer_limit(&self, now: Instant) -> Duration {
+        self.slow
+            .as_ref()
+            .filter(|slow| now < slow.until)
+            .map_or(self.answer_timeout, |slow| slow.answer_timeout)
     }
 
     /// Something came from the server, or the server is not listened to.
@@ -57,7 +90,7 @@ impl Silence {
         // Where that is asked soon enough for an answer, a ping would only be one more for both.
         let in_time = self.heard + self.idle_timeout.saturating_sub(self.answer_timeout);
         let pings = idle >= self.idle_timeout / 2 && asks.is_none_or(|at| at > in_time);
-        if idle >= self.idle_timeout || owing >= self.answer_timeout {
+        if idle >= self.idle_timeout || owing >= self.answer_limit(now) {
             Verdict::Gone(idle)
         } else if pings || owing >= self.answer_timeout / 2 {
             Verdict::Ping
@@ -120,6 +153,26 @@ impl Looks {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn node_that_was_only_slow_gets_more_time_for_a_while() {
+        let mut now = Instant::now();
+        let mut silence = Silence::new(&ClientConfig::new(["http://a:1"]), now);
+        let mut given_up_after = |pause: Duration, url: &str| {
+            now += pause;
+            silence.connected(url, now);
+            loop {
+                now += BUSY;
+                if let Verdict::Gone(after) = silence.look(now, true, None) {
+                    silence.gave_up(url, now);
+                    return after.as_millis();
+                }
+            }
+        };
+        let limits = ["a", "a", "a", "a", "a", "b"].map(|url| given_up_after(Duration::ZERO, url));
+        assert_eq!(limits, [800, 1_600, 3_200, 6_400, 8_000, 800]);
+        assert_eq!(given_up_after(SLOW_FOR, "b"), 800);
+    }
 
     /// Looks every 100 ms from the time of the first value on.
     fn looks(from: u64, waiting: impl Fn(u64) -> bool, heard: impl Fn(u64) -> bool) -> Vec<(u64, Verdict)> {

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-use crate::rest::{at, json, late, unreachable};
+use crate::rest::{Purpose, at, json, late, unreachable};
 use crate::{Client, Error, Route};
 
 /// How long a transfer may make no progress. Longer than a node waits for an owner, or for the sender of an import.
@@ -49,11 +49,14 @@ impl Client {
                 Ok((url, response))
             })
         };
-        Ok(stream::try_unfold(self.until_answered(open).await?, async |(url, mut response)| {
-            let chunk = timeout(STALL_MAX, response.chunk()).await.map_err(|_| late(&url))?;
-            let chunk = chunk.map_err(|error| unreachable(&url, error).into_unknown())?;
-            Ok(chunk.map(|chunk| (chunk, (url, response))))
-        }))
+        Ok(stream::try_unfold(
+            self.until_answered(Purpose::Read, open).await?,
+            async |(url, mut response)| {
+                let chunk = timeout(STALL_MAX, response.chunk()).await.map_err(|_| late(&url))?;
+                let chunk = chunk.map_err(|error| unreachable(&url, error).into_unknown())?;
+                Ok(chunk.map(|chunk| (chunk, (url, response))))
+            },
+        ))
     }
 
     /// Creates a room from an export, all of it or nothing. With `replace`, it takes the place of an existing room. Requires the

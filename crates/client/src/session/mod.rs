@@ -7,7 +7,8 @@
 //!   is unanswered, in the order of the calls and with the same message ids, then what is new.
 //! - An answer that leaves the outcome open (`unavailable`, `timeout`, `internal`) ends the connection: what
 //!   was in flight behind it is open too, and only a new connection restores the order.
-//! - `rate_limited` is a definite no: that command alone is sent again, after a pause.
+//! - `rate_limited` is a definite no: that command alone is sent again, after a pause. So is a join or a read whose error
+//!   names a delay, because a new socket would add to the load of a busy node.
 //! - A signal is never sent twice: it fails with the connection that it was sent on. So does a publish of the outbox, which
 //!   decides itself whether it may be sent again.
 //! - The session's own commands are made anew on every connection: `hello`, `join`, views, who is there, heartbeats,
@@ -45,6 +46,10 @@ pub(crate) enum Effect<W> {
     Unsubscribed(Option<Error>),
     /// The connection works: a command succeeded on it.
     Healthy,
+    /// A command was refused, and is sent again on this connection after `pause`. [`Session::suspend`] delays it further.
+    Throttled { kind: CommandKind, error: Error, pause: Duration },
+    /// A command of the kind that was last throttled has had a definite answer.
+    Admitted,
     /// The server takes the token until then.
     Expires(Timestamp),
     /// The server skipped this message: what follows is kept until it comes.
@@ -84,6 +89,7 @@ pub(crate) struct Session<W> {
     connected: bool,
     /// A command has succeeded on this connection.
     healthy: bool,
+    throttled: Option<CommandKind>,
     last_error: Option<Error>,
     failure: Option<Error>,
     republished: u64,
@@ -105,6 +111,7 @@ impl<W> Session<W> {
             life,
             connected: false,
             healthy: false,
+            throttled: None,
             last_error: None,
             failure: None,
             republished: 0,
@@ -195,6 +202,15 @@ impl<W> Session<W> {
         self.end_subscription(Some(error.clone()));
         self.failure = Some(error);
         self.effects.push_back(Effect::Failed);
+    }
+
+    /// Sends no commands of this kind until [`Session::resume`].
+    pub(crate) fn suspend(&mut self, kind: CommandKind) {
+        self.calls.suspend(kind);
+    }
+
+    pub(crate) fn resume(&mut self) {
+        self.calls.resume();
     }
 
     /// The next request to send, which counts as sent from now on.
@@ -330,6 +346,10 @@ impl<W> Session<W> {
         if is_definite && entry.is_publish() {
             self.calls.moves_on(now + self.settings.patience);
         }
+        let kind = entry.request.command.kind();
+        if is_definite && self.throttled.take_if(|throttled| *throttled == kind).is_some() {
+            self.effects.push_back(Effect::Admitted);
+        }
         match result {
             Ok(reply) => {
                 // Not hello: any node says hello, also one that knows no owner.
@@ -357,7 +377,10 @@ impl<W> Session<W> {
             Err(error) if matches!(entry.request.command, Command::Watch(_) | Command::Unwatch(_)) => {
                 self.refused(entry, error);
             }
-            Err(error) if error.code() == Some(ErrorCode::RateLimited) => self.calls.pause(entry, now),
+            Err(error) if is_throttled(kind, &error) => {
+                let pause = self.calls.pause(entry, now);
+                self.throttle(kind, error, pause);
+            }
             Err(error) if entry.is_once() => {
                 // Behind a publish whose result is unknown the server refuses all others on this connection.
                 if error.is_unknown() && matches!(entry.request.command, Command::Publish(_)) {
@@ -371,6 +394,11 @@ impl<W> Session<W> {
             }
             Err(error) => self.refused(entry, error),
         }
+    }
+
+    fn throttle(&mut self, kind: CommandKind, error: Error, pause: Duration) {
+        self.throttled = Some(kind);
+        self.effects.push_back(Effect::Throttled { kind, error, pause });
     }
 
     /// A definite no.
@@ -442,6 +470,13 @@ impl<W> Session<W> {
         let error = Error::Deadline { after: self.settings.patience, last };
         self.effects.push_back(Effect::Answer(waiter, Err(error)));
     }
+}
+
+/// Whether the command is repeated on the same connection after this error.
+fn is_throttled(kind: CommandKind, error: &Error) -> bool {
+    let is_read = matches!(kind, CommandKind::Join | CommandKind::History);
+    error.code() == Some(ErrorCode::RateLimited)
+        || (is_read && error.is_retryable() && error.retry_after().is_some())
 }
 
 #[cfg(test)]

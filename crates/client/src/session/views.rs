@@ -5,12 +5,12 @@
 use bytes::Bytes;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
-use roomkeeper_protocol::{Command, Reply, ViewPush, Watch, WatchOk};
+use roomkeeper_protocol::{Command, CommandKind, Reply, ViewPush, Watch, WatchOk};
 use tokio::sync::watch::Sender;
 use tokio::time::Instant;
 
 use super::{Effect, Session};
-use crate::calls::Outgoing;
+use crate::calls::{Outgoing, RATE_PAUSE};
 use crate::retry::Backoff;
 use crate::{Error, ViewSnapshot, ViewStatus};
 
@@ -148,6 +148,9 @@ impl<W> Session<W> {
 
     fn shown(&mut self, view: &str, args: Option<&Bytes>, result: &Result<Bytes, Error>) {
         let is_open = result.as_ref().is_err_and(Error::is_retryable);
+        if is_open && let Err(error) = result {
+            self.throttle(CommandKind::Watch, error.clone(), RATE_PAUSE);
+        }
         for view in self.views.all.iter_mut().filter(|it| it.is(view, args)) {
             view.is_open = is_open;
             match result {

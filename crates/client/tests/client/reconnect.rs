@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use crate::support::{FakeCluster, PATIENCE, id, messages, open, room, stepped_clock};
 use futures::StreamExt;
-use roomkeeper_client::protocol::{Codec, From};
+use futures::future::try_join_all;
+use roomkeeper_client::protocol::{Codec, ErrorCode, From};
 use roomkeeper_client::types::{MessageId, Offset};
 use roomkeeper_client::{Client, ClientConfig, Error, Event, Route, Subscription};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 /// The ids of the next `count` messages, which must be dense from offset 1.
 async fn read(subscription: &mut Subscription, count: u32) -> Vec<MessageId> {
@@ -270,4 +271,30 @@ async fn handles_dropped_end_the_connection_after_the_last_answer() {
     drop(room);
     timeout(PATIENCE, ticket).await.expect("an answer").unwrap();
     assert_eq!(cluster.stored(), [id(1)]);
+}
+
+#[tokio::test]
+async fn refused_joins_of_many_rooms_back_off_together() {
+    const ROOMS: usize = 30;
+    stepped_clock::start();
+    for (code, retry_after_ms, attempts) in [
+        (ErrorCode::RateLimited, Some(50), 1),
+        (ErrorCode::Unavailable, Some(50), 1),
+        (ErrorCode::Unavailable, None, 3),
+    ] {
+        let cluster = FakeCluster::start(1).await;
+        let error = roomkeeper_protocol::Error::new(code, "busy");
+        cluster.refuse_joins(Some(roomkeeper_protocol::Error { retry_after_ms, ..error }));
+        let (client, _) = open(&cluster, |_| {});
+        let rooms: Vec<_> = (0..ROOMS).map(|_| client.room(room())).collect();
+        let joins = try_join_all(rooms.iter().map(|room| room.subscribe(From::Beginning)));
+        let recovery = async {
+            sleep(Duration::from_millis(700)).await;
+            cluster.refuse_joins(None);
+        };
+        let (joined, ()) = tokio::join!(timeout(Duration::from_secs(4), joins), recovery);
+        joined.expect("all rooms follow the probe").unwrap();
+        assert!(cluster.joins_refused() < attempts * ROOMS + 10, "{code:?}: {}", cluster.joins_refused());
+        assert_eq!(client.metrics().counts().reconnects == 0, retry_after_ms.is_some());
+    }
 }

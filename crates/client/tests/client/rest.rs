@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use roomkeeper_client::protocol::{Data, ErrorCode, NewMessage, Placement, RoomOptions};
+use roomkeeper_client::protocol::{Data, ErrorCode, NewMessage, Placement, RoomOptions, Rooms};
 use roomkeeper_client::types::{MessageId, Offset, RoomName};
 use roomkeeper_client::{Client, ClientConfig, Error, TokenSource};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::support::{config_without_timeouts, token_for};
+use crate::support::{config_without_timeouts, stepped_clock, token_for};
 
 const UUID: &str = "0192f0c1-2345-7abc-8def-0123456789ab";
 
@@ -224,4 +224,15 @@ async fn change_of_options_is_not_repeated_after_an_unknown_outcome() {
     let error = node.client(|_| {}).set_options(&"a".parse().unwrap(), Default::default()).await.unwrap_err();
     assert!(error.is_unknown(), "{error}");
     assert_eq!(node.asked().iter().filter(|(line, _)| line.starts_with("PATCH")).count(), 1);
+}
+
+#[tokio::test]
+async fn refused_list_waits_a_second_and_the_delay_before_it_asks_another_seed() {
+    stepped_clock::start();
+    let busy = r#"{"error":{"code":"unavailable","message":"busy","retry":true,"retry_after_ms":600}}"#;
+    let node = Node::start(&[(503, busy), (200, r#"{"rooms":[]}"#)]).await;
+    let client = node.client(|config| config.urls.push(node.url.clone()));
+    let begun = tokio::time::Instant::now();
+    client.rooms(&Rooms::default()).await.unwrap();
+    assert!(begun.elapsed() >= Duration::from_millis(1_600), "{:?}", begun.elapsed());
 }

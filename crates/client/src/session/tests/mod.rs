@@ -301,7 +301,7 @@ impl Story {
         let mut told = Vec::new();
         while let Some(effect) = self.session.effect() {
             told.push(match effect {
-                Effect::Healthy => continue,
+                Effect::Healthy | Effect::Throttled { .. } | Effect::Admitted => continue,
                 Effect::Answer(who, Ok(Reply::Publish(ok))) => Told::Stored(who, ok.offsets[0].0),
                 Effect::Answer(who, Ok(Reply::Hello(ok))) => Told::Greeted(who, ok.time.0),
                 Effect::Answer(who, Ok(_)) => Told::Joined(who),

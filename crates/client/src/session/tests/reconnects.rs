@@ -448,3 +448,27 @@ fn pauses_after_rate_limited_grow_until_something_succeeds() {
     story.now += RATE_PAUSE;
     assert_eq!(story.said(), ["publish 2"]);
 }
+
+#[test]
+fn suspended_publishes_keep_their_order_and_let_heartbeats_pass() {
+    let mut story = Story::joined_with(From::Beginning.into(), 1);
+    story.session.suspend(CommandKind::Publish);
+    story.publish(1);
+    story.publish(2);
+    story.pass(Duration::from_secs(7));
+    assert_eq!(story.said(), ["heartbeat upto o0 seen []"]);
+    story.session.resume();
+    assert_eq!(story.said(), ["publish 1", "publish 2"]);
+}
+
+#[test]
+fn suspended_join_lets_publishes_pass_but_suspended_hello_does_not() {
+    for (kind, sent) in [(CommandKind::Join, &["hello", "publish 1"][..]), (CommandKind::Hello, &[])] {
+        let mut story = Story::new();
+        story.subscribe(From::Beginning, 90);
+        story.publish(1);
+        story.session.suspend(kind);
+        story.session.connected(None);
+        assert_eq!(story.said(), sent);
+    }
+}

@@ -139,6 +139,10 @@ impl Connection {
                 Err(Error::new(ErrorCode::Forbidden, "no grant for this room"))
             }
             Command::Join(join) => {
+                if let Some(error) = state.join_error.lock().clone() {
+                    state.joins_refused.fetch_add(1, Ordering::SeqCst);
+                    return Some(Err(error));
+                }
                 let reply = self.join(join, log.next(), join.consumer.as_ref().map(|name| log.cursor(name)));
                 if join.presence == Some(true) {
                     let (user, device) = (self.hello.user.clone(), self.hello.device.clone());

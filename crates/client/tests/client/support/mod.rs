@@ -103,6 +103,9 @@ struct State {
     features: Mutex<Vec<String>>,
     /// Whether joins and publishes are refused for lack of a grant.
     is_revoked: AtomicBool,
+    /// The error with which joins are refused.
+    join_error: Mutex<Option<Error>>,
+    joins_refused: AtomicUsize,
 }
 
 impl FakeCluster {
@@ -144,6 +147,8 @@ impl FakeCluster {
             view: Mutex::default(),
             features: Mutex::new(vec!["grants".to_owned(), "edits".to_owned()]),
             is_revoked: AtomicBool::new(false),
+            join_error: Mutex::default(),
+            joins_refused: AtomicUsize::new(0),
         });
         let mut nodes = Vec::new();
         for node in 0..count {
@@ -253,6 +258,15 @@ impl FakeCluster {
     /// From now on every publish is answered `unavailable`, or none.
     pub(crate) fn refuse_publishes(&self, refuse: bool) {
         self.state.unavailable.store(if refuse { usize::MAX } else { 0 }, Ordering::SeqCst);
+    }
+
+    /// From now on every join gets this error, if there is one.
+    pub(crate) fn refuse_joins(&self, error: Option<Error>) {
+        *self.state.join_error.lock() = error;
+    }
+
+    pub(crate) fn joins_refused(&self) -> usize {
+        self.state.joins_refused.load(Ordering::SeqCst)
     }
 
     /// Lets `after` pass, in which the room trims all messages and forgets their ids.

@@ -1,4 +1,7 @@
-//! Retries: growing pauses, and a second node that is asked when the first one is slow.
+//! Retries: growing pauses, a budget for the whole client, and a second node that is asked when the first one is slow.
+
+mod budget;
+mod queue;
 
 use std::future::Future;
 use std::pin::pin;
@@ -7,6 +10,8 @@ use std::time::Duration;
 use futures::future::{Either, select};
 use rand::{Rng, RngExt};
 use tokio::time::timeout;
+
+pub(crate) use budget::{Access, Budget, Retry};
 
 /// How long a node may take before another one is asked too. One that holds a handshake for an owner that is
 /// being elected takes longer, and is not given up for that.
@@ -33,6 +38,11 @@ pub(crate) async fn hedge<T, E>(
 const FIRST: Duration = Duration::from_millis(50);
 /// No wait is longer.
 pub(crate) const LONGEST: Duration = Duration::from_secs(2);
+
+/// Adds up to half to a delay, so that clients that were told the same delay do not return together.
+pub(crate) fn at_least(delay: Duration) -> Duration {
+    delay + rand::rng().random_range(Duration::ZERO..=delay / 2)
+}
 
 /// Attempts since the last success.
 #[derive(Debug, Default)]
