@@ -446,11 +446,18 @@ impl Consensus {
     }
 }
 
+/// Creates or empties a folder. An entry that cannot be deleted, such as another user's, stays.
 fn empty(folder: &std::path::Path) -> std::io::Result<()> {
-    if folder.exists() {
-        std::fs::remove_dir_all(folder)?;
+    std::fs::create_dir_all(folder)?;
+    for entry in std::fs::read_dir(folder)? {
+        let path = entry?.path();
+        let removed =
+            if path.is_dir() { std::fs::remove_dir_all(&path) } else { std::fs::remove_file(&path) };
+        if let Err(error) = removed {
+            tracing::warn!(?path, %error, "cannot delete an entry of the scratch folder");
+        }
     }
-    std::fs::create_dir_all(folder)
+    Ok(())
 }
 
 /// A replica's log, if it goes with the rows. Reads all of it.

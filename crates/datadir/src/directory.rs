@@ -1,4 +1,4 @@
-//! The data directory: one process at a time, and nothing else in it.
+//! The data directory: one process at a time. A new node needs an empty one; later, unknown entries are ignored.
 //!
 //! ```text
 //! LOCK      held by the running process
@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
-use roomkeeper_meta::{Format, IDENTITY_FILE, NONCE_FILE};
+use roomkeeper_meta::{Format, IDENTITY_FILE, NONCE_FILE, has_identity};
 use roomkeeper_net::FileBudget;
 use roomkeeper_storage::{DataOptions, DataStore, Error as StorageError, LogEngine, LogOptions};
 use tokio::time::Instant;
@@ -46,7 +46,7 @@ pub const RESTORED: &str = "restored";
 pub const UNFINISHED_RESTORE: &str = "unfinished-restore";
 /// An ext4 file system's own folder, where the data directory is a mount point.
 pub const LOST_AND_FOUND: &str = "lost+found";
-/// What a node's directory may hold.
+/// The entries that a node creates or expects.
 const OWN: [&str; 13] = [
     LOCK,
     LOG,
@@ -96,7 +96,10 @@ impl DataDir {
             return Err(DataDirError::RestoreUnfinished { path: path.to_owned() });
         }
         if let Some(entry) = foreign_entry(path).map_err(|source| io(path, source))? {
-            return Err(DataDirError::NotEmpty { path: path.to_owned(), entry });
+            if !is_claimed(path, format) {
+                return Err(DataDirError::NotEmpty { path: path.to_owned(), entry });
+            }
+            tracing::info!(path = %path.display(), ?entry, "ignoring an unknown entry in the data directory");
         }
         Self::open_locked(path, files, format, take_lock(path)?)
     }
@@ -200,7 +203,16 @@ impl DataDir {
     }
 }
 
-/// An entry that no node creates. The directory was most likely given by mistake.
+/// Whether a node has used the directory, or `roomkeeper init` has prepared it. Other programs also have files named `identity` and
+/// `bootstrap`, so those names alone do not count.
+fn is_claimed(path: &Path, format: Format) -> bool {
+    let is_prepared =
+        fs::metadata(path.join(BOOTSTRAP_FILE)).is_ok_and(|file| file.is_file() && file.len() == 0);
+    let has_run = has_identity(path) && path.join(LOCK).exists();
+    format > Format::UNMARKED || has_run || path.join(NONCE_FILE).exists() || is_prepared
+}
+
+/// An entry that no node creates.
 fn foreign_entry(path: &Path) -> std::io::Result<Option<String>> {
     for entry in fs::read_dir(path)? {
         let name = entry?.file_name().to_string_lossy().into_owned();
@@ -283,6 +295,36 @@ mod tests {
         let refused = DataDir::open(dir.path(), &FileBudget::default()).err();
         assert!(matches!(refused, Some(DataDirError::NotEmpty { entry, .. }) if entry == "thesis.tex"));
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "it was left as it was");
+    }
+
+    #[test]
+    fn familiar_names_do_not_claim_another_programs_directory() {
+        let dir = tempfile::tempdir().unwrap();
+        for name in [IDENTITY_FILE, BOOTSTRAP_FILE, "known_hosts"] {
+            fs::write(dir.path().join(name), "text").unwrap();
+        }
+        let refused = DataDir::open(dir.path(), &FileBudget::default()).err();
+        assert!(matches!(refused, Some(DataDirError::NotEmpty { .. })));
+    }
+
+    #[test]
+    fn stray_entries_in_a_claimed_directory_are_left_alone() {
+        for claim in [IDENTITY_FILE, NONCE_FILE, BOOTSTRAP_FILE, "needs-roomkeeper-format-3-or-newer"] {
+            let dir = tempfile::tempdir().unwrap();
+            let open = || DataDir::open(dir.path(), &FileBudget::default()).unwrap();
+            drop(open());
+            fs::write(dir.path().join(claim), "").unwrap();
+            let log = dir.path().join(LOG);
+            let folders = [dir.path().to_owned(), dir.path().join(DATA), LogEngine::database_in(&log), log];
+            for folder in &folders {
+                fs::create_dir(folder.join("old.log")).unwrap();
+                fs::write(folder.join("copy.sst"), "text").unwrap();
+            }
+            open().log.scrub().unwrap();
+            for folder in &folders {
+                assert!(folder.join("old.log").is_dir() && folder.join("copy.sst").is_file(), "{claim}");
+            }
+        }
     }
 
     #[test]

@@ -104,6 +104,12 @@ pub(crate) fn families(path: &Path) -> Result<Vec<String>, Error> {
     DB::list_cf(&Options::default(), path).map_err(|error| open_error(path, error))
 }
 
+/// Whether RocksDB names its files so: a number, and this extension. Other files in a database's folder are not ours.
+pub(crate) fn is_numbered(file: &Path, extension: &str) -> bool {
+    file.extension().is_some_and(|end| end == extension)
+        && file.file_stem().is_some_and(|stem| stem.as_encoded_bytes().iter().all(u8::is_ascii_digit))
+}
+
 /// Whether there is no database in `path` yet.
 ///
 /// RocksDB takes a folder without a `CURRENT` file for new and deletes the files in it: rows would vanish
@@ -120,7 +126,7 @@ pub(crate) fn is_new(path: &Path) -> Result<bool, Error> {
     };
     for entry in entries {
         let file = entry.map_err(|error| failed(error.to_string()))?.file_name();
-        if Path::new(&file).extension().is_some_and(|end| end == "sst" || end == "log") {
+        if is_numbered(file.as_ref(), "sst") || is_numbered(file.as_ref(), "log") {
             let file = file.to_string_lossy();
             let what = format!("the database in {}", path.display());
             return Err(Error::corrupt(

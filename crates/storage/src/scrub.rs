@@ -149,7 +149,7 @@ pub(crate) fn table_bytes(db: &DB, family: &impl AsColumnFamilyRef) -> Result<u6
 fn files(db: &DB, extension: &str) -> Result<Files, Error> {
     let list = || fs::read_dir(db.path())?.map(|entry| Ok(entry?.path())).collect::<std::io::Result<Files>>();
     let mut files = list().map_err(Error::io(ACTION))?;
-    files.retain(|path| path.extension().is_some_and(|end| end == extension));
+    files.retain(|path| crate::rocks::is_numbered(path, extension));
     Ok(files)
 }
 

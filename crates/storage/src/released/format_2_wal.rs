@@ -15,6 +15,8 @@ use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::Path;
 
+use crate::rocks;
+
 const BLOCK: usize = 32 << 10;
 const PLAIN_HEADER: usize = 7;
 const RECYCLABLE_HEADER: usize = 11;
@@ -28,7 +30,7 @@ fn is_recyclable(record_type: u8) -> bool {
 pub(crate) fn cut_stale_tails(database: &Path) -> io::Result<()> {
     for entry in fs::read_dir(database)? {
         let path = entry?.path();
-        if path.extension().is_some_and(|extension| extension == "log")
+        if rocks::is_numbered(&path, "log")
             && let Some(len) = first_plain_record(File::open(&path)?)?.filter(|at| *at > 0)
         {
             let file = File::options().write(true).open(&path)?;
