@@ -295,6 +295,7 @@ impl Shared {
             me: self.identity.node,
             dir: self.dir.clone(),
             space: self.space.clone(),
+            pings: self.pings.clone(),
             events: self.events.clone(),
             tuning: tuning.clone(),
             consensus: self.consensus.clone(),

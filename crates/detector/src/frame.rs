@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! hello:  "RKPG" | length u16 | versioned postcard of Hello
-//! frame:  kind u8 (1 ping, 2 pong) | flags u8 (bit 0: unfit, 1: leaving, 2: throttled, 3: timed) | time u64
+//! frame:  kind u8 (1 ping, 2 pong) | flags u8 (bit 0: unfit, 1: leaving, 2: throttled, 3: timed, 4: full) | time u64
 //! ```
 //! The time is what the speaker's own clock shows, in milliseconds since 1970. Nodes of earlier versions do not set `timed`, and
 //! have a number there that nobody reads.
@@ -29,6 +29,8 @@ const LEAVING: u8 = 2;
 /// Nodes of earlier versions ignore it.
 const THROTTLED: u8 = 4;
 const TIMED: u8 = 8;
+/// Nodes of earlier versions ignore it.
+const FULL: u8 = 16;
 
 /// Who speaks, and to whom it means to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -95,10 +97,11 @@ impl Frame {
             Kind::Pong => 2,
         };
         let flag = |set, flag| if set { flag } else { 0 };
-        let Health { unfit, leaving, throttled } = self.health;
+        let Health { unfit, leaving, throttled, full } = self.health;
         bytes[1] = flag(unfit, UNFIT)
             | flag(leaving, LEAVING)
             | flag(throttled, THROTTLED)
+            | flag(full, FULL)
             | flag(self.time.is_some(), TIMED);
         bytes[2..].copy_from_slice(&self.time.unwrap_or_default().millis().to_be_bytes());
         out.write_all(&bytes).await?;
@@ -115,7 +118,8 @@ impl Frame {
             _ => return Err(bad("neither a ping nor a pong")),
         };
         let has = |flag| flags & flag != 0;
-        let health = Health { unfit: has(UNFIT), leaving: has(LEAVING), throttled: has(THROTTLED) };
+        let health =
+            Health { unfit: has(UNFIT), leaving: has(LEAVING), throttled: has(THROTTLED), full: has(FULL) };
         let time = has(TIMED).then_some(Timestamp(u64::from_be_bytes(time)));
         Ok(Self { kind, health, time })
     }
@@ -145,6 +149,7 @@ mod tests {
             Frame { kind: Kind::Ping, health: Health { leaving: true, ..Health::default() }, time },
             Frame { kind: Kind::Pong, health: Health { unfit: true, ..Health::default() }, time },
             Frame { kind: Kind::Pong, health: Health { throttled: true, ..Health::default() }, time },
+            Frame { kind: Kind::Pong, health: Health { full: true, ..Health::default() }, time },
         ];
         for frame in frames {
             frame.write(&mut wire).await.unwrap();

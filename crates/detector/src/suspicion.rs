@@ -58,6 +58,8 @@ pub(crate) struct Health {
     pub(crate) leaving: bool,
     /// It gets too little CPU: others should lead what it leads.
     pub(crate) throttled: bool,
+    /// It refuses writes for lack of space: it still leads, but should be given nothing.
+    pub(crate) full: bool,
 }
 
 /// A node that is thought not to lead.
@@ -101,6 +103,7 @@ struct Peer {
     incarnation: Option<Incarnation>,
     suspected: Option<(Cause, Instant)>,
     leaving: bool,
+    full: bool,
     /// Its former incarnation had said that it would stop.
     left: bool,
     /// What its clock showed when it last spoke, unless it is of a version that does not say.
@@ -128,6 +131,7 @@ impl Detector {
                 incarnation: None,
                 suspected: None,
                 leaving: false,
+                full: false,
                 left: false,
                 clock: None,
             };
@@ -144,7 +148,8 @@ impl Detector {
         now: Instant,
     ) -> bool {
         let Some(peer) = self.peers.get_mut(&node) else { return false };
-        let Health { unfit, leaving, throttled } = health;
+        let Health { unfit, leaving, throttled, full } = health;
+        peer.full = full;
         let was_leaving = std::mem::replace(&mut peer.leaving, leaving);
         let former = peer.suspected.map(|(cause, _)| cause);
         peer.heard = now;
@@ -243,6 +248,11 @@ impl Detector {
     /// Whether the node said that it is about to stop.
     pub(crate) fn is_leaving(&self, node: NodeId) -> bool {
         self.peers.get(&node).is_some_and(|peer| peer.leaving)
+    }
+
+    /// Whether the node last said that it has no space for writes.
+    pub(crate) fn is_full(&self, node: NodeId) -> bool {
+        self.peers.get(&node).is_some_and(|peer| peer.full)
     }
 
     /// What to say of the node.

@@ -3,7 +3,7 @@ use super::*;
 const A: NodeId = NodeId(1);
 const B: NodeId = NodeId(2);
 const INTERVAL: Duration = Duration::from_millis(100);
-const WELL: Health = Health { unfit: false, leaving: false, throttled: false };
+const WELL: Health = Health { unfit: false, leaving: false, throttled: false, full: false };
 const UNFIT: Health = Health { unfit: true, ..WELL };
 const THROTTLED: Health = Health { throttled: true, ..WELL };
 const LEAVING: Health = Health { leaving: true, ..WELL };

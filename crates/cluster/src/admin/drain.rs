@@ -111,6 +111,7 @@ impl Leadership {
             .voters
             .iter()
             .filter(|voter| voter.node != me && self.pings.why_unfit(voter.node).is_none())
+            .filter(|voter| !self.pings.is_full(voter.node))
             .map(|voter| (self.pings.is_throttled(voter.node), lag(status, *voter), voter.node))
             .collect();
         fit.sort_unstable();

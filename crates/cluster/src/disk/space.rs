@@ -23,13 +23,13 @@ use std::time::Duration;
 use nix::sys::statvfs::statvfs;
 use roomkeeper_consensus::{Consensus, LogRoom};
 use roomkeeper_datadir::DataDir;
+use roomkeeper_detector::Pings;
+use roomkeeper_storage::{Ballast, LogOptions, open_files};
 use roomkeeper_telemetry::{Event, EventKind, Events};
 use roomkeeper_types::NodeId;
 use tokio::sync::Notify;
 
 use crate::config::Tuning;
-use roomkeeper_storage::Ballast;
-use roomkeeper_storage::open_files;
 
 /// How often the disk is asked.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -43,6 +43,28 @@ const LOG_PART: u64 = 8;
 const LOG_BYTES_MAX: u64 = 4 << 30;
 /// While the disk is full, they take at most this part of that.
 const SHORT_LOG_PART: u64 = 8;
+
+/// Writes stop below `reserve` and start again at `resume`. The gap prevents flapping.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Watermarks {
+    reserve: u64,
+    resume: u64,
+}
+
+impl Watermarks {
+    /// With a gap of a quarter of the reserve.
+    pub(crate) fn new(reserve: u64) -> Self {
+        Self { reserve, resume: reserve.saturating_add(reserve / 4) }
+    }
+
+    /// For a disk of `total` bytes. A full node flushes its Raft logs, which deletes their write-ahead file. At the next write, however
+    /// small, RocksDB preallocates 1.1 write buffers for a new one, so the gap must be wider than that.
+    fn of_disk(reserve: u64, total: u64) -> Self {
+        let write_buffer = LogOptions::default().write_buffer_bytes as u64;
+        let gap = (write_buffer * 3 / 2).min(total / 4).max(reserve / 4);
+        Self { reserve, resume: reserve.saturating_add(gap) }
+    }
+}
 
 /// Whether there is room for more writes.
 #[derive(Debug, Default)]
@@ -81,14 +103,13 @@ impl Space {
     }
 
     /// Updates the number of free bytes. Returns whether that changes anything.
-    pub(crate) fn observe(&self, free: u64, reserve: u64) -> bool {
-        self.observe_reserve(&self.full, free, reserve)
+    pub(crate) fn observe(&self, free: u64, marks: Watermarks) -> bool {
+        self.observe_reserve(&self.full, free, marks)
     }
 
-    /// Writes are accepted again at a quarter above the reserve, so that this does not flap.
-    fn observe_reserve(&self, short: &AtomicBool, free: u64, reserve: u64) -> bool {
+    fn observe_reserve(&self, short: &AtomicBool, free: u64, marks: Watermarks) -> bool {
         let was_short = short.load(Ordering::Acquire);
-        let is_short = free < if was_short { reserve.saturating_add(reserve / 4) } else { reserve };
+        let is_short = free < if was_short { marks.resume } else { marks.reserve };
         short.store(is_short, Ordering::Release);
         if is_short && !was_short {
             self.filled.notify_one();
@@ -109,6 +130,7 @@ pub(crate) struct SpaceWatch {
     pub(crate) me: NodeId,
     pub(crate) dir: Arc<DataDir>,
     pub(crate) space: Arc<Space>,
+    pub(crate) pings: Pings,
     pub(crate) events: Arc<Events>,
     pub(crate) tuning: Arc<Tuning>,
     pub(crate) consensus: Consensus,
@@ -132,7 +154,8 @@ impl SpaceWatch {
     /// Blocks.
     fn observe(&self) -> io::Result<()> {
         let left_files = open_files::left()?;
-        if self.space.observe_reserve(&self.space.few_files, left_files, open_files::RESERVE) {
+        if self.space.observe_reserve(&self.space.few_files, left_files, Watermarks::new(open_files::RESERVE))
+        {
             self.tell_files(left_files);
         }
         let path = self.dir.path();
@@ -142,9 +165,11 @@ impl SpaceWatch {
         let there = ballast.is_there();
         // Without the ballast its room is not to be written to.
         let left = if there { free } else { free.saturating_sub(ballast.bytes()) };
-        if self.space.observe(left, reserve) {
-            self.tell(left, reserve);
+        let marks = Watermarks::of_disk(reserve, total);
+        if self.space.observe(left, marks) {
+            self.tell(left, marks);
         }
+        self.pings.set_full(self.space.is_full());
         let full = self.space.full.load(Ordering::Acquire);
         let logs = LOG_BYTES_MAX.min(total / LOG_PART) / if full { SHORT_LOG_PART } else { 1 };
         self.consensus.set_log_room(LogRoom {
@@ -160,10 +185,14 @@ impl SpaceWatch {
         if there || left < reserve { Ok(()) } else { ballast.make() }
     }
 
-    fn tell(&self, free: u64, reserve: u64) {
-        let (free, reserve) = (free >> 20, reserve >> 20);
+    fn tell(&self, free: u64, marks: Watermarks) {
+        let free = free >> 20;
+        let reserve = marks.reserve >> 20;
+        let resume = marks.resume >> 20;
         let reason = match self.space.full.load(Ordering::Acquire) {
-            true => format!("the disk is full: {free} MiB are free, writes are refused below {reserve}"),
+            true => format!(
+                "the disk is full: {free} MiB are free, writes are refused below {reserve} and resume at {resume}"
+            ),
             false => format!("the disk has room again: {free} MiB are free"),
         };
         tracing::error!(free_mib = free, reserve_mib = reserve, "space on the disk");
@@ -193,7 +222,7 @@ mod tests {
         let space = Space::default();
         let seen: Vec<(bool, bool)> = [100, 99, 100, 124, 125, 100]
             .into_iter()
-            .map(|free| (space.observe(free, 100), space.is_full()))
+            .map(|free| (space.observe(free, Watermarks::new(100)), space.is_full()))
             .collect();
         let expected =
             [(false, false), (true, true), (false, true), (false, true), (true, false), (false, false)];
@@ -201,12 +230,24 @@ mod tests {
     }
 
     #[test]
+    fn deleting_a_preallocated_log_file_does_not_end_a_full_disk() {
+        let reserve = Tuning::default().disk_reserve;
+        let marks = Watermarks::of_disk(reserve, 256 << 20);
+        let preallocated = LogOptions::default().write_buffer_bytes as u64 * 11 / 10;
+        let space = Space::default();
+        assert!(space.observe(reserve - 1, marks));
+        assert!(!space.observe(reserve - 1 + preallocated, marks));
+        assert!(space.observe(marks.resume, marks));
+        assert!(!space.observe(marks.resume - preallocated, marks));
+    }
+
+    #[test]
     fn few_files_count_as_no_room_whatever_the_disk_has() {
         let space = Space::default();
-        assert!(space.observe_reserve(&space.few_files, 63, 64));
-        assert!(!space.observe(1_000, 100), "the disk was never full");
+        assert!(space.observe_reserve(&space.few_files, 63, Watermarks::new(64)));
+        assert!(!space.observe(1_000, Watermarks::new(100)), "the disk was never full");
         assert!(space.is_full());
-        assert!(space.observe_reserve(&space.few_files, 80, 64));
+        assert!(space.observe_reserve(&space.few_files, 80, Watermarks::new(64)));
         assert!(!space.is_full());
     }
 

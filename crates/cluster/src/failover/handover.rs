@@ -125,6 +125,12 @@ impl Leadership {
         if let Some(why) = self.pings.why_unfit(node) {
             return Err(HandOverError::NotFit { node, why });
         }
+        if self.pings.is_full(node) {
+            return Err(HandOverError::NotFit {
+                node,
+                why: "it is out of disk space or file descriptors".to_owned(),
+            });
+        }
         match lag(&status, target) {
             lag if lag > LAG_MAX => Err(HandOverError::Behind { node, lag }),
             _ => Ok(target),

@@ -26,7 +26,7 @@ pub(crate) async fn offer_shards(leadership: Arc<Leadership>) {
     }
 }
 
-/// Asks the other voters of a shard that is owned here to own it. One that has no room itself says no.
+/// Hands a shard to the first voter that takes it. Voters whose pings say that they are full are not asked.
 async fn offer(leadership: &Leadership, shard: ShardId) {
     let Some(local) = leadership.shards.get(shard) else { return };
     let voters = local.group.status().voters;

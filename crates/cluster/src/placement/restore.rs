@@ -27,7 +27,8 @@ pub(crate) async fn restore_owners(leadership: Arc<Leadership>, tuning: Arc<Tuni
         let (state, now) = (leadership.meta.state(), Instant::now());
         trust.trials.retain(|node, _| state.nodes.contains_key(node));
         for node in state.nodes.keys() {
-            let is_well = leadership.pings.is_well(*node) && !leadership.pings.is_throttled(*node);
+            let pings = &leadership.pings;
+            let is_well = pings.is_well(*node) && !pings.is_throttled(*node) && !pings.is_full(*node);
             trust.observe(*node, is_well, now);
         }
         let mut pause = TICK;

@@ -9,6 +9,7 @@ use roomkeeper_types::{RoomName, Timestamp};
 use tokio::sync::oneshot;
 
 use super::*;
+use crate::disk::space::Watermarks;
 use crate::shard::completion::Sequence;
 
 type Answer = Result<Reply, ProposeError>;
@@ -366,7 +367,7 @@ async fn disk_full_refuses_what_is_not_proposed_until_there_is_room_again() {
     let bench = Bench::new(|_| {});
     bench.submit("a").await;
     bench.submit("b").await;
-    assert!(bench.path.space.observe(0, 100));
+    assert!(bench.path.space.observe(0, Watermarks::new(100)));
     bench.submit("c").await;
     // What was proposed before goes on; what waits behind it is refused as a whole.
     assert_eq!(bench.commit().await, ["a"]);
@@ -380,7 +381,7 @@ async fn disk_full_refuses_what_is_not_proposed_until_there_is_room_again() {
     settle().await;
     assert_eq!(bench.commit().await, ["old"], "what makes room is stored");
     assert_eq!(bench.said(), "d:full old:ok");
-    assert!(bench.path.space.observe(1000, 100));
+    assert!(bench.path.space.observe(1000, Watermarks::new(100)));
     bench.submit("e").await;
     assert_eq!(bench.commit().await, ["e"]);
     assert_eq!(bench.said(), "e:ok");

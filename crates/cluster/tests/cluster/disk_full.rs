@@ -1,8 +1,9 @@
 //! A node without room on its disk refuses writes, serves reads, and takes writes again when there is room.
 use crate::common::*;
-use roomkeeper_cluster::{Node, Start, SubmitError};
+use roomkeeper_cluster::{EventKind, Node, Start, SubmitError};
 use roomkeeper_room::{Outcome, read};
 use tokio::net::TcpListener;
+use tokio::time::Instant;
 
 /// A node with this disk reserve, in bytes.
 async fn start(site: &Site, how: Start, reserve: u64) -> Node {
@@ -45,4 +46,24 @@ async fn node_without_room_refuses_writes_and_serves_reads_until_there_is_room()
     assert!(matches!(stored, Outcome::Published { .. }), "{stored:?}");
     drop(ownership);
     node.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn full_nodes_are_not_asked_to_take_shards() {
+    let sites = three_tuned(3, |tuning| tuning.disk_reserve = u64::MAX).await;
+    let node = sites[0].node();
+    let attempts =
+        || node.events(0).iter().filter(|recorded| recorded.event.kind == EventKind::HandOver).count();
+    let deadline = Instant::now() + PATIENCE;
+    // Until the pings have told this node that the others are full.
+    loop {
+        let before = attempts();
+        let drained = node.drain(Instant::now()).await;
+        assert!(drained.handed_over == 0 && !drained.left.is_empty(), "{drained:?}");
+        if attempts() == before {
+            break;
+        }
+        assert!(Instant::now() < deadline, "full nodes are still asked: {drained:?}");
+    }
+    stop_all(sites).await;
 }

@@ -61,6 +61,7 @@ pub(crate) struct Inner {
     unfit: AtomicBool,
     throttled: AtomicBool,
     leaving: AtomicBool,
+    full: AtomicBool,
     arrivals: mpsc::Sender<Greeted>,
     waiting: Mutex<Option<mpsc::Receiver<Greeted>>>,
     stop: CancellationToken,
@@ -88,6 +89,7 @@ impl Pings {
             unfit: AtomicBool::new(false),
             throttled: AtomicBool::new(false),
             leaving: AtomicBool::new(false),
+            full: AtomicBool::new(false),
             arrivals,
             waiting: Mutex::new(Some(waiting)),
             stop: CancellationToken::new(),
@@ -209,6 +211,16 @@ impl Pings {
         self.inner.throttled.swap(throttled, Ordering::AcqRel) != throttled
     }
 
+    /// Whether another node says that it has no space for writes.
+    pub fn is_full(&self, node: NodeId) -> bool {
+        self.inner.detector.lock().is_full(node)
+    }
+
+    /// Tells the others, with each ping from now on, whether this node lacks space for writes.
+    pub fn set_full(&self, full: bool) {
+        self.inner.full.store(full, Ordering::Release);
+    }
+
     /// Whether the node said that it is about to stop.
     pub fn is_leaving(&self, node: NodeId) -> bool {
         self.inner.detector.lock().is_leaving(node)
@@ -285,6 +297,7 @@ impl Inner {
             unfit: self.unfit.load(Ordering::Acquire),
             throttled: self.throttled.load(Ordering::Acquire),
             leaving: self.leaving.load(Ordering::Acquire),
+            full: self.full.load(Ordering::Acquire),
         }
     }
 
