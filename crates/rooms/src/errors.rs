@@ -73,6 +73,18 @@ pub fn unsubmitted(error: &SubmitError) -> Error {
     Error::new(ErrorCode::Unavailable, error.to_string())
 }
 
+/// The room's owner refuses writes for lack of space.
+pub(crate) fn disk_full() -> Error {
+    unsubmitted(&SubmitError::DiskFull)
+}
+
+/// Whether the room's owner refused a write for lack of space. Only the text says so: the code stays `unavailable`, on which every
+/// released client keeps the message and retries in order.
+#[must_use]
+pub fn is_disk_full(error: &Error) -> bool {
+    error.code == ErrorCode::Unavailable && error.message.starts_with(&disk_full().message)
+}
+
 /// The rows could not be read. The reason is for the operator's log, not for clients.
 pub fn unreadable(error: &RowsError) -> Error {
     tracing::error!(%error, "rows are unreadable");

@@ -28,7 +28,8 @@ pub enum SubmitError {
     #[error("not proposed: this node no longer owns the shard")]
     NotProposed,
     /// It is definitely not in the log: this node has no room for more, on its disk or for open files. Reads go on.
-    #[error("not proposed: the room's owner has no room for more")]
+    /// Relaying nodes and the command line recognise this text, so it must not change.
+    #[error("the disk is full on the room's owner, or it is out of file descriptors")]
     DiskFull,
     /// It may be in the log: send it again with the same ids.
     #[error("outcome unknown: {0}")]

@@ -21,6 +21,7 @@ mod connections;
 mod crowd;
 mod cursors;
 mod deleted;
+mod disk_full;
 mod drain;
 mod edits;
 mod ghosts;

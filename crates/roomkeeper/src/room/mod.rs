@@ -1,5 +1,6 @@
 //! `roomkeeper room …`: manages, reads and writes rooms.
 
+mod full_disk;
 mod grants;
 mod publish;
 mod set;
@@ -17,6 +18,7 @@ use roomkeeper_client::types::{Access, ConsumerId, Offset, RoomName, UserId};
 use roomkeeper_client::{Client, LocalCopy, NewRoom, RoomDetails, RoomInfo};
 use serde_json::json;
 
+use self::full_disk::unless_full;
 use self::tail::{members_json, since};
 use crate::cli::{ConnectArgs, print};
 
@@ -343,7 +345,8 @@ fn options_in_words(options: &RoomOptions) -> String {
 }
 
 async fn create(client: &Client, room: RoomName, settings: NewRoom, json: bool) -> Result<()> {
-    let ok = client.room(room.clone()).create_with(settings).await?;
+    let handle = client.room(room.clone());
+    let ok = unless_full(&handle, handle.create_with(settings)).await?;
     if json {
         return print::json(&json!({
             "room": room, "owner": ok.owner, "epoch": ok.epoch, "life": ok.life.to_string(),
@@ -418,10 +421,10 @@ async fn move_cursor(client: &Client, args: CommitArgs, json: bool) -> Result<()
     let CursorArgs { room, consumer, of } = args.cursor;
     let room = client.room(room);
     let committed = match (args.reset, args.offset) {
-        (true, offset) => room.reset_cursor(of, consumer.clone(), offset).await?,
+        (true, offset) => unless_full(&room, room.reset_cursor(of, consumer.clone(), offset)).await?,
         _ if of.is_some() => bail!("--of: another user's cursor can be set only with --reset"),
         (false, Offset(0)) => bail!("OFFSET: expected 1 or more; with --reset, 0 removes the cursor"),
-        (false, offset) => room.commit(consumer.clone(), offset).await?,
+        (false, offset) => unless_full(&room, room.commit(consumer.clone(), offset)).await?,
     };
     print_cursor(&consumer, committed, json);
     Ok(())

@@ -10,6 +10,7 @@ use roomkeeper_client::types::{MessageId, Offset, RoomName};
 use roomkeeper_client::{Client, message};
 use serde::de::IgnoredAny;
 
+use super::full_disk::unless_full;
 use crate::cli::input::{Stdin, json_fault};
 
 /// Flags of `room publish`.
@@ -77,12 +78,12 @@ pub(super) async fn publish(client: &Client, args: PublishArgs) -> Result<()> {
     let room = client.room(args.room);
     match (args.text, args.hold) {
         (Some(text), None) => {
-            let ok = room.publish(vec![new(&text)?]).await?;
+            let ok = unless_full(&room, room.publish(vec![new(&text)?])).await?;
             show_stored(&ok.offsets, &ok.answers);
             Ok(())
         }
         (Some(text), Some(time)) => hold(&room, vec![new(&text)?], time).await,
-        (None, None) => publish_lines(client, room, args.data).await,
+        (None, None) => publish_lines(client, &room, args.data).await,
         (None, Some(time)) => {
             let mut messages = Vec::new();
             let mut lines = Stdin::open();
@@ -95,7 +96,7 @@ pub(super) async fn publish(client: &Client, args: PublishArgs) -> Result<()> {
 }
 
 /// One message per line, several on their way at a time, offsets printed in order.
-async fn publish_lines(client: &Client, room: roomkeeper_client::Room, is_json: bool) -> Result<()> {
+async fn publish_lines(client: &Client, room: &roomkeeper_client::Room, is_json: bool) -> Result<()> {
     let mut lines = Stdin::open();
     let (sender, mut tickets) = tokio::sync::mpsc::channel(client.config().window);
     let publishing = async move {
@@ -119,7 +120,7 @@ async fn publish_lines(client: &Client, room: roomkeeper_client::Room, is_json: 
     let printing = async move {
         while let Some(sent) = tickets.recv().await {
             let (number, ticket) = sent?;
-            let ok = ticket.await.with_context(|| place(number))?;
+            let ok = unless_full(room, ticket).await.with_context(|| place(number))?;
             show_stored(&ok.offsets, &ok.answers);
         }
         anyhow::Ok(())
@@ -132,7 +133,7 @@ async fn hold(room: &roomkeeper_client::Room, messages: Vec<NewMessage>, time: D
         bail!("there is nothing to hold: standard input has no line");
     }
     let ids: Vec<MessageId> = messages.iter().map(|message| message.id).collect();
-    room.hold(messages, time).await?;
+    unless_full(room, room.hold(messages, time)).await?;
     ids.iter().for_each(|id| println!("{id}"));
     Ok(())
 }
@@ -149,8 +150,8 @@ pub(super) async fn change(client: &Client, target: TargetArgs, text: Option<(&s
         _ => bail!("MESSAGE: \"{name}\" is neither an offset from 1 on nor a message's id"),
     };
     let ok = match text {
-        Some((text, is_json)) => room.edit(id, data_of(text, is_json)?).await?,
-        None => room.redact(id).await?,
+        Some((text, is_json)) => unless_full(&room, room.edit(id, data_of(text, is_json)?)).await?,
+        None => unless_full(&room, room.redact(id)).await?,
     };
     show_stored(&ok.offsets, &ok.answers);
     Ok(())
@@ -158,7 +159,8 @@ pub(super) async fn change(client: &Client, target: TargetArgs, text: Option<(&s
 
 /// Appends a hold and prints the offsets of its messages.
 pub(super) async fn confirm(client: &Client, HoldArgs { room, ids }: HoldArgs) -> Result<()> {
-    show_stored(&client.room(room).confirm(ids).await?.offsets, &[]);
+    let room = client.room(room);
+    show_stored(&unless_full(&room, room.confirm(ids)).await?.offsets, &[]);
     Ok(())
 }
 

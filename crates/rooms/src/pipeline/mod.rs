@@ -167,7 +167,8 @@ impl Pipeline {
     pub async fn handle(&mut self, command: Command, responder: Responder) -> Flow {
         if self.is_over() && Box::pin(self.lose()).await == Flow::End {
             // Before the client is closed.
-            responder.answer(Err(errors::no_owner()));
+            let error = if self.window.is_disk_full() { errors::disk_full() } else { errors::no_owner() };
+            responder.answer(Err(error));
             return self.close();
         }
         match command {
@@ -364,7 +365,7 @@ impl Pipeline {
     /// or leave. Until it does, no publish is taken, as none may overtake this one.
     async fn connect_for_publish(&mut self, deadline: Deadline) -> Result<(), Error> {
         if self.window.is_fenced() {
-            return Err(errors::fenced());
+            return Err(self.window.fence_error());
         }
         let Err(error) = self.ensure_upstream(None, deadline).await else { return Ok(()) };
         self.window.fence();
@@ -413,7 +414,10 @@ impl Pipeline {
 
     /// Closes a bound client.
     fn close(&self) -> Flow {
-        self.client.close_with(CloseCode::Moved, "the room has another owner");
+        match self.window.is_disk_full() {
+            true => self.client.close_with(CloseCode::Moved, errors::disk_full().message),
+            false => self.client.close_with(CloseCode::Moved, "the room has another owner"),
+        }
         Flow::End
     }
 

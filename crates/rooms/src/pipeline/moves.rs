@@ -157,7 +157,8 @@ impl Pipeline {
             // What was proposed in time may still be committed.
             drop(timeout_at(deadline, self.window.settled()).await);
         }
-        let moved = !upstream.is_current();
+        let is_refused = self.window.is_disk_full() && keeps_room(&upstream);
+        let moved = !upstream.is_current() && !is_refused;
         let resend = moved && !self.client.is_relay;
         let in_flight = self.window.first_deadline().is_some();
         let fenced = (self.window.is_fenced() || (in_flight && !resend)) && !self.fence_told;
@@ -165,7 +166,13 @@ impl Pipeline {
         self.arm(None);
         self.client.send(Outgoing::Unsubscribe(self.room.clone()));
         let has_views = self.end_views(&upstream);
-        if self.leaving.is_none() && (self.joined || has_views || fenced || self.client.is_bound) {
+        if is_refused {
+            // Before `moved`, so that a relaying node learns the cause and does not resend.
+            self.window.give_up();
+        }
+        // A bound client would report `moved` instead of the full disk. Closing its socket is enough.
+        let needs_hint = if self.client.is_bound { !is_refused } else { self.joined || has_views || fenced };
+        if self.leaving.is_none() && needs_hint {
             let hint = match upstream.hint() {
                 Some(hint) => hint,
                 None => {
@@ -236,6 +243,11 @@ impl Pipeline {
             self.submit(publish, answer).await;
         }
     }
+}
+
+/// Whether the upstream's node still owns the room. An owner that fences a relay sends a `moved` that names itself.
+fn keeps_room(upstream: &Upstream) -> bool {
+    upstream.is_current() || upstream.hint().is_some_and(|hint| hint.epoch == upstream.tenure().epoch)
 }
 
 async fn stopped_for(stop: &CancellationToken, time: Duration) {

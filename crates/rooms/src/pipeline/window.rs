@@ -39,6 +39,8 @@ struct State {
     /// Since when no publish is taken.
     fenced: Option<Instant>,
     broken: bool,
+    /// Whether the owner's full disk broke the window. It stays set while the window is fenced for that reason.
+    is_disk_full: bool,
     /// Incremented for each owner that gets the publishes; outcomes of earlier rounds are ignored.
     round: u64,
     /// Replaced when the publishes in flight are given up or go to the next owner.
@@ -75,7 +77,7 @@ impl Window {
         let mut state = self.state.lock();
         if state.fenced.is_some() {
             drop(state);
-            responder.answer(Err(errors::fenced()));
+            responder.answer(Err(self.fence_error()));
             return None;
         }
         let number = state.next;
@@ -91,6 +93,7 @@ impl Window {
     pub(crate) fn again(self: &Arc<Self>) -> Vec<(Publish, InFlight)> {
         let mut state = self.state.lock();
         state.broken = false;
+        state.is_disk_full = false;
         state.round += 1;
         state.sequence = Sequence::default();
         let (round, sequence) = (state.round, state.sequence.clone());
@@ -113,6 +116,16 @@ impl Window {
     /// Whether the owner left the outcome of a publish open.
     pub(crate) fn is_broken(&self) -> bool {
         self.state.lock().broken
+    }
+
+    /// Whether it is broken or fenced because the owner's disk is full.
+    pub(crate) fn is_disk_full(&self) -> bool {
+        self.state.lock().is_disk_full
+    }
+
+    /// The error for publishes behind the one that failed.
+    pub(crate) fn fence_error(&self) -> Error {
+        if self.is_disk_full() { errors::fenced_by(errors::disk_full().message) } else { errors::fenced() }
     }
 
     /// Whether no publish is taken.
@@ -169,7 +182,10 @@ impl Window {
 
     /// Takes publishes again: the client has joined or left.
     pub(crate) fn reopen(&self) {
-        self.state.lock().fenced = None;
+        let mut state = self.state.lock();
+        if state.fenced.take().is_some() {
+            state.is_disk_full = false;
+        }
     }
 
     /// Answers overdue publishes with `timeout`. If there are any, the window is fenced and all others end unknown.
@@ -205,6 +221,7 @@ impl Window {
         if let Some(error) = result.as_ref().err().filter(|error| open(error)) {
             state.pending.entry(number).and_modify(|pending| pending.cause = Some(error.message.clone()));
             state.broken = true;
+            state.is_disk_full = errors::is_disk_full(error);
             state.round += 1;
             drop(state);
             return self.changed.notify_waiters();
@@ -229,7 +246,7 @@ impl Window {
 
     fn fail(&self, pending: BTreeMap<u64, Pending>) {
         for (_, Pending { responder, cause, .. }) in pending {
-            responder.answer(Err(cause.map_or_else(errors::fenced, errors::fenced_by)));
+            responder.answer(Err(cause.map_or_else(|| self.fence_error(), errors::fenced_by)));
         }
         self.changed.notify_waiters();
     }

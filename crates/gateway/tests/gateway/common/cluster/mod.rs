@@ -37,6 +37,8 @@ pub(crate) enum Log {
     LosesAnswers,
     /// The same for one, with which the shard goes to that node; then it works.
     LosesOwner(NodeId),
+    /// They are refused for lack of space.
+    DiskFull,
 }
 
 #[derive(Clone)]
@@ -423,6 +425,10 @@ async fn run_shard(
         let mode = *log.borrow();
         if cluster.owner(shard).1 != epoch {
             done.complete(Err(SubmitError::NotProposed));
+            continue;
+        }
+        if mode == Log::DiskFull {
+            done.complete(Err(SubmitError::DiskFull));
             continue;
         }
         let outcome = cluster.apply(shard, command);
