@@ -22,6 +22,7 @@ mod documents;
 mod erasure;
 mod failover;
 mod first_install;
+mod full_disk;
 mod guards;
 mod lost_majority;
 mod membership;

@@ -62,6 +62,7 @@ pub use roomkeeper_telemetry::{Event, EventKind, Recorded, Told};
 pub use admin::counts::{Counts, StageTimes};
 pub use admin::drain::Drained;
 pub use admin::salvage::LostShard;
+pub use admin::sizes::{LargestRooms, RoomSize};
 pub use admin::upgrade::{NodeVersion, Upgrade};
 pub use config::{Advertise, ConfigError, NodeConfig, Start, Tuning};
 pub use disk::restoring::RestoreDir;

@@ -7,4 +7,5 @@ pub(crate) mod operate;
 pub(crate) mod proofs;
 pub(crate) mod revocations;
 pub(crate) mod salvage;
+pub(crate) mod sizes;
 pub(crate) mod upgrade;

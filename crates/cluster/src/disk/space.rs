@@ -86,8 +86,8 @@ impl Space {
 
     /// Why new writes are refused, in words, if they are.
     pub(crate) fn warning(&self) -> Option<String> {
-        let full =
-            "its disk is full, so it refuses writes: free space, delete rooms or shorten their retention";
+        let full = "its disk is full, so it refuses writes: enlarge the disk, or find rooms with `roomkeeper room largest` \
+            and remove their messages for good with `room set --retain-messages` or `room delete`";
         let files =
             "it may open too few files, so it refuses writes: raise its limit (ulimit -n, LimitNOFILE)";
         match (self.full.load(Ordering::Acquire), self.few_files.load(Ordering::Acquire)) {

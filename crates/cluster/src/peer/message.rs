@@ -11,9 +11,10 @@ use roomkeeper_detector::VoterReport;
 use roomkeeper_meta::{
     AppOrder, CertificateOrder, Format, JoinNonce, Joined, NodeSpec, RecordTable, Refusal,
 };
-use roomkeeper_types::{AppName, AppVersion, ClusterId, Epoch, NodeId, ReplicaId, ShardId};
+use roomkeeper_types::{AppName, AppVersion, ClusterId, Epoch, LifeId, NodeId, ReplicaId, ShardId};
 use serde::{Deserialize, Serialize};
 
+use crate::admin::sizes::LargestRooms;
 use crate::peer::payload::{
     Accusation, Found, LocateRequest, LoggedMembers, Operation, RememberedPositions, UrlCheck, Version,
 };
@@ -100,6 +101,8 @@ pub(crate) enum Request {
     Progress(RecordTable),
     /// For the node's handler of user exports. From format 3 on.
     UserExport(Bytes),
+    /// Which rooms are the largest in the page that begins at this life? For the owner of its shard. Releases before format 4 refuse it.
+    LargestRooms { from: LifeId, limit: u16 },
 }
 
 /// A node that wants in.
@@ -175,6 +178,8 @@ pub(crate) enum Answer {
     Version(Version),
     /// To `Backup` and `UserExport`.
     Backup(Bytes),
+    /// To `LargestRooms`.
+    LargestRooms(LargestRooms),
 }
 
 impl Request {

@@ -184,6 +184,9 @@ impl Shared {
             Request::Members(replicas) => Ok(Answer::Members(self.quarantine.members_of(&replicas))),
             Request::Backup(request) => Ok(delegate(self.backups.handler.get(), request).await),
             Request::UserExport(request) => Ok(delegate(self.backups.user_exports.get(), request).await),
+            Request::LargestRooms { from, limit } => {
+                Ok(self.read_sizes(from, limit).await.map_or_else(Answer::Later, Answer::LargestRooms))
+            }
             Request::Progress(table) => {
                 Ok(self.progress.of(table).map_or_else(Answer::Later, Answer::Events))
             }

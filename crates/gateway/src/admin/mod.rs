@@ -3,6 +3,7 @@
 mod apps;
 mod guard;
 mod revocations;
+mod sizes;
 
 use std::collections::BTreeMap;
 
@@ -25,6 +26,7 @@ pub fn router(node: Node, sandbox: Options) -> Router {
     Router::new()
         .route("/v1/events", get(events))
         .route("/v1/cluster/events", get(events_of_all))
+        .route("/v1/cluster/largest-rooms", get(sizes::largest_rooms))
         .route("/v1/nodes/{node}/drain", post(drain))
         .route("/v1/nodes/{node}/undrain", post(undrain))
         .route("/v1/nodes/{node}", delete(remove))
@@ -42,6 +44,7 @@ pub fn router(node: Node, sandbox: Options) -> Router {
 pub fn parameters(path: &str) -> &'static [&'static str] {
     match path {
         "/v1/events" | "/v1/cluster/events" => &["after"],
+        "/v1/cluster/largest-rooms" => &["from", "limit"],
         "/v1/cluster/logs" => &["after", "app"],
         "/v1/apps/{app}/rollback" => &["version"],
         "/v1/nodes/{node}/drain" | "/v1/revocations" => &["force"],

@@ -2,6 +2,7 @@
 
 mod full_disk;
 mod grants;
+mod largest;
 mod publish;
 mod set;
 mod tail;
@@ -42,7 +43,7 @@ pub(crate) struct RoomArgs {
 
 #[derive(Debug, Subcommand)]
 enum RoomCommand {
-    /// List the rooms, sorted by name
+    /// List the rooms, sorted by name; `room largest` lists them by size
     List {
         /// List only names with this prefix
         #[arg(long)]
@@ -54,6 +55,8 @@ enum RoomCommand {
         #[arg(long)]
         granted: bool,
     },
+    /// List the rooms by size, the largest first. Requires the role operator
+    Largest(largest::LargestArgs),
     /// Show a room's owner, options, offsets and replicas
     #[command(alias = "info")]
     Show {
@@ -195,6 +198,7 @@ pub(crate) async fn run(args: RoomArgs) -> Result<()> {
             grants::list(&client, prefix, limit, args.json).await
         }
         RoomCommand::List { prefix, limit, .. } => list(&client, prefix, limit, args.json).await,
+        RoomCommand::Largest(largest) => largest::largest(&args.connect, largest, args.json).await,
         RoomCommand::Show { room } => show(&client, &room, args.json).await,
         RoomCommand::Create { room, options, placement, access } => {
             let mut settings = if access == "granted" { NewRoom::granted() } else { NewRoom::default() };
