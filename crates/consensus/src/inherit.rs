@@ -13,7 +13,7 @@ use openraft::EntryPayload;
 use openraft::storage::RaftLogStorage;
 use roomkeeper_room::Write;
 use roomkeeper_storage::{DataStore, GroupLog, LogEngine};
-use roomkeeper_types::{LogIndex, LogPosition, ReplicaId};
+use roomkeeper_types::{Epoch, LogIndex, LogPosition, ReplicaId};
 use tokio::sync::oneshot;
 
 use crate::log_store::LogStore;
@@ -27,6 +27,12 @@ use crate::{Consensus, Member, OpenError, format};
 const TERMS: u64 = 1_000_000;
 /// Most bytes of entries that are copied at once.
 const CHUNK_BYTES: usize = 4 << 20;
+
+/// Grows whenever a new group replaces a lost one. Committed entries are certain to survive only within one generation.
+#[must_use]
+pub fn generation(epoch: Epoch) -> u64 {
+    epoch.get() / TERMS
+}
 
 impl Consensus {
     /// The last entry of a replica on this node, whether it runs or not. If its log is damaged: the last entry applied

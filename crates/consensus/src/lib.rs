@@ -37,6 +37,7 @@ pub use flush::LogRoom;
 pub use group::{Group, GroupError, GroupId, Member, ProposeError, Role, Status};
 pub use heartbeats::next_shared_tick;
 pub use inherit::commands_behind_rows;
+pub use inherit::generation;
 pub use machine::{Committed, Machine, Reply, Run};
 pub use membership::{Change, Members};
 pub use node::{Consensus, OpenError, Settings, Timing};

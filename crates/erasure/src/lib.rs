@@ -13,6 +13,7 @@ mod routes;
 // Erasing: each node works on the shards that it owns.
 mod worker;
 
+mod checkpoint;
 mod record;
 mod survey;
 

@@ -1,16 +1,20 @@
 //! The cluster-wide record of an erasure: a version byte, then [`Erasure`] as JSON, under the user's name.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use roomkeeper_cluster::{Node, OperateError, RecordTable, Records};
 use roomkeeper_types::{ClusterId, MessageId, RoomName, ShardCount, ShardId, Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 
+use crate::checkpoint::Checkpoint;
+
 const TABLE: RecordTable = RecordTable::Erasures;
 const VERSION: u8 = 1;
 /// Rooms whose apps failed that a record names.
 const EXAMPLES_MAX: usize = 3;
+/// A record has 64 KiB at most. This leaves enough of that for 4,096 pending shards, and fits about 80 checkpoints.
+const CHECKPOINTS_BYTES_MAX: usize = 32 << 10;
 /// Each lost comparison means that another node has made progress.
 const UPDATE_ATTEMPTS: u32 = 100;
 
@@ -25,13 +29,16 @@ pub struct Erasure {
     pub began: Timestamp,
     /// When the last shard was done.
     pub finished: Option<Timestamp>,
-    /// What the finished shards have done. A shard that changed its owner meanwhile counts only the last owner's work.
+    /// What the finished shards have done. An owner's work after its last checkpoint may be missing.
     pub counts: Counts,
     /// Tells this erasure from earlier ones, and deduplicates its event for apps.
     pub(crate) id: MessageId,
     pub(crate) stage: Stage,
     /// The shards that have not finished the stage.
     pub(crate) pending: BTreeSet<ShardId>,
+    /// How far pending shards are with [`Stage::Rooms`]. Older releases ignore and drop this field, and those shards start over.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    checkpoints: BTreeMap<ShardId, Checkpoint>,
     shards: ShardCount,
     /// The cluster in which the shards did their work.
     cluster: ClusterId,
@@ -108,6 +115,7 @@ impl Erasure {
             id,
             stage,
             pending,
+            checkpoints: BTreeMap::new(),
             shards,
             cluster,
         }
@@ -128,9 +136,25 @@ impl Erasure {
         (self.id, self.stage) == (job.id, job.stage) && self.pending.contains(&shard)
     }
 
+    /// Where a shard of this generation continues.
+    pub(crate) fn checkpoint(&self, shard: ShardId, generation: u64) -> Option<&Checkpoint> {
+        self.checkpoints.get(&shard).filter(|checkpoint| checkpoint.generation == generation)
+    }
+
+    /// Notes a pending shard's progress, unless it is outdated or the record has no space for it.
+    pub(crate) fn advance(self, shard: ShardId, checkpoint: &Checkpoint) -> Self {
+        assert!(self.stage == Stage::Rooms && self.pending.contains(&shard), "{shard} has finished its walk");
+        let mut checkpoints = self.checkpoints.clone();
+        let is_new =
+            checkpoints.insert(shard, checkpoint.clone()).is_none_or(|old| checkpoint.is_ahead_of(&old));
+        let fits = serde_json::to_vec(&checkpoints).is_ok_and(|json| json.len() <= CHECKPOINTS_BYTES_MAX);
+        if is_new && fits { Self { checkpoints, ..self } } else { self }
+    }
+
     /// Notes that a pending shard has finished the stage.
     pub(crate) fn complete(mut self, shard: ShardId, counts: &Counts, now: Timestamp) -> Self {
         self.pending.remove(&shard);
+        self.checkpoints.remove(&shard);
         self.counts.add(counts);
         match self.stage {
             _ if !self.pending.is_empty() => {}
@@ -145,7 +169,13 @@ impl Erasure {
         if self.cluster == cluster || self.finished.is_some() {
             return self;
         }
-        Self { cluster, stage: Stage::Rooms, pending: self.shards.iter().collect(), ..self }
+        Self {
+            cluster,
+            stage: Stage::Rooms,
+            pending: self.shards.iter().collect(),
+            checkpoints: BTreeMap::new(),
+            ..self
+        }
     }
 
     fn encode(&self) -> Result<Bytes, OperateError> {
@@ -252,6 +282,30 @@ mod tests {
         assert!(job.awaits(&job, ShardId(1)) && !job.awaits(&job, ShardId(0)));
         assert!(!after(&[0]).awaits(&job, ShardId(1)));
         assert!(!job.clone().complete(ShardId(1), &Counts::default(), Timestamp(9)).awaits(&job, ShardId(1)));
+    }
+
+    fn checkpoint(offset: u64) -> Checkpoint {
+        let life = roomkeeper_types::LifeId { shard: ShardId(0), index: 1, ordinal: 0 };
+        let at = serde_json::from_value(serde_json::json!({ "life": life, "offset": offset })).unwrap();
+        Checkpoint { generation: 0, at, findings: None, counts: Counts::default() }
+    }
+
+    #[test]
+    fn furthest_checkpoint_holds_until_completion_recovery_or_restore() {
+        let shard = ShardId(0);
+        let saved = after(&[]).advance(shard, &checkpoint(9)).advance(shard, &checkpoint(5));
+        let erasure: Erasure = serde_json::from_slice(&saved.encode().unwrap()[1..]).unwrap();
+        assert_eq!(erasure.checkpoint(shard, 0), Some(&checkpoint(9)));
+        assert_eq!(erasure.checkpoint(shard, 1), None);
+        assert_eq!(erasure.clone().in_cluster(ClusterId([2; 16])).checkpoint(shard, 0), None);
+        assert_eq!(erasure.complete(shard, &Counts::default(), Timestamp(9)).checkpoint(shard, 0), None);
+    }
+
+    #[test]
+    fn checkpoints_never_outgrow_the_record() {
+        let new = Erasure { pending: (0..4_096).map(ShardId).collect(), ..after(&[]) };
+        let erasure = (0..200).fold(new, |erasure, shard| erasure.advance(ShardId(shard), &checkpoint(1)));
+        assert!(erasure.encode().unwrap().len() < 60 << 10);
     }
 
     #[test]

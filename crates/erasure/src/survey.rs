@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use memchr::memmem::Finder;
 use roomkeeper_room::{HoldId, Item, Rows, RowsError, read};
 use roomkeeper_types::{Access, ConsumerId, ItemKind, LifeId, Offset, RoomName, UserId, Via};
+use serde::{Deserialize, Serialize};
 
 use crate::walk::{Entry, Room, Visitor};
 
@@ -15,7 +16,7 @@ use crate::walk::{Entry, Room, Visitor};
 const SESSION_ROW: &[u8] = b"\0session";
 
 /// What to do for one user in one room, as far as one page shows.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Work {
     /// Messages and edits that are not redacted yet.
     pub(crate) offsets: Vec<Offset>,
@@ -26,7 +27,7 @@ pub(crate) struct Work {
 }
 
 /// What a whole room has of one user.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Findings {
     pub(crate) has_grant: bool,
     /// Whether readers may have cached content that no `erasure` item has told them to drop.
@@ -60,6 +61,16 @@ impl Survey {
             names.extend(forms.into_iter().flatten().map(|name| (index, Finder::new(name).into_owned())));
         }
         Self { users, names, known: BTreeMap::new(), work: BTreeMap::new() }
+    }
+
+    /// What the current room has shown of a user so far.
+    pub(crate) fn findings(&self, index: usize) -> Option<Findings> {
+        self.known.get(&index).copied()
+    }
+
+    /// Takes over an earlier survey's [findings](Self::findings), to continue in the middle of a room.
+    pub(crate) fn restore(&mut self, index: usize, findings: Option<Findings>) {
+        self.known.extend(findings.map(|findings| (index, findings)));
     }
 
     /// The work that the pages since the last call have found.

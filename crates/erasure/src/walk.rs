@@ -42,6 +42,30 @@ pub(crate) struct Position {
     part: Part,
 }
 
+/// A [`Position`] that can be stored. It holds no key of a row, because keys may contain users' data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Bookmark {
+    life: LifeId,
+    /// The next item. `None`: the room is read from its beginning.
+    offset: Option<Offset>,
+}
+
+impl From<&Position> for Bookmark {
+    fn from(position: &Position) -> Self {
+        let offset = match position.part {
+            Part::Items(offset) => Some(offset),
+            Part::Begin | Part::Cursors(_) | Part::Holds(_) | Part::AppRows(_) => None,
+        };
+        Self { life: LifeId::from_bytes(position.life.to_be_bytes()), offset }
+    }
+}
+
+impl From<Bookmark> for Position {
+    fn from(Bookmark { life, offset }: Bookmark) -> Self {
+        Self { life: u128::from_be_bytes(life.to_bytes()), part: offset.map_or(Part::Begin, Part::Items) }
+    }
+}
+
 /// The parts of a room, in the order of the walk. Items follow holds, so that a hold that is confirmed meanwhile is not missed.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 enum Part {
@@ -98,7 +122,7 @@ pub(crate) async fn paced_page<V: Visitor>(
     let store = owned.read().await?;
     let read = move || {
         let began = Instant::now();
-        let next = page(&store.view().uncached(), from, &mut visitor)?;
+        let next = page(&store.view().uncached(), from, PAGE_BYTES, &mut visitor)?;
         Ok((visitor, next, began.elapsed()))
     };
     let (visitor, next, took) = reads.wait(read).await?;
@@ -106,9 +130,11 @@ pub(crate) async fn paced_page<V: Visitor>(
     Ok((visitor, next))
 }
 
-fn page<R: Rows, V: Visitor>(
+/// Reads until it has seen `page_bytes`, and returns where to continue unless the walk is complete.
+pub(crate) fn page<R: Rows, V: Visitor>(
     rows: &R,
     mut at: Position,
+    page_bytes: usize,
     visitor: &mut V,
 ) -> Result<Option<Position>, RowsError> {
     let mut bytes = 0;
@@ -116,7 +142,7 @@ fn page<R: Rows, V: Visitor>(
         let life = u128::from_be_bytes(room.life.to_bytes());
         let mut next = Some(if life == at.life { at.part } else { Part::Begin });
         while let Some(part) = next {
-            if bytes >= PAGE_BYTES {
+            if bytes >= page_bytes {
                 return Ok(Some(Position { life, part }));
             }
             let (entries, rest) = read_part(rows, &room, part, V::READS_APP_ROWS)?;

@@ -1,11 +1,12 @@
 //! Carries out the running erasures in the shards that this node owns, one shard at a time.
 //!
-//! The only durable progress is the set of pending shards in each record. Every step is idempotent, so after a failure or a change of
-//! owner the shard's stage starts over.
+//! Each record holds its pending shards and their checkpoints. Every step is idempotent, so after a failure or a change of owner the
+//! shard continues from its checkpoint, or starts the stage over if it has none.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::try_join_all;
 use roomkeeper_auth::Identity;
 use roomkeeper_cluster::{Completion, Node, OperateError, Ownership, Route, SubmitError};
 use roomkeeper_protocol::ErrorCode;
@@ -16,9 +17,10 @@ use roomkeeper_types::{LifeId, MessageId, NameError, RoomName, ShardId, Timestam
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
+use crate::checkpoint::Checkpoint;
 use crate::record::{self, Counts, Erasure, Stage};
 use crate::survey::{Survey, Work};
-use crate::walk::{self, Position};
+use crate::walk::{self, Bookmark, Position};
 
 /// The sender of the event `erased`. No such room exists.
 const SENDER: &str = "~cluster:erasure";
@@ -35,8 +37,12 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 const TELL_ATTEMPTS: u32 = 4;
 /// How long a revocation may take to reach all nodes.
 const REVOCATION_SPREAD: Duration = Duration::from_secs(1);
+/// The least time between two checkpoints.
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
+/// After a checkpoint, a walk works at least this many times as long as saving took. That limits the load on meta.
+const WORK_PER_CHECKPOINT: u32 = 20;
 
-/// Why a shard's stage has to start over.
+/// Why a shard's stage was interrupted.
 #[derive(Debug, thiserror::Error)]
 enum Error {
     #[error(transparent)]
@@ -79,7 +85,7 @@ pub(crate) async fn run(node: Node, rooms: Arc<Rooms>) {
             };
             is_idle = false;
             if let Err(error) = (Worker { node: &node, rooms: &rooms, owned }).run(stage, jobs).await {
-                tracing::warn!(%shard, %error, "an erasure was interrupted in this shard, and will start over there");
+                tracing::warn!(%shard, %error, "an erasure was interrupted in this shard, and will continue from its checkpoint");
                 sleep(RETRY_PAUSE).await;
             }
         }
@@ -119,6 +125,10 @@ impl Worker<'_> {
             let current = record::update(self.node, &job.user, |stored| stored).await?;
             jobs.extend(current.filter(|current| current.awaits(&job, shard)));
         }
+        // One walk has one position. Jobs that are elsewhere get a later walk.
+        let bookmark = |job: &Erasure| self.checkpoint(job).map(|checkpoint| checkpoint.at);
+        let start = jobs.first().and_then(bookmark);
+        jobs.retain(|job| bookmark(job) == start);
         let mut counts = vec![Counts::default(); jobs.len()];
         match stage {
             _ if jobs.is_empty() => {}
@@ -143,16 +153,63 @@ impl Worker<'_> {
         Ok(())
     }
 
+    fn checkpoint<'j>(&self, job: &'j Erasure) -> Option<&'j Checkpoint> {
+        job.checkpoint(self.owned.shard(), self.owned.generation())
+    }
+
+    /// Walks the shard from the jobs' common checkpoint.
     async fn erase_in_rooms(&self, jobs: &[Erasure], counts: &mut [Counts]) -> Result<(), Error> {
         let mut survey = Survey::new(jobs.iter().map(|job| job.user.clone()).collect());
         let mut next = Some(Position::default());
+        for (index, job) in jobs.iter().enumerate() {
+            if let Some(checkpoint) = self.checkpoint(job) {
+                next = Some(checkpoint.at.into());
+                survey.restore(index, checkpoint.findings);
+                counts[index] = checkpoint.counts.clone();
+            }
+        }
+        let mut save_at = Instant::now() + CHECKPOINT_INTERVAL;
         while let Some(from) = next {
+            if Instant::now() >= save_at {
+                let began = Instant::now();
+                if let Err(error) = self.save_checkpoints(jobs, (&from).into(), &survey, counts).await {
+                    tracing::warn!(shard = %self.owned.shard(), %error, "cannot save the progress of an erasure");
+                }
+                save_at = Instant::now() + CHECKPOINT_INTERVAL.max(began.elapsed() * WORK_PER_CHECKPOINT);
+            }
             (survey, next) = walk::paced_page((&self.owned, &self.rooms.reads), from, survey).await?;
             for ((life, room, index), work) in survey.take_work() {
                 self.erase_in_room((&room, life), &jobs[index], work, &mut counts[index]).await?;
             }
         }
         Ok(())
+    }
+
+    /// All work that `survey` has found must be committed.
+    async fn save_checkpoints(
+        &self,
+        jobs: &[Erasure],
+        at: Bookmark,
+        survey: &Survey,
+        counts: &[Counts],
+    ) -> Result<(), OperateError> {
+        let shard = self.owned.shard();
+        let generation = self.owned.generation();
+        // Together, so that a crash rarely leaves the jobs at different places, from which each needs its own walk.
+        let saves = jobs.iter().enumerate().map(|(index, job)| {
+            let checkpoint = Checkpoint {
+                generation,
+                at,
+                findings: survey.findings(index),
+                counts: counts[index].clone(),
+            };
+            record::update(self.node, &job.user, move |stored| {
+                stored.map(|stored| {
+                    if stored.awaits(job, shard) { stored.advance(shard, &checkpoint) } else { stored }
+                })
+            })
+        });
+        try_join_all(saves).await.map(drop)
     }
 
     async fn erase_in_room(

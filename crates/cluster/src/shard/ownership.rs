@@ -104,6 +104,12 @@ impl Ownership {
         self.inner.epoch
     }
 
+    /// Grows whenever the shard is recovered from a lost majority, which may undo committed commands.
+    #[must_use]
+    pub fn generation(&self) -> u64 {
+        roomkeeper_consensus::generation(self.epoch())
+    }
+
     /// When it began.
     #[must_use]
     pub fn begun(&self) -> Instant {
