@@ -168,7 +168,8 @@ fn acts() -> Vec<(Method, &'static str, Value, Role)> {
         "/v1/revocations",
     ];
     let nobody = json!({ "user": "nobody" });
-    let changes = [
+    let restricted = [
+        (Method::GET, "/v1/cluster/largest-rooms", Value::Null, Role::Operator),
         (Method::POST, "/v1/nodes/9/drain", Value::Null, Role::Operator),
         (Method::POST, "/v1/nodes/9/undrain", Value::Null, Role::Operator),
         (Method::POST, "/v1/session-key", Value::Null, Role::Operator),
@@ -187,7 +188,7 @@ fn acts() -> Vec<(Method, &'static str, Value, Role)> {
         (Method::PUT, "/v1/proof-key", Value::Null, Role::Admin),
         (Method::POST, "/v1/proof-key", Value::Null, Role::Admin),
     ];
-    reads.map(|path| (Method::GET, path, Value::Null, Role::Viewer)).into_iter().chain(changes).collect()
+    reads.map(|path| (Method::GET, path, Value::Null, Role::Viewer)).into_iter().chain(restricted).collect()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
