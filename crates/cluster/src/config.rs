@@ -8,6 +8,7 @@ use roomkeeper_consensus::Timing;
 use roomkeeper_detector::PingTiming;
 use roomkeeper_net::{Credentials, Encryption, FileBudget};
 use roomkeeper_room::Quotas;
+use roomkeeper_storage::StorageBudget;
 use roomkeeper_types::ShardCount;
 
 /// What a node is started with.
@@ -91,6 +92,10 @@ pub struct Tuning {
     pub disk_ballast: u64,
     /// How often removed content is scrubbed from the files.
     pub disk_scrub_interval: Duration,
+    /// Bytes for the databases' caches and memtables. 0: derived from the machine.
+    pub storage_memory: u64,
+    /// Threads that flush and compact. 0: derived from the machine.
+    pub storage_threads: usize,
     /// An owner that has heard no quorum for this long gives up its ownership.
     pub quorum_age_max: Duration,
     /// After this long without an answer the outcome of a batch is unknown.
@@ -147,6 +152,8 @@ impl Default for Tuning {
             disk_reserve: 64 << 20,
             disk_ballast: 128 << 20,
             disk_scrub_interval: Duration::from_secs(12 * 3_600),
+            storage_memory: 0,
+            storage_threads: 0,
             quorum_age_max: Duration::from_millis(1_500),
             answer_timeout: Duration::from_secs(5),
             join_timeout: Duration::from_secs(60),
@@ -293,6 +300,14 @@ impl Start {
 }
 
 impl Tuning {
+    pub(crate) fn storage_budget(&self) -> StorageBudget {
+        let derived = StorageBudget::of_machine(1);
+        StorageBudget {
+            memory_bytes: if self.storage_memory == 0 { derived.memory_bytes } else { self.storage_memory },
+            threads: if self.storage_threads == 0 { derived.threads } else { self.storage_threads },
+        }
+    }
+
     pub(crate) fn ping_timing(&self) -> PingTiming {
         PingTiming { interval: self.ping_interval, silence_max: self.ping_silence_max }
     }
@@ -338,6 +353,15 @@ impl Tuning {
         for (what, moves) in moves {
             number(what, moves as u64, (1..=1_000).contains(&moves), "1 to 1000")?;
         }
+        let StorageBudget { memory_bytes, threads } = self.storage_budget();
+        let least = StorageBudget::MIN;
+        number("storage.memory", memory_bytes, memory_bytes >= least.memory_bytes, "0, or 64 MiB or more")?;
+        number(
+            "storage.threads",
+            threads as u64,
+            (least.threads..=256).contains(&threads),
+            "0, or 2 to 256",
+        )?;
         let commands = self.queue_commands_max as u64;
         let fits = (1..=roomkeeper_room::restore::ENTRY_COMMANDS_MAX).contains(&self.queue_commands_max);
         number("queue_commands_max", commands, fits, "1 to 4096")?;

@@ -56,7 +56,7 @@ pub use roomkeeper_meta::{
 pub use roomkeeper_planner::Load;
 pub use roomkeeper_protocol::admin::{NodeLoad, NodeVersion as Version, ReplicaEntry, ShardEntry};
 pub use roomkeeper_room::Quotas;
-pub use roomkeeper_storage::{ReplicaStore, from_memory};
+pub use roomkeeper_storage::{ReplicaStore, StorageBudget, from_memory};
 pub use roomkeeper_telemetry::{Event, EventKind, Recorded, Told};
 
 pub use admin::counts::{Counts, StageTimes};

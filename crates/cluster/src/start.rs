@@ -28,6 +28,7 @@ use tokio::time::Instant;
 use crate::admin::upgrade::follow_format;
 use crate::backoff::Backoff;
 use crate::config::NodeConfig;
+use crate::disk::reclaim::reclaim_space;
 use crate::disk::space::{Space, SpaceWatch, watch_space};
 use crate::error::StartError;
 use crate::failover::Failover;
@@ -109,7 +110,9 @@ async fn prepare(
         return Err(StartError::SecretMissing { address });
     }
     let (path, files) = (config.data_dir.clone(), config.tuning.files.clone());
-    let dir = tokio::task::spawn_blocking(move || DataDir::open(&path, &files)).await;
+    let budget = config.tuning.storage_budget();
+    tracing::info!(memory_mib = budget.memory_bytes >> 20, threads = budget.threads, "storage budget");
+    let dir = tokio::task::spawn_blocking(move || DataDir::open_with(&path, &files, budget)).await;
     let dir = dir.map_err(|error| StartError::DataDir {
         path: config.data_dir.clone(),
         source: std::io::Error::other(error),
@@ -290,6 +293,7 @@ impl Shared {
         self.tasks.spawn_loop(keep_addresses(self.contacts.clone()));
         self.tasks.spawn_loop(follow_recovery(self.contacts.clone()));
         self.tasks.spawn_loop(watch_meta(self.clone()));
+        self.tasks.spawn_loop(reclaim_space(self.clone()));
         self.tasks.spawn_loop(watch_disk(self.clone()));
         self.tasks.spawn_loop(watch_space(SpaceWatch {
             me: self.identity.node,

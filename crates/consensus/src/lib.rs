@@ -23,6 +23,7 @@ mod raft_types;
 mod registry;
 mod removal;
 mod scrub;
+mod scrub_marks;
 mod seed;
 mod snapshot;
 #[cfg(test)]
@@ -45,5 +46,5 @@ pub use peer::{
     Incarnation, Incarnations, OnAuthenticated, PeerConnection, PeerError, PeerHandler, PeerIdentity,
     answer_non_members, ask_address,
 };
-pub use scrub::mark_for_scrub;
+pub use scrub_marks::mark_for_scrub;
 pub use seed::{FIRST_MACHINE_KEY, applied_position, seed_group};

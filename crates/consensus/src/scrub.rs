@@ -1,11 +1,11 @@
 //! Removes deleted content from a node's files, in one **round** per interval.
 //!
-//! A machine that removes content [marks](mark_for_scrub) its rows. The mark is written atomically with the removal and travels
+//! A machine that removes content [marks](crate::scrub_marks) its rows. The mark is written atomically with the removal and travels
 //! in snapshots, so every replica finds it, whatever it missed. A round does this:
 //!
 //! 1. It purges each replica's log up to its mark, and at least up to where the previous round found it. The latter covers
 //!    entries that left no rows, such as the retry of a redacted publish. Raft purges only what is flushed.
-//! 2. It rewrites the rows of each replica whose mark is new.
+//! 2. In each replica whose mark is new, it rewrites the tables that held the removed content.
 //! 3. It rewrites the log database, which also holds entries of replicas that have left this node, and checks that their tables are
 //!    deleted.
 //!
@@ -16,23 +16,20 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver;
-use roomkeeper_room::{Rows, Write};
-use roomkeeper_storage::{ReplicaStore, read_checked, write_checked};
-use roomkeeper_types::{LogIndex, ReplicaId, Timestamp};
+use roomkeeper_storage::{read_checked, write_checked};
+use roomkeeper_types::{ReplicaId, Timestamp};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::registry::Local;
+use crate::scrub_marks::{extent_after, read_mark};
 use crate::{Consensus, disk_threads, versioned};
 
-/// The row with the index of the last entry that removed content. Earlier releases ignore it, and backups leave it out.
-const MARK_KEY: &[u8] = &[0x00, 0x02];
 /// Holds the [`Progress`], in the data database's folder. Earlier releases ignore it.
 const FILE: &str = "scrubbed";
-/// Of the mark and of the file.
+/// Of the file.
 const VERSION: u8 = 1;
 
 /// Between two checks whether a round is due, or a replica that it waits for has started.
@@ -46,12 +43,6 @@ const COMPACTION_BYTES_MAX: u64 = 2 << 30;
 /// Longest wait for Raft to apply, flush or purge.
 const RAFT_WAIT_MAX: Duration = Duration::from_secs(60);
 const RAFT_POLL: Duration = Duration::from_millis(100);
-
-/// The write by which a machine says that the entry `at` removed content, which must also leave the files.
-#[must_use]
-pub fn mark_for_scrub(at: LogIndex) -> Write {
-    Write::Put(Bytes::from_static(MARK_KEY), versioned::encode(VERSION, &at.get()))
-}
 
 /// How far the rounds are. The default makes the next round begin at once and scrub everything that has a mark.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -151,14 +142,18 @@ impl Consensus {
         wait_until("its log is not applied: the group may lack a quorum", is_replayed).await?;
         // In this order, so that the mark covers all entries up to `applied`.
         let (applied, store) = (Indexes::of(&local).applied, local.store.clone());
-        let mark = disk_threads::run(move || read_mark(&store)).await??;
+        let mark = disk_threads::run(move || read_mark(&store)).await?.map_err(io::Error::other)?;
         if let Some(upto) = mark.max(handled) {
             purge(&local, upto).await?;
         }
         if mark > handled {
             self.check_space(local.store.table_bytes()?)?;
             let store = local.store.clone();
-            disk_threads::run(move || store.scrub()).await??;
+            let scrub = move || {
+                let extent = extent_after(&store.view().uncached(), handled).map_err(io::Error::other)?;
+                store.scrub(extent).map_err(io::Error::from)
+            };
+            disk_threads::run(scrub).await??;
         }
         Ok(handled.max(mark).max(applied))
     }
@@ -211,11 +206,6 @@ impl Indexes {
             last: metrics.last_log_index,
         }
     }
-}
-
-fn read_mark(store: &ReplicaStore) -> io::Result<Option<u64>> {
-    let row = store.get(MARK_KEY).map_err(io::Error::other)?;
-    row.map(|row| versioned::decode(VERSION, &row).map_err(io::Error::other)).transpose()
 }
 
 /// Purges the log up to `upto` (inclusive), and waits until that is on disk.

@@ -23,7 +23,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use parking_lot::Mutex;
 use roomkeeper_meta::{Format, IDENTITY_FILE, NONCE_FILE, has_identity};
 use roomkeeper_net::FileBudget;
-use roomkeeper_storage::{DataOptions, DataStore, Error as StorageError, LogEngine, LogOptions};
+use roomkeeper_storage::{
+    DataOptions, DataStore, Error as StorageError, LogEngine, LogOptions, StorageBudget,
+};
 use tokio::time::Instant;
 
 use crate::error::{DataDirError, io};
@@ -88,6 +90,11 @@ fn enable_blocks(data: &DataStore, format: Format) {
 impl DataDir {
     /// Opens or creates the directory, which from then on only its owner may enter. Blocks.
     pub fn open(path: &Path, files: &FileBudget) -> Result<Self, DataDirError> {
+        Self::open_with(path, files, StorageBudget::of_machine(1))
+    }
+
+    /// [`DataDir::open`] with another budget than that of the whole machine.
+    pub fn open_with(path: &Path, files: &FileBudget, budget: StorageBudget) -> Result<Self, DataDirError> {
         fs::create_dir_all(path).map_err(|source| io(path, source))?;
         // First, since a newer format may have files that are unknown here.
         let format = Format::of_directory(path).map_err(|source| io(path, source))?;
@@ -101,13 +108,14 @@ impl DataDir {
             }
             tracing::info!(path = %path.display(), ?entry, "ignoring an unknown entry in the data directory");
         }
-        Self::open_locked(path, files, format, take_lock(path)?)
+        Self::open_locked(path, files, budget, format, take_lock(path)?)
     }
 
     /// Opens the databases of a directory whose `lock` is held, without checking its entries. Blocks.
     pub fn open_locked(
         path: &Path,
         files: &FileBudget,
+        budget: StorageBudget,
         format: Format,
         lock: File,
     ) -> Result<Self, DataDirError> {
@@ -119,13 +127,13 @@ impl DataDir {
         let open_log = || {
             LogEngine::open_with(
                 &log_path,
-                LogOptions { open_tables_max: files.log_tables, ..LogOptions::default() },
+                LogOptions { open_tables_max: files.log_tables, ..budget.log_options() },
             )
         };
         let log = open_or_set_aside(path, (&LogEngine::database_in(&log_path), LOG), open_log)?;
         let data_path = path.join(DATA);
         let open_data = || {
-            let options = DataOptions { open_tables_max: files.data_tables, ..DataOptions::default() };
+            let options = DataOptions { open_tables_max: files.data_tables, ..budget.data_options() };
             DataStore::open_with(&data_path, options)
         };
         let data = open_or_set_aside(path, (&data_path, DATA), open_data)?;

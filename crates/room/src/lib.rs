@@ -29,6 +29,7 @@ pub mod apply;
 mod cursors;
 mod edits;
 mod erase;
+pub mod garbage;
 mod grants;
 mod holds;
 mod open;

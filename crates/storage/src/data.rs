@@ -16,6 +16,7 @@ mod damage;
 mod files;
 mod keys;
 mod options;
+mod reclaim;
 mod replica;
 mod store;
 mod stored;
@@ -29,6 +30,7 @@ mod write_back_test;
 
 pub use files::SnapshotFiles;
 pub use options::DataOptions;
+pub use reclaim::{Reclaimed, Urgency};
 pub use replica::ReplicaStore;
 pub use store::DataStore;
 pub use view::View;

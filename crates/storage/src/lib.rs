@@ -7,6 +7,7 @@
 //! Every call that reads or waits for the disk blocks its thread, unless it is `async` or made in [`from_memory`].
 
 mod ballast;
+mod budget;
 mod checked_file;
 mod data;
 mod error;
@@ -17,10 +18,13 @@ mod reads;
 mod released;
 mod rocks;
 mod scrub;
+mod tables;
 
 pub use ballast::Ballast;
+pub use budget::StorageBudget;
 pub use checked_file::{read_checked, write_checked};
-pub use data::{DataOptions, DataStore, ReplicaStore, SnapshotFiles, View};
+pub use data::{DataOptions, DataStore, Reclaimed, ReplicaStore, SnapshotFiles, Urgency, View};
 pub use error::Error;
 pub use log::{Done, GroupLog, LogEngine, LogOptions, LogState};
 pub use reads::from_memory;
+pub use scrub::Extent;

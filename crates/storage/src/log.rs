@@ -74,6 +74,8 @@ pub struct LogOptions {
     pub full_disk_timeout: Duration,
     /// Tables that are kept open. Others are opened when they are read.
     pub open_tables_max: u32,
+    /// Threads that flush and compact. All databases of the process share them.
+    pub threads: usize,
 }
 
 impl Default for LogOptions {
@@ -86,6 +88,7 @@ impl Default for LogOptions {
             write_buffer_bytes: 32 << 20,
             full_disk_timeout: Duration::from_secs(30),
             open_tables_max: 1_024,
+            threads: 2,
         }
     }
 }

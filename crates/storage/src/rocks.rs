@@ -61,14 +61,13 @@ pub(crate) fn leading_u64<'a>(what: &str, value: &'a [u8]) -> Result<(u64, &'a [
 /// Options of a database that are the same for both. Beyond `open_tables` tables the one that was not read for the
 /// longest time is closed: otherwise a database that grows would need ever more of the files that the process may have
 /// open.
-pub(crate) fn database_options(open_tables: u32) -> Options {
+pub(crate) fn database_options(open_tables: u32, threads: usize) -> Options {
     let mut options = Options::default();
     // RocksDB keeps ten of these for its other files.
     options.set_max_open_files(i32::try_from(open_tables).unwrap_or(i32::MAX - 10) + 10);
     options.create_if_missing(true);
     options.create_missing_column_families(true);
-    // A node has two databases and few cores; two threads each flush and compact.
-    options.set_max_background_jobs(2);
+    options.set_max_background_jobs(i32::try_from(threads).unwrap_or(i32::MAX));
     options.set_log_level(LogLevel::Warn);
     options.set_keep_log_file_num(4);
     options.set_stats_dump_period_sec(0);

@@ -2,7 +2,7 @@
 //!
 //! RocksDB keeps such a value in its write-ahead log until a flush, and in a table until a compaction merges it with its
 //! successor while no snapshot can see it. A manual compaction reports no errors through the C API, so a scrub checks its
-//! result instead: every file that held the family's rows before must be gone from the disk.
+//! result instead: the files that held the rows before must be gone from the disk.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -11,10 +11,12 @@ use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 use rocksdb::{AsColumnFamilyRef, BottommostLevelCompaction, CompactOptions, DB};
+use roomkeeper_room::garbage::KeyRange;
 
 use crate::Error;
+use crate::tables::{self, Table, last_level, place_of};
 
-const ACTION: &str = "scrubbing";
+const ACTION: &str = "compacting";
 /// Between two checks of a reader that holds up the scrub.
 const POLL: Duration = Duration::from_millis(50);
 /// Checks before the scrub gives up: ten minutes.
@@ -22,7 +24,16 @@ const POLLS_MAX: u32 = 12_000;
 
 type Files = BTreeSet<PathBuf>;
 
-/// Scrubs one database, and lets a stopping node interrupt that. One scrub runs at a time.
+/// The keys that a scrub covers.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Extent {
+    /// All keys.
+    All,
+    /// These ranges, which are unordered and may overlap.
+    Ranges(Vec<KeyRange>),
+}
+
+/// Runs the manual compactions of one database, and lets a stopping node interrupt them.
 #[derive(Default)]
 pub(crate) struct Scrubber {
     state: Mutex<State>,
@@ -31,32 +42,83 @@ pub(crate) struct Scrubber {
 
 #[derive(Default)]
 struct State {
-    is_compacting: bool,
+    compactions: usize,
     is_cancelled: bool,
 }
 
 impl Scrubber {
-    /// Rewrites all tables of a family. On success, they hold no value that was overwritten or deleted before the call. Blocks.
-    pub(crate) fn rewrite(&self, db: &DB, family: &impl AsColumnFamilyRef, name: &str) -> Result<(), Error> {
+    /// Rewrites tables of a family. On success, no file has a value in `extent` that was overwritten or deleted before the call. Blocks.
+    pub(crate) fn rewrite(
+        &self,
+        db: &DB,
+        family: &impl AsColumnFamilyRef,
+        name: &str,
+        extent: Extent,
+    ) -> Result<(), Error> {
+        self.expose_garbage(db, family)?;
+        let old = live_tables(db, Some(name))?;
+        match extent {
+            Extent::All => self.rewrite_range(db, family, name, None)?,
+            Extent::Ranges(ranges) => {
+                for range in join_by_table(ranges, last_level(&tables::list(db, Some(name))?)) {
+                    self.rewrite_range(db, family, name, Some(&range))?;
+                }
+            }
+        }
+        self.wait_until_deleted(&(&old - &live_tables(db, Some(name))?))
+    }
+
+    /// Returns when a compaction can drop all values that were overwritten or deleted before the call. Blocks.
+    pub(crate) fn expose_garbage(&self, db: &DB, family: &impl AsColumnFamilyRef) -> Result<(), Error> {
         let written = db.latest_sequence_number();
         self.wait_until("a backup or another reader still sees the old rows", || {
             // Zero: there is no snapshot.
             let oldest = property(db.property_int_value("rocksdb.oldest-snapshot-sequence"))?;
             Ok(oldest == 0 || oldest >= written)
         })?;
-        db.flush_cf(family).map_err(Error::rocks(ACTION))?;
-        let old = tables(db, Some(name))?;
-        self.compact(db, family)?;
-        if let Some(table) = tables(db, Some(name))?.intersection(&old).next() {
-            return Err(failure(format!("the compaction stopped before {}", table.display())));
-        }
-        self.wait_until_deleted(&old)
+        db.flush_cf(family).map_err(Error::rocks(ACTION))
     }
 
-    fn compact(&self, db: &DB, family: &impl AsColumnFamilyRef) -> Result<(), Error> {
-        let mut options = CompactOptions::default();
+    /// A range is widened to include a table of the last level. That level is compacted last, so the table's replacement shows that all
+    /// levels succeeded. Without such a table, the family is small and is rewritten whole.
+    fn rewrite_range(
+        &self,
+        db: &DB,
+        family: &impl AsColumnFamilyRef,
+        name: &str,
+        range: Option<&KeyRange>,
+    ) -> Result<(), Error> {
+        let tables = tables::list(db, Some(name))?;
+        let last = last_level(&tables);
+        let bounds = range.and_then(|range| {
+            let key = &last.get(place_of(last, &range.start))?.first_key[..];
+            Some((key.min(&range.start), key.max(&range.end)))
+        });
+        let old: Vec<&Table> = match bounds {
+            Some((start, end)) => last.iter().filter(|table| table.overlaps(start, end)).collect(),
+            None => tables.iter().collect(),
+        };
         // Other modes skip tables that reached the last level unmerged, or that were written for a snapshot.
-        options.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
+        self.compact(db, family, bounds, BottommostLevelCompaction::Force)?;
+        let live = live_tables(db, Some(name))?;
+        match old.iter().find(|table| live.contains(&table.path)) {
+            Some(table) => Err(failure(format!("the compaction stopped before {}", table.path.display()))),
+            None => Ok(()),
+        }
+    }
+
+    /// Moves the keys within `bounds` (both inclusive; `None`: all keys) down to the last level. Blocks.
+    pub(crate) fn compact(
+        &self,
+        db: &DB,
+        family: &impl AsColumnFamilyRef,
+        bounds: Option<(&[u8], &[u8])>,
+        mode: BottommostLevelCompaction,
+    ) -> Result<(), Error> {
+        let errors = || property(db.property_int_value("rocksdb.background-errors"));
+        let errors_before = errors()?;
+        let mut options = CompactOptions::default();
+        options.set_bottommost_level_compaction(mode);
         // Writes would stall if automatic compactions had to wait.
         options.set_exclusive_manual_compaction(false);
         {
@@ -64,12 +126,22 @@ impl Scrubber {
             if state.is_cancelled {
                 return Err(cancelled());
             }
-            state.is_compacting = true;
+            state.compactions += 1;
         }
-        db.compact_range_cf_opt(family, None::<&[u8]>, None::<&[u8]>, &options);
-        let mut state = self.state.lock();
-        state.is_compacting = false;
-        if state.is_cancelled { Err(cancelled()) } else { Ok(()) }
+        let (start, end) = bounds.unzip();
+        db.compact_range_cf_opt(family, start, end, &options);
+        self.state.lock().compactions -= 1;
+        if self.is_cancelled() {
+            return Err(cancelled());
+        }
+        if errors()? > errors_before {
+            return Err(failure(format!("a background job failed, see {}", db.path().join("LOG").display())));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn is_cancelled(&self) -> bool {
+        self.state.lock().is_cancelled
     }
 
     /// Returns when the tables of dropped families are deleted. Blocks.
@@ -81,7 +153,8 @@ impl Scrubber {
                 .and_then(|()| db.enable_file_deletions())
                 .map_err(Error::rocks(ACTION))?;
             // A table that was being written has become live since.
-            let (live, stored) = (tables(db, None)?, files(db, "sst")?);
+            let live = live_tables(db, None)?;
+            let stored = files(db, "sst")?;
             unused.retain(|table| stored.contains(table) && !live.contains(table));
             Ok(unused.is_empty())
         })
@@ -118,7 +191,7 @@ impl Scrubber {
         let is_compacting = {
             let mut state = self.state.lock();
             state.is_cancelled = true;
-            state.is_compacting
+            state.compactions > 0
         };
         self.cancelled.notify_all();
         if is_compacting {
@@ -126,6 +199,19 @@ impl Scrubber {
             db.cancel_all_background_work(false);
         }
     }
+}
+
+/// Joins ranges that lie in the same or in neighbouring tables of a level, so that each table is in one compaction.
+fn join_by_table(mut ranges: Vec<KeyRange>, level: &[Table]) -> Vec<KeyRange> {
+    ranges.sort_unstable_by(|a, b| a.start.cmp(&b.start));
+    ranges.dedup_by(|next, kept| {
+        let is_close = place_of(level, &next.start) <= place_of(level, &kept.end) + 1;
+        if is_close && next.end > kept.end {
+            kept.end.clone_from(&next.end);
+        }
+        is_close
+    });
+    ranges
 }
 
 /// The database's write-ahead logs that a flush of `family` makes obsolete, if it is the only family with rows.
@@ -154,10 +240,8 @@ fn files(db: &DB, extension: &str) -> Result<Files, Error> {
 }
 
 /// The tables that hold the current rows of one family, or of all.
-fn tables(db: &DB, family: Option<&str>) -> Result<Files, Error> {
-    let files = db.live_files().map_err(Error::rocks(ACTION))?.into_iter();
-    let files = files.filter(|file| family.is_none_or(|family| file.column_family_name == family));
-    Ok(files.map(|file| db.path().join(file.name.trim_start_matches('/'))).collect())
+fn live_tables(db: &DB, family: Option<&str>) -> Result<Files, Error> {
+    Ok(tables::list(db, family)?.into_iter().map(|table| table.path).collect())
 }
 
 fn property(value: Result<Option<u64>, rocksdb::Error>) -> Result<u64, Error> {

@@ -12,7 +12,7 @@ use roomkeeper_datadir::{
 };
 use roomkeeper_meta::{Format, NodeSpec, StoredIdentity};
 use roomkeeper_net::FileBudget;
-use roomkeeper_storage::{DataStore, LogEngine};
+use roomkeeper_storage::{DataStore, LogEngine, StorageBudget};
 
 use crate::error::{StartError, io};
 
@@ -53,7 +53,7 @@ impl RestoreDir {
         let mut file = File::create(&marker).map_err(failed)?;
         file.write_all(source.as_bytes()).and_then(|()| file.sync_all()).map_err(failed)?;
         File::open(path).and_then(|folder| folder.sync_all()).map_err(failed)?;
-        let dir = DataDir::open_locked(path, files, Format::UNMARKED, lock)?;
+        let dir = DataDir::open_locked(path, files, StorageBudget::of_machine(1), Format::UNMARKED, lock)?;
         // Every backup has a format that allows them.
         dir.data.enable_blocks();
         Ok(Self { dir, founder })

@@ -102,6 +102,11 @@ impl Space {
         self.starved.load(Ordering::Acquire)
     }
 
+    /// Whether bytes are short, as opposed to file descriptors.
+    pub(super) fn is_below_reserve(&self) -> bool {
+        self.full.load(Ordering::Acquire)
+    }
+
     /// Updates the number of free bytes. Returns whether that changes anything.
     pub(crate) fn observe(&self, free: u64, marks: Watermarks) -> bool {
         self.observe_reserve(&self.full, free, marks)
@@ -118,8 +123,13 @@ impl Space {
     }
 }
 
+/// The reserve of a disk with `total` bytes.
+pub(super) fn reserve_of(tuning: &Tuning, total: u64) -> u64 {
+    tuning.disk_reserve.max(total / PART)
+}
+
 /// Bytes that are free for this process, and bytes of the whole file system. Blocks.
-fn free_and_total(path: &Path) -> io::Result<(u64, u64)> {
+pub(super) fn free_and_total(path: &Path) -> io::Result<(u64, u64)> {
     let found = statvfs(path)?;
     let unit = found.fragment_size();
     Ok((found.blocks_available().saturating_mul(unit), found.blocks().saturating_mul(unit)))
@@ -160,7 +170,7 @@ impl SpaceWatch {
         }
         let path = self.dir.path();
         let (free, total) = free_and_total(path)?;
-        let reserve = self.tuning.disk_reserve.max(total / PART);
+        let reserve = reserve_of(&self.tuning, total);
         let ballast = Ballast::new(self.dir.ballast(), self.tuning.disk_ballast.min(total / BALLAST_PART));
         let there = ballast.is_there();
         // Without the ballast its room is not to be written to.

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use roomkeeper_consensus::{Committed, Machine, Reply, Run, mark_for_scrub};
+use roomkeeper_room::garbage::removed_ranges;
 use roomkeeper_room::{
     Applier, CommandError, Effect, IdFilter, Outcome, Rows, RowsError, StoredBatch, Write,
 };
-use roomkeeper_storage::ReplicaStore;
+use roomkeeper_storage::{Extent, ReplicaStore};
 use roomkeeper_telemetry::Histogram;
 use roomkeeper_types::{LogPosition, ShardCount, ShardId, Timestamp};
 use tokio::time::Instant;
@@ -61,6 +62,7 @@ impl ShardMachine {
         let mut replies = Vec::with_capacity(entries.len());
         let mut effects = Vec::new();
         let (mut time, mut last_removal) = (None, None);
+        let mut has_erasure = false;
         for Committed { at, payload } in entries {
             let Some(payload) = payload else {
                 replies.push(Reply::None);
@@ -72,7 +74,9 @@ impl ShardMachine {
             time = time.max(Some(batch.time()));
             let earlier = effects.len();
             let outcomes = applier.apply_stored(*at, batch, &mut effects)?;
-            if removes_content(&outcomes, &effects[earlier..]) {
+            let is_erasure = outcomes.iter().any(|outcome| matches!(outcome, Outcome::Erased { .. }));
+            has_erasure |= is_erasure;
+            if is_erasure || effects[earlier..].iter().any(removes_content) {
                 last_removal = Some(at.index);
             }
             replies.push(Reply::Outcomes(outcomes));
@@ -81,16 +85,18 @@ impl ShardMachine {
         if let Some(time) = time {
             writes.push(put_stamp(time));
         }
-        writes.extend(last_removal.map(mark_for_scrub));
+        if let Some(at) = last_removal {
+            // Even if an erasure found nothing, any file may still hold messages of the user that retention has trimmed.
+            let extent =
+                if has_erasure { Extent::All } else { Extent::Ranges(removed_ranges(&effects, &writes)?) };
+            writes.extend(mark_for_scrub(rows, at, extent)?);
+        }
         Ok(Applied { writes, replies, effects, time })
     }
 }
 
-/// Whether the shard's files must be scrubbed. A step of an erasure counts even if it found nothing: the files may still hold
-/// messages that retention has trimmed.
-fn removes_content(outcomes: &[Outcome], effects: &[Effect]) -> bool {
-    effects.iter().any(|effect| matches!(effect, Effect::Redacted { .. } | Effect::Deleted { .. }))
-        || outcomes.iter().any(|outcome| matches!(outcome, Outcome::Erased { .. }))
+fn removes_content(effect: &Effect) -> bool {
+    matches!(effect, Effect::Redacted { .. } | Effect::Deleted { .. })
 }
 
 /// What a run came to.
@@ -230,8 +236,10 @@ mod tests {
         let delete = Some(Batch { time: Timestamp(6), quotas: Quotas::NONE, commands }.encode());
         let entries = [entry(1, create(5, "a")), entry(2, delete), entry(3, create(7, "b"))];
         let writes = |count: usize| machine().run(&MemRows::default(), &entries[..count]).unwrap().writes;
-        assert!(!writes(1).contains(&mark_for_scrub(LogIndex(1))));
-        assert!(writes(3).contains(&mark_for_scrub(LogIndex(2))));
+        let mark =
+            |index| mark_for_scrub(&MemRows::default(), LogIndex(index), Extent::All).unwrap().remove(0);
+        assert!(!writes(1).contains(&mark(1)));
+        assert!(writes(3).contains(&mark(2)));
     }
 
     #[test]

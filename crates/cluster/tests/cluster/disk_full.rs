@@ -1,7 +1,11 @@
 //! A node without room on its disk refuses writes, serves reads, and takes writes again when there is room.
+
+use std::hash::{BuildHasher, RandomState};
+
 use crate::common::*;
 use roomkeeper_cluster::{EventKind, Node, Start, SubmitError};
-use roomkeeper_room::{Outcome, read};
+use roomkeeper_room::{Command, Outcome, SetOptions, read};
+use roomkeeper_types::OptionsChange;
 use tokio::net::TcpListener;
 use tokio::time::Instant;
 
@@ -66,4 +70,32 @@ async fn full_nodes_are_not_asked_to_take_shards() {
         assert!(Instant::now() < deadline, "full nodes are still asked: {drained:?}");
     }
     stop_all(sites).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn shorter_retention_frees_space_on_a_full_disk() {
+    let site = Site::new().await;
+    let room = rooms(1).remove(0);
+    let node = start(&site, bootstrap(2, 1), 0).await;
+    for _ in 0..20 {
+        let text: String = (0..2_000).map(|_| RandomState::new().hash_one(0).to_string()).collect();
+        publish_for_sure(&[&node], &room, &text).await;
+    }
+    node.local(node.shard_of(&room)).unwrap().store.flush().unwrap();
+    node.shutdown().await;
+    drop(node);
+
+    let node = start(&site, Start::Existing, u64::MAX).await;
+    let shard = node.shard_of(&room);
+    let stored = || node.local(shard).unwrap().store.table_bytes().unwrap();
+    let before = stored();
+    let mut change = OptionsChange::default();
+    change.retain_bytes = Some(Some(1));
+    let command = Command::SetOptions(SetOptions { room, life: None, change });
+    submit(&owner(&[&node], shard).unwrap(), command).await.unwrap();
+    until(|| {
+        if stored() < before / 4 { Ok(()) } else { Err(format!("{} of {before} bytes are left", stored())) }
+    })
+    .await;
+    node.shutdown().await;
 }

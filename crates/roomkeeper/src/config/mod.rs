@@ -57,6 +57,7 @@ settings! {
         failover: Failover,
         raft: Raft,
         disk: Disk,
+        storage: Storage,
         backup: Backup,
         connections: Connections,
         gateway: GatewayConfig,
@@ -221,9 +222,18 @@ settings! {
         ballast: Size => disk_ballast,
         /// How long the disk may stall before the node gives up its shards until the disk responds again.
         stall_max: Time => disk_stall_max,
-        /// How often redacted, erased and deleted content is removed from this node's files. Each round rewrites the shards
+        /// How often redacted, erased and deleted content is removed from this node's files. Each round rewrites the files
         /// that have such content.
         scrub_interval: Time => disk_scrub_interval,
+    }
+
+    /// What the databases may use of the machine.
+    Storage {
+        /// Memory for the databases' caches and write buffers, at least 64MiB. 0: a quarter of the machine's memory, or of the
+        /// cgroup's limit if that is lower.
+        memory: Size => storage_memory,
+        /// Number of threads that flush and compact, 2 to 256. 0: one per core that the node may use, from 2 to 16.
+        threads: usize => storage_threads,
     }
 
     /// Scheduled backups.

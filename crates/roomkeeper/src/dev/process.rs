@@ -10,6 +10,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use roomkeeper_cluster::StorageBudget;
 use tokio::process::{ChildStdin, Command};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
@@ -132,6 +133,12 @@ impl Child {
             command.args(["--join", &seeds.join(",")]);
         }
         command.envs(RATES.iter().filter(|name| std::env::var_os(name).is_none()).map(|name| (name, "0")));
+        let budget = StorageBudget::of_machine(plans.len());
+        let shares = [
+            ("ROOMKEEPER_STORAGE_MEMORY", budget.memory_bytes.to_string()),
+            ("ROOMKEEPER_STORAGE_THREADS", budget.threads.to_string()),
+        ];
+        command.envs(shares.into_iter().filter(|(name, _)| std::env::var_os(name).is_none()));
         if let Some(folder) = &plan.certificates {
             let file = |name: &str| folder.join(format!("{LOCAL}{name}"));
             command.env("ROOMKEEPER_CLUSTER_CA", folder.join("ca.crt"));

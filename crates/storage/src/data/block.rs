@@ -14,7 +14,7 @@ use crate::Error;
 use crate::rocks::{self, VALUE_VERSION};
 
 /// The most bytes of messages in a block. Reading or changing one message reads or rewrites them all.
-const BYTES_MAX: usize = 16 << 10;
+pub(super) const BYTES_MAX: usize = 16 << 10;
 const KEY_SUFFIX: u8 = 0;
 const WHAT: &str = "a block of messages";
 

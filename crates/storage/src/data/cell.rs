@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
@@ -25,6 +26,8 @@ pub(super) struct Cell {
     /// One write, write-back, install or removal at a time.
     changing: Mutex<()>,
     damage: watch::Sender<Option<String>>,
+    /// Writes that deleted rows, since the database was opened.
+    pub deletions: AtomicU64,
 }
 
 /// Where a replica's rows are now.
@@ -44,7 +47,13 @@ impl Current {
 impl Cell {
     pub(super) fn new(replica: ReplicaId, generation: u64) -> Self {
         let current = RwLock::new(Some(Current::new(replica, generation)));
-        Self { replica, current, changing: Mutex::default(), damage: watch::Sender::default() }
+        Self {
+            replica,
+            current,
+            changing: Mutex::default(),
+            damage: watch::Sender::default(),
+            deletions: AtomicU64::new(0),
+        }
     }
 
     pub(super) fn replica(&self) -> ReplicaId {

@@ -20,6 +20,10 @@ pub struct DataOptions {
     pub unflushed_bytes: usize,
     /// Tables that are kept open. Others are opened when they are read.
     pub open_tables_max: u32,
+    /// Threads that flush and compact. All databases of the process share them.
+    pub threads: usize,
+    /// Target size of a compacted table, and so the least that a scrub rewrites.
+    pub table_bytes: u64,
     /// Target size of the files of a snapshot.
     pub snapshot_file_bytes: u64,
 }
@@ -32,6 +36,8 @@ impl Default for DataOptions {
             write_buffer_bytes: 8 << 20,
             unflushed_bytes: 64 << 20,
             open_tables_max: 16_384,
+            threads: 2,
+            table_bytes: 16 << 20,
             snapshot_file_bytes: 64 << 20,
         }
     }
@@ -47,15 +53,29 @@ const LEVEL_ZERO_FILES: i32 = 12;
 /// Compactions begin a new file at each table. A file of new messages then often overlaps none in the next level, and moves there
 /// without being rewritten. The Rust bindings have no setter for this.
 const FILE_PER_TABLE: &str = "sst_partitioner_factory={id=SstPartitionerFixedPrefixFactory;length=1}";
+/// Indexes hold real keys. A shortened one lies between two rooms, and its block would be measured as garbage in that gap.
+const EXACT_INDEX: &str = "block_based_table_factory={index_shortening=kNoShortening}";
+/// Tables that one compaction below level 0 should read. RocksDB's default, 25, would not fit into a full disk's reserve.
+const COMPACTION_TABLES: u64 = 4;
 
 impl DataOptions {
+    /// About as large as the files of level 0 together, because their compaction rewrites this level too. The default is 256 MiB.
+    pub(super) fn base_level_bytes(&self) -> u64 {
+        2 * self.table_bytes
+    }
+
+    /// About the most that one compaction below level 0 writes. A table may have twice its target size.
+    pub(super) fn compaction_output_bytes_max(&self) -> u64 {
+        (COMPACTION_TABLES + 2) * self.table_bytes
+    }
+
     /// The size of each write-back cache on a node with this many replicas.
     pub(super) fn write_cache_bytes_of(&self, replicas: usize) -> usize {
         self.write_cache_bytes * FULL_CACHES_MAX / replicas.max(FULL_CACHES_MAX)
     }
 
     pub(super) fn database(&self) -> Options {
-        let mut options = rocks::database_options(self.open_tables_max);
+        let mut options = rocks::database_options(self.open_tables_max, self.threads);
         options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
         options.set_db_write_buffer_size(self.unflushed_bytes);
         // Only the default family's few rows are in the WAL.
@@ -88,14 +108,16 @@ impl DataOptions {
         options.set_arena_block_size(64 << 10);
         options.set_max_write_buffer_number(3);
         options.set_level_zero_file_num_compaction_trigger(LEVEL_ZERO_FILES);
-        // About as large as those files together, because their compaction rewrites this level too. The default is 256 MiB.
-        options.set_max_bytes_for_level_base(32 << 20);
+        options.set_max_bytes_for_level_base(self.base_level_bytes());
         // Writers that are told to wait come again: slowing them down would only put their turn off each time. What
         // is left is the full stop, at 36 files that wait to be compacted.
         options.set_level_zero_slowdown_writes_trigger(LEVEL_ZERO_FILES_MAX);
         options.set_level_zero_stop_writes_trigger(LEVEL_ZERO_FILES_MAX);
         options.set_soft_pending_compaction_bytes_limit(0);
-        options.set_target_file_size_base(32 << 20);
-        options.get_options_from_string(FILE_PER_TABLE).expect("RocksDB knows this option")
+        options.set_target_file_size_base(self.table_bytes);
+        options.set_max_compaction_bytes(COMPACTION_TABLES * self.table_bytes);
+        options
+            .get_options_from_string([FILE_PER_TABLE, EXACT_INDEX].join(";"))
+            .expect("RocksDB knows these options")
     }
 }

@@ -4,6 +4,7 @@ use std::fmt;
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use rocksdb::{BoundColumnFamily, FlushOptions, IngestExternalFileOptions, ReadOptions};
@@ -12,9 +13,11 @@ use tokio::sync::watch;
 
 use super::SnapshotFiles;
 use super::cell::Cell;
+use super::reclaim::{Reclaimed, Survey, Urgency};
 use super::store::Database;
+use super::stored::Stored;
 use super::view::View;
-use crate::{Error, rocks};
+use crate::{Error, Extent, rocks};
 
 /// One replica's rows. Cheap to clone. Reads see all writes made before. All calls may block.
 ///
@@ -48,7 +51,17 @@ impl ReplicaStore {
     /// # Panics
     /// If a deleted range has only some of a life's messages.
     pub fn write(&self, writes: &[Write]) -> Result<(), Error> {
-        self.cell.write(&self.database, writes).map_err(|error| self.noted(error))
+        self.cell.write(&self.database, writes).map_err(|error| self.noted(error))?;
+        if writes.iter().any(|write| matches!(write, Write::Delete(_) | Write::DeleteRange(..))) {
+            self.cell.deletions.fetch_add(1, Ordering::Release);
+        }
+        Ok(())
+    }
+
+    /// Counts the writes that deleted rows, since the database was opened.
+    #[must_use]
+    pub fn deletions(&self) -> u64 {
+        self.cell.deletions.load(Ordering::Acquire)
     }
 
     /// Becomes a description when any reader finds a part of the rows unreadable. Such a replica is not
@@ -74,18 +87,47 @@ impl ReplicaStore {
         flushed.map_err(|error| self.noted(Error::rocks("flushing rows")(error)))
     }
 
-    /// Removes from the files all values that were overwritten or deleted before the call. Blocks while it waits for older
-    /// [views](View), of any replica, and rewrites all rows.
+    /// Removes from the files all values in `extent` that were overwritten or deleted before the call. Blocks while it waits for older
+    /// [views](View), of any replica, and rewrites the tables with those keys.
     ///
     /// # Errors
     /// Old values may remain: try again later. The rows are unharmed.
-    pub fn scrub(&self) -> Result<(), Error> {
+    pub fn scrub(&self, mut extent: Extent) -> Result<(), Error> {
         self.write_back()?;
         let name = self.cell.family_name()?;
         let (db, family) = (&self.database.db, self.database.family(&name)?);
-        let scrubbed = db.scrubber.rewrite(db, &family, &name);
+        if let Extent::Ranges(ranges) = &mut extent {
+            let stored = Stored { db, family: &family, snapshot: None, fills_cache: false };
+            for range in ranges {
+                range.end = stored.end_of_blocks(&range.end).map_err(|error| self.noted(error))?;
+            }
+        }
+        let scrubbed = db.scrubber.rewrite(db, &family, &name, extent);
         // A compaction that failed shows its error to writers.
         self.database.takes_writes().and(scrubbed).map_err(|error| self.noted(error))
+    }
+
+    /// Frees the space of a shard's deleted rows, where that is worth a compaction. Asks `free_bytes` how much each one may write. Blocks,
+    /// also while it waits for older [views](View).
+    ///
+    /// # Errors
+    /// The disk failed, or these are not the rows of a shard. The rows are unharmed.
+    pub fn reclaim(
+        &self,
+        urgency: Urgency,
+        free_bytes: impl Fn() -> std::io::Result<u64>,
+    ) -> Result<Reclaimed, Error> {
+        let db = &self.database.db;
+        let name = self.cell.family_name()?;
+        let family = self.family()?;
+        let survey = Survey::take(&self.database, family.clone(), &name, self.view().uncached(), urgency)?;
+        if !survey.is_worthwhile()? {
+            return Ok(Reclaimed::Done);
+        }
+        self.write_back()?;
+        let free_bytes = || free_bytes().map_err(Error::io("measuring the free space"));
+        let reclaimed = db.scrubber.expose_garbage(db, &family).and_then(|()| survey.compact(free_bytes));
+        self.database.takes_writes().and(reclaimed).map_err(|error| self.noted(error))
     }
 
     /// The bytes of the replica's tables, and so the most free space that [`ReplicaStore::scrub`] needs.

@@ -137,7 +137,7 @@ impl DataStore {
         self.database.db.scrubber.delete_dropped_tables(&self.database.db)
     }
 
-    /// Interrupts that and [`ReplicaStore::scrub`], now and later. Call it only after the last write. Blocks.
+    /// Interrupts that, [`ReplicaStore::scrub`] and [`ReplicaStore::reclaim`], now and later. Call it only after the last write. Blocks.
     pub fn cancel_scrubs(&self) {
         self.database.write_back_all();
         self.database.db.scrubber.cancel(&self.database.db);

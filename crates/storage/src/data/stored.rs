@@ -85,6 +85,21 @@ impl Stored<'_> {
         }
     }
 
+    /// Extends the exclusive `end` of a range beyond the key of every block that has ever held one of its messages.
+    ///
+    /// Such a key belongs to a later message. Blocks split but never merge, and a redaction adds only a few bytes to a message.
+    pub(super) fn end_of_blocks(&self, end: &[u8]) -> Result<Vec<u8>, Error> {
+        let Some(end_of_life) = end_of_messages(end) else { return Ok(end.to_vec()) };
+        let mut found = None;
+        let mut passed = 0;
+        self.scan((end, Some(&end_of_life)), Order::Forward, &mut |key, value| {
+            passed += value.len();
+            found = (passed > 4 * block::BYTES_MAX).then(|| key.to_vec());
+            Ok(if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+        })?;
+        Ok(found.unwrap_or(end_of_life))
+    }
+
     /// If `key` lies among the messages of a life, reads the first RocksDB row of that life at or after it.
     fn next_of_life<T>(
         &self,

@@ -104,7 +104,7 @@ pub(crate) fn open(path: &Path, options: &LogOptions) -> Result<Db, Error> {
     if !rocks::is_new(path)? {
         released::cut_stale_tails(path).map_err(Error::io("checking the raft log's files"))?;
     }
-    let mut database = rocks::database_options(options.open_tables_max);
+    let mut database = rocks::database_options(options.open_tables_max, options.threads);
     // A torn last record is what a power cut leaves; "absolute" would refuse it, and "tolerate" a zeroed tail.
     database.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
     // Refuses to open when a WAL file that was closed and is still needed is missing or shorter than it was. Says

@@ -21,7 +21,7 @@ use super::tail::Recovered;
 use super::writer::{Counters, Writer};
 use super::{GroupLog, LogOptions, recover};
 use crate::rocks::Db;
-use crate::{Error, scrub};
+use crate::{Error, Extent, scrub};
 
 const DB_FOLDER: &str = "db";
 const MARKS_FILE: &str = "marks";
@@ -193,7 +193,7 @@ impl LogEngine {
         let db = &self.engine.db;
         let family = disk::family(db)?;
         let logs = scrub::logs_to_flush(db, &family)?;
-        db.scrubber.rewrite(db, &family, disk::FAMILY)?;
+        db.scrubber.rewrite(db, &family, disk::FAMILY, Extent::All)?;
         db.scrubber.wait_until_deleted(&logs)
     }
 

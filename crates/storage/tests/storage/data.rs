@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use rocksdb::{PerfContext, PerfMetric, PerfStatsLevel, perf};
 use roomkeeper_room::{Rows, RowsError, Write};
-use roomkeeper_storage::{DataOptions, DataStore, Error, ReplicaStore, SnapshotFiles, from_memory};
+use roomkeeper_storage::{DataOptions, DataStore, Error, Extent, ReplicaStore, SnapshotFiles, from_memory};
 use roomkeeper_types::ReplicaId;
 use tokio::time::Instant;
 
@@ -96,7 +96,7 @@ fn lookup_reads_little_and_misses_no_row_when_the_filters_outgrow_the_cache() {
     let key = |row: u32| format!("row {row:06}");
     store.write(&(0..100_000).map(|row| put(key(2 * row), "value")).collect::<Vec<_>>()).unwrap();
     // The filters of new files are pinned, until a compaction.
-    store.scrub().unwrap();
+    store.scrub(Extent::All).unwrap();
 
     perf::set_perf_stats(PerfStatsLevel::EnableCount);
     let mut reads = PerfContext::default();

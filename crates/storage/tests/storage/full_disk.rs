@@ -12,7 +12,7 @@ use roomkeeper_types::{LogIndex, ReplicaId};
 use tempfile::TempDir;
 use tokio::time::Instant;
 
-use crate::support::{all_rows, append, put};
+use crate::support::{self, all_rows, append, put};
 
 const REPLICA: ReplicaId = ReplicaId(1);
 const MIB: usize = 1 << 20;
@@ -60,15 +60,7 @@ impl Drop for SmallDisk {
 }
 
 fn noise(number: usize) -> Vec<u8> {
-    // Does not compress, or much more would have to be written.
-    let mut state = number as u64 + 1;
-    let mut next = || {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        state as u8
-    };
-    (0..16 << 10).map(|_| next()).collect()
+    support::noise(number as u64, 16 << 10)
 }
 
 #[test]

@@ -9,5 +9,6 @@ mod data_model;
 mod full_disk;
 mod log;
 mod log_model;
+mod reclaim;
 mod scrub;
 mod support;

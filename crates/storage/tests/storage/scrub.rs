@@ -5,11 +5,12 @@
 use std::path::Path;
 
 use bytes::Bytes;
+use roomkeeper_room::garbage::single;
 use roomkeeper_room::{Rows, Write};
-use roomkeeper_storage::{DataStore, LogEngine};
+use roomkeeper_storage::{DataStore, Extent, LogEngine};
 use roomkeeper_types::{LogIndex, ReplicaId};
 
-use crate::support::{all_rows, append, entry, files, message, put, write};
+use crate::support::{all_rows, append, entry, files, message, noise, open_with_small_tables, put, write};
 
 const TEXTS: [&str; 3] = ["Qx7-vK2_mZ9+aT4", "pL0=wR8/cN5.hY1", "Jd3,sB6;uF!gE?o"];
 
@@ -25,14 +26,14 @@ fn overwritten_and_deleted_rows_leave_the_tables() {
     let store = DataStore::open(dir.path()).unwrap().replica(ReplicaId(1)).unwrap();
     write(&store, &[put("a", TEXTS[0]), put("b", TEXTS[1]), put("c", TEXTS[2]), put("d", "stays")]);
     // Into the last level, where old rows are.
-    store.scrub().unwrap();
+    store.scrub(Extent::All).unwrap();
     let removals =
         [put("a", "redacted"), Write::Delete("b".into()), Write::DeleteRange("c".into(), "d".into())];
     write(&store, &removals);
     store.flush().unwrap();
     assert!(TEXTS.iter().all(|text| is_in(dir.path(), text)));
 
-    store.scrub().unwrap();
+    store.scrub(Extent::All).unwrap();
     assert!(!TEXTS.iter().any(|text| is_in(dir.path(), text)));
     let rows = [("a", "redacted"), ("d", "stays")].map(|(key, value)| (key.to_owned(), value.to_owned()));
     assert_eq!(all_rows(&store).unwrap(), rows);
@@ -50,15 +51,42 @@ fn redacted_and_trimmed_messages_leave_their_block() {
         &store,
         &texts.map(|(offset, text)| Write::Insert(message(0, offset), padded(text))).collect::<Vec<_>>(),
     );
-    store.scrub().unwrap();
+    store.scrub(Extent::All).unwrap();
     assert!(TEXTS.iter().all(|text| is_in(dir.path(), text)));
 
     write(&store, &[Write::Delete(message(0, 1)), put(message(0, 3), "redacted")]);
-    store.scrub().unwrap();
+    store.scrub(Extent::All).unwrap();
     assert_eq!(TEXTS.map(|text| is_in(dir.path(), text)), [false, false, true]);
     let left: Vec<_> =
         all_rows(&store).unwrap().into_iter().map(|(_, value)| value.trim_end().to_owned()).collect();
     assert_eq!(left, ["stays", "redacted", TEXTS[2]]);
+}
+
+#[test]
+fn scrub_of_one_message_rewrites_few_tables_wherever_its_block_is() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open_with_small_tables(dir.path());
+    let text =
+        |offset: u64| noise(offset, 16).iter().map(|byte| char::from(b'0' + byte % 64)).collect::<String>();
+    let insert = |room, offset| {
+        let seed = room << 32 | offset;
+        Write::Insert(message(room, offset), [text(seed).into_bytes(), noise(!seed, 4_000)].concat().into())
+    };
+    for room in 0..8 {
+        write(&store, &(1..=128).map(|offset| insert(room, offset)).collect::<Vec<_>>());
+    }
+    store.scrub(Extent::All).unwrap();
+    // One message of each block, across the border of a table.
+    for offset in (21..60).step_by(4) {
+        let before = files(dir.path(), ".sst");
+        assert!(is_in(dir.path(), &text(offset)));
+        // The other rooms are busy.
+        write(&store, &(0..8).map(|room| insert(room, 200 + offset)).collect::<Vec<_>>());
+        write(&store, &[put(message(0, offset), "redacted")]);
+        store.scrub(Extent::Ranges(vec![single(&message(0, offset)), single(b"no row")])).unwrap();
+        assert!(!is_in(dir.path(), &text(offset)));
+        assert!(before.iter().filter(|table| table.exists()).count() > before.len() / 3, "{offset}");
+    }
 }
 
 #[test]
@@ -72,7 +100,7 @@ fn scrub_waits_for_an_older_view_and_then_removes_what_the_view_kept() {
     // One table with both values.
     store.flush().unwrap();
     std::thread::scope(|threads| {
-        let scrubbing = threads.spawn(|| store.scrub());
+        let scrubbing = threads.spawn(|| store.scrub(Extent::All));
         std::thread::sleep(std::time::Duration::from_millis(200));
         assert!(!scrubbing.is_finished() && is_in(dir.path(), TEXTS[0]));
         assert_eq!(view.get(b"a").unwrap().unwrap(), TEXTS[0]);
@@ -90,7 +118,7 @@ fn cancelled_scrub_fails_instead_of_waiting() {
     let _view = store.view();
     write(&store, &[put("a", "newer than the view")]);
     std::thread::scope(|threads| {
-        let scrubbing = threads.spawn(|| store.scrub());
+        let scrubbing = threads.spawn(|| store.scrub(Extent::All));
         data.cancel_scrubs();
         assert!(scrubbing.join().unwrap().unwrap_err().to_string().contains("the node is stopping"));
     });

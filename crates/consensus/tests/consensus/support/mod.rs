@@ -18,8 +18,9 @@ use roomkeeper_consensus::{
     ProposeError, Reply, Role, Run, Settings, Timing, mark_for_scrub,
 };
 use roomkeeper_net::Credentials;
+use roomkeeper_room::garbage::single;
 use roomkeeper_room::{RowsError, Write};
-use roomkeeper_storage::{DataStore, LogEngine, ReplicaStore};
+use roomkeeper_storage::{DataStore, Extent, LogEngine, ReplicaStore};
 use roomkeeper_tls::Stream;
 use roomkeeper_types::{ClusterId, Epoch, NodeId, ReplicaId, ShardId};
 use tempfile::TempDir;
@@ -67,7 +68,12 @@ impl Machine for Counters {
                 continue;
             };
             if let Some(name) = name.strip_prefix(FORGET) {
-                removals.extend([Write::Delete(key(name)), mark_for_scrub(entry.at.index)]);
+                removals.push(Write::Delete(key(name)));
+                removals.extend(mark_for_scrub(
+                    store,
+                    entry.at.index,
+                    Extent::Ranges(vec![single(&key(name))]),
+                )?);
                 replies.push(Reply::None);
                 continue;
             }

@@ -4,10 +4,11 @@ mod edits;
 mod grants;
 mod random;
 
+use roomkeeper_room::garbage::{KeyRange, removed_ranges};
 use roomkeeper_room::read::{self, NameRange, RoomInfo};
 use roomkeeper_room::{
     Applier, Batch, Command, Create, Delete, Effect, Erase, Grant, GrantChange, Item, MemRows, NewMessage,
-    Outcome, Payload, PayloadKind, Publish, Quotas, Refusal, RoomOptions,
+    Outcome, Payload, PayloadKind, Publish, Quotas, Refusal, RoomOptions, Write,
 };
 use roomkeeper_types::{
     Access, Actions, Attributes, Epoch, ItemKind, LifeId, LogIndex, LogPosition, MessageId, Offset, RoomName,
@@ -21,6 +22,10 @@ struct Shard {
     rows: MemRows,
     index: u64,
     effects: Vec<Effect>,
+    /// All writes so far.
+    writes: Vec<Write>,
+    /// What scrubs would have covered.
+    removed: Vec<KeyRange>,
 }
 
 impl Shard {
@@ -35,6 +40,7 @@ impl Shard {
     fn run(&mut self, commands: &[Command]) -> Vec<Outcome> {
         let mut applier = Applier::new(&self.rows, ShardId(0), ShardCount::new(1).unwrap());
         let mut outcomes = Vec::new();
+        let earlier = self.effects.len();
         for command in commands {
             self.index += 1;
             let at = LogPosition { epoch: Epoch(1), index: LogIndex(self.index) };
@@ -46,6 +52,8 @@ impl Shard {
         }
         let writes = applier.into_writes();
         self.rows.apply_writes(&writes);
+        self.removed.extend(removed_ranges(&self.effects[earlier..], &writes).unwrap());
+        self.writes.extend(writes);
         outcomes
     }
 
@@ -108,6 +116,15 @@ impl Shard {
         let names =
             read::granted_names(&self.rows, &user(name), NameRange::default(), (9, 9), |_, _| Ok(true));
         !names.unwrap().found.is_empty()
+    }
+
+    /// The rows that were ever written outside the removed ranges, and so may still be in a file.
+    fn unscrubbed(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
+        let rows = self.writes.iter().filter_map(|write| match write {
+            Write::Put(key, value) | Write::Insert(key, value) => Some((&key[..], &value[..])),
+            Write::Delete(_) | Write::DeleteRange(..) => None,
+        });
+        rows.filter(|(key, _)| !self.removed.iter().any(|range| range.contains(&key.to_vec())))
     }
 
     fn stores(&self, text: &str) -> bool {

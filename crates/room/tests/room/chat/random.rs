@@ -58,6 +58,8 @@ proptest! {
                 let target = u128::from_be_bytes(items[0].payload.attributes().unwrap().reference.unwrap().0);
                 let content = format!("\"<{target}>\"");
                 prop_assert!(!shard.stores(&content));
+                let mut left = shard.unscrubbed().chain(other.unscrubbed());
+                prop_assert!(!left.any(|(_, value)| value.ends_with(content.as_bytes())));
             }
         }
 
@@ -66,5 +68,6 @@ proptest! {
         shard.notices();
         // Only the dues of trimmed ids are left, which find their room gone.
         prop_assert!(shard.rows.iter().all(|(key, _)| key[0] == roomkeeper_room::keys::DUE_TABLE));
+        prop_assert!(shard.unscrubbed().all(|(key, _)| key[0] == roomkeeper_room::keys::DUE_TABLE));
     }
 }

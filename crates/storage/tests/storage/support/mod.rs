@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use roomkeeper_room::message_log::keys;
 use roomkeeper_room::{Rows, RowsError, Write};
-use roomkeeper_storage::{Error, GroupLog, ReplicaStore};
-use roomkeeper_types::{LifeId, LogIndex, Offset, ShardId};
+use roomkeeper_storage::{DataOptions, DataStore, Error, GroupLog, ReplicaStore};
+use roomkeeper_types::{LifeId, LogIndex, Offset, ReplicaId, ShardId};
+use xxhash_rust::xxh3::xxh3_64;
 
 pub(crate) fn entry(index: u64) -> Bytes {
     Bytes::from(format!("entry {index}"))
@@ -80,4 +81,19 @@ pub(crate) fn flip(file: &Path, at: usize) {
     let mut bytes = std::fs::read(file).unwrap();
     bytes[at] ^= 0x10;
     std::fs::write(file, bytes).unwrap();
+}
+
+/// Bytes that do not compress.
+pub(crate) fn noise(seed: u64, bytes: u64) -> Vec<u8> {
+    (0..bytes / 8)
+        .flat_map(|word| xxh3_64(&[seed, word].map(u64::to_be_bytes).concat()).to_be_bytes())
+        .collect()
+}
+
+/// A store with blocks, in which a few MiB fill many tables and several levels.
+pub(crate) fn open_with_small_tables(dir: &Path) -> ReplicaStore {
+    let data =
+        DataStore::open_with(dir, DataOptions { table_bytes: 128 << 10, ..DataOptions::default() }).unwrap();
+    data.enable_blocks();
+    data.replica(ReplicaId(1)).unwrap()
 }
