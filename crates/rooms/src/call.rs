@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::config::GatewayConfig;
 use crate::errors;
 use crate::host::{Owner, Route, Tenure};
+use crate::limits::{Exceeded, Slot};
 use crate::local::LocalRoom;
 use crate::rooms::Rooms;
 use crate::router::route_after;
@@ -194,6 +195,21 @@ impl Rooms {
             }
         };
         timeout_at(deadline.reply, attempts).await.unwrap_or_else(|_| Err(errors::timed_out().into()))
+    }
+
+    /// Waits until `deadline` for the room's owner, and then for a slot. `None`: there is no owner, and the request fails by itself.
+    pub(crate) async fn admit_read(
+        &self,
+        room: &RoomName,
+        deadline: Instant,
+    ) -> Result<Option<Slot>, Exceeded> {
+        let shard = self.router.find(room).await.shard;
+        let owner = match self.host.wait_route(shard, None, deadline).await {
+            Route::Owned(_) => self.host.identity().node,
+            Route::Elsewhere(owner) => owner.node,
+            Route::Electing(_) => return Ok(None),
+        };
+        self.admission.read(owner).await.map(Some)
     }
 
     /// Waits for another node, unless it is silent or the room has had a newer owner for a while.

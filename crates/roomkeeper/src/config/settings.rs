@@ -195,7 +195,7 @@ const GATEWAY: &[(&str, Kind, &str)] = &[
         "max_concurrent_reads",
         Kind::Number,
         "Maximum number of joins, watches and reads that this node's clients have in progress at each owner. Sixteen times as many \
-         wait for up to 2 s; further ones are refused with a retry delay. Raise it if nodes are far apart.",
+         wait for up to 2 s; further ones are refused with a retry delay. While requests are slow, as few as an eighth run.",
     ),
     (
         "max_concurrent_lists",

@@ -2,30 +2,35 @@
 //!
 //! After a failure, thousands of them arrive at once. Started together, they would delay publishes, deliveries and the links between
 //! nodes until those time out, which causes more joins. So a few run, some wait, and the rest are told when to come back.
+//!
+//! No fixed number suits every machine. A queue begins with an eighth of its slots. It gains one for each quick request that had to
+//! wait, and loses one for each slow request.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use roomkeeper_types::{NodeId, RoomName};
-use tokio::sync::{Semaphore, oneshot};
+use roomkeeper_types::NodeId;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, timeout};
 
 use super::{Bound, Exceeded};
 use crate::config::GatewayConfig;
-use crate::host::Route;
 use crate::metrics::{Limit, Limited};
-use crate::rooms::Rooms;
 
-/// Requests that may wait, for each one that may run.
+/// A queue has at least this part of its most slots.
+const SLOTS_MIN_PART: u32 = 8;
+/// Well below the time in which nodes must answer each other, and above two of the longest round trips.
+const QUICK_MAX: Duration = Duration::from_millis(500);
+/// Requests that may wait, for each slot that the queue can have.
 const QUEUED_PER_SLOT: usize = 16;
 const WAIT_MAX: Duration = Duration::from_secs(2);
 /// A slot is freed after this long, even if its request has no reply. That request waits for an election, a disk or a stalled client,
 /// and must not keep other requests from the CPU.
 const SLOT_TIME_MAX: Duration = Duration::from_secs(1);
-/// Refused requests are asked to return this far apart, after one to three times the shortest delay.
-const RETRY_SPACING: Duration = Duration::from_millis(1);
+/// Refused requests are asked to return this far apart per slot, after one to three times the shortest delay.
+const RETRY_SPACING: Duration = Duration::from_millis(100);
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(500);
 const RETRY_BACKLOG_MAX: Duration = Duration::from_secs(30);
 
@@ -38,7 +43,7 @@ pub(crate) struct Admission {
     /// One for each owner, so that a slow owner delays only its own rooms.
     reads: Mutex<HashMap<NodeId, Arc<Queue>>>,
     reads_max: u32,
-    lists: Queue,
+    lists: Arc<Queue>,
     limited: Limited,
 }
 
@@ -55,7 +60,7 @@ impl Admission {
 
     /// Admits a join or a read of a room that `owner` owns.
     pub(crate) async fn read(&self, owner: NodeId) -> Result<Slot, Exceeded> {
-        let new_queue = || Arc::new(Queue::new(READS, self.reads_max));
+        let new_queue = || Queue::new(READS, self.reads_max);
         let queue = self.reads.lock().entry(owner).or_insert_with(new_queue).clone();
         queue.enter().await.ok_or_else(|| self.refuse(&queue))
     }
@@ -67,63 +72,68 @@ impl Admission {
 
     fn refuse(&self, queue: &Queue) -> Exceeded {
         self.limited.of(queue.bound.kind).inc();
-        Exceeded { bound: queue.bound, most: queue.running_max, wait: Some(queue.next_retry_delay()) }
-    }
-}
-
-impl Rooms {
-    /// Waits until `deadline` for the room's owner, and then for a slot. `None`: there is no owner, and the request fails by itself.
-    pub(crate) async fn admit_read(
-        &self,
-        room: &RoomName,
-        deadline: Instant,
-    ) -> Result<Option<Slot>, Exceeded> {
-        let shard = self.router.find(room).await.shard;
-        let owner = match self.host.wait_route(shard, None, deadline).await {
-            Route::Owned(_) => self.host.identity().node,
-            Route::Elsewhere(owner) => owner.node,
-            Route::Electing(_) => return Ok(None),
-        };
-        self.admission.read(owner).await.map(Some)
+        let most = *queue.slots.lock();
+        Exceeded { bound: queue.bound, most, wait: Some(queue.next_retry_delay()) }
     }
 }
 
 struct Queue {
     bound: Bound,
-    running_max: u32,
-    running: Arc<Semaphore>,
+    /// The permits of `free` and those in use.
+    slots: Mutex<u32>,
+    slots_min: u32,
+    slots_max: u32,
+    free: Arc<Semaphore>,
     waiting: Semaphore,
     /// The end of the backlog of refused requests.
     retries_until: Mutex<Instant>,
 }
 
 impl Queue {
-    fn new(bound: Bound, running_max: u32) -> Self {
-        Self {
+    fn new(bound: Bound, slots_max: u32) -> Arc<Self> {
+        let slots_min = slots_max.div_ceil(SLOTS_MIN_PART);
+        Arc::new(Self {
             bound,
-            running_max,
-            running: Arc::new(Semaphore::new(running_max as usize)),
-            waiting: Semaphore::new(running_max as usize * QUEUED_PER_SLOT),
+            slots: Mutex::new(slots_min),
+            slots_min,
+            slots_max,
+            free: Arc::new(Semaphore::new(slots_min as usize)),
+            waiting: Semaphore::new(slots_max as usize * QUEUED_PER_SLOT),
             retries_until: Mutex::new(Instant::now()),
-        }
+        })
     }
 
-    async fn enter(&self) -> Option<Slot> {
+    async fn enter(self: &Arc<Self>) -> Option<Slot> {
         let _waiting = self.waiting.try_acquire().ok()?;
-        let permit = timeout(WAIT_MAX, self.running.clone().acquire_owned()).await.ok()?.ok()?;
+        let had_to_wait = self.free.available_permits() == 0;
+        let permit = timeout(WAIT_MAX, self.free.clone().acquire_owned()).await.ok()?.ok()?;
         let (running, ended) = oneshot::channel();
+        let began = Instant::now();
+        let queue = self.clone();
         tokio::spawn(async move {
             timeout(SLOT_TIME_MAX, ended).await.ok();
-            drop(permit);
+            queue.release(permit, began.elapsed(), had_to_wait);
         });
         Some(Slot { _running: running })
+    }
+
+    fn release(&self, permit: OwnedSemaphorePermit, took: Duration, had_to_wait: bool) {
+        let mut slots = self.slots.lock();
+        if took > QUICK_MAX && *slots > self.slots_min {
+            *slots -= 1;
+            permit.forget();
+        } else if took <= QUICK_MAX && had_to_wait && *slots < self.slots_max {
+            *slots += 1;
+            self.free.add_permits(1);
+        }
     }
 
     /// Includes jitter, because released SDKs wait for exactly the delay that they are told.
     fn next_retry_delay(&self) -> Duration {
         let now = Instant::now();
+        let spacing = RETRY_SPACING / *self.slots.lock();
         let mut until = self.retries_until.lock();
-        let backlog = (*until - now + RETRY_SPACING).min(RETRY_BACKLOG_MAX);
+        let backlog = (*until - now + spacing).min(RETRY_BACKLOG_MAX);
         *until = now + backlog;
         backlog + RETRY_DELAY_MIN.mul_f64(rand::random_range(1.0..3.0))
     }
@@ -152,9 +162,23 @@ mod tests {
         assert!(waiting.iter_mut().all(|read| read.now_or_never().is_none()));
         let refused =
             |_| admission.read(OWNER).now_or_never().unwrap().err().unwrap().wait.unwrap().as_secs();
-        let delays: Vec<_> = (0..40_000).map(refused).collect();
-        assert!(matches!((delays[0], delays[10_000], delays[39_999]), (0..=1, 10..=11, 30..=31)));
+        let delays: Vec<_> = (0..400).map(refused).collect();
+        assert!(matches!((delays[0], delays[100], delays[399]), (0..=1, 10..=11, 30..=31)));
         assert!(admission.read(NodeId(2)).now_or_never().unwrap().is_ok(), "another owner's queue is free");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slots_grow_while_requests_are_quick_and_shrink_when_they_are_slow() {
+        let queue = Queue::new(READS, 64);
+        for (requests, ms, slots) in [(8, 10, 8), (500, 10, 64), (64, 600, 8)] {
+            let request = async |_| {
+                let _slot = queue.enter().await.unwrap();
+                tokio::time::sleep(Duration::from_millis(ms)).await;
+            };
+            futures::future::join_all((0..requests).map(request)).await;
+            tokio::time::sleep(SLOT_TIME_MAX).await;
+            assert_eq!(queue.free.available_permits(), slots);
+        }
     }
 
     #[tokio::test(start_paused = true)]
