@@ -71,8 +71,8 @@ fn slow_follower_is_reported_and_a_stalled_one_loses_its_pin() {
     let mut leader = Leader::new();
     leader.after(1, 500, 100);
     leader.after(1, 600, 200);
-    leader.after(60, 2_000, 900);
-    assert_eq!((leader.pin(), leader.obstacle()), (Some(900), Some(TransferObstacle::TooSlow)));
+    leader.after(60, 2_000, 500);
+    assert_eq!((leader.pin(), leader.obstacle()), (Some(500), Some(TransferObstacle::TooSlow)));
     leader.after(60, 2_100, 1_900);
     assert_eq!(leader.obstacle(), None);
     leader.after(60, 2_200, 1_900);

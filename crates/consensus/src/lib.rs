@@ -26,6 +26,8 @@ mod scrub;
 mod scrub_marks;
 mod seed;
 mod snapshot;
+mod snapshot_receiver;
+mod snapshot_sender;
 #[cfg(test)]
 mod suite_test;
 mod timers;

@@ -20,7 +20,8 @@ use tokio::sync::watch;
 use crate::followers::SharedFollowers;
 use crate::peer::{CatchUpBudget, Lane, Link, Links, PeerError};
 use crate::raft_types::{Home, Types, Vote};
-use crate::snapshot::{SnapshotData, SnapshotSender};
+use crate::snapshot::SnapshotData;
+use crate::snapshot_sender::SnapshotSender;
 use crate::wire::{self, Body};
 use crate::{GroupId, LogRoom, Member, append};
 

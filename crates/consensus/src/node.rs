@@ -28,7 +28,7 @@ use crate::peer::{
 };
 use crate::registry::{Local, Registry};
 use crate::removal;
-use crate::snapshot::SnapshotReceiver;
+use crate::snapshot_receiver::SnapshotReceiver;
 use crate::wire::{Body, pb};
 use crate::write_retry::WriteRetry;
 use crate::{DurablePosition, Group, GroupError, GroupId, Inspection, Member, Running};

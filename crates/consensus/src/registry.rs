@@ -15,7 +15,7 @@ use crate::followers::SharedFollowers;
 use crate::heartbeats::LeaderContact;
 use crate::machine::MachineAdapter;
 use crate::raft_types::{Types, position};
-use crate::snapshot::SnapshotReceiver;
+use crate::snapshot_receiver::SnapshotReceiver;
 use crate::{DurablePosition, GroupId, Members};
 
 /// A replica that runs here.

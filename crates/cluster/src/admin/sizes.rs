@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use roomkeeper_room::row::RoomRow;
 use roomkeeper_room::{Rows, RowsError, keys};
-use roomkeeper_types::{LifeId, RoomName, ShardId};
-use serde::{Deserialize, Serialize};
+use roomkeeper_types::{LifeId, ShardId};
 use tokio::time::{Instant, timeout};
 
 use crate::node::{Node, Shared};
 use crate::peer::message::{Answer, Request};
+use crate::peer::payload::{LargestRooms, RoomSize};
 use crate::router::Route;
 
 /// Rooms that an owner scans for one page.
@@ -22,30 +22,6 @@ const OWNER_TIMEOUT: Duration = Duration::from_secs(1);
 const PAGE_TIMEOUT: Duration = Duration::from_secs(8);
 /// One call starts no further page after this time.
 const CALL_TIME: Duration = Duration::from_secs(2);
-
-/// What a room stores.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RoomSize {
-    /// The room.
-    pub room: RoomName,
-    /// The shard that holds it.
-    pub shard: ShardId,
-    /// Messages kept.
-    pub messages: u64,
-    /// Bytes of their data, and of the rows of the room's app.
-    pub bytes: u64,
-}
-
-/// The largest rooms in a part of the cluster.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LargestRooms {
-    /// The largest first, then by name.
-    pub rooms: Vec<RoomSize>,
-    /// Why rooms are missing: one line for each shard that could not be read.
-    pub errors: Vec<String>,
-    /// Where the next part begins, unless this is the last one. Lives sort by their shard first.
-    pub next: Option<LifeId>,
-}
 
 impl LargestRooms {
     /// The most rooms that one result lists.

@@ -103,7 +103,7 @@ impl Space {
     }
 
     /// Whether bytes are short, as opposed to file descriptors.
-    pub(super) fn is_below_reserve(&self) -> bool {
+    pub(crate) fn is_below_reserve(&self) -> bool {
         self.full.load(Ordering::Acquire)
     }
 
@@ -124,12 +124,12 @@ impl Space {
 }
 
 /// The reserve of a disk with `total` bytes.
-pub(super) fn reserve_of(tuning: &Tuning, total: u64) -> u64 {
+pub(crate) fn reserve_of(tuning: &Tuning, total: u64) -> u64 {
     tuning.disk_reserve.max(total / PART)
 }
 
 /// Bytes that are free for this process, and bytes of the whole file system. Blocks.
-pub(super) fn free_and_total(path: &Path) -> io::Result<(u64, u64)> {
+pub(crate) fn free_and_total(path: &Path) -> io::Result<(u64, u64)> {
     let found = statvfs(path)?;
     let unit = found.fragment_size();
     Ok((found.blocks_available().saturating_mul(unit), found.blocks().saturating_mul(unit)))

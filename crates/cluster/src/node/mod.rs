@@ -13,6 +13,7 @@ pub(crate) mod meta_replica;
 pub(crate) mod meter;
 pub(crate) mod monitor;
 mod probes;
+pub(crate) mod reclaim;
 pub(crate) mod records;
 pub(crate) mod relay_key;
 pub(crate) mod relays;

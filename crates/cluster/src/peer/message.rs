@@ -14,9 +14,9 @@ use roomkeeper_meta::{
 use roomkeeper_types::{AppName, AppVersion, ClusterId, Epoch, LifeId, NodeId, ReplicaId, ShardId};
 use serde::{Deserialize, Serialize};
 
-use crate::admin::sizes::LargestRooms;
 use crate::peer::payload::{
-    Accusation, Found, LocateRequest, LoggedMembers, Operation, RememberedPositions, UrlCheck, Version,
+    Accusation, Found, LargestRooms, LocateRequest, LoggedMembers, Operation, RememberedPositions, UrlCheck,
+    Version,
 };
 
 const VERSION: u8 = 1;

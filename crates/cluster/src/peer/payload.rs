@@ -5,7 +5,7 @@ use roomkeeper_consensus::{DurablePosition, GroupId, Members};
 pub(crate) use roomkeeper_datadir::RememberedPositions;
 use roomkeeper_meta::ProofKey;
 pub(crate) use roomkeeper_protocol::admin::NodeVersion as Version;
-use roomkeeper_types::{ClusterId, LogPosition, NodeId, ReplicaId, RoomName};
+use roomkeeper_types::{ClusterId, LifeId, LogPosition, NodeId, ReplicaId, RoomName, ShardId};
 use serde::{Deserialize, Serialize};
 
 /// What an operator wants of the cluster.
@@ -125,4 +125,28 @@ pub(crate) struct NodeInfo {
     /// `None` while it joins or founds its cluster, and so is `node`.
     pub(crate) cluster: Option<ClusterId>,
     pub(crate) node: Option<NodeId>,
+}
+
+/// What a room stores.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RoomSize {
+    /// The room.
+    pub room: RoomName,
+    /// The shard that holds it.
+    pub shard: ShardId,
+    /// Messages kept.
+    pub messages: u64,
+    /// Bytes of their data, and of the rows of the room's app.
+    pub bytes: u64,
+}
+
+/// The largest rooms in a part of the cluster.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LargestRooms {
+    /// The largest first, then by name.
+    pub rooms: Vec<RoomSize>,
+    /// Why rooms are missing: one line for each shard that could not be read.
+    pub errors: Vec<String>,
+    /// Where the next part begins, unless this is the last one. Lives sort by their shard first.
+    pub next: Option<LifeId>,
 }

@@ -88,7 +88,7 @@ async fn stream_that_ends_answers_what_is_under_way() {
         synced: Default::default(),
         contact: Default::default(),
         followers: Arc::default(),
-        snapshots: crate::snapshot::SnapshotReceiver::new(dir.path().into()),
+        snapshots: crate::snapshot_receiver::SnapshotReceiver::new(dir.path().into()),
     };
 
     // The log is empty, so that the first request conflicts and ends the stream.

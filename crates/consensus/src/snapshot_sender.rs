@@ -14,11 +14,11 @@ use tokio::io::AsyncReadExt;
 use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::time::{Instant, sleep};
 
-use super::{TempFiles, export};
 use crate::followers::{STALL_MAX, SnapshotProgress};
 use crate::network::Target;
 use crate::peer::PeerError;
 use crate::raft_types::{SnapshotMeta, Vote};
+use crate::snapshot::{TempFiles, export};
 use crate::wire::{self, Body, pb};
 use crate::{GroupId, LogRoom, disk_threads};
 

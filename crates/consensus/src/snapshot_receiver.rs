@@ -16,9 +16,9 @@ use tokio::io::AsyncWriteExt;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use super::{SnapshotData, TempFiles};
 use crate::machine::MachineAdapter;
 use crate::raft_types::{SnapshotMeta, Types, Vote};
+use crate::snapshot::{SnapshotData, TempFiles};
 use crate::wire::{self, pb};
 
 /// A download without a piece for this long was abandoned by its sender.
@@ -117,7 +117,7 @@ impl Download {
     async fn begin(scratch: &Path, head: &pb::Snapshot) -> io::Result<Self> {
         let (vote, meta) = wire::snapshot_head_in(head)?;
         let files = TempFiles::below(scratch);
-        tokio::fs::create_dir_all(&files.dir).await?;
+        tokio::fs::create_dir_all(files.dir()).await?;
         Ok(Self { vote, meta, files, open: None, received_bytes: 0, last_piece_at: Instant::now() })
     }
 
@@ -132,9 +132,7 @@ impl Download {
             Some((number, file)) if *number == piece.file => file,
             _ => {
                 self.close().await?;
-                let path = self.files.dir.join(format!("{:06}.sst", piece.file));
-                let file = File::create_new(&path).await?;
-                self.files.files.files.push(path);
+                let file = File::create_new(self.files.add()).await?;
                 &mut self.open.insert((piece.file, file)).1
             }
         };

@@ -9,7 +9,7 @@ use roomkeeper_storage::{Reclaimed, ReplicaStore, Urgency};
 use roomkeeper_types::ReplicaId;
 use tokio::time::{Instant, sleep};
 
-use super::space::{free_and_total, reserve_of};
+use crate::disk::space::{free_and_total, reserve_of};
 use crate::node::Shared;
 
 /// Between two checks whether a pass over the replicas is due.

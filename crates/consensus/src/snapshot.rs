@@ -3,9 +3,6 @@
 //! The files may therefore be newer than the snapshot that Raft asked for, and state their own position. The receiver skips entries
 //! that it has already applied.
 
-mod receive;
-mod send;
-
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,9 +12,6 @@ use roomkeeper_storage::{ReplicaStore, SnapshotFiles};
 use crate::disk_threads;
 use crate::machine::snapshot_meta;
 use crate::raft_types::SnapshotMeta;
-
-pub(crate) use receive::SnapshotReceiver;
-pub(crate) use send::SnapshotSender;
 
 /// What openraft passes around as a snapshot's data.
 #[derive(Debug)]
@@ -37,10 +31,21 @@ pub(crate) struct TempFiles {
 
 impl TempFiles {
     /// No files yet, in a folder below `scratch` that no other transfer of this process uses.
-    fn below(scratch: &Path) -> Self {
+    pub(crate) fn below(scratch: &Path) -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let dir = scratch.join(format!("transfer-{}", NEXT.fetch_add(1, Ordering::Relaxed)));
         Self { dir, files: SnapshotFiles { files: Vec::new() } }
+    }
+
+    pub(crate) fn dir(&self) -> &Path {
+        &self.dir
+    }
+
+    /// Adds the next file, and returns the path at which to create it.
+    pub(crate) fn add(&mut self) -> PathBuf {
+        let path = self.dir.join(format!("{:06}.sst", self.files.files.len()));
+        self.files.files.push(path.clone());
+        path
     }
 
     pub(crate) fn files(&self) -> &SnapshotFiles {
