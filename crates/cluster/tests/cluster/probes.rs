@@ -53,8 +53,11 @@ async fn until_only_routable(sites: &[Site], reason: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shard_without_owner_leaves_nodes_routable_unless_they_are_cut_off() {
     let mut sites = start(5).await;
-    let replicas = sites[0].node().map().shards.remove(0).replicas;
-    stop(&mut sites, |node| replicas[..2].iter().any(|replica| replica.node == node)).await;
+    let shard = sites[0].node().map().shards.remove(0);
+    // The owner stops last. A successor without a quorum would still pass for the owner at other nodes.
+    let follower = shard.replicas.iter().find(|replica| Some(replica.node) != shard.owner).unwrap().node;
+    stop(&mut sites, |node| node == follower).await;
+    stop(&mut sites, |node| Some(node) == shard.owner).await;
     until_only_routable(&sites, "no owner").await;
 
     sites[0].stop().await;

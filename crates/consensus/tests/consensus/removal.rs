@@ -131,8 +131,7 @@ async fn removals_killed_anywhere_are_finished_at_the_next_start() {
         let cluster = Cluster::new();
         cluster.start_in(dir, 1, 1).await.stop().await;
 
-        let log = LogEngine::open(&dir.join("log")).unwrap();
-        let data = DataStore::open(&dir.join("data")).unwrap();
+        let (log, data) = crate::support::open_databases(dir).await;
         let (logs, stores) = (log.replicas().unwrap(), data.replicas());
         let tombstones = data.tombstones().unwrap();
         for replica in REPLICAS {

@@ -53,7 +53,7 @@ async fn every_publish_in_flight_names_the_full_disk_and_succeeds_later() {
 async fn http_names_the_full_disk_at_any_node() {
     let (cluster, owner, other) = two_nodes().await;
     cluster.set_log(cluster.shard_of("a"), Log::DiskFull);
-    for node in [owner, other] {
+    for node in [&owner, &other] {
         let body = json!({ "messages": [{ "id": uuid(), "data": 1 }] });
         assert_disk_full(&node.rest().post("/v1/rooms/a/messages?route=proxy", body).await.body);
     }

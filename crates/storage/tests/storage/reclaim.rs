@@ -6,8 +6,8 @@ use std::path::Path;
 use roomkeeper_room::keys::{self, APP_TABLE, MESSAGE_TABLE};
 use roomkeeper_room::row::RoomRow;
 use roomkeeper_room::{RoomOptions, Rows, Write};
-use roomkeeper_storage::{Extent, Reclaimed, ReplicaStore, Urgency};
-use roomkeeper_types::{Offset, Timestamp};
+use roomkeeper_storage::{DataStore, Extent, Reclaimed, ReplicaStore, Urgency};
+use roomkeeper_types::{Offset, ReplicaId, Timestamp};
 
 use crate::support::{files, life, message, noise, open_with_small_tables, put, write};
 
@@ -82,7 +82,8 @@ fn trimmed_messages_among_live_rooms_free_their_space_after_a_restart() {
 #[test]
 fn compaction_waits_until_its_live_rows_fit() {
     let dir = tempfile::tempdir().unwrap();
-    let store = open_with_small_tables(dir.path());
+    // With small tables, RocksDB would begin a compaction by itself.
+    let store = DataStore::open(dir.path()).unwrap().replica(ReplicaId(1)).unwrap();
     fill(&store, 0..1, 128, 32 << 10);
     trim(&store, 0, 97);
     let Reclaimed::NeedsSpace { bytes } = reclaim(&store, Urgency::DiskFull, MIB / 2) else {

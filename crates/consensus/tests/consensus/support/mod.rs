@@ -18,7 +18,6 @@ use roomkeeper_consensus::{
     ProposeError, Reply, Role, Run, Settings, Timing, mark_for_scrub,
 };
 use roomkeeper_net::Credentials;
-use roomkeeper_room::garbage::single;
 use roomkeeper_room::{RowsError, Write};
 use roomkeeper_storage::{DataStore, Extent, LogEngine, ReplicaStore};
 use roomkeeper_tls::Stream;
@@ -69,11 +68,7 @@ impl Machine for Counters {
             };
             if let Some(name) = name.strip_prefix(FORGET) {
                 removals.push(Write::Delete(key(name)));
-                removals.extend(mark_for_scrub(
-                    store,
-                    entry.at.index,
-                    Extent::Ranges(vec![single(&key(name))]),
-                )?);
+                removals.extend(mark_for_scrub(store, entry.at.index, Extent::All)?);
                 replies.push(Reply::None);
                 continue;
             }
@@ -194,8 +189,7 @@ impl Cluster {
     pub(crate) async fn try_start(&self, dir: &Path, node: u32, replica: u64) -> Result<TestNode, OpenError> {
         let member = Member { replica: ReplicaId(replica), node: NodeId(node) };
         std::fs::create_dir_all(dir).unwrap();
-        let log = LogEngine::open(&dir.join("log")).unwrap();
-        let data = DataStore::open(&dir.join("data")).unwrap();
+        let (log, data) = open_databases(dir).await;
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         self.directory.addresses.write().insert(member.node, address);
@@ -242,6 +236,17 @@ impl TestNode {
         self.consensus.shutdown().await;
         self.serving.await.unwrap();
     }
+}
+
+/// Waits until the last tasks of a stopped node have closed its databases, and opens them.
+pub(crate) async fn open_databases(dir: &Path) -> (LogEngine, DataStore) {
+    fn unless_locked<T>(opened: Result<T, roomkeeper_storage::Error>) -> Option<T> {
+        let is_locked =
+            opened.as_ref().is_err_and(|error| error.to_string().contains("has opened it before"));
+        (!is_locked).then(|| opened.unwrap())
+    }
+    let log = eventually("the log's lock", || unless_locked(LogEngine::open(&dir.join("log")))).await;
+    (log, eventually("the rows' lock", || unless_locked(DataStore::open(&dir.join("data")))).await)
 }
 
 /// Begins a shard's group on three nodes, and makes it their `group` instead of meta.
