@@ -8,6 +8,7 @@ use roomkeeper_identity::forbidden;
 use roomkeeper_protocol::{Command, Error, ErrorCode, Publish};
 use roomkeeper_relay::{Failure, OwnerElsewhere, RelayError, Relayed};
 use roomkeeper_types::RoomName;
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::config::GatewayConfig;
@@ -151,7 +152,7 @@ impl Rooms {
         let Call { room: name, deadline, is_relayed, is_repeatable, is_read, mut stale } = call;
         let attempts = async {
             let _slot = match is_read && !is_relayed {
-                true => Box::pin(self.admit_read(name, deadline.owner)).await.map_err(Error::from)?,
+                true => Box::pin(self.admit_read(name, None, deadline.owner)).await.map_err(Error::from)?,
                 false => None,
             };
             let mut attempt = Attempt { may_be_done: false };
@@ -201,6 +202,7 @@ impl Rooms {
     pub(crate) async fn admit_read(
         &self,
         room: &RoomName,
+        socket_share: Option<&Semaphore>,
         deadline: Instant,
     ) -> Result<Option<Slot>, Exceeded> {
         let shard = self.router.find(room).await.shard;
@@ -209,7 +211,10 @@ impl Rooms {
             Route::Elsewhere(owner) => owner.node,
             Route::Electing(_) => return Ok(None),
         };
-        self.admission.read(owner).await.map(Some)
+        match socket_share {
+            Some(share) => self.admission.read_within(share, owner).await.map(Some),
+            None => self.admission.read(owner).await.map(Some),
+        }
     }
 
     /// Waits for another node, unless it is silent or the room has had a newer owner for a while.

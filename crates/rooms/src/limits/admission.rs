@@ -25,6 +25,8 @@ const SLOTS_MIN_PART: u32 = 8;
 const QUICK_MAX: Duration = Duration::from_millis(500);
 /// Requests that may wait, for each slot that the queue can have.
 const QUEUED_PER_SLOT: usize = 16;
+/// Requests of one socket that may be in the queues at once, so that a socket with many rooms leaves places to others.
+pub(crate) const QUEUED_PER_SOCKET: usize = 32;
 const WAIT_MAX: Duration = Duration::from_secs(2);
 /// A slot is freed after this long, even if its request has no reply. That request waits for an election, a disk or a stalled client,
 /// and must not keep other requests from the CPU.
@@ -63,6 +65,15 @@ impl Admission {
         let new_queue = || Queue::new(READS, self.reads_max);
         let queue = self.reads.lock().entry(owner).or_insert_with(new_queue).clone();
         queue.enter().await.ok_or_else(|| self.refuse(&queue))
+    }
+
+    /// The same for a socket, whose `share` has [`QUEUED_PER_SOCKET`] permits.
+    pub(crate) async fn read_within(&self, share: &Semaphore, owner: NodeId) -> Result<Slot, Exceeded> {
+        let Ok(_queued) = timeout(WAIT_MAX, share.acquire()).await else {
+            self.limited.of(READS.kind).inc();
+            return Err(Exceeded { bound: READS, most: self.reads_max, wait: Some(shortest_retry_delay()) });
+        };
+        self.read(owner).await
     }
 
     /// Admits a list of rooms.
@@ -128,15 +139,19 @@ impl Queue {
         }
     }
 
-    /// Includes jitter, because released SDKs wait for exactly the delay that they are told.
     fn next_retry_delay(&self) -> Duration {
         let now = Instant::now();
         let spacing = RETRY_SPACING / *self.slots.lock();
         let mut until = self.retries_until.lock();
         let backlog = (*until - now + spacing).min(RETRY_BACKLOG_MAX);
         *until = now + backlog;
-        backlog + RETRY_DELAY_MIN.mul_f64(rand::random_range(1.0..3.0))
+        backlog + shortest_retry_delay()
     }
+}
+
+/// Includes jitter, because released SDKs wait for exactly the delay that they are told.
+fn shortest_retry_delay() -> Duration {
+    RETRY_DELAY_MIN.mul_f64(rand::random_range(1.0..3.0))
 }
 
 #[cfg(test)]
@@ -179,6 +194,18 @@ mod tests {
             tokio::time::sleep(SLOT_TIME_MAX).await;
             assert_eq!(queue.free.available_permits(), slots);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn socket_with_many_requests_leaves_places_to_others() {
+        let admission = Admission::new(&GatewayConfig::default(), Limited::default());
+        let share = Semaphore::new(QUEUED_PER_SOCKET);
+        let mut reads: Vec<_> = (0..2_000)
+            .map(|_| Box::pin(tokio::task::unconstrained(admission.read_within(&share, OWNER))))
+            .collect();
+        let _running: Vec<_> =
+            reads.iter_mut().filter_map(|read| Some(read.now_or_never()?.unwrap())).collect();
+        assert!(admission.read(OWNER).now_or_never().is_none(), "it waits, and is not refused");
     }
 
     #[tokio::test(start_paused = true)]

@@ -26,7 +26,7 @@ use connections::UserConnections;
 use replies::Replies;
 use starts::Starts;
 
-pub(crate) use admission::{Admission, Slot};
+pub(crate) use admission::{Admission, QUEUED_PER_SOCKET, Slot};
 pub(crate) use backlog::{PublishAllowance, PublishBudget};
 pub(crate) use bucket::{Bucket, Rate};
 pub use connections::Peer;

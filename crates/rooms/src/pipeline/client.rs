@@ -25,7 +25,9 @@ use super::watches::{NewValue, Watches};
 use crate::app_runtime::ViewId;
 use crate::errors;
 use crate::fanout::{Ready, SharedPush};
-use crate::limits::{Charge, Exceeded, Meter, Peer, PublishAllowance, REPLY_BYTES, reply_size};
+use crate::limits::{
+    Charge, Exceeded, Meter, Peer, PublishAllowance, QUEUED_PER_SOCKET, REPLY_BYTES, reply_size,
+};
 use crate::metrics::{Asked, Limit};
 use crate::rooms::Rooms;
 use crate::subscription::{Grant, Subscription};
@@ -126,6 +128,8 @@ pub struct Client {
     out: UnboundedSender<Outgoing>,
     units: Arc<Semaphore>,
     publishes: PublishAllowance,
+    /// Its share of the queues for admission.
+    pub(super) queued_reads: Semaphore,
     meter: Meter,
     peer: Option<Peer>,
     subscriptions: AtomicU64,
@@ -161,6 +165,7 @@ impl Client {
             resumed: OnceLock::new(),
             out,
             units: Arc::new(Semaphore::new(UNITS_MAX as usize)),
+            queued_reads: Semaphore::new(QUEUED_PER_SOCKET),
             meter: Meter::default(),
             peer: setup.peer,
             subscriptions: AtomicU64::new(0),

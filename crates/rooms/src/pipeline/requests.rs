@@ -21,7 +21,12 @@ impl Pipeline {
         let deadline = Deadline::of_command(&self.client.rooms.config(), responder.taken());
         // A relaying node has admitted the command already, and a client that is leaving must not wait for the next owner.
         if needs_admission(&command) && !self.client.is_relay && self.leaving.is_none() {
-            match self.client.rooms.admit_read(&self.room, deadline.owner).await {
+            match self
+                .client
+                .rooms
+                .admit_read(&self.room, Some(&self.client.queued_reads), deadline.owner)
+                .await
+            {
                 Ok(slot) => responder.slot = slot,
                 Err(exceeded) => return responder.answer(Err(exceeded.into())),
             }
