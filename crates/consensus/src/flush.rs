@@ -56,6 +56,13 @@ pub struct LogRoom {
     pub spare: u64,
 }
 
+impl LogRoom {
+    /// Whether the disk has space for the files of a snapshot. Small ones may use the reserve, so that meta heals on a full disk.
+    pub(crate) fn fits_snapshot(self, bytes: u64) -> bool {
+        bytes <= self.spare.max(32 << 20)
+    }
+}
+
 impl Default for LogRoom {
     fn default() -> Self {
         Self { bytes: 4 << 30, is_short: false, spare: u64::MAX }

@@ -259,7 +259,7 @@ impl Consensus {
                 synced,
                 contact,
                 followers,
-                snapshots: SnapshotReceiver::new(self.scratch.clone()),
+                snapshots: SnapshotReceiver::new(self.scratch.clone(), self.log_room.subscribe()),
             };
             self.registry.insert(group, local);
             Ok(Group::new(group, replica, raft, store, applied_epoch))

@@ -143,11 +143,14 @@ impl Consensus {
         // In this order, so that the mark covers all entries up to `applied`.
         let (applied, store) = (Indexes::of(&local).applied, local.store.clone());
         let mark = disk_threads::run(move || read_mark(&store)).await?.map_err(io::Error::other)?;
+        if mark > handled {
+            // Before the purge, which ends a running transfer. Its files may be the reason for the lack, and for endless retries.
+            self.check_space(local.store.table_bytes()?)?;
+        }
         if let Some(upto) = mark.max(handled) {
             purge(&local, upto).await?;
         }
         if mark > handled {
-            self.check_space(local.store.table_bytes()?)?;
             let store = local.store.clone();
             let scrub = move || {
                 let extent = extent_after(&store.view().uncached(), handled).map_err(io::Error::other)?;

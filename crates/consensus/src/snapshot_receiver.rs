@@ -13,9 +13,10 @@ use openraft::alias::SnapshotOf;
 use roomkeeper_types::NodeId;
 use tokio::fs::File;
 use tokio::io::AsyncWriteExt;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
+use crate::LogRoom;
 use crate::machine::MachineAdapter;
 use crate::raft_types::{SnapshotMeta, Types, Vote};
 use crate::snapshot::{SnapshotData, TempFiles};
@@ -28,6 +29,7 @@ const IDLE_MAX: Duration = Duration::from_secs(120);
 #[derive(Clone)]
 pub(crate) struct SnapshotReceiver {
     scratch: Arc<Path>,
+    log_room: watch::Receiver<LogRoom>,
     latest: Arc<Latest>,
 }
 
@@ -55,8 +57,8 @@ struct Download {
 }
 
 impl SnapshotReceiver {
-    pub(crate) fn new(scratch: Arc<Path>) -> Self {
-        Self { scratch, latest: Arc::default() }
+    pub(crate) fn new(scratch: Arc<Path>, log_room: watch::Receiver<LogRoom>) -> Self {
+        Self { scratch, log_room, latest: Arc::default() }
     }
 
     /// Takes a piece. For the last one, returns the vote with which Raft answered the whole snapshot. An error deletes the files
@@ -71,7 +73,9 @@ impl SnapshotReceiver {
         let id = TransferId { sender, number: piece.transfer };
         let mut latest = self.latest.lock().await;
         let known = latest.take_if(|(known, _)| *known == id).map(|(_, state)| state);
-        if !has_room && !piece.last_piece {
+        let missing_bytes = piece.total_bytes.saturating_sub(piece.position.unwrap_or_default());
+        let fits = has_room && self.log_room.borrow().fits_snapshot(missing_bytes);
+        if !fits && !piece.last_piece {
             return Err(io::Error::new(io::ErrorKind::StorageFull, "the disk has no space for a snapshot"));
         }
         let state = match known {

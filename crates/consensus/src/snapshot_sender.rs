@@ -30,8 +30,6 @@ const INSTALL_BYTES_PER_SECOND_MIN: u64 = 1 << 20;
 const RESEND_PAUSE: Duration = Duration::from_millis(200);
 /// Before the files are exported again, or sent again from their beginning.
 const RESTART_PAUSE: Duration = Duration::from_secs(2);
-/// An export may take this much of the disk's reserve, so that small groups heal on a full disk.
-const RESERVE_BYTES_MAX: u64 = 32 << 20;
 
 /// Why an attempt has ended. openraft begins the next one.
 #[derive(Debug, thiserror::Error)]
@@ -73,7 +71,7 @@ impl SnapshotSender {
         self.target.ask(Body::Append(heartbeat), PIECE_TIMEOUT).await?;
 
         let bytes = store.table_bytes().map_err(io::Error::from)?;
-        if bytes > self.log_room.borrow().spare.saturating_add(RESERVE_BYTES_MAX) {
+        if !self.log_room.borrow().fits_snapshot(bytes) {
             drop(turn);
             note(&self.target, SnapshotProgress::NoSpace);
             sleep(RESTART_PAUSE).await;
@@ -84,15 +82,26 @@ impl SnapshotSender {
         let turns = self.target.budget.snapshots.clone();
         let turn = turn.or_else(|| turns.clone().try_acquire_owned().ok());
         // A node needs meta before it opens any shard.
-        if turn.is_none() && self.target.group != GroupId::Meta {
+        let is_urgent = self.target.group == GroupId::Meta;
+        if turn.is_none() && !is_urgent {
             note(&self.target, SnapshotProgress::Queued);
             self.turn = turns.acquire_owned().await.ok();
             return Err(SendError::Outdated);
         }
 
         note(&self.target, SnapshotProgress::Exporting { base });
+        let only_export =
+            if is_urgent { None } else { Some(self.target.budget.export.clone().lock_owned().await) };
+        // The previous export may have taken the space.
+        if !self.log_room.borrow().fits_snapshot(bytes) {
+            return Err(SendError::NoSpace(bytes));
+        }
         let scratch = self.scratch.clone();
-        let (meta, files) = match disk_threads::run(move || export(&store, &scratch)).await.flatten() {
+        let exporting = disk_threads::run(move || {
+            let _only_export = only_export;
+            export(&store, &scratch)
+        });
+        let (meta, files) = match exporting.await.flatten() {
             Ok(exported) => exported,
             Err(error) => {
                 sleep(RESTART_PAUSE).await;
@@ -166,7 +175,7 @@ impl<'a> Upload<'a> {
 
     async fn send_files(&mut self, vote: &Vote, meta: &SnapshotMeta) -> Result<Vote, SendError> {
         let Self { target, base, files, total_bytes, .. } = *self;
-        let blank = pb::Snapshot { transfer: target.link.next_call(), ..Default::default() };
+        let blank = pb::Snapshot { transfer: target.link.next_call(), total_bytes, ..Default::default() };
         let mut head = blank.clone();
         wire::snapshot_head(&mut head, vote, meta)?;
         self.send_piece(head, PIECE_TIMEOUT).await?;

@@ -355,6 +355,8 @@ const SNAPSHOTS_MAX: usize = 2;
 pub(crate) struct CatchUpBudget {
     pub(crate) window: Arc<SendWindow>,
     pub(crate) snapshots: Arc<Semaphore>,
+    /// Held during an export. The same for all nodes, so that no two exports count on the same free space.
+    pub(crate) export: Arc<tokio::sync::Mutex<()>>,
 }
 
 /// The pipes of a node, made when first used.
@@ -362,6 +364,7 @@ pub(crate) struct Links {
     dialer: Arc<Dialer>,
     links: Mutex<HashMap<(NodeId, Lane), Arc<Link>>>,
     budgets: Mutex<HashMap<NodeId, CatchUpBudget>>,
+    export: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Links {
@@ -372,12 +375,15 @@ impl Links {
         stop: watch::Receiver<bool>,
     ) -> Self {
         let dialer = Arc::new(Dialer { identity, incarnations, handler, stop, runtime: Handle::current() });
-        Self { dialer, links: Mutex::default(), budgets: Mutex::default() }
+        Self { dialer, links: Mutex::default(), budgets: Mutex::default(), export: Arc::default() }
     }
 
     pub(crate) fn budget(&self, node: NodeId) -> CatchUpBudget {
-        let make =
-            || CatchUpBudget { window: Arc::default(), snapshots: Arc::new(Semaphore::new(SNAPSHOTS_MAX)) };
+        let make = || CatchUpBudget {
+            window: Arc::default(),
+            export: self.export.clone(),
+            snapshots: Arc::new(Semaphore::new(SNAPSHOTS_MAX)),
+        };
         self.budgets.lock().entry(node).or_insert_with(make).clone()
     }
 

@@ -88,7 +88,10 @@ async fn stream_that_ends_answers_what_is_under_way() {
         synced: Default::default(),
         contact: Default::default(),
         followers: Arc::default(),
-        snapshots: crate::snapshot_receiver::SnapshotReceiver::new(dir.path().into()),
+        snapshots: crate::snapshot_receiver::SnapshotReceiver::new(
+            dir.path().into(),
+            watch::Sender::default().subscribe(),
+        ),
     };
 
     // The log is empty, so that the first request conflicts and ends the stream.

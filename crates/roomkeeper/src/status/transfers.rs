@@ -41,7 +41,7 @@ pub(crate) fn diagnose_transfer(transfer: &Transfer) -> Option<Finding> {
             format!("Check that {to} runs, is reachable and has disk space. The log of {from} has the error.")
         }
         TransferObstacle::Repeating => format!(
-            "The log of {from} says why each one ended. {from} needs disk space for all writes during a transfer, and \
+            "The log of {from} says why each one ended. Both nodes need disk space for a copy of the shard, and \
              disk.scrub_interval must be longer than a transfer."
         ),
         TransferObstacle::TooSlow => {
