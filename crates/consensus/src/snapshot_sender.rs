@@ -162,6 +162,10 @@ impl<'a> Upload<'a> {
         let group = self.target.group;
         let replica = self.target.member.replica;
         tracing::info!(%group, %replica, bytes = self.total_bytes, log_index = self.base, "sending a snapshot");
+        note(
+            self.target,
+            SnapshotProgress::Sending { base: self.base, sent_bytes: 0, total_bytes: self.total_bytes },
+        );
         loop {
             match self.send_files(vote, meta).await {
                 Err(SendError::Peer(error)) if self.furthest_at.elapsed() < STALL_MAX => {

@@ -89,7 +89,7 @@ impl FromStr for Size {
         let (number, unit) = known.unwrap_or((text, 1));
         let bytes = number.parse::<u64>().ok().and_then(|number| number.checked_mul(unit));
         bytes.map(Self).ok_or_else(|| {
-            format!("'{text}' is not a size: write bytes, or a number with KiB, MiB, GiB or TiB")
+            format!("'{text}' is not a size: write bytes, or a whole number with KiB, MiB, GiB or TiB")
         })
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use roomkeeper_client::types::{ClusterId, Epoch, NodeId, ReplicaId, ShardId, Transfer};
+use roomkeeper_client::types::{ClusterId, Epoch, NodeId, ReplicaId, ShardId, Transfer, TransferPhase};
 use roomkeeper_client::{ClusterMap, NodeLoad, NodeVersion, ShardEntry};
 use serde::Serialize;
 
@@ -142,8 +142,12 @@ impl Picture {
                 entries.entry(shard.shard).or_default().push((*who, shard));
             }
         }
-        let shards: Vec<ShardState> =
+        let mut shards: Vec<ShardState> =
             entries.values().filter_map(|said| judge_shard(said, &answers)).collect();
+        let answered = views.iter().filter(|view| view.map.is_ok());
+        let mut transfers: Vec<Transfer> = answered.flat_map(|view| view.transfers.clone()).collect();
+        transfers.sort_by_key(|transfer| (transfer.shard, transfer.to));
+        shards.iter_mut().for_each(|shard| shard.note_transfers(&transfers));
         let nodes: Vec<NodeState> = views.iter().map(|view| judge_node(view, &maps, &shards)).collect();
         // Nodes of 324a01a do not name the leader, but are ready only if there is one.
         let meta_has_majority =
@@ -151,9 +155,6 @@ impl Picture {
         let whole = nodes.iter().all(|node| node.ready && node.warnings.is_empty())
             && shards.iter().all(|shard| shard.problems.is_empty());
         let is_served = meta_has_majority && shards.iter().all(ShardState::is_served);
-        let answered = views.iter().filter(|view| view.map.is_ok());
-        let mut transfers: Vec<Transfer> = answered.flat_map(|view| view.transfers.clone()).collect();
-        transfers.sort_by_key(|transfer| (transfer.shard, transfer.to));
         Self {
             status: match (is_served, whole) {
                 (false, _) => "down",
@@ -204,6 +205,17 @@ impl Picture {
 }
 
 impl ShardState {
+    /// A replica that needs a snapshot, or cannot catch up, is behind however few entries it lacks.
+    fn note_transfers(&mut self, transfers: &[Transfer]) {
+        if self.problems.is_empty() {
+            let own = transfers.iter().filter(|transfer| transfer.shard == Some(self.shard));
+            let behind = own
+                .filter(|transfer| transfer.phase != TransferPhase::Replaying || transfer.obstacle.is_some());
+            self.problems =
+                behind.map(|transfer| Problem::ReplicaBehind(transfer.to, transfer.entries_behind)).collect();
+        }
+    }
+
     /// It has an owner that answers.
     pub(super) fn is_served(&self) -> bool {
         let unserved = |problem: &Problem| {

@@ -330,3 +330,13 @@ fn upgrade_is_left_to_finish_when_all_nodes_read_a_newer_format() {
     assert_eq!(picture([runs(2, 3), runs(2, 4)]).format_to_finish(), Some(3));
     assert_eq!(picture([runs(3, 3), runs(3, 4)]).format_to_finish(), None);
 }
+
+#[test]
+fn replica_that_waits_for_a_snapshot_degrades_the_cluster_although_its_lag_is_small() {
+    for (phase, status) in [(TransferPhase::Sending, "degraded"), (TransferPhase::Replaying, "healthy")] {
+        let mut views = [1, 2, 3].map(|id| view(id, map(ALL, Some(1), 4, EVEN)));
+        views[0].transfers =
+            vec![Transfer { shard: Some(ShardId(0)), to: NodeId(2), phase, ..Transfer::default() }];
+        assert_eq!(Picture::of(&views).status, status);
+    }
+}

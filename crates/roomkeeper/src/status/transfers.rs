@@ -38,7 +38,7 @@ pub(crate) fn diagnose_transfer(transfer: &Transfer) -> Option<Finding> {
     let advice = match obstacle {
         TransferObstacle::NoSpace => format!("Free as much space on {from} as the shard takes."),
         TransferObstacle::Stalled => {
-            format!("Check that {to} runs, is reachable and has disk space. The log of {from} has the error.")
+            format!("Check that {to} runs, is reachable and has disk space for a copy of the shard.")
         }
         TransferObstacle::Repeating => format!(
             "The log of {from} says why each one ended. Both nodes need disk space for a copy of the shard, and \
