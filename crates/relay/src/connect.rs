@@ -24,6 +24,8 @@ pub struct PeerAddress {
     pub address: String,
     /// Whether the node may run a release of format 2.
     pub may_be_format_2: bool,
+    /// Whether the node answers pings there.
+    pub answers_pings: bool,
 }
 
 /// Finds a node's peer port. `None`: the node is reached at its client URL.
@@ -45,7 +47,7 @@ impl Connector {
     /// # Errors
     /// There is no free slot or no connection, or the node is not who it should be: [`roomkeeper_tls::explain`] tells.
     pub(super) async fn connect(&self, node: NodeId, url: &Uri) -> io::Result<roomkeeper_net::Connection> {
-        if let Some(PeerAddress { address, may_be_format_2 }) = (self.directory)(node) {
+        if let Some(PeerAddress { address, may_be_format_2, .. }) = (self.directory)(node) {
             match self.connections.connect_to_node(&address).await? {
                 Some(connection) => return Ok(connection),
                 None if may_be_format_2 => {}

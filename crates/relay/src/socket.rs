@@ -20,6 +20,7 @@ use roomkeeper_net::Progress;
 use roomkeeper_protocol::{
     Codec, Command, CommandId, CommandKind, Error, ErrorCode, Frame, Hello, Push, Reply, Request, ServerFrame,
 };
+use roomkeeper_types::NodeId;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::Instant;
 use tokio_tungstenite::tungstenite::Message;
@@ -28,6 +29,7 @@ use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::{WebSocketStream, client_async_with_config, tungstenite};
 use tokio_util::sync::CancellationToken;
 
+use super::connect::Directory;
 use super::http::{Peers, RelayError, Relayed, reason};
 
 /// Most commands that wait to be written.
@@ -38,6 +40,8 @@ const PONG_EVERY: Duration = Duration::from_secs(3);
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 /// A node is given up after this many checks without a sign of life.
 const SILENT_CHECKS_MAX: u32 = 3;
+/// The same for a node that answers pings. It is only busy, and giving it up would add the joins of all clients to its load.
+const BUSY_CHECKS_MAX: u32 = 20;
 
 /// Called once, with a command's reply.
 pub type Done = Box<dyn FnOnce(Result<Reply, Error>) + Send>;
@@ -101,6 +105,8 @@ impl RelaySocket {
         socket.tell(Command::Hello(hello));
         let task = Task {
             listener,
+            node: owner.node,
+            directory: peers.connector.directory.clone(),
             calls: Mutex::default(),
             opened: Instant::now(),
             ping: Notify::new(),
@@ -148,6 +154,8 @@ fn lost() -> Error {
 }
 
 struct Task<L> {
+    node: NodeId,
+    directory: Directory,
     listener: Arc<L>,
     /// Sent and not answered. Bounded by the sender: a client's units, or a link's rooms.
     calls: Mutex<HashMap<CommandId, Sent>>,
@@ -241,7 +249,8 @@ impl<L: Listener> Task<L> {
                 continue;
             }
             silent = if progress.has_moved() { 0 } else { silent + 1 };
-            if silent > SILENT_CHECKS_MAX {
+            let answers_pings = || (self.directory)(self.node).is_some_and(|peer| peer.answers_pings);
+            if silent > BUSY_CHECKS_MAX || (silent > SILENT_CHECKS_MAX && !answers_pings()) {
                 return Ended::Silent;
             }
             self.ping.notify_one();

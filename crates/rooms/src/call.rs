@@ -151,8 +151,9 @@ impl Rooms {
     {
         let Call { room: name, deadline, is_relayed, is_repeatable, is_read, mut stale } = call;
         let attempts = async {
+            let mut deadline = deadline;
             let _slot = match is_read && !is_relayed {
-                true => Box::pin(self.admit_read(name, None, deadline.owner)).await.map_err(Error::from)?,
+                true => Box::pin(self.admit_read(name, None, &mut deadline)).await.map_err(Error::from)?,
                 false => None,
             };
             let mut attempt = Attempt { may_be_done: false };
@@ -199,22 +200,26 @@ impl Rooms {
     }
 
     /// Waits until `deadline` for the room's owner, and then for a slot. `None`: there is no owner, and the request fails by itself.
+    /// The time in the queue is added to the time for reaching the owner, so that no admitted request is wasted.
     pub(crate) async fn admit_read(
         &self,
         room: &RoomName,
         socket_share: Option<&Semaphore>,
-        deadline: Instant,
+        deadline: &mut Deadline,
     ) -> Result<Option<Slot>, Exceeded> {
         let shard = self.router.find(room).await.shard;
-        let owner = match self.host.wait_route(shard, None, deadline).await {
+        let owner = match self.host.wait_route(shard, None, deadline.owner).await {
             Route::Owned(_) => self.host.identity().node,
             Route::Elsewhere(owner) => owner.node,
             Route::Electing(_) => return Ok(None),
         };
-        match socket_share {
-            Some(share) => self.admission.read_within(share, owner).await.map(Some),
-            None => self.admission.read(owner).await.map(Some),
-        }
+        let queued = Instant::now();
+        let slot = match socket_share {
+            Some(share) => self.admission.read_within(share, owner).await?,
+            None => self.admission.read(owner).await?,
+        };
+        deadline.owner = deadline.reply.min(deadline.owner + queued.elapsed());
+        Ok(Some(slot))
     }
 
     /// Waits for another node, unless it is silent or the room has had a newer owner for a while.

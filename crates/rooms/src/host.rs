@@ -40,6 +40,11 @@ pub trait Host: Send + Sync + 'static {
         None
     }
 
+    /// Whether another node is known to answer this one's pings.
+    fn hears(&self, _node: NodeId) -> bool {
+        false
+    }
+
     /// Whether nodes of format 2 may be in the cluster.
     fn has_format_2(&self) -> bool {
         false
@@ -224,6 +229,10 @@ impl Host for cluster::Node {
 
     fn peer_address(&self, node: NodeId) -> Option<String> {
         self.peer_address(node)
+    }
+
+    fn hears(&self, node: NodeId) -> bool {
+        self.hears(node)
     }
 
     fn has_format_2(&self) -> bool {

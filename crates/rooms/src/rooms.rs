@@ -92,6 +92,7 @@ impl Rooms {
             Some(PeerAddress {
                 address: cluster.peer_address(node)?,
                 may_be_format_2: cluster.has_format_2(),
+                answers_pings: cluster.hears(node),
             })
         });
         let peers = Arc::new(Peers::new(node, directory, access.clone(), connections.clone(), tasks.clone()));

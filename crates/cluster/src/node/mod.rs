@@ -148,6 +148,12 @@ impl Node {
         self.shared.contacts.address(node)
     }
 
+    /// Whether another node answers this one's pings.
+    #[must_use]
+    pub fn hears(&self, node: NodeId) -> bool {
+        self.shared.pings.is_alive(node) && !self.shared.pings.is_gone(node)
+    }
+
     /// Whether nodes of format 2 may be in the cluster.
     #[must_use]
     pub fn has_format_2(&self) -> bool {
@@ -193,22 +199,23 @@ impl Node {
             states.mark_unchanged();
             health.mark_unchanged();
             let known = changes.borrow_and_update().clone();
-            match self.shared.route(shard, &known) {
-                Route::Elsewhere(owner) if stale.is_some_and(|stale| owner.epoch <= stale) => {}
+            // Every relayed subscription waits here for the next epoch, and must not wake for anything else.
+            let is_electing = match self.shared.route(shard, &known) {
+                Route::Elsewhere(owner) if stale.is_some_and(|stale| owner.epoch <= stale) => false,
                 // This node cannot hear a quorum, so clients had better ask another one.
                 route @ Route::Electing { .. } if self.shared.is_cut_off(shard) => return route,
-                Route::Electing { .. } => {}
+                Route::Electing { .. } => true,
                 route => return route,
-            }
+            };
             let gone = tokio::select! {
                 () = &mut deadline => true,
                 () = self.shared.tasks.stopping() => true,
                 changed = changes.changed() => changed.is_err(),
                 // The owner's address may become known.
-                changed = states.changed() => changed.is_err(),
-                changed = health.changed() => changed.is_err(),
+                changed = states.changed(), if is_electing => changed.is_err(),
+                changed = health.changed(), if is_electing => changed.is_err(),
                 // A suspicion grows old without a change.
-                () = tokio::time::sleep(SUSPICION_NEW) => false,
+                () = tokio::time::sleep(SUSPICION_NEW), if is_electing => false,
             };
             if gone {
                 return Route::Electing { epoch: known.epoch };

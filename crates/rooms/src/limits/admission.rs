@@ -32,7 +32,7 @@ const WAIT_MAX: Duration = Duration::from_secs(2);
 /// and must not keep other requests from the CPU.
 const SLOT_TIME_MAX: Duration = Duration::from_secs(1);
 /// Refused requests are asked to return this far apart per slot, after one to three times the shortest delay.
-const RETRY_SPACING: Duration = Duration::from_millis(100);
+const RETRY_SPACING: Duration = Duration::from_millis(250);
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(500);
 const RETRY_BACKLOG_MAX: Duration = Duration::from_secs(30);
 
@@ -178,7 +178,7 @@ mod tests {
         let refused =
             |_| admission.read(OWNER).now_or_never().unwrap().err().unwrap().wait.unwrap().as_secs();
         let delays: Vec<_> = (0..400).map(refused).collect();
-        assert!(matches!((delays[0], delays[100], delays[399]), (0..=1, 10..=11, 30..=31)));
+        assert!(matches!((delays[0], delays[40], delays[399]), (0..=1, 10..=11, 30..=31)));
         assert!(admission.read(NodeId(2)).now_or_never().unwrap().is_ok(), "another owner's queue is free");
     }
 

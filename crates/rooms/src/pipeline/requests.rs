@@ -18,13 +18,13 @@ pub(super) type Unanswered = Option<Responder>;
 
 impl Pipeline {
     pub(super) async fn request(&mut self, command: Command, mut responder: Responder) {
-        let deadline = Deadline::of_command(&self.client.rooms.config(), responder.taken());
+        let mut deadline = Deadline::of_command(&self.client.rooms.config(), responder.taken());
         // A relaying node has admitted the command already, and a client that is leaving must not wait for the next owner.
         if needs_admission(&command) && !self.client.is_relay && self.leaving.is_none() {
             match self
                 .client
                 .rooms
-                .admit_read(&self.room, Some(&self.client.queued_reads), deadline.owner)
+                .admit_read(&self.room, Some(&self.client.queued_reads), &mut deadline)
                 .await
             {
                 Ok(slot) => responder.slot = slot,
