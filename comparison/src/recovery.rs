@@ -79,8 +79,8 @@ async fn rebuild(bytes: u64, program: &Path, servers: &mut Servers, settings: &S
     let fill = Load {
         rooms: 8,
         publishers: 8,
-        pace: Pace::Window(256),
-        size: Some(1_024),
+        pace: Pace::Window(32),
+        size: Some(8 << 10),
         access: Access::Direct,
         ..CHAT
     };
