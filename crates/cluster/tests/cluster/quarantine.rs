@@ -195,6 +195,8 @@ async fn rows_that_turn_out_to_be_unreadable_are_built_anew_while_the_node_goes_
     let sites = three_with(&rooms).await;
     let nodes: Vec<&Node> = sites.iter().map(Site::node).collect();
     let store = nodes[1].local(nodes[1].shard_of(&rooms[0])).unwrap().store;
+    // RocksDB compacts a family's only table once no view is older than it. A compaction that meets the damage stops the node.
+    let _older_view = store.view();
     store.flush().unwrap();
     // Its first block, of the table that was written just now and that nobody has read yet.
     let tables = fs::read_dir(sites[1].data_dir().join("data")).unwrap().map(|entry| entry.unwrap().path());
