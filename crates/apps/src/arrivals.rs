@@ -17,7 +17,7 @@ use roomkeeper_room::RowsError;
 use roomkeeper_room::read::{self, AppRange, NameRange};
 use roomkeeper_rooms::host::{Owned, Route, Tenure, View};
 use roomkeeper_rooms::{Rooms, publish_of};
-use roomkeeper_types::{AppName, Attributes, LifeId, MessageId, RoomName, UserId, Via};
+use roomkeeper_types::{AppName, Attributes, LifeId, MessageId, ReservedName, RoomName, UserId, Via};
 use serde_json::json;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
@@ -25,8 +25,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::executor::Executor;
 use crate::owner::publish_as_owner;
 
-/// The sender of the events, and what the keys of the users' rows begin with. Same texts in clients/app/src/library.js.
-pub(crate) const SENDER: &str = "~cluster:presence";
+/// What the keys of the users' rows begin with. Same text in clients/app/src/library.js.
 const PRESENT: &[u8] = b"\0present:";
 /// Pause between two looks for new ownerships and apps, and after a failed read.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -176,7 +175,7 @@ impl Arrivals {
         if !self.rooms.host.has_format_2() {
             publish.messages[0].attributes = Some(Box::new(Attributes::of_message(None, true)));
         }
-        let from = Identity::of_app(&SENDER.parse().expect("the sender is a room's name"), Via::Room);
+        let from = Identity::of_app(&ReservedName::Presence.room(), Via::Room);
         if let Err(failure) =
             publish_as_owner(&self.rooms, (&room.owned, &room.name), &from, &publish, None).await
             && !matches!(failure.error.code, ErrorCode::NotFound | ErrorCode::Recreated)

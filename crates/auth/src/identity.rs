@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use roomkeeper_types::{RoomName, Timestamp, UserId, Via};
+use roomkeeper_types::{ReservedName, RoomName, Timestamp, UserId, Via};
 use serde::{Deserialize, Serialize};
 
 use crate::{Action, Actions, Role, Scope, TokenRef};
@@ -85,6 +85,12 @@ impl Identity {
         matches!(self.reach, Reach::Session(_))
     }
 
+    /// Whether it is a node that acts for several clients at once.
+    #[must_use]
+    pub fn is_of_node(&self) -> bool {
+        self.reach == Reach::Everything
+    }
+
     /// How what it publishes comes to a room.
     #[must_use]
     pub fn via(&self) -> Via {
@@ -164,10 +170,11 @@ impl Identity {
         actions.has(Action::Subscribe) || actions.has(Action::History)
     }
 
-    /// All that may be done with the room.
+    /// All that may be done with the room. A client with a [`ReservedName`] may do nothing.
     #[must_use]
     pub fn actions(&self, room: &RoomName) -> Actions {
         match (&self.reach, room.user()) {
+            _ if self.via() == Via::Client && ReservedName::includes(self.user.as_str()) => Actions::NONE,
             (Reach::Scopes(_), _) if room.is_audit() && self.role.is_none() => Actions::NONE,
             (Reach::Scopes(_) | Reach::Shared, _) if room.is_audit() => IN_AUDIT.into_iter().collect(),
             (Reach::App(_), _) if room.is_audit() => Actions::NONE,
@@ -250,6 +257,20 @@ mod tests {
 
     fn ann(scopes: Vec<Scope>) -> Identity {
         Identity::new("ann".parse().unwrap(), scopes, None)
+    }
+
+    #[test]
+    fn client_with_a_reserved_name_may_do_nothing() {
+        let lobby = room("lobby");
+        for name in ReservedName::ALL {
+            let clients = [
+                Identity::at_its_word(name.user()),
+                Identity::new(name.user(), vec![scope("*", &Action::ALL)], None),
+                Identity::of_session(name.user(), lobby.clone(), Timestamp(9)),
+            ];
+            assert_eq!(clients.map(|client| client.actions(&lobby)), [Actions::NONE; 3], "{name:?}");
+            assert!(Identity::of_app(&name.room(), Via::Room).allows(Action::Publish, &lobby));
+        }
     }
 
     #[test]

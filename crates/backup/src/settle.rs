@@ -7,14 +7,12 @@ use roomkeeper_room::message_log::{self, KnownId};
 use roomkeeper_room::row::{NameRow, TellRow};
 use roomkeeper_room::transfer::SESSION_OVER;
 use roomkeeper_room::{Applier, Batch, Command, Quotas, Rows, RowsError, Write, keys, read};
-use roomkeeper_types::{LifeId, LogPosition, RoomName, ShardCount, ShardId, Timestamp};
+use roomkeeper_types::{LifeId, LogPosition, ReservedName, RoomName, ShardCount, ShardId, Timestamp};
 
 use crate::error::Error;
 
 /// Bytes of events that are read at a time.
 const PAGE_BYTES: usize = 256 << 10;
-/// The receiver of calls. Same text in crates/apps/src/outbox/calls/mod.rs.
-const CALLS: &str = "~cluster:calls";
 
 /// Settles all `shards`, which `write` changes. Blocks.
 pub(crate) fn settle<R: Rows>(
@@ -92,7 +90,7 @@ impl<R: Rows> Shards<'_, R> {
 
     fn is_delivered(&self, sender: LifeId, tell: &TellRow) -> Result<bool, RowsError> {
         // The room that made a call stores its result under the same id.
-        if tell.to.as_str() == CALLS {
+        if tell.to.as_str() == ReservedName::Calls.as_str() {
             return read::knows(self.rows(sender.shard), sender, tell.id);
         }
         let home = tell.to.hash_shard(self.count);
@@ -155,7 +153,7 @@ mod tests {
                 life: sender,
                 what: DueKind::Tell(TellId { at: Offset(1), place }),
             };
-            let to = if place % 2 == 0 { to.clone() } else { "~cluster:calls".parse().unwrap() };
+            let to = if place % 2 == 0 { to.clone() } else { ReservedName::Calls.room() };
             (due, TellRow { id: MessageId([place as u8; 16]), from: from.clone(), to, event: "1".into() })
         });
         let tell_bytes: u64 = tells[..2].iter().map(|(_, tell)| tell.encode().len() as u64).sum();

@@ -13,7 +13,9 @@ use roomkeeper_protocol::ErrorCode;
 use roomkeeper_room::read::{self, NameRange};
 use roomkeeper_room::{Command, Delete, Due, Erase, Outcome, Refusal, RowsError};
 use roomkeeper_rooms::{Call, Deadline, Rooms, publish_of};
-use roomkeeper_types::{LifeId, MessageId, NameError, RoomName, ShardId, Timestamp, UserId, Via};
+use roomkeeper_types::{
+    LifeId, MessageId, NameError, ReservedName, RoomName, ShardId, Timestamp, UserId, Via,
+};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
@@ -22,8 +24,6 @@ use crate::record::{self, Counts, Erasure, Stage};
 use crate::survey::{Survey, Work};
 use crate::walk::{self, Bookmark, Position};
 
-/// The sender of the event `erased`. No such room exists.
-const SENDER: &str = "~cluster:erasure";
 /// Users whom one walk erases together.
 const USERS_MAX: usize = 64;
 /// Offsets, cursors and holds in one step, and private rooms in one read.
@@ -253,7 +253,7 @@ impl Worker<'_> {
     ) -> Result<(), Error> {
         let event = serde_json::json!({ "type": "erased", "user": job.user }).to_string();
         let publish = publish_of([(job.id, event.into())], Some(life));
-        let sender = Identity::of_app(&SENDER.parse()?, Via::Room);
+        let sender = Identity::of_app(&ReservedName::Erasure.room(), Via::Room);
         for attempt in 1..=TELL_ATTEMPTS {
             let deadline = Deadline::of_publish(&self.rooms.config(), Instant::now(), None);
             let Err(failure) = self.rooms.publish(Call::new(room, deadline), &sender, &publish).await else {
@@ -322,7 +322,7 @@ impl Worker<'_> {
     /// Any step makes the replicas scrub their files, which may hold trimmed messages of the user even where no room has any.
     async fn request_scrub(&self, user: &UserId) -> Result<(), Error> {
         let no_life = LifeId { shard: self.owned.shard(), index: u64::MAX, ordinal: 0 };
-        match self.submit(Command::Erase(empty_step(SENDER.parse()?, no_life, user))).await? {
+        match self.submit(Command::Erase(empty_step(ReservedName::Erasure.room(), no_life, user))).await? {
             Outcome::Erased { .. } => Ok(()),
             other => Err(Error::Outcome(other.into())),
         }

@@ -2,7 +2,7 @@
 
 use roomkeeper_auth::{Action, Identity};
 use roomkeeper_protocol::{Command, Commit, Error, ErrorCode};
-use roomkeeper_types::{AppName, RoomName, UserId};
+use roomkeeper_types::{AppName, ReservedName, RoomName, UserId};
 
 use super::forbidden;
 
@@ -24,6 +24,9 @@ pub fn check(identity: &Identity, command: &Command, bound: Option<&RoomName>) -
         // A visitor's cursors would take room on the disks, and its session needs none.
         Command::Commit(_) if identity.is_of_session() => {
             Err(Error::new(ErrorCode::Forbidden, "a session has no cursors"))
+        }
+        Command::Commit(Commit { user: Some(user), .. }) if ReservedName::includes(user.as_str()) => {
+            Err(Error::new(ErrorCode::Forbidden, format!("user: {user} is reserved for the cluster")))
         }
         Command::Join(join) => allowed(Action::Subscribe, &join.room.room),
         Command::Commit(commit) if commit.reset || is_of_another(commit, identity.user()) => {
@@ -138,6 +141,20 @@ mod tests {
             (Command::Create(Create { room: name, ..Create::default() }), Some(Action::Create)),
             (Command::Delete(room), Some(Action::Delete)),
         ]
+    }
+
+    #[test]
+    fn no_client_moves_the_cursor_of_a_webhook() {
+        let commit = Command::Commit(Commit {
+            room: RoomRef::default(),
+            consumer: "c".parse().unwrap(),
+            offset: Offset(1),
+            reset: false,
+            user: Some(ReservedName::Webhooks.user()),
+        });
+        let manager = Identity::at_its_word("ann".parse().unwrap());
+        let refusal = check(&manager, &commit, Some(&"lobby".parse().unwrap())).unwrap_err();
+        assert_eq!(refusal.code, ErrorCode::Forbidden);
     }
 
     #[test]

@@ -12,6 +12,7 @@ pub mod json;
 mod name;
 mod options;
 mod position;
+mod reserved;
 mod text;
 mod token;
 mod transfer;
@@ -27,5 +28,6 @@ pub use ids::{ClusterId, LifeId, MessageId, NodeId, ParseIdError, ReplicaId, Sha
 pub use name::{ConsumerId, NameError, RoomName, UserId};
 pub use options::OptionsChange;
 pub use position::{Epoch, LogIndex, LogPosition, Offset, Timestamp};
+pub use reserved::ReservedName;
 pub use token::Token;
 pub use transfer::{Transfer, TransferObstacle, TransferPhase};

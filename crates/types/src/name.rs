@@ -7,13 +7,10 @@ use std::sync::Arc;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::{ShardCount, ShardId, text};
+use crate::{ReservedName, ShardCount, ShardId, text};
 
 /// Seed of the hash that spreads rooms over shards. Part of the stored format: never change it.
 const ROOM_HASH_SEED: u64 = 0x726f_6f6d_6b65_6570;
-
-/// Part of the stored format: never change it.
-const AUDIT: &str = "~cluster:audit";
 
 /// A name outside the grammar.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -135,13 +132,13 @@ impl RoomName {
     /// by names, such as `*`, never reached such rooms.
     #[must_use]
     pub fn audit() -> Self {
-        Self(AUDIT.into())
+        ReservedName::Audit.room()
     }
 
     /// Whether it is [`RoomName::audit`].
     #[must_use]
     pub fn is_audit(&self) -> bool {
-        self.as_str() == AUDIT
+        self.as_str() == ReservedName::Audit.as_str()
     }
 
     /// Whether a URL can name the room.

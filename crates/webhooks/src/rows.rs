@@ -7,12 +7,10 @@ use std::ops::Range;
 
 use roomkeeper_room::read::{self, NameRange, Names, RoomInfo};
 use roomkeeper_room::{Command, Commit, CursorId, Item, Rows, RowsError};
-use roomkeeper_types::{LifeId, Offset, RoomName, Timestamp};
+use roomkeeper_types::{LifeId, Offset, ReservedName, RoomName, Timestamp};
 
 use crate::webhook::Webhook;
 
-/// The user who owns the cursors of all webhooks. Part of the stored format.
-const USER: &str = "~cluster:webhooks";
 /// By [`Item::size`]. With base64 it stays below 100 KB, the default limit of common body parsers.
 const BATCH_BYTES: usize = 64 << 10;
 /// Room names that a scan reads at a time.
@@ -57,7 +55,7 @@ pub(crate) struct Cursors {
 impl Cursors {
     pub(crate) fn of(webhook: &Webhook) -> Self {
         let cursor = |suffix: &str| CursorId {
-            user: USER.parse().expect("it is a valid user name"),
+            user: ReservedName::Webhooks.user(),
             consumer: format!("{:032x}{suffix}", webhook.id).parse().expect("it is a valid consumer name"),
         };
         Self { delivered: cursor(""), first_pending: cursor(".first"), since: webhook.since }

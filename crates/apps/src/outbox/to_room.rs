@@ -9,11 +9,10 @@ use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::row::TellRow;
 use roomkeeper_rooms::{AppRuntime, Call, Deadline, Failure, LocalRoom, Rooms, errors, publish_of};
 use roomkeeper_sabotage::{self as sabotage, Bug};
-use roomkeeper_types::{MessageId, Via};
+use roomkeeper_types::{MessageId, ReservedName, Via};
 use tokio::time::Instant;
 
-use super::{Destination, Pending, Undelivered, calls, is_notice};
-use crate::arrivals;
+use super::{Destination, Pending, Undelivered, is_notice};
 use crate::executor::Executor;
 use crate::sessions::{Ending, fire_timer};
 
@@ -41,7 +40,7 @@ impl Destination for ToRoom {
         Box::pin(async move {
             let Some(first @ (due, tell)) = events.first() else { return Ok(()) };
             // A user named `cluster` may create a room of such a name.
-            if [calls::ADDRESS, arrivals::SENDER].contains(&tell.from.as_str()) {
+            if ReservedName::includes(tell.from.as_str()) {
                 return Err(Undelivered::Refused(Error::bad_request(
                     "only the node's own events have this sender",
                 )));

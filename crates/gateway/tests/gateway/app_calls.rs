@@ -282,13 +282,15 @@ async fn calls_of_a_deleted_room_are_dropped_and_reach_no_later_life() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn room_that_is_named_like_the_sender_of_results_tells_nothing() {
+async fn room_with_a_reserved_name_tells_nothing() {
     let (cluster, owner, _other) = with_bot().await;
     cluster.deploy("bot", &BOT.replace("tell(room, {", &format!("tell('{ROOM}', {{")));
-    cluster.create_with_app("~cluster:calls", Default::default(), Some("bot"));
     let mut client = owner.client("/v1/ws?user=cluster").await;
-    client.ok("publish", publish("~cluster:calls", &[json!({ "type": "later" })])).await;
-    until(&owner, r#"app_tells_total{outcome="refused"}"#, 1.0).await;
+    for name in ["~cluster:calls", "~cluster:erasure", "~cluster:presence", "~cluster:webhooks"] {
+        cluster.create_with_app(name, Default::default(), Some("bot"));
+        client.ok("publish", publish(name, &[json!({ "type": "later" })])).await;
+    }
+    until(&owner, r#"app_tells_total{outcome="refused"}"#, 4.0).await;
     assert_eq!(history(&owner, ROOM).await, [] as [Value; 0]);
 }
 

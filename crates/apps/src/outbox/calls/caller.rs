@@ -13,12 +13,11 @@ use roomkeeper_room::{RowsError, read};
 use roomkeeper_rooms::host::{Owned, View};
 use roomkeeper_rooms::{Failure, publish_of};
 use roomkeeper_sabotage::{self as sabotage, Bug};
-use roomkeeper_types::{AppName, Attributes, LifeId, MessageId, RoomName, Via};
+use roomkeeper_types::{AppName, Attributes, LifeId, MessageId, ReservedName, RoomName, Via};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::super::Outbox;
-use super::ADDRESS;
 use super::intent::json;
 use crate::owner::publish_as_owner;
 
@@ -89,7 +88,7 @@ impl Caller {
 
     /// Gives the result to the room's app. As for other events, a fault of the app is retried, since a deploy may fix it.
     pub(super) async fn send_result(&self, result: Bytes) {
-        let from = Identity::of_app(&ADDRESS.parse().expect("the address is a room's name"), Via::Room);
+        let from = Identity::of_app(&ReservedName::Calls.room(), Via::Room);
         let id = if sabotage::is(Bug::ResultStoredTwice) { MessageId(rand::random()) } else { self.id };
         let publish = publish_of([(id, result)], Some(self.life));
         let (begun, mut versions) = (Instant::now(), self.outbox.executor.versions());

@@ -1,6 +1,6 @@
 //! Calls from apps to services (`docs/calls.md`).
 //!
-//! A call is an event that its room tells the address [`ADDRESS`]. Its row stays in the outbox until the room has stored the result, so
+//! A call is an event that its room tells the address [`ReservedName::Calls`]. Its row stays in the outbox until the room has stored the result, so
 //! a new owner finds it. Each call has its own task, outside the outbox's passes: a slow service delays no other event. The row and the
 //! result are in one shard, so backups need not pause calls.
 //!
@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use roomkeeper_room::row::TellRow;
-use roomkeeper_types::AppName;
+use roomkeeper_types::{AppName, ReservedName};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -29,13 +29,11 @@ use intent::Ending;
 pub(super) use schedule::{Schedule, Skipped};
 pub use service::{PostError, Response, Service, Services};
 
-/// The receiver of calls, and the sender of their results. Same text in clients/app/src/library.js and crates/backup/src/settle.rs.
-pub(super) const ADDRESS: &str = "~cluster:calls";
 /// Requests that a node has open at one service.
 const REQUESTS_MAX: usize = 256;
 
 pub(super) fn is_call(tell: &TellRow) -> bool {
-    tell.to.as_str() == ADDRESS
+    tell.to.as_str() == ReservedName::Calls.as_str()
 }
 
 /// What the calls of all shards share.
