@@ -178,9 +178,8 @@ impl OpenRoom {
         if former.is_none() || actions.is_empty() {
             run.announce((&self.row.name, self.life), (user, former.is_none()), at, stamp.time);
         }
-        if former.is_some_and(|former| former.actions.has(Action::Subscribe))
-            != actions.has(Action::Subscribe)
-        {
+        let had = former.map_or(Actions::NONE, |former| former.actions);
+        if [Action::Subscribe, Action::Presence].into_iter().any(|it| had.has(it) != actions.has(it)) {
             effects.push(Effect::AccessChanged { room: self.row.name.clone(), life: self.life });
         }
         let kind = if actions.is_empty() { ItemKind::Revocation } else { ItemKind::Grant };

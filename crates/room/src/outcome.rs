@@ -313,7 +313,7 @@ pub enum Effect {
         /// Their keys, sorted. Empty: all rows are new, because the room was imported.
         keys: Arc<[Bytes]>,
     },
-    /// A user gained or lost the action `subscribe`. The item that says so follows.
+    /// A user gained or lost the action `subscribe` or `presence`. The item that says so follows.
     AccessChanged {
         /// The room.
         room: RoomName,

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use roomkeeper_types::{LifeId, MessageId, Offset, RoomName, ShardId, Timestamp, Via};
 
 pub use grants::{grant, granted_names, grants};
-pub use items::{last_message, message, unread};
+pub use items::{last_message, message, offset_of, unread};
 
 use crate::message_log::MessageLog;
 use crate::row::{self, CursorRow, HoldRow, NameRow, RoomApp, RoomRow, TellRow};

@@ -8,11 +8,12 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use roomkeeper_protocol::{Error, Push, ViewPush, Watch};
 use roomkeeper_room::Command;
-use roomkeeper_types::{Access, AppName, RoomName, UserId};
+use roomkeeper_types::{Access, AppName, RoomName};
 use tokio::time::Instant;
 
 use crate::fanout::SharedPush;
 use crate::host::{Completion, Owned};
+use crate::visibility::Reader;
 
 /// Runs the apps of the rooms that this node owns.
 pub trait AppRuntime: Send + Sync + 'static {
@@ -41,13 +42,12 @@ pub trait AppRuntime: Send + Sync + 'static {
     /// The access that a deployed app declares for its new rooms.
     fn access<'a>(&'a self, app: &'a AppName) -> BoxFuture<'a, Result<Access, Error>>;
 
-    /// Computes a view once. A user who is not exempt needs the grant `subscribe` in the rows that the value comes from.
+    /// Computes a view once. The reader needs `subscribe` in the rows that the value comes from.
     fn view<'a>(
         &'a self,
         owned: &'a Owned,
         view: &'a ViewId,
-        user: &'a UserId,
-        is_exempt: bool,
+        reader: &'a Reader,
     ) -> BoxFuture<'a, Result<Bytes, Error>>;
 
     /// Sends a view's values to `viewer` until the guard is dropped. `None`: the room has `most` viewers already, and `viewer` got
@@ -95,13 +95,13 @@ impl ViewId {
 pub type FirstValue = Box<dyn FnOnce(Result<Bytes, Error>) + Send>;
 /// Receives each later value, as a push. Must not block.
 pub type NextValue = Arc<dyn Fn(Arc<SharedPush>) + Send + Sync>;
+/// Returns a client's reader by its current token. Must not block.
+pub type CurrentReader = Box<dyn Fn() -> Reader + Send + Sync>;
 
 /// A client that watches a view.
 pub struct Viewer {
-    /// The view's value may depend on the user.
-    pub user: UserId,
-    /// Whether the user needs no grant.
-    pub is_exempt: bool,
+    /// Asked before each value.
+    pub reader: CurrentReader,
     /// Called once.
     pub first: FirstValue,
     /// Called after `first`.

@@ -32,13 +32,14 @@ pub mod limits;
 mod links;
 pub mod metrics;
 mod router;
+mod visibility;
 
-pub use app_runtime::{AppRuntime, FirstValue, NextValue, ViewId, Viewer, WatchGuard};
+pub use app_runtime::{AppRuntime, CurrentReader, FirstValue, NextValue, ViewId, Viewer, WatchGuard};
 pub use call::{Attempt, Call, CallError, Deadline, is_repeatable};
 pub use config::{ConfigError, GatewayConfig, RateLimits, RoomDefaults};
 pub use fanout::{ChangedRows, Hub, RowWatch, SharedPush, to_protocol};
 pub use import::{Import, Imported};
-pub use local::{Cursor, LocalRoom, Proven, RowsQuery, StepOutcome, Wanted, publish_of};
+pub use local::{Cursor, LocalRoom, Proven, RowsQuery, StepOutcome, VisibleRoom, Wanted, publish_of};
 pub use pipeline::{
     Claim, Client, ClientSetup, Deliveries, Delivery, Flow, Multiplexer, Pipeline, PipelineEvent, Responder,
     units,
@@ -46,3 +47,4 @@ pub use pipeline::{
 pub use roomkeeper_relay::Failure;
 pub use rooms::{Rooms, is_in_client_task};
 pub use router::spread;
+pub use visibility::{Reader, Visibility};

@@ -77,7 +77,7 @@ impl FromStr for Action {
 
 /// A set of actions. In a token: an array of their names, of which unknown ones grant nothing, so that a token
 /// that grants more than this release knows is still good for the rest.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Actions(u8);
 
 impl Actions {

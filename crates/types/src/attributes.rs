@@ -1,6 +1,6 @@
 //! What an item of a room's log is, apart from its content.
 
-use crate::{Actions, MessageId, UserId};
+use crate::{Actions, MessageId, Offset, UserId};
 
 /// What an item does. `docs/protocol.md` describes each kind.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
@@ -65,6 +65,8 @@ pub struct Attributes {
     pub user: Option<UserId>,
     /// The actions of a grant.
     pub actions: Actions,
+    /// Only between nodes, and never stored: the offset of an edit's message, or the start of a grant.
+    pub anchor: Option<Offset>,
 }
 
 impl Attributes {

@@ -1,18 +1,18 @@
 //! Which access an app declares for its new rooms, and who may see the views of a granted room.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use roomkeeper_protocol::{Error, ErrorCode};
-use roomkeeper_room::read::{self, RoomInfo};
-use roomkeeper_rooms::errors;
+use roomkeeper_room::read::RoomInfo;
 use roomkeeper_rooms::host::{SubmitError, View};
-use roomkeeper_types::{Access, Action, AppName, AppVersion, LifeId, UserId};
+use roomkeeper_rooms::{Reader, errors};
+use roomkeeper_types::{Access, Action, AppName, AppVersion, LifeId};
 use tokio::time::timeout;
 
 use super::{Executor, LOAD_TIMEOUT, READ_MAX};
 
-/// Most users that [`Subscribers`] remembers.
+/// Most readers that [`Subscribers`] remembers.
 const REMEMBERED_MAX: usize = 65_536;
 
 impl Executor {
@@ -32,38 +32,37 @@ impl Executor {
     }
 }
 
-/// The users of one room who were found to have the grant `subscribe`. Saves a read for each watcher and value.
+/// The readers of one room who were found to have `subscribe`. Saves a read for each watcher and value.
 #[derive(Default)]
 pub(super) struct Subscribers {
-    /// The state of the room's grants for which `users` holds: every change of a grant appends an item.
+    /// The state of the room's grants for which `allowed` holds: every change of a grant appends an item.
     version: Option<(LifeId, u64)>,
-    users: HashSet<UserId>,
+    allowed: BTreeSet<Reader>,
 }
 
 impl Subscribers {
-    /// Returns those of `users` who lack the grant `subscribe` in these rows, from which `room` was read.
+    /// Returns those of `readers` who need a grant and lack `subscribe` in these rows, from which `room` was read.
     pub(super) async fn find_denied(
         &mut self,
         apps: &Executor,
-        (rows, room): (&View, &RoomInfo),
-        users: Vec<&UserId>,
-    ) -> Result<HashSet<UserId>, Error> {
-        if room.options.access == Access::Token {
-            return Ok(HashSet::new());
+        rows: &View,
+        room: &RoomInfo,
+        readers: Vec<&Reader>,
+    ) -> Result<BTreeSet<Reader>, Error> {
+        let life = room.life;
+        let access = room.options.access;
+        let version = Some((life, room.admin_items));
+        if self.version != version || self.allowed.len() > REMEMBERED_MAX {
+            *self = Self { version, allowed: BTreeSet::new() };
         }
-        let (life, version) = (room.life, Some((room.life, room.admin_items)));
-        if self.version != version || self.users.len() > REMEMBERED_MAX {
-            *self = Self { version, users: HashSet::new() };
-        }
-        let unknown: HashSet<_> =
-            users.into_iter().filter(|user| !self.users.contains(*user)).cloned().collect();
-        let unknown = Arc::new(unknown);
-        let users = unknown.clone();
+        let is_unknown = |reader: &&Reader| reader.needs_grant(access) && !self.allowed.contains(*reader);
+        let unknown: Arc<BTreeSet<_>> = Arc::new(readers.into_iter().filter(is_unknown).cloned().collect());
+        let readers = unknown.clone();
         let find = move |rows: &View| {
-            let mut denied = HashSet::new();
-            for user in users.iter() {
-                if !read::grant(rows, life, user)?.is_some_and(|grant| grant.actions.has(Action::Subscribe)) {
-                    denied.insert(user.clone());
+            let mut denied = BTreeSet::new();
+            for reader in readers.iter() {
+                if !reader.visibility(rows, life, access)?.allows_any(&[Action::Subscribe]) {
+                    denied.insert(reader.clone());
                 }
             }
             Ok(denied)
@@ -72,7 +71,7 @@ impl Subscribers {
             Ok(denied) => denied.map_err(|error| errors::unreadable(&error))?,
             Err(_) => return Err(Error::new(ErrorCode::Unavailable, "the room's grants cannot be read now")),
         };
-        self.users.extend(unknown.difference(&denied).cloned());
+        self.allowed.extend(unknown.difference(&denied).cloned());
         Ok(denied)
     }
 }

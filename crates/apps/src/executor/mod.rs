@@ -28,9 +28,9 @@ use roomkeeper_cluster::Reads;
 use roomkeeper_protocol::Error;
 use roomkeeper_room::{Command, Effect, Outcome, Refusal, read};
 use roomkeeper_rooms::host::{Completion, Host, Owned, SubmitError, Tenure};
-use roomkeeper_rooms::{AppRuntime, Hub, ViewId, Viewer, WatchGuard, errors};
+use roomkeeper_rooms::{AppRuntime, Hub, Reader, ViewId, Viewer, WatchGuard, errors};
 use roomkeeper_sandbox::{About, Line, Options, Runner, Session};
-use roomkeeper_types::{Access, AppName, AppVersion, Apps, Offset, RemovedApps, RoomName, ShardId, UserId};
+use roomkeeper_types::{Access, AppName, AppVersion, Apps, Offset, RemovedApps, RoomName, ShardId};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 
@@ -240,10 +240,9 @@ impl AppRuntime for Executor {
         &'a self,
         owned: &'a Owned,
         view: &'a ViewId,
-        user: &'a UserId,
-        is_exempt: bool,
+        reader: &'a Reader,
     ) -> BoxFuture<'a, Result<Bytes, Error>> {
-        Box::pin(self.see(owned, view, user, is_exempt))
+        Box::pin(self.see(owned, view, reader))
     }
 
     fn watch(

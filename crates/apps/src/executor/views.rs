@@ -4,10 +4,10 @@
 //! row that the view has read changes. It gives the worker as many views as fit into one turn, and changes collect meanwhile. A view that
 //! does not read the user runs once for all watchers. A value is pushed if it has changed and this node still owns the room.
 //!
-//! In a granted room, each round first checks its watchers' grants in the rows that the views will read. So no value shows a change that
+//! In a granted room, each round first checks its watchers' current tokens, and their grants in the rows that the views will read. So no value shows a change that
 //! followed its watcher's revocation.
 
-use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +19,9 @@ use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::read::{self, RoomInfo};
 use roomkeeper_rooms::errors;
 use roomkeeper_rooms::host::{Owned, Tenure, View};
-use roomkeeper_rooms::{AppRuntime, ChangedRows, FirstValue, NextValue, RowWatch, ViewId, Viewer};
+use roomkeeper_rooms::{
+    AppRuntime, ChangedRows, CurrentReader, FirstValue, NextValue, Reader, RowWatch, ViewId, Viewer,
+};
 use roomkeeper_sandbox::{Reads, Seen, SessionPlace, TURN_MAX, View as Task};
 use roomkeeper_types::{Action, AppName, AppVersion, RoomName, UserId};
 use tokio::time::{sleep, timeout};
@@ -72,17 +74,9 @@ struct Viewers {
     next: u64,
 }
 
-/// Who watches.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct User {
-    id: UserId,
-    /// Whether the client's token makes a grant unnecessary.
-    is_exempt: bool,
-}
-
 struct Entry {
     view: Arc<ViewId>,
-    user: User,
+    reader: CurrentReader,
     /// Until it has the first value.
     first: Option<FirstValue>,
     show: NextValue,
@@ -92,10 +86,10 @@ struct Entry {
     is_stale: bool,
 }
 
-/// A view that has to run, and for whom: the ids of the viewers, by user.
+/// A view that has to run, and for whom: the ids of the viewers, by reader.
 struct Stale {
     view: Arc<ViewId>,
-    viewers: BTreeMap<User, Vec<u64>>,
+    viewers: BTreeMap<Reader, Vec<u64>>,
 }
 
 /// What a run of a view led to, as far as it is remembered.
@@ -168,9 +162,8 @@ impl Executor {
         }
         let id = viewers.next;
         viewers.next += 1;
-        let Viewer { user, is_exempt, first, show } = viewer;
-        let user = User { id: user, is_exempt };
-        let entry = Entry { view, user, first: Some(first), show, seen: None, is_stale: true };
+        let Viewer { reader, first, show } = viewer;
+        let entry = Entry { view, reader, first: Some(first), show, seen: None, is_stale: true };
         viewers.all.insert(id, entry);
         drop(viewers);
         views.rows.wake();
@@ -182,21 +175,14 @@ impl Executor {
     /// # Errors
     /// `invalid`: the app refused or failed; `bad_request`: the room has no app; `forbidden`: the user has no grant; `not_found`;
     /// `unavailable`, …
-    pub(crate) async fn see(
-        &self,
-        owned: &Owned,
-        view: &ViewId,
-        user: &UserId,
-        is_exempt: bool,
-    ) -> Result<Bytes, Error> {
+    pub(crate) async fn see(&self, owned: &Owned, view: &ViewId, reader: &Reader) -> Result<Bytes, Error> {
         let snapshot = self.snapshot(owned, &view.room).await?;
-        if !is_exempt {
-            let (mut subscribers, room) = (Subscribers::default(), (&snapshot.rows, &snapshot.room));
-            if !subscribers.find_denied(self, room, vec![user]).await?.is_empty() {
-                return Err(errors::no_grant(Action::Subscribe));
-            }
+        let denied =
+            Subscribers::default().find_denied(self, &snapshot.rows, &snapshot.room, vec![reader]).await?;
+        if !denied.is_empty() {
+            return Err(errors::no_grant(Action::Subscribe));
         }
-        let computed = self.run_view(&snapshot, view, user).await;
+        let computed = self.run_view(&snapshot, view, &reader.user).await;
         if let Some((app, fault)) = computed.fault {
             self.log(&app, Some(&view.room), fault);
         }
@@ -305,17 +291,16 @@ impl RoomViews {
         let (mut ran, mut is_done, mut at_once) = (Duration::ZERO, true, 1);
         let mut snapshot = apps.snapshot(&self.owned, &self.room).await;
         if let Ok(Snapshot { rows, room, .. }) = &snapshot {
-            let users = stale.iter().flat_map(|stale| stale.viewers.keys()).filter(|user| !user.is_exempt);
-            let users = users.map(|user| &user.id).collect();
-            match subscribers.find_denied(apps, (rows, room), users).await {
+            let readers = stale.iter().flat_map(|stale| stale.viewers.keys()).collect();
+            match subscribers.find_denied(apps, rows, room, readers).await {
                 Ok(denied) => is_done &= self.deny(apps, &mut stale, &denied),
                 Err(error) => snapshot = Err(error),
             }
         }
         let run = async |stale: Stale| {
-            let user = stale.viewers.keys().next().expect("a stale view has a viewer");
+            let reader = stale.viewers.keys().next().expect("a stale view has a viewer");
             let computed = match &snapshot {
-                Ok(snapshot) => apps.run_view(snapshot, &stale.view, &user.id).await,
+                Ok(snapshot) => apps.run_view(snapshot, &stale.view, &reader.user).await,
                 Err(error) => Computed::unavailable(error.clone()),
             };
             (stale, computed)
@@ -348,13 +333,13 @@ impl RoomViews {
         is_done
     }
 
-    /// Takes the viewers of these users out of `stale`, and sends them the error. Returns as [`RoomViews::show`] does.
-    fn deny(&self, apps: &Executor, stale: &mut VecDeque<Stale>, denied: &HashSet<UserId>) -> bool {
+    /// Takes the viewers of these readers out of `stale`, and sends them the error. Returns as [`RoomViews::show`] does.
+    fn deny(&self, apps: &Executor, stale: &mut VecDeque<Stale>, denied: &BTreeSet<Reader>) -> bool {
         let mut is_done = true;
         stale.retain_mut(|Stale { view, viewers }| {
             let mut ids = Vec::new();
-            viewers.retain(|user, own| {
-                let is_denied = !user.is_exempt && denied.contains(&user.id);
+            viewers.retain(|reader, own| {
+                let is_denied = denied.contains(reader);
                 if is_denied {
                     ids.append(own);
                 }
@@ -377,7 +362,7 @@ impl RoomViews {
         for (id, entry) in &mut self.viewers.lock().all {
             if std::mem::take(&mut entry.is_stale) || entry.seen.as_ref().is_some_and(may_change) {
                 is_again |= entry.seen.is_some();
-                stale.entry(entry.view.clone()).or_default().entry(entry.user.clone()).or_default().push(*id);
+                stale.entry(entry.view.clone()).or_default().entry((entry.reader)()).or_default().push(*id);
             }
         }
         (stale.into_iter().map(|(view, viewers)| Stale { view, viewers }).collect(), is_again)

@@ -231,9 +231,10 @@ pub(crate) async fn show(State(edge): State<Arc<Edge>>, request: RoomRequest) ->
         _ => return Err(Error::bad_request("replica: expected local").into()),
     }
     let call = HttpCall::new(&edge, request).await?;
-    let (room, info) =
-        call.run(true, |room, _| async move { room.info_for(reader, SEEING, life).await }).await?;
-    let members = room.member_count(&info);
+    let (room, visible) =
+        call.run(true, |room, _| async move { room.visible(reader, SEEING, life).await }).await?;
+    let members = room.member_count(&visible);
+    let info = visible.info;
     let body = RoomBody {
         room: info.room,
         life: info.life.to_string(),

@@ -1,28 +1,11 @@
 //! Reading grants: of a user in a room, of a room, and of a user.
 
-use roomkeeper_types::{Access, Actions, LifeId, RoomName, UserId};
+use roomkeeper_types::{LifeId, RoomName, UserId};
 
-use super::{NameRange, Names, RoomInfo, name_row};
+use super::{NameRange, Names, name_row};
 use crate::row::{GrantRow, NameRow};
 use crate::scan::{Order, collect, scan_while};
 use crate::{Rows, RowsError, keys};
-
-impl RoomInfo {
-    /// The room as a user who is not exempt sees it, and what the room lets that user do. Its messages begin at the user's grant.
-    ///
-    /// # Errors
-    /// The rows could not be read.
-    pub fn seen_by<R: Rows>(mut self, rows: &R, user: &UserId) -> Result<(Self, Actions), RowsError> {
-        if self.options.access == Access::Token {
-            return Ok((self, Actions::ALL));
-        }
-        let (since, actions) =
-            grant(rows, self.life, user)?.map_or((self.next, Actions::NONE), |it| (it.since, it.actions));
-        self.first = self.first.max(since).min(self.next);
-        self.messages = self.next.get() - self.first.get();
-        Ok((self, actions))
-    }
-}
 
 /// A user's grant in a life that is not over.
 ///

@@ -16,10 +16,18 @@ const LOOK_BACK: usize = 1_000;
 /// # Errors
 /// The rows could not be read.
 pub fn message<R: Rows>(rows: &R, life: LifeId, id: MessageId) -> Result<Option<Item>, RowsError> {
-    match MessageLog::new(life).id(rows, id)? {
-        Some(KnownId { state: IdState::Stored { offset, .. }, .. }) => item(rows, life, offset),
-        Some(_) | None => Ok(None),
-    }
+    offset_of(rows, life, id)?.map_or(Ok(None), |offset| item(rows, life, offset))
+}
+
+/// The offset of the item with this id. A trimmed message stays known while an edit of it has content.
+///
+/// # Errors
+/// The rows could not be read.
+pub fn offset_of<R: Rows>(rows: &R, life: LifeId, id: MessageId) -> Result<Option<Offset>, RowsError> {
+    Ok(match MessageLog::new(life).id(rows, id)? {
+        Some(KnownId { state: IdState::Stored { offset, .. }, .. }) => Some(offset),
+        Some(_) | None => None,
+    })
 }
 
 fn item<R: Rows>(rows: &R, life: LifeId, offset: Offset) -> Result<Option<Item>, RowsError> {

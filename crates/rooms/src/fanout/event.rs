@@ -12,6 +12,9 @@ use roomkeeper_protocol::{Data, Item, Push};
 use roomkeeper_relay::Protobuf;
 use roomkeeper_room::{Item as Stored, PayloadKind};
 use roomkeeper_types::{ItemKind, MessageId, Offset, RoomName};
+use tokio::sync::OnceCell;
+
+use crate::visibility::Anchors;
 
 /// Most events that a ring keeps.
 const EVENTS_MAX: usize = 256;
@@ -135,6 +138,7 @@ pub(crate) struct Batch {
     last: Offset,
     changes_grants: bool,
     removes_content: bool,
+    anchors: Option<Arc<OnceCell<Anchors>>>,
 }
 
 impl Batch {
@@ -150,7 +154,26 @@ impl Batch {
         let has = |kinds: [ItemKind; 2]| items.iter().any(|item| kinds.contains(&item.kind()));
         let changes_grants = has([ItemKind::Grant, ItemKind::Revocation]);
         let removes_content = has([ItemKind::Redaction, ItemKind::Erasure]);
-        Some(Self { push, first, last, changes_grants, removes_content })
+        let anchors = has([ItemKind::Edit, ItemKind::Grant]).then(Arc::default);
+        Some(Self { push, first, last, changes_grants, removes_content, anchors })
+    }
+
+    /// Items from the room's owner, and their push as it was encoded. `None` if there are no items.
+    pub(crate) fn relayed(room: RoomName, mut items: Vec<Item>, encoded: Option<Protobuf>) -> Option<Self> {
+        let anchors = Anchors::detach(&mut items);
+        let push = Push::Messages { room, items };
+        // Clients get no anchors.
+        let batch = Self::of(match encoded.filter(|_| anchors.is_empty()) {
+            Some(encoded) => SharedPush::relayed(push, encoded),
+            None => SharedPush::new(push),
+        })?;
+        let anchors = batch.anchors.is_some().then(|| Arc::new(OnceCell::from(anchors)));
+        Some(Self { anchors, ..batch })
+    }
+
+    /// The anchors of its edits and grants, if it has any. At the owner, the first subscriber that needs them reads them for all.
+    pub(crate) fn anchors(&self) -> Option<&OnceCell<Anchors>> {
+        self.anchors.as_deref()
     }
 
     pub(crate) fn items(&self) -> &[Item] {

@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 use super::pages::{PageId, PageReply, Pages};
 use super::rooms::{Ask, FollowedRooms, Following};
 use super::{Followed, Node};
-use crate::fanout::{Batch, Hub, SharedPush, Subscriber, Waiter};
+use crate::fanout::{Batch, Hub, Subscriber, Waiter};
 use crate::host::{Host, Owner};
 use crate::router::{Router, route_after};
 
@@ -282,7 +282,7 @@ impl Link {
 
     fn paged(&self, room: &RoomName, id: PageId, reply: Result<Reply, Error>) {
         let page = match reply {
-            Ok(Reply::History(HistoryOk { items, .. })) => Ok(Batch::new(room, items)),
+            Ok(Reply::History(HistoryOk { items, .. })) => Ok(Batch::relayed(room.clone(), items, None)),
             Ok(_) => Err(mixed_up()),
             Err(error) => Err(error),
         };
@@ -296,9 +296,8 @@ impl Listener for Link {
 
     async fn push(&self, push: Push, encoded: Protobuf) {
         match push {
-            Push::Messages { ref room, .. } => {
-                let room = room.clone();
-                if let Some(batch) = Batch::of(SharedPush::relayed(push, encoded)) {
+            Push::Messages { room, items } => {
+                if let Some(batch) = Batch::relayed(room.clone(), items, Some(encoded)) {
                     self.state.lock().rooms.messages(&room, batch);
                 }
             }

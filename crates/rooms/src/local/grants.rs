@@ -4,6 +4,7 @@
 //! hold every acked change.
 
 use roomkeeper_auth::Identity;
+use roomkeeper_identity::forbidden;
 use roomkeeper_protocol::{
     Command as ClientCommand, Error, GrantEntry, GrantOk, Grants, GrantsOk, Rooms as ListRooms,
 };
@@ -16,51 +17,57 @@ use super::write::unexpected;
 use crate::errors;
 use crate::host::View;
 use crate::rooms::Rooms;
+use crate::visibility::{Reader, Visibility};
 
 /// Grants of a list that names no limit.
 const LIMIT_DEFAULT: u32 = 100;
 
+/// A room as one client sees it.
+pub struct VisibleRoom {
+    /// Its state, from the start of the client's grant.
+    pub info: RoomInfo,
+    pub(crate) visibility: Visibility,
+}
+
 impl LocalRoom {
-    /// The room's state as a client sees it, including everything acked before the call. Its grant must have one of `actions`.
+    /// The room as a client sees it, including everything acked before the call. The caller has checked that the token has one of `actions`.
     ///
     /// # Errors
     /// `forbidden`, `not_found`, `recreated`; `unavailable`, …
-    pub async fn info_for(
+    pub async fn visible(
         &self,
         identity: &Identity,
         actions: &[Action],
         life: Option<LifeId>,
-    ) -> Result<RoomInfo, Error> {
-        self.info_in(&self.current_view().await?, (identity, actions), life).await
+    ) -> Result<VisibleRoom, Error> {
+        self.visible_in(&self.current_view().await?, identity, actions, life).await
     }
 
     /// The same in a given view.
-    pub(crate) async fn info_in(
+    pub(crate) async fn visible_in(
         &self,
         view: &View,
-        reader: (&Identity, &[Action]),
+        identity: &Identity,
+        actions: &[Action],
         life: Option<LifeId>,
-    ) -> Result<RoomInfo, Error> {
-        let info = self.find_in(view, life).await?.ok_or_else(|| errors::not_found(&self.name))?;
-        self.seen_by(view, reader, info).await
+    ) -> Result<VisibleRoom, Error> {
+        let reader = Reader::new(identity, &self.name);
+        let room = self.seen_by(view, reader.clone(), life).await?;
+        if !reader.needs_grant(room.info.options.access) || room.visibility.allows_any(actions) {
+            Ok(room)
+        } else if actions.iter().any(|action| identity.allows(*action, &self.name)) {
+            Err(errors::no_grant(if let [only] = actions { *only } else { Action::Subscribe }))
+        } else {
+            // The token changed while the command waited. "No grant" would make the client drop its copy of the room.
+            Err(forbidden(&self.name))
+        }
     }
 
-    /// Checks a client's grant, if it needs one, and hides the messages before its start.
-    pub(super) async fn seen_by(
-        &self,
-        view: &View,
-        (identity, actions): (&Identity, &[Action]),
-        info: RoomInfo,
-    ) -> Result<RoomInfo, Error> {
-        if info.options.access == Access::Token || identity.is_exempt(&self.name) {
-            return Ok(info);
-        }
-        let user = identity.user().clone();
-        let (info, granted) = self.read(view, move |view| info.clone().seen_by(view, &user)).await?;
-        match actions.iter().any(|action| granted.has(*action)) {
-            true => Ok(info),
-            false => Err(errors::no_grant(if let [only] = actions { *only } else { Action::Subscribe })),
-        }
+    async fn seen_by(&self, view: &View, reader: Reader, life: Option<LifeId>) -> Result<VisibleRoom, Error> {
+        let info = self.find_in(view, life).await?.ok_or_else(|| errors::not_found(&self.name))?;
+        let visibility =
+            self.read(view, move |view| reader.visibility(view, info.life, info.options.access)).await?;
+        Ok(VisibleRoom { info: visibility.narrow(info), visibility })
     }
 
     /// Checks a client's grant for a command that goes to the log next and names `life`. Returns the life that the command must name.
@@ -76,7 +83,7 @@ impl LocalRoom {
             // A publish that creates the room may be ahead in the queue. This command does nothing but wait for it.
             self.submit(Command::Sweep(Vec::new())).await?;
         }
-        Ok(Some(self.info_in(&self.owned.view(), (identity, &[action]), life).await?.life))
+        Ok(Some(self.visible_in(&self.owned.view(), identity, &[action], life).await?.info.life))
     }
 
     /// Whether the log has to treat the client as exempt. Format 2 cannot say so, and has no grants.
@@ -124,7 +131,11 @@ impl LocalRoom {
     /// A page of the room's grants.
     pub(super) async fn grants(&self, identity: &Identity, ask: Grants) -> Result<GrantsOk, Error> {
         let view = self.current_view().await?;
-        let life = self.info_in(&view, (identity, &Action::ALL), ask.room.life).await?.life;
+        let room = self.seen_by(&view, Reader::new(identity, &self.name), ask.room.life).await?;
+        if !room.visibility.is_admitted() {
+            return Err(errors::no_grant(Action::Subscribe));
+        }
+        let life = room.info.life;
         let limit = ask.limit.unwrap_or(LIMIT_DEFAULT) as usize;
         let mut found =
             self.wait_for_rows(move || read::grants(&view, life, ask.after.as_ref(), limit + 1)).await?;

@@ -8,6 +8,7 @@ use roomkeeper_auth::Identity;
 use roomkeeper_protocol::{Error, ErrorCode, Reply, RoomSummary, Rooms as ListRooms, RoomsOk};
 use roomkeeper_relay::RelayError;
 use roomkeeper_room::read::{NameRange, Names, RoomInfo};
+use roomkeeper_room::row::GrantRow;
 use roomkeeper_room::{CursorId, RowsError, read};
 use roomkeeper_types::{Access, Action, LifeId, NodeId, Offset, RoomName, ShardId};
 use tokio::time::Instant;
@@ -20,12 +21,16 @@ use crate::fanout::to_protocol;
 use crate::host::{Owned, Owner, Route, View};
 use crate::limits::{REPLY_BYTES, room_size};
 use crate::rooms::Rooms;
+use crate::visibility::Reader;
 
 /// Rooms of a list that names no limit.
 const LIMIT_DEFAULT: u32 = 100;
 /// Most names that a list examines in each shard, visible to its reader or not. Then it ends and says where to
 /// continue.
 const LOOKS_MAX: usize = 2_000;
+
+/// A list shows the rooms in which its reader has one of these actions.
+const LISTING: &[Action] = &[Action::Subscribe, Action::History];
 
 /// Some rooms in the order of their names, from one source.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -73,8 +78,10 @@ async fn own_rooms(
             let Some(info) = read::room(&views[index], &name)? else { continue };
             let members = || hub.member_count(info.life, counting(&shards[index], &info, settling));
             let members = info.options.presence.then(members).flatten();
-            let room =
-                RoomSummary { members, ..summary(&views[index], (&reader, &ask), info, (node, bytes_left))? };
+            let room = RoomSummary {
+                owner: Some(node),
+                ..summary(&views[index], &reader, &ask, info, members, bytes_left)?
+            };
             bytes_left = bytes_left.saturating_sub(room_size(&room));
             page.rooms.push(room);
         }
@@ -88,7 +95,7 @@ async fn own_rooms(
 fn visible_names(rows: &View, reader: &Identity, ask: &ListRooms, limit: usize) -> Result<Names, RowsError> {
     let asked = ask.prefix.as_deref().unwrap_or_default();
     let is_visible =
-        |name: &RoomName, life| Ok(reader.sees(name) && is_shown(rows, (reader, ask), (name, life))?);
+        |name: &RoomName, life| Ok(reader.sees(name) && is_shown(rows, reader, ask, name, life)?);
     if ask.granted {
         let range = NameRange { prefix: asked, below: None, after: ask.after.as_deref() };
         return read::granted_names(rows, reader.user(), range, (limit, LOOKS_MAX), is_visible);
@@ -112,48 +119,54 @@ fn visible_names(rows: &View, reader: &Identity, ask: &ListRooms, limit: usize) 
 /// Whether the reader's grant, or its lack, lets a list show the room.
 fn is_shown(
     rows: &View,
-    (reader, ask): (&Identity, &ListRooms),
-    (name, life): (&RoomName, LifeId),
+    identity: &Identity,
+    ask: &ListRooms,
+    name: &RoomName,
+    life: LifeId,
 ) -> Result<bool, RowsError> {
-    let is_open = || {
-        Ok::<_, RowsError>(read::life(rows, life)?.is_some_and(|info| info.options.access == Access::Token))
-    };
-    if !ask.granted && (reader.is_exempt(name) || is_open()?) {
-        return Ok(true);
+    let reader = Reader::new(identity, name);
+    if reader.needs_grant(Access::Granted) {
+        let Some(info) = read::life(rows, life)? else { return Ok(false) };
+        if !reader.visibility(rows, life, info.options.access)?.allows_any(LISTING) {
+            return Ok(false);
+        }
     }
-    let grant = read::grant(rows, life, reader.user())?;
-    Ok(grant.is_some_and(|grant| grant.actions.has(Action::Subscribe) || grant.actions.has(Action::History)))
+    let lists = |grant: GrantRow| LISTING.iter().any(|action| grant.actions.has(*action));
+    Ok(!ask.granted || read::grant(rows, life, &reader.user)?.is_some_and(lists))
 }
 
 /// A room as the reader sees it, with the messages that it asks for: up to `bytes` after the first one.
 fn summary(
     rows: &View,
-    (reader, ask): (&Identity, &ListRooms),
-    mut info: RoomInfo,
-    (owner, bytes): (NodeId, usize),
+    identity: &Identity,
+    ask: &ListRooms,
+    info: RoomInfo,
+    members: Option<u64>,
+    bytes: usize,
 ) -> Result<RoomSummary, RowsError> {
-    let (user, mut actions) = (reader.user(), None);
-    if info.options.access == Access::Granted {
-        let (seen, granted) = info.clone().seen_by(rows, user)?;
-        actions = (!granted.is_empty()).then_some(granted);
-        if !reader.is_exempt(&info.room) {
-            info = seen;
-        }
-    }
+    let user = identity.user();
+    let visibility = Reader::new(identity, &info.room).visibility(rows, info.life, info.options.access)?;
+    let info = visibility.narrow(info);
+    let actions = match info.options.access {
+        Access::Granted => read::grant(rows, info.life, user)?.map(|grant| grant.actions),
+        Access::Token => None,
+    };
     let count = ask.page.unwrap_or_default() as usize;
     let items = read::history(rows, info.life, info.first, Offset::MAX, count, bytes)?;
+    let mut items: Vec<_> = items.into_iter().map(to_protocol).collect();
+    visibility.conceal(rows, info.life, &mut items)?;
     let id = ask.consumer.clone().map(|consumer| CursorId { user: user.clone(), consumer });
     let cursor = id.map(|id| Cursor::read(rows, &info, &id)).transpose()?;
     let last = if ask.last { read::last_message(rows, &info)? } else { None };
     Ok(RoomSummary {
         room: info.room,
         life: info.life,
-        owner: Some(owner),
+        owner: None,
         messages: info.messages,
         first: info.first,
         next: info.next,
-        members: None,
-        items: items.into_iter().map(to_protocol).collect(),
+        members: members.filter(|_| visibility.shows_members()),
+        items,
         actions,
         unread: cursor.map(|cursor| cursor.unread),
         last: last.map(to_protocol),

@@ -28,6 +28,7 @@ use crate::rooms::Rooms;
 use crate::router::OWNERSHIP_ENDS;
 
 pub use app_rows::RowsQuery;
+pub use grants::VisibleRoom;
 pub(crate) use proofs::check_proofs_enabled;
 pub use proofs::{Proven, Wanted};
 pub(crate) use read::Span;

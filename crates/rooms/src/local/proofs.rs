@@ -12,11 +12,13 @@ use roomkeeper_room::{Item, RowsError, Tree, TreeHash, leaf};
 use roomkeeper_types::{ClusterId, LifeId, Offset};
 use tokio::time::timeout;
 
-use super::LocalRoom;
+use super::{LocalRoom, VisibleRoom};
 use crate::errors;
+use crate::fanout::to_protocol;
 use crate::host::View;
 use crate::limits::REPLY_BYTES;
 use crate::rooms::Rooms;
+use crate::visibility::Anchors;
 
 /// Messages of a page that names no limit, and the most of one. Each proof has a hash of 44 characters for every doubling of the
 /// room's messages.
@@ -27,7 +29,7 @@ const LIMIT_MAX: u64 = 250;
 pub struct Proven {
     /// The message's offset.
     pub offset: Offset,
-    /// The message as its proof has it; `None`: it is trimmed, redacted, or older than the reader's grant.
+    /// The message as its proof has it; `None`: it is trimmed, redacted, or hidden by the reader's grant.
     pub message: Option<String>,
     /// The inclusion proof of RFC 6962.
     pub proof: Vec<TreeHash>,
@@ -68,7 +70,7 @@ impl LocalRoom {
     /// # Errors
     /// `not_found`, `recreated`; `bad_request`: the room has no proofs; `unavailable`, …
     pub async fn checkpoint(&self, reader: &Identity, life: Option<LifeId>) -> Result<Checkpoint, Error> {
-        let (view, info) = self.provable(reader, life).await?;
+        let (view, VisibleRoom { info, .. }) = self.provable(reader, life).await?;
         let size = info.next.get() - 1;
         let root = self.wait_for_rows(move || Tree::new(&view, info.life, size).root()).await?;
         let log = log_name(self.rooms.host.identity().cluster);
@@ -85,7 +87,7 @@ impl LocalRoom {
         life: Option<LifeId>,
         wanted: Wanted,
     ) -> Result<Vec<Proven>, Error> {
-        let (view, info) = self.provable(reader, life).await?;
+        let (view, VisibleRoom { info, visibility }) = self.provable(reader, life).await?;
         let RoomInfo { life, first, next, .. } = info;
         let size = wanted.size.unwrap_or(next.get() - 1);
         if wanted.size.is_some() {
@@ -105,12 +107,19 @@ impl LocalRoom {
                 return trimmed.map(|offset| prove(Offset(offset), None)).collect();
             }
             let kept = read::history(&view, life, from, last, usize::MAX, REPLY_BYTES / 2)?;
-            let line = |item: &Item| {
+            let shown: Vec<_> = kept.iter().cloned().map(to_protocol).collect();
+            let anchors = Anchors::read(&view, life, &shown)?;
+            let hidden = shown.iter().map(|item| visibility.since.hides(item, &anchors));
+            let line = |item: &Item, is_hidden: bool| {
                 let is_redacted = item.payload.attributes().is_some_and(|attributes| attributes.is_redacted);
                 // JSON data is checked when it is published. If it is not text after all, its proof will not fit.
-                (!is_redacted).then(|| String::from_utf8_lossy(&leaf(&name, life, item)).into_owned())
+                (!is_redacted && !is_hidden)
+                    .then(|| String::from_utf8_lossy(&leaf(&name, life, item)).into_owned())
             };
-            kept.iter().map(|item| prove(item.offset, line(item))).collect()
+            kept.iter()
+                .zip(hidden)
+                .map(|(item, is_hidden)| prove(item.offset, line(item, is_hidden)))
+                .collect()
         };
         self.wait_for_rows(read).await
     }
@@ -126,22 +135,23 @@ impl LocalRoom {
         from: u64,
         to: Option<u64>,
     ) -> Result<Vec<TreeHash>, Error> {
-        let (view, info) = self.provable(reader, life).await?;
+        let (view, VisibleRoom { info, .. }) = self.provable(reader, life).await?;
         let to = to.unwrap_or(info.next.get() - 1);
         check("to", to, info.next)?;
         check("from", from, Offset(to + 1))?;
         self.wait_for_rows(move || Tree::new(&view, info.life, to).consistency(from)).await
     }
 
-    async fn provable(&self, reader: &Identity, life: Option<LifeId>) -> Result<(View, RoomInfo), Error> {
+    async fn provable(&self, reader: &Identity, life: Option<LifeId>) -> Result<(View, VisibleRoom), Error> {
         let view = self.current_view().await?;
-        let info = self.info_in(&view, (reader, &[Action::History]), None).await?;
+        let room = self.visible_in(&view, reader, &[Action::History], None).await?;
+        let info = &room.info;
         // A restored room's checkpoints name its original life.
         if life.is_some_and(|life| life != info.life && life != original_life(info.life)) {
             return Err(errors::recreated(info.life));
         }
         match info.options.proofs {
-            true => Ok((view, info)),
+            true => Ok((view, room)),
             false => {
                 Err(Error::bad_request("the room has no proofs: it was created without the option proofs"))
             }

@@ -9,16 +9,17 @@ use roomkeeper_protocol::{
 use roomkeeper_room::read;
 use roomkeeper_room::read::RoomInfo;
 use roomkeeper_sabotage::{self as sabotage, Bug};
-use roomkeeper_types::{Action, LifeId, Offset};
+use roomkeeper_types::{Access, Action, LifeId, Offset};
 use tokio::time::Instant;
 
-use super::LocalRoom;
 use super::write::open_holds;
+use super::{LocalRoom, VisibleRoom};
 use crate::app_runtime::ViewId;
 use crate::errors;
 use crate::fanout::{Counting, MemberId, to_protocol};
 use crate::host::{Owned, View};
 use crate::limits::{REPLY_BYTES, item_size};
+use crate::visibility::{Anchors, Reader};
 
 /// Items of a history that names no limit.
 const LIMIT_DEFAULT: u32 = 100;
@@ -64,7 +65,9 @@ impl LocalRoom {
     /// `not_found`, `recreated`, `trimmed`, `bad_request` beyond the next offset; `unavailable`, …
     pub(crate) async fn history(&self, identity: &Identity, history: &History) -> Result<HistoryOk, Error> {
         let view = self.current_view().await?;
-        let info = self.info_in(&view, (identity, &[Action::History]), history.room.life).await?;
+        let VisibleRoom { info, visibility } =
+            self.visible_in(&view, identity, &[Action::History], history.room.life).await?;
+        let needs_anchors = identity.is_of_node() && info.options.access == Access::Granted;
         let span = Span::new(history.from, info.first, info.next)?;
         let limit = match (history.limit, history.from) {
             (Some(limit), _) => limit,
@@ -77,6 +80,10 @@ impl LocalRoom {
             let items = read::history(&view, info.life, span.from, to, limit, REPLY_BYTES)?;
             let next = items.last().map_or(span.from, |item| item.offset.next());
             let mut items: Vec<_> = items.into_iter().map(to_protocol).collect();
+            visibility.conceal(&view, info.life, &mut items)?;
+            if needs_anchors {
+                Anchors::read(&view, info.life, &items)?.attach(&mut items);
+            }
             // Held messages, which have no offset, follow the last message.
             let sees_holds = isolation == Isolation::Uncommitted && next == info.next && span.to.is_none();
             let mut more_held = false;
@@ -104,8 +111,8 @@ impl LocalRoom {
     /// `not_found`, `recreated`; `invalid`: the app refused or failed; `bad_request` without an app; `unavailable`, …
     pub(crate) async fn view(&self, identity: &Identity, watch: &Watch) -> Result<WatchOk, Error> {
         self.info(watch.room.life).await?;
-        let (view, is_exempt) = (ViewId::new(&self.name, watch), identity.is_exempt(&self.name));
-        let value = self.rooms.apps.view(&self.owned, &view, identity.user(), is_exempt).await?;
+        let view = ViewId::new(&self.name, watch);
+        let value = self.rooms.apps.view(&self.owned, &view, &Reader::new(identity, &self.name)).await?;
         // This node may have been paused since it read.
         if !self.owned.is_current() {
             return Err(errors::no_owner());
@@ -135,10 +142,11 @@ impl LocalRoom {
         counting(&self.owned, info, self.rooms.config().presence_settling)
     }
 
-    /// The number of members. `None`: the room has no presence, or the number is not known yet.
-    pub fn member_count(&self, info: &RoomInfo) -> Option<u64> {
+    /// The number of members. `None`: the room has no presence, the grant hides it, or the number is not known yet.
+    pub fn member_count(&self, room: &VisibleRoom) -> Option<u64> {
+        let VisibleRoom { info, visibility } = room;
         let count = || self.rooms.hub.member_count(info.life, self.counting(info));
-        info.options.presence.then(count).flatten()
+        (info.options.presence && visibility.shows_members()).then(count).flatten()
     }
 
     /// Members of the room by user and device, as many as fit in a reply. None if the room has no presence.
@@ -148,7 +156,7 @@ impl LocalRoom {
     /// new owner.
     pub(crate) async fn presence(&self, identity: &Identity, ask: &Presence) -> Result<PresenceOk, Error> {
         let after = ask.after.as_deref().map(MemberId::read).transpose()?;
-        let info = self.info_for(identity, &[Action::Presence], ask.room.life).await?;
+        let info = self.visible(identity, &[Action::Presence], ask.room.life).await?.info;
         if !info.options.presence {
             return Ok(PresenceOk { members: Vec::new(), next: None });
         }

@@ -414,7 +414,7 @@ impl LocalRoom {
     ) -> Result<Cursor, Error> {
         let view = self.current_view().await?;
         let action = if id.user == *identity.user() { Action::Subscribe } else { Action::Manage };
-        let info = self.info_in(&view, (identity, &[action]), life).await?;
+        let info = self.visible_in(&view, identity, &[action], life).await?.info;
         self.cursor_in(&view, &info, id).await
     }
 
@@ -492,7 +492,8 @@ impl LocalRoom {
     /// `not_found`, `recreated`; `unavailable` where this node does not own the room any more.
     pub(crate) async fn signal(&self, identity: &Identity, signal: Signal) -> Result<(), Error> {
         // Without a quorum, as signals are delivered at most once anyway.
-        let info = self.info_in(&self.owned.view(), (identity, &[Action::Publish]), signal.room.life).await?;
+        let info =
+            self.visible_in(&self.owned.view(), identity, &[Action::Publish], signal.room.life).await?.info;
         if !self.owned.is_current() {
             return Err(errors::no_owner());
         }

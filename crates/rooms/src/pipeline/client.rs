@@ -22,7 +22,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::watches::{NewValue, Watches};
-use crate::app_runtime::ViewId;
+use crate::app_runtime::{CurrentReader, ViewId};
 use crate::errors;
 use crate::fanout::{Ready, SharedPush};
 use crate::limits::{
@@ -31,6 +31,7 @@ use crate::limits::{
 use crate::metrics::{Asked, Limit};
 use crate::rooms::Rooms;
 use crate::subscription::{Grant, Subscription};
+use crate::visibility::Reader;
 
 /// Units of work that one connection may have in flight; see [`Client::admit`].
 const UNITS_MAX: u32 = 1024;
@@ -115,7 +116,7 @@ pub struct Client {
     /// The subscriptions that have something to deliver.
     pub(crate) ready: Arc<Ready>,
     pub(crate) watches: Watches,
-    who: Mutex<Principal>,
+    who: Arc<Mutex<Principal>>,
     /// The earlier connection that the client resumes, by the name that its `hello` calls `session`.
     resumed: OnceLock<String>,
     /// Rooms that were deleted while the client was joined, until it joins or leaves them. Replies to heartbeats name them.
@@ -158,7 +159,7 @@ impl Client {
             is_relay: setup.is_relay,
             ready: Arc::default(),
             watches: Watches::default(),
-            who: Mutex::new(setup.principal),
+            who: Arc::new(Mutex::new(setup.principal)),
             deleted: Mutex::default(),
             renewed: Notify::new(),
             end_reason: OnceLock::new(),
@@ -282,6 +283,12 @@ impl Client {
     /// The identity under which commands run.
     pub fn identity(&self) -> Identity {
         self.who.lock().identity().clone()
+    }
+
+    /// Follows the client's tokens without keeping the client alive.
+    pub(super) fn current_reader(&self, room: RoomName) -> CurrentReader {
+        let who = self.who.clone();
+        Box::new(move || Reader::new(who.lock().identity(), &room))
     }
 
     /// How often the client's rights have changed.

@@ -125,7 +125,9 @@ impl Deliveries {
             Outgoing::Close(code, reason) => return Some(Delivery::Close(code, reason)),
             Outgoing::Push(push) => return (!client.is_cut_off()).then_some(Delivery::Push(push)),
             Outgoing::Relayed(room, push, _permit) => {
-                return may_receive(&room).then_some(Delivery::Push(push));
+                let subscription = self.rooms.get(&room).and_then(|id| self.subscriptions.get(id));
+                let is_unchecked = subscription.is_some_and(|it| it.has_lost_exemption());
+                return (may_receive(&room) && !is_unchecked).then_some(Delivery::Push(push));
             }
             Outgoing::View(view) => match client.watches.take(&view) {
                 Unwritten::Value(push) => return may_receive(&view.room).then_some(Delivery::Push(push)),
@@ -142,7 +144,8 @@ impl Deliveries {
             },
             // A new token forbade this join while it was in flight. Its pipeline is about to learn that.
             Outgoing::Subscribe(it) if !client.may_receive(it.room()) => self.unsubscribe(it.room()),
-            Outgoing::Subscribe(subscription) => {
+            Outgoing::Subscribe(mut subscription) => {
+                subscription.note_token(client.principal().identity());
                 let (id, room) = (subscription.id, subscription.room().clone());
                 self.unsubscribe(&room);
                 self.client.note_deleted(&room, false);
@@ -157,6 +160,8 @@ impl Deliveries {
             }
             // The pipelines tell the client.
             Outgoing::Recheck => {
+                let identity = client.identity();
+                self.subscriptions.values_mut().for_each(|subscription| subscription.note_token(&identity));
                 self.subscriptions.retain(|_, subscription| client.may_receive(subscription.room()));
                 self.rooms.retain(|_, id| self.subscriptions.contains_key(id));
             }

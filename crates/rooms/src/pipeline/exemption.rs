@@ -38,15 +38,15 @@ impl Pipeline {
     /// Makes such a client join again, so that its grant is checked, unless the room has no grants.
     pub(super) async fn recheck_exemption(&mut self) {
         self.exemption.is_due.store(false, Ordering::Release);
-        if self.client.identity().is_exempt(&self.room) {
-            return;
-        }
+        // Even a client that is exempt again has to join: it may have missed pushes meanwhile.
         self.exemption.was_exempt.store(false, Ordering::Release);
+        self.exemption.note_token(&self.client, &self.room);
         let receives = self.joined || self.client.watches.has(&self.room);
         if !receives || self.client.rooms.host.has_format_2() {
             return;
         }
-        let ask = Command::Grants(Grants { room: RoomRef::default(), after: None, limit: Some(1) });
+        let room = RoomRef { room: None, life: self.life };
+        let ask = Command::Grants(Grants { room, after: None, limit: Some(1) });
         let deadline = Deadline::of_command(&self.client.rooms.config(), Instant::now());
         let reply = match &mut self.upstream {
             Some(Upstream::Local(upstream)) => upstream.execute(&self.client, ask, deadline).await,

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use roomkeeper_auth::Behalf;
+use roomkeeper_auth::{Behalf, Identity};
 use roomkeeper_identity::Hop;
 use roomkeeper_protocol::{
     Command, Error, ErrorCode, From, Heartbeat, Hello, Isolation, Join, JoinOk, OwnerHint, Publish, Push,
@@ -143,6 +143,8 @@ impl RemoteUpstream {
         };
         let credit = if whole { join.credit } else { Some(0) };
         let relayed = Join { room: self.named(join.room.life), credit, ..join.clone() };
+        // Read first: if the owner sees a token that needs no grant, the subscription must know that.
+        let identity = self.client.identity();
         self.relay.call(Command::Join(relayed), Box::new(done)).await;
         match outcome.await {
             Ok(Ok(Some(ok))) => {
@@ -150,7 +152,7 @@ impl RemoteUpstream {
                 if whole {
                     self.followed = None;
                 } else {
-                    self.subscribe(&join, past, &ok);
+                    self.subscribe(&join, past, &ok, &identity);
                 }
                 Ok(Some(DeliveredFrom { life: ok.life, from: ok.from }))
             }
@@ -166,7 +168,7 @@ impl RemoteUpstream {
     }
 
     /// Serves the client, which the owner has joined, from this node's link.
-    fn subscribe(&mut self, join: &Join, past: Option<DeliveredFrom>, ok: &JoinOk) {
+    fn subscribe(&mut self, join: &Join, past: Option<DeliveredFrom>, ok: &JoinOk, identity: &Identity) {
         let id = self.client.next_subscription();
         let waiter = Waiter::new(id, self.client.ready.clone());
         let (followed, subscriber) = self.client.rooms.links.follow(&self.owner, ok, &waiter);
@@ -176,11 +178,11 @@ impl RemoteUpstream {
             From::Range(_, to) => Some(to),
             _ => None,
         };
-        let (source, identity) = (Source::Remote(followed, None), self.client.identity());
+        let source = Source::Remote(followed, None);
         // Credit is kept here. Everything but messages comes from the owner.
         let credit = join.credit.map(|ahead| Credit::new(ahead, ok.from, join.consumer.clone()));
         let subscription =
-            Subscription::new(id, subscriber, waiter, source, (ok, to), &identity).with_credit(credit);
+            Subscription::new(id, subscriber, waiter, source, (ok, to), identity).with_credit(credit);
         self.client.send(Outgoing::Subscribe(Box::new(subscription.with_past(past))));
     }
 

@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use roomkeeper_protocol::{Command, Error, Isolation, Join, JoinOk, OwnerHint, Publish, Reply, Seen};
 use roomkeeper_room::CursorId;
 use roomkeeper_room::read::RoomInfo;
-use roomkeeper_types::{Action, RoomName};
+use roomkeeper_types::{Access, Action, RoomName};
 
 use super::client::{Client, Outgoing};
 use super::remote::RemoteUpstream;
@@ -221,12 +221,13 @@ async fn subscribe(
     // `open` saw everything acked before the join. These rows have what was applied before the registration, and the
     // feed has what is applied after it.
     let view = room.owned.view();
-    let info = room.info_in(&view, (&identity, &[Action::Subscribe]), Some(life)).await?;
+    let visible = room.visible_in(&view, &identity, &[Action::Subscribe], Some(life)).await?;
+    let info = &visible.info;
     subscriber.reached(info.next);
     let cursor = match &join.consumer {
         Some(consumer) => {
             let id = CursorId { user: client.user(), consumer: consumer.clone() };
-            Some(room.cursor_in(&view, &info, &id).await?)
+            Some(room.cursor_in(&view, info, &id).await?)
         }
         None => None,
     };
@@ -235,14 +236,14 @@ async fn subscribe(
     // Clients are members unless they say otherwise, but hear of others only if they ask.
     let counts = info.options.presence && join.presence != Some(false);
     if counts && let Some(listening) = events.take() {
-        let enter = enter_presence(room, &info, client);
+        let enter = enter_presence(room, info, client);
         events = Some(
             listening
                 .with_presence(&subscriber, join.presence == Some(true), enter)
                 .map_err(|full| errors::room_full(&full))?,
         );
     }
-    let members = room.member_count(&info);
+    let members = room.member_count(&visible);
     let ok = JoinOk {
         room: room.name.clone(),
         owner: room.rooms.host.identity().node,
@@ -251,6 +252,7 @@ async fn subscribe(
         first: info.first,
         next: info.next,
         from: span.from,
+        since: (info.options.access == Access::Granted).then_some(visible.visibility.since.0),
         members,
         committed,
         unread: cursor.map(|cursor| cursor.unread),
@@ -260,6 +262,7 @@ async fn subscribe(
     let mut subscription =
         Subscription::new(id, subscriber, waiter, source, (&ok, span.to), &identity).with_credit(credit);
     if let Some(mut events) = events {
+        events.show_members(visible.visibility.shows_members());
         if join.isolation == Isolation::Uncommitted {
             let name = room.name.clone();
             let read = move || open_holds(&view, (&name, life), None, PAGE_BYTES);

@@ -107,8 +107,8 @@ impl LocalUpstream {
                 client.show(&its_view, NewValue { event, owned: Some(owned.clone()) });
             }
         };
-        let is_exempt = client.identity().is_exempt(&room.name);
-        let viewer = Viewer { user: client.user(), is_exempt, first: Box::new(first), show: Arc::new(show) };
+        let reader = client.current_reader(room.name.clone());
+        let viewer = Viewer { reader, first: Box::new(first), show: Arc::new(show) };
         let most = room.rooms.config().max_watches_per_room;
         match room.rooms.apps.clone().watch(&room.owned, view.clone(), viewer, most) {
             Some(watching) => client.watches.hold(view, watching),

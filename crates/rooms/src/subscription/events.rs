@@ -28,7 +28,9 @@ type Enter = dyn Fn(&Subscriber) -> Result<Membership, Full> + Send;
 
 /// A client that is a member.
 struct Presence {
-    /// `None`: it does not want to hear of other members.
+    /// Whether it asked to hear of other members.
+    is_wanted: bool,
+    /// `None`: it does not hear of them.
     told: Option<Told>,
     /// `None`: the client says that it is away.
     membership: Option<Membership>,
@@ -64,21 +66,28 @@ impl Events {
         Self { waiter, signals: numbers[EventKind::Signal as usize], holds, presence: None }
     }
 
-    /// Makes the client a member by `enter`, which is called again when it comes back after being away. `is_told`: it
-    /// hears of other members.
+    /// Makes the client a member by `enter`, which is called again when it comes back after being away. `is_wanted`: it
+    /// asks to hear of other members, which [`Events::show_members`] allows.
     ///
     /// # Errors
     /// The room is full.
     pub(crate) fn with_presence(
         self,
         subscriber: &Subscriber,
-        is_told: bool,
+        is_wanted: bool,
         enter: impl Fn(&Subscriber) -> Result<Membership, Full> + Send + 'static,
     ) -> Result<Self, Full> {
         let membership = Some(enter(subscriber)?);
-        let told = is_told.then_some(Told::Nothing);
-        let presence = Presence { told, membership, enter: Box::new(enter) };
+        let presence = Presence { is_wanted, told: None, membership, enter: Box::new(enter) };
         Ok(Self { presence: Some(presence), ..self })
+    }
+
+    /// Starts or stops presence pushes, as the client's grant allows. They start with the whole list.
+    pub(crate) fn show_members(&mut self, is_allowed: bool) {
+        if let Some(presence) = &mut self.presence {
+            presence.told =
+                (is_allowed && presence.is_wanted).then(|| presence.told.unwrap_or(Told::Nothing));
+        }
     }
 
     /// Notes whether the client is present. It stays away if the room is full by now.

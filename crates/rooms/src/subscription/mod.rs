@@ -4,30 +4,31 @@
 //! and whether they may be sent now.
 
 mod beat;
+mod credit;
 mod events;
 mod guard;
+mod source;
 
 use std::ops::Range;
 use std::sync::Arc;
 
 use roomkeeper_auth::Identity;
-use roomkeeper_protocol::{Error, ErrorCode, JoinOk, Push, Seen};
-use roomkeeper_room::{HoldId, read};
+use roomkeeper_protocol::{Error, JoinOk, Push, Seen};
 use roomkeeper_sabotage::{self as sabotage, Bug};
-use roomkeeper_types::{ConsumerId, LifeId, Offset, RoomName};
+use roomkeeper_types::{Action, LifeId, Offset, RoomName};
 use tokio::time::Instant;
 
-use crate::fanout::{Batch, Entry, SharedPush, Step, Subscriber, SubscriptionId, Waiter, to_protocol};
-use crate::host::Owned;
+use crate::fanout::{Batch, Entry, SharedPush, Step, Subscriber, SubscriptionId, Waiter};
 use crate::limits::{Bucket, Rate, item_size};
-use crate::links::{Followed, Page, PageAsk, Readiness, Reading};
-use crate::local::open_holds;
+use crate::links::{Page, PageAsk, Readiness};
 use crate::rooms::Rooms;
 use beat::{Beat, HeartbeatState, Step as BeatStep};
 use events::HoldsMissed;
 use guard::Guard;
 
+pub(crate) use credit::{Credit, Grant};
 pub(crate) use events::Events;
+pub(crate) use source::{PAGE_BYTES, Source};
 
 /// Bytes a second that heartbeats may fetch. The next heartbeat finds what is still missing.
 const SYNC_RATE: u32 = 512 << 10;
@@ -46,8 +47,7 @@ pub(crate) struct Subscription {
     to: Option<Offset>,
     /// The first offset that the client may read, and the room's next offset, when it joined.
     at_join: Range<Offset>,
-    /// `None`: the client needs no grant.
-    guard: Option<Guard>,
+    guard: Guard,
     /// Whether the client was sent the item that ends its grant.
     is_revoked: bool,
     /// `None`: unlimited.
@@ -108,8 +108,6 @@ impl Subscription {
         identity: &Identity,
     ) -> Self {
         let from = ok.from;
-        let is_exempt = identity.is_exempt(&ok.room)
-            || (sabotage::is(Bug::RelayIgnoresRevocation) && matches!(source, Source::Remote(..)));
         Self {
             id,
             is_due: false,
@@ -119,7 +117,7 @@ impl Subscription {
             position: from,
             to,
             at_join: ok.first..ok.next,
-            guard: (!is_exempt).then(|| Guard::new(identity.user().clone())),
+            guard: Guard::new(identity, ok),
             is_revoked: false,
             credit: None,
             heartbeats: HeartbeatState::new(from),
@@ -162,6 +160,16 @@ impl Subscription {
         }
     }
 
+    /// Notes the client's current token.
+    pub(crate) fn note_token(&mut self, identity: &Identity) {
+        self.guard.note_token(identity, self.subscriber.room());
+    }
+
+    /// Whether the client joined without a check of its grant, and needs one now. It receives nothing until its pipeline makes it join again.
+    pub(crate) fn has_lost_exemption(&self) -> bool {
+        self.guard.has_lost_exemption()
+    }
+
     /// The room.
     pub(crate) fn room(&self) -> &RoomName {
         self.subscriber.room()
@@ -181,7 +189,7 @@ impl Subscription {
         if self.is_revoked {
             return Ok(Turn::Revoked);
         }
-        if self.source.readiness() == Readiness::Doubtful {
+        if self.source.readiness() == Readiness::Doubtful || self.has_lost_exemption() {
             return Ok(Turn::Suspended);
         }
         // Whatever reads rows is boxed, because an idle client's task is as large as its largest future.
@@ -229,7 +237,10 @@ impl Subscription {
             {
                 Box::pin(self.page(rooms, Offset(self.at_join.end.get() - 1))).await
             }
-            Some(Step::Batch(batch)) => Ok(Turn::Push(self.take(rooms, batch))),
+            Some(Step::Batch(batch)) => match self.prepare(rooms, &batch).await? {
+                true => Ok(Turn::Push(self.take(rooms, batch))),
+                false => Ok(Turn::Suspended),
+            },
             Some(Step::Log(kept_to)) => Box::pin(self.page(rooms, kept_to)).await,
         }
     }
@@ -237,15 +248,45 @@ impl Subscription {
     /// The next signal, hold or change of presence. There are none once the user has lost its grant, even if the client lags.
     async fn next_event(&mut self, rooms: &Rooms) -> Result<Option<Arc<SharedPush>>, LogGap> {
         let Some(events) = &mut self.events else { return Ok(None) };
-        let event = events.next(&self.subscriber)?;
+        let mut event = events.next(&self.subscriber)?;
+        let Source::Local(owned) = &self.source else { return Ok(event) };
         // After the event was taken, so that none which follows a revocation slips through.
-        if let (Some(guard), Source::Local(owned)) = (&mut self.guard, &self.source)
-            && guard.is_lost(rooms, owned, &self.subscriber).await.map_err(LogGap::Unreadable)?
+        while let Some(visibility) =
+            self.guard.changed(rooms, owned, &self.subscriber).await.map_err(LogGap::Unreadable)?
         {
-            self.events = None;
-            return Ok(None);
+            if !visibility.allows_any(&[Action::Subscribe]) {
+                self.events = None;
+                return Ok(None);
+            }
+            let shows_members = visibility.shows_members();
+            events.show_members(shows_members);
+            if event.as_ref().is_none_or(|it| !shows_members && matches!(it.push(), Push::Presence(_))) {
+                event = events.next(&self.subscriber)?;
+            }
         }
         Ok(event)
+    }
+
+    /// Reads what the guard has to know of a batch. Returns whether the batch may still be handed out.
+    async fn prepare(&mut self, rooms: &Rooms, batch: &Batch) -> Result<bool, LogGap> {
+        if !self.guard.needs_anchors() || batch.anchors().is_none_or(|anchors| anchors.initialized()) {
+            return Ok(true);
+        }
+        Box::pin(self.source.read_anchors(rooms, self.subscriber.life(), batch))
+            .await
+            .map_err(LogGap::Unreadable)
+    }
+
+    /// Reads a part of the log, and prepares it.
+    async fn read_page(&mut self, rooms: &Rooms, ask: PageAsk) -> Result<Page, LogGap> {
+        let page = self.source.page(rooms, (self.subscriber.room(), ask), &self.waiter).await;
+        let page = page.map_err(LogGap::Unreadable)?;
+        if let Page::Here(batch) = &page
+            && !self.prepare(rooms, batch).await?
+        {
+            return Ok(Page::Doubtful);
+        }
+        Ok(page)
     }
 
     /// Reads the log at the position, up to `kept_to`.
@@ -253,12 +294,7 @@ impl Subscription {
         let wanted = self.position;
         let to = self.until(kept_to);
         let ask = PageAsk { life: self.subscriber.life(), from: wanted, to };
-        match self
-            .source
-            .page(rooms, (self.subscriber.room(), ask), &self.waiter)
-            .await
-            .map_err(LogGap::Unreadable)?
-        {
+        match self.read_page(rooms, ask).await? {
             Page::Here(batch) if batch.first() == wanted => {
                 rooms.metrics.log_pages.inc();
                 Ok(Turn::Push(self.take(rooms, batch)))
@@ -296,12 +332,7 @@ impl Subscription {
             };
             // Wakes it for the page even without credit.
             self.waiter.taken();
-            let batch = match self
-                .source
-                .page(rooms, (self.subscriber.room(), ask), &self.waiter)
-                .await
-                .map_err(LogGap::Unreadable)?
-            {
+            let batch = match self.read_page(rooms, ask).await? {
                 Page::Here(batch) => Some(batch),
                 // `sync` has what is still kept. The rest was sent once already.
                 Page::Trimmed(first) => {
@@ -337,7 +368,10 @@ impl Subscription {
                     }
                     self.note_synced(items.iter().map(item_size).sum());
                     self.beat = Some(beat);
-                    let sync = Push::Sync { room: self.subscriber.room().clone(), items: items.to_vec() };
+                    let filtered =
+                        batch.as_ref().and_then(|batch| self.guard.filter(batch, ask.from..=ask.to));
+                    let items = filtered.unwrap_or_else(|| items.to_vec());
+                    let sync = Push::Sync { room: self.subscriber.room().clone(), items };
                     return Ok(Some(Turn::Push(SharedPush::new(sync))));
                 }
             }
@@ -361,174 +395,26 @@ impl Subscription {
     /// The part of the batch that this client gets. Moves the position, which is in the batch, behind it.
     fn take(&mut self, rooms: &Rooms, batch: Batch) -> Arc<SharedPush> {
         let (from, last) = (self.position, batch.last());
-        let end = self.guard.as_ref().and_then(|guard| guard.end_in(&batch, from.max(self.at_join.end)));
+        let is_sabotaged =
+            sabotage::is(Bug::RelayIgnoresRevocation) && matches!(self.source, Source::Remote(..));
+        let end = self.guard.follow_grants(&batch, from.max(self.at_join.end)).filter(|_| !is_sabotaged);
         let to = self.until(end.unwrap_or(last));
         self.is_revoked = end == Some(to);
         self.position = to.next();
         rooms.metrics.messages_delivered.inc_by(to.next().get() - from.get());
-        batch.into_push(self.subscriber.room(), from, to)
+        if let Source::Remote(_, reading) = &mut self.source {
+            // A page that an earlier heartbeat left behind may hold content that this batch redacts.
+            *reading = None;
+        }
+        match self.guard.filter(&batch, from..=to) {
+            Some(items) => SharedPush::new(Push::Messages { room: self.subscriber.room().clone(), items }),
+            None => batch.into_push(self.subscriber.room(), from, to),
+        }
     }
 
     /// The last offset up to `last` that the client may be sent.
     fn until(&self, last: Offset) -> Offset {
         let limit = self.credit.as_ref().map(Credit::limit);
         [self.to, limit].into_iter().flatten().fold(last, Offset::min)
-    }
-}
-
-/// Most items of a page of the log.
-const PAGE_ITEMS: usize = 256;
-/// Size from which a page takes no further item or hold. A slow client has at most one page on its way.
-pub(crate) const PAGE_BYTES: usize = 128 << 10;
-
-/// Where a subscription's messages come from.
-pub(crate) enum Source {
-    /// This node owns the room, and reads its rows.
-    Local(Owned),
-    /// Another node owns it, and this one follows it. With the page of the log that is on its way.
-    Remote(Arc<Followed>, Option<Reading>),
-}
-
-impl Source {
-    /// Whether messages may be handed out now.
-    pub(crate) fn readiness(&self) -> Readiness {
-        match self {
-            Self::Local(owned) if owned.is_current() => Readiness::Ready,
-            Self::Local(_) => Readiness::Doubtful,
-            Self::Remote(followed, _) => followed.readiness(),
-        }
-    }
-
-    /// Reads open holds of a life after `after`, and returns where to continue. `None`: the ownership is in doubt.
-    ///
-    /// # Errors
-    /// They cannot be read.
-    pub(crate) async fn holds(
-        &self,
-        rooms: &Rooms,
-        (room, life): (RoomName, LifeId),
-        after: HoldId,
-    ) -> Result<Option<(Vec<Push>, Option<HoldId>)>, Error> {
-        let Self::Local(owned) = self else { return Ok(Some((Vec::new(), None))) };
-        let view = owned.view();
-        let read = move || open_holds(&view, (&room, life), Some(after), PAGE_BYTES);
-        let read = tokio::select! {
-            read = rooms.read_rows(read) => read,
-            () = owned.lost() => return Ok(None),
-        };
-        if !owned.is_current() || read.as_ref().is_err_and(|error| error.code == ErrorCode::Timeout) {
-            return Ok(None);
-        }
-        read.map(Some)
-    }
-
-    /// Reads a part of the log that is known to exist.
-    ///
-    /// # Errors
-    /// It cannot be read.
-    pub(crate) async fn page(
-        &mut self,
-        rooms: &Rooms,
-        (room, ask): (&RoomName, PageAsk),
-        waiter: &Arc<Waiter>,
-    ) -> Result<Page, Error> {
-        match self {
-            Self::Remote(followed, reading) => followed.page(ask, waiter, reading),
-            Self::Local(owned) => {
-                let view = owned.view();
-                let read = move || {
-                    let items = read::history(&view, ask.life, ask.from, ask.to, PAGE_ITEMS, PAGE_BYTES)?;
-                    let is_whole = items.first().is_some_and(|item| item.offset == ask.from);
-                    // In the same view: whether something is missing because of retention, or because the life is
-                    // over.
-                    let kept = if is_whole { None } else { read::life(&view, ask.life)? };
-                    Ok((items, kept.map(|info| info.first).filter(|first| *first > ask.from)))
-                };
-                let read = tokio::select! {
-                    read = rooms.read_rows(read) => read,
-                    () = owned.lost() => return Ok(Page::Doubtful),
-                };
-                if !owned.is_current() || read.as_ref().is_err_and(|error| error.code == ErrorCode::Timeout) {
-                    return Ok(Page::Doubtful);
-                }
-                let (items, trimmed_to) = read?;
-                if let Some(first) = trimmed_to {
-                    return Ok(Page::Trimmed(first));
-                }
-                let batch = Batch::new(room, items.into_iter().map(to_protocol).collect());
-                Ok(batch.map_or(Page::Gone, Page::Here))
-            }
-        }
-    }
-}
-
-/// A client's credit.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Credit {
-    /// How many messages it may have beyond those that it has committed, as requested by its join.
-    ahead: u64,
-    /// Whose commits count.
-    consumer: Option<ConsumerId>,
-    /// The last offset that may be sent, inclusive.
-    limit: Offset,
-}
-
-/// What raises the limit.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Grant {
-    /// The client has committed this offset, by this consumer.
-    Committed(ConsumerId, Offset),
-    /// This many more offsets.
-    More(u64),
-}
-
-impl Credit {
-    /// The credit of a client that joined with `ahead` and begins at `from`.
-    pub(crate) fn new(ahead: u64, from: Offset, consumer: Option<ConsumerId>) -> Self {
-        Self { ahead, consumer, limit: Offset(from.get().saturating_sub(1).saturating_add(ahead)) }
-    }
-
-    /// The last offset that may be sent, inclusive.
-    pub(crate) fn limit(&self) -> Offset {
-        if sabotage::is(Bug::CreditIgnored) { Offset::MAX } else { self.limit }
-    }
-
-    /// Raises the limit. It never goes down.
-    pub(crate) fn grant(&mut self, grant: &Grant) {
-        self.limit = match grant {
-            Grant::Committed(consumer, offset) if Some(consumer) == self.consumer.as_ref() => {
-                self.limit.max(Offset(offset.get().saturating_add(self.ahead)))
-            }
-            // Another consumer's commits do not count.
-            Grant::Committed(..) => self.limit,
-            Grant::More(more) => Offset(self.limit.get().saturating_add(*more)),
-        };
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn limits(ahead: u64, from: u64, grants: &[Grant]) -> u64 {
-        let mut credit = Credit::new(ahead, Offset(from), Some("me".parse().unwrap()));
-        grants.iter().for_each(|grant| credit.grant(grant));
-        credit.limit().get()
-    }
-
-    fn committed(who: &str, offset: u64) -> Grant {
-        Grant::Committed(who.parse().unwrap(), Offset(offset))
-    }
-
-    #[test]
-    fn limit_is_as_the_contract_says() {
-        assert_eq!(limits(0, 1, &[]), 0);
-        assert_eq!(limits(10, 1, &[]), 10);
-        assert_eq!(limits(10, 8, &[]), 17);
-        assert_eq!(limits(10, 1, &[committed("me", 4)]), 14);
-        assert_eq!(limits(10, 8, &[committed("me", 4)]), 17, "a commit never takes credit away");
-        assert_eq!(limits(10, 1, &[committed("you", 4)]), 10);
-        assert_eq!(limits(10, 1, &[Grant::More(5), committed("me", 4)]), 15);
-        assert_eq!(limits(u64::MAX, 9, &[Grant::More(1)]), u64::MAX);
     }
 }

@@ -65,6 +65,7 @@ impl Convert for Item {
             form.r#ref = attributes.reference.write();
             form.unread = attributes.is_quiet.then_some(false);
             form.redacted = attributes.is_redacted;
+            form.anchor = attributes.anchor.write();
             form.user = attributes.user.write();
             form.actions = (!attributes.actions.is_empty()).then(|| attributes.actions.write());
             if attributes.kind != ItemKind::Message {
@@ -78,6 +79,7 @@ impl Convert for Item {
         let mut attributes = Attributes::of_message(read("ref", form.r#ref)?, form.unread == Some(false));
         attributes.kind = read("kind", form.kind)?;
         attributes.is_redacted = form.redacted;
+        attributes.anchor = read("anchor", form.anchor)?;
         attributes.user = read("user", form.user)?;
         attributes.actions = read::<Option<Actions>>("actions", form.actions)?.unwrap_or_default();
         let content = if attributes.kind == ItemKind::Message { form.data } else { form.content };

@@ -69,10 +69,6 @@ fn grant_that_changes_nothing_appends_nothing() {
 fn nobody_shows_more_of_the_past_than_it_sees() {
     let mut shard = Shard::with(granted());
     shard.run(&[say("ann", 1, "secret"), grant("ann", 2, "bob", Actions::ALL, Some(Since::Now))]);
-    let (seen, actions) = shard.info().seen_by(&shard.rows, &user("bob")).unwrap();
-    assert_eq!((seen.first, seen.messages, actions), (Offset(2), 1, Actions::ALL));
-    assert_eq!(read::last_message(&shard.rows, &seen).unwrap(), None);
-
     shard.ok(grant("bob", 3, "bob", Actions::ALL, Some(Since::Beginning)));
     shard.ok(grant("bob", 4, "eve", MEMBER, None));
     assert_eq!([shard.grant_of("bob"), shard.grant_of("eve")], [Some((Actions::ALL, 2)), Some((MEMBER, 2))]);
