@@ -19,9 +19,9 @@ use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::pages::{PageId, PageReply, Pages};
+use super::pages::{PageReply, PageRequest, Pages};
 use super::rooms::{Ask, FollowedRooms, Following};
-use super::{Followed, Node};
+use super::{Followed, Node, PageAsk};
 use crate::fanout::{Batch, Hub, Subscriber, Waiter};
 use crate::host::{Host, Owner};
 use crate::router::{Router, route_after};
@@ -82,7 +82,7 @@ impl Drop for Watch {
 /// What the owner is asked for next.
 enum Next {
     Room(Ask),
-    Page(PageId, RoomName, Offset),
+    Page(PageRequest),
 }
 
 impl Link {
@@ -240,7 +240,7 @@ impl Link {
         if let Some(ask) = state.rooms.next_ask(Instant::now(), linger) {
             return Some(Next::Room(ask));
         }
-        state.pages.next_ask().map(|(id, room, to)| Next::Page(id, room, to))
+        state.pages.next_ask().map(Next::Page)
     }
 
     async fn ask(self: &Arc<Self>, socket: &RelaySocket, next: Next) {
@@ -257,14 +257,14 @@ impl Link {
                 let done = move |reply| link.joined(&room, life, reply);
                 socket.call(Command::Join(join), Box::new(done)).await;
             }
-            Next::Page((life, from), room, to) => {
+            Next::Page(PageRequest { number, room, ask: PageAsk { life, from, to } }) => {
                 let history = History {
                     room: RoomRef { room: Some(room.clone()), life: Some(life) },
                     from: From::Range(from, to),
                     limit: Some(PAGE_ITEMS),
                     isolation: Isolation::Committed,
                 };
-                let done = move |reply| link.paged(&room, (life, from), reply);
+                let done = move |reply| link.paged(&room, number, reply);
                 socket.call(Command::History(history), Box::new(done)).await;
             }
         }
@@ -280,13 +280,13 @@ impl Link {
         self.changed.notify_one();
     }
 
-    fn paged(&self, room: &RoomName, id: PageId, reply: Result<Reply, Error>) {
+    fn paged(&self, room: &RoomName, number: u64, reply: Result<Reply, Error>) {
         let page = match reply {
             Ok(Reply::History(HistoryOk { items, .. })) => Ok(Batch::relayed(room.clone(), items, None)),
             Ok(_) => Err(mixed_up()),
             Err(error) => Err(error),
         };
-        self.state.lock().pages.answered(id, &page);
+        self.state.lock().pages.answered(number, &page);
         self.changed.notify_one();
     }
 }

@@ -1,4 +1,5 @@
-//! Pages of an owner's log that subscribers wait for. Readers of the same page share it.
+//! Pages of an owner's log that subscribers wait for. Readers share a page until it is requested: a reply that is on its way may
+//! predate a redaction that was acked before a later reader joined.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -7,6 +8,7 @@ use roomkeeper_protocol::Error;
 use roomkeeper_types::{LifeId, Offset, RoomName};
 use tokio::sync::oneshot;
 
+use super::PageAsk;
 use crate::fanout::{Batch, Waiter};
 
 /// Most pages requested at once. Bounds their memory (about 256 KiB each), and lets the owner go on reading the link.
@@ -21,10 +23,21 @@ pub(crate) type PageId = (LifeId, Offset);
 /// Pages that are waited for, at most one for each subscription.
 #[derive(Default)]
 pub(crate) struct Pages {
-    waited_for: HashMap<PageId, Wanted>,
-    /// Not asked for yet.
+    /// Not requested yet.
+    queued: HashMap<PageId, Wanted>,
+    /// The order of `queued`.
     queue: VecDeque<PageId>,
-    in_flight: usize,
+    /// By [`PageRequest::number`].
+    in_flight: HashMap<u64, Wanted>,
+    requests: u64,
+}
+
+/// A page to ask the owner for.
+pub(crate) struct PageRequest {
+    /// Identifies its answer.
+    pub(crate) number: u64,
+    pub(crate) room: RoomName,
+    pub(crate) ask: PageAsk,
 }
 
 struct Wanted {
@@ -43,7 +56,7 @@ impl Pages {
         waiter: Arc<Waiter>,
     ) -> oneshot::Receiver<PageReply> {
         let (sender, receiver) = oneshot::channel();
-        let wanted = self.waited_for.entry(id).or_insert_with(|| {
+        let wanted = self.queued.entry(id).or_insert_with(|| {
             self.queue.push_back(id);
             Wanted { room: room.clone(), to, readers: Vec::new() }
         });
@@ -51,21 +64,23 @@ impl Pages {
         receiver
     }
 
-    /// The next page to ask the owner for, with its room and its last offset.
-    pub(crate) fn next_ask(&mut self) -> Option<(PageId, RoomName, Offset)> {
-        if self.in_flight >= IN_FLIGHT_MAX {
+    /// The next page to ask the owner for.
+    pub(crate) fn next_ask(&mut self) -> Option<PageRequest> {
+        if self.in_flight.len() >= IN_FLIGHT_MAX {
             return None;
         }
-        let id = self.queue.pop_front()?;
-        let wanted = self.waited_for.get(&id)?;
-        self.in_flight += 1;
-        Some((id, wanted.room.clone(), wanted.to))
+        let (life, from) = self.queue.pop_front()?;
+        let wanted = self.queued.remove(&(life, from))?;
+        self.requests += 1;
+        let ask = PageAsk { life, from, to: wanted.to };
+        let request = PageRequest { number: self.requests, room: wanted.room.clone(), ask };
+        self.in_flight.insert(request.number, wanted);
+        Some(request)
     }
 
-    /// The owner's answer.
-    pub(crate) fn answered(&mut self, id: PageId, reply: &PageReply) {
-        self.in_flight = self.in_flight.saturating_sub(1);
-        let readers = self.waited_for.remove(&id).map(|wanted| wanted.readers).unwrap_or_default();
+    /// The owner's answer to the request of this number.
+    pub(crate) fn answered(&mut self, number: u64, reply: &PageReply) {
+        let readers = self.in_flight.remove(&number).map(|wanted| wanted.readers).unwrap_or_default();
         for (reader, waiter) in readers {
             // A reader that is gone has left.
             drop(reader.send(reply.clone()));
@@ -75,8 +90,8 @@ impl Pages {
 
     /// The link has ended.
     pub(crate) fn give_up(&mut self) {
-        self.queue.clear();
-        for (_, wanted) in self.waited_for.drain() {
+        let Self { queued, in_flight, .. } = std::mem::take(self);
+        for wanted in queued.into_values().chain(in_flight.into_values()) {
             for (reader, waiter) in wanted.readers {
                 drop(reader);
                 waiter.wake();
@@ -110,15 +125,26 @@ mod tests {
     fn page_that_several_want_is_asked_for_once_and_wakes_them_all() {
         let mut pages = Pages::default();
         let mut readers = [want(&mut pages, 1), want(&mut pages, 1)];
-        let (id, _, to) = pages.next_ask().unwrap();
-        readers[1] = want(&mut pages, 1);
-        assert_eq!((id.1, to, pages.next_ask()), (Offset(1), Offset(99), None));
-        pages.answered(id, &Ok(None));
+        let request = pages.next_ask().unwrap();
+        assert_eq!((request.ask.from, request.ask.to), (Offset(1), Offset(99)));
+        assert!(pages.next_ask().is_none());
+        pages.answered(request.number, &Ok(None));
         for (reader, ready) in &mut readers {
             assert!(reader.try_recv().unwrap().unwrap().is_none() && is_woken(ready));
         }
-        drop(want(&mut pages, 1));
-        assert!(pages.next_ask().is_some(), "who comes later asks anew");
+    }
+
+    #[test]
+    fn reader_never_gets_a_page_that_was_requested_before_it_came() {
+        let mut pages = Pages::default();
+        let _early = want(&mut pages, 1);
+        let first = pages.next_ask().unwrap();
+        let (mut late, _) = want(&mut pages, 1);
+        let second = pages.next_ask().unwrap();
+        pages.answered(first.number, &Ok(None));
+        assert!(late.try_recv().is_err());
+        pages.answered(second.number, &Ok(None));
+        assert!(late.try_recv().is_ok());
     }
 
     #[test]
@@ -127,9 +153,10 @@ mod tests {
         let _readers: Vec<_> = (1..=20).map(|from| want(&mut pages, from)).collect();
         let asked: Vec<_> = std::iter::from_fn(|| pages.next_ask()).collect();
         assert_eq!(asked.len(), IN_FLIGHT_MAX);
-        pages.answered(asked[3].0, &Ok(None));
-        let next = pages.next_ask().map(|(id, ..)| id.1);
-        assert_eq!((next, pages.next_ask()), (Some(Offset(9)), None));
+        pages.answered(asked[3].number, &Ok(None));
+        let next = pages.next_ask().map(|request| request.ask.from);
+        assert_eq!(next, Some(Offset(9)));
+        assert!(pages.next_ask().is_none());
     }
 
     #[test]
