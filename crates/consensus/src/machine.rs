@@ -10,7 +10,7 @@ use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use parking_lot::Mutex;
 use roomkeeper_room::{Outcome, Rows, RowsError, Write};
-use roomkeeper_storage::{Error as StorageError, ReplicaStore, from_memory};
+use roomkeeper_storage::{Error as StorageError, ReplicaStore, Throttle, from_memory};
 use roomkeeper_types::{Epoch, LogPosition};
 use tokio::sync::watch;
 
@@ -93,6 +93,7 @@ pub(crate) struct MachineAdapter {
     store: ReplicaStore,
     scratch: Arc<Path>,
     write_retry: WriteRetry,
+    throttle: Throttle,
     applied: Applied,
     /// What is known to be on disk: the newest snapshot that openraft may count on.
     flushed: Arc<Mutex<Option<SnapshotMeta>>>,
@@ -119,6 +120,7 @@ impl MachineAdapter {
             store,
             scratch,
             write_retry,
+            throttle: Throttle::default(),
             applied,
             flushed: Arc::new(Mutex::new(flushed)),
             epoch,
@@ -137,8 +139,7 @@ impl MachineAdapter {
 
     /// Has the machine apply entries: on this thread if they are small and all rows are in memory, as they nearly always are.
     async fn run_machine(&self, entries: Vec<Committed>) -> io::Result<Run> {
-        if entries.iter().flat_map(|entry| &entry.payload).map(Bytes::len).sum::<usize>() <= INLINE_BYTES_MAX
-        {
+        if payload_bytes(&entries) <= INLINE_BYTES_MAX {
             match from_memory(|| self.machine.lock().apply(&self.store, &entries)) {
                 Err(RowsError::NotInMemory) => {}
                 run => return run.map_err(io::Error::other),
@@ -176,6 +177,8 @@ impl MachineAdapter {
         if committed.is_empty() {
             return Ok(());
         }
+        // An owner proposes its next batch when this one is applied, so the delay reaches the publishers.
+        self.throttle.admit(&self.store, payload_bytes(&committed)).await?;
         let Run { mut writes, replies, after } = self.run_machine(committed).await?;
         assert_eq!(replies.len(), responders.len(), "a machine answers every entry");
 
@@ -196,6 +199,10 @@ impl MachineAdapter {
         }
         Ok(())
     }
+}
+
+fn payload_bytes(entries: &[Committed]) -> usize {
+    entries.iter().flat_map(|entry| &entry.payload).map(Bytes::len).sum()
 }
 
 /// Writes rows: on this thread, unless that had to wait for the disk.

@@ -16,6 +16,8 @@ use crate::disk_threads;
 
 /// A disk that is full for longer takes the replica down.
 const FULL_MAX: Duration = Duration::from_secs(30);
+/// For this long, a write stop of RocksDB counts as load, which another owner would suffer too. A hung disk shows sooner in the log.
+const WRITE_STOP_GRACE: Duration = Duration::from_secs(30);
 /// The first pause between two attempts, which doubles each time, and the longest.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 const PAUSE_MAX: Duration = Duration::from_millis(50);
@@ -59,6 +61,7 @@ impl WriteRetry {
     {
         let (mut waiting, mut pause) = (None, PAUSE_MIN);
         let mut full: Option<Instant> = None;
+        let mut refused: Option<Instant> = None;
         loop {
             let error = match attempt().await {
                 Err(error) if error.may_pass() => error,
@@ -69,7 +72,9 @@ impl WriteRetry {
                     return other;
                 }
             };
-            waiting.get_or_insert_with(|| self.wait());
+            if error.is_no_space() || refused.get_or_insert_with(Instant::now).elapsed() >= WRITE_STOP_GRACE {
+                waiting.get_or_insert_with(|| self.wait());
+            }
             if self.state.lock().over {
                 return Err(error);
             }
@@ -168,7 +173,7 @@ mod tests {
                 sleep(from).await;
                 let slow = || match begun.elapsed() >= from + Duration::from_secs(1) {
                     true => ready(Ok(())),
-                    false => ready(Err(Error::Stalled { action: "writing" })),
+                    false => ready(Err(full())),
                 };
                 write_retry.retry(slow).await
             }
@@ -191,13 +196,19 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn disk_that_is_only_slow_is_waited_for_without_limit() {
+    async fn write_stop_is_waited_for_without_limit_and_counts_as_a_hang_only_after_the_grace() {
         let (write_retry, begun) = (WriteRetry::default(), Instant::now());
         let slow = || match begun.elapsed() > FULL_MAX * 3 {
             true => ready(Ok(())),
             false => ready(Err(Error::Stalled { action: "writing" })),
         };
-        write_retry.retry(slow).await.unwrap();
+        let watching = async {
+            sleep(WRITE_STOP_GRACE - PAUSE_MAX).await;
+            assert_eq!(write_retry.strained_for(), Duration::ZERO);
+            sleep(Duration::from_millis(3500)).await;
+            assert_eq!(write_retry.strained_for().as_secs(), 3);
+        };
+        tokio::join!(write_retry.retry(slow), watching).0.unwrap();
     }
 
     #[tokio::test(start_paused = true)]

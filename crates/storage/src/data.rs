@@ -20,6 +20,7 @@ mod reclaim;
 mod replica;
 mod store;
 mod stored;
+mod throttle;
 mod view;
 mod write_back;
 
@@ -33,4 +34,5 @@ pub use options::DataOptions;
 pub use reclaim::{Reclaimed, Urgency};
 pub use replica::ReplicaStore;
 pub use store::DataStore;
+pub use throttle::Throttle;
 pub use view::View;

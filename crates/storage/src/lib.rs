@@ -23,7 +23,7 @@ mod tables;
 pub use ballast::Ballast;
 pub use budget::StorageBudget;
 pub use checked_file::{read_checked, write_checked};
-pub use data::{DataOptions, DataStore, Reclaimed, ReplicaStore, SnapshotFiles, Urgency, View};
+pub use data::{DataOptions, DataStore, Reclaimed, ReplicaStore, SnapshotFiles, Throttle, Urgency, View};
 pub use error::Error;
 pub use log::{Done, GroupLog, LogEngine, LogOptions, LogState};
 pub use reads::from_memory;

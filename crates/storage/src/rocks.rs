@@ -68,6 +68,8 @@ pub(crate) fn database_options(open_tables: u32, threads: usize) -> Options {
     options.create_if_missing(true);
     options.create_missing_column_families(true);
     options.set_max_background_jobs(i32::try_from(threads).unwrap_or(i32::MAX));
+    // Tables reach the disk while they are written. In one burst at their end, they would delay the log's syncs.
+    options.set_bytes_per_sync(1 << 20);
     options.set_log_level(LogLevel::Warn);
     options.set_keep_log_file_num(4);
     options.set_stats_dump_period_sec(0);

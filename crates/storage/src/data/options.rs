@@ -46,7 +46,7 @@ impl Default for DataOptions {
 /// The write-back caches of a node take as much memory as this many of the full size.
 const FULL_CACHES_MAX: usize = 64;
 /// Files of a replica that may wait to be compacted (RocksDB's default).
-const LEVEL_ZERO_FILES_MAX: i32 = 36;
+pub(super) const LEVEL_ZERO_FILES_MAX: i32 = 36;
 /// Files of a replica that are compacted together. Each has rows of all tables, so a compaction writes the whole next level
 /// anew. With RocksDB's default, 4, that took a fifth of the CPU time of publishes of 1 KiB.
 const LEVEL_ZERO_FILES: i32 = 12;
@@ -109,8 +109,7 @@ impl DataOptions {
         options.set_max_write_buffer_number(3);
         options.set_level_zero_file_num_compaction_trigger(LEVEL_ZERO_FILES);
         options.set_max_bytes_for_level_base(self.base_level_bytes());
-        // Writers that are told to wait come again: slowing them down would only put their turn off each time. What
-        // is left is the full stop, at 36 files that wait to be compacted.
+        // RocksDB's own slowdown would delay all replicas, so `Throttle` takes its place. The full stop remains.
         options.set_level_zero_slowdown_writes_trigger(LEVEL_ZERO_FILES_MAX);
         options.set_level_zero_stop_writes_trigger(LEVEL_ZERO_FILES_MAX);
         options.set_soft_pending_compaction_bytes_limit(0);

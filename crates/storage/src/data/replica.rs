@@ -138,6 +138,12 @@ impl ReplicaStore {
         crate::scrub::table_bytes(&self.database.db, &self.family()?)
     }
 
+    /// The number of flushed files that wait to be compacted.
+    pub(super) fn level_zero_files(&self) -> Result<u64, Error> {
+        let files = self.database.db.property_int_value_cf(&self.family()?, "rocksdb.num-files-at-level0");
+        Ok(files.map_err(Error::rocks("counting tables"))?.expect("RocksDB knows this property"))
+    }
+
     /// Bytes of memory that hold rows not yet on disk, about; 0 if and only if all are on disk, or the store
     /// was removed.
     pub fn unflushed_bytes(&self) -> u64 {

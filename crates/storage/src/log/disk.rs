@@ -24,6 +24,9 @@ const BLOCK_CACHE_BYTES: usize = 16 << 20;
 
 /// Tables that wait until they are compacted together. Most rows are deleted before.
 const LEVEL_ZERO_FILES: i32 = 12;
+/// Appends wait only when this many tables do. RocksDB's default, 20, is reached while a long compaction of rows occupies the
+/// shared threads, and a delayed append looks like a hung disk.
+const LEVEL_ZERO_FILES_MAX: i32 = 256;
 
 /// Where the writer thread writes to. A trait so that tests can delay writes and make them fail.
 pub(super) trait Disk: Send + 'static {
@@ -120,6 +123,8 @@ pub(crate) fn open(path: &Path, options: &LogOptions) -> Result<Db, Error> {
     family.set_write_buffer_size(options.write_buffer_bytes);
     family.set_max_write_buffer_number(3);
     family.set_level_zero_file_num_compaction_trigger(LEVEL_ZERO_FILES);
+    family.set_level_zero_slowdown_writes_trigger(LEVEL_ZERO_FILES_MAX);
+    family.set_level_zero_stop_writes_trigger(LEVEL_ZERO_FILES_MAX);
     // Few levels: most rows are deleted before they would reach a deep one.
     family.set_num_levels(4);
     let families = vec![
