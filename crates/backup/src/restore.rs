@@ -87,7 +87,8 @@ impl Repository {
         self.load(&self.complete_index(&manifest.meta, &stored).await?, &meta, None, &mut advance).await?;
         let (rows, founder) = (meta.clone(), dir.founder().clone());
         let state = blocking(move || {
-            let (state, writes) = refound(&rows, founded, founder).map_err(Error::restore)?;
+            let (state, writes) = refound(&rows, founded, founder, Timestamp(now.as_millis() as u64))
+                .map_err(Error::restore)?;
             write(&rows, &writes).map(|()| state)
         })
         .await?;

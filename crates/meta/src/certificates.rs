@@ -1,7 +1,8 @@
 //! Which keys the nodes' certificates have had, and which invitations were used. Pure: equal on every replica.
 //!
 //! ```text
-//! 06    everything
+//! 06       keys and invitations
+//! 06 01    when the cluster was restored from a backup, if it was
 //! ```
 //!
 //! A certificate is refused once all nodes that have shown one with its key were removed. Expired keys stay: a renewed certificate may have the same one.
@@ -18,6 +19,7 @@ use crate::command::{MetaReply, Refusal};
 use crate::state::MetaState;
 
 const KEY: &[u8] = &[0x06];
+const RESTORED_KEY: &[u8] = &[0x06, 0x01];
 const VERSION: u8 = 1;
 
 /// Keys that are kept. Beyond that, one of a present node is forgotten, which shows it again.
@@ -35,6 +37,9 @@ type Key = [u8; 32];
 pub struct Certificates {
     keys: BTreeMap<Key, Shown>,
     invitations: BTreeMap<[u8; 16], Redeemed>,
+    /// Stored in a separate row, which only a restore writes.
+    #[serde(skip)]
+    restored: Option<Timestamp>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,15 +71,21 @@ pub enum CertificateOrder {
 impl Certificates {
     pub(crate) fn read<R: Rows>(rows: &R) -> Result<Self, RowsError> {
         let Some(row) = rows.get(KEY)? else { return Ok(Self::default()) };
-        versioned::decode(VERSION, &row).map_err(|error| RowsError::Io(Box::new(error)))
+        let unreadable = |error: versioned::DecodeError| RowsError::Io(Box::new(error));
+        let restored = rows
+            .get(RESTORED_KEY)?
+            .map(|row| versioned::decode(VERSION, &row))
+            .transpose()
+            .map_err(unreadable)?;
+        Ok(Self { restored, ..versioned::decode(VERSION, &row).map_err(unreadable)? })
     }
 
-    /// What a cluster that is restored from `former` keeps: used invitations, and the keys of removed nodes. These go to node 0, which
+    /// The rows of a cluster that is restored from `former`. It keeps used invitations, and the keys of removed nodes. These go to node 0, which
     /// counts as removed in every cluster.
-    pub(crate) fn for_new_cluster(mut self, former: &MetaState) -> Self {
+    pub(crate) fn for_new_cluster(mut self, former: &MetaState, now: Timestamp) -> [Write; 2] {
         self.keys.retain(|_, shown| shown.by.iter().all(|node| former.was_removed(*node)));
         self.keys.values_mut().for_each(|shown| shown.by = [NodeId(0)].into());
-        self
+        [self.write(), Write::Put(Bytes::from_static(RESTORED_KEY), versioned::encode(VERSION, &now))]
     }
 
     pub(crate) fn write(&self) -> Write {
@@ -91,9 +102,14 @@ impl Certificates {
         self.keys.get(&key).is_some_and(|shown| shown.until >= until)
     }
 
-    /// Whether the invitation was used for another public key than this one.
-    pub fn is_used_by_another(&self, invitation: [u8; 16], public_key: &[u8]) -> bool {
-        self.invitations.get(&invitation).is_some_and(|redeemed| redeemed.by != public_key)
+    /// Whether an invitation that was written at this time may have uses that a restore has forgotten.
+    pub fn predates_restore(&self, written: Timestamp) -> bool {
+        self.restored.is_some_and(|restored| written <= restored)
+    }
+
+    /// The public key for which the invitation was used, if it was.
+    pub fn user_of(&self, invitation: [u8; 16]) -> Option<&[u8]> {
+        self.invitations.get(&invitation).map(|redeemed| &redeemed.by[..])
     }
 
     /// Carries out an order. What is refused changes nothing.
@@ -149,6 +165,7 @@ impl Certificates {
 
 #[cfg(test)]
 mod tests {
+    use roomkeeper_room::MemRows;
     use roomkeeper_types::ShardCount;
 
     use super::*;
@@ -188,6 +205,19 @@ mod tests {
         // One has expired, and is refused all the same.
         assert_eq!(certificates.apply(&state, show(2, 4, 300, 102)), MetaReply::Done);
         assert_eq!(certificates.of_removed(&state).len(), 2);
+    }
+
+    #[test]
+    fn restored_cluster_trusts_no_earlier_invitation() {
+        let state = cluster_of(1, ShardCount::new(1).unwrap());
+        assert!(!Certificates::default().predates_restore(Timestamp(0)));
+        let mut rows = MemRows::default();
+        rows.apply_writes(&Certificates::default().for_new_cluster(&state, Timestamp(7)));
+        let mut restored = Certificates::read(&rows).unwrap();
+        assert_eq!(restored.apply(&state, redeem(1, 1, 99)), MetaReply::Done);
+        rows.apply_writes(&[restored.write()]);
+        let reopened = Certificates::read(&rows).unwrap();
+        assert_eq!([0, 7, 8].map(|time| reopened.predates_restore(Timestamp(time))), [true, true, false]);
     }
 
     #[test]

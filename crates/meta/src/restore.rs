@@ -21,6 +21,7 @@ pub fn refound<R: Rows>(
     rows: &R,
     founded: Founded,
     founder: NodeSpec,
+    now: Timestamp,
 ) -> Result<(MetaState, Vec<Write>), RowsError> {
     let former = read_state(rows)?;
     let mut state = MetaState { founded: Some(founded), ..MetaState::default() };
@@ -29,10 +30,8 @@ pub fn refound<R: Rows>(
         let record = state.unbootstrapped(&[FOUNDER], PlanVersion::default());
         state.shards.push(ShardRecord { bootstrapped: true, ..record });
     }
-    let mut writes = vec![
-        Write::Put(Bytes::from_static(STATE_KEY), state.encode()),
-        Certificates::read(rows)?.for_new_cluster(&former).write(),
-    ];
+    let mut writes = vec![Write::Put(Bytes::from_static(STATE_KEY), state.encode())];
+    writes.extend(Certificates::read(rows)?.for_new_cluster(&former, now));
     // Until the first rotation, the relay key seals sessions. The new cluster has another one.
     let key = former.founded.map(|founded| founded.relay_key).filter(|key| *key != RelayKey::MISSING);
     if let Some(key) = key

@@ -7,13 +7,14 @@
 //! A node that wants a new certificate says nothing: it shows the one that it has, and gets one with the same names and the same key. So it
 //! has one file to replace, and when the node is removed, all of its certificates are refused by their key.
 //!
-//! A [join line](super::join_line) uses the same connection, with a request of another version.
+//! A [join line](super::join_line) uses the same connection, with requests of other versions.
 //!
 //! ```text
 //! invitation:  base64url of (versioned postcard of Invitation | 32 bytes of seal)
 //! each way:    length u32, big-endian | versioned postcard of Request or Answer
 //! ```
 
+use std::convert::identity;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -22,7 +23,7 @@ use std::time::{Duration, SystemTime};
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use roomkeeper_consensus::versioned;
-use roomkeeper_meta::{CertificateOrder, MetaReply};
+use roomkeeper_meta::{CertificateOrder, Certificates, MetaReply};
 use roomkeeper_net::Connection;
 use roomkeeper_telemetry::{Event, EventKind};
 use roomkeeper_tls::{
@@ -40,7 +41,7 @@ use tokio::time::{Instant, timeout};
 use crate::backoff::Backoff;
 use crate::node::Shared;
 use crate::server::certificates::timestamp;
-use crate::server::join_line;
+use crate::server::{invitation_id, join_line};
 
 const VERSION: u8 = 1;
 pub(super) const SEAL_BYTES: usize = 32;
@@ -103,6 +104,12 @@ pub enum EnrolError {
     Key(#[from] roomkeeper_tls::AuthorityError),
 }
 
+impl EnrolError {
+    pub(super) fn unexpected(address: &str) -> Self {
+        Self::Unavailable { address: address.to_owned(), why: "it sent an unexpected answer".to_owned() }
+    }
+}
+
 /// What an invitation was good for.
 #[derive(Debug, Clone)]
 pub struct Enrolled {
@@ -133,13 +140,17 @@ pub(super) enum Answer {
     /// Asking again is of no use.
     Refused(String),
     Welcome(join_line::Welcome),
+    /// A join line admits no further machine. This many have used it.
+    Withdrawn {
+        used: u8,
+    },
 }
 
 impl Invitation {
     /// For a certificate with these names, issued by the node at that peer address until then.
     #[must_use]
     pub fn new(address: String, names: Vec<String>, days: u32, until: SystemTime) -> Self {
-        let id = rand::random();
+        let id = invitation_id::draw(timestamp(SystemTime::now()));
         Self { address, names, days, until: timestamp(until), id, authority: [0; 32] }
     }
 
@@ -172,7 +183,7 @@ pub async fn accept_invitation(invitation: &str) -> Result<Enrolled, EnrolError>
         Answer::Issued { certificate, authorities } => {
             Ok(Enrolled { names, issued: Issued { certificate, key }, authorities })
         }
-        _ => Err(EnrolError::Unavailable { address, why: "it sent an unexpected answer".to_owned() }),
+        _ => Err(EnrolError::unexpected(&address)),
     }
 }
 
@@ -218,7 +229,13 @@ pub(crate) async fn issue(node: &Shared, mut connection: Connection, from: Socke
         None => {
             let request = read(&mut connection).await?;
             let answer = match request.first() {
-                Some(&join_line::VERSION) => node.welcome(decode(join_line::VERSION, &request)?, from).await,
+                Some(&join_line::VERSION) => {
+                    node.welcome(decode(join_line::VERSION, &request)?, from).await.unwrap_or_else(identity)
+                }
+                Some(&join_line::WITHDRAWAL) => node
+                    .withdraw(&decode(join_line::WITHDRAWAL, &request)?, from)
+                    .await
+                    .unwrap_or_else(identity),
                 _ => node.enrol(&decode(VERSION, &request)?, from).await,
             };
             if let Answer::Refused(why) | Answer::Later(why) = &answer {
@@ -272,7 +289,9 @@ impl Shared {
                     return stored.map_err(|error| error.to_string())?.map_err(|error| error.to_string());
                 }
                 Answer::Later(why) => failure = Some(format!("{node} says: {why}")),
-                Answer::Welcome(_) => failure = Some(format!("{node} sent an unexpected answer")),
+                Answer::Welcome(_) | Answer::Withdrawn { .. } => {
+                    failure = Some(format!("{node} sent an unexpected answer"))
+                }
                 // Most nodes issue no certificates.
                 Answer::Refused(why) => tracing::debug!(%node, why, "a node does not renew the certificate"),
             }
@@ -282,6 +301,22 @@ impl Shared {
 
     pub(super) fn issuer(&self) -> Option<Arc<Issuer>> {
         self.connections.credentials().certificate.as_ref()?.issuer()
+    }
+
+    /// Refuses an invitation or join line from before a restore: the backup may lack its uses, or its withdrawal.
+    pub(super) fn check_restore(&self, id: &[u8]) -> Result<(), Answer> {
+        let known = self.published.certificates.borrow();
+        // Every node shows its certificate to meta, so this replica has not caught up.
+        if **known == Certificates::default() {
+            return Err(Answer::Later("it is starting".to_owned()));
+        }
+        if known.predates_restore(invitation_id::written_at(id)) {
+            return Err(Answer::Refused(
+                "it was written before the cluster was restored, and may be used up: write a new one"
+                    .to_owned(),
+            ));
+        }
+        Ok(())
     }
 
     /// Renews the certificate of a node, which has proven to have its key.
@@ -324,6 +359,9 @@ impl Shared {
         let (now, until) = (self.pings.clock().now(), invitation.until);
         if now > until {
             return refused("it has expired: `roomkeeper cert invite` writes another one");
+        }
+        if let Err(answer) = self.check_restore(&invitation.id) {
+            return answer;
         }
         let order = CertificateOrder::Redeem {
             invitation: invitation.id,

@@ -3,5 +3,6 @@
 pub(crate) mod certificates;
 pub(crate) mod enrol;
 pub(crate) mod handler;
+mod invitation_id;
 pub(crate) mod join_line;
 pub(crate) mod port;

@@ -222,7 +222,14 @@ async fn join_line_admits_as_many_machines_as_it_says_until_it_expires() {
         let (_, welcome) = join(&twice).await.unwrap();
         assert_eq!((welcome.shared.as_str(), welcome.peers), ("shared", vec![a.address.to_string()]));
     }
-    for (line, words) in [(twice, "used up"), (line(2, SystemTime::now() - DAY), "expired")] {
+    let withdrawn = line(3, SystemTime::now() + DAY);
+    join(&withdrawn).await.unwrap();
+    for _ in 0..2 {
+        assert_eq!(withdrawn.withdraw(withdrawn.address()).await.unwrap(), 1);
+    }
+    for (line, words) in
+        [(twice, "used up"), (withdrawn, "withdrawn"), (line(2, SystemTime::now() - DAY), "expired")]
+    {
         let refusal = join(&line).await.err().unwrap().to_string();
         assert!(refusal.contains(words), "{refusal}");
     }

@@ -1,4 +1,4 @@
-//! `roomkeeper invite` prints a join line, and `roomkeeper join` sets a machine up with it.
+//! `roomkeeper invite` prints or withdraws a join line, and `roomkeeper join` sets a machine up with it.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::{Duration, SystemTime};
@@ -19,7 +19,7 @@ use super::profile;
 use crate::cli::{input, print};
 use crate::config::{Config, Shared, set};
 
-/// A line cannot be withdrawn, and meta remembers its uses until it expires.
+/// Meta remembers a line's uses until it expires.
 const LIFETIME_MAX: Duration = Duration::from_secs(366 * 24 * 3600);
 
 /// Flags of `invite`.
@@ -31,6 +31,12 @@ pub(crate) struct InviteArgs {
     /// How long the line is valid, up to a year
     #[arg(long, default_value = "1h", value_name = "TIME", value_parser = lifetime)]
     within: Duration,
+    /// Make the cluster refuse this line instead of printing a new one; without LINE, read it from standard input
+    #[arg(long, value_name = "LINE", num_args = 0.., conflicts_with_all = ["uses", "within"])]
+    withdraw: Option<Vec<String>>,
+    /// Withdraw the line through this node instead of the one that printed it
+    #[arg(long, value_name = "HOST[:PORT]", value_parser = peer, requires = "withdraw")]
+    at: Option<(String, u16)>,
     #[command(flatten)]
     place: DirArg,
 }
@@ -71,8 +77,11 @@ pub(super) fn terms(uses: u8, within: Duration) -> String {
     format!("Keep the line secret: it gives the cluster's keys to {machines}, until {until}.")
 }
 
-/// Prints the line, and nothing else, to standard output.
-pub(crate) fn invite(args: &InviteArgs) -> Result<()> {
+/// Prints a new line, and nothing else, to standard output. Or withdraws one.
+pub(crate) async fn invite(args: InviteArgs) -> Result<()> {
+    if let Some(words) = &args.withdraw {
+        return withdraw(&read_line(words).await?, args.at).await;
+    }
     let config = args.place.config()?;
     let address = config.validate()?.advertise.peer;
     let (Some(certificate), Some(key)) = (&config.cluster.ca, &config.cluster.authority_key) else {
@@ -84,6 +93,27 @@ pub(crate) fn invite(args: &InviteArgs) -> Result<()> {
     println!("{}", command(&JoinLine::new(address, args.uses, SystemTime::now() + args.within, &authority)));
     eprintln!("{}", terms(args.uses, args.within));
     Ok(())
+}
+
+async fn withdraw(line: &JoinLine, at: Option<(String, u16)>) -> Result<()> {
+    let used = line.withdraw(&node_to_ask(line, at)).await.map_err(|error| match error {
+        EnrolError::Unavailable { address, why } => anyhow::anyhow!(
+            "the line may still be valid, as {address} did not withdraw it: {why}. Check that this node runs the current release, \
+             or name another node with --at"
+        ),
+        error => error.into(),
+    })?;
+    println!("The line is withdrawn. It was used by {}.", print::count(used.into(), "machine"));
+    Ok(())
+}
+
+/// The peer address from `--at`, or else that of the node which printed the line.
+fn node_to_ask(line: &JoinLine, at: Option<(String, u16)>) -> String {
+    match at {
+        Some((host, 0)) => address(&host, DEFAULT_PORT + 1),
+        Some((host, port)) => address(&host, port),
+        None => line.address().to_owned(),
+    }
 }
 
 /// Finds the line in pasted text, which may include the command, quotes and the breaks of a narrow terminal.
@@ -158,8 +188,7 @@ fn earlier_setup(folder: &Folder, line: &JoinLine) -> Result<Option<(String, Con
 /// Runs it. Exit code 1: the files are written, but the node did not start.
 pub(crate) async fn join(args: JoinArgs) -> Result<u8> {
     let line = read_line(&args.line).await?;
-    let at = args.at.map(|(host, port)| address(&host, if port == 0 { DEFAULT_PORT + 1 } else { port }));
-    let at = at.as_deref().unwrap_or(line.address());
+    let at = &node_to_ask(&line, args.at);
     let folder = args.machine.open_folder()?;
     let (earlier_text, earlier) = earlier_setup(&folder, &line)?.unzip();
     let earlier_host = earlier.as_ref().and_then(|it| peer(it.advertise.peer.as_ref()?).ok()).map(|it| it.0);
