@@ -124,3 +124,40 @@ async fn new_token_without_manage_ends_the_exemption() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn list_needs_the_same_action_in_token_and_grant() {
+    let (_cluster, owner, other) = nodes().await;
+    let mut ann = create_team(&owner).await;
+    ann.ok("grant", json!({ "room": "team", "user": "bob", "actions": ["history"] })).await;
+    let bob = rest(&other, Some(&token("bob", scope("team", &["subscribe"]))));
+    for granted in [true, false] {
+        assert_eq!(bob.get(&format!("/v1/rooms?page=9&granted={granted}")).await.body["rooms"], json!([]));
+    }
+    assert_eq!(bob.get("/v1/rooms/team").await.code(), "forbidden");
+}
+
+#[tokio::test(start_paused = true)]
+async fn watch_needs_a_grant_once_its_token_has_lost_manage() {
+    const NOTE: &str = "
+        import { app, value } from 'roomkeeper:app';
+        const note = value('note');
+        export default app({ on: { write({ text }) { note.set(text); } }, views: { note: () => note.get() ?? '' } });";
+    let (cluster, owner, other) = nodes().await;
+    cluster.deploy("note", NOTE);
+    let mut ann = open(&owner, "/v1/ws", &master("ann")).await;
+    for (node, room) in [(&owner, "note:1"), (&other, "note:2")] {
+        let mut bob = open(node, "/v1/ws", &master("bob")).await;
+        bob.ok("watch", json!({ "room": room, "view": "note" })).await;
+        bob.ok("hello", json!({ "token": member("bob") })).await;
+        assert!(bob.is_quiet_for(QUIET).await);
+        ann.ok("delete", json!({ "room": room })).await;
+        create(&mut ann, room).await;
+        ann.ok("watch", json!({ "room": room, "view": "note" })).await;
+        ann.publish(Some(room), json!({ "type": "write", "text": "secret" })).await;
+        while ann.push().await.unwrap()["view"]["value"] != "secret" {}
+        while !bob.is_quiet_for(QUIET).await {
+            assert_ne!(bob.push().await.unwrap()["view"]["value"], "secret");
+        }
+    }
+}

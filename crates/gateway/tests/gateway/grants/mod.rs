@@ -1,7 +1,9 @@
 //! Rooms with the access `granted`, as clients see them. The crate `room` tests the rules of changing grants.
 
 mod access;
+mod hidden_edits;
 mod lists;
+mod presence;
 mod revocation;
 mod since;
 
