@@ -432,6 +432,7 @@ components:
         first: {$ref: "#/components/schemas/Offset"}
         next: {$ref: "#/components/schemas/Offset"}
         from: {$ref: "#/components/schemas/Offset"}
+        since: {description: "In a granted room, the first offset that the user may read.", $ref: "#/components/schemas/Offset"}
         members: {$ref: "#/components/schemas/Count"}
         committed: {$ref: "#/components/schemas/Count"}
         unread: {$ref: "#/components/schemas/Count"}
