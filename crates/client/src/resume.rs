@@ -190,6 +190,7 @@ mod tests {
             first: Offset(1),
             next: Offset(from),
             from: Offset(from),
+            since: None,
             members: None,
             committed: None,
             unread: None,

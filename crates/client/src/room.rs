@@ -216,7 +216,9 @@ impl Room {
         let (waiter, answer) = Waiter::new(None);
         self.handle.send(Op::Subscribe { options, wants_log, way, waiter }).await?;
         match answer.await.map_err(|_| Error::Stopped)?? {
-            Reply::Join(ok) => Ok(Subscription::new(ok, receiver, tell_read, consumer, self.handle.clone())),
+            Reply::Join(ok) => {
+                Ok(Subscription::new(ok.into(), receiver, tell_read, consumer, self.handle.clone()))
+            }
             other => Err(wrong_reply("join", &other)),
         }
     }

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures::Stream;
-use roomkeeper_protocol::{Commit, Data, From, Isolation, JoinOk, Member, OwnerHint, RoomRef};
+use roomkeeper_protocol::{Commit, Data, From, Isolation, Member, OwnerHint, RoomRef};
 use roomkeeper_types::{ConsumerId, MessageId, Offset, Timestamp, UserId};
 use tokio::sync::{mpsc, watch};
 
 use crate::handle::Handle;
-use crate::protocol::Item;
+use crate::protocol::{Item, JoinOk};
 use crate::{Error, LogItem, room};
 
 /// Something a subscriber is told.

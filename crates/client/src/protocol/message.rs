@@ -6,8 +6,8 @@ use std::convert;
 use roomkeeper_protocol as current;
 pub use roomkeeper_protocol::{
     CommandId, Commit, CommitOk, CreateOk, Credit, Data, From, Heartbeat, Hello, HelloOk, History, HoldOk,
-    HoldRef, Isolation, Join, JoinOk, Limits, Member, OwnerHint, Placement, Presence, PresenceOk,
-    PresencePush, PublishOk, RoomRef, Seen, Signal, SignalPush, ViewPush, Watch, WatchOk,
+    HoldRef, Isolation, Join, Limits, Member, OwnerHint, Placement, Presence, PresenceOk, PresencePush,
+    PublishOk, RoomRef, Seen, Signal, SignalPush, ViewPush, Watch, WatchOk,
 };
 use roomkeeper_types::{
     AppName, Epoch, ItemKind, LifeId, MessageId, NodeId, Offset, RoomName, Timestamp, UserId, Via,
@@ -100,6 +100,30 @@ released! {
         /// Its content.
         data: Data,
     } + attributes where withhold_other_kinds;
+
+    /// Where a subscription begins.
+    struct JoinOk {
+        /// The room.
+        room: RoomName,
+        /// Its owner.
+        owner: NodeId,
+        /// The owner's epoch.
+        epoch: Epoch,
+        /// The life joined.
+        life: LifeId,
+        /// First offset kept.
+        first: Offset,
+        /// Offset that the next message will get.
+        next: Offset,
+        /// First offset that this client will be sent.
+        from: Offset,
+        /// Members of the room, this one included; `None` where presence is off, or the grant lacks it.
+        members: Option<u64>,
+        /// The consumer's cursor, 0 if it has none yet; `None` where the join named no consumer.
+        committed: Option<Offset>,
+        /// Messages above the cursor; `None` where the join named no consumer.
+        unread: Option<u64>,
+    } + since;
 
     /// One message to append.
     struct NewMessage {

@@ -93,7 +93,7 @@ impl<W> Session<W> {
         self.heartbeats.start(now);
         self.effects.push_back(match subscription.waiter.take() {
             Some((waiter, _)) => Effect::Answer(waiter, Ok(roomkeeper_protocol::Reply::Join(ok))),
-            None => Effect::Event(Event::Reconnected(ok)),
+            None => Effect::Event(Event::Reconnected(ok.into())),
         });
         // What was read while the join was under way.
         self.grant();

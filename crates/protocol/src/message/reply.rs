@@ -104,7 +104,10 @@ pub struct JoinOk {
     pub next: Offset,
     /// First offset that this client will be sent.
     pub from: Offset,
-    /// Members of the room, this one included; `None` where presence is off.
+    /// In a granted room, the start of the client's grant: 1 if it needs none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub since: Option<Offset>,
+    /// Members of the room, this one included; `None` where presence is off, or the grant lacks it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub members: Option<u64>,
     /// The consumer's cursor, 0 if it has none yet; `None` where the join named no consumer.

@@ -53,6 +53,7 @@ impl Fixture {
             first: Offset(1),
             next: Offset(next),
             from: Offset(next),
+            since: None,
             members: None,
             committed: None,
             unread: None,

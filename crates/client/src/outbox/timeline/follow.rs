@@ -5,13 +5,14 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::StreamExt;
-use roomkeeper_protocol::{CloseCode, Data, ErrorCode, From, JoinOk};
+use roomkeeper_protocol::{CloseCode, Data, ErrorCode, From};
 use roomkeeper_types::{ConsumerId, Offset};
 use tokio::time::{sleep, timeout};
 
 use super::cache::{self, About, KEPT, delete_copy};
 use super::{Inner, PAGE, State, TimelineStatus, fold, read_position};
 use crate::outbox::Mode;
+use crate::protocol::JoinOk;
 use crate::retry::Backoff;
 use crate::session::EDITS;
 use crate::{Error, Event, LogItem, Room, SubscribeOptions, Subscription};

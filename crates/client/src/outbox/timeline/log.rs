@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use roomkeeper_types::{Offset, UserId};
+use roomkeeper_protocol::Data;
+use roomkeeper_types::{ItemKind, Offset, UserId};
 
 use super::{Gap, GapReason};
 use crate::LogItem;
@@ -46,6 +47,18 @@ impl Log {
         {
             self.items = self.items.split_off(&middle);
         }
+    }
+
+    /// The latest edits of these older messages that came without content, because the user's grant hid the messages then.
+    pub(super) fn hidden_edits_of(&self, older: &[LogItem]) -> Vec<Offset> {
+        let edits = self
+            .items
+            .values()
+            .filter(|item| item.attributes.kind == ItemKind::Edit && !item.attributes.is_redacted);
+        let latest: BTreeMap<_, _> = edits.map(|edit| (edit.attributes.reference, edit)).collect();
+        let readable = older.iter().filter(|message| message.data != Data::Withheld);
+        let edits = readable.filter_map(|message| latest.get(&Some(message.id)));
+        edits.filter(|edit| edit.data == Data::Withheld).map(|edit| edit.offset).collect()
     }
 
     /// All items, oldest first.
@@ -136,7 +149,6 @@ impl Log {
 
 #[cfg(test)]
 mod tests {
-    use roomkeeper_protocol::Data;
     use roomkeeper_types::{Attributes, Epoch, MessageId, Timestamp, Via};
 
     use super::*;
@@ -164,6 +176,19 @@ mod tests {
             Part::Gap(gap) => format!("{}-{} {:?}", gap.first.get(), gap.last.get(), gap.reason),
         };
         log.parts().iter().map(show).collect::<Vec<_>>().join(", ")
+    }
+
+    #[test]
+    fn edit_without_content_is_read_again_with_its_message() {
+        let message = LogItem { data: Data::Json("1".into()), ..log(1, &[1]).newest(1).remove(0) };
+        let mut edits = log(1, &[3, 4]);
+        for edit in edits.items_mut() {
+            edit.attributes = Attributes::of_target(ItemKind::Edit, message.id);
+            edit.data = Data::Withheld;
+        }
+        let private = LogItem { data: Data::Withheld, ..message.clone() };
+        assert_eq!(edits.hidden_edits_of(&[message]), [Offset(4)]);
+        assert!(edits.hidden_edits_of(&[private]).is_empty());
     }
 
     #[test]

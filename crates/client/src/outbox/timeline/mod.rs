@@ -181,7 +181,13 @@ impl Timeline {
         let Some((first, last)) = missing else { return Ok(()) };
         let room = room.ok_or_else(|| Error::disconnected("the cluster", "the timeline is offline"))?;
         let from = Offset(first.get().max((last.get() + 1).saturating_sub(PAGE.into())));
-        let result = room.read_log(From::Range(from, last), PAGE).await;
+        let mut result = room.read_log(From::Range(from, last), PAGE).await;
+        if let Ok(page) = &mut result {
+            let hidden = self.live.0.state.lock().log.hidden_edits_of(&page.items);
+            for offset in hidden {
+                page.items.extend(room.read_log(From::Range(offset, offset), 1).await?.items);
+            }
+        }
         let mut state = self.live.0.state.lock();
         match result {
             Ok(page) => {

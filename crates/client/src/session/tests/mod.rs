@@ -275,6 +275,7 @@ impl Story {
             first: Offset(1),
             next: Offset(from),
             from: Offset(from),
+            since: None,
             members: Some(1),
             committed: None,
             unread: None,

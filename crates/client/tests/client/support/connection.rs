@@ -285,6 +285,7 @@ impl Connection {
             first: Offset::FIRST,
             next,
             from,
+            since: None,
             members: Some(1),
             committed: cursor,
             unread: cursor.map(|cursor| next.get() - 1 - cursor.get()),

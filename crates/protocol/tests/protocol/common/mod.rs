@@ -97,6 +97,7 @@ pub(crate) fn join_ok() -> JoinOk {
         first: Offset(1),
         next: Offset(6),
         from: Offset(4),
+        since: None,
         members: Some(2),
         committed: None,
         unread: None,
