@@ -20,7 +20,7 @@ SEED ?= 1
 DURATION ?= 60m
 
 .PHONY: demo build dist dist-npm dist-test test test-all prepare format lint programs rust rust-all doctests console sdk sdk-all chaos-short dependencies \
-	chaos soak soak-clients timing compare sabotage fix
+	chaos soak soak-clients timing compare sabotage fuzz fix
 
 # A three-node cluster on this machine, with the example apps and the team chat; prints the addresses to open. Built as the tests need it,
 # with one small test, so that `make test` continues from there. If npm cannot build the team chat, the cluster starts without it.
@@ -141,6 +141,10 @@ sabotage:
 	$(MAKE) programs
 	rm -rf chaos-runs/sabotage
 	$(CHAOS) sabotage --program $(BIN)/roomkeeper-with-bugs
+
+# Each fuzz target for five minutes, or some of them: make fuzz FUZZ_TARGETS="frame row" FUZZ_SECONDS=60
+fuzz:
+	$(LOCK) scripts/fuzz.sh $(FUZZ_TARGETS)
 
 fix:
 	$(CARGO) fmt --all

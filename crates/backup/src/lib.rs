@@ -30,4 +30,6 @@ pub use node::Service;
 pub use protocol::{Cut, Source};
 pub use prune::{Pruned, Selection};
 pub use schedule::{Metrics, Schedule, ScheduleState};
+#[cfg(feature = "fuzzing")]
+pub use store::fuzzing;
 pub use store::{BackupId, Key, Listed, Manifest, OnProgress, Place, Progress, Repository};

@@ -56,6 +56,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ),
     ("chaos-tests", "types sabotage auth tls client bench"),
     ("comparison", "text"),
+    ("fuzz", "types protocol room export tls meta cluster backup"),
 ];
 
 /// Crates from outside that only these of ours may name.

@@ -6,6 +6,8 @@
 //! locks/NAME      empty: a backup or a prune is running
 //! ```
 
+#[cfg(feature = "fuzzing")]
+pub mod fuzzing;
 mod lock;
 mod manifest;
 mod place;

@@ -1,0 +1,51 @@
+//! A client's frames in both codecs, and the bodies of its HTTP requests.
+
+use bytes::Bytes;
+use roomkeeper_protocol::{Codec, Frame, Limits, rest};
+
+use crate::Target;
+
+/// The target.
+pub const TARGET: Target = Target { name: "frame", parse, seeds };
+
+fn parse(input: &Bytes) -> bool {
+    let limits = Limits::default();
+    let decode = |codec: Codec, frame: Frame| {
+        // A relaying node encodes the request again.
+        codec.decode_request(&frame, &limits).map(|request| Codec::Proto.encode_request(&request)).is_ok()
+    };
+    [
+        decode(Codec::Json, Frame::Text(input.clone())),
+        decode(Codec::Proto, Frame::Binary(input.clone())),
+        rest::decode_publish_json(input, &limits).is_ok(),
+        rest::decode_edit_json(input, &limits).is_ok(),
+        rest::decode_redact_json(input, &limits).is_ok(),
+        rest::decode_signal_json(input, &limits).is_ok(),
+        rest::decode_hold_json(input, &limits).is_ok(),
+        rest::decode_grant_json(input).is_ok(),
+        rest::decode_revoke_json(input).is_ok(),
+        rest::decode_create_json(input).is_ok(),
+        rest::decode_options_json(input).is_ok(),
+        rest::decode_commit_json(input).is_ok(),
+    ]
+    .contains(&true)
+}
+
+/// The valid requests among the protocol's examples, in both codecs and as bodies.
+fn seeds() -> Vec<Bytes> {
+    let examples = include_str!("../../docs/protocol.md").lines().filter_map(|line| line.split_once(") → "));
+    let mut seeds = Vec::new();
+    for (_, text) in examples {
+        let Ok(request) = Codec::Json.decode_request(&Frame::Text(text.into()), &Limits::default()) else {
+            continue;
+        };
+        seeds.extend([
+            text.into(),
+            Codec::Proto.encode_request(&request).into_bytes(),
+            rest::encode_command_json(&request.command),
+        ]);
+    }
+    // Not every command has a body, and the short heartbeat has no protobuf form.
+    seeds.retain(parse);
+    seeds
+}
