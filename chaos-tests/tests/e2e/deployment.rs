@@ -205,3 +205,36 @@ fn containers_run_one_command_and_the_first_founds_only_if_all_are_empty() {
     assert!(last.contains("3 of 3 nodes ready") && cluster_of(&last) == cluster_of(&first), "{last}");
     site.until("node1", "roomkeeper room show kept");
 }
+
+#[test]
+fn join_line_ends_with_its_withdrawal_or_a_restore() {
+    let site = Site::new();
+    let serve = |flags: &str| {
+        let command = format!("exec roomkeeper serve --config etc/roomkeeper.toml {flags} >log 2>&1");
+        let node = Container(site.shell("node1", &command).spawn().unwrap());
+        site.until("node1", "roomkeeper room publish lobby hello");
+        node
+    };
+    let invite = || site.until("node1", "roomkeeper invite 2>/dev/null").trim().to_owned();
+    let assert_refused = |command: &str, words: &str| {
+        let (code, said) = site.run("node3", command);
+        assert!(code != 0 && said.contains(words), "{said}");
+    };
+    site.until("node1", "roomkeeper init node1.example --nodes 1 --no-start");
+    let first = serve("");
+    site.until("node1", "roomkeeper backup create backups");
+    let [used, withdrawn] = [invite(), invite()];
+    let invitation = site
+        .until("node1", "roomkeeper cert invite node3.example --at node1.example:7701 --dir etc 2>/dev/null");
+    site.until("node2", &format!("{used} --no-start"));
+    site.until("node1", &format!("echo '{withdrawn}' | roomkeeper invite --withdraw"));
+    assert_refused(&withdrawn, "withdrawn");
+
+    drop(first);
+    site.until("node1", "rm -r etc/data");
+    let _restored = serve("--bootstrap --restore backups");
+    for command in [used, withdrawn, format!("roomkeeper cert join --dir certificates {invitation}")] {
+        assert_refused(&command, "before the cluster was restored");
+    }
+    site.until("node3", &format!("{} --no-start", invite()));
+}
