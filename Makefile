@@ -20,7 +20,7 @@ SEED ?= 1
 DURATION ?= 60m
 
 .PHONY: demo build dist dist-npm dist-test test test-all prepare format lint programs rust rust-all doctests console sdk sdk-all chaos-short dependencies \
-	chaos soak soak-clients timing compare sabotage fuzz fix
+	model chaos soak soak-clients timing compare sabotage fuzz fix
 
 # A three-node cluster on this machine, with the example apps and the team chat; prints the addresses to open. Built as the tests need it,
 # with one small test, so that `make test` continues from there. If npm cannot build the team chat, the cluster starts without it.
@@ -55,7 +55,7 @@ test:
 # Every test, with new seeds.
 test-all:
 	@SEED=$$(od -An -N3 -tu4 /dev/urandom | tr -d ' ') DURATION=2m \
-		$(LOCK) scripts/phases.sh prepare programs lint rust-all doctests sdk-all chaos soak soak-clients dependencies
+		$(LOCK) scripts/phases.sh prepare programs lint rust-all doctests sdk-all model chaos soak soak-clients dependencies
 
 # Installs what later phases need while the compiler works. They wait for it, and say what is wrong where it failed.
 prepare:
@@ -97,6 +97,11 @@ sdk: programs
 
 sdk-all: programs
 	$(NPM) run test:all
+
+# The model test with new seeds: make model DURATION=30m. REPLAY runs the sequence that a failure printed.
+model: programs
+	scripts/npm.sh run build -w clients/typescript
+	MODEL_DURATION=$(DURATION) MODEL_REPLAY='$(REPLAY)' $(NPM) exec --no -- vitest run --mode all --project model
 
 # One chaos scenario, which needs no root.
 chaos-short: programs

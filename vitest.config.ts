@@ -63,6 +63,7 @@ export default defineConfig(({ mode }) => {
         project("console", { include: testsIn("console"), exclude: STANDALONE, globalSetup: CLUSTER }),
         project("examples", { include: testsIn("examples"), exclude: STANDALONE, globalSetup: "examples/test/support/cluster.ts" }),
         project("standalone", { include: STANDALONE }),
+        project("model", { include: testsIn("model-tests") }),
       ],
     },
   };

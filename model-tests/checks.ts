@@ -1,0 +1,147 @@
+/** Compares the system with the model. A message names the broken rule before its colon; shrinking keeps that part the same. */
+import assert from "node:assert/strict";
+import { type Entry, type Model, USERS, type User } from "./model.js";
+import type { System } from "./system/system.js";
+import { fileContains, type Text, textsIn } from "./text.js";
+
+function texts(entries: Entry[]): Text[] {
+  return entries.map((entry) => entry.text);
+}
+
+function appTexts({ room }: Model): Text[] {
+  return textsIn([room?.timers, room?.pinned]);
+}
+
+function assertSame(found: unknown, expected: unknown, fault: string): void {
+  assert.deepEqual(found, expected, `${fault} ${JSON.stringify(found)} instead of ${JSON.stringify(expected)}`);
+}
+
+function assertSubset(subset: Iterable<Text>, superset: Iterable<Text>, fault: string): void {
+  const known = new Set(superset);
+  const others = [...new Set(subset)].filter((text) => !known.has(text));
+  assert(others.length === 0, `${fault} ${others.join(", ")}`);
+}
+
+/** Runs after each step. The node must be right as soon as the outboxes are empty; its clients get time to follow. */
+export async function check(model: Model, system: System): Promise<void> {
+  model.synchronise();
+  const online = USERS.filter((user) => model.devices[user].isOnline);
+  for (const user of online) await system.until(() => checkOutbox(system, user));
+  await checkRoom(model, system);
+  await Promise.all(USERS.map((user) => checkReplies(model, system, user)));
+  for (const user of online) {
+    await system.until(() => checkDevice(model, system, user));
+    checkFrames(model, system, user);
+  }
+  await system.until(() => checkWebhook(model, system));
+  await system.until(() => checkConsumer(model, system));
+}
+
+function checkOutbox(system: System, user: User): void {
+  const { client } = system.devices[user];
+  const { status } = client.connection.getSnapshot();
+  // This also cuts the backoff short after a restart.
+  if (status !== "online" && status !== "connecting") client.connect();
+  assertSame(status, "online", `a device does not connect: ${user} is`);
+  const waiting = client.outbox.getSnapshot().messages.filter(({ state }) => state === "queued" || state === "sending");
+  assertSame(waiting, [], `an outbox is stuck: ${user} has`);
+}
+
+async function checkRoom(model: Model, system: System): Promise<void> {
+  const { status } = await system.read("operator", `/v1/rooms/${system.room}`);
+  if (!model.room) return assertSame(status, 404, "a recovery created the room: its status is");
+  assertSame(textsIn(await system.history()), texts(model.retained()), "the log is wrong: it has");
+  if (!system.hasApp) return;
+  const rows = await system.read("operator", `/v1/rooms/${system.room}/rows`);
+  assertSame(rows.texts.sort(), appTexts(model).sort(), "the app's rows and timers are wrong: they have");
+}
+
+async function checkReplies(model: Model, system: System, user: User): Promise<void> {
+  if (!model.room) return;
+  const readable = model.visible(user).filter((entry) => !entry.isTrimmed);
+  const history = await system.read(user, `/v1/rooms/${system.room}/messages?limit=1000`);
+  assertSame(history.status, model.hasAccess(user) ? 200 : 403, `access is wrong: ${user} gets`);
+  assertSubset(history.texts, texts(readable), `a history leaks: ${user} reads`);
+  assertSame(history.texts, texts(readable), `a history is incomplete: ${user} reads`);
+  const list = await system.read(user, "/v1/rooms?page=100&last=true");
+  assertSame(list.status, 200, `a list is refused: ${user} gets`);
+  assertSubset(list.texts, texts(readable), `a list leaks: ${user} reads`);
+}
+
+function checkFrames(model: Model, system: System, user: User): void {
+  const { received, allowed } = system.devices[user];
+  for (const { text } of model.visible(user)) allowed.add(text);
+  if (model.room?.pinned && model.hasAccess(user)) allowed.add(model.room.pinned);
+  assertSubset(received, allowed, `a socket leaks: ${user} received`);
+}
+
+async function checkDevice(model: Model, system: System, user: User): Promise<void> {
+  const device = system.devices[user];
+  const expected = model.devices[user].status;
+  const snapshot = device.room.getSnapshot();
+  const status = snapshot.revoked ? "revoked" : snapshot.status;
+  const allowed = {
+    live: ["live"],
+    revoked: ["revoked"],
+    // A successor that excludes the user does not say that it is one.
+    deleted: model.room && !model.hasAccess(user) ? ["deleted", "revoked"] : ["deleted"],
+    detached: ["deleted", "revoked", ...(model.hasAccess(user) ? ["live"] : [])],
+  }[expected];
+  assert(allowed.includes(status), `a device is ${status} instead of ${expected}: ${user}, with the error ${snapshot.error}`);
+  // A deleted room may keep its messages until the application leaves it.
+  if (status === "deleted") return;
+
+  const visible = model.visible(user);
+  assertSubset(device.shown(), texts(visible), `a device shows too much: ${user} sees`);
+  assertSubset(await device.stored(), storable(model, user), `a device stores too much: ${user} has`);
+  if (status === "revoked") return;
+
+  if (snapshot.hasOlder || snapshot.items.some((item) => item.kind === "gap" && item.reason === "not-loaded"))
+    await device.room.loadOlder();
+  const shown = device.shown();
+  const messages = visible.filter((entry) => entry.text === entry.message);
+  const required = messages.filter((entry) => !entry.isTrimmed || shown.includes(model.latest(entry.message)));
+  const contents = required.map((entry) => model.latest(entry.message));
+  assertSame(shown, contents, `a device shows a false history: ${user} sees`);
+  if (system.hasApp && expected === "live") {
+    assertSame(device.room.watch("pinned").getSnapshot().value, model.room?.pinned ?? null, `a view is wrong: ${user} sees`);
+  }
+}
+
+/** What a device may keep: visible entries, and its refused writes. */
+function storable(model: Model, user: User): Text[] {
+  const refused = model.devices[user].refused.flatMap((write) => (write.kind === "redaction" ? [] : [write.text]));
+  return [...texts(model.visible(user)), ...refused];
+}
+
+function checkWebhook(model: Model, { receiver }: System): void {
+  assertSame(receiver.reusedPositions, [], "a life repeats: the webhook got different items at");
+  assertSubset(texts(model.retained()), receiver.received.keys(), "the webhook misses a text:");
+  const removed = model.log.filter((entry) => entry.isRemoved && receiver.received.has(entry.text));
+  assertSubset(texts(removed), receiver.removed, "the webhook misses a removal:");
+}
+
+/** The consumer continues for as long as its room does, and then reports the deletion. */
+function checkConsumer(model: Model, { worker }: System): void {
+  if (!worker) return;
+  if (model.consumed === undefined) {
+    assert(worker.error, "a consumer outlives its room");
+  } else {
+    assert(!worker.error, `a consumer ends: ${worker.error}`);
+    assertSubset(texts(model.retained()), worker.processed, "a consumer misses a text:");
+  }
+}
+
+/** Passes once the node has scrubbed its files and the devices have compacted theirs. */
+export function checkFiles(model: Model, system: System, written: Text[]): void {
+  const files = system.node.files();
+  const found = written.filter((text) => files.some((file) => fileContains(file, text)));
+  // This also shows that the search works on the files' compression.
+  assertSubset([...texts(model.retained()), ...appTexts(model)], found, "the node's files lack a text:");
+  assertSubset(found, [...texts(model.log.filter((entry) => !entry.isRemoved)), ...appTexts(model)], "the node's files keep a text:");
+  for (const user of USERS) {
+    const { isOnline, opened } = model.devices[user];
+    if (isOnline && opened)
+      assertSubset(system.devices[user].inFiles(), storable(model, user), `a device's files keep a text: ${user} has`);
+  }
+}

@@ -1,0 +1,48 @@
+/** Random sequences of operations, checked against the model. docs/testing.md describes the variables. */
+import assert from "node:assert/strict";
+import { test } from "vitest";
+import { freePorts } from "../clients/typescript/test/support/cluster.js";
+import { drawSequence, shrink } from "./search.js";
+import { type Outcome, runSequence } from "./sequence.js";
+import type { SystemOptions } from "./system/system.js";
+
+const { TEST_SEED, MODEL_DURATION, MODEL_REPLAY, MODEL_WITHOUT = "", MODEL_TIMEOUT = "60s" } = process.env;
+const SEEDS_MIN = 3;
+const port = await freePorts();
+
+function parseMs(duration: string): number {
+  const [, count, unit] = /^(\d+)([smh])$/.exec(duration) ?? [];
+  assert(count, `"${duration}" is not a duration, for example 90s, 30m or 2h`);
+  return Number(count) * { s: 1_000, m: 60_000, h: 3_600_000 }[unit as "s" | "m" | "h"];
+}
+
+function report({ executed, error }: Outcome, { hasApp }: SystemOptions): string {
+  return `${error?.message}\n  make model REPLAY='${[hasApp ? "app" : "plain", ...executed].join(", ")}'`;
+}
+
+async function replay(sequence: string): Promise<void> {
+  const [room, ...steps] = sequence.trim().split(/\s*,\s*/);
+  assert(room === "app" || room === "plain", `REPLAY: expected "app" or "plain" first, not "${room}"`);
+  const options = { hasApp: room === "app", port, timeoutMs: parseMs(MODEL_TIMEOUT) };
+  const outcome = await runSequence(steps, options);
+  if (outcome.error) throw new Error(report(outcome, options), { cause: outcome.error });
+}
+
+async function search(): Promise<void> {
+  const first = Number(TEST_SEED);
+  const deadline = Date.now() + parseMs(MODEL_DURATION ?? "0s");
+  for (let seed = first; seed < first + SEEDS_MIN || Date.now() < deadline; seed++) {
+    const options = { hasApp: seed % 2 === 0, port, timeoutMs: parseMs(MODEL_TIMEOUT) };
+    const outcome = await runSequence(drawSequence(seed, MODEL_WITHOUT.split(",")), options);
+    if (outcome.error) {
+      console.log(`seed ${seed} failed, and is being shrunk: ${report(outcome, options)}`);
+      throw new Error(report(await shrink(outcome, options), options));
+    }
+    if (MODEL_DURATION) console.log(`seed ${seed} passed ${outcome.executed.length} steps`);
+  }
+}
+
+// The limit only ends a test that hangs.
+test("the system agrees with the model", { timeout: parseMs(MODEL_DURATION ?? "0s") + parseMs("15m") }, () =>
+  MODEL_REPLAY ? replay(MODEL_REPLAY) : search(),
+);

@@ -1,0 +1,71 @@
+/** An application that keeps the room open with the TypeScript SDK, and stores its data in a folder. */
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Client, Room, Storage } from "@roomkeeper/client";
+import { type Text, textsIn } from "../text.js";
+import { createClient, fileStorage, filteredSocket } from "./sdk.js";
+
+interface DeviceOptions {
+  folder: string;
+  url: string;
+  room: string;
+  hasApp: boolean;
+  token: () => string;
+}
+
+export class Device {
+  readonly client: Client;
+  readonly room: Room;
+  /** The texts in all frames since the last `disconnect`. */
+  readonly received = new Set<Text>();
+  /** What the model has allowed in that time. A frame may arrive some steps after it was sent. */
+  readonly allowed = new Set<Text>();
+  /** While set, the network drops the node's frames. */
+  isLosingFrames = false;
+  readonly #options: DeviceOptions;
+  readonly #storage: Storage;
+
+  /** Starts offline. */
+  constructor(options: DeviceOptions) {
+    const WebSocket = filteredSocket((frame) => {
+      for (const text of textsIn(frame)) this.received.add(text);
+      return !this.isLosingFrames;
+    });
+    const { url, token } = options;
+    this.#options = options;
+    this.#storage = fileStorage(options.folder);
+    this.client = createClient({ url, token, storage: this.#storage, connect: false, WebSocket });
+    this.room = this.client.room(options.room, { page: 1000 });
+    this.room.subscribe(() => {});
+    this.client.grantedRooms.subscribe(() => {});
+    if (options.hasApp) this.room.watch("pinned").subscribe(() => {});
+  }
+
+  /** Closes the application, and starts it again on the same storage. */
+  async reload(): Promise<Device> {
+    await this.client.close();
+    return new Device(this.#options);
+  }
+
+  disconnect(): void {
+    this.client.disconnect();
+    this.isLosingFrames = false;
+    this.received.clear();
+    this.allowed.clear();
+  }
+
+  /** The texts of the stored messages in the room's list. */
+  shown(): Text[] {
+    return this.room.getSnapshot().messages.flatMap(({ state, data }) => (state === "stored" ? textsIn(data) : []));
+  }
+
+  async stored(): Promise<Text[]> {
+    return textsIn(await this.#storage.read("", "\uffff"));
+  }
+
+  /** Unlike `stored`, this finds deleted values that the storage has not compacted yet. */
+  inFiles(): Text[] {
+    const { folder } = this.#options;
+    return readdirSync(folder).flatMap((name) => textsIn(readFileSync(join(folder, name), "utf8")));
+  }
+}

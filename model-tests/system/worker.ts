@@ -1,0 +1,32 @@
+/** A backend that reads the room through a consumer, and commits each item. */
+import type { Client } from "@roomkeeper/client";
+import { type Text, textsIn } from "../text.js";
+import { createClient, filteredSocket } from "./sdk.js";
+
+export class Worker {
+  readonly processed = new Set<Text>();
+  /** Why the loop has ended, if it has. */
+  error: unknown;
+  hasJoined = false;
+  readonly client: Client;
+
+  constructor(url: string, room: string, token: () => string) {
+    const WebSocket = filteredSocket((frame) => {
+      this.hasJoined ||= JSON.parse(frame).ok?.room === room;
+      return true;
+    });
+    this.client = createClient({ url, token, WebSocket });
+    this.#consume(room).catch((error: unknown) => {
+      this.error = error;
+    });
+  }
+
+  async #consume(room: string): Promise<void> {
+    // A new name starts at the beginning, also in a restored room.
+    const consumer = this.client.room(room).consume(crypto.randomUUID());
+    for await (const item of consumer) {
+      for (const text of textsIn(item)) this.processed.add(text);
+      await consumer.commit();
+    }
+  }
+}
