@@ -181,6 +181,10 @@ paths:
       summary: Creates the room from an export, all of it or nothing. Requires the role `admin`.
       parameters:
         - {name: replace, in: query, description: Delete an existing room once the import is complete., schema: {type: boolean, default: false}}
+        - name: grants
+          in: query
+          description: The grants of the exported room today, or those in the export. The default is `saved` for a copy under a new name, and otherwise `current`.
+          schema: {type: string, enum: [current, saved]}
       requestBody:
         required: true
         content:
@@ -198,6 +202,7 @@ paths:
                   room: {$ref: "#/components/schemas/RoomName"}
                   life: {type: string}
                   messages: {type: integer, minimum: 0}
+                  kept_removals: {type: boolean, description: Whether the removals since the export were applied. False only while a node runs an earlier release.}
         default: {$ref: "#/components/responses/Refused"}
   /v1/rooms/{room}/messages:
     parameters:

@@ -76,8 +76,8 @@ pub struct Cluster {
     office: Option<Office>,
     /// Environment of every node.
     settings: Vec<(String, String)>,
-    /// The place with the backup that the cluster is founded from.
-    restore: Option<String>,
+    /// The flags that name the backup that the cluster is founded from.
+    restore: Vec<String>,
     logs: PathBuf,
     scratch: Scratch,
 }
@@ -128,8 +128,20 @@ impl Cluster {
     /// # Errors
     /// As [`Cluster::start_with`].
     pub async fn start_restored(setup: Setup, place: &str, settings: &[(&str, &str)]) -> Result<Self> {
+        Self::start_restored_with(setup, &["--restore", place], settings).await
+    }
+
+    /// As [`Cluster::start_restored`], with the flags that choose the backup.
+    ///
+    /// # Errors
+    /// The cluster does not become ready.
+    pub async fn start_restored_with(
+        setup: Setup,
+        flags: &[&str],
+        settings: &[(&str, &str)],
+    ) -> Result<Self> {
         let mut cluster = Self::prepare(setup, None)?;
-        cluster.restore = Some(place.to_owned());
+        cluster.restore = flags.iter().map(|flag| (*flag).to_owned()).collect();
         Self::start_prepared(cluster, settings).await
     }
 
@@ -171,7 +183,7 @@ impl Cluster {
             has_secret,
             office,
             settings,
-            restore: None,
+            restore: Vec::new(),
             logs,
             scratch,
         };
@@ -395,7 +407,7 @@ impl Cluster {
         if self.nodes[k].founds {
             args.push("--bootstrap".to_owned());
             args.push(format!("--initial-nodes={}", self.setup.size));
-            args.extend(self.restore.iter().map(|place| format!("--restore={place}")));
+            args.extend(self.restore.iter().cloned());
         } else {
             let seeds = self.nodes.iter().map(|node| node.addresses.peer.to_string());
             let others: Vec<String> =

@@ -12,11 +12,11 @@ use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 /// An erasure first waits for `gateway.hold`. The tests' sockets answer no pings while a command runs.
-const ONE_NODE: [(&str, &str); 2] =
+pub(crate) const ONE_NODE: [(&str, &str); 2] =
     [("ROOMKEEPER_GATEWAY_HOLD", "2s"), ("ROOMKEEPER_GATEWAY_PING_INTERVAL", "5m")];
 /// Repetitive, so that only a search that decompresses finds them in a table.
-const SECRET: &str = "secret-of-ann-secret-of-ann-secret-of-ann-secret-of-ann";
-const OTHER: &str = "words-of-bob-words-of-bob-words-of-bob-words-of-bob";
+pub(crate) const SECRET: &str = "secret-of-ann-secret-of-ann-secret-of-ann-secret-of-ann";
+pub(crate) const OTHER: &str = "words-of-bob-words-of-bob-words-of-bob-words-of-bob";
 
 const ROSTER: &str = r#"
 import { app, table } from "roomkeeper:app";
@@ -33,25 +33,25 @@ export default app({
 });"#;
 const DEAF: &str = r#"import { app } from "roomkeeper:app"; export default app({ on: { add() {} } });"#;
 
-async fn run(cluster: &Cluster, args: &[&str]) -> String {
+pub(crate) async fn run(cluster: &Cluster, args: &[&str]) -> String {
     let (code, said) = cluster.roomkeeper(args).await.unwrap();
     assert_eq!(code, 0, "{args:?}: {said}");
     said
 }
 
-async fn connect(cluster: &Cluster, user: &str) -> Socket {
+pub(crate) async fn connect(cluster: &Cluster, user: &str) -> Socket {
     let mut socket = Socket::open(&socket_url(&cluster.url(0), "/v1/ws"), &[]).await.unwrap();
     socket.ok("hello", json!({ "user": user })).await.unwrap();
     socket
 }
 
-async fn publish(socket: &mut Socket, room: &str, data: Value) -> MessageId {
+pub(crate) async fn publish(socket: &mut Socket, room: &str, data: Value) -> MessageId {
     let id = MessageId::generate();
     socket.ok("publish", json!({ "room": room, "messages": [{ "id": id, "data": data }] })).await.unwrap();
     id
 }
 
-async fn history(socket: &mut Socket, room: &str) -> Vec<Value> {
+pub(crate) async fn history(socket: &mut Socket, room: &str) -> Vec<Value> {
     let page = socket.ok("history", json!({ "room": room, "from": "beginning" })).await.unwrap();
     page["items"].as_array().unwrap().clone()
 }
@@ -121,7 +121,7 @@ fn files_with(dir: &Path, text: &str) -> Vec<PathBuf> {
     found
 }
 
-async fn wait_until_scrubbed(cluster: &Cluster, node: usize) {
+pub(crate) async fn wait_until_scrubbed(cluster: &Cluster, node: usize) {
     let left = || files_with(&cluster.data_dir(node), SECRET);
     let scrubbed = async {
         while !left().is_empty() {

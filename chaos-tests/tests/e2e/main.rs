@@ -30,6 +30,7 @@ mod metrics;
 mod placement;
 mod proofs;
 mod relays;
+mod removals;
 mod replacement;
 mod replay;
 mod rolling_restart;

@@ -183,6 +183,7 @@ impl Sessions {
 pub(crate) async fn fire_timer(
     executor: &Executor,
     room: &LocalRoom,
+    sender: &Identity,
     publish: Publish,
     (deadline, is_last_attempt): (Instant, bool),
 ) -> Result<(), Failure> {
@@ -195,7 +196,7 @@ pub(crate) async fn fire_timer(
     let life = publish.room.life;
     let ending = publish.messages.first().and_then(|message| Ending::of(message.data.bytes()));
     let is_gone = |error: &Error| matches!(error.code, ErrorCode::NotFound | ErrorCode::Recreated);
-    match room.publish(&Identity::of_app(&room.name, Via::Timer), publish, deadline).await {
+    match room.publish(sender, publish, deadline).await {
         Ok(ok) if ok.answers.first().is_some_and(|answer| **answer == *OVER) => {}
         Ok(_) => return Ok(()),
         // A room's timers end with it.

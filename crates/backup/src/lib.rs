@@ -6,6 +6,7 @@
 
 // Operations on a repository.
 mod create;
+mod newer;
 mod prune;
 mod restore;
 mod room;
@@ -29,6 +30,7 @@ pub use error::Error;
 pub use node::Service;
 pub use protocol::{Cut, Source};
 pub use prune::{Pruned, Selection};
+pub use restore::{Eraser, NewCluster};
 pub use schedule::{Metrics, Schedule, ScheduleState};
 #[cfg(feature = "fuzzing")]
 pub use store::fuzzing;

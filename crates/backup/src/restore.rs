@@ -6,32 +6,50 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use futures::TryStreamExt;
 use roomkeeper_cluster::{ReplicaStore, RestoreDir};
-use roomkeeper_consensus::{Member, seed_group};
+use roomkeeper_consensus::{Member, mark_for_scrub, seed_group};
+use roomkeeper_export::removals::Erased;
 use roomkeeper_meta::{FORMAT, FOUNDER, FOUNDER_META, Founded, RelayKey, StoredIdentity, refound};
-use roomkeeper_room::Write;
+use roomkeeper_room::offline::OfflineShard;
 use roomkeeper_room::restore::RestoreTag;
-use roomkeeper_storage::Error as StorageError;
+use roomkeeper_room::{RowsError, Write};
+use roomkeeper_storage::{Error as StorageError, Extent};
 use roomkeeper_types::{ClusterId, Epoch, LogIndex, LogPosition, ShardCount, Timestamp};
 use tokio_util::sync::CancellationToken;
 
 use crate::chunk;
 use crate::error::{Error, blocking};
+use crate::newer::LaterRemovals;
 use crate::settle::settle;
-use crate::store::{Index, Manifest, OnProgress, PACKS, Progress, Repository};
+use crate::store::{BackupId, Index, Manifest, OnProgress, PACKS, Progress, Repository};
 
 /// Pause before a write is repeated while the database flushes.
 const STALL_PAUSE: Duration = Duration::from_millis(5);
 
+/// Repeats erasures in a restored shard. Blocks.
+pub type Eraser = fn(&OfflineShard<'_, ReplicaStore>, &[Erased]) -> Result<(), RowsError>;
+
+/// The cluster that a restore founds.
+pub struct NewCluster {
+    /// The data directory of its first node.
+    pub dir: RestoreDir,
+    /// How many copies of each shard it keeps.
+    pub replicas: u32,
+    /// It serves once this many nodes have joined.
+    pub initial_nodes: u32,
+    /// Applies the erasures that newer backups record.
+    pub erase: Eraser,
+}
+
 impl Repository {
-    /// Restores a backup as a new cluster that keeps `replicas` copies of each shard, and serves once `initial_nodes` have joined.
+    /// Restores a backup as a new cluster.
     ///
     /// # Errors
     /// The directory is empty again, or else marked as unfinished.
     pub async fn restore(
         &self,
+        id: BackupId,
         manifest: &Manifest,
-        dir: RestoreDir,
-        (replicas, initial_nodes): (u32, u32),
+        NewCluster { dir, replicas, initial_nodes, erase }: NewCluster,
         on_progress: OnProgress<'_>,
         stop: &CancellationToken,
     ) -> Result<(), Error> {
@@ -39,7 +57,8 @@ impl Repository {
             let shards = ShardCount::try_from(manifest.shards.len() as u32).map_err(Error::Input)?;
             let (cluster, relay_key) = (ClusterId::generate(), RelayKey::draw());
             let founded = Founded { cluster, format: FORMAT, shards, relay_key, replicas, initial_nodes };
-            self.fill(manifest, &dir, founded, on_progress).await.map(|()| founded)
+            let later = self.later_removals(id, manifest).await?;
+            self.fill(manifest, &dir, founded, later, erase, on_progress).await.map(|()| founded)
         };
         match stop.run_until_cancelled(filling).await.unwrap_or(Err(Error::Interrupted)) {
             Ok(Founded { cluster, format, shards, relay_key, .. }) => {
@@ -72,6 +91,8 @@ impl Repository {
         manifest: &Manifest,
         dir: &RestoreDir,
         founded: Founded,
+        later: LaterRemovals,
+        erase: Eraser,
         on_progress: OnProgress<'_>,
     ) -> Result<(), Error> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -89,7 +110,7 @@ impl Repository {
         let state = blocking(move || {
             let (state, writes) = refound(&rows, founded, founder, Timestamp(now.as_millis() as u64))
                 .map_err(Error::restore)?;
-            write(&rows, &writes).map(|()| state)
+            write(&rows, &[writes, later.writes].concat()).map(|()| state)
         })
         .await?;
 
@@ -102,6 +123,26 @@ impl Repository {
         }
         let stores: Vec<_> = shards.iter().map(|(rows, ..)| rows.clone()).collect();
         blocking(move || settle(&stores, founded.shards, write)).await?;
+
+        if !later.erasures.is_empty() {
+            tracing::info!(users = later.erasures.len(), "applying the erasures of newer backups");
+            let shards = shards.clone();
+            let now = Timestamp(now.as_millis() as u64);
+            let erase_all = move || {
+                for (shard, (rows, _, at)) in founded.shards.iter().zip(shards) {
+                    let write = |rows: &ReplicaStore, writes: &[Write]| {
+                        write(rows, writes).map_err(|error| RowsError::Io(error.into()))
+                    };
+                    erase(
+                        &OfflineShard { rows: &rows, write, shard, shards: founded.shards, at, now },
+                        &later.erasures,
+                    )?;
+                    write(&rows, &mark_for_scrub(&rows, at.index, Extent::All)?)?;
+                }
+                Ok::<_, RowsError>(())
+            };
+            blocking(move || erase_all().map_err(Error::restore)).await?;
+        }
 
         let founder = Member { replica: FOUNDER_META, node: FOUNDER };
         for (rows, member, at) in shards.into_iter().chain([(meta, founder, manifest.meta.at)]) {

@@ -17,7 +17,7 @@ use tokio::runtime::Handle;
 
 use crate::chunk;
 use crate::error::{Error, blocking};
-use crate::store::{Index, Manifest, Repository};
+use crate::store::{Index, Manifest, Part, Repository};
 
 /// Bytes of rows in one piece of the export.
 const PAGE_BYTES: usize = 4 << 20;
@@ -50,16 +50,19 @@ impl Repository {
 
     async fn shard(&self, manifest: &Manifest, shard: ShardId) -> Result<Arc<Shard>, Error> {
         let part = manifest.shards.get(shard.0 as usize);
-        let index = self
-            .index(part.ok_or_else(|| Error::damaged(self.name(), format!("it has no shard {shard}")))?)
-            .await?;
+        self.rows_of(part.ok_or_else(|| Error::damaged(self.name(), format!("it has no shard {shard}")))?)
+            .await
+    }
+
+    pub(crate) async fn rows_of(&self, part: &Part) -> Result<Arc<Shard>, Error> {
+        let index = self.index(part).await?;
         let (repository, runtime) = (self.clone(), Handle::current());
         Ok(Arc::new(Shard { repository, index, runtime, first_keys: Mutex::default() }))
     }
 }
 
-/// The rows of one shard of a backup. Reading them blocks.
-struct Shard {
+/// The rows of one shard of a backup, or of its meta. Reading them blocks.
+pub(crate) struct Shard {
     repository: Repository,
     index: Index,
     runtime: Handle,
@@ -68,7 +71,7 @@ struct Shard {
 }
 
 impl Shard {
-    fn read<T, F>(self: &Arc<Self>, read: F) -> impl Future<Output = Result<T, Error>> + use<T, F>
+    pub(crate) fn read<T, F>(self: &Arc<Self>, read: F) -> impl Future<Output = Result<T, Error>> + use<T, F>
     where
         T: Send + 'static,
         F: FnOnce(&Self) -> Result<T, RowsError> + Send + 'static,

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use roomkeeper_room::message_log::{self, KnownId};
 use roomkeeper_room::row::{NameRow, TellRow};
 use roomkeeper_room::transfer::SESSION_OVER;
-use roomkeeper_room::{Applier, Batch, Command, Quotas, Rows, RowsError, Write, keys, read};
+use roomkeeper_room::{Applier, Batch, Command, Quotas, Rows, RowsError, Table, Write, keys, read};
 use roomkeeper_types::{LifeId, LogPosition, ReservedName, RoomName, ShardCount, ShardId, Timestamp};
 
 use crate::error::Error;
@@ -40,8 +40,12 @@ pub(crate) fn settle<R: Rows>(
                     delivered.push(due.clone());
                 }
             }
-            let sweep =
-                Batch { time: last.time, quotas: Quotas::NONE, commands: vec![Command::Sweep(delivered)] };
+            let sweep = Batch {
+                time: last.time,
+                quotas: Quotas::NONE,
+                has_format_4: false,
+                commands: vec![Command::Sweep(delivered)],
+            };
             let mut applier = Applier::new(rows, shard, count);
             applier.apply(LogPosition::default(), sweep, &mut Vec::new()).map_err(Error::restore)?;
             write(rows, &applier.into_writes())?;
@@ -81,7 +85,7 @@ impl<R: Rows> Shards<'_, R> {
             Ok(is_missing.then(|| (home, forward())))
         };
         let mut found = Vec::new();
-        self.rows(shard).scan(&[keys::NAME_TABLE], &[keys::NAME_TABLE + 1], &mut |key, value| {
+        self.rows(shard).scan(&[Table::Name.byte()], &[Table::Name.byte() + 1], &mut |key, value| {
             found.extend(check(key, value).transpose());
             ControlFlow::Continue(())
         })?;

@@ -88,7 +88,7 @@ pub use proxy::http_builder;
 pub use room::{PublishTicket, Room, message};
 pub use subscription::{Event, Presence, SubscribeOptions, Subscription};
 pub use token::TokenSource;
-pub use transfer::Imported;
+pub use transfer::{GrantSource, Imported};
 pub use view::{ViewSnapshot, ViewStatus};
 
 /// Which authorities are trusted, and why a file of theirs cannot be used.

@@ -28,6 +28,19 @@ pub struct Imported {
     pub life: LifeId,
     /// The messages of the export. The room's retention may trim some at once.
     pub messages: u64,
+    /// Whether the removals since the export were applied. False only while a node runs an earlier release.
+    #[serde(default)]
+    pub kept_removals: bool,
+}
+
+/// The grants that an imported room gets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum GrantSource {
+    /// Those that the exported room has now. If it is deleted, the export's without those that it revoked.
+    Current,
+    /// The export's.
+    Saved,
 }
 
 impl Client {
@@ -70,8 +83,28 @@ impl Client {
         export: impl Stream<Item = std::io::Result<Bytes>> + Send + 'static,
         replace: bool,
     ) -> Result<Imported, Error> {
+        self.import_room_with_grants(room, export, replace, None).await
+    }
+
+    /// As [`Client::import_room`], with a choice of grants. By default a copy under a new name gets the saved ones, and any other
+    /// room the current ones.
+    ///
+    /// # Errors
+    /// As [`Client::import_room`].
+    pub async fn import_room_with_grants(
+        &self,
+        room: &RoomName,
+        export: impl Stream<Item = std::io::Result<Bytes>> + Send + 'static,
+        replace: bool,
+        grants: Option<GrantSource>,
+    ) -> Result<Imported, Error> {
+        let mut query = vec![("replace", replace.to_string())];
+        query.extend(grants.map(|grants| match grants {
+            GrantSource::Current => ("grants", "current".to_owned()),
+            GrantSource::Saved => ("grants", "saved".to_owned()),
+        }));
         let path = format!("/v1/rooms/{}/import", room.in_path());
-        let url = at(&self.live_seed().await?, &path, &[("replace", replace.to_string())]);
+        let url = at(&self.live_seed().await?, &path, &query);
         let progress = Arc::new(Notify::new());
         let sent = progress.clone();
         let body = Body::wrap_stream(export.inspect(move |_| sent.notify_one()));

@@ -63,7 +63,7 @@ mod tests {
         commands.push(publish("late", "ann"));
         let mut rows = MemRows::default();
         let mut applier = Applier::new(&rows, ShardId(0), ShardCount::new(1).unwrap());
-        let batch = Batch { time: Timestamp(1), quotas: Quotas::default(), commands };
+        let batch = Batch { time: Timestamp(1), quotas: Quotas::default(), has_format_4: true, commands };
         applier.apply(LogPosition { epoch: Epoch(1), index: LogIndex(1) }, batch, &mut Vec::new()).unwrap();
         let writes = applier.into_writes();
         rows.apply_writes(&writes);
@@ -71,7 +71,7 @@ mod tests {
     }
 
     fn new_survey() -> Survey {
-        Survey::new(vec!["ann".parse().unwrap()])
+        Survey::new(vec!["ann".parse().unwrap()], true)
     }
 
     /// The work that each page finds, with `between` called after each page but the last.

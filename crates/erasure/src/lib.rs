@@ -15,7 +15,11 @@ mod worker;
 
 mod checkpoint;
 mod record;
+mod steps;
 mod survey;
+
+// Erasing in a restored shard, before it serves.
+mod replay;
 
 // Exporting.
 mod export;
@@ -33,6 +37,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use download::Download;
 pub use record::{Counts, Erasure};
+pub use replay::replay;
 pub use routes::{ERASURES_PATH, EraseRequest, erasure_path, export_path};
 
 /// Starts this node's part, and returns the routes for the admin port.

@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use roomkeeper_cluster::{Node, OperateError, RecordTable, Records};
+use roomkeeper_export::removals::Erased;
 use roomkeeper_types::{ClusterId, MessageId, RoomName, ShardCount, ShardId, Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 
 use crate::checkpoint::Checkpoint;
 
 const TABLE: RecordTable = RecordTable::Erasures;
-const VERSION: u8 = 1;
+const VERSION: u8 = Erased::VERSION;
 /// Rooms whose apps failed that a record names.
 const EXAMPLES_MAX: usize = 3;
 /// A record has 64 KiB at most. This leaves enough of that for 4,096 pending shards, and fits about 80 checkpoints.
@@ -274,6 +275,13 @@ mod tests {
         assert_eq!(state(&[1]), (Stage::Rooms, 49, None, 1));
         assert_eq!(state(&[1, 0, 0]), (Stage::PrivateRooms, 99, None, 3));
         assert_eq!(state(&[1, 0, 0, 1]), (Stage::PrivateRooms, 100, Some(Timestamp(9)), 4));
+    }
+
+    #[test]
+    fn restores_read_the_record() {
+        let erasure = after(&[0, 1, 0, 1]);
+        let read = Erased::decode(&erasure.encode().unwrap());
+        assert_eq!(read, Ok(Erased { user: erasure.user, id: erasure.id, finished: Some(Timestamp(9)) }));
     }
 
     #[test]

@@ -5,15 +5,12 @@
 
 use std::collections::BTreeMap;
 
-use memchr::memmem::Finder;
-use roomkeeper_room::{HoldId, Item, Rows, RowsError, read};
+use roomkeeper_export::removals::{NameFinder, SESSION_ROW};
+use roomkeeper_room::{Authorship, HoldId, Item, Rows, RowsError, authorship, read};
 use roomkeeper_types::{Access, ConsumerId, ItemKind, LifeId, Offset, RoomName, UserId, Via};
 use serde::{Deserialize, Serialize};
 
 use crate::walk::{Entry, Room, Visitor};
-
-/// The row that every session has, and no table of an app. Same key in crates/apps/src/executor/placement.rs.
-const SESSION_ROW: &[u8] = b"\0session";
 
 /// What to do for one user in one room, as far as one page shows.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -22,6 +19,8 @@ pub(crate) struct Work {
     pub(crate) offsets: Vec<Offset>,
     pub(crate) consumers: Vec<ConsumerId>,
     pub(crate) holds: Vec<HoldId>,
+    /// Whether the room has an app.
+    pub(crate) has_app: bool,
     /// Set in the page in which the room ends, if the room knows the user.
     pub(crate) last: Option<Findings>,
 }
@@ -36,6 +35,9 @@ pub(crate) struct Findings {
     pub(crate) has_app: bool,
     /// Whether the room is the user's session, which is deleted.
     pub(crate) is_session: bool,
+    /// The latest `erasure` item of the user.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) erased_at: Option<Offset>,
 }
 
 /// A room, and a user by its index in the survey.
@@ -44,23 +46,23 @@ pub(crate) type Target = (LifeId, RoomName, usize);
 /// Looks for several users in one walk.
 pub(crate) struct Survey {
     users: Vec<UserId>,
-    /// Each user's name as it appears in an app's key, and in JSON.
-    names: Vec<(usize, Finder<'static>)>,
+    names: NameFinder,
+    /// Before format 4, no room knows who wrote its trimmed items.
+    has_format_4: bool,
     /// The users that the current room knows.
     known: BTreeMap<usize, Findings>,
     work: BTreeMap<Target, Work>,
 }
 
 impl Survey {
-    pub(crate) fn new(users: Vec<UserId>) -> Self {
-        let mut names = Vec::new();
-        for (index, user) in users.iter().enumerate() {
-            // Names have no control characters, so JSON escapes only these two.
-            let escaped = user.as_str().replace('\\', r"\\").replace('"', "\\\"");
-            let forms = [Some(user.as_str()), (escaped != user.as_str()).then_some(&escaped)];
-            names.extend(forms.into_iter().flatten().map(|name| (index, Finder::new(name).into_owned())));
+    pub(crate) fn new(users: Vec<UserId>, has_format_4: bool) -> Self {
+        Self {
+            names: NameFinder::new(&users),
+            users,
+            has_format_4,
+            known: BTreeMap::new(),
+            work: BTreeMap::new(),
         }
-        Self { users, names, known: BTreeMap::new(), work: BTreeMap::new() }
     }
 
     /// What the current room has shown of a user so far.
@@ -87,7 +89,9 @@ impl Survey {
     /// The work for a user who is being erased, unless the room is their own, which is deleted as a whole.
     fn work_for(&mut self, room: &Room, user: &UserId) -> Option<&mut Work> {
         let (index, _) = self.meet(user).filter(|_| !is_private(room, user))?;
-        Some(self.work.entry((room.life, room.row.name.clone(), index)).or_default())
+        let work = self.work.entry((room.life, room.row.name.clone(), index)).or_default();
+        work.has_app = room.row.app.is_some();
+        Some(work)
     }
 
     fn begin_room<R: Rows>(&mut self, rows: &R, room: &Room) -> Result<(), RowsError> {
@@ -102,10 +106,11 @@ impl Survey {
 
     fn visit_item(&mut self, room: &Room, item: &Item) {
         let attributes = item.payload.attributes().unwrap_or_default();
-        if let Some((index, _)) = attributes.user.as_ref().and_then(|user| self.meet(user))
+        if let Some((_, findings)) = attributes.user.as_ref().and_then(|user| self.meet(user))
             && attributes.kind == ItemKind::Erasure
         {
-            self.known.entry(index).and_modify(|findings| findings.needs_item = false);
+            findings.needs_item = false;
+            findings.erased_at = Some(item.offset);
         }
         if item.via != Via::Client {
             return;
@@ -127,14 +132,26 @@ impl Survey {
             let is_session = has_app
                 && room.row.creator.as_ref() == Some(user)
                 && read::app_row(rows, room.life, SESSION_ROW)?.is_some();
-            let Some(Findings { has_grant, needs_item, .. }) =
-                self.known.remove(&index).or(is_session.then(Findings::default))
-            else {
-                continue;
+            let known = self.known.remove(&index);
+            let found = known.unwrap_or_default();
+            // Read last, because retention may overtake the walk.
+            let trimmed = match found.erased_at {
+                Some(offset) if offset >= room.row.first => Authorship::NoAuthor,
+                Some(_) | None => authorship(rows, room.life, room.row.first, user)?,
             };
+            let may_be_author = match trimmed {
+                Authorship::Author => true,
+                Authorship::NoAuthor => false,
+                // Only its user writes to a private room.
+                Authorship::Unknown => self.has_format_4 && room.row.name.user().is_none(),
+            };
+            let is_known = known.is_some() || is_session || trimmed == Authorship::Author;
+            if !is_known && !may_be_author {
+                continue;
+            }
             let stays = !is_session && !is_private(room, user);
-            let needs_item = stays && (has_grant || needs_item);
-            let last = Findings { has_grant, needs_item, has_app: has_app && stays, is_session };
+            let needs_item = stays && (found.has_grant || found.needs_item || may_be_author);
+            let last = Findings { needs_item, has_app: has_app && stays && is_known, is_session, ..found };
             self.work.entry((room.life, room.row.name.clone(), index)).or_default().last = Some(last);
         }
         Ok(())
@@ -162,10 +179,8 @@ impl Visitor for Survey {
                 }
             }
             Entry::AppRow { key, value } => {
-                for (index, name) in &self.names {
-                    if has_word(&key, name) || has_word(&value, name) {
-                        self.known.entry(*index).or_default();
-                    }
+                for index in self.names.find(&key).into_iter().chain(self.names.find(&value)) {
+                    self.known.entry(index).or_default();
                 }
             }
             Entry::Item(item) => self.visit_item(room, &item),
@@ -177,30 +192,4 @@ impl Visitor for Survey {
 
 fn is_private(room: &Room, user: &UserId) -> bool {
     room.row.name.user().is_some() && !room.row.name.is_audit() && room.row.name.belongs_to(user)
-}
-
-/// Whether `text` has the word without a letter or digit next to it.
-fn has_word(text: &[u8], word: &Finder<'_>) -> bool {
-    let is_boundary = |byte: Option<&u8>| byte.is_none_or(|byte| !byte.is_ascii_alphanumeric());
-    word.find_iter(text)
-        .any(|at| is_boundary(text[..at].last()) && is_boundary(text.get(at + word.needle().len())))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn name_is_found_in_rows_as_a_word_and_in_its_json_form() {
-        let survey = Survey::new(vec!["ann".parse().unwrap(), "o\"b".parse().unwrap()]);
-        let found = |text: &str| {
-            let names = survey.names.iter().filter(|(_, name)| has_word(text.as_bytes(), name));
-            names.map(|(index, _)| *index).collect::<Vec<_>>()
-        };
-        for text in ["ann", "members\0ann", r#"["hanna","dm:ann:bob"]"#] {
-            assert_eq!(found(text), [0], "{text}");
-        }
-        assert_eq!(found(r#"{"by":"o\"b"}"#), [1]);
-        assert!(found(r#"["anna","joann","Ann","ann2"]"#).is_empty());
-    }
 }

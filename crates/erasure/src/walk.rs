@@ -7,15 +7,15 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use roomkeeper_cluster::{Ownership, Reads, SubmitError};
-use roomkeeper_room::read::{self, AppRange, OpenHold};
+use roomkeeper_room::read::{self, AppRange, NameRange, Names, OpenHold};
 use roomkeeper_room::row::{CursorRow, RoomRow};
-use roomkeeper_room::{CursorId, HoldId, Item, Rows, RowsError, keys};
-use roomkeeper_types::{ConsumerId, LifeId, Offset};
+use roomkeeper_room::{CursorId, HoldId, Item, Rows, RowsError, Table, keys};
+use roomkeeper_types::{ConsumerId, LifeId, Offset, RoomName, UserId};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
 /// A page ends once it has read this much.
-const PAGE_BYTES: usize = 1 << 20;
+pub(crate) const PAGE_BYTES: usize = 1 << 20;
 /// One read of items, holds or an app's rows.
 const READ_BYTES: usize = 256 << 10;
 /// One read of cursors.
@@ -79,6 +79,40 @@ enum Part {
     AppRows(Vec<u8>),
     /// From this offset on.
     Items(Offset),
+}
+
+impl Part {
+    /// The part that follows a table's.
+    fn after(finished: Table, room: &Room, reads_app_rows: bool) -> Self {
+        let start = |table| match table {
+            Table::Cursor => Some(Self::Cursors(table.of_life(room.life).start)),
+            Table::Hold => Some(Self::Holds(None)),
+            Table::App => (reads_app_rows && room.row.app.is_some()).then_some(Self::AppRows(Vec::new())),
+            // Items come last.
+            Table::Message => None,
+            // Visitors look these up by user.
+            Table::Name | Table::Room | Table::Grant | Table::Author => None,
+            // These follow the rows that they index or count.
+            Table::Id
+            | Table::Sender
+            | Table::Edits
+            | Table::Uncounted
+            | Table::Slot
+            | Table::Granted
+            | Table::Share
+            | Table::Rooms
+            | Table::Due => None,
+            // Apps handle `erased` for their events, and imports apply erasures themselves.
+            Table::Tell | Table::Staging => None,
+            // These hold only hashes and positions.
+            Table::Tree | Table::Refusal | Table::Tombstone | Table::Stamp => None,
+        };
+        Table::ALL
+            .into_iter()
+            .filter(|table| *table > finished)
+            .find_map(start)
+            .unwrap_or(Self::Items(room.row.first))
+    }
 }
 
 /// The room that a walk is in.
@@ -158,17 +192,17 @@ pub(crate) fn page<R: Rows, V: Visitor>(
 /// Reads the next entries of a room, and returns the part that follows them.
 fn read_part<R: Rows>(
     rows: &R,
-    Room { life, row }: &Room,
+    room @ Room { life, row }: &Room,
     part: Part,
     reads_app_rows: bool,
 ) -> Result<(Vec<Entry>, Option<Part>), RowsError> {
+    let following = |table| Part::after(table, room, reads_app_rows);
     Ok(match part {
-        Part::Begin => {
-            (vec![Entry::Begin], Some(Part::Cursors(keys::life_range(keys::CURSOR_TABLE, *life).0)))
-        }
+        Part::Begin => (vec![Entry::Begin], Some(following(Table::Room))),
         Part::Cursors(from) => {
-            let found = scan(rows, (&from, &keys::life_range(keys::CURSOR_TABLE, *life).1), READ_CURSORS)?;
-            let next = found.last().map_or(Part::Holds(None), |(key, _)| Part::Cursors(key_after(key)));
+            let found = scan(rows, (&from, &keys::life_range(Table::Cursor, *life).1), READ_CURSORS)?;
+            let next =
+                found.last().map_or(following(Table::Cursor), |(key, _)| Part::Cursors(key_after(key)));
             let cursors = found.iter().filter_map(|(key, value)| cursor(key, value).transpose());
             (cursors.collect::<Result<_, _>>()?, Some(next))
         }
@@ -177,15 +211,14 @@ fn read_part<R: Rows>(
             let holds = read::holds(rows, *life, after, READ_BYTES)?;
             let next = match holds.last() {
                 Some(last) => Part::Holds(Some((last.id.index, last.id.ordinal))),
-                None if reads_app_rows && row.app.is_some() => Part::AppRows(Vec::new()),
-                None => Part::Items(row.first),
+                None => following(Table::Hold),
             };
             (holds.into_iter().map(Entry::Hold).collect(), Some(next))
         }
         Part::AppRows(from) => {
             let range = AppRange { from: Some(&from), ..AppRange::default() };
             let found = read::app_rows(rows, *life, range, usize::MAX, READ_BYTES)?;
-            let next = found.last().map_or(Part::Items(row.first), |(key, _)| Part::AppRows(key_after(key)));
+            let next = found.last().map_or(following(Table::App), |(key, _)| Part::AppRows(key_after(key)));
             (found.into_iter().map(|(key, value)| Entry::AppRow { key, value }).collect(), Some(next))
         }
         Part::Items(from) => {
@@ -209,10 +242,28 @@ impl Entry {
     }
 }
 
+/// At most `limit` of a user's private rooms, after this name.
+pub(crate) fn private_rooms<R: Rows>(
+    rows: &R,
+    user: &UserId,
+    after: Option<&RoomName>,
+    limit: usize,
+) -> Result<Names, RowsError> {
+    let range = NameRange {
+        prefix: &RoomName::private_prefix(user),
+        below: None,
+        after: after.map(RoomName::as_str),
+    };
+    let mut looks = limit;
+    read::names(rows, range, limit, &mut looks, |name, _| Ok(!name.is_audit()))
+}
+
 /// The room with the least life from `life` on.
 fn first_room<R: Rows>(rows: &R, life: u128) -> Result<Option<Room>, RowsError> {
     let from = keys::room(LifeId::from_bytes(life.to_be_bytes()));
-    let Some((key, value)) = scan(rows, (&from, &[keys::ROOM_TABLE + 1]), 1)?.pop() else { return Ok(None) };
+    let Some((key, value)) = scan(rows, (&from, &[Table::Room.byte() + 1]), 1)?.pop() else {
+        return Ok(None);
+    };
     let life = key[1..].try_into().map_err(|_| RowsError::corrupt(&key, "invalid life"))?;
     Ok(Some(Room { life: LifeId::from_bytes(life), row: RoomRow::decode(&key, &value)? }))
 }

@@ -9,25 +9,23 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use roomkeeper_auth::Identity;
 use roomkeeper_cluster::{Completion, Node, OperateError, Ownership, Route, SubmitError};
+use roomkeeper_export::removals::erased_event;
 use roomkeeper_protocol::ErrorCode;
-use roomkeeper_room::read::{self, NameRange};
+use roomkeeper_room::read;
 use roomkeeper_room::{Command, Delete, Due, Erase, Outcome, Refusal, RowsError};
 use roomkeeper_rooms::{Call, Deadline, Rooms, publish_of};
-use roomkeeper_types::{
-    LifeId, MessageId, NameError, ReservedName, RoomName, ShardId, Timestamp, UserId, Via,
-};
+use roomkeeper_types::{LifeId, NameError, ReservedName, RoomName, ShardId, Timestamp, UserId, Via};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
 use crate::checkpoint::Checkpoint;
 use crate::record::{self, Counts, Erasure, Stage};
+use crate::steps::{STEP_MAX, Step, empty_step};
 use crate::survey::{Survey, Work};
 use crate::walk::{self, Bookmark, Position};
 
 /// Users whom one walk erases together.
 const USERS_MAX: usize = 64;
-/// Offsets, cursors and holds in one step, and private rooms in one read.
-const STEP_MAX: usize = 1_000;
 /// Pending events in one read.
 const TELL_BYTES_MAX: usize = 1 << 20;
 /// Between two checks for work, while any erasure is running.
@@ -159,7 +157,8 @@ impl Worker<'_> {
 
     /// Walks the shard from the jobs' common checkpoint.
     async fn erase_in_rooms(&self, jobs: &[Erasure], counts: &mut [Counts]) -> Result<(), Error> {
-        let mut survey = Survey::new(jobs.iter().map(|job| job.user.clone()).collect());
+        let mut survey =
+            Survey::new(jobs.iter().map(|job| job.user.clone()).collect(), self.owned.has_format_4());
         let mut next = Some(Position::default());
         for (index, job) in jobs.iter().enumerate() {
             if let Some(checkpoint) = self.checkpoint(job) {
@@ -216,31 +215,22 @@ impl Worker<'_> {
         &self,
         (room, life): (&RoomName, LifeId),
         job: &Erasure,
-        Work { offsets, consumers, holds, last }: Work,
+        work: Work,
         counts: &mut Counts,
     ) -> Result<(), Error> {
-        let last = last.unwrap_or_default();
-        let longest = offsets.len().max(consumers.len()).max(holds.len());
-        let steps = longest.div_ceil(STEP_MAX).max(usize::from(last.has_grant || last.needs_item));
-        for step in 0..steps {
-            let erase = Erase {
-                offsets: chunk(&offsets, step),
-                consumers: chunk(&consumers, step),
-                holds: chunk(&holds, step),
-                is_last: last.needs_item && step + 1 == steps,
-                ..empty_step(room.clone(), life, &job.user)
-            };
-            counts.messages += self.erase(erase).await?;
+        for step in work.steps(room, life, &job.user) {
+            match step {
+                Step::Erase(erase) => counts.messages += self.erase(erase).await?,
+                Step::DeleteSession => counts.sessions += u64::from(self.delete(room.clone(), life).await?),
+                Step::TellApp { is_last: true } => self.tell_app((room, life), job, counts).await?,
+                Step::TellApp { is_last: false } => {
+                    self.tell_app((room, life), job, &mut Counts::default()).await?
+                }
+            }
         }
-        counts.cursors += consumers.len() as u64;
-        counts.holds += holds.len() as u64;
-        counts.grants += u64::from(last.has_grant);
-        if last.is_session {
-            counts.sessions += u64::from(self.delete(room.clone(), life).await?);
-        }
-        if last.has_app {
-            self.tell_app((room, life), job, counts).await?;
-        }
+        counts.cursors += work.consumers.len() as u64;
+        counts.holds += work.holds.len() as u64;
+        counts.grants += u64::from(work.last.is_some_and(|last| last.has_grant));
         Ok(())
     }
 
@@ -251,8 +241,7 @@ impl Worker<'_> {
         job: &Erasure,
         counts: &mut Counts,
     ) -> Result<(), Error> {
-        let event = serde_json::json!({ "type": "erased", "user": job.user }).to_string();
-        let publish = publish_of([(job.id, event.into())], Some(life));
+        let publish = publish_of([(job.id, erased_event(&job.user))], Some(life));
         let sender = Identity::of_app(&ReservedName::Erasure.room(), Via::Room);
         for attempt in 1..=TELL_ATTEMPTS {
             let deadline = Deadline::of_publish(&self.rooms.config(), Instant::now(), None);
@@ -303,13 +292,9 @@ impl Worker<'_> {
     async fn delete_private_rooms(&self, user: &UserId, counts: &mut Counts) -> Result<(), Error> {
         let mut after = None::<RoomName>;
         loop {
-            let (store, prefix) = (self.owned.read().await?, RoomName::private_prefix(user));
-            let read = move || {
-                let range =
-                    NameRange { prefix: &prefix, below: None, after: after.as_ref().map(RoomName::as_str) };
-                let mut looks = STEP_MAX;
-                read::names(&store.view(), range, STEP_MAX, &mut looks, |name, _| Ok(!name.is_audit()))
-            };
+            let store = self.owned.read().await?;
+            let user = user.clone();
+            let read = move || walk::private_rooms(&store.view(), &user, after.as_ref(), STEP_MAX);
             let names = self.rooms.reads.wait(read).await?;
             for (room, life) in names.found {
                 counts.private_rooms += u64::from(self.delete(room, life).await?);
@@ -352,23 +337,4 @@ impl Worker<'_> {
         self.owned.submit(command, Completion::new(move |result| drop(done.send(result)))).await;
         outcome.await.unwrap_or_else(|_| Err(SubmitError::Unknown("the node is stopping".to_owned())))
     }
-}
-
-/// A step that only revokes the user's grant.
-fn empty_step(room: RoomName, life: LifeId, user: &UserId) -> Erase {
-    let (offsets, consumers, holds) = Default::default();
-    Erase {
-        room,
-        life,
-        user: user.clone(),
-        offsets,
-        consumers,
-        holds,
-        seed: MessageId::generate(),
-        is_last: false,
-    }
-}
-
-fn chunk<T: Clone>(all: &[T], step: usize) -> Vec<T> {
-    all.chunks(STEP_MAX).nth(step).unwrap_or_default().to_vec()
 }

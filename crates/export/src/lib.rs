@@ -8,6 +8,7 @@
 mod attributes;
 mod lines;
 mod read;
+pub mod removals;
 mod write;
 
 pub use read::{Error, Part, Reader};

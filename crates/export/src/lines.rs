@@ -7,7 +7,7 @@ use roomkeeper_room::hash::Digest;
 use roomkeeper_room::message_log::{IdState, KnownId};
 use roomkeeper_room::row::HoldRow;
 use roomkeeper_room::transfer::{Header, Record};
-use roomkeeper_room::{Item, NewMessage, Payload, PayloadKind, RoomOptions};
+use roomkeeper_room::{Item, NewMessage, Payload, PayloadKind, RoomOptions, Sender};
 use roomkeeper_types::{
     Access, AppName, AppVersion, ConsumerId, Epoch, MessageId, Offset, RoomName, Timestamp, UserId, Via,
 };
@@ -17,7 +17,7 @@ use serde_json::value::RawValue;
 use crate::attributes::{AttributeFields, actions, names};
 
 /// A new field or kind of line takes the next version, since readers refuse what they do not know.
-pub(crate) const VERSION: u64 = 1;
+pub(crate) const VERSION: u64 = 2;
 
 type Json = Box<RawValue>;
 
@@ -86,6 +86,13 @@ pub(crate) enum Line {
         at: Timestamp,
         event: Json,
     },
+    Author(Option<UserId>),
+    Sender {
+        offset: Offset,
+        from: UserId,
+        #[serde(default, skip_serializing_if = "is_default")]
+        via: Via,
+    },
     End {
         /// Lines between the header and this one.
         records: u64,
@@ -96,7 +103,7 @@ pub(crate) enum Line {
 #[serde(deny_unknown_fields)]
 pub(crate) struct HeaderLine {
     version: u64,
-    room: String,
+    pub(crate) room: String,
     created: Timestamp,
     #[serde(skip_serializing_if = "Option::is_none")]
     creator: Option<UserId>,
@@ -158,10 +165,10 @@ fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Json>, D
 }
 
 impl HeaderLine {
-    pub(crate) fn new(room: &RoomName, header: Header, next: Offset) -> Self {
+    pub(crate) fn new(version: u64, room: &RoomName, header: Header, next: Offset) -> Self {
         let Header { created, creator, first, options, app } = header;
         let app = app.map(|(name, version)| App { name, version });
-        Self { version: VERSION, room: room.to_string(), created, creator, first, next, options, app }
+        Self { version, room: room.to_string(), created, creator, first, next, options, app }
     }
 
     pub(crate) fn into_header(self) -> Header {
@@ -222,6 +229,8 @@ impl Line {
                 Self::Cursor { user, consumer: consumer.as_str().to_owned(), offset }
             }
             Record::Grant { user, actions, since } => Self::Grant { user, actions: names(actions), since },
+            Record::Author(user) => Self::Author(user),
+            Record::Sender(offset, Sender { from, via }) => Self::Sender { offset, from, via },
             Record::Row { key, value } => Self::Row { key: text(&key)?.to_owned(), value: json(&value)? },
             Record::Timer { id, at, event } => Self::Timer { id, at, event: json(&event)? },
         })
@@ -292,6 +301,8 @@ impl Line {
             Self::Grant { user, actions: names, since } => {
                 Record::Grant { user, actions: actions(&names)?, since }
             }
+            Self::Author(user) => Record::Author(user),
+            Self::Sender { offset, from, via } => Record::Sender(offset, Sender { from, via }),
             Self::Row { key, value } => Record::Row { key: key.into(), value: bytes(value) },
             Self::Timer { id, at, event } => Record::Timer { id, at, event: bytes(event) },
         })

@@ -5,7 +5,7 @@ use std::io::{self, BufRead, Read};
 
 use roomkeeper_room::transfer::{Header, Record};
 use roomkeeper_text::Lines;
-use roomkeeper_types::Offset;
+use roomkeeper_types::{Offset, RoomName};
 use serde::Deserialize;
 
 use crate::lines::{Line, VERSION};
@@ -70,6 +70,7 @@ impl Read for Buffer {
 pub struct Reader {
     lines: Lines<Buffer>,
     line: usize,
+    room: Option<RoomName>,
     /// The header's `first` and `next`.
     offsets: Option<(Offset, Offset)>,
     records: u64,
@@ -80,7 +81,7 @@ pub struct Reader {
 impl Default for Reader {
     fn default() -> Self {
         let lines = Lines::new(Buffer::default());
-        Self { lines, line: 0, offsets: None, records: 0, messages: 0, has_trailer: false }
+        Self { lines, line: 0, room: None, offsets: None, records: 0, messages: 0, has_trailer: false }
     }
 }
 
@@ -98,6 +99,12 @@ impl Reader {
     #[must_use]
     pub fn line(&self) -> usize {
         self.line
+    }
+
+    /// The room that the header names, once it is read. A generated file may have any text there.
+    #[must_use]
+    pub fn room(&self) -> Option<&RoomName> {
+        self.room.as_ref()
     }
 
     /// The next part. `None`: call [`Reader::feed`] first.
@@ -148,6 +155,7 @@ impl Reader {
         })?;
         match (line, self.offsets) {
             (Line::Export(line), None) => {
+                self.room = line.room.parse().ok();
                 let (next, header) = (line.next, line.into_header());
                 self.offsets = Some((header.first, next));
                 Ok(Some(Part::Header(header)))
@@ -192,9 +200,9 @@ fn check_version(text: &[u8]) -> Result<(), String> {
         version: u64,
     }
     match serde_json::from_slice(text).map(|first: First| first.export.version) {
-        Ok(VERSION) => Ok(()),
+        Ok(1..=VERSION) => Ok(()),
         Ok(version) if version > VERSION => Err(format!(
-            "the export has version {version}, and this release reads version {VERSION}: upgrade the cluster"
+            "the export has version {version}, and this release reads versions up to {VERSION}: upgrade the cluster"
         )),
         _ => {
             Err("it is not the header of an export: expected the output of `roomkeeper room export`"

@@ -22,10 +22,11 @@ impl Writer {
     /// # Errors
     /// The rows could not be read.
     pub fn open(rows: &impl Rows, room: &RoomName) -> Result<Option<Self>, RowsError> {
-        Ok(Records::open(rows, room)?.map(|records| {
-            let header = HeaderLine::new(room, records.header(), records.next_offset());
-            Self { header: Some(header), records: Some(records), count: 0 }
-        }))
+        let Some(records) = Records::open(rows, room)? else { return Ok(None) };
+        // The oldest version that can say all of it, so that earlier releases import it.
+        let version = if records.need_format_4(rows)? { 2 } else { 1 };
+        let header = HeaderLine::new(version, room, records.header(), records.next_offset());
+        Ok(Some(Self { header: Some(header), records: Some(records), count: 0 }))
     }
 
     /// The lines for about the next `max_bytes` of rows, which may be none. `None`: the export is complete.

@@ -40,7 +40,7 @@ pub use machine::{MetaMachine, Published, read_state};
 pub use proof_keys::{NewProofKey, ProofKey};
 pub use records::{RecordRefusal, RecordTable, Records, SetRecord, read_records};
 pub use recovery::Recovery;
-pub use restore::refound;
+pub use restore::{Removals, refound};
 pub use revocations::RevocationOrder;
 pub use secrets::{Rotation, SessionSecret};
 pub use shard::{Plan, PlanVersion, ShardRecord, voters};

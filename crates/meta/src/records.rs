@@ -120,7 +120,7 @@ impl SetRecord {
 
     fn try_apply(self, records: &mut Records) -> Result<Option<Write>, RecordRefusal> {
         self.check_size()?;
-        let row_key = Bytes::from([&[PREFIX, self.table as u8], self.key.as_bytes()].concat());
+        let write = write(self.table, &self.key, self.value.as_ref());
         let id = (self.table, self.key);
         let present = records.get(&id);
         if present == self.value.as_ref() {
@@ -131,7 +131,7 @@ impl SetRecord {
         }
         let Some(value) = self.value else {
             records.remove(&id);
-            return Ok(Some(Write::Delete(row_key)));
+            return Ok(Some(write));
         };
         let others = records.iter().filter(|(other, _)| other.0 == self.table && **other != id);
         let (count, bytes) = others
@@ -141,9 +141,17 @@ impl SetRecord {
         if count > self.table.records_max() || bytes > TABLE_BYTES_MAX {
             return Err(RecordRefusal::Full(self.table));
         }
-        let row = Bytes::from([&[VERSION], &value[..]].concat());
         records.insert(id, value);
-        Ok(Some(Write::Put(row_key, row)))
+        Ok(Some(write))
+    }
+}
+
+/// Sets or deletes a record's row.
+pub(crate) fn write(table: RecordTable, key: &str, value: Option<&Bytes>) -> Write {
+    let key = Bytes::from([&[PREFIX, table as u8], key.as_bytes()].concat());
+    match value {
+        Some(value) => Write::Put(key, [&[VERSION], &value[..]].concat().into()),
+        None => Write::Delete(key),
     }
 }
 

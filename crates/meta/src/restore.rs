@@ -1,16 +1,26 @@
 //! Meta's rows in a cluster that is founded from a backup.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
+use roomkeeper_auth::Revocations;
+use roomkeeper_consensus::versioned;
 use roomkeeper_room::{Rows, RowsError, Write};
-use roomkeeper_types::Timestamp;
+use roomkeeper_types::{ClusterId, Timestamp};
 
 use crate::certificates::Certificates;
 use crate::command::NodeSpec;
 use crate::identity::{FOUNDER, RelayKey};
 use crate::machine::{STATE_KEY, read_state};
+use crate::records::{self, RecordTable, read_records};
+use crate::revocations;
 use crate::secrets::{self, SessionSecret};
 use crate::shard::{PlanVersion, ShardRecord};
 use crate::state::{Founded, MetaState};
+
+/// The first cluster in a chain of restores. A cluster that was not restored lacks the row.
+const ANCESTOR_KEY: &[u8] = &[0x0a];
+const ANCESTOR_VERSION: u8 = 1;
 
 /// Returns the state of a new cluster whose founder holds every shard, and the writes that turn the former cluster's `rows` into
 /// its rows. Apps, revocations, records and keys stay.
@@ -39,5 +49,68 @@ pub fn refound<R: Rows>(
     {
         writes.push(secrets::write(&[SessionSecret { key: key.0, from: Timestamp(0) }]));
     }
+    if let Some(ancestor) = read_ancestor(rows, &former)? {
+        writes.push(Write::Put(
+            Bytes::from_static(ANCESTOR_KEY),
+            versioned::encode(ANCESTOR_VERSION, &ancestor),
+        ));
+    }
     Ok((state, writes))
+}
+
+fn read_ancestor<R: Rows>(rows: &R, state: &MetaState) -> Result<Option<ClusterId>, RowsError> {
+    let Some(row) = rows.get(ANCESTOR_KEY)? else { return Ok(state.founded.map(|founded| founded.cluster)) };
+    versioned::decode(ANCESTOR_VERSION, &row).map(Some).map_err(|error| RowsError::Io(Box::new(error)))
+}
+
+/// The removals that meta records, which a restore takes over from newer backups.
+#[derive(Clone)]
+pub struct Removals {
+    /// The records of erasures, by user.
+    pub erasures: BTreeMap<String, Bytes>,
+    /// The revoked tokens.
+    pub revocations: Revocations,
+    ancestor: Option<ClusterId>,
+    session_keys: Vec<RelayKey>,
+}
+
+impl Removals {
+    /// Reads them from meta's rows.
+    ///
+    /// # Errors
+    /// The rows cannot be read.
+    pub fn read<R: Rows>(rows: &R) -> Result<Self, RowsError> {
+        let state = read_state(rows)?;
+        let relay_key =
+            state.founded.map(|founded| founded.relay_key).filter(|key| *key != RelayKey::MISSING);
+        let erasures =
+            read_records(rows)?.into_iter().filter(|((table, _), _)| *table == RecordTable::Erasures);
+        Ok(Self {
+            erasures: erasures.map(|((_, user), record)| (user, record)).collect(),
+            revocations: revocations::read(rows)?,
+            ancestor: read_ancestor(rows, &state)?,
+            session_keys: secrets::read(rows)?
+                .iter()
+                .map(|secret| RelayKey(secret.key))
+                .chain(relay_key)
+                .collect(),
+        })
+    }
+
+    /// Whether restores connect the two clusters, so that they have the same users. Restores of format 3 recorded no ancestor, but
+    /// passed on the keys of sessions.
+    pub fn is_related_to(&self, other: &Self) -> bool {
+        self.ancestor == other.ancestor
+            || self.session_keys.iter().any(|key| other.session_keys.contains(key))
+    }
+
+    /// The writes that replace the `stored` removals with these.
+    pub fn replace(&self, stored: &Self) -> Vec<Write> {
+        let users = self
+            .erasures
+            .keys()
+            .chain(stored.erasures.keys().filter(|user| !self.erasures.contains_key(*user)));
+        let erasures = users.map(|user| records::write(RecordTable::Erasures, user, self.erasures.get(user)));
+        erasures.chain([revocations::write(&self.revocations)]).collect()
+    }
 }

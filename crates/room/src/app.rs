@@ -64,7 +64,7 @@ impl<R: Rows> Applier<'_, R> {
         room.tell(run, &name, &ran, (&items[..], stamp));
         let sent = room.send(run, &name, &ran, seen)?;
         let keys = room.change(&ran, change);
-        let redacted = room.redact_targets(run, &items)?;
+        let redacted = room.redact_targets(run, &items, stamp.time)?;
         let granted = room.change_grants(run, &ran, stamp)?;
         let trimmed = room.retain(run, items.len() + sent.len() + ran.grants.len(), stamp.time)?;
 

@@ -14,6 +14,7 @@ pub use crate::outcome::{Effect, Outcome, Refusal};
 use crate::PayloadKind;
 use crate::app::answers;
 use crate::edits::{Editor, kind_of};
+use crate::garbage::KeyRange;
 use crate::hash::Digest;
 use crate::message_log::{IdState, KnownId};
 use crate::open::OpenRoom;
@@ -96,7 +97,7 @@ impl<'r, R: Rows> Applier<'r, R> {
     /// - A room's offsets are dense, from 1 or from where its import began. A life is never used again: entries are
     ///   applied once each, in the order of their index.
     /// - Rows are read by `get` only: at most two per room of the run, one per level of its tree if it has proofs, one
-    ///   per message and per cursor, one per message trimmed, one per publish that an app handled and per row that it writes, one per user who has
+    ///   per message and per cursor, one per message trimmed and per author of those, one per publish that an app handled and per row that it writes, one per user who has
     ///   a hold or cursor made or ended or a room created or deleted, of a sweep three more per due, of an
     ///   import two per record, up to three per grant that is checked or changed, and a few per message and edit that is redacted.
     ///
@@ -110,6 +111,7 @@ impl<'r, R: Rows> Applier<'r, R> {
     ) -> Result<Vec<Outcome>, RowsError> {
         let run = self.overlay.run();
         (run.quotas, run.is_format_1) = (batch.quotas, false);
+        run.has_format_4 = batch.has_format_4;
         let outcomes = self.apply_each(at, batch.time, batch.commands, |applier, stamp, command| {
             applier.apply_command(stamp, command, effects)
         })?;
@@ -162,6 +164,11 @@ impl<'r, R: Rows> Applier<'r, R> {
             Command::Forward(forward) => self.forward(stamp, &forward),
             Command::Sweep(dues) => self.sweep(stamp.time, &dues, effects).map_err(Stop::Failed),
         }
+    }
+
+    /// The keys from which the entries since the last call removed content without an effect, because it belonged to no room.
+    pub fn take_discarded(&mut self) -> Vec<KeyRange> {
+        std::mem::take(&mut self.overlay.run().discarded)
     }
 
     /// Everything that the run changed.
@@ -265,7 +272,7 @@ impl<'r, R: Rows> Applier<'r, R> {
         let Publish { room: name, from, via, messages, .. } = publish;
         let (room, run) = self.overlay.open_or_create(slot, (&name, &from, via), options, stamp);
         let items = room.append(run, (&from, via), messages, &self.scratch.digests, stamp, |_| None)?;
-        let redacted = room.redact_targets(run, &items)?;
+        let redacted = room.redact_targets(run, &items, stamp.time)?;
         let trimmed = room.retain(run, items.len(), stamp.time)?;
         let (life, epoch) = (room.life, stamp.epoch);
         let offsets = items.iter().map(|item| item.offset).collect();
@@ -338,7 +345,8 @@ pub(crate) fn known<R: Rows>(
         if let Some(row) = room.known(run, new.id, now)? {
             // Filled up only where something is known, which is seldom.
             known.resize(place, None);
-            let is_same = row.digest == *digest || row.digest == Digest::of_redacted(sender);
+            let is_same =
+                [*digest, Digest::UNKNOWN].contains(&row.digest) || row.digest == Digest::of_redacted(sender);
             if !is_same && !is_respelled(room, run, sender, new, &row, &mut budget)? {
                 reused.insert(place);
             }

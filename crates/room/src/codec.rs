@@ -1,7 +1,7 @@
 //! The byte layout of a log entry's payload. Stored in every replica's log and sent between nodes.
 //!
 //! ```text
-//! batch     version u8 = 1 │ time u64 │ quotas │ count u32 │ command …
+//! batch     version u8 = 1, or 2 from format 4 on │ time u64 │ quotas │ count u32 │ command …
 //! command    1 │ room │ from │ exclusive flag                                                     create
 //!            2 │ room │ life?                                                                delete
 //!            3 │ room │ life? │ from │ expect? │ create flag │ messages                      publish
@@ -31,7 +31,7 @@
 //! due                   time u64 │ life │ 1 │ hold id      or 2 │ message id (16)      or 3
 //!                                       or 4 │ consumer, 00      or 5 │ user, 00 │ consumer, 00
 //!                                       or 6 │ at: offset u64 │ place u32      or 7      or 8 │ timer u32      or 9 │ slot u32
-//!                                       or 10 │ publish id (16)
+//!                                       or 10 │ publish id (16)      or 12 │ tombstone id (16)
 //! expect                offset u64                         life   16 bytes        ran   see `ran.rs`
 //! ```
 //!
@@ -43,6 +43,7 @@
 use bytes::{BufMut, Bytes};
 use roomkeeper_types::{LifeId, MessageId, OptionsChange, ShardId, Via};
 
+use crate::tombstones::TombstoneId;
 use crate::wire::{Reader, Reason, WriteExt, messages_len, option_len, options_len};
 use crate::{
     Batch, Command, Commit, Create, CursorId, Delete, Due, DueKind, Erase, Forward, Grant, GrantChange, Hold,
@@ -50,6 +51,7 @@ use crate::{
 };
 
 const V1: u8 = 1;
+const V2: u8 = 2;
 
 pub(crate) const CREATE: u8 = 1;
 const DELETE: u8 = 2;
@@ -83,6 +85,7 @@ const DUE_IMPORT: u8 = 7;
 const DUE_TIMERS: u8 = 8;
 const DUE_GRANTS: u8 = 9;
 const DUE_REFUSAL: u8 = 10;
+const DUE_TOMBSTONE: u8 = 12;
 
 /// Bytes of the smallest command (a delete of a room with a name of one character), and of the smallest due: no
 /// count can be larger than the bytes left divided by these.
@@ -93,7 +96,7 @@ const DUE_MIN: usize = 25;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CommandError {
     /// A version that this node does not know: it is older than the node that wrote the entry.
-    #[error("the entry has version {0}, this node reads version {V1} only; upgrade it")]
+    #[error("the entry has version {0}, this node reads versions up to {V2}; upgrade it")]
     Version(u8),
     /// The bytes make no sense.
     #[error("the entry is unreadable: {0}")]
@@ -109,7 +112,7 @@ impl Batch {
     pub fn encode(&self) -> Bytes {
         let len = Self::HEADER_LEN + self.commands.iter().map(Command::encoded_len).sum::<usize>();
         let mut out = Vec::with_capacity(len);
-        out.put_u8(V1);
+        out.put_u8(if self.has_format_4 { V2 } else { V1 });
         out.put_time(self.time);
         put_quotas(&mut out, &self.quotas);
         out.put_u32(self.commands.len() as u32);
@@ -126,7 +129,7 @@ impl Batch {
     /// The bytes are not those of a batch, or of a later version.
     pub fn decode(bytes: Bytes) -> Result<Self, CommandError> {
         match bytes.first() {
-            Some(&V1) => read_batch(&bytes).map_err(CommandError::Unreadable),
+            Some(&(V1 | V2)) => read_batch(&bytes).map_err(CommandError::Unreadable),
             Some(&version) => Err(CommandError::Version(version)),
             None => Err(CommandError::Unreadable("it is empty")),
         }
@@ -329,7 +332,7 @@ fn read_batch(bytes: &Bytes) -> Result<Batch, Reason> {
     let (time, quotas) = (entry.time()?, read_quotas(&mut entry)?);
     let commands = entry.list(COMMAND_MIN, |entry| read_command(entry, bytes))?;
     entry.end()?;
-    Ok(Batch { time, quotas, commands })
+    Ok(Batch { time, quotas, has_format_4: bytes[0] == V2, commands })
 }
 
 fn put_quotas(out: &mut Vec<u8>, quotas: &Quotas) {
@@ -512,6 +515,10 @@ pub(crate) fn put_due(out: &mut Vec<u8>, due: &Due) {
             out.put_u8(DUE_GRANTS);
             out.put_u32(*below);
         }
+        DueKind::Tombstone(id) => {
+            out.put_u8(DUE_TOMBSTONE);
+            out.put_slice(&id.0);
+        }
         DueKind::Refusal(id) => {
             out.put_u8(DUE_REFUSAL);
             out.put_slice(&id.0);
@@ -533,6 +540,7 @@ pub(crate) fn read_due(bytes: &mut Reader<'_>) -> Result<Due, Reason> {
         DUE_IMPORT => DueKind::Import,
         DUE_TIMERS => DueKind::Timers(bytes.u32()?),
         DUE_GRANTS => DueKind::Grants(bytes.u32()?),
+        DUE_TOMBSTONE => DueKind::Tombstone(TombstoneId(bytes.array()?)),
         DUE_REFUSAL => DueKind::Refusal(PublishId(bytes.array()?)),
         _ => return Err("unknown kind of scheduled task"),
     };
@@ -542,7 +550,7 @@ pub(crate) fn read_due(bytes: &mut Reader<'_>) -> Result<Due, Reason> {
 pub(crate) fn due_len(due: &Due) -> usize {
     let what = match &due.what {
         DueKind::Hold(_) => 12,
-        DueKind::Id(_) | DueKind::Refusal(_) => 16,
+        DueKind::Id(_) | DueKind::Refusal(_) | DueKind::Tombstone(_) => 16,
         DueKind::Age | DueKind::Import => 0,
         DueKind::Timers(_) | DueKind::Grants(_) => 4,
         DueKind::FormerCursor(consumer) => consumer.as_str().len() + 1,

@@ -17,6 +17,8 @@ pub struct Batch {
     pub time: Timestamp,
     /// What its commands may not exceed.
     pub quotas: Quotas,
+    /// Whether the cluster had format 4 when it was proposed. Only then may applying it differ from format 3.
+    pub has_format_4: bool,
     /// Carried out in order, each seeing what those before it did.
     pub commands: Vec<Command>,
 }

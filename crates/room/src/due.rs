@@ -4,6 +4,7 @@ use std::fmt;
 
 use roomkeeper_types::{ConsumerId, LifeId, MessageId, Offset, Timestamp};
 
+use crate::tombstones::TombstoneId;
 use crate::{CursorId, PublishId};
 
 /// The place of the entry that made a hold: unique within a shard, in the order of the log.
@@ -79,4 +80,6 @@ pub enum DueKind {
     Grants(u32),
     /// Forget that an app refused a publish. Its life names the command that refused, and no room.
     Refusal(PublishId),
+    /// Delete a tombstone, whether or not its life is over.
+    Tombstone(TombstoneId),
 }

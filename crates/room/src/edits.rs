@@ -7,14 +7,15 @@
 
 use bytes::BufMut;
 use roomkeeper_sabotage::{self as sabotage, Bug};
-use roomkeeper_types::{Attributes, ItemKind, MessageId, Offset, UserId, Via};
+use roomkeeper_types::{Attributes, ItemKind, MessageId, Offset, Timestamp, UserId, Via};
 
 use crate::apply::Stop;
+use crate::hash::Digest;
 use crate::message_log::{IdState, KnownId};
 use crate::open::OpenRoom;
 use crate::overlay::Run;
 use crate::row::{V1, decode_edits};
-use crate::{Effect, Item, NewMessage, Refusal, Rows, RowsError, TargetError, keys};
+use crate::{Effect, Item, NewMessage, Refusal, Rows, RowsError, Sender, Target, TargetError, keys};
 
 /// Most edits of one message: a redaction rewrites them all. Replicas agree on it: never change it.
 pub const EDITS_MAX: usize = 100;
@@ -58,7 +59,7 @@ pub(crate) fn kind_of(messages: &[NewMessage]) -> Result<ItemKind, Refusal> {
 }
 
 /// The kind and the target of an edit or redaction.
-fn change_of(attributes: Option<&Attributes>) -> Option<(ItemKind, MessageId)> {
+pub(crate) fn change_of(attributes: Option<&Attributes>) -> Option<(ItemKind, MessageId)> {
     let attributes = attributes.filter(|it| matches!(it.kind, ItemKind::Edit | ItemKind::Redaction))?;
     Some((attributes.kind, attributes.reference?))
 }
@@ -91,33 +92,42 @@ impl OpenRoom {
         editor: Editor<'_>,
         cost: &mut usize,
     ) -> Result<Result<(), TargetError>, RowsError> {
-        let (is_edit, edits) = (kind == ItemKind::Edit, self.edits(run, target)?);
-        let stored = self.offset_of(run, target)?;
-        let kept = stored.filter(|offset| *offset >= self.row.first);
-        // The edits of a trimmed message can still be redacted. They have its author.
-        let Some(offset) = kept.or(edits.first().copied().filter(|_| !is_edit)) else {
-            let first = self.row.first;
-            return Ok(Err(stored.map_or(TargetError::Unknown, |_| TargetError::Trimmed { first })));
-        };
-        let item = self.log.item(run.rows, offset)?;
-        let attributes = item.payload.attributes().unwrap_or_default();
-        *cost += item.payload.bytes.len() + edits.len() * EDIT_COST;
-        let is_allowed = match editor {
+        let is_edit = kind == ItemKind::Edit;
+        let edits = self.edits(run, target)?.len();
+        *cost += edits * EDIT_COST;
+        let may_change = |author: Option<(&UserId, Via)>| match editor {
             Editor::Manager(_) if !is_edit => true,
-            Editor::Author(sender) | Editor::Manager(sender) => sender == (&item.from, item.via),
+            Editor::Author(sender) | Editor::Manager(sender) => Some(sender) == author,
             Editor::App => true,
         };
-        Ok(if kept.is_some() && attributes.kind != ItemKind::Message {
-            Err(TargetError::NotMessage)
-        } else if !is_allowed {
-            Err(TargetError::NotAuthor)
-        } else if is_edit && attributes.is_redacted {
-            Err(TargetError::Redacted)
-        } else if is_edit && edits.len() >= EDITS_MAX {
-            Err(TargetError::TooManyEdits)
-        } else {
-            Ok(())
+        let check_author =
+            |from, via| if may_change(Some((from, via))) { Ok(()) } else { Err(TargetError::NotAuthor) };
+        let redacts_trimmed = !is_edit && run.has_format_4;
+        let found = self.target(run, target)?;
+        Ok(match &found {
+            Target::Kept(item) => {
+                let attributes = item.payload.attributes().unwrap_or_default();
+                *cost += item.payload.bytes.len();
+                match check_author(&item.from, item.via) {
+                    _ if attributes.kind != ItemKind::Message => Err(TargetError::NotMessage),
+                    Ok(()) if is_edit && attributes.is_redacted => Err(TargetError::Redacted),
+                    Ok(()) if is_edit && edits >= EDITS_MAX => Err(TargetError::TooManyEdits),
+                    checked => checked,
+                }
+            }
+            Target::Edited { oldest, sender } if !is_edit => {
+                *cost += oldest.payload.bytes.len();
+                check_author(&sender.from, sender.via)
+            }
+            Target::Trimmed(Some(sender)) if redacts_trimmed => check_author(&sender.from, sender.via),
+            Target::Trimmed(None) | Target::Forgotten if redacts_trimmed && may_change(None) => Ok(()),
+            Target::Edited { .. } | Target::Trimmed(_) => Err(TargetError::Trimmed { first: self.row.first }),
+            Target::Forgotten | Target::Unknown => Err(TargetError::Unknown),
         })
+    }
+
+    fn target<R: Rows>(&self, run: &mut Run<'_, R>, id: MessageId) -> Result<Target, RowsError> {
+        Target::find(run.rows, &self.log, self.row.first, id, |key| run.get(key))
     }
 
     /// Carries out the redactions among items that were just appended.
@@ -125,11 +135,16 @@ impl OpenRoom {
         &mut self,
         run: &mut Run<'_, R>,
         items: &[Item],
+        now: Timestamp,
     ) -> Result<Option<Effect>, RowsError> {
         let mut count = 0;
         for item in items {
             if let Some((ItemKind::Redaction, target)) = change_of(item.payload.attributes().as_deref()) {
                 count += self.redact(run, target)?;
+                if run.has_format_4 {
+                    count += u64::from(self.redact_trimmed(run, target)?);
+                    self.record_redaction(run, target, now);
+                }
             }
         }
         Ok(self.redacted(count))
@@ -146,7 +161,7 @@ impl OpenRoom {
         for offset in kept.into_iter().chain(edits) {
             let item = self.log.item(run.rows, offset)?;
             let attributes = item.payload.attributes().unwrap_or_default();
-            if attributes.is_redacted || !matches!(attributes.kind, ItemKind::Message | ItemKind::Edit) {
+            if !item.has_content() {
                 continue;
             }
             if Some(offset) == kept {
@@ -156,6 +171,24 @@ impl OpenRoom {
             (self.changed, count) = (true, count + 1);
         }
         Ok(count)
+    }
+
+    /// Removes the digest of a trimmed message, and the app's answer to it. Returns whether it is trimmed: old files may still hold it.
+    pub(crate) fn redact_trimmed<R: Rows>(
+        &mut self,
+        run: &mut Run<'_, R>,
+        id: MessageId,
+    ) -> Result<bool, RowsError> {
+        let digest = match self.target(run, id)? {
+            Target::Kept(_) | Target::Unknown => return Ok(false),
+            Target::Edited { sender: Sender { from, via }, .. }
+            | Target::Trimmed(Some(Sender { from, via })) => Digest::of_redacted((&from, via)),
+            Target::Trimmed(None) | Target::Forgotten => Digest::UNKNOWN,
+        };
+        if let Some(KnownId { state, .. }) = self.log.id(run.rows, id)? {
+            self.log.put_id(&mut run.writes, id, KnownId { digest, state, answer: None });
+        }
+        Ok(true)
     }
 
     pub(crate) fn redacted(&self, count: u64) -> Option<Effect> {

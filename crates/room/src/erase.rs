@@ -60,7 +60,10 @@ impl<R: Rows> Applier<'_, R> {
             let attributes = Attributes::of_user(ItemKind::Erasure, user.clone(), Actions::NONE);
             effects.push(room.append_empty(run, sender, (*seed, &attributes), stamp)?);
         }
-        if room.row.next > next {
+        // A room that lacks some authors gets the item of every erasure. That must not displace its last messages.
+        let lacks_authors =
+            run.has_format_4 && room.row.first > Offset::FIRST && !room.has_all_authors(run)?;
+        if room.row.next > next && !lacks_authors {
             effects.extend(room.retain(run, 2, stamp.time)?);
         }
         Ok(Outcome::Erased { messages })

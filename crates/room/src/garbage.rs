@@ -3,26 +3,22 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use roomkeeper_types::{LifeId, Offset};
+use roomkeeper_types::{ItemKind, LifeId, Offset};
 
-use crate::keys::{
-    self, APP_TABLE, CURSOR_TABLE, EDITS_TABLE, GRANT_TABLE, GRANTED_TABLE, HOLD_TABLE, ID_TABLE,
-    MESSAGE_TABLE, ROOM_TABLE, ROOMS_TABLE, SHARE_TABLE, SLOT_TABLE, STAGING_TABLE, TELL_TABLE, TREE_TABLE,
-    UNCOUNTED_TABLE,
-};
+use crate::edits::change_of;
+use crate::keys;
 use crate::message_log::keys::{id, message, read_message_key};
 use crate::row::RoomRow;
 use crate::scan::{Order, scan_while};
+use crate::table::{Deletion, Table};
 use crate::{Effect, Item, Rows, RowsError, Write};
 
 /// The keys from `start` (inclusive) to `end` (exclusive).
 pub type KeyRange = Range<Vec<u8>>;
 
 /// The tables in which a room can take much space. Their keys begin with a life, and their rows are deleted with the room.
-pub const BULK_TABLES: [u8; 6] = [MESSAGE_TABLE, ID_TABLE, CURSOR_TABLE, HOLD_TABLE, APP_TABLE, TREE_TABLE];
-/// The other tables whose keys begin with a life.
-const SMALL_TABLES: [u8; 7] =
-    [ROOM_TABLE, SHARE_TABLE, STAGING_TABLE, GRANT_TABLE, SLOT_TABLE, EDITS_TABLE, UNCOUNTED_TABLE];
+pub const BULK_TABLES: [Table; 7] =
+    [Table::Message, Table::Id, Table::Cursor, Table::Hold, Table::App, Table::Tree, Table::Sender];
 
 /// The keys that have held content which a run redacted, or deleted with its room. The ranges are unordered and may overlap.
 ///
@@ -30,16 +26,25 @@ const SMALL_TABLES: [u8; 7] =
 /// A row that the run wrote is unreadable.
 pub fn removed_ranges(effects: &[Effect], writes: &[Write]) -> Result<Vec<KeyRange>, RowsError> {
     // An app may have copied the content into events and calls, which are not sorted by room.
-    let mut ranges = vec![prefixed(&[TELL_TABLE])];
+    let mut ranges = vec![Table::Tell.range()];
     let mut redacted = BTreeSet::new();
     for effect in effects {
         if let Effect::Redacted { life, .. } = effect
             && redacted.insert(*life)
         {
-            ranges.extend([HOLD_TABLE, APP_TABLE, STAGING_TABLE].map(|table| of_life(table, *life)));
+            ranges.extend([Table::Hold, Table::App, Table::Staging].map(|table| table.of_life(*life)));
         } else if let Effect::Deleted { room, life } = effect {
-            ranges.extend(BULK_TABLES.into_iter().chain(SMALL_TABLES).map(|table| of_life(table, *life)));
-            ranges.extend([single(&keys::name(room)), prefixed(&[ROOMS_TABLE]), prefixed(&[GRANTED_TABLE])]);
+            ranges.extend(Table::ALL.into_iter().filter_map(|table| match table.deletion() {
+                Deletion::Range | Deletion::Rows => Some(table.of_life(*life)),
+                Deletion::Index if table == Table::Name => Some(single(&keys::name(room))),
+                Deletion::Index => Some(table.range()),
+                Deletion::Search | Deletion::Never => None,
+            }));
+        } else if let Effect::Appended { life, items, .. } = effect {
+            // A target that is trimmed has only its id left.
+            let changes = items.iter().filter_map(|item| change_of(item.payload.attributes().as_deref()));
+            let redactions = changes.filter(|(kind, _)| *kind == ItemKind::Redaction);
+            ranges.extend(redactions.map(|(_, target)| single(&id(*life, target))));
         }
     }
     for write in writes {
@@ -47,11 +52,11 @@ pub fn removed_ranges(effects: &[Effect], writes: &[Write]) -> Result<Vec<KeyRan
         if let Some((life, offset)) = read_message_key(key) {
             // Only a redaction overwrites a message. The row of its id had a digest of the content, and the app's answer.
             ranges.extend([single(key), single(&id(life, Item::decode(key, offset, value)?.id))]);
-        } else if let Some(life) = life_in(ROOM_TABLE, key).filter(|life| redacted.contains(life)) {
-            // The original of a redacted edit may be trimmed.
+        } else if let Some(life) = life_in(Table::Room, key).filter(|life| redacted.contains(life)) {
+            // The redacted message, or some of its edits, may be trimmed.
             let first = RoomRow::decode(key, value)?.first;
             if first > Offset::FIRST {
-                ranges.push(of_life(MESSAGE_TABLE, life).start..message(life, first).to_vec());
+                ranges.push(Table::Message.of_life(life).start..message(life, first).to_vec());
             }
         }
     }
@@ -65,12 +70,12 @@ pub fn removed_ranges(effects: &[Effect], writes: &[Write]) -> Result<Vec<KeyRan
 /// The rows are unreadable, or not those of a shard.
 pub fn visit_dead_ranges<R: Rows>(
     rows: &R,
-    tables: &[u8],
+    tables: &[Table],
     mut visit: impl FnMut(KeyRange) -> bool,
 ) -> Result<(), RowsError> {
     let mut staged = Vec::new();
-    scan_while(rows, (&[STAGING_TABLE], &[STAGING_TABLE + 1]), Order::Backward, |key, _| {
-        staged.extend(life_in(STAGING_TABLE, key));
+    scan_while(rows, (&[Table::Staging.byte()], &[Table::Staging.byte() + 1]), Order::Backward, |key, _| {
+        staged.extend(life_in(Table::Staging, key));
         Ok(true)
     })?;
     let mut previous = None;
@@ -78,19 +83,19 @@ pub fn visit_dead_ranges<R: Rows>(
     // Visits the gaps before a life and its first message; `None`: before the ends of the tables.
     let mut visit_before = |next: Option<(LifeId, Offset)>| {
         for &table in tables {
-            let start = previous.map_or(vec![table], |life| of_life(table, life).end);
+            let start = previous.map_or(table.range().start, |life| table.of_life(life).end);
             let end = match next {
-                Some((life, first)) if table == MESSAGE_TABLE => message(life, first).to_vec(),
-                Some((life, _)) => of_life(table, life).start,
-                None => vec![table + 1],
+                Some((life, first)) if table == Table::Message => message(life, first).to_vec(),
+                Some((life, _)) => table.of_life(life).start,
+                None => table.range().end,
             };
             goes_on = goes_on && (start >= end || visit(start..end));
         }
         previous = next.map(|(life, _)| life);
         goes_on
     };
-    scan_while(rows, (&[ROOM_TABLE], &[ROOM_TABLE + 1]), Order::Forward, |key, value| {
-        let life = life_in(ROOM_TABLE, key).ok_or_else(|| RowsError::corrupt(key, "its key is no life"))?;
+    scan_while(rows, (&[Table::Room.byte()], &[Table::Room.byte() + 1]), Order::Forward, |key, value| {
+        let life = life_in(Table::Room, key).ok_or_else(|| RowsError::corrupt(key, "its key is no life"))?;
         while let Some(import) = staged.pop_if(|import| *import < life) {
             visit_before(Some((import, Offset::FIRST)));
         }
@@ -104,17 +109,8 @@ pub fn visit_dead_ranges<R: Rows>(
 }
 
 /// The life in a key that consists of `table` and a life.
-fn life_in(table: u8, key: &[u8]) -> Option<LifeId> {
-    Some(LifeId::from_bytes(key.strip_prefix(&[table])?.try_into().ok()?))
-}
-
-fn of_life(table: u8, life: LifeId) -> KeyRange {
-    let (start, end) = keys::life_range(table, life);
-    start..end
-}
-
-fn prefixed(prefix: &[u8]) -> KeyRange {
-    prefix.to_vec()..keys::successor(prefix.to_vec())
+fn life_in(table: Table, key: &[u8]) -> Option<LifeId> {
+    Some(LifeId::from_bytes(key.strip_prefix(&[table.byte()])?.try_into().ok()?))
 }
 
 /// The range with only this key.

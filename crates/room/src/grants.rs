@@ -10,6 +10,7 @@ use roomkeeper_types::{
 };
 
 use crate::apply::{Applier, Stop, check_life};
+use crate::garbage::single;
 use crate::open::OpenRoom;
 use crate::overlay::{Place, Run, Stamp};
 use crate::ran::derived_id;
@@ -106,6 +107,9 @@ impl<R: Rows> Applier<'_, R> {
             if is_over {
                 run.delete(keys::grant(life, &user));
                 run.delete(keys::slot(life, number));
+                let rows =
+                    [keys::grant(life, &user), keys::slot(life, number), keys::granted(&user, room.as_str())];
+                run.discarded.extend(rows.map(|key| single(&key)));
             }
             let has_grant = present.map(|present| run.grant(present, &user)).transpose()?.flatten().is_some();
             // A later room of the name has announced its own grant.
@@ -179,6 +183,7 @@ impl OpenRoom {
             run.announce((&self.row.name, self.life), (user, former.is_none()), at, stamp.time);
         }
         let had = former.map_or(Actions::NONE, |former| former.actions);
+        self.record_grant(run, user, had, stamp.time)?;
         if [Action::Subscribe, Action::Presence].into_iter().any(|it| had.has(it) != actions.has(it)) {
             effects.push(Effect::AccessChanged { room: self.row.name.clone(), life: self.life });
         }
@@ -207,7 +212,7 @@ impl OpenRoom {
     }
 
     /// Deletes a grant. The grant in the last slot takes its slot.
-    fn remove_grant<R: Rows>(
+    pub(crate) fn remove_grant<R: Rows>(
         &mut self,
         run: &mut Run<'_, R>,
         user: &UserId,

@@ -72,8 +72,12 @@ impl fmt::Display for RoomHash {
 pub struct Digest(pub [u8; 16]);
 
 impl Digest {
+    /// Replaces the digest of a redacted message whose sender is unknown. Any retry of it is a duplicate.
+    pub const UNKNOWN: Self = Self([0xff; 16]);
+
     /// Replaces the digest of a message that was redacted. No valid payload has it.
-    pub(crate) fn of_redacted(sender: (&UserId, Via)) -> Self {
+    #[must_use]
+    pub fn of_redacted(sender: (&UserId, Via)) -> Self {
         Self::of(sender, &Payload { kind: PayloadKind::Extended, bytes: Bytes::new() })
     }
 

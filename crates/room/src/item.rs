@@ -1,6 +1,6 @@
 //! A message as readers see it.
 
-use roomkeeper_types::{Epoch, MessageId, Offset, Timestamp, UserId, Via};
+use roomkeeper_types::{Epoch, ItemKind, MessageId, Offset, Timestamp, UserId, Via};
 
 use crate::Payload;
 
@@ -29,6 +29,14 @@ pub struct Item {
 pub const ITEM_OVERHEAD: usize = 160;
 
 impl Item {
+    /// Whether it is a message or an edit, and not redacted.
+    #[must_use]
+    pub fn has_content(&self) -> bool {
+        self.payload
+            .attributes()
+            .is_none_or(|it| !it.is_redacted && matches!(it.kind, ItemKind::Message | ItemKind::Edit))
+    }
+
     /// Approximate bytes of the item in memory and in a reply.
     #[must_use]
     pub fn size(&self) -> usize {

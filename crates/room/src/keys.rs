@@ -25,11 +25,14 @@
 //! edits     12 │ life (16)                 │ message id (16)                             see `edits.rs`
 //! uncounted 13 │ life (16)                 │ offset u64                                  see `edits.rs`
 //! refusal   14 │ publish id (16)                                                         nothing but a version
+//! sender    18 │ life (16)                 │ offset u64                                  see `trimmed.rs`
+//! author    19 │ life (16)                 │ nothing, or user                            see `trimmed.rs`
+//! tombstone 1a │ tombstone id (16)                                                       see `tombstones.rs`
 //!
 //! kinds and rests of dues      1 │ hold: index u64, ordinal u32     2 │ message id (16)     3 │ nothing
 //!                              4 │ consumer, 00 (nothing is done)   5 │ user, 00 │ consumer, 00
 //!                              7 │ nothing                          8 │ timer u32           9 │ slot u32
-//!                             10 │ publish id (16)
+//!                             10 │ publish id (16)                 12 │ tombstone id (16)
 //! kind and rest of tells       6 │ at: offset u64, place u32
 //! ```
 //!
@@ -43,50 +46,9 @@ use std::ops::RangeInclusive;
 use roomkeeper_types::{LifeId, MessageId, Offset, RoomName, Timestamp, UserId};
 
 use crate::codec::{due_len, put_due, read_due};
+use crate::tombstones::TombstoneId;
 use crate::wire::{Reader, WriteExt};
-use crate::{CursorId, Due, DueKind, HoldId, PublishId, RowsError};
-
-/// Room name → life, or the shard that holds it.
-pub const NAME_TABLE: u8 = 0x01;
-/// Life → the room's counters and hash.
-pub const ROOM_TABLE: u8 = 0x02;
-/// The message log's messages.
-pub const MESSAGE_TABLE: u8 = 0x03;
-/// The message log's id index.
-pub const ID_TABLE: u8 = 0x04;
-/// Life, user and consumer → committed offset.
-pub const CURSOR_TABLE: u8 = 0x05;
-/// Life and hold → messages without offsets.
-pub const HOLD_TABLE: u8 = 0x06;
-/// What is to be done later, by its time.
-pub const DUE_TABLE: u8 = 0x07;
-/// The shard's last time stamp, which the crate `cluster` writes.
-pub const STAMP_TABLE: u8 = 0x08;
-/// Life and user → what the user has in the room.
-pub const SHARE_TABLE: u8 = 0x09;
-/// User → how many rooms of the shard it created.
-pub const ROOMS_TABLE: u8 = 0x0a;
-
-/// Life and key → a row of the room's app.
-pub const APP_TABLE: u8 = 0x0b;
-/// What rooms' apps have told, by the time from which on it is to be delivered.
-pub const TELL_TABLE: u8 = 0x0c;
-/// The message log's Merkle trees.
-pub const TREE_TABLE: u8 = 0x0d;
-/// Life → a room that is being imported, and its timers.
-pub const STAGING_TABLE: u8 = 0x0e;
-/// Life and user → the user's grant.
-pub const GRANT_TABLE: u8 = 0x0f;
-/// Life and number → the user of a grant.
-pub const SLOT_TABLE: u8 = 0x10;
-/// User and room name, for each grant.
-pub const GRANTED_TABLE: u8 = 0x11;
-/// Life and message id → the offsets of its edits.
-pub const EDITS_TABLE: u8 = 0x12;
-/// Life and offset, for each item that does not count as unread.
-pub const UNCOUNTED_TABLE: u8 = 0x13;
-/// The publishes that apps have refused lately.
-pub const REFUSAL_TABLE: u8 = 0x14;
+use crate::{CursorId, Due, DueKind, HoldId, PublishId, RowsError, Table};
 
 pub(crate) const LIFE_END: usize = 1 + LifeId::LEN;
 
@@ -100,7 +62,7 @@ pub fn name(name: &RoomName) -> Vec<u8> {
 #[must_use]
 pub fn name_prefix(prefix: &str) -> Vec<u8> {
     let mut key = Vec::with_capacity(1 + prefix.len());
-    key.push(NAME_TABLE);
+    key.push(Table::Name.byte());
     key.extend_from_slice(prefix.as_bytes());
     key
 }
@@ -108,12 +70,12 @@ pub fn name_prefix(prefix: &str) -> Vec<u8> {
 /// Key of a life's counters.
 #[must_use]
 pub fn room(life: LifeId) -> [u8; LIFE_END] {
-    of_life(ROOM_TABLE, life)
+    of_life(Table::Room, life)
 }
 
 /// Key of a staged room's counters.
 pub(crate) fn staging(life: LifeId) -> [u8; LIFE_END] {
-    of_life(STAGING_TABLE, life)
+    of_life(Table::Staging, life)
 }
 
 /// Key of an imported timer that the outbox does not have yet.
@@ -124,7 +86,7 @@ pub(crate) fn parked_timer(life: LifeId, number: u32) -> Vec<u8> {
 /// Key of a consumer's cursor.
 #[must_use]
 pub fn cursor(life: LifeId, cursor: &CursorId) -> Vec<u8> {
-    let mut key = named(CURSOR_TABLE, life, "");
+    let mut key = named(Table::Cursor, life, "");
     key.put_ended(cursor.user.as_str());
     key.extend_from_slice(cursor.consumer.as_str().as_bytes());
     key
@@ -133,52 +95,64 @@ pub fn cursor(life: LifeId, cursor: &CursorId) -> Vec<u8> {
 /// Key of what a user has in a room.
 #[must_use]
 pub fn share(life: LifeId, user: &UserId) -> Vec<u8> {
-    named(SHARE_TABLE, life, user.as_str())
+    named(Table::Share, life, user.as_str())
 }
 
 /// Key of a user's grant.
 #[must_use]
 pub fn grant(life: LifeId, user: &UserId) -> Vec<u8> {
-    named(GRANT_TABLE, life, user.as_str())
+    named(Table::Grant, life, user.as_str())
 }
 
-/// The user in a key of the grant table.
-pub(crate) fn read_grant_key(key: &[u8]) -> Result<UserId, RowsError> {
+/// The user in a key of the grant or author table.
+pub(crate) fn read_user_key(key: &[u8]) -> Result<UserId, RowsError> {
     let user = key.get(LIFE_END..).and_then(|user| str::from_utf8(user).ok()?.parse().ok());
     user.ok_or_else(|| RowsError::corrupt(key, "invalid user name"))
 }
 
 pub(crate) fn slot(life: LifeId, number: u32) -> Vec<u8> {
-    under(SLOT_TABLE, life, &number.to_be_bytes())
+    under(Table::Slot, life, &number.to_be_bytes())
 }
 
 /// Key of a room in the index of a user's rooms, or what such keys begin with.
 pub(crate) fn granted(user: &UserId, room: &str) -> Vec<u8> {
-    [&[GRANTED_TABLE], user.as_str().as_bytes(), &[0], room.as_bytes()].concat()
+    [&[Table::Granted.byte()], user.as_str().as_bytes(), &[0], room.as_bytes()].concat()
 }
 
 pub(crate) fn edits(life: LifeId, target: MessageId) -> Vec<u8> {
-    under(EDITS_TABLE, life, &target.0)
+    under(Table::Edits, life, &target.0)
 }
 
 pub(crate) fn uncounted(life: LifeId, offset: Offset) -> Vec<u8> {
-    under(UNCOUNTED_TABLE, life, &offset.get().to_be_bytes())
+    under(Table::Uncounted, life, &offset.get().to_be_bytes())
+}
+
+pub(crate) fn sender(life: LifeId, offset: Offset) -> Vec<u8> {
+    under(Table::Sender, life, &offset.get().to_be_bytes())
+}
+
+pub(crate) fn author(life: LifeId, user: Option<&UserId>) -> Vec<u8> {
+    named(Table::Author, life, user.map_or("", UserId::as_str))
+}
+
+pub(crate) fn tombstone(id: TombstoneId) -> Vec<u8> {
+    [&[Table::Tombstone.byte()], &id.0[..]].concat()
 }
 
 pub(crate) fn refusal(id: PublishId) -> Vec<u8> {
-    [&[REFUSAL_TABLE], &id.0[..]].concat()
+    [&[Table::Refusal.byte()], &id.0[..]].concat()
 }
 
 /// Key of how many rooms of the shard a user created.
 #[must_use]
 pub fn rooms(user: &UserId) -> Vec<u8> {
-    [&[ROOMS_TABLE], user.as_str().as_bytes()].concat()
+    [&[Table::Rooms.byte()], user.as_str().as_bytes()].concat()
 }
 
 /// Key of a hold.
 #[must_use]
 pub fn hold(life: LifeId, hold: HoldId) -> [u8; LIFE_END + 12] {
-    let mut key = of_life(HOLD_TABLE, life);
+    let mut key = of_life(Table::Hold, life);
     key[LIFE_END..LIFE_END + 8].copy_from_slice(&hold.index.to_be_bytes());
     key[LIFE_END + 8..].copy_from_slice(&hold.ordinal.to_be_bytes());
     key
@@ -201,7 +175,7 @@ pub fn read_hold_key(key: &[u8]) -> Result<HoldId, RowsError> {
 /// Key of a row of a room's app, which the app knows by `key`.
 #[must_use]
 pub fn app(life: LifeId, key: &[u8]) -> Vec<u8> {
-    under(APP_TABLE, life, key)
+    under(Table::App, life, key)
 }
 
 /// The key by which a room's app knows the row under `key`, which is one of the app table.
@@ -220,7 +194,7 @@ pub fn due(due: &Due) -> Vec<u8> {
 
 /// What was told waits for other rooms, maybe for long; nothing else that is due is to wait behind it.
 fn due_table(due: &Due) -> u8 {
-    if matches!(due.what, DueKind::Tell(_)) { TELL_TABLE } else { DUE_TABLE }
+    if matches!(due.what, DueKind::Tell(_)) { Table::Tell.byte() } else { Table::Due.byte() }
 }
 
 /// What a key of the due or tell table says.
@@ -241,18 +215,18 @@ pub fn read_due_key(key: &[u8]) -> Result<Due, RowsError> {
     read().map_err(|reason| RowsError::corrupt(key, reason))
 }
 
-/// The range of the keys of all that is due within these times in `table`, [`DUE_TABLE`] or [`TELL_TABLE`]: from the
+/// The range of the keys of all that is due within these times in `table`, [`Table::Due`] or [`Table::Tell`]: from the
 /// first key (inclusive) to the second (exclusive).
 #[must_use]
-pub fn due_range(table: u8, times: RangeInclusive<Timestamp>) -> (Vec<u8>, Vec<u8>) {
-    let at = |time: &Timestamp| [&[table], &time.millis().to_be_bytes()[..]].concat();
+pub fn due_range(table: Table, times: RangeInclusive<Timestamp>) -> (Vec<u8>, Vec<u8>) {
+    let at = |time: &Timestamp| [&[table.byte()], &time.millis().to_be_bytes()[..]].concat();
     (at(times.start()), successor(at(times.end())))
 }
 
 /// The range of all keys of a life in a table whose keys are (table, life, …): from the first key
 /// (inclusive) to the second (exclusive).
 #[must_use]
-pub fn life_range(table: u8, life: LifeId) -> (Vec<u8>, Vec<u8>) {
+pub fn life_range(table: Table, life: LifeId) -> (Vec<u8>, Vec<u8>) {
     let from: [u8; LIFE_END] = of_life(table, life);
     (from.to_vec(), successor(from.to_vec()))
 }
@@ -269,17 +243,17 @@ pub fn successor(mut prefix: Vec<u8>) -> Vec<u8> {
     prefix
 }
 
-pub(crate) fn named(table: u8, life: LifeId, name: &str) -> Vec<u8> {
+pub(crate) fn named(table: Table, life: LifeId, name: &str) -> Vec<u8> {
     under(table, life, name.as_bytes())
 }
 
-fn under(table: u8, life: LifeId, rest: &[u8]) -> Vec<u8> {
+fn under(table: Table, life: LifeId, rest: &[u8]) -> Vec<u8> {
     [&of_life::<LIFE_END>(table, life)[..], rest].concat()
 }
 
-pub(crate) fn of_life<const N: usize>(table: u8, life: LifeId) -> [u8; N] {
+pub(crate) fn of_life<const N: usize>(table: Table, life: LifeId) -> [u8; N] {
     let mut key = [0; N];
-    key[0] = table;
+    key[0] = table.byte();
     key[1..LIFE_END].copy_from_slice(&life.to_bytes());
     key
 }
@@ -337,7 +311,7 @@ pub(crate) mod tests {
             }
             prop_assert_eq!(&read_due_key(&key).unwrap(), &a);
             let times = since.time..=until.time;
-            let (from, to) = due_range(key[0], times.clone());
+            let (from, to) = due_range(Table::of(&key).unwrap(), times.clone());
             prop_assert_eq!(from <= key && key < to, times.contains(&a.time));
         }
 
@@ -366,10 +340,10 @@ pub(crate) mod tests {
         fn life_range_holds_the_life_and_no_other(
             a in any_life(), b in any_life(), offset in any::<u64>(), by in any_cursor(),
         ) {
-            let (from, to) = life_range(HOLD_TABLE, a);
+            let (from, to) = life_range(Table::Hold, a);
             let key = hold(b, HoldId { index: offset, ordinal: 1 });
             prop_assert_eq!(from[..] <= key[..] && key[..] < to[..], a == b);
-            let (from, to) = life_range(CURSOR_TABLE, a);
+            let (from, to) = life_range(Table::Cursor, a);
             let key = cursor(b, &by);
             prop_assert_eq!(from <= key && key < to, a == b);
         }

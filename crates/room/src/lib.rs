@@ -22,17 +22,21 @@ pub mod message_log;
 pub mod row;
 pub mod rows;
 mod scan;
+mod table;
 
 // Applying entries to the rows, and reading rooms.
 mod app;
 pub mod apply;
+mod catch_up;
 mod cursors;
 mod edits;
 mod erase;
 pub mod garbage;
 mod grants;
 mod holds;
+pub mod offline;
 mod open;
+pub mod orphans;
 mod outcome;
 mod overlay;
 pub mod read;
@@ -42,7 +46,10 @@ mod retention;
 mod staged_records;
 mod staging;
 mod sweep;
+mod target;
+pub mod tombstones;
 pub mod transfer;
+mod trimmed;
 
 // Formats of earlier releases.
 mod released;
@@ -68,3 +75,6 @@ pub use refusals::PublishId;
 pub use released::{ATTRIBUTES_NEED_FORMAT_3, StoredBatch};
 pub use row::RoomApp;
 pub use rows::{Rows, RowsError, Visitor, Write};
+pub use table::Table;
+pub use target::Target;
+pub use trimmed::{Authorship, Sender, authorship};

@@ -11,12 +11,13 @@ use bytes::Bytes;
 use roomkeeper_types::{Epoch, LifeId, RoomName, ShardId, Timestamp, UserId, Via};
 
 use crate::apply::Stop;
+use crate::garbage::KeyRange;
 use crate::keys;
-use crate::message_log::MessageLog;
 use crate::open::OpenRoom;
 use crate::read::{self, Found};
 use crate::row::{self, CountRow, NameRow, RoomRow, TellRow, encode_app_row};
 use crate::rows::WriteBuffer;
+use crate::table::{Deletion, Table};
 use crate::{Due, DueKind, QuotaError, Quotas, Refusal, RoomOptions, Rows, RowsError, Write};
 
 /// Rooms that the run has met, over the rows as they were before it.
@@ -39,6 +40,8 @@ pub(crate) struct Run<'r, R> {
     pub(crate) quotas: Quotas,
     /// Whether that entry is of format 1, and so counts nothing for quotas: see `released/`.
     pub(crate) is_format_1: bool,
+    /// [`Batch::has_format_4`](crate::Batch::has_format_4) of that entry.
+    pub(crate) has_format_4: bool,
     pub(crate) writes: WriteBuffer,
     /// Whether the entry has given the outbox a notice.
     pub(crate) has_noticed: bool,
@@ -46,6 +49,8 @@ pub(crate) struct Run<'r, R> {
     dues: HashMap<Due, Option<usize>>,
     /// Rows that the run has met through [`Run::get`], [`Run::put`] and [`Run::delete`].
     met: HashMap<Vec<u8>, Option<Bytes>>,
+    /// See [`Applier::take_discarded`](crate::Applier::take_discarded).
+    pub(crate) discarded: Vec<KeyRange>,
     /// The timers that the run's imports parked, by life and number.
     pub(crate) parked: HashMap<(LifeId, u32), Bytes>,
 }
@@ -78,10 +83,12 @@ impl<'r, R: Rows> Overlay<'r, R> {
             rows,
             quotas: Quotas::NONE,
             is_format_1: false,
+            has_format_4: false,
             writes: WriteBuffer::new(),
             dues: HashMap::new(),
             has_noticed: false,
             met: HashMap::new(),
+            discarded: Vec::new(),
             parked: HashMap::new(),
         };
         let (places, lives) = (HashMap::new(), HashMap::new());
@@ -196,22 +203,25 @@ impl<'r, R: Rows> Overlay<'r, R> {
         (name, life): (&RoomName, LifeId),
         now: Timestamp,
     ) -> Result<(), RowsError> {
-        let tallies = self.room(slot).map(|room| room.row.tallies).unwrap_or_default();
-        let has = |has: fn(&RoomRow) -> bool| self.room(slot).is_some_and(|room| has(&room.row));
-        let (has_app, has_proofs) = (has(|row| row.app.is_some()), has(|row| row.options.proofs));
-        if let Some(creator) = self.room(slot).and_then(|room| room.row.creator.clone()) {
+        let Some(OpenRoom { row, .. }) = self.rooms[slot.0].take() else {
+            return Err(RowsError::missing(&keys::room(life)));
+        };
+        if let Some(creator) = row.creator.clone() {
             if self.created_by(&creator)? == 0 {
                 return Err(RowsError::missing(&keys::rooms(&creator)));
             }
             count_rooms(&mut self.run, &mut self.created, &creator, |count| count - 1);
         }
         // The run's own rows of this life were pushed before, so the range takes them too.
-        self.rooms[slot.0] = None;
         self.run.writes.delete(keys::name(name));
         self.run.writes.delete(keys::room(life));
-        self.run.delete_content(life, (has_app, has_proofs, tallies.uncounted > 0));
-        if tallies.grants > 0 {
-            self.run.put_due(Due { time: now, life, what: DueKind::Grants(tallies.grants) });
+        for table in Table::ALL {
+            if table.deletion() == Deletion::Range && !table.is_unused_by(&row) {
+                self.run.writes.delete_range(keys::life_range(table, life));
+            }
+        }
+        if row.tallies.grants > 0 {
+            self.run.put_due(Due { time: now, life, what: DueKind::Grants(row.tallies.grants) });
         }
         Ok(())
     }
@@ -265,20 +275,6 @@ fn count_rooms<R: Rows>(
 }
 
 impl<R: Rows> Run<'_, R> {
-    /// Deletes the rows under a life, except for its counters and grants.
-    pub(crate) fn delete_content(
-        &mut self,
-        life: LifeId,
-        (has_app, has_proofs, has_uncounted): (bool, bool, bool),
-    ) {
-        MessageLog::delete_all(&mut self.writes, life, has_proofs);
-        let tables = [keys::CURSOR_TABLE, keys::HOLD_TABLE, keys::SHARE_TABLE];
-        let indexes = [keys::EDITS_TABLE, keys::UNCOUNTED_TABLE].into_iter().filter(|_| has_uncounted);
-        for table in tables.into_iter().chain(has_app.then_some(keys::APP_TABLE)).chain(indexes) {
-            self.writes.delete_range(keys::life_range(table, life));
-        }
-    }
-
     /// A row as the run has left it, provided that the run changes it only through [`Run::put`] and [`Run::delete`].
     pub(crate) fn get(&mut self, key: &[u8]) -> Result<Option<Bytes>, RowsError> {
         if let Some(value) = self.met.get(key) {

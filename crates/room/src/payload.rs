@@ -57,7 +57,8 @@ impl Payload {
     }
 
     /// The same attributes without the content.
-    pub(crate) fn without_content(&self, is_redacted: bool) -> Self {
+    #[must_use]
+    pub fn without_content(&self, is_redacted: bool) -> Self {
         let mut attributes = self.attributes().map(|boxed| *boxed).unwrap_or_default();
         attributes.is_redacted |= is_redacted;
         Self::with(&attributes, Self::withheld())

@@ -9,12 +9,12 @@ use bytes::Bytes;
 use roomkeeper_types::{LifeId, MessageId, Offset, RoomName, ShardId, Timestamp, Via};
 
 pub use grants::{grant, granted_names, grants};
-pub use items::{last_message, message, offset_of, unread};
+pub use items::{digest, last_message, message, offset_of, uncounted, unread};
 
 use crate::message_log::MessageLog;
 use crate::row::{self, CursorRow, HoldRow, NameRow, RoomApp, RoomRow, TellRow};
 use crate::scan::{Budget, Order, collect, scan_while};
-use crate::{CursorId, Due, HoldId, Item, RoomHash, RoomOptions, Rows, RowsError, keys};
+use crate::{CursorId, Due, HoldId, Item, RoomHash, RoomOptions, Rows, RowsError, Table, keys};
 
 /// What is known of one room.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -247,7 +247,7 @@ pub fn holds<R: Rows>(
     after: Option<HoldId>,
     max_bytes: usize,
 ) -> Result<Vec<OpenHold>, RowsError> {
-    let (mut from, to) = keys::life_range(keys::HOLD_TABLE, life);
+    let (mut from, to) = keys::life_range(Table::Hold, life);
     if let Some(after) = after {
         from = [&keys::hold(life, after)[..], &[0]].concat();
     }
@@ -270,7 +270,7 @@ pub fn holds<R: Rows>(
 /// # Errors
 /// The rows could not be read.
 pub fn due<R: Rows>(rows: &R, times: RangeInclusive<Timestamp>, limit: usize) -> Result<Vec<Due>, RowsError> {
-    collect(rows, keys::due_range(keys::DUE_TABLE, times), Order::Forward, limit, |key, value| {
+    collect(rows, keys::due_range(Table::Due, times), Order::Forward, limit, |key, value| {
         row::check_due(key, value)?;
         keys::read_due_key(key).map(Some)
     })
@@ -290,7 +290,7 @@ pub fn tells<R: Rows>(
     after: Option<&Due>,
     max_bytes: usize,
 ) -> Result<Vec<(Due, TellRow)>, RowsError> {
-    let (mut from, to) = keys::due_range(keys::TELL_TABLE, times);
+    let (mut from, to) = keys::due_range(Table::Tell, times);
     if let Some(after) = after {
         from = from.max([&keys::due(after)[..], &[0]].concat());
     }
@@ -315,7 +315,7 @@ pub fn timers<R: Rows>(
     limit: usize,
     max_bytes: usize,
 ) -> Result<(Vec<(Timestamp, TellRow)>, bool), RowsError> {
-    let (from, to) = keys::due_range(keys::TELL_TABLE, Timestamp(0)..=Timestamp(u64::MAX));
+    let (from, to) = keys::due_range(Table::Tell, Timestamp(0)..=Timestamp(u64::MAX));
     let (mut found, mut budget, mut has_more) = (Vec::new(), Budget::of(max_bytes), false);
     scan_while(rows, (&from, &to), Order::Forward, |key, value| {
         let due = keys::read_due_key(key)?;

@@ -7,13 +7,8 @@
 use bytes::Bytes;
 use roomkeeper_types::{LifeId, Timestamp};
 
-use crate::RowsError;
-use crate::keys::{
-    APP_TABLE, CURSOR_TABLE, DUE_TABLE, EDITS_TABLE, GRANT_TABLE, GRANTED_TABLE, HOLD_TABLE, ID_TABLE,
-    MESSAGE_TABLE, NAME_TABLE, REFUSAL_TABLE, ROOM_TABLE, ROOMS_TABLE, SHARE_TABLE, SLOT_TABLE,
-    STAGING_TABLE, STAMP_TABLE, TELL_TABLE, TREE_TABLE, UNCOUNTED_TABLE,
-};
 use crate::row::NameRow;
+use crate::{RowsError, Table};
 
 const ORDINAL_BITS: u32 = 12;
 /// Most commands of one log entry.
@@ -49,21 +44,33 @@ impl RestoreTag {
     /// # Errors
     /// [`RowsError::Corrupt`], also for an unknown table: its keys might contain lives.
     pub fn row(self, key: Bytes, value: Bytes) -> Result<(Bytes, Bytes), RowsError> {
-        let life_at = match key.first().copied() {
-            Some(NAME_TABLE) => {
+        let life_at = match Table::of(&key)? {
+            Table::Name => {
                 let row = match NameRow::decode(&key, &value)? {
                     NameRow::Life(life) => NameRow::Life(self.life(life)),
                     forward @ NameRow::Forward { .. } => forward,
                 };
                 return Ok((key, row.encode()));
             }
-            Some(STAMP_TABLE | ROOMS_TABLE | GRANTED_TABLE | REFUSAL_TABLE) => return Ok((key, value)),
-            Some(
-                ROOM_TABLE | MESSAGE_TABLE | ID_TABLE | CURSOR_TABLE | HOLD_TABLE | SHARE_TABLE | APP_TABLE
-                | TREE_TABLE | STAGING_TABLE | GRANT_TABLE | SLOT_TABLE | EDITS_TABLE | UNCOUNTED_TABLE,
-            ) => 1,
-            Some(DUE_TABLE | TELL_TABLE) => 9,
-            _ => return Err(RowsError::corrupt(&key, "its table is unknown")),
+            Table::Stamp | Table::Rooms | Table::Granted | Table::Refusal | Table::Tombstone => {
+                return Ok((key, value));
+            }
+            Table::Room
+            | Table::Message
+            | Table::Id
+            | Table::Cursor
+            | Table::Hold
+            | Table::Share
+            | Table::App
+            | Table::Tree
+            | Table::Staging
+            | Table::Grant
+            | Table::Slot
+            | Table::Edits
+            | Table::Uncounted
+            | Table::Sender
+            | Table::Author => 1,
+            Table::Due | Table::Tell => 9,
         };
         let mut renamed = key.to_vec();
         let life = renamed.get_mut(life_at..).and_then(<[u8]>::first_chunk_mut::<{ LifeId::LEN }>);
@@ -103,7 +110,7 @@ mod tests {
             .map(|(key, value)| (Bytes::from(key), value))
         };
         assert_eq!(rows(LIFE).map(|(key, value)| tag.row(key, value).unwrap()), rows(tag.life(LIFE)));
-        for key in [&[0x7f, 1][..], &[MESSAGE_TABLE, 1], &[]] {
+        for key in [&[0x7f, 1][..], &[Table::Message.byte(), 1], &[]] {
             assert!(tag.row(Bytes::copy_from_slice(key), Bytes::new()).is_err(), "{key:?}");
         }
     }

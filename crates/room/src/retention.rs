@@ -135,10 +135,19 @@ impl OpenRoom {
                 .trim(oldest.payload.bytes.len() as u64)
                 .map_err(|reason| RowsError::corrupt(&keys::room(self.life), reason))?;
             self.changed = true;
-            if let Some(attributes) = oldest.payload.attributes() {
-                self.unindex(run, offset, &attributes)?;
+            let attributes = oldest.payload.attributes();
+            if let Some(attributes) = &attributes {
+                self.unindex(run, offset, attributes)?;
             }
-            let time = if run.is_format_1 { oldest.time } else { oldest.time.min(now) };
+            self.remember_sender(run, &oldest, attributes.as_deref())?;
+            let time = if run.has_format_4 {
+                // Its author can redact it while the id is known, however old it is.
+                now
+            } else if run.is_format_1 {
+                oldest.time
+            } else {
+                oldest.time.min(now)
+            };
             self.forget_later(run, oldest.id, time, now);
             trimmed += 1;
         }

@@ -77,6 +77,21 @@ impl Staging {
                 self.add_cursor(run, (user, consumer), offset, stamp.time)
             }
             Record::Grant { user, actions, since } => self.add_grant(run, &user, actions, since),
+            Record::Author(user) => {
+                require(
+                    self.room.row.first > Offset::FIRST,
+                    "only a room with trimmed messages lists their authors",
+                )?;
+                Ok(self.room.add_author(run, user.as_ref())?)
+            }
+            Record::Sender(offset, sender) => {
+                require(
+                    (Offset::FIRST..self.room.row.first).contains(&offset),
+                    "offset: expected that of a trimmed message",
+                )?;
+                run.put(keys::sender(self.room.life, offset), sender.encode());
+                Ok(())
+            }
             Record::Row { key, value } => self.add_row(run, key, value),
             Record::Timer { id, at, event } => self.add_timer(run, id, at, event),
         }

@@ -18,6 +18,7 @@ use crate::open::OpenRoom;
 use crate::overlay::{Run, Stamp};
 use crate::retention::{TRIM_MAX, after};
 use crate::row::{RoomApp, RoomRow, V1, read_v1};
+use crate::table::{Deletion, Table};
 use crate::transfer::{Header, IMPORT_IDLE_MS, Record, Step};
 use crate::wire::WriteExt;
 use crate::{Due, DueKind, Effect, Import, Outcome, Refusal, Rows, RowsError, TellId, keys};
@@ -46,7 +47,7 @@ pub(crate) struct Staging {
 }
 
 impl Staging {
-    fn encode(&self) -> Bytes {
+    pub(crate) fn save<R: Rows>(&self, run: &mut Run<'_, R>) {
         let mut out = vec![V1];
         out.put_time(self.touched);
         out.put_u64(self.records);
@@ -54,7 +55,7 @@ impl Staging {
         out.put_u32(self.holds);
         out.put_u32(self.timers);
         out.put_slice(&self.room.row.encode());
-        out.into()
+        run.writes.put(keys::staging(self.room.life), out.into());
     }
 
     fn decode(life: LifeId, value: &[u8]) -> Result<Self, RowsError> {
@@ -79,6 +80,16 @@ impl<'r, R: Rows> Applier<'r, R> {
             Step::Begin { header, replace } => self.begin(stamp, import, header, replace),
             Step::Add { life, before, records } => self.add(stamp, (&import.room, life), before, records),
             Step::Finish { life, replace } => self.finish(stamp.time, import, life, replace, effects),
+            Step::CatchUp { life, replace, removals } => {
+                if self.catch_up(stamp, import, life, removals, effects)? {
+                    return self.finish(stamp.time, import, life, replace, effects);
+                }
+                self.discard(life);
+                Ok(Outcome::Discarded {
+                    index: 0,
+                    reason: "it lacks a removal of the replaced room".to_owned(),
+                })
+            }
             Step::Abort(life) => {
                 self.staged(&import.room, life)?;
                 self.discard(life);
@@ -107,7 +118,7 @@ impl<'r, R: Rows> Applier<'r, R> {
         let staging = Staging { room, touched: stamp.time, records: 0, leaves: 0, holds: 0, timers: 0 };
         let run = self.overlay.run();
         run.put_due(Due { time: after(stamp.time, IMPORT_IDLE_MS), life, what: DueKind::Import });
-        run.writes.put(keys::staging(life), staging.encode());
+        staging.save(run);
         self.stagings.insert(life, Some(staging));
         Ok(Outcome::Staged { life })
     }
@@ -137,7 +148,7 @@ impl<'r, R: Rows> Applier<'r, R> {
             }
         }
         staging.touched = stamp.time;
-        run.writes.put(keys::staging(life), staging.encode());
+        staging.save(run);
         Ok(Outcome::Staged { life })
     }
 
@@ -180,7 +191,10 @@ impl<'r, R: Rows> Applier<'r, R> {
     }
 
     /// The room that is staged under this life: one get, unless the run has met it.
-    fn staging(&mut self, life: LifeId) -> Result<Option<(&mut Staging, &mut Run<'r, R>)>, RowsError> {
+    pub(crate) fn staging(
+        &mut self,
+        life: LifeId,
+    ) -> Result<Option<(&mut Staging, &mut Run<'r, R>)>, RowsError> {
         let run = self.overlay.run();
         if !self.stagings.contains_key(&life)
             && let Some(value) = run.rows.get(&keys::staging(life))?
@@ -190,7 +204,11 @@ impl<'r, R: Rows> Applier<'r, R> {
         Ok(self.stagings.get_mut(&life).and_then(Option::as_mut).map(|staging| (staging, run)))
     }
 
-    fn staged(&mut self, name: &RoomName, life: LifeId) -> Result<(&mut Staging, &mut Run<'r, R>), Stop> {
+    pub(crate) fn staged(
+        &mut self,
+        name: &RoomName,
+        life: LifeId,
+    ) -> Result<(&mut Staging, &mut Run<'r, R>), Stop> {
         Ok(self.staging(life)?.filter(|(staging, _)| staging.room.row.name == *name).ok_or(OVER)?)
     }
 
@@ -198,9 +216,15 @@ impl<'r, R: Rows> Applier<'r, R> {
     fn discard(&mut self, life: LifeId) {
         self.stagings.insert(life, None);
         let run = self.overlay.run();
-        run.delete_content(life, (true, true, true));
-        for table in [keys::STAGING_TABLE, keys::GRANT_TABLE, keys::SLOT_TABLE] {
-            run.writes.delete_range(keys::life_range(table, life));
+        for table in Table::ALL {
+            match table.deletion() {
+                Deletion::Range | Deletion::Rows => {
+                    run.writes.delete_range(keys::life_range(table, life));
+                    run.discarded.push(table.of_life(life));
+                }
+                // A staged room is in no index, and its timers are parked.
+                Deletion::Index | Deletion::Search | Deletion::Never => {}
+            }
         }
     }
 
@@ -214,7 +238,8 @@ impl<'r, R: Rows> Applier<'r, R> {
             (DueKind::Import, Some(time)) => run.put_due(Due { time, ..due.clone() }),
             (_, Some(_)) => run.put_due(Due { time: after(now, POSTPONE_MS), ..due.clone() }),
             (DueKind::Timers(_), None) => {
-                run.writes.delete_range(keys::life_range(keys::STAGING_TABLE, due.life))
+                run.discarded.push(Table::Staging.of_life(due.life));
+                run.writes.delete_range(keys::life_range(Table::Staging, due.life))
             }
             (_, None) => {}
         }

@@ -3,6 +3,7 @@
 use roomkeeper_types::Timestamp;
 
 use crate::apply::Applier;
+use crate::garbage::single;
 use crate::message_log::IdState;
 use crate::open::OpenRoom;
 use crate::overlay::Run;
@@ -10,7 +11,7 @@ use crate::retention::{TRIM_MAX, after};
 use crate::{DEDUPE_MIN_MS, Due, DueKind, Effect, Outcome, Rows, RowsError, keys};
 
 impl<R: Rows> Applier<'_, R> {
-    /// Carries out dues that are in the due table and not later than `now`; the others are passed over. At most
+    /// Carries out dues that are in the due table and not later than `now`, and deletes orphans; the others are passed over. At most
     /// [`TRIM_MAX`] messages are trimmed or dropped (a hold is dropped whole); what is over that stays due.
     pub(crate) fn sweep(
         &mut self,
@@ -25,7 +26,7 @@ impl<R: Rows> Applier<'_, R> {
                     due.what,
                     DueKind::Hold(_) | DueKind::Age | DueKind::Timers(_) | DueKind::Grants(_)
                 );
-            if waits || due.time > now {
+            if waits || (due.time > now && !self.is_orphan(due)?) {
                 continue;
             }
             let Some(len) = self.overlay.run().due(due)? else { continue };
@@ -39,8 +40,14 @@ impl<R: Rows> Applier<'_, R> {
                 self.overlay.run().delete_due(due.clone());
                 continue;
             }
+            if let DueKind::Tombstone(id) = due.what {
+                self.overlay.run().expire_tombstone(id, now)?;
+                self.overlay.run().delete_due(due.clone());
+                continue;
+            }
             let slot = self.overlay.find_life(due.life)?;
             let Some((room, run)) = slot.and_then(|slot| self.overlay.open(slot)) else {
+                self.overlay.run().discarded.extend(due.what.has_content().then(|| single(&keys::due(due))));
                 self.sweep_without_room(due, now)?;
                 continue;
             };
@@ -52,6 +59,14 @@ impl<R: Rows> Applier<'_, R> {
             effects.extend(effect);
         }
         Ok(Outcome::Swept)
+    }
+
+    /// Whether a due may be swept early: see `orphans.rs`.
+    fn is_orphan(&mut self, due: &Due) -> Result<bool, RowsError> {
+        Ok(self.overlay.run().has_format_4
+            && due.what.has_content()
+            && self.overlay.find_life(due.life)?.is_none()
+            && self.staging(due.life)?.is_none())
     }
 }
 
@@ -72,7 +87,8 @@ fn carry_out<R: Rows>(
             }
         }
         DueKind::Id(id) => {
-            let forgotten = room.log.id(run.rows, *id)?.is_some_and(|row| match row.state {
+            let state = room.log.id(run.rows, *id)?.map(|row| row.state);
+            let forgotten = state.is_some_and(|state| match state {
                 IdState::Stored { offset, .. } => offset < room.row.first,
                 IdState::Held(_) => false,
                 IdState::Dropped => true,
@@ -81,6 +97,9 @@ fn carry_out<R: Rows>(
                 run.put_due(Due { time: after(now, DEDUPE_MIN_MS), ..due.clone() });
             } else if forgotten {
                 room.forget(run, *id)?;
+                if let Some(IdState::Stored { offset, .. }) = state {
+                    run.delete(keys::sender(room.life, offset));
+                }
             }
         }
         // It takes its own due out, or moves it.
@@ -92,7 +111,7 @@ fn carry_out<R: Rows>(
         // A tell was delivered, or refused for good. An import has finished.
         DueKind::Age | DueKind::FormerCursor(_) | DueKind::Tell(_) | DueKind::Import => {}
         // These need no room.
-        DueKind::Grants(_) | DueKind::Refusal(_) => {}
+        DueKind::Grants(_) | DueKind::Refusal(_) | DueKind::Tombstone(_) => {}
         // It takes its own due out, or moves it.
         DueKind::Cursor(id) => {
             if room.cursor(run, id)?.is_some_and(|cursor| cursor.due == due.time) {

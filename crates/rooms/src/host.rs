@@ -50,6 +50,16 @@ pub trait Host: Send + Sync + 'static {
         false
     }
 
+    /// Whether the cluster has format 4.
+    fn has_format_4(&self) -> bool {
+        !self.has_format_2()
+    }
+
+    /// The records of erasures, as far as this node has applied them.
+    fn erasures(&self) -> Vec<Bytes> {
+        Vec::new()
+    }
+
     /// Resolves when no backup pauses the outbox.
     fn outbox_resumed(&self) -> BoxFuture<'_, ()> {
         Box::pin(async {})
@@ -237,6 +247,16 @@ impl Host for cluster::Node {
 
     fn has_format_2(&self) -> bool {
         self.has_format_2()
+    }
+
+    fn has_format_4(&self) -> bool {
+        self.has_format_4()
+    }
+
+    fn erasures(&self) -> Vec<Bytes> {
+        let records = self.records().borrow().clone();
+        let erasures = records.iter().filter(|((table, _), _)| *table == cluster::RecordTable::Erasures);
+        erasures.map(|(_, record)| record.clone()).collect()
     }
 
     fn outbox_resumed(&self) -> BoxFuture<'_, ()> {

@@ -10,7 +10,7 @@ use futures::{Stream, TryStreamExt};
 use roomkeeper_auth::Identity;
 use roomkeeper_export::{Part, Reader};
 use roomkeeper_protocol::{Error, ErrorCode};
-use roomkeeper_room::transfer::{Header, Record, Step};
+use roomkeeper_room::transfer::{Header, Step};
 use roomkeeper_types::{LifeId, RoomName};
 use serde::Serialize;
 use tokio::time::Instant;
@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use crate::audit::Act;
 use crate::call::{Attempt, Call, Deadline};
 use crate::errors;
+use crate::import_removals::{GrantSource, Numbered, Removals, overtaken};
 use crate::local::{LocalRoom, StepOutcome, check_app, check_proofs_enabled};
 use crate::rooms::{IMPORTS_MAX, Rooms};
 
@@ -33,6 +34,8 @@ pub struct Import {
     pub room: RoomName,
     /// Whether it replaces a room of that name.
     pub replace: bool,
+    /// `None`: the saved grants for a copy under a new name, and otherwise the current ones.
+    pub grants: Option<GrantSource>,
     /// Who asks, for the audit log.
     pub identity: Identity,
     /// From which address.
@@ -45,23 +48,40 @@ pub struct Imported {
     room: RoomName,
     life: LifeId,
     messages: u64,
+    kept_removals: bool,
 }
 
 /// Records that wait for the next step.
 #[derive(Default)]
 struct Batch {
-    /// Records of earlier steps.
-    before: u64,
-    records: Vec<Record>,
-    lines: Vec<usize>,
+    records: Vec<Numbered>,
     bytes: usize,
+}
+
+impl Batch {
+    /// Adds a record. Returns the earlier ones if it does not fit into their step.
+    fn push(&mut self, (line, record): Numbered) -> Option<Vec<Numbered>> {
+        let is_full = self.records.len() == STEP_RECORDS || self.bytes + record.size() > STEP_BYTES;
+        let full = is_full.then(|| std::mem::take(self).records);
+        self.bytes += record.size();
+        self.records.push((line, record));
+        full
+    }
+}
+
+/// A staged room.
+struct Staged {
+    life: LifeId,
+    /// How many records it has.
+    records: u64,
 }
 
 impl Import {
     /// Imports the export in `input`, and records that in the audit log. Run it to its end: otherwise there may be no record.
     ///
     /// # Errors
-    /// `already_exists`; `bad_request`, which names the line; `not_found`: the room's app is not deployed; `unavailable`, …
+    /// `already_exists`; `bad_request`, which names the line; `not_found`: the room's app is not deployed; `gone`: an erasure deleted
+    /// the room; `conflict`: a removal overtook the import; `unavailable`, …
     pub async fn run(
         &self,
         input: &mut (impl Stream<Item = Result<Bytes, Error>> + Unpin),
@@ -80,8 +100,9 @@ impl Import {
             return Err(Error::new(ErrorCode::Internal, "the export has no header"));
         };
         let header = self.adapt(header).await?;
+        let removals = Removals::open(self, reader.room().unwrap_or(&self.room).clone(), &header).await?;
         let life = self.step(Step::Begin { header, replace: self.replace }, &[]).await?;
-        let imported = self.complete(life, &mut reader, input).await;
+        let imported = self.complete(life, removals, &mut reader, input).await;
         if imported.is_err()
             && let Err(error) = self.step(Step::Abort(life), &[]).await
         {
@@ -107,49 +128,80 @@ impl Import {
     async fn complete(
         &self,
         life: LifeId,
+        mut removals: Removals<'_>,
         reader: &mut Reader,
         input: &mut (impl Stream<Item = Result<Bytes, Error>> + Unpin),
     ) -> Result<Imported, Error> {
+        let staged = &mut Staged { life, records: 0 };
         let mut batch = Batch::default();
         let messages = loop {
             match next_part(reader, input).await? {
                 Part::Record(record) => {
-                    if batch.records.len() == STEP_RECORDS || batch.bytes + record.size() > STEP_BYTES {
-                        batch = self.add(life, batch).await?;
+                    if let Some(full) = batch.push((reader.line(), record)) {
+                        self.add(staged, removals.filter(full).await?).await?;
                     }
-                    batch.bytes += record.size();
-                    batch.lines.push(reader.line());
-                    batch.records.push(record);
                 }
                 Part::End { messages } => break messages,
                 Part::Header(_) => return Err(Error::new(ErrorCode::Internal, "the export has two headers")),
             }
         };
-        self.add(life, batch).await?;
+        self.add(staged, removals.filter(batch.records).await?).await?;
+        self.add_all(staged, removals.announcements()).await?;
+        let catch_up = removals.catch_up().await?;
+        self.add_all(staged, removals.grants().await?.into_iter()).await?;
+        removals.check_erasures()?;
+        let last = match self.rooms.host.has_format_4() {
+            true => Step::CatchUp { life, replace: self.replace, removals: catch_up },
+            false if catch_up.redactions.is_empty() => Step::Finish { life, replace: self.replace },
+            false => return Err(overtaken()),
+        };
         // The sender decides how long its upload takes.
         if self.rooms.access.is_revoked(&self.identity) {
             return Err(Error::new(ErrorCode::Unauthorized, "the token was revoked during the import"));
         }
-        let finished = self.step(Step::Finish { life, replace: self.replace }, &[]).await;
+        let finished = self.step(last, &[]).await;
         match &finished {
             Ok(_) => self.record(200, messages),
             Err(error) if error.code.is_unknown() => self.record(503, messages),
             Err(_) => {}
         }
-        finished.map(|life| Imported { room: self.room.clone(), life, messages })
+        finished.map(|life| Imported {
+            room: self.room.clone(),
+            life,
+            messages,
+            kept_removals: removals.is_complete,
+        })
     }
 
-    /// Stages a batch, and returns the next one.
-    async fn add(&self, life: LifeId, Batch { before, records, lines, .. }: Batch) -> Result<Batch, Error> {
-        if !records.is_empty() {
-            self.step(Step::Add { life, before, records }, &lines).await?;
+    /// Stages records in as many steps as they need.
+    async fn add_all(
+        &self,
+        staged: &mut Staged,
+        records: impl Iterator<Item = Numbered>,
+    ) -> Result<(), Error> {
+        let mut batch = Batch::default();
+        for record in records {
+            if let Some(full) = batch.push(record) {
+                self.add(staged, full).await?;
+            }
         }
-        Ok(Batch { before: before + lines.len() as u64, ..Batch::default() })
+        self.add(staged, batch.records).await
+    }
+
+    /// Stages records in one step.
+    async fn add(&self, staged: &mut Staged, records: Vec<Numbered>) -> Result<(), Error> {
+        let (lines, records): (Vec<_>, Vec<_>) = records.into_iter().unzip();
+        if !records.is_empty() {
+            self.step(Step::Add { life: staged.life, before: staged.records, records }, &lines).await?;
+        }
+        staged.records += lines.len() as u64;
+        Ok(())
     }
 
     /// Has the room's owner carry out a step. `lines` has the line number of each of its records.
     async fn step(&self, step: Step, lines: &[usize]) -> Result<LifeId, Error> {
-        let (is_last, may_be_done) = (matches!(step, Step::Finish { .. }), &AtomicBool::new(false));
+        let (is_last, may_be_done) =
+            (matches!(step, Step::Finish { .. } | Step::CatchUp { .. }), &AtomicBool::new(false));
         let note = |attempt: Attempt| may_be_done.fetch_or(attempt.may_be_done, Ordering::Relaxed);
         let (rooms, step) = (&self.rooms, &step.encode());
         let deadline = Deadline::of_command(&rooms.config(), Instant::now());
@@ -171,6 +223,7 @@ impl Import {
         let is_unknown = is_last && may_be_done.load(Ordering::Relaxed);
         match outcome.map_err(|error| if is_unknown { errors::no_owner() } else { error })? {
             StepOutcome::Staged(life) => Ok(life),
+            StepOutcome::Discarded { .. } if is_last => Err(overtaken()),
             StepOutcome::Discarded { index, reason } => {
                 Err(Error::bad_request(format!("line {}: {reason}", lines.get(index).unwrap_or(&0))))
             }

@@ -11,6 +11,7 @@
 // The operations.
 mod audit_writer;
 mod import;
+mod import_removals;
 mod pipeline;
 mod subscription;
 
@@ -39,6 +40,7 @@ pub use call::{Attempt, Call, CallError, Deadline, is_repeatable};
 pub use config::{ConfigError, GatewayConfig, RateLimits, RoomDefaults};
 pub use fanout::{ChangedRows, Hub, RowWatch, SharedPush, to_protocol};
 pub use import::{Import, Imported};
+pub use import_removals::GrantSource;
 pub use local::{Cursor, LocalRoom, Proven, RowsQuery, StepOutcome, VisibleRoom, Wanted, publish_of};
 pub use pipeline::{
     Claim, Client, ClientSetup, Deliveries, Delivery, Flow, Multiplexer, Pipeline, PipelineEvent, Responder,

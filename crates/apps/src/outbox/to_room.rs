@@ -7,6 +7,7 @@ use futures::future::BoxFuture;
 use roomkeeper_auth::Identity;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::row::TellRow;
+use roomkeeper_room::transfer::is_erasure_timer;
 use roomkeeper_rooms::{AppRuntime, Call, Deadline, Failure, LocalRoom, Rooms, errors, publish_of};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{MessageId, ReservedName, Via};
@@ -26,9 +27,11 @@ pub(super) struct ToRoom {
 
 impl Destination for ToRoom {
     /// Events of one sender share a publish, since each publish waits for a commit. An event that may end a session goes alone, because
-    /// its own outcome decides that.
+    /// its own outcome decides that. So does an erasure, which has another sender.
     fn may_batch(&self, (due, tell): &Pending, (next_due, next): &Pending) -> bool {
-        let goes_alone = |tell: &TellRow| tell.via() == Via::Timer && Ending::of(&tell.event).is_some();
+        let goes_alone = |tell: &TellRow| {
+            tell.via() == Via::Timer && (Ending::of(&tell.event).is_some() || is_erasure_timer(tell.id))
+        };
         (due.life, &tell.from) == (next_due.life, &next.from) && !goes_alone(tell) && !goes_alone(next)
     }
 
@@ -88,8 +91,12 @@ impl ToRoom {
         if !is_timer {
             return self.rooms.publish(call, &Identity::of_app(&tell.from, tell.via()), publish).await;
         }
+        let sender = &match is_erasure_timer(tell.id) {
+            true => Identity::of_app(&ReservedName::Erasure.room(), Via::Room),
+            false => Identity::of_app(&tell.from, Via::Timer),
+        };
         let local = |room: LocalRoom, _| async move {
-            fire_timer(&self.executor, &room, publish.clone(), (deadline.reply, is_last_attempt))
+            fire_timer(&self.executor, &room, sender, publish.clone(), (deadline.reply, is_last_attempt))
                 .await
                 .map(Ok)
         };

@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use roomkeeper_room::row::RoomRow;
-use roomkeeper_room::{Rows, RowsError, keys};
+use roomkeeper_room::{Rows, RowsError, Table, keys};
 use roomkeeper_types::{LifeId, ShardId};
 use tokio::time::{Instant, timeout};
 
@@ -98,7 +98,7 @@ impl Shared {
 /// The `limit` largest of the first `count` rooms from a life on.
 fn scan(rows: &impl Rows, from: LifeId, limit: u16, count: usize) -> Result<LargestRooms, RowsError> {
     let mut found = Vec::new();
-    rows.scan(&keys::room(from), &[keys::ROOM_TABLE + 1], &mut |key, value| {
+    rows.scan(&keys::room(from), &[Table::Room.byte() + 1], &mut |key, value| {
         found.push(decode(key, value));
         if found.len() > count { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     })?;

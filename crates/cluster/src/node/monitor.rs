@@ -13,7 +13,7 @@ use crate::peer::message::Fact;
 use crate::shard::batcher::ShardGroup;
 use crate::shard::local::LocalShard;
 use crate::shard::ownership::{Ownership, claim, ignores_quorum};
-use crate::shard::sweeper;
+use crate::shard::{orphans, sweeper};
 
 /// How often an owner checks that it still is the owner. Everything else arrives as an event.
 const OWNER_TICK: Duration = Duration::from_millis(250);
@@ -170,6 +170,7 @@ fn take(
     }
     shared.tasks.spawn(batcher.run());
     shared.tasks.spawn(sweeper::run(ownership.clone(), local.stamps.clone()));
+    shared.tasks.spawn(orphans::run(ownership.clone(), local.traffic.clone(), shared.identity.shards));
     shared.announcer.announce(Fact { shard, epoch, owner: me });
     let (reason, duration) = match shared.leadership.failover.take_reason(shard) {
         Some((reason, took)) => (reason, Some(took)),

@@ -13,10 +13,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use roomkeeper_consensus::{Group, GroupError, ProposeError, Reply};
+use roomkeeper_meta::{Format, MetaState};
 use roomkeeper_room::{Batch, Command, Outcome};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::Epoch;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -168,6 +169,8 @@ pub(crate) struct Batcher {
     entry_bytes_max: usize,
     entry_commands_max: usize,
     path: Arc<WritePath>,
+    /// For the cluster's format.
+    meta: watch::Receiver<Arc<MetaState>>,
 }
 
 impl Batcher {
@@ -178,6 +181,7 @@ impl Batcher {
         (stamps, turn): (Arc<Stamps>, Turn),
         tuning: &Tuning,
         path: Arc<WritePath>,
+        meta: watch::Receiver<Arc<MetaState>>,
         ended: CancellationToken,
     ) -> (Queue, Self) {
         let (sender, jobs) = mpsc::channel(tuning.queue_commands_max);
@@ -204,6 +208,7 @@ impl Batcher {
             entry_bytes_max: tuning.entry_bytes_max,
             entry_commands_max: tuning.queue_commands_max,
             path,
+            meta,
         };
         (queue, batcher)
     }
@@ -293,7 +298,8 @@ impl Batcher {
     async fn propose(&mut self, commands: Vec<Command>, waiting: Vec<Pending>) {
         waiting.iter().for_each(|done| done.end_stage("queue"));
         let (proposed, quotas) = (Instant::now(), *self.path.quotas.read());
-        let payload = Batch { time: self.stamps.next(), quotas, commands }.encode();
+        let has_format_4 = self.meta.borrow().format() >= Format(4);
+        let payload = Batch { time: self.stamps.next(), quotas, has_format_4, commands }.encode();
         let unknown = |why: String| Err(ProposeError::Unknown(why));
         let answer = tokio::select! {
             biased;

@@ -55,8 +55,15 @@ impl Bench {
         change(&mut tuning);
         let (group, ended) = (Arc::new(FakeGroup::default()), CancellationToken::new());
         let (stamps, path) = (Arc::<Stamps>::default(), WritePath::new(Arc::default(), tuning.quotas));
-        let (queue, batcher) =
-            Batcher::new(Epoch(7), group.clone(), (stamps, turn), &tuning, path.clone(), ended.clone());
+        let (queue, batcher) = Batcher::new(
+            Epoch(7),
+            group.clone(),
+            (stamps, turn),
+            &tuning,
+            path.clone(),
+            tokio::sync::watch::channel(Arc::default()).1,
+            ended.clone(),
+        );
         tokio::spawn(batcher.run());
         Self { group, queue, ended, path, said: Arc::default() }
     }
@@ -352,6 +359,7 @@ async fn command_dropped_with_its_batcher_ends_unknown() {
         Default::default(),
         &tuning,
         WritePath::new(Arc::default(), tuning.quotas),
+        tokio::sync::watch::channel(Arc::default()).1,
         CancellationToken::new(),
     );
     let running = tokio::spawn(batcher.run());

@@ -1,12 +1,13 @@
 //! A shard's state machine: the room core over the replica's rows.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use roomkeeper_consensus::{Committed, Machine, Reply, Run, mark_for_scrub};
 use roomkeeper_room::garbage::removed_ranges;
 use roomkeeper_room::{
-    Applier, CommandError, Effect, IdFilter, Outcome, Rows, RowsError, StoredBatch, Write,
+    Applier, CommandError, Effect, IdFilter, Outcome, Rows, RowsError, StoredBatch, Table, Write,
 };
 use roomkeeper_storage::{Extent, ReplicaStore};
 use roomkeeper_telemetry::Histogram;
@@ -20,7 +21,7 @@ use roomkeeper_detector::Stamps;
 
 /// Key of the shard's last stamp: a table byte that the room core does not use. Value: version u8 = 1, then
 /// milliseconds u64, big-endian.
-const STAMP_KEY: &[u8] = &[roomkeeper_room::keys::STAMP_TABLE];
+const STAMP_KEY: &[u8] = &[Table::Stamp.byte()];
 const STAMP_VERSION: u8 = 1;
 
 /// An entry that this node cannot carry out. The replica stops: going on would lose what the entry says.
@@ -63,6 +64,7 @@ impl ShardMachine {
         let mut effects = Vec::new();
         let (mut time, mut last_removal) = (None, None);
         let mut has_erasure = false;
+        let mut ranges = Vec::new();
         for Committed { at, payload } in entries {
             let Some(payload) = payload else {
                 replies.push(Reply::None);
@@ -76,9 +78,11 @@ impl ShardMachine {
             let outcomes = applier.apply_stored(*at, batch, &mut effects)?;
             let is_erasure = outcomes.iter().any(|outcome| matches!(outcome, Outcome::Erased { .. }));
             has_erasure |= is_erasure;
-            if is_erasure || effects[earlier..].iter().any(removes_content) {
+            let discarded = applier.take_discarded();
+            if is_erasure || !discarded.is_empty() || effects[earlier..].iter().any(removes_content) {
                 last_removal = Some(at.index);
             }
+            ranges.extend(discarded);
             replies.push(Reply::Outcomes(outcomes));
         }
         let mut writes = applier.into_writes();
@@ -87,8 +91,11 @@ impl ShardMachine {
         }
         if let Some(at) = last_removal {
             // Even if an erasure found nothing, any file may still hold messages of the user that retention has trimmed.
-            let extent =
-                if has_erasure { Extent::All } else { Extent::Ranges(removed_ranges(&effects, &writes)?) };
+            let extent = if has_erasure {
+                Extent::All
+            } else {
+                Extent::Ranges([ranges, removed_ranges(&effects, &writes)?].concat())
+            };
             writes.extend(mark_for_scrub(rows, at, extent)?);
         }
         Ok(Applied { writes, replies, effects, time })
@@ -126,7 +133,11 @@ impl Machine for ShardMachine {
             self.traffic.applied(&effects, self.stamps.age(time));
         }
         let (shard, stamps, observer) = (self.shard, self.stamps.clone(), self.observer.clone());
+        let traffic = self.traffic.clone();
         let after = move || {
+            if effects.iter().any(|effect| matches!(effect, Effect::Deleted { .. })) {
+                traffic.deletions.fetch_add(1, Ordering::Release);
+            }
             if let Some(time) = time {
                 stamps.applied(time);
             }
@@ -200,7 +211,7 @@ mod tests {
             placed: false,
             app: None,
         })];
-        Some(Batch { time: Timestamp(time), quotas: Quotas::NONE, commands }.encode())
+        Some(Batch { time: Timestamp(time), quotas: Quotas::NONE, has_format_4: false, commands }.encode())
     }
 
     #[test]
@@ -233,7 +244,8 @@ mod tests {
     #[test]
     fn only_an_entry_that_removes_content_marks_the_shard_for_scrubbing() {
         let commands = vec![Command::Delete(Delete { room: "a".parse().unwrap(), life: None })];
-        let delete = Some(Batch { time: Timestamp(6), quotas: Quotas::NONE, commands }.encode());
+        let delete =
+            Some(Batch { time: Timestamp(6), quotas: Quotas::NONE, has_format_4: false, commands }.encode());
         let entries = [entry(1, create(5, "a")), entry(2, delete), entry(3, create(7, "b"))];
         let writes = |count: usize| machine().run(&MemRows::default(), &entries[..count]).unwrap().writes;
         let mark =

@@ -4,6 +4,7 @@ pub(crate) mod batcher;
 pub(crate) mod completion;
 pub(crate) mod local;
 pub(crate) mod machine;
+pub(crate) mod orphans;
 pub(crate) mod ownership;
 pub(crate) mod reads;
 pub(crate) mod rounds;

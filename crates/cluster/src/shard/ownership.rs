@@ -82,8 +82,15 @@ impl Ownership {
         (path, meta): (Arc<WritePath>, watch::Receiver<Arc<MetaState>>),
     ) -> (Self, Batcher) {
         let ended = CancellationToken::new();
-        let (queue, batcher) =
-            Batcher::new(epoch, group.clone(), (stamps.clone(), turn), tuning, path, ended.clone());
+        let (queue, batcher) = Batcher::new(
+            epoch,
+            group.clone(),
+            (stamps.clone(), turn),
+            tuning,
+            path,
+            meta.clone(),
+            ended.clone(),
+        );
         let until = Until::new(until);
         let read_timeout = tuning.answer_timeout;
         let begun = Instant::now();
@@ -108,6 +115,12 @@ impl Ownership {
     #[must_use]
     pub fn generation(&self) -> u64 {
         roomkeeper_consensus::generation(self.epoch())
+    }
+
+    /// Whether entries are proposed with format 4 from now on.
+    #[must_use]
+    pub fn has_format_4(&self) -> bool {
+        self.inner.meta.borrow().format() >= Format(4)
     }
 
     /// When it began.

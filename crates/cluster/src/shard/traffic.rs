@@ -1,4 +1,4 @@
-//! Counts the messages that a replica applies, for the load meter.
+//! Counts the messages that a replica applies, for the load meter, and its deletions.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -13,6 +13,8 @@ pub(crate) const MEMORY: Duration = Duration::from_secs(10);
 pub(crate) struct Traffic {
     pub(crate) messages: AtomicU64,
     pub(crate) bytes: AtomicU64,
+    /// Runs that deleted a room. Each is counted once its rows are written.
+    pub(crate) deletions: AtomicU64,
 }
 
 impl Traffic {

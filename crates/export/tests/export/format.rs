@@ -2,6 +2,7 @@
 
 use crate::shard::{Shard, parse};
 use crate::{ROOM, VERSION_1};
+use roomkeeper_room::Table;
 
 #[test]
 fn sample_of_version_1_is_imported_and_exported_unchanged() {
@@ -75,6 +76,6 @@ fn error_names_the_line_and_the_fault() {
         let error = shard.import(ROOM, &VERSION_1.replace(from, to), false).unwrap_err();
         assert!(error.starts_with(expected), "{from}: {error}");
         // Only dues are left, which find their room gone.
-        assert!(shard.rows.iter().all(|(key, _)| key[0] == roomkeeper_room::keys::DUE_TABLE), "{from}");
+        assert!(shard.rows.iter().all(|(key, _)| key[0] == Table::Due.byte()), "{from}");
     }
 }

@@ -248,8 +248,12 @@ fn steps_have_these_bytes() {
     let steps = steps(&Shard::new(), VERSION_1, true);
     assert!(steps.iter().all(|step| step.needs_format_3().is_some()));
     let hex = |step: Command| {
-        let batch =
-            roomkeeper_room::Batch { time: Timestamp(0), quotas: Default::default(), commands: vec![step] };
+        let batch = roomkeeper_room::Batch {
+            time: Timestamp(0),
+            quotas: Default::default(),
+            has_format_4: true,
+            commands: vec![step],
+        };
         let bytes = batch.encode().slice(roomkeeper_room::Batch::HEADER_LEN..);
         bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>() + "\n"
     };

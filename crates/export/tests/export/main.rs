@@ -4,6 +4,7 @@
 
 mod format;
 mod import;
+mod removals;
 mod shard;
 
 /// Has every kind of line. Every release must read it, so it never changes.

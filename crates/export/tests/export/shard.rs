@@ -49,7 +49,12 @@ impl Shard {
         for command in commands {
             self.index += 1;
             let at = LogPosition { epoch: Epoch(self.epoch), index: LogIndex(self.index) };
-            let batch = Batch { time: Timestamp(self.now), quotas: Quotas::NONE, commands: vec![command] };
+            let batch = Batch {
+                time: Timestamp(self.now),
+                quotas: Quotas::NONE,
+                has_format_4: true,
+                commands: vec![command],
+            };
             outcomes
                 .extend(applier.apply(at, Batch::decode(batch.encode()).unwrap(), &mut Vec::new()).unwrap());
         }

@@ -11,8 +11,9 @@ use http::StatusCode;
 use http::header::CONTENT_TYPE;
 use roomkeeper_auth::{Action, Behalf, Identity};
 use roomkeeper_export::MEDIA_TYPE;
+use roomkeeper_export::removals::Query;
 use roomkeeper_protocol::{Error, ErrorCode};
-use roomkeeper_rooms::{Import, LocalRoom};
+use roomkeeper_rooms::{GrantSource, Import, LocalRoom};
 use serde::Deserialize;
 use tokio::time::timeout;
 
@@ -50,15 +51,21 @@ pub(crate) async fn export(
 struct ImportQuery {
     #[serde(default)]
     replace: bool,
+    grants: Option<GrantSource>,
 }
 
-/// `POST /v1/rooms/{room}/import?replace=`. From another node, the body is one step of an import that it runs.
+/// `POST /v1/rooms/{room}/import?replace=&grants=`. From another node, the body is one step or one query of an import that it runs.
 pub(crate) async fn import(
     State(edge): State<Arc<Edge>>,
     request: RoomRequest,
 ) -> Result<Response, Rejection> {
     if matches!(request.caller, Caller::Relay(Behalf::Of(_))) {
         let call = &HttpCall::new(&edge, request).await?;
+        // No step is JSON.
+        if let Ok(query) = &serde_json::from_slice::<Query>(&call.body) {
+            let answer = |room: LocalRoom, _| async move { room.answer_import(query.clone()).await };
+            return Ok(json(StatusCode::OK, &call.run(true, answer).await?.1));
+        }
         let step = |room: LocalRoom, _| async move { room.import_step(call.body.clone()).await };
         return Ok(json(StatusCode::OK, &call.run(true, step).await?.1));
     }
@@ -68,8 +75,8 @@ pub(crate) async fn import(
     // In a task, so that a client cannot avoid the audit record by disconnecting.
     let importing = edge.rooms.spawn_for_client(async move {
         let imported = match allowed {
-            Ok((identity, replace)) => {
-                let import = Import { rooms: rooms.clone(), room, replace, identity, from };
+            Ok((identity, ImportQuery { replace, grants })) => {
+                let import = Import { rooms: rooms.clone(), room, replace, grants, identity, from };
                 import.run(&mut stream::try_unfold(&mut body, next_chunk).boxed()).await
             }
             Err(error) => Err(error),
@@ -83,15 +90,15 @@ pub(crate) async fn import(
     Ok(json(StatusCode::OK, &imported?))
 }
 
-/// Who imports, and whether an existing room is replaced.
-fn allow_import(edge: &Edge, request: &RoomRequest) -> Result<(Identity, bool), Error> {
+/// Who imports, and how.
+fn allow_import(edge: &Edge, request: &RoomRequest) -> Result<(Identity, ImportQuery), Error> {
     // An import names any authors and times.
     let identity = request.allow_admin(edge, Action::Create, "importing a room")?;
-    let ImportQuery { replace } = query(&request.parts.uri)?;
-    if replace {
+    let options: ImportQuery = query(&request.parts.uri)?;
+    if options.replace {
         request.allow_any(edge, &[Action::Delete])?;
     }
-    Ok((identity, replace))
+    Ok((identity, options))
 }
 
 async fn next_chunk(body: &mut BodyDataStream) -> Result<Option<(bytes::Bytes, &mut BodyDataStream)>, Error> {

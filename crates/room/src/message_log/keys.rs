@@ -8,55 +8,56 @@
 
 use roomkeeper_types::{LifeId, MessageId, Offset};
 
-use crate::keys::{ID_TABLE, LIFE_END, MESSAGE_TABLE, TREE_TABLE, life_range, of_life};
+use crate::Table;
+use crate::keys::{LIFE_END, life_range, of_life};
 
 /// Key of a message.
 #[must_use]
 pub fn message(life: LifeId, offset: Offset) -> [u8; LIFE_END + 8] {
-    of_offset(MESSAGE_TABLE, life, offset)
+    of_offset(Table::Message.byte(), life, offset)
 }
 
 /// The inverse of [`message`]; `None` for other keys.
 #[must_use]
 pub fn read_message_key(key: &[u8]) -> Option<(LifeId, Offset)> {
-    let (life, offset) = split(MESSAGE_TABLE, key)?;
+    let (life, offset) = split(Table::Message, key)?;
     Some((life, Offset(u64::from_be_bytes(offset.try_into().ok()?))))
 }
 
 /// If `key` lies among the messages of a life, the least key beyond them all.
 #[must_use]
 pub fn end_of_messages(key: &[u8]) -> Option<Vec<u8>> {
-    let (life, _) = split(MESSAGE_TABLE, key).filter(|(_, rest)| !rest.is_empty())?;
-    Some(life_range(MESSAGE_TABLE, life).1)
+    let (life, _) = split(Table::Message, key).filter(|(_, rest)| !rest.is_empty())?;
+    Some(life_range(Table::Message, life).1)
 }
 
 /// Key of the hashes that a message adds to the room's tree.
 #[must_use]
 pub fn tree(life: LifeId, offset: Offset) -> [u8; LIFE_END + 8] {
-    of_offset(TREE_TABLE, life, offset)
+    of_offset(Table::Tree.byte(), life, offset)
 }
 
 /// Key of an entry of the id index.
 #[must_use]
 pub fn id(life: LifeId, id: MessageId) -> [u8; LIFE_END + 16] {
-    let mut key = of_life(ID_TABLE, life);
+    let mut key = of_life(Table::Id, life);
     key[LIFE_END..].copy_from_slice(&id.0);
     key
 }
 
 /// The inverse of [`id`]; `None` for keys of other tables.
 pub(super) fn read_id_key(key: &[u8]) -> Option<(LifeId, MessageId)> {
-    let (life, id) = split(ID_TABLE, key)?;
+    let (life, id) = split(Table::Id, key)?;
     Some((life, MessageId(id.try_into().ok()?)))
 }
 
 /// The life in a key of `table`, and the bytes after it.
-fn split(table: u8, key: &[u8]) -> Option<(LifeId, &[u8])> {
-    let (life, rest) = key.strip_prefix(&[table])?.split_first_chunk()?;
+fn split(table: Table, key: &[u8]) -> Option<(LifeId, &[u8])> {
+    let (life, rest) = key.strip_prefix(&[table.byte()])?.split_first_chunk()?;
     Some((LifeId::from_bytes(*life), rest))
 }
 
-fn of_offset(table: u8, life: LifeId, offset: Offset) -> [u8; LIFE_END + 8] {
+fn of_offset(table: Table, life: LifeId, offset: Offset) -> [u8; LIFE_END + 8] {
     let mut key = of_life(table, life);
     key[LIFE_END..].copy_from_slice(&offset.get().to_be_bytes());
     key
@@ -77,7 +78,7 @@ mod tests {
         ) {
             prop_assert_eq!(message(a.0, a.1).cmp(&message(b.0, b.1)), (a.0, a.1).cmp(&(b.0, b.1)));
             prop_assert_eq!(id(a.0, a.2).cmp(&id(b.0, b.2)), (a.0, a.2).cmp(&(b.0, b.2)));
-            for (table, key) in [(MESSAGE_TABLE, message(b.0, b.1).to_vec()), (ID_TABLE, id(b.0, b.2).to_vec())] {
+            for (table, key) in [(Table::Message.byte(), message(b.0, b.1).to_vec()), (Table::Id.byte(), id(b.0, b.2).to_vec())] {
                 let (from, to) = life_range(table, a.0);
                 prop_assert_eq!(from <= key && key < to, a.0 == b.0);
             }

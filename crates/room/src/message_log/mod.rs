@@ -24,17 +24,16 @@ pub use tree::{Tree, TreeHash, leaf};
 pub use values::{IdState, KnownId, TreeRow};
 
 use crate::hash::Digest;
-use crate::keys::{ID_TABLE, MESSAGE_TABLE, TREE_TABLE, life_range};
 use crate::row::RoomRow;
 use crate::rows::WriteBuffer;
 use crate::scan::{Budget, Order, scan_while};
-use crate::{Item, Rows, RowsError};
+use crate::{Item, Rows, RowsError, Table};
 
 /// The messages of one life during a run: the rows from before the run, plus the run's own changes.
 ///
 /// Its hash maps are only looked up, never iterated: their order differs between replicas.
 pub(crate) struct MessageLog {
-    life: LifeId,
+    pub(crate) life: LifeId,
     /// Ids that the run wrote; `None`: it forgot them.
     ids: HashMap<MessageId, Option<KnownId>>,
     /// The messages that the run appended, by batch, in the order of their offsets. No batch is empty.
@@ -177,13 +176,6 @@ impl MessageLog {
         }
     }
 
-    /// Deletes all messages, ids and tree hashes of a life.
-    pub(crate) fn delete_all(writes: &mut WriteBuffer, life: LifeId, has_proofs: bool) {
-        for table in [MESSAGE_TABLE, ID_TABLE].into_iter().chain(has_proofs.then_some(TREE_TABLE)) {
-            writes.delete_range(life_range(table, life));
-        }
-    }
-
     /// Looks up an id: one get, unless the run wrote it.
     pub(crate) fn id<R: Rows>(&self, rows: &R, id: MessageId) -> Result<Option<KnownId>, RowsError> {
         if let Some(known) = self.ids.get(&id) {
@@ -214,5 +206,5 @@ impl MessageLog {
 /// Whether a row belongs to the id index.
 #[must_use]
 pub fn is_id_index(key: &[u8]) -> bool {
-    key.first() == Some(&ID_TABLE)
+    key.first() == Some(&Table::Id.byte())
 }

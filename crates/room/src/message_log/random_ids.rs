@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use roomkeeper_types::{LifeId, MessageId};
 
 use super::keys;
-use crate::keys::{ID_TABLE, life_range};
-use crate::{Rows, RowsError};
+use crate::keys::life_range;
+use crate::{Rows, RowsError, Table};
 
 /// All bits of an id are in one word, so a filter costs one cache miss. A full one takes about 1 in 200 new ids for known.
 const IDS_PER_WORD: usize = 4;
@@ -138,7 +138,7 @@ impl RandomIds {
 
     fn load<R: Rows>(&mut self, rows: &R, life: LifeId, from: MessageId) -> Result<(), RowsError> {
         let mut ids = Vec::new();
-        rows.scan(&keys::id(life, from), &life_range(ID_TABLE, life).1, &mut |key, _| {
+        rows.scan(&keys::id(life, from), &life_range(Table::Id, life).1, &mut |key, _| {
             ids.extend(keys::read_id_key(key).map(|(_, id)| id));
             if ids.len() > IDS_READ { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;

@@ -5,7 +5,7 @@ use roomkeeper_types::{LifeId, RoomName, UserId};
 use super::{NameRange, Names, name_row};
 use crate::row::{GrantRow, NameRow};
 use crate::scan::{Order, collect, scan_while};
-use crate::{Rows, RowsError, keys};
+use crate::{Rows, RowsError, Table, keys};
 
 /// A user's grant in a life that is not over.
 ///
@@ -26,12 +26,12 @@ pub fn grants<R: Rows>(
     after: Option<&UserId>,
     limit: usize,
 ) -> Result<Vec<(UserId, GrantRow)>, RowsError> {
-    let (mut from, to) = keys::life_range(keys::GRANT_TABLE, life);
+    let (mut from, to) = keys::life_range(Table::Grant, life);
     if let Some(after) = after {
         from = [keys::grant(life, after), vec![0]].concat();
     }
     collect(rows, (from, to), Order::Forward, limit, |key, value| {
-        Ok(Some((keys::read_grant_key(key)?, GrantRow::decode(key, value)?)))
+        Ok(Some((keys::read_user_key(key)?, GrantRow::decode(key, value)?)))
     })
 }
 

@@ -1,12 +1,14 @@
 //! Reading single messages, and counting unread ones.
 
-use roomkeeper_types::{LifeId, MessageId, Offset};
+use roomkeeper_types::{Attributes, LifeId, MessageId, Offset};
 
 use super::{RoomInfo, history};
+use crate::hash::Digest;
 use crate::message_log::{IdState, KnownId, MessageLog};
 use crate::row::{decode_edits, read_v1};
 use crate::scan::{Order, collect};
-use crate::{Item, Payload, Rows, RowsError, keys};
+use crate::wire::Reader;
+use crate::{Item, Payload, Rows, RowsError, Table, keys};
 
 /// How far [`last_message`] looks back past items that do not count.
 const LOOK_BACK: usize = 1_000;
@@ -28,6 +30,36 @@ pub fn offset_of<R: Rows>(rows: &R, life: LifeId, id: MessageId) -> Result<Optio
         Some(KnownId { state: IdState::Stored { offset, .. }, .. }) => Some(offset),
         Some(_) | None => None,
     })
+}
+
+/// The digest that the room keeps with an id.
+///
+/// # Errors
+/// The rows could not be read.
+pub fn digest<R: Rows>(rows: &R, life: LifeId, id: MessageId) -> Result<Option<Digest>, RowsError> {
+    Ok(MessageLog::new(life).id(rows, id)?.map(|known| known.digest))
+}
+
+/// At most `limit` of the items that do not count as unread, from an offset on.
+///
+/// # Errors
+/// The rows could not be read.
+pub fn uncounted<R: Rows>(
+    rows: &R,
+    room: &RoomInfo,
+    from: Offset,
+    limit: usize,
+) -> Result<Vec<(Offset, Attributes)>, RowsError> {
+    let range = (keys::uncounted(room.life, from.max(room.first)), Table::Uncounted.of_life(room.life).end);
+    let offsets = collect(rows, range, Order::Forward, limit, |key, _| {
+        Reader::new(&key[keys::LIFE_END..])
+            .offset()
+            .map(Some)
+            .map_err(|reason| RowsError::corrupt(key, reason))
+    })?;
+    let log = MessageLog::new(room.life);
+    let read = |offset| Ok((offset, *log.item(rows, offset)?.payload.attributes().unwrap_or_default()));
+    offsets.into_iter().map(read).collect()
 }
 
 fn item<R: Rows>(rows: &R, life: LifeId, offset: Offset) -> Result<Option<Item>, RowsError> {

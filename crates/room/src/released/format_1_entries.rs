@@ -133,6 +133,7 @@ impl<R: Rows> Applier<'_, R> {
         };
         let run = self.overlay.run();
         (run.quotas, run.is_format_1) = (Quotas::NONE, true);
+        run.has_format_4 = false;
         self.apply_each(at, time, commands, |applier, stamp, command| match command {
             Format1Command::Kept(command) => applier.apply_command(stamp, command, effects),
             Format1Command::Commit(commit) => applier.commit_format_1(stamp, commit),

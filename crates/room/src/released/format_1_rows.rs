@@ -15,7 +15,7 @@ use crate::open::OpenRoom;
 use crate::overlay::Run;
 use crate::row::{self, RoomRow, Tallies, V1, V2};
 use crate::wire::{Reader, WriteExt};
-use crate::{RoomHash, RoomOptions, Rows, RowsError, keys};
+use crate::{RoomHash, RoomOptions, Rows, RowsError, Table, keys};
 
 /// Where the layouts of a room row part: behind the version, five numbers and the hash.
 const ROOM_NAME_AT: usize = 1 + 5 * 8 + 32;
@@ -50,7 +50,7 @@ impl OpenRoom {
 
 /// No present key is equal to it: those have a zero behind the user, and names have no control characters.
 fn cursor_key(life: LifeId, consumer: &ConsumerId) -> Vec<u8> {
-    keys::named(keys::CURSOR_TABLE, life, consumer.as_str())
+    keys::named(Table::Cursor, life, consumer.as_str())
 }
 
 impl RoomRow {

@@ -5,6 +5,7 @@
 //!          2 │ life │ before u64 │ count u32 │ record …                                               add
 //!          3 │ life │ replace flag                                                                    finish
 //!          4 │ life                                                                                   abort
+//!          8 │ as 3 │ count u32 │ id (16) … │ (life │ next u64 │ uncounted u64)? │ grants flag        catch up
 //! record   1 │ hash (32)                                  leaf
 //!          2 │ offset u64 │ value                         message
 //!          3 │ value                                      hold
@@ -13,6 +14,8 @@
 //!          6 │ key │ JSON                                 row of the app
 //!          7 │ message id (16) │ at u64 │ JSON            timer
 //!          8 │ user │ actions u8 │ since u64              grant
+//!         12 │ offset u64 │ value                         sender
+//!         13 │ user?                                      author
 //!
 //! value, key, JSON    len u64, bytes; a value has the layout of its row
 //! ```
@@ -20,14 +23,14 @@
 use bytes::{BufMut, Bytes};
 use roomkeeper_types::AppVersion;
 
-use super::{Header, Record, Step};
+use super::{CatchUp, Header, Position, Record, Step};
 use crate::message_log::KnownId;
 use crate::row::HoldRow;
 use crate::wire::{Reader, Reason, WriteExt, messages_len};
-use crate::{Item, RowsError};
+use crate::{Item, RowsError, Sender};
 
 /// Bytes of the smallest record.
-const RECORD_MIN: usize = 9;
+const RECORD_MIN: usize = 2;
 /// No record has more bytes than this, apart from those that [`Record::size`] adds.
 const RECORD_FIXED: usize = 64;
 
@@ -60,6 +63,18 @@ impl Step {
                 out.put_life(*life);
                 out.put_flag(*replace);
             }
+            Self::CatchUp { life, replace, removals } => {
+                out.put_u8(8);
+                out.put_life(*life);
+                out.put_flag(*replace);
+                out.put_list(&removals.redactions, |out, id| out.put_slice(&id.0));
+                out.put_option(removals.replaced, |out, seen| {
+                    out.put_life(seen.life);
+                    out.put_u64(seen.next.get());
+                    out.put_u64(seen.uncounted);
+                });
+                out.put_flag(removals.keeps_grants);
+            }
             Self::Abort(life) => {
                 out.put_u8(4);
                 out.put_life(*life);
@@ -86,6 +101,17 @@ impl Step {
             }
             3 => Self::Finish { life: step.life()?, replace: step.flag()? },
             4 => Self::Abort(step.life()?),
+            8 => Self::CatchUp {
+                life: step.life()?,
+                replace: step.flag()?,
+                removals: CatchUp {
+                    redactions: step.list(16, Reader::message_id)?,
+                    replaced: step.option(|step| {
+                        Ok(Position { life: step.life()?, next: step.offset()?, uncounted: step.u64()? })
+                    })?,
+                    keeps_grants: step.flag()?,
+                },
+            },
             _ => return Err("unknown step of an import"),
         };
         step.end().map(|()| read)
@@ -98,14 +124,16 @@ impl Record {
     pub fn size(&self) -> usize {
         RECORD_FIXED
             + match self {
-                Self::Leaf(_) => 0,
+                Self::Leaf(_) | Self::Author(None) => 0,
                 Self::Message(item) => item.from.as_str().len() + item.payload.bytes.len(),
                 Self::Hold(hold) => hold.from.as_str().len() + messages_len(&hold.messages),
                 Self::Id(_, known) => 8 + known.answer.as_ref().map_or(0, Bytes::len),
                 Self::Cursor { user, consumer, .. } => {
                     user.as_ref().map_or(0, |user| user.as_str().len()) + consumer.as_str().len()
                 }
-                Self::Grant { user, .. } => user.as_str().len(),
+                Self::Grant { user, .. }
+                | Self::Author(Some(user))
+                | Self::Sender(_, Sender { from: user, .. }) => user.as_str().len(),
                 Self::Row { key, value } => key.len() + value.len(),
                 Self::Timer { event, .. } => event.len(),
             }
@@ -144,6 +172,15 @@ fn put_record(out: &mut Vec<u8>, record: &Record) {
             out.put_u8(actions.bits());
             out.put_u64(since.get());
         }
+        Record::Sender(offset, sender) => {
+            out.put_u8(12);
+            out.put_u64(offset.get());
+            out.put_long_bytes(&sender.encode());
+        }
+        Record::Author(user) => {
+            out.put_u8(13);
+            out.put_option(user.as_ref(), |out, user| out.put_name(user.as_str()));
+        }
         Record::Row { key, value } => {
             out.put_u8(6);
             out.put_long_bytes(key);
@@ -175,6 +212,8 @@ fn read_record(step: &mut Reader<'_>, whole: &Bytes) -> Result<Record, Reason> {
         6 => Record::Row { key: step.text(whole)?, value: step.text(whole)? },
         7 => Record::Timer { id: step.message_id()?, at: step.time()?, event: step.text(whole)? },
         8 => Record::Grant { user: step.user()?, actions: step.actions()?, since: step.offset()? },
+        12 => Record::Sender(step.offset()?, Sender::decode(&[], step.long_bytes()?).map_err(reason)?),
+        13 => Record::Author(step.option(Reader::user)?),
         _ => return Err("unknown kind of record"),
     })
 }

@@ -19,10 +19,29 @@ pub use read::Records;
 
 use crate::message_log::KnownId;
 use crate::row::HoldRow;
-use crate::{Item, RoomOptions, TreeHash};
+use crate::{Item, RoomOptions, Sender, TreeHash};
 
 /// A staged room is discarded after so long without a step: 5 minutes.
 pub const IMPORT_IDLE_MS: u64 = 5 * 60 * 1000;
+
+/// Most redactions of a [`CatchUp`], and most items that it reads. Replicas agree on it: never change it.
+pub const CATCH_UP_MAX: usize = 1_000;
+
+/// The ids of an app's own timers are hashes, so no app can give one this prefix.
+const ERASURE_TIMER: &[u8; 8] = b"erased\x80\0";
+
+/// The id of the timer with which a restore repeats an erasure's event. The outbox sends it as the erasure would.
+#[must_use]
+pub fn erasure_timer_id(mut erasure: MessageId) -> MessageId {
+    erasure.0[..ERASURE_TIMER.len()].copy_from_slice(ERASURE_TIMER);
+    erasure
+}
+
+/// Whether it is an [`erasure_timer_id`].
+#[must_use]
+pub fn is_erasure_timer(id: MessageId) -> bool {
+    id.0.starts_with(ERASURE_TIMER)
+}
 
 /// What an app answers to the event that ends its session.
 pub const SESSION_OVER: &[u8] = b"\"over\"";
@@ -91,6 +110,10 @@ pub enum Record {
         /// JSON.
         event: Bytes,
     },
+    /// The sender of the trimmed message at this offset. From format 4 on.
+    Sender(Offset, Sender),
+    /// An author of trimmed messages. `None`: the records name all of them. From format 4 on.
+    Author(Option<UserId>),
 }
 
 /// One command of an import. Each may be repeated after an unknown outcome.
@@ -119,6 +142,37 @@ pub enum Step {
         /// Whether a room of this name is deleted.
         replace: bool,
     },
+    /// Apply the last removals, and then [`Step::Finish`]. If some are unknown, the staged room is discarded. From format 4 on.
+    CatchUp {
+        /// The staged room.
+        life: LifeId,
+        /// Whether a room of this name is deleted.
+        replace: bool,
+        /// The removals.
+        removals: CatchUp,
+    },
     /// Discard the staged room.
     Abort(LifeId),
+}
+
+/// What the exported room has removed since its records were staged.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CatchUp {
+    /// The messages that it has redacted.
+    pub redactions: Vec<MessageId>,
+    /// If it is the room that is replaced: the position from which the step reads further removals in its log.
+    pub replaced: Option<Position>,
+    /// Whether those include changes of grants.
+    pub keeps_grants: bool,
+}
+
+/// The end of a room's log at some moment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Position {
+    /// The room.
+    pub life: LifeId,
+    /// Its next offset.
+    pub next: Offset,
+    /// How many uncounted items it has had. Each removal adds one.
+    pub uncounted: u64,
 }

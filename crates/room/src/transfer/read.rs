@@ -3,18 +3,16 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use roomkeeper_types::{ConsumerId, LifeId, Offset, RoomName, Timestamp, Via};
+use roomkeeper_types::{ConsumerId, LifeId, Offset, RoomName, Via};
 
 use super::{Header, Record};
-use crate::keys::{
-    self, APP_TABLE, CURSOR_TABLE, GRANT_TABLE, HOLD_TABLE, ID_TABLE, LIFE_END, TELL_TABLE, life_range,
-};
+use crate::keys::{self, LIFE_END};
 use crate::message_log::{IdState, KnownId, TreeRow, keys as log_keys};
 use crate::read::{Found, find};
 use crate::row::{self, CursorRow, GrantRow, HoldRow, RoomRow, TellRow, decode_app_row};
 use crate::scan::{Order, scan_while};
 use crate::wire::{Reader, Reason};
-use crate::{Item, Rows, RowsError};
+use crate::{Item, Rows, RowsError, Sender, Table};
 
 /// A position in the records of a room. Every call must get the same view.
 ///
@@ -35,18 +33,22 @@ impl Records {
     /// The rows could not be read.
     pub fn open<R: Rows>(rows: &R, name: &RoomName) -> Result<Option<Self>, RowsError> {
         let Found::Here(life, room) = find(rows, name)? else { return Ok(None) };
+        let mut tables = Table::ALL.to_vec();
+        tables.retain(|table| rank(*table).is_some() && !table.is_unused_by(&room));
+        tables.sort_by_key(|table| rank(*table));
         let mut ranges = VecDeque::new();
-        if room.options.proofs {
-            let [from, to] = [Offset::FIRST, room.first].map(|at| log_keys::tree(life, at).to_vec());
-            ranges.push_back((from, to));
-        }
-        let [from, to] = [room.first, room.next].map(|at| log_keys::message(life, at).to_vec());
-        ranges.push_back((from, to));
-        ranges.extend([HOLD_TABLE, ID_TABLE, CURSOR_TABLE, GRANT_TABLE].map(|table| life_range(table, life)));
-        if room.app.is_some() {
-            ranges.push_back(life_range(APP_TABLE, life));
-            // Timers are sorted by time, among those of all rooms of the shard.
-            ranges.push_back(keys::due_range(TELL_TABLE, Timestamp(0)..=Timestamp(u64::MAX)));
+        for table in tables {
+            let range = match table {
+                Table::Tree => table.of_life(life).start..log_keys::tree(life, room.first).to_vec(),
+                Table::Message => {
+                    log_keys::message(life, room.first).to_vec()..log_keys::message(life, room.next).to_vec()
+                }
+                Table::Tell if room.app.is_none() => continue,
+                // Timers are sorted by time, among those of all rooms of the shard.
+                Table::Tell => table.range(),
+                _ => table.of_life(life),
+            };
+            ranges.push_back((range.start, range.end));
         }
         ranges.retain(|(from, to)| from < to);
         Ok(Some(Self { life, room, ranges, messages: 0 }))
@@ -57,6 +59,21 @@ impl Records {
     pub fn header(&self) -> Header {
         let RoomRow { created, creator, first, options, app, .. } = self.room.clone();
         Header { created, creator, first, options, app: app.map(|app| (app.name, app.version)) }
+    }
+
+    /// Whether some records need format 4.
+    ///
+    /// # Errors
+    /// The rows could not be read.
+    pub fn need_format_4<R: Rows>(&self, rows: &R) -> Result<bool, RowsError> {
+        let mut has_row = false;
+        for range in [Table::Author, Table::Sender].map(|table| table.of_life(self.life)) {
+            scan_while(rows, (&range.start, &range.end), Order::Forward, |_, _| {
+                has_row = true;
+                Ok(false)
+            })?;
+        }
+        Ok(has_row)
     }
 
     /// The offset after the room's last message.
@@ -92,14 +109,14 @@ impl Records {
         let corrupt = |reason| RowsError::corrupt(key, reason);
         let rest = key.get(LIFE_END..).unwrap_or_default();
         let offset = || Reader::new(rest).offset().map_err(corrupt);
-        Ok(match key[0] {
-            keys::TREE_TABLE => TreeRow::decode(key, offset()?, value)?.0.first().copied().map(Record::Leaf),
-            keys::MESSAGE_TABLE => {
+        Ok(match Table::of(key)? {
+            Table::Tree => TreeRow::decode(key, offset()?, value)?.0.first().copied().map(Record::Leaf),
+            Table::Message => {
                 self.messages += 1;
                 Some(Record::Message(Item::decode(key, offset()?, value)?))
             }
-            HOLD_TABLE => Some(Record::Hold(HoldRow::decode(key, value)?)),
-            ID_TABLE => {
+            Table::Hold => Some(Record::Hold(HoldRow::decode(key, value)?)),
+            Table::Id => {
                 let (id, known) =
                     (Reader::new(rest).message_id().map_err(corrupt)?, KnownId::decode(key, value)?);
                 let is_needed = match known.state {
@@ -109,7 +126,7 @@ impl Records {
                 };
                 is_needed.then_some(Record::Id(id, known))
             }
-            CURSOR_TABLE if rest.contains(&0) => {
+            Table::Cursor if rest.contains(&0) => {
                 let user = Reader::new(rest).ended_user().map_err(corrupt)?;
                 let consumer = consumer(&rest[user.as_str().len() + 1..]).map_err(corrupt)?;
                 Some(Record::Cursor {
@@ -118,24 +135,56 @@ impl Records {
                     offset: CursorRow::decode(key, value)?.offset,
                 })
             }
-            CURSOR_TABLE => {
+            Table::Cursor => {
                 let (offset, _) = row::read_v1(key, value, |row| Ok((row.offset()?, row.time()?)))?;
                 Some(Record::Cursor { user: None, consumer: consumer(rest).map_err(corrupt)?, offset })
             }
-            GRANT_TABLE => {
+            Table::Grant => {
                 let GrantRow { actions, since, .. } = GrantRow::decode(key, value)?;
-                Some(Record::Grant { user: keys::read_grant_key(key)?, actions, since })
+                Some(Record::Grant { user: keys::read_user_key(key)?, actions, since })
             }
-            APP_TABLE => {
+            Table::App => {
                 let value = value.slice_ref(decode_app_row(key, value)?);
                 Some(Record::Row { key: Bytes::copy_from_slice(rest), value })
             }
-            _ => {
+            Table::Sender => Some(Record::Sender(offset()?, Sender::decode(key, value)?)),
+            Table::Author if rest.is_empty() => Some(Record::Author(None)),
+            Table::Author => Some(Record::Author(Some(keys::read_user_key(key)?))),
+            Table::Tell => {
                 let (due, tell) = (keys::read_due_key(key)?, TellRow::decode(key, value)?);
                 let is_timer = due.life == self.life && tell.via() == Via::Timer;
                 is_timer.then_some(Record::Timer { id: tell.id, at: due.time, event: tell.event })
             }
+            _ => return Err(corrupt("its table has no records")),
         })
+    }
+}
+
+/// The place of a table's records in an export, if it has any. An import checks each record against the earlier ones.
+fn rank(table: Table) -> Option<u8> {
+    match table {
+        Table::Tree => Some(0),
+        Table::Message => Some(1),
+        Table::Hold => Some(2),
+        Table::Id => Some(3),
+        Table::Cursor => Some(4),
+        Table::Grant => Some(5),
+        Table::App => Some(6),
+        Table::Tell => Some(7),
+        Table::Author => Some(8),
+        Table::Sender => Some(9),
+        // The header has these.
+        Table::Name | Table::Room => None,
+        // An import derives these.
+        Table::Due
+        | Table::Share
+        | Table::Rooms
+        | Table::Slot
+        | Table::Granted
+        | Table::Edits
+        | Table::Uncounted => None,
+        // These belong to the shard.
+        Table::Stamp | Table::Staging | Table::Refusal | Table::Tombstone => None,
     }
 }
 

@@ -26,7 +26,12 @@ impl Shard {
         let at = LogPosition { epoch: Epoch(1), index: LogIndex(self.index) };
         let mut applier = Applier::new(&self.rows, ShardId(0), ShardCount::new(1).unwrap());
         let mut effects = Vec::new();
-        let batch = Batch { time: Timestamp(time), quotas: Quotas::NONE, commands: vec![command] };
+        let batch = Batch {
+            time: Timestamp(time),
+            quotas: Quotas::NONE,
+            has_format_4: false,
+            commands: vec![command],
+        };
         let outcomes = applier.apply(at, batch, &mut effects).unwrap();
         assert!(!matches!(outcomes[0], Outcome::Refused(_)), "{outcomes:?}");
         let writes = applier.into_writes();

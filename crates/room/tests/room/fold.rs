@@ -224,7 +224,12 @@ impl World {
     fn apply_one(&mut self, command: Command) -> Outcome {
         self.index += 1;
         let at = LogPosition { epoch: Epoch(1), index: LogIndex(self.index) };
-        let batch = Batch { time: Timestamp(self.index), quotas: Quotas::NONE, commands: vec![command] };
+        let batch = Batch {
+            time: Timestamp(self.index),
+            quotas: Quotas::NONE,
+            has_format_4: false,
+            commands: vec![command],
+        };
         let mut applier = Applier::new(&self.rows, ShardId(0), ShardCount::new(1).unwrap());
         let mut effects = Vec::new();
         let outcome = applier.apply(at, batch, &mut effects).unwrap().remove(0);

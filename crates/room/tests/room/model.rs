@@ -9,8 +9,8 @@ use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use roomkeeper_room::read::{AppRange, NameRange};
 use roomkeeper_room::{
-    Applier, Batch, Command, CursorId, Effect, MemRows, Outcome, RoomHash, Rows, RowsError, Tree, Write,
-    keys, leaf, read,
+    Applier, Batch, Command, CursorId, Effect, MemRows, Outcome, RoomHash, Rows, RowsError, Table, Tree,
+    Write, keys, leaf, read,
 };
 use roomkeeper_types::{LifeId, LogPosition, Offset, Timestamp};
 use sha2::Sha256;
@@ -274,7 +274,7 @@ proptest! {
         let rooms: std::collections::BTreeSet<_> = commands().filter_map(Command::room).collect();
         let ids: usize = commands().map(random::ids).sum();
         let cursors = commands().filter(|command| matches!(command, Command::Commit(_))).count();
-        let trimmed = |write: &&Write| matches!(write, Write::Delete(key) if key[0] == keys::MESSAGE_TABLE);
+        let trimmed = |write: &&Write| matches!(write, Write::Delete(key) if key[0] == Table::Message.byte());
         let trimmed = writes.iter().filter(trimmed).count();
         let due = |command: &Command| if let Command::Sweep(dues) = command { dues.len() } else { 0 };
         let dues: usize = commands().map(due).sum();
@@ -294,7 +294,7 @@ proptest! {
         let (_, writes) = apply_run(&MemRows::default(), &log, &mut vec![]).unwrap();
         let mut written = std::collections::BTreeSet::new();
         for write in &writes {
-            if let Write::Put(key, _) | Write::Delete(key) = write && key[0] == keys::APP_TABLE {
+            if let Write::Put(key, _) | Write::Delete(key) = write && key[0] == Table::App.byte() {
                 prop_assert!(written.insert(key), "{key:?} is written twice");
             }
         }
@@ -340,6 +340,7 @@ fn writes_of_a_failed_run_are_refused() {
     let batch = Batch {
         time: roomkeeper_types::Timestamp(1),
         quotas: roomkeeper_room::Quotas::NONE,
+        has_format_4: false,
         commands: vec![command],
     };
     assert!(applier.apply(LogPosition::default(), batch, &mut vec![]).is_err());

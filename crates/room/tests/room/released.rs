@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use roomkeeper_room::{
     Applier, Batch, CURSOR_IDLE_MS, Command, Commit, CursorId, DEDUPE_MIN_MS, Delete, Hold, HoldRef, MemRows,
-    NewMessage, Outcome, Payload, PayloadKind, QuotaError, Quotas, Refusal, StoredBatch, keys, read,
+    NewMessage, Outcome, Payload, PayloadKind, QuotaError, Quotas, Refusal, StoredBatch, Table, keys, read,
 };
 use roomkeeper_types::{
     Epoch, LifeId, LogIndex, LogPosition, MessageId, Offset, RoomName, ShardCount, ShardId, Timestamp,
@@ -108,7 +108,10 @@ impl Upgraded {
     }
 
     fn apply(&mut self, command: Command) -> Outcome {
-        self.append(Batch { time: Timestamp(self.time), quotas: ONE, commands: vec![command] }.encode())
+        self.append(
+            Batch { time: Timestamp(self.time), quotas: ONE, has_format_4: false, commands: vec![command] }
+                .encode(),
+        )
     }
 
     fn sweep_at(&mut self, time: u64) {
@@ -190,7 +193,7 @@ fn old_holds_and_ids_end_uncounted_and_new_ones_count() {
     assert!(matches!(shard.hold(11), Outcome::Refused(Refusal::Quota(QuotaError::Holds(..)))));
     assert!(matches!(shard.apply(Command::Confirm(hold_ref(8))), Outcome::Confirmed { .. }));
     assert!(matches!(shard.apply(Command::Rollback(hold_ref(10))), Outcome::RolledBack { .. }));
-    assert!(!shard.has_rows_in(keys::SHARE_TABLE));
+    assert!(!shard.has_rows_in(Table::Share.byte()));
     shard.sweep_at(1 + DEDUPE_MIN_MS);
     let is_known = |id| read::knows(&shard.rows, LIFE, MessageId([id; 16])).unwrap();
     assert_eq!([8, 9, 10].map(is_known), [true, false, false]);
@@ -201,7 +204,7 @@ fn old_room_is_deleted_with_its_cursors() {
     let mut shard = Upgraded::new();
     let delete = Delete { room: "a".parse().unwrap(), life: None };
     assert_eq!(shard.apply(Command::Delete(delete)), Outcome::Deleted { life: LIFE });
-    assert!(shard.rows.iter().all(|(key, _)| key[0] == keys::DUE_TABLE), "{:?}", shard.rows);
+    assert!(shard.rows.iter().all(|(key, _)| key[0] == Table::Due.byte()), "{:?}", shard.rows);
 }
 
 /// A forward of a name with 22 characters to shard 0 has the bytes of a present batch without commands.

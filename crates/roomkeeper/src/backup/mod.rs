@@ -11,6 +11,7 @@ use clap::{Args, Subcommand};
 use futures::TryStreamExt;
 use indicatif::HumanBytes;
 use roomkeeper_backup::{BackupId, Created, Error, Listed, Manifest, Place, Pruned, Repository, Selection};
+use roomkeeper_client::protocol::ErrorCode;
 use roomkeeper_client::types::RoomName;
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
@@ -21,7 +22,10 @@ use crate::cli::admin::AdminArgs;
 use crate::cli::backups::{Bar, open, place};
 use crate::cli::trouble::{FINE, NO};
 use crate::cli::{ConnectArgs, input, print};
-use crate::room::transfer::upload;
+use crate::room::transfer::{Grants, upload};
+
+/// A removal during the restore of a room can make it start over.
+const RESTORE_ATTEMPTS: u32 = 5;
 
 /// `roomkeeper backup`.
 #[derive(Debug, Subcommand)]
@@ -98,6 +102,9 @@ pub(crate) struct RestoreArgs {
     /// Delete an existing room of that name, once the restored one is complete
     #[arg(long)]
     replace: bool,
+    /// The grants that the room gets [default: current]
+    #[arg(long, value_name = "WHICH")]
+    grants: Option<Grants>,
     #[command(flatten)]
     connect: ConnectArgs,
 }
@@ -143,20 +150,27 @@ pub(crate) async fn run(command: BackupCommand) -> Result<u8> {
     }
 }
 
-async fn restore(RestoreArgs { place, room, backup, name, replace, connect }: RestoreArgs) -> Result<u8> {
+async fn restore(
+    RestoreArgs { place, room, backup, name, replace, grants, connect }: RestoreArgs,
+) -> Result<u8> {
     let (repository, client) = (place.open()?, connect.client("cli").await?);
     let (id, manifest) = repository.choose_to_restore(backup).await?;
-    let export = repository.export_room(&manifest, &room).await?;
-    let export = export
-        .with_context(|| format!("backup {id} has no room {room}: choose another one with --backup ID"))?;
+    // Only for a copy does the nodes' default differ.
+    let grants = grants.or(name.as_ref().map(|_| Grants::Current));
     let name = name.as_ref().unwrap_or(&room);
-    let imported = upload(&client, name, export.err_into(), replace)
-        .await
-        .with_context(|| format!("cannot restore {room}"))?;
+    let is_overtaken = |error: &anyhow::Error| matches!(error.downcast_ref(), Some(roomkeeper_client::Error::Server(it)) if it.code == ErrorCode::Conflict);
+    let mut attempt = 1;
+    let imported = loop {
+        let export = repository.export_room(&manifest, &room).await?;
+        let export = export.with_context(|| {
+            format!("backup {id} has no room {room}: choose another one with --backup ID")
+        })?;
+        match upload(&client, name, export.err_into(), replace, grants).await {
+            Err(error) if is_overtaken(&error) && attempt < RESTORE_ATTEMPTS => attempt += 1,
+            ended => break ended.with_context(|| format!("cannot restore {room}"))?,
+        }
+    };
     println!("Restored {name} from backup {id}, with {}.", print::count(imported.messages, "message"));
-    eprintln!(
-        "This undoes later redactions and erasures in the room. `roomkeeper user erased` lists the erasures to repeat."
-    );
     Ok(FINE)
 }
 

@@ -6,11 +6,11 @@ use std::pin::pin;
 
 use anyhow::{Context, Result, bail};
 use bytes::{Bytes, BytesMut};
-use clap::Args;
+use clap::{Args, ValueEnum};
 use futures::{Stream, TryStreamExt, stream};
 use roomkeeper_client::protocol::ErrorCode;
 use roomkeeper_client::types::RoomName;
-use roomkeeper_client::{Client, Error, Imported};
+use roomkeeper_client::{Client, Error, GrantSource, Imported};
 use tokio::fs::File;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
@@ -40,6 +40,18 @@ pub(super) struct ImportArgs {
     /// Delete an existing room of this name, once the import is complete
     #[arg(long)]
     replace: bool,
+    /// The grants that the room gets [default: saved for a copy under a new name, otherwise current]
+    #[arg(long, value_name = "WHICH")]
+    grants: Option<Grants>,
+}
+
+/// The values of `--grants`.
+#[derive(Debug, Clone, Copy, ValueEnum)]
+pub(crate) enum Grants {
+    /// Those of the original room today; if it is deleted, the saved ones that it did not revoke
+    Current,
+    /// Those in the backup or file, even if they were revoked since
+    Saved,
 }
 
 fn named(file: Option<PathBuf>) -> Option<PathBuf> {
@@ -87,7 +99,7 @@ async fn copy(
 
 pub(super) async fn import(
     client: &Client,
-    ImportArgs { room, file, replace }: ImportArgs,
+    ImportArgs { room, file, replace, grants }: ImportArgs,
     json: bool,
 ) -> Result<()> {
     let (source, name): (Box<dyn AsyncRead + Send + Unpin>, _) = match named(file) {
@@ -104,8 +116,9 @@ pub(super) async fn import(
         let mut piece = BytesMut::with_capacity(READ_BYTES);
         Ok((source.read_buf(&mut piece).await? > 0).then(|| (piece.freeze(), source)))
     });
-    let imported =
-        upload(client, &room, pieces, replace).await.with_context(|| format!("cannot import {name}"))?;
+    let imported = upload(client, &room, pieces, replace, grants)
+        .await
+        .with_context(|| format!("cannot import {name}"))?;
     if json {
         return print::json(&imported);
     }
@@ -119,14 +132,25 @@ pub(crate) async fn upload(
     room: &RoomName,
     export: impl Stream<Item = Result<Bytes>> + Send + 'static,
     replace: bool,
+    grants: Option<Grants>,
 ) -> Result<Imported> {
+    let grants = grants.map(|grants| match grants {
+        Grants::Current => GrantSource::Current,
+        Grants::Saved => GrantSource::Saved,
+    });
     let (failed, mut failure) = tokio::sync::mpsc::channel(1);
     let export = export.map_err(move |error| {
         // The first error is enough.
         drop(failed.try_send(error));
         io::Error::other("the input failed")
     });
-    client.import_room(room, export, replace).await.map_err(|error| match (failure.try_recv(), error) {
+    let imported = client.import_room_with_grants(room, export, replace, grants).await;
+    if imported.as_ref().is_ok_and(|imported| !imported.kept_removals) {
+        eprintln!(
+            "A node runs an earlier release, so this undoes later revocations, redactions and erasures in the room: repeat them."
+        );
+    }
+    imported.map_err(|error| match (failure.try_recv(), error) {
         (Ok(unread), _) => unread,
         (Err(_), Error::Server(mut refusal)) if refusal.code == ErrorCode::AlreadyExists => {
             refusal.message = format!("room {room} exists: choose another name, or add --replace");

@@ -10,7 +10,7 @@ use axum::{Extension, Json, Router};
 use bytes::Bytes;
 use clap::Args;
 use roomkeeper_auth::Role;
-use roomkeeper_backup::{BackupId, Error, Place, Service};
+use roomkeeper_backup::{BackupId, Error, NewCluster, Place, Service};
 use roomkeeper_cluster::{NodeConfig, RestoreDir};
 use roomkeeper_gateway::admin::{Continuation, Note};
 use serde_json::json;
@@ -73,13 +73,19 @@ impl RestoreArgs {
         };
         let (id, manifest, dir) = stop.run_until_cancelled(begin).await.ok_or(Error::Interrupted)??;
         tracing::info!(backup = %id, former_cluster = %manifest.cluster, bytes = manifest.bytes(), "restoring");
-        let (bar, sizes) = (Bar::default(), (config.cluster.replicas, config.cluster.initial_nodes));
-        repository.restore(&manifest, dir, sizes, &|at| bar.show(at), stop).await?;
+        let bar = Bar::default();
+        let new = NewCluster {
+            dir,
+            replicas: config.cluster.replicas,
+            initial_nodes: config.cluster.initial_nodes,
+            erase: roomkeeper_erasure::replay,
+        };
+        repository.restore(id, &manifest, new, &|at| bar.show(at), stop).await?;
         drop(bar);
         tracing::info!(backup = %id, "restored");
         tracing::warn!(
-            "erasures and redactions that finished after the backup began are undone: repeat them with \
-             `roomkeeper user erase` before you let clients in"
+            "redactions and revoked grants after this backup are undone, and so are erasures after the newest backup: repeat \
+             them before you let clients in, erasures with `roomkeeper user erase`"
         );
         Ok(())
     }

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use futures::{Stream, TryStreamExt, future, stream};
 use roomkeeper_export::Writer;
+use roomkeeper_export::removals::{Answer, Query};
 use roomkeeper_protocol::Error;
 use roomkeeper_room::{Command, Import, Outcome};
 use roomkeeper_types::LifeId;
@@ -50,6 +51,16 @@ impl LocalRoom {
             async move { room.wait_for_rows(read).await }
         });
         Ok(pages.try_filter(|page| future::ready(!page.is_empty())))
+    }
+
+    /// Tells an import what this room has removed, including everything acked before the call.
+    ///
+    /// # Errors
+    /// `unavailable`, …
+    pub async fn answer_import(&self, query: Query) -> Result<Answer, Error> {
+        let view = self.current_view().await?;
+        let name = self.name.clone();
+        self.wait_for_rows(move || query.answer(&view, &name)).await
     }
 
     /// Proposes an encoded [`Step`](roomkeeper_room::transfer::Step).

@@ -6,8 +6,8 @@ use std::path::Path;
 use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::*;
-use roomkeeper_room::keys::{MESSAGE_TABLE, life_range};
-use roomkeeper_room::{MemRows, Rows, Write};
+use roomkeeper_room::keys::life_range;
+use roomkeeper_room::{MemRows, Rows, Table, Write};
 use roomkeeper_storage::{DataOptions, DataStore, Error, ReplicaStore, from_memory};
 use roomkeeper_types::ReplicaId;
 
@@ -96,7 +96,7 @@ fn writes_of(change: Change, step: usize, model: &MemRows) -> Vec<Write> {
         Change::Put(key) => vec![Write::Put(key.clone(), value(&key, 0))],
         Change::Delete(key) => vec![Write::Delete(key)],
         Change::DeleteRoom(room) => {
-            let (from, to) = life_range(MESSAGE_TABLE, life(room));
+            let (from, to) = life_range(Table::Message, life(room));
             vec![Write::DeleteRange(from.into(), to.into())]
         }
     }

@@ -3,9 +3,9 @@
 use std::ops::{ControlFlow, Range};
 use std::path::Path;
 
-use roomkeeper_room::keys::{self, APP_TABLE, MESSAGE_TABLE};
+use roomkeeper_room::keys::{self};
 use roomkeeper_room::row::RoomRow;
-use roomkeeper_room::{RoomOptions, Rows, Write};
+use roomkeeper_room::{RoomOptions, Rows, Table, Write};
 use roomkeeper_storage::{DataStore, Extent, Reclaimed, ReplicaStore, Urgency};
 use roomkeeper_types::{Offset, ReplicaId, Timestamp};
 
@@ -46,7 +46,7 @@ fn count_messages(store: &ReplicaStore) -> u64 {
         count += 1;
         ControlFlow::Continue(())
     };
-    store.scan(&[MESSAGE_TABLE], &[MESSAGE_TABLE + 1], &mut visit).unwrap();
+    store.scan(&[Table::Message.byte()], &[Table::Message.byte() + 1], &mut visit).unwrap();
     count
 }
 
@@ -105,7 +105,7 @@ fn deleted_room_and_scattered_rows_free_their_space() {
     apply(&store, (1..20_000).map(|number| Write::Delete(row(number).into())));
     store.flush().unwrap();
     for (start, end) in
-        [keys::ROOM_TABLE, MESSAGE_TABLE, APP_TABLE].map(|table| keys::life_range(table, life(1)))
+        [Table::Room, Table::Message, Table::App].map(|table| keys::life_range(table, life(1)))
     {
         apply(&store, [Write::DeleteRange(start.into(), end.into())]);
     }
@@ -121,7 +121,7 @@ fn small_rooms_and_an_import_are_not_mistaken_for_garbage() {
     for room in (0..100).step_by(5) {
         apply(&store, [Write::Insert(message(room, 1), noise(room, 32 << 10).into()), room_row(room, 1)]);
     }
-    let staged = put(keys::life_range(keys::STAGING_TABLE, life(7)).0, "staged");
+    let staged = put(keys::life_range(Table::Staging, life(7)).0, "staged");
     apply(&store, [staged, Write::Insert(message(7, 1), noise(7, MIB).into())]);
     store.flush().unwrap();
     let before = files(dir.path(), ".sst");

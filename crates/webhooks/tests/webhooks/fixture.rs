@@ -109,7 +109,12 @@ impl Shard {
         log.index += 1;
         log.commits += usize::from(matches!(command, Command::Commit(_)));
         let at = LogPosition { epoch: Epoch(1), index: LogIndex(log.index) };
-        let batch = Batch { time: self.clock.now(), quotas: Quotas::NONE, commands: vec![command] };
+        let batch = Batch {
+            time: self.clock.now(),
+            quotas: Quotas::NONE,
+            has_format_4: true,
+            commands: vec![command],
+        };
         let (mut applier, mut effects) = (Applier::new(&log.rows, SHARD, SHARDS), Vec::new());
         let outcome = applier.apply(at, batch, &mut effects).unwrap().remove(0);
         let writes = applier.into_writes();

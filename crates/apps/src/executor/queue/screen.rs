@@ -5,10 +5,12 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
-use roomkeeper_room::{Item, NewMessage, PayloadKind, Publish, RowsError, read};
+use roomkeeper_room::{Item, NewMessage, PayloadKind, Publish, RowsError, Sender, Target as Stored, read};
 use roomkeeper_rooms::host::View;
 use roomkeeper_sandbox::{Event, EventKind, Publish as Events, Refusal, Target};
-use roomkeeper_types::{Access, Action, Actions, ItemKind, LifeId, MessageId, RefusalCause, UserId, Via};
+use roomkeeper_types::{
+    Access, Action, Actions, ItemKind, LifeId, MessageId, RefusalCause, RoomName, UserId, Via,
+};
 
 use super::Job;
 use crate::executor::removal::Absence;
@@ -65,8 +67,7 @@ fn needs_grant(publish: &Publish, access: Access) -> bool {
 pub(super) struct Facts {
     /// The senders' grants. `None`: there is no room yet, and its creator gets all actions.
     grants: Option<HashMap<UserId, Actions>>,
-    /// The targets that are stored messages.
-    targets: HashMap<MessageId, Target>,
+    targets: HashMap<MessageId, Stored>,
     /// The first publish whose targets exceed [`TARGET_BYTES`]. Nothing more was read.
     pub(super) overflow: Option<usize>,
 }
@@ -85,12 +86,14 @@ impl Facts {
                 }
             }
             for id in &query.targets {
-                let Some(item) = read::message(rows, life, *id)? else { continue };
-                bytes += item.payload.bytes.len();
+                let stored = Stored::read(rows, life, *id)?;
+                if let Stored::Kept(item) | Stored::Edited { oldest: item, .. } = &stored {
+                    bytes += item.payload.bytes.len();
+                }
                 if bytes > TARGET_BYTES {
                     return Ok(Self { grants: Some(grants), targets, overflow: Some(place) });
                 }
-                targets.extend(target(item).map(|target| (*id, target)));
+                targets.insert(*id, stored);
             }
         }
         Ok(Self { grants: Some(grants), targets, overflow: None })
@@ -121,25 +124,25 @@ impl Facts {
             let reason = "the messages to edit or redact exceed 16 MiB together: name fewer at a time";
             return refuse(0, reason, RefusalCause::Refused);
         }
+        let has_manage = actions.map_or(publish.is_exempt, |actions| actions.has(Action::Manage));
+        let can_manage = has_manage && publish.via == Via::Client;
         let mut events = Vec::with_capacity(publish.messages.len());
         for (index, new) in (0..).zip(&publish.messages) {
-            match self.event(new) {
+            match self.event(new, &publish.room, can_manage) {
                 Ok(event) => events.push(event),
                 Err(reason) => return refuse(index, reason, RefusalCause::Refused),
             }
         }
-        let has_manage = actions.map_or(publish.is_exempt, |actions| actions.has(Action::Manage));
-        let can_manage = has_manage && publish.via == Via::Client;
         Screened::Open(Events { from: publish.from.clone(), via: publish.via, can_manage, events })
     }
 
     /// The message as the worker takes it, or why no handler can.
-    fn event(&self, new: &NewMessage) -> Result<Event, &'static str> {
+    fn event(&self, new: &NewMessage, room: &RoomName, can_manage: bool) -> Result<Event, &'static str> {
         let (attributes, content) = new.payload.split();
         let (kind, reference) = attributes.map_or((ItemKind::Message, None), |it| (it.kind, it.reference));
         let target = || {
-            let target = reference.and_then(|id| self.targets.get(&id));
-            target.cloned().map(Box::new).ok_or("ref names no stored message of this room")
+            let target = reference.and_then(|id| self.target(id, kind, room, can_manage));
+            target.map(Box::new).ok_or("ref names no stored message of this room")
         };
         let (kind, data) = match kind {
             ItemKind::Redaction => (EventKind::Redaction(target()?), Bytes::from_static(b"null")),
@@ -151,10 +154,24 @@ impl Facts {
         };
         Ok(Event { id: new.id, data, kind })
     }
+
+    /// The message that a change of this kind names. A trimmed one has no data, and can only be redacted.
+    fn target(&self, id: MessageId, kind: ItemKind, room: &RoomName, can_manage: bool) -> Option<Target> {
+        let Sender { from, via } = match self.targets.get(&id)?.clone() {
+            Stored::Kept(item) => return kept_target(item),
+            Stored::Edited { sender, .. } | Stored::Trimmed(Some(sender)) => sender,
+            // The author is unknown, so the handler sees the room in its place.
+            Stored::Trimmed(None) | Stored::Forgotten if can_manage => {
+                Sender { from: room.into(), via: Via::Room }
+            }
+            Stored::Trimmed(None) | Stored::Forgotten | Stored::Unknown => return None,
+        };
+        (kind == ItemKind::Redaction).then_some(Target { id, from, via, data: None, is_redacted: false })
+    }
 }
 
 /// `None`: the item is not a message.
-fn target(item: Item) -> Option<Target> {
+fn kept_target(item: Item) -> Option<Target> {
     let (attributes, content) = item.payload.split();
     let attributes = attributes.unwrap_or_default();
     let is_redacted = attributes.is_redacted;

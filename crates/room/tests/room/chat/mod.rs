@@ -3,6 +3,7 @@
 mod edits;
 mod grants;
 mod random;
+mod removals;
 
 use roomkeeper_room::garbage::{KeyRange, removed_ranges};
 use roomkeeper_room::read::{self, NameRange, RoomInfo};
@@ -21,6 +22,7 @@ const EVER: std::ops::RangeInclusive<Timestamp> = Timestamp(0)..=Timestamp(u64::
 struct Shard {
     rows: MemRows,
     index: u64,
+    has_format_4: bool,
     effects: Vec<Effect>,
     /// All writes so far.
     writes: Vec<Write>,
@@ -44,8 +46,12 @@ impl Shard {
         for command in commands {
             self.index += 1;
             let at = LogPosition { epoch: Epoch(1), index: LogIndex(self.index) };
-            let batch =
-                Batch { time: Timestamp(self.index), quotas: Quotas::NONE, commands: vec![command.clone()] };
+            let batch = Batch {
+                time: Timestamp(self.index),
+                quotas: Quotas::NONE,
+                has_format_4: self.has_format_4,
+                commands: vec![command.clone()],
+            };
             outcomes.extend(
                 applier.apply(at, Batch::decode(batch.encode()).unwrap(), &mut self.effects).unwrap(),
             );

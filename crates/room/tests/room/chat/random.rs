@@ -3,6 +3,7 @@
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
+use roomkeeper_room::Table;
 
 use super::*;
 
@@ -67,7 +68,7 @@ proptest! {
         shard.sweep();
         shard.notices();
         // Only the dues of trimmed ids are left, which find their room gone.
-        prop_assert!(shard.rows.iter().all(|(key, _)| key[0] == roomkeeper_room::keys::DUE_TABLE));
-        prop_assert!(shard.unscrubbed().all(|(key, _)| key[0] == roomkeeper_room::keys::DUE_TABLE));
+        prop_assert!(shard.rows.iter().all(|(key, _)| key[0] == Table::Due.byte()));
+        prop_assert!(shard.unscrubbed().all(|(key, _)| key[0] == Table::Due.byte()));
     }
 }

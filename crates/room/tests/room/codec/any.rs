@@ -166,7 +166,12 @@ pub(crate) fn any_quotas() -> impl Strategy<Value = Quotas> {
 
 pub(crate) fn any_batch() -> impl Strategy<Value = Batch> {
     let batch = (any_time(), any_quotas(), vec(any_command(), 0..6));
-    batch.prop_map(|(time, quotas, commands)| Batch { time, quotas, commands })
+    (batch, any::<bool>()).prop_map(|((time, quotas, commands), has_format_4)| Batch {
+        time,
+        quotas,
+        has_format_4,
+        commands,
+    })
 }
 
 pub(crate) fn any_item() -> impl Strategy<Value = Item> {

@@ -141,10 +141,14 @@ fn refusal_has_a_number_of_its_own_and_a_form_for_format_2() {
 /// One encoding per value.
 #[test]
 fn plain_publish_in_the_layout_of_apps_is_refused() {
-    let mut batch =
-        Batch { time: Timestamp(1), quotas: Quotas::NONE, commands: vec![publish(Via::Room, None)] }
-            .encode()
-            .to_vec();
+    let mut batch = Batch {
+        time: Timestamp(1),
+        quotas: Quotas::NONE,
+        has_format_4: false,
+        commands: vec![publish(Via::Room, None)],
+    }
+    .encode()
+    .to_vec();
     // Behind the number, the names, no life and no expected offset, the options, and the flag for placed.
     let via = Batch::HEADER_LEN + 1 + 2 + 1 + 4 + 1 + 6 + 1;
     assert_eq!(batch[via], 1);

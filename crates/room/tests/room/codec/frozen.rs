@@ -54,7 +54,7 @@ pub(crate) fn one_of_each() -> (Batch, Item) {
             ran: None,
         }),
     ];
-    (Batch { time: Timestamp(1000), quotas: Quotas::NONE, commands }, item)
+    (Batch { time: Timestamp(1000), quotas: Quotas::NONE, has_format_4: false, commands }, item)
 }
 
 /// One of each command that came later.
@@ -109,7 +109,7 @@ fn one_of_each_since() -> Batch {
             due(DueKind::FormerCursor("phone".parse().unwrap())),
         ]),
     ];
-    Batch { time: Timestamp(1000), quotas: Quotas::NONE, commands }
+    Batch { time: Timestamp(1000), quotas: Quotas::NONE, has_format_4: false, commands }
 }
 
 /// Logs and stores on disk hold these: a change needs a new version that still reads the old one.
@@ -291,8 +291,12 @@ fn digest_of_a_message_is_frozen() {
         is_exempt: false,
         ran: None,
     };
-    let batch =
-        Batch { time: Timestamp(1000), quotas: Quotas::NONE, commands: vec![Command::Publish(publish)] };
+    let batch = Batch {
+        time: Timestamp(1000),
+        quotas: Quotas::NONE,
+        has_format_4: false,
+        commands: vec![Command::Publish(publish)],
+    };
     let rows = MemRows::default();
     let mut applier = Applier::new(&rows, ShardId(0), ShardCount::new(1).unwrap());
     applier.apply(LogPosition::default(), batch, &mut vec![]).unwrap();
@@ -308,8 +312,12 @@ fn change_of_options_has_these_bytes() {
     let mut change = roomkeeper_types::OptionsChange::default();
     (change.retain_ms, change.retain_bytes, change.max_members) = (Some(Some(9)), Some(None), Some(Some(7)));
     let set = roomkeeper_room::SetOptions { room: "a".parse().unwrap(), life: None, change };
-    let batch =
-        Batch { time: Timestamp(1000), quotas: Quotas::NONE, commands: vec![Command::SetOptions(set)] };
+    let batch = Batch {
+        time: Timestamp(1000),
+        quotas: Quotas::NONE,
+        has_format_4: false,
+        commands: vec![Command::SetOptions(set)],
+    };
     let expected = [17, 1, b'a', 0, 1, 1, 0, 0, 0, 0, 0, 0, 0, 9, 0, 1, 0, 1, 1, 0, 0, 0, 7];
     assert_eq!(batch.encode()[Batch::HEADER_LEN..], expected);
 }

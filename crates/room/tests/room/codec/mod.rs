@@ -15,7 +15,8 @@ use roomkeeper_room::row::{
 };
 use roomkeeper_room::{
     Applier, Batch, Command, CommandError, Commit, Create, CursorId, Delete, Due, DueKind, Item, MemRows,
-    NewMessage, Outcome, Payload, PayloadKind, Publish, Quotas, RoomOptions, RowsError, Write, keys, read,
+    NewMessage, Outcome, Payload, PayloadKind, Publish, Quotas, RoomOptions, RowsError, Table, Write, keys,
+    read,
 };
 use roomkeeper_types::{
     Epoch, LifeId, LogIndex, LogPosition, MessageId, Offset, RoomName, ShardCount, ShardId, Timestamp,
@@ -30,7 +31,8 @@ use frozen::one_of_each;
 
 /// A command as it stands in an entry.
 fn encoded(command: Command) -> Vec<u8> {
-    Batch { time: Timestamp(1), quotas: Quotas::NONE, commands: vec![command] }.encode()[Batch::HEADER_LEN..]
+    Batch { time: Timestamp(1), quotas: Quotas::NONE, has_format_4: false, commands: vec![command] }.encode()
+        [Batch::HEADER_LEN..]
         .to_vec()
 }
 
@@ -213,7 +215,12 @@ fn plain_create_or_room_in_its_second_layout_is_refused() {
     let from: UserId = "ann".parse().unwrap();
     let create =
         Create { room: room.clone(), from: from.clone(), exclusive: false, options, placed: true, app: None };
-    let batch = Batch { time: Timestamp(1), quotas: Quotas::NONE, commands: vec![Command::Create(create)] };
+    let batch = Batch {
+        time: Timestamp(1),
+        quotas: Quotas::NONE,
+        has_format_4: false,
+        commands: vec![Command::Create(create)],
+    };
     let mut bytes = batch.encode().to_vec();
     // Behind the header, the number, the names and the flag for exclusive.
     let placed = Batch::HEADER_LEN + 1 + 2 + 4 + 1;
@@ -290,7 +297,8 @@ fn batch_with_a_flag_of_two_is_refused() {
         placed: false,
         app: None,
     })];
-    let mut bytes = Batch { time: Timestamp(1), quotas: Quotas::NONE, commands }.encode().to_vec();
+    let mut bytes =
+        Batch { time: Timestamp(1), quotas: Quotas::NONE, has_format_4: false, commands }.encode().to_vec();
     *bytes.last_mut().unwrap() = 2;
     assert_eq!(Batch::decode(bytes.into()), Err(CommandError::Unreadable("a flag is neither 0 nor 1")));
 }
@@ -315,7 +323,12 @@ fn rows_of_a_former_cursor_do_no_harm() {
         let before = rows.clone();
         let mut applier = Applier::new(&before, ShardId(0), ShardCount::new(1).unwrap());
         let at = LogPosition { epoch: Epoch(1), index: LogIndex(index) };
-        let batch = Batch { time: Timestamp(time), quotas: Quotas::NONE, commands: vec![command] };
+        let batch = Batch {
+            time: Timestamp(time),
+            quotas: Quotas::NONE,
+            has_format_4: false,
+            commands: vec![command],
+        };
         let outcomes = applier.apply(at, batch, &mut vec![]).unwrap();
         rows.apply_writes(&applier.into_writes());
         outcomes
@@ -360,5 +373,5 @@ fn rows_of_a_former_cursor_do_no_harm() {
     assert_eq!(read::due(&rows, Timestamp(0)..=Timestamp(9), 10).unwrap(), []);
     apply(&mut rows, 4, 10, Command::Delete(Delete { room, life: None }));
     // Of the room only dues are left, as ever: one of its message's id is made when it is trimmed.
-    assert!(rows.iter().all(|(key, _)| key[0] == keys::DUE_TABLE), "{rows:?}");
+    assert!(rows.iter().all(|(key, _)| key[0] == Table::Due.byte()), "{rows:?}");
 }

@@ -283,7 +283,7 @@ pub(crate) fn any_log() -> impl Strategy<Value = Vec<(LogPosition, Batch)>> {
             index += 1 + skip;
             time += pause;
             let at = LogPosition { epoch: Epoch(epoch), index: LogIndex(index) };
-            let batch = Batch { time: Timestamp(time), quotas, commands: Vec::new() };
+            let batch = Batch { time: Timestamp(time), quotas, has_format_4: false, commands: Vec::new() };
             (at, world.carry_out(at, batch, plans))
         };
         entries.into_iter().map(entry).collect()

@@ -199,7 +199,8 @@ impl World {
             };
             let commands: Vec<Command> = entry.split(" ; ").map(command).collect();
             // By way of its bytes, as an entry comes.
-            let batch = Batch { time: Timestamp(self.time), quotas: self.quotas, commands };
+            let batch =
+                Batch { time: Timestamp(self.time), quotas: self.quotas, has_format_4: false, commands };
             let batch = Batch::decode(batch.encode()).unwrap();
             let mut effects = Vec::new();
             for outcome in applier.apply(at, batch, &mut effects).unwrap() {

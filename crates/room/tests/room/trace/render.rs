@@ -7,7 +7,7 @@ use bytes::Bytes;
 use roomkeeper_room::read::{OpenHold, RoomInfo};
 use roomkeeper_room::row::TellRow;
 use roomkeeper_room::{
-    Due, DueKind, Effect, Item, MemRows, Outcome, PayloadKind, Refusal, RefusedIds, RoomOptions, keys,
+    Due, DueKind, Effect, Item, MemRows, Outcome, PayloadKind, Refusal, RefusedIds, RoomOptions, Table, keys,
 };
 use roomkeeper_types::{LifeId, MessageId, Offset, Via};
 
@@ -149,6 +149,7 @@ pub(crate) fn due(due: &Due) -> String {
         DueKind::Import => String::from("import"),
         DueKind::Timers(from) => format!("timers-{from}"),
         DueKind::Grants(below) => format!("grants-{below}"),
+        DueKind::Tombstone(_) => "tombstone".to_owned(),
         DueKind::Refusal(id) => format!("refusal-{:032x}", u128::from_be_bytes(id.0)),
         DueKind::Tell(tell) => format!("tell-{}-{}", tell.at.get(), tell.place),
     };
@@ -157,25 +158,25 @@ pub(crate) fn due(due: &Due) -> String {
 
 /// The keys, told apart by table.
 pub(crate) fn rows(rows: &MemRows) -> String {
-    let mut lines: BTreeMap<(u8, String), u32> = BTreeMap::new();
+    let mut lines: BTreeMap<(Table, String), u32> = BTreeMap::new();
     for (key, _) in rows.iter() {
-        let (table, rest) = (key[0], &key[1..]);
+        let (table, rest) = (Table::of(key).unwrap(), &key[1..]);
         let life = || LifeId::from_bytes(rest[..16].try_into().unwrap());
         let line = match table {
-            keys::NAME_TABLE => format!("name {}", String::from_utf8_lossy(rest)),
-            keys::ROOM_TABLE => format!("room {}", life()),
-            keys::MESSAGE_TABLE => format!("messages {}", life()),
-            keys::ID_TABLE => format!("ids {}", life()),
-            keys::CURSOR_TABLE => format!("cursors {}", life()),
-            keys::HOLD_TABLE => format!("holds {}", life()),
-            keys::DUE_TABLE => String::from("dues"),
-            keys::APP_TABLE => format!("app's rows {}", life()),
-            keys::TELL_TABLE => String::from("tells"),
-            keys::TREE_TABLE => format!("tree {}", life()),
-            keys::REFUSAL_TABLE => String::from("refusals"),
+            Table::Name => format!("name {}", String::from_utf8_lossy(rest)),
+            Table::Room => format!("room {}", life()),
+            Table::Message => format!("messages {}", life()),
+            Table::Id => format!("ids {}", life()),
+            Table::Cursor => format!("cursors {}", life()),
+            Table::Hold => format!("holds {}", life()),
+            Table::Due => String::from("dues"),
+            Table::App => format!("app's rows {}", life()),
+            Table::Tell => String::from("tells"),
+            Table::Tree => format!("tree {}", life()),
+            Table::Refusal => String::from("refusals"),
             // What is counted for quotas; the model has a look at it.
-            keys::SHARE_TABLE | keys::ROOMS_TABLE => continue,
-            other => panic!("nothing writes table {other}"),
+            Table::Share | Table::Rooms => continue,
+            other => panic!("nothing writes table {other:?}"),
         };
         *lines.entry((table, line)).or_default() += 1;
     }

@@ -398,7 +398,12 @@ impl Cluster {
             let mut state = self.shard(shard).state.lock();
             state.index += 1;
             let at = LogPosition { epoch: state.epoch, index: LogIndex(state.index) };
-            let batch = Batch { time: now(), quotas: *self.0.quotas.lock(), commands: vec![command] };
+            let batch = Batch {
+                time: now(),
+                quotas: *self.0.quotas.lock(),
+                has_format_4: true,
+                commands: vec![command],
+            };
             let mut applier = Applier::new(&state.rows, shard, self.count());
             let outcome = applier.apply(at, batch, &mut effects).unwrap().remove(0);
             let writes = applier.into_writes();

@@ -255,7 +255,8 @@ impl Model {
             | DueKind::Import
             | DueKind::Timers(_)
             | DueKind::Grants(_)
-            | DueKind::Refusal(_) => {}
+            | DueKind::Refusal(_)
+            | DueKind::Tombstone(_) => {}
             DueKind::Age => room.age(now, &mut self.dues, effects),
             DueKind::Tell(_) => unreachable!("it is in a table of its own"),
         }

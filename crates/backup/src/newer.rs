@@ -1,0 +1,84 @@
+//! Finds the erasures and revocations of tokens that newer backups record, so that restoring an older one does not undo them.
+
+use std::collections::{BTreeMap, HashSet};
+
+use roomkeeper_export::removals::Erased;
+use roomkeeper_meta::{RecordTable, Removals};
+use roomkeeper_room::Write;
+use roomkeeper_types::Timestamp;
+
+use crate::error::Error;
+use crate::store::{BackupId, Listed, Manifest, Repository};
+
+/// What a restore adds to its backup.
+pub(crate) struct LaterRemovals {
+    /// The erasures to repeat in the shards.
+    pub(crate) erasures: Vec<Erased>,
+    /// The changes to meta's rows.
+    pub(crate) writes: Vec<Write>,
+}
+
+impl Repository {
+    /// Reads the backups after `chosen` that are of the same cluster, or of one that restores connect with it.
+    pub(crate) async fn later_removals(
+        &self,
+        chosen: BackupId,
+        manifest: &Manifest,
+    ) -> Result<LaterRemovals, Error> {
+        let stored = self.removals(manifest).await?;
+        let mut merged = stored.clone();
+        let mut erasures = BTreeMap::new();
+        let mut clusters = HashSet::new();
+        for Listed { id, manifest: newer } in
+            self.list().await?.into_iter().rev().filter(|listed| listed.id > chosen)
+        {
+            let read = async {
+                let newer = newer?;
+                Ok((newer.cluster, self.removals(&newer).await?))
+            };
+            let (cluster, removals) = match read.await {
+                Ok(read) => read,
+                // This may be the reason for restoring an older one.
+                Err(error @ (Error::Damaged { .. } | Error::TooNew(_) | Error::Key { .. })) => {
+                    tracing::warn!(backup = %id, %error, "the erasures of a newer backup are unreadable, and are not applied");
+                    continue;
+                }
+                Err(error) => return Err(error),
+            };
+            if !removals.is_related_to(&stored) {
+                continue;
+            }
+            for (user, record) in removals.erasures {
+                let erased = Erased::decode(&record).map_err(Error::restore)?;
+                if erased.covers(manifest.time) && !erasures.contains_key(&user) {
+                    merged.erasures.insert(user.clone(), record);
+                    erasures.insert(user, erased);
+                }
+            }
+            // A revocation can be withdrawn, so only a cluster's newest list counts.
+            let is_newest = clusters.insert(cluster);
+            for revocation in removals.revocations.iter().filter(|it| is_newest && it.at >= manifest.time) {
+                if let Err(error) = merged.revocations.add(revocation.clone()) {
+                    tracing::warn!(subject = %revocation.subject, %error, "a revocation of a newer backup is not applied");
+                }
+            }
+        }
+        forget_oldest(&mut merged)?;
+        Ok(LaterRemovals { erasures: erasures.into_values().collect(), writes: merged.replace(&stored) })
+    }
+
+    async fn removals(&self, manifest: &Manifest) -> Result<Removals, Error> {
+        self.rows_of(&manifest.meta).await?.read(Removals::read).await
+    }
+}
+
+/// Keeps as many records of erasures as their table holds.
+fn forget_oldest(removals: &mut Removals) -> Result<(), Error> {
+    let erasures = removals.erasures.values().map(|record| Erased::decode(record));
+    let mut erasures = erasures.collect::<Result<Vec<_>, _>>().map_err(Error::restore)?;
+    erasures.sort_by_key(|erased| erased.finished.unwrap_or(Timestamp(u64::MAX)));
+    for erased in erasures.iter().rev().skip(RecordTable::Erasures.records_max()) {
+        removals.erasures.remove(erased.user.as_str());
+    }
+    Ok(())
+}

@@ -1,0 +1,80 @@
+//! Sweeps the [orphans](roomkeeper_room::orphans) of deleted rooms. An owner searches its shard once for those that earlier owners and
+//! releases have left, and again after deletions.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use roomkeeper_consensus::next_shared_tick;
+use roomkeeper_room::{Command, RowsError, orphans};
+use roomkeeper_types::ShardCount;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep_until};
+
+use crate::shard::completion::Completion;
+use crate::shard::ownership::{Ownership, SubmitError};
+use crate::shard::traffic::Traffic;
+
+/// Time between two checks for deletions.
+const POLL: Duration = Duration::from_secs(1);
+const PAGE_BYTES: usize = 256 << 10;
+/// A search pauses this many times as long as it reads, for each shard. So all searches together use a tenth of one core at most.
+const PAUSE_FACTOR: u32 = 10;
+/// One stalled read must not hold up a search for long.
+const PAUSE_MAX: Duration = Duration::from_secs(10);
+
+#[derive(Debug, thiserror::Error)]
+enum Error {
+    #[error(transparent)]
+    Rows(#[from] RowsError),
+    #[error(transparent)]
+    Shard(#[from] SubmitError),
+}
+
+/// Works until the ownership ends.
+pub(crate) async fn run(ownership: Ownership, traffic: Arc<Traffic>, shards: ShardCount) {
+    let mut handled = None;
+    while while_owned(&ownership, sleep_until(next_shared_tick(POLL))).await.is_ok() {
+        let deletions = Some(traffic.deletions.load(Ordering::Acquire));
+        if deletions == handled || !ownership.has_format_4() {
+            continue;
+        }
+        match search(&ownership, shards).await {
+            Ok(()) => handled = deletions,
+            Err(_) if ownership.has_ended() => {}
+            Err(error) => {
+                tracing::warn!(shard = %ownership.shard(), %error, "cannot remove the timers of deleted rooms, will retry")
+            }
+        }
+    }
+}
+
+async fn search(ownership: &Ownership, shards: ShardCount) -> Result<(), Error> {
+    let mut next = Some(Vec::new());
+    while let Some(from) = next {
+        let store = ownership.store().clone();
+        let read = tokio::task::spawn_blocking(move || {
+            let began = Instant::now();
+            orphans::page(&store.view().uncached(), &from, PAGE_BYTES).map(|page| (page, began.elapsed()))
+        });
+        // Awaited in any case: a read that outlives its task would keep the store open.
+        let (page, took) = read.await.map_err(|stopped| RowsError::Io(stopped.into()))??;
+        if !page.orphans.is_empty() {
+            let (done, outcome) = oneshot::channel();
+            let done = Completion::new(move |result| drop(done.send(result)));
+            while_owned(ownership, ownership.submit(Command::Sweep(page.orphans), done)).await?;
+            outcome.await.unwrap_or(Err(SubmitError::NotProposed))?;
+        }
+        let pause = PAUSE_MAX.min(took * PAUSE_FACTOR * shards.get());
+        while_owned(ownership, tokio::time::sleep(pause)).await?;
+        next = page.next;
+    }
+    Ok(())
+}
+
+async fn while_owned(ownership: &Ownership, work: impl Future<Output = ()>) -> Result<(), SubmitError> {
+    tokio::select! {
+        () = ownership.lost() => Err(SubmitError::NotProposed),
+        () = work => Ok(()),
+    }
+}

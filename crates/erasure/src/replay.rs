@@ -1,0 +1,46 @@
+//! Repeats erasures in a restored shard that does not run yet, with the steps of a running erasure.
+
+use roomkeeper_export::removals::{Erased, erased_event};
+use roomkeeper_room::offline::OfflineShard;
+use roomkeeper_room::transfer::erasure_timer_id;
+use roomkeeper_room::{Command, Delete, Rows, RowsError};
+
+use crate::steps::{STEP_MAX, Step};
+use crate::survey::Survey;
+use crate::walk::{self, PAGE_BYTES, Position};
+
+/// Erases the users. No app runs here, so each gets its event from the outbox when the shard starts. Blocks.
+///
+/// # Errors
+/// The rows cannot be read or written.
+pub fn replay<R: Rows>(shard: &OfflineShard<'_, R>, erasures: &[Erased]) -> Result<(), RowsError> {
+    let delete = |room, life| shard.apply(Command::Delete(Delete { room, life: Some(life) }));
+    let mut survey = Survey::new(erasures.iter().map(|erased| erased.user.clone()).collect(), true);
+    let mut next = Some(Position::default());
+    while let Some(from) = next {
+        next = walk::page(shard.rows, from, PAGE_BYTES, &mut survey)?;
+        for ((life, room, index), work) in survey.take_work() {
+            let Erased { user, id, .. } = &erasures[index];
+            for step in work.steps(&room, life, user) {
+                match step {
+                    Step::Erase(erase) => shard.apply(Command::Erase(erase))?,
+                    Step::DeleteSession => delete(room.clone(), life)?,
+                    Step::TellApp { is_last: true } => {
+                        shard.add_timer(life, erasure_timer_id(*id), erased_event(user))?
+                    }
+                    Step::TellApp { is_last: false } => {}
+                }
+            }
+        }
+    }
+    for Erased { user, .. } in erasures {
+        let mut after = None;
+        loop {
+            let names = walk::private_rooms(shard.rows, user, after.as_ref(), STEP_MAX)?;
+            names.found.into_iter().try_for_each(|(room, life)| delete(room, life))?;
+            let Some(next) = names.next else { break };
+            after = Some(next);
+        }
+    }
+    Ok(())
+}

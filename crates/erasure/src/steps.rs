@@ -1,0 +1,89 @@
+//! Orders the steps that erase a user from one room.
+//!
+//! An owner may fail after any step, and the next one sees only the rows. So no step removes the last trace of the user while the room's
+//! app has yet to be told.
+
+use roomkeeper_room::Erase;
+use roomkeeper_types::{LifeId, MessageId, RoomName, UserId};
+
+use crate::survey::Work;
+
+/// Offsets, cursors and holds in one step, and private rooms in one read.
+pub(crate) const STEP_MAX: usize = 1_000;
+
+/// Each step is idempotent.
+#[derive(Debug)]
+pub(crate) enum Step {
+    Erase(Erase),
+    DeleteSession,
+    /// A room that spans several pages may get this more than once. Its last one counts.
+    TellApp {
+        is_last: bool,
+    },
+}
+
+impl Work {
+    pub(crate) fn steps(&self, room: &RoomName, life: LifeId, user: &UserId) -> Vec<Step> {
+        let last = self.last.unwrap_or_default();
+        // Items stay as a trace, unlike cursors and holds.
+        let removes_traces = !self.consumers.is_empty() || !self.holds.is_empty();
+        let tells_first = self.has_app && removes_traces && !last.needs_item && !last.is_session;
+        let mut steps = Vec::from_iter(tells_first.then_some(Step::TellApp { is_last: last.has_app }));
+        let longest = self.offsets.len().max(self.consumers.len()).max(self.holds.len());
+        let count = longest.div_ceil(STEP_MAX).max(usize::from(last.has_grant || last.needs_item));
+        steps.extend((0..count).map(|step| {
+            Step::Erase(Erase {
+                offsets: chunk(&self.offsets, step),
+                consumers: chunk(&self.consumers, step),
+                holds: chunk(&self.holds, step),
+                is_last: last.needs_item && step + 1 == count,
+                ..empty_step(room.clone(), life, user)
+            })
+        }));
+        steps.extend(last.is_session.then_some(Step::DeleteSession));
+        steps.extend((last.has_app && !tells_first).then_some(Step::TellApp { is_last: true }));
+        steps
+    }
+}
+
+/// A step that only revokes the user's grant.
+pub(crate) fn empty_step(room: RoomName, life: LifeId, user: &UserId) -> Erase {
+    Erase {
+        room,
+        life,
+        user: user.clone(),
+        offsets: Vec::new(),
+        consumers: Vec::new(),
+        holds: Vec::new(),
+        seed: MessageId::generate(),
+        is_last: false,
+    }
+}
+
+fn chunk<T: Clone>(all: &[T], step: usize) -> Vec<T> {
+    all.chunks(STEP_MAX).nth(step).unwrap_or_default().to_vec()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::survey::Findings;
+
+    #[test]
+    fn app_is_told_before_the_last_trace_of_the_user_is_removed() {
+        let steps = |last| {
+            let work =
+                Work { consumers: vec!["phone".parse().unwrap()], has_app: true, last, ..Work::default() };
+            work.steps(
+                &"app:a".parse().unwrap(),
+                LifeId::from_bytes([0; LifeId::LEN]),
+                &"ann".parse().unwrap(),
+            )
+        };
+        let cursor_only = Findings { has_app: true, ..Findings::default() };
+        assert!(matches!(steps(None)[..], [Step::TellApp { is_last: false }, Step::Erase(_)]));
+        assert!(matches!(steps(Some(cursor_only))[..], [Step::TellApp { is_last: true }, Step::Erase(_)]));
+        let author = Findings { needs_item: true, ..cursor_only };
+        assert!(matches!(steps(Some(author))[..], [Step::Erase(_), Step::TellApp { is_last: true }]));
+    }
+}

@@ -1,0 +1,276 @@
+//! Removes erased and redacted content from the records of an export, and adds the items that tell readers to drop their copies.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+
+use roomkeeper_room::hash::Digest;
+use roomkeeper_room::message_log::{IdState, KnownId};
+use roomkeeper_room::transfer::{Header, Record, erasure_timer_id};
+use roomkeeper_room::{Item, Payload};
+use roomkeeper_types::{
+    Actions, Attributes, Epoch, ItemKind, MessageId, Offset, RoomName, Timestamp, UserId, Via,
+};
+
+use super::{Erased, NameFinder, Probe, SESSION_ROW, erased_event};
+
+/// Most ids in a filter's memory, at about 60 bytes each.
+const IDS_MAX: usize = 4_000_000;
+/// A room with more users counts as knowing everybody.
+const USERS_MAX: usize = 100_000;
+
+/// Why an export cannot be imported. A retry does not help.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum FilterError {
+    /// The erasure deleted the whole room.
+    #[error("it is a private room or a session of {0}, who was erased")]
+    Erased(UserId),
+    /// The filter has reached its bound.
+    #[error("an import applies at most {IDS_MAX} redactions, and the room has more")]
+    TooManyRemovals,
+}
+
+/// What the export has of an erased user.
+#[derive(Default)]
+struct Traces {
+    /// Whether readers may have content of the user, unless the export has the `erasure` item.
+    has_content: bool,
+    has_item: bool,
+}
+
+/// Filters one export. Records must pass in their order.
+pub struct Filter {
+    header: Header,
+    /// Sorted by user.
+    erasures: Vec<Erased>,
+    names: NameFinder,
+    /// By index in `erasures`.
+    traces: BTreeMap<usize, Traces>,
+    /// The erased names under which a new user has written.
+    reused: HashSet<usize>,
+    /// The ids of the erasures that the room's app has not handled.
+    untold: HashSet<MessageId>,
+    users: HashSet<UserId>,
+    /// The targets of known redactions that the export lacks.
+    redactions: HashSet<MessageId>,
+    /// The items that lost their content here, if later records may refer to them, with their new digests.
+    emptied: HashMap<MessageId, Digest>,
+    /// The messages that need a `redaction` item.
+    unannounced: BTreeSet<MessageId>,
+    /// The export was made at this time or later.
+    newest: Timestamp,
+    next: Offset,
+}
+
+impl Filter {
+    /// A filter for an export of the room `original`.
+    ///
+    /// # Errors
+    /// [`FilterError::Erased`].
+    pub fn new(original: &RoomName, header: Header, mut erasures: Vec<Erased>) -> Result<Self, FilterError> {
+        // Nodes write the audit log, under names that a user could have too.
+        erasures.retain(|_| !original.is_audit());
+        let owns = |erased: &&Erased| original.user().is_some() && original.belongs_to(&erased.user);
+        if let Some(erased) = erasures.iter().find(owns).filter(|erased| erased.covers(header.created)) {
+            return Err(FilterError::Erased(erased.user.clone()));
+        }
+        erasures.sort_by(|a, b| a.user.cmp(&b.user));
+        Ok(Self {
+            names: NameFinder::new(erasures.iter().map(|erased| &erased.user)),
+            traces: BTreeMap::new(),
+            reused: HashSet::new(),
+            untold: erasures.iter().map(|erased| erased.id).collect(),
+            users: HashSet::new(),
+            redactions: HashSet::new(),
+            emptied: HashMap::new(),
+            unannounced: BTreeSet::new(),
+            newest: header.created,
+            next: header.first,
+            erasures,
+            header,
+        })
+    }
+
+    /// What to ask the original before the record passes.
+    #[must_use]
+    pub fn probe(&self, record: &Record) -> Option<Probe> {
+        match record {
+            Record::Message(item) if item.has_content() && !self.is_erased(item) => {
+                Some(Probe::Kept(item.id, Digest::of_redacted((&item.from, item.via)).0))
+            }
+            Record::Id(id, known) if self.is_trimmed(known) => Some(Probe::Trimmed(*id, known.digest.0)),
+            _ => None,
+        }
+    }
+
+    /// Learns that these items were redacted.
+    ///
+    /// # Errors
+    /// [`FilterError::TooManyRemovals`].
+    pub fn add_redactions(&mut self, ids: Vec<MessageId>) -> Result<(), FilterError> {
+        self.redactions.extend(ids);
+        if self.redactions.len().max(self.emptied.len()) > IDS_MAX {
+            Err(FilterError::TooManyRemovals)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Returns what is left of a record.
+    ///
+    /// # Errors
+    /// [`FilterError::Erased`].
+    pub fn pass(&mut self, mut record: Record) -> Result<Option<Record>, FilterError> {
+        let mut is_erased = false;
+        match &mut record {
+            Record::Message(item) => self.pass_item(item),
+            Record::Id(id, known) => self.pass_id(*id, known),
+            Record::Row { key, value } => self.pass_row(key, value)?,
+            Record::Hold(hold) => is_erased = self.meet(&hold.from, hold.time).is_some(),
+            Record::Cursor { user: Some(user), .. } => is_erased = self.meet(user, self.newest).is_some(),
+            Record::Grant { user, .. } => is_erased = self.meet_author(user),
+            Record::Author(Some(user)) => drop(self.meet_author(user)),
+            Record::Leaf(_)
+            | Record::Cursor { user: None, .. }
+            | Record::Author(None)
+            | Record::Sender(..)
+            | Record::Timer { .. } => {}
+        }
+        Ok((!is_erased).then_some(record))
+    }
+
+    /// The offset after the export's items so far.
+    #[must_use]
+    pub fn next_offset(&self) -> Offset {
+        self.next
+    }
+
+    /// Whether an erasure began after this filter was made, and may concern the records that have passed.
+    #[must_use]
+    pub fn has_missed(&self, original: &RoomName, erased: &Erased) -> bool {
+        let is_applied =
+            self.index_of(&erased.user).is_some_and(|index| self.erasures[index].id == erased.id);
+        let may_know_anybody =
+            self.header.app.is_some() || original.user().is_some() || self.users.len() == USERS_MAX;
+        !is_applied && !original.is_audit() && (may_know_anybody || self.users.contains(&erased.user))
+    }
+
+    /// The records that follow the export's: items for the readers of `room`, and events for its app.
+    pub fn announcements(
+        &self,
+        room: &RoomName,
+        now: Timestamp,
+        new_id: fn() -> MessageId,
+    ) -> impl Iterator<Item = Record> + Send {
+        let mut erasures = Vec::new();
+        let mut events = Vec::new();
+        // An item or an event would also remove what a new user of the name has written.
+        for (index, traces) in self.traces.iter().filter(|(index, _)| !self.reused.contains(index)) {
+            let Erased { user, id, .. } = &self.erasures[*index];
+            if traces.has_content && !traces.has_item {
+                erasures.push(Attributes::of_user(ItemKind::Erasure, user.clone(), Actions::NONE));
+            }
+            if self.header.app.is_some() && self.untold.contains(id) {
+                events.push(Record::Timer { id: erasure_timer_id(*id), at: now, event: erased_event(user) });
+            }
+        }
+        let redactions = self.unannounced.iter().map(|id| Attributes::of_target(ItemKind::Redaction, *id));
+        let items = redactions.chain(erasures).zip(self.next.get()..).map(move |(attributes, offset)| Item {
+            offset: Offset(offset),
+            // Staging lowers it to the owner's.
+            epoch: Epoch(u64::MAX),
+            id: new_id(),
+            from: room.into(),
+            time: now,
+            sent: None,
+            payload: Payload::with(&attributes, Payload::withheld()),
+            via: Via::Room,
+        });
+        items.map(Record::Message).chain(events)
+    }
+
+    fn pass_item(&mut self, item: &mut Item) {
+        self.next = self.next.next();
+        self.newest = self.newest.max(item.time);
+        self.untold.remove(&item.id);
+        let attributes = item.payload.attributes().unwrap_or_default();
+        if let Some(traces) = attributes.user.as_ref().and_then(|user| self.meet(user, item.time)) {
+            traces.has_item |= attributes.kind == ItemKind::Erasure;
+        }
+        if let (ItemKind::Redaction, Some(target)) = (attributes.kind, attributes.reference) {
+            self.redactions.remove(&target);
+        }
+        if item.via == Via::Client && matches!(attributes.kind, ItemKind::Message | ItemKind::Edit) {
+            match self.meet(&item.from, item.time) {
+                Some(traces) => *traces = Traces { has_content: true, has_item: false },
+                None => self.reused.extend(self.index_of(&item.from)),
+            }
+        }
+        let message = attributes.reference.filter(|_| attributes.kind == ItemKind::Edit).unwrap_or(item.id);
+        let is_announced = self.is_erased(item) || self.emptied.contains_key(&message);
+        let is_redacted = self.redactions.contains(&item.id) || self.redactions.contains(&message);
+        if !item.has_content() || !(is_announced || is_redacted) {
+            return;
+        }
+        if !is_announced {
+            self.unannounced.insert(message);
+        }
+        // Without an app, only the author edits a message, and no record repeats its id.
+        if is_redacted || self.header.app.is_some() {
+            self.emptied.insert(item.id, Digest::of_redacted((&item.from, item.via)));
+        }
+        item.payload = item.payload.without_content(true);
+    }
+
+    fn pass_id(&mut self, id: MessageId, known: &mut KnownId) {
+        self.untold.remove(&id);
+        if let Some(digest) = self.emptied.get(&id) {
+            *known = KnownId { digest: *digest, state: known.state, answer: None };
+        } else if self.is_trimmed(known) && self.redactions.contains(&id) {
+            *known = KnownId { digest: Digest::UNKNOWN, state: known.state, answer: None };
+            self.unannounced.insert(id);
+        }
+    }
+
+    fn pass_row(&mut self, key: &[u8], value: &[u8]) -> Result<(), FilterError> {
+        if let Some(creator) = self.header.creator.as_ref().filter(|_| key == SESSION_ROW)
+            && self.covering(creator, self.header.created).is_some()
+        {
+            return Err(FilterError::Erased(creator.clone()));
+        }
+        for index in self.names.find(key).into_iter().chain(self.names.find(value)) {
+            if self.erasures[index].covers(self.newest) {
+                self.traces.entry(index).or_default();
+            }
+        }
+        Ok(())
+    }
+
+    /// Notes that the room knew a user at this time. Returns the user's traces if an erasure covers that time.
+    fn meet(&mut self, user: &UserId, time: Timestamp) -> Option<&mut Traces> {
+        if self.users.len() < USERS_MAX && !self.users.contains(user) {
+            self.users.insert(user.clone());
+        }
+        let index = self.covering(user, time)?;
+        Some(self.traces.entry(index).or_default())
+    }
+
+    /// Notes a user who may have written trimmed messages. Returns whether the user was erased after the export.
+    fn meet_author(&mut self, user: &UserId) -> bool {
+        self.meet(user, self.newest).map(|traces| traces.has_content = true).is_some()
+    }
+
+    fn is_erased(&self, item: &Item) -> bool {
+        item.via == Via::Client && self.covering(&item.from, item.time).is_some()
+    }
+
+    fn is_trimmed(&self, known: &KnownId) -> bool {
+        matches!(known.state, IdState::Stored { offset, .. } if offset < self.header.first)
+    }
+
+    fn covering(&self, user: &UserId, time: Timestamp) -> Option<usize> {
+        self.index_of(user).filter(|index| self.erasures[*index].covers(time))
+    }
+
+    fn index_of(&self, user: &UserId) -> Option<usize> {
+        self.erasures.binary_search_by(|erased| erased.user.cmp(user)).ok()
+    }
+}

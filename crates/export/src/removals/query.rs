@@ -1,0 +1,133 @@
+//! Questions about an export's original, and their answers from the rows of its shard. Nodes exchange both as JSON.
+
+use roomkeeper_room::read::{self, RoomInfo};
+use roomkeeper_room::tombstones::{Removed, Tombstone, TombstoneId};
+use roomkeeper_room::{Rows, RowsError};
+use roomkeeper_types::{Access, Actions, ItemKind, LifeId, MessageId, Offset, RoomName, Timestamp, UserId};
+use serde::{Deserialize, Serialize};
+
+/// Most entries of a question or an answer.
+pub const PAGE_MAX: usize = 1_000;
+
+/// A question about the room that was created at this time. Its name is the address of the request.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Query {
+    /// The time in the export's header.
+    pub created: Timestamp,
+    /// The question.
+    pub question: Question,
+}
+
+/// What an import asks.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Question {
+    /// The redactions in the log, from this offset on.
+    Log(Offset),
+    /// Which of these items were redacted. A deleted room answers too.
+    Redacted(Vec<Probe>),
+    /// The grants after this user's.
+    Grants(Option<UserId>),
+    /// The latest grants of those of these users who have lost actions. A deleted room answers too.
+    Revoked(Vec<UserId>),
+}
+
+/// An item of the export. The digest of an id changes when its item is redacted, in every format.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Probe {
+    /// The export has its content. With the digest that a redaction would leave.
+    Kept(MessageId, [u8; 16]),
+    /// The export has only its id. With the exported digest.
+    Trimmed(MessageId, [u8; 16]),
+}
+
+/// The answer to any question. The fields of other questions are empty.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Answer {
+    /// The original's life, if it exists.
+    pub life: Option<LifeId>,
+    /// Whether it exists and has grants.
+    pub is_granted: bool,
+    /// How far the log was read.
+    pub log: Option<LogPage>,
+    /// The ids of redacted items.
+    pub redacted: Vec<MessageId>,
+    /// Grants, sorted as they were asked for.
+    pub grants: Vec<Grant>,
+}
+
+/// A read of the log's uncounted items, which include all removals.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct LogPage {
+    /// How many were read. Fewer than [`PAGE_MAX`] end the log.
+    pub count: usize,
+    /// Where to continue.
+    pub next: Offset,
+    /// How many the room has ever had.
+    pub uncounted: u64,
+}
+
+/// A user's grant.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Grant {
+    /// The user.
+    pub user: UserId,
+    /// None if it is revoked.
+    pub actions: Actions,
+    /// The first offset that the user may read.
+    pub since: Offset,
+}
+
+impl Query {
+    /// Answers from one view of the shard that holds the name `room`.
+    ///
+    /// # Errors
+    /// The rows could not be read.
+    pub fn answer(&self, rows: &impl Rows, room: &RoomName) -> Result<Answer, RowsError> {
+        let original = read::room(rows, room)?.filter(|room| room.created == self.created);
+        let life = original.as_ref().map(|room| room.life);
+        let is_granted = original.as_ref().is_some_and(|room| room.options.access == Access::Granted);
+        let tombstone = |removed| Tombstone::read(rows, TombstoneId::new(room, self.created, removed));
+        let mut answer = Answer { life, is_granted, ..Answer::default() };
+        match (&self.question, &original) {
+            (Question::Log(_) | Question::Grants(_), None) => {}
+            (Question::Log(from), Some(original)) => answer.read_log(rows, original, *from)?,
+            (Question::Grants(after), Some(original)) => {
+                for (user, grant) in read::grants(rows, original.life, after.as_ref(), PAGE_MAX)? {
+                    answer.grants.push(Grant { user, actions: grant.actions, since: grant.since });
+                }
+            }
+            (Question::Redacted(probes), _) => {
+                for probe @ (Probe::Kept(id, digest) | Probe::Trimmed(id, digest)) in probes {
+                    let current = life.map(|life| read::digest(rows, life, *id)).transpose()?.flatten();
+                    let has_digest = current.is_some_and(|current| current.0 == *digest);
+                    let is_redacted = match probe {
+                        Probe::Kept(..) => has_digest || tombstone(Removed::Content(*id))?.is_some(),
+                        Probe::Trimmed(..) => !has_digest && tombstone(Removed::Content(*id))?.is_some(),
+                    };
+                    answer.redacted.extend(is_redacted.then_some(*id));
+                }
+            }
+            (Question::Revoked(users), _) => {
+                for user in users {
+                    if let Some(Tombstone { actions, since, .. }) = tombstone(Removed::Grant(user))? {
+                        answer.grants.push(Grant { user: user.clone(), actions, since });
+                    }
+                }
+            }
+        }
+        Ok(answer)
+    }
+}
+
+impl Answer {
+    fn read_log(&mut self, rows: &impl Rows, room: &RoomInfo, from: Offset) -> Result<(), RowsError> {
+        let items = read::uncounted(rows, room, from, PAGE_MAX)?;
+        let next = items.get(PAGE_MAX - 1).map_or(room.next, |(offset, _)| offset.next());
+        self.log = Some(LogPage { count: items.len(), next, uncounted: room.uncounted });
+        let redactions = items.iter().filter(|(_, attributes)| attributes.kind == ItemKind::Redaction);
+        self.redacted = redactions.filter_map(|(_, attributes)| attributes.reference).collect();
+        Ok(())
+    }
+}

@@ -1,0 +1,82 @@
+//! What the filter of an import removes, and what it leaves.
+
+use roomkeeper_export::Part;
+use roomkeeper_export::removals::{Erased, Filter, FilterError, SESSION_ROW};
+use roomkeeper_room::hash::Digest;
+use roomkeeper_room::message_log::{IdState, KnownId};
+use roomkeeper_room::transfer::{Header, Record};
+use roomkeeper_room::{Item, Payload, PayloadKind};
+use roomkeeper_types::{Attributes, Epoch, ItemKind, MessageId, Offset, Timestamp, Via};
+
+use crate::shard::parse;
+use crate::{ROOM, VERSION_1};
+
+fn erased(user: &str) -> Erased {
+    Erased { user: user.parse().unwrap(), id: MessageId([99; 16]), finished: Some(Timestamp(10)) }
+}
+
+/// For a room of Ann, who was erased at the time 10.
+fn filter(has_app: bool) -> Filter {
+    let (_, Part::Header(header)) = parse(VERSION_1).unwrap().remove(0) else { panic!("no header") };
+    let header = Header {
+        created: Timestamp(0),
+        creator: "ann".parse().ok(),
+        first: Offset::FIRST,
+        app: header.app.filter(|_| has_app),
+        ..header
+    };
+    Filter::new(&ROOM.parse().unwrap(), header, vec![erased("ann")]).unwrap()
+}
+
+/// Passes an item whose id, offset and time are `number`. Returns whether it keeps its content.
+fn keeps(filter: &mut Filter, from: &str, number: u8, attributes: &Attributes) -> bool {
+    let item = Item {
+        offset: Offset(number.into()),
+        epoch: Epoch(1),
+        id: MessageId([number; 16]),
+        from: from.parse().unwrap(),
+        time: Timestamp(number.into()),
+        sent: None,
+        payload: Payload::with(attributes, Payload { kind: PayloadKind::Json, bytes: "1".into() }),
+        via: Via::Client,
+    };
+    matches!(filter.pass(Record::Message(item)), Ok(Some(Record::Message(item))) if item.has_content())
+}
+
+#[test]
+fn erased_message_takes_its_answer_and_the_edits_of_others_with_it() {
+    let mut filter = filter(true);
+    let id = MessageId([1; 16]);
+    assert!(!keeps(&mut filter, "ann", 1, &Attributes::default()));
+    assert!(!keeps(&mut filter, "bob", 2, &Attributes::of_target(ItemKind::Edit, id)));
+    assert!(keeps(&mut filter, "bob", 3, &Attributes::of_message(Some(id), false)));
+    let state = IdState::Stored { offset: Offset(1), epoch: Epoch(1) };
+    let known = KnownId { digest: Digest([1; 16]), state, answer: Some("1".into()) };
+    assert!(matches!(
+        filter.pass(Record::Id(id, known)),
+        Ok(Some(Record::Id(_, KnownId { answer: None, .. })))
+    ));
+    let session = Record::Row { key: SESSION_ROW.into(), value: "1".into() };
+    assert!(matches!(filter.pass(session), Err(FilterError::Erased(_))));
+}
+
+#[test]
+fn new_user_of_an_erased_name_loses_nothing() {
+    let mut filter = filter(true);
+    let cursor =
+        Record::Cursor { user: "ann".parse().ok(), consumer: "phone".parse().unwrap(), offset: Offset(1) };
+    assert!(!keeps(&mut filter, "ann", 10, &Attributes::default()));
+    assert_eq!(filter.pass(cursor.clone()), Ok(None));
+    assert!(keeps(&mut filter, "ann", 11, &Attributes::default()));
+    assert_eq!(filter.pass(cursor.clone()), Ok(Some(cursor)));
+    assert_eq!(filter.announcements(&ROOM.parse().unwrap(), Timestamp(20), || MessageId([0; 16])).count(), 0);
+}
+
+#[test]
+fn late_erasure_matters_only_if_the_room_knows_its_user() {
+    let mut filter = filter(false);
+    keeps(&mut filter, "ann", 1, &Attributes::default());
+    keeps(&mut filter, "bob", 2, &Attributes::default());
+    let has_missed = |user| filter.has_missed(&ROOM.parse().unwrap(), &erased(user));
+    assert_eq!(["ann", "bob", "kim"].map(has_missed), [false, true, false]);
+}

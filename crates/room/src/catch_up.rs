@@ -1,0 +1,109 @@
+//! Applies to a staged room what its original has removed while the import ran. This is part of the command that names the room, so no
+//! removal falls between the two.
+
+use roomkeeper_types::{Attributes, ItemKind, LifeId, Offset, UserId, Via};
+
+use crate::apply::{Applier, Stop};
+use crate::open::OpenRoom;
+use crate::overlay::{Run, Stamp};
+use crate::ran::derived_id;
+use crate::row::GrantRow;
+use crate::transfer::{CATCH_UP_MAX, CatchUp, Position};
+use crate::{Effect, Import, Rows, RowsError, TellId};
+
+/// Bytes of the replaced room's newest items that one command reads. Replicas agree on it: never change it.
+const TAIL_BYTES_MAX: usize = 16 << 20;
+
+impl<R: Rows> Applier<'_, R> {
+    /// Returns whether the staged room has all removals now. If not, it must be discarded.
+    pub(crate) fn catch_up(
+        &mut self,
+        stamp: Stamp,
+        import: &Import,
+        life: LifeId,
+        CatchUp { redactions, replaced, keeps_grants }: CatchUp,
+        effects: &mut Vec<Effect>,
+    ) -> Result<bool, Stop> {
+        let slot = self.enter(&import.room, import.placed)?;
+        let tail = match (self.overlay.open(slot), replaced) {
+            // The step is repeated.
+            (Some((present, _)), _) if present.life == life => return Ok(true),
+            (Some((present, run)), Some(seen)) if present.life == seen.life => {
+                present.changes_since(run, seen)?
+            }
+            (_, Some(_)) => None,
+            (_, None) => Some(Vec::new()),
+        };
+        let (staging, run) = self.staged(&import.room, life)?;
+        staging.check_leaves()?;
+        let Some(tail) = tail.filter(|_| redactions.len() <= CATCH_UP_MAX) else { return Ok(false) };
+        let room = &mut staging.room;
+        let end = room.row.next;
+        for change in
+            redactions.into_iter().map(|id| Attributes::of_target(ItemKind::Redaction, id)).chain(tail)
+        {
+            match (change.kind, change.reference, change.user.as_ref().zip(replaced)) {
+                (ItemKind::Erasure, ..) => return Ok(false),
+                (ItemKind::Redaction, Some(target), _) if room.log.id(run.rows, target)?.is_some() => {
+                    room.redact(run, target)?;
+                    room.redact_trimmed(run, target)?;
+                    let id = derived_id(&target.0, life, TellId { at: room.row.next, place: 0 });
+                    // Nobody subscribes to this life yet, so the item's effect is not needed.
+                    room.append_empty(run, (&UserId::from(&import.room), Via::Room), (id, &change), stamp)?;
+                    effects.extend(room.redacted(1));
+                }
+                (ItemKind::Grant | ItemKind::Revocation, _, Some((user, seen)))
+                    if keeps_grants && room.is_granted() =>
+                {
+                    let current = run.grant(seen.life, user)?.filter(|_| change.kind == ItemKind::Grant);
+                    room.copy_grant(run, user, current, end)?;
+                }
+                _ => {}
+            }
+        }
+        staging.save(run);
+        Ok(true)
+    }
+}
+
+impl OpenRoom {
+    /// The attributes of the uncounted items after a position. `None`: some are trimmed, or there is too much to read.
+    fn changes_since<R: Rows>(
+        &self,
+        run: &Run<'_, R>,
+        seen: Position,
+    ) -> Result<Option<Vec<Attributes>>, RowsError> {
+        let expected = self.row.tallies.uncounted.saturating_sub(seen.uncounted);
+        let mut changes = Vec::new();
+        let mut bytes = 0;
+        for offset in (seen.next.max(self.row.first).get()..self.row.next.get()).take(CATCH_UP_MAX) {
+            if changes.len() as u64 == expected || bytes > TAIL_BYTES_MAX {
+                break;
+            }
+            let payload = self.log.item(run.rows, Offset(offset))?.payload;
+            bytes += payload.bytes.len();
+            changes.extend(payload.attributes().filter(|it| !it.is_counted()).map(|it| *it));
+        }
+        Ok((changes.len() as u64 == expected).then_some(changes))
+    }
+
+    /// Gives a user the grant that it has in the replaced room. A new one that hides any history hides all items below `end`.
+    fn copy_grant<R: Rows>(
+        &mut self,
+        run: &mut Run<'_, R>,
+        user: &UserId,
+        current: Option<GrantRow>,
+        end: Offset,
+    ) -> Result<(), RowsError> {
+        let staged = run.grant(self.life, user)?;
+        if let Some(staged) = staged {
+            self.remove_grant(run, user, staged)?;
+        }
+        if let Some(GrantRow { actions, since, .. }) = current {
+            let since =
+                if since == Offset::FIRST { since } else { staged.map_or(end, |staged| staged.since) };
+            self.add_grant(run, user, actions, since);
+        }
+        Ok(())
+    }
+}

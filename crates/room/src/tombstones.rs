@@ -1,0 +1,136 @@
+//! Tombstones record a room's redactions and revocations for a year, so that restoring the room does not undo them. From format 4 on.
+//!
+//! They outlast retention, restores and the room itself. So a key is a hash that names no room, user or message.
+//!
+//! ```text
+//! version u8 = 1 │ expires u64 │ actions u8 │ since u64       a redaction has no actions
+//! ```
+
+use bytes::BufMut;
+use roomkeeper_types::{Actions, MessageId, Offset, RoomName, Timestamp, UserId};
+
+use crate::open::OpenRoom;
+use crate::overlay::Run;
+use crate::retention::after;
+use crate::row::{V1, read_v1};
+use crate::wire::WriteExt;
+use crate::{Due, DueKind, Rows, RowsError, keys};
+
+/// How long a tombstone is kept: 365 days. Replicas agree on it: never change it.
+pub const TOMBSTONE_MS: u64 = 365 * 24 * 60 * 60 * 1000;
+
+/// What was removed.
+#[derive(Debug, Clone, Copy)]
+pub enum Removed<'a> {
+    /// The content of this message.
+    Content(MessageId),
+    /// Some or all actions of this user's grant.
+    Grant(&'a UserId),
+}
+
+/// Names a tombstone within its shard.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct TombstoneId(pub [u8; 16]);
+
+impl TombstoneId {
+    /// A room keeps its name and the time of its creation across restores, unlike its life.
+    #[must_use]
+    pub fn new(room: &RoomName, created: Timestamp, removed: Removed<'_>) -> Self {
+        let mut input = Vec::new();
+        input.put_name(room.as_str());
+        input.put_time(created);
+        let (tag, subject) = match &removed {
+            Removed::Content(id) => (1, &id.0[..]),
+            Removed::Grant(user) => (2, user.as_str().as_bytes()),
+        };
+        input.put_u8(tag);
+        input.put_slice(subject);
+        let mut id = [0; 16];
+        id.copy_from_slice(&blake3::hash(&input).as_bytes()[..16]);
+        Self(id)
+    }
+}
+
+/// The record of one removal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Tombstone {
+    expires: Timestamp,
+    /// The grant's latest actions.
+    pub actions: Actions,
+    /// The first offset that they apply to.
+    pub since: Offset,
+}
+
+impl Tombstone {
+    /// The tombstone with this id.
+    ///
+    /// # Errors
+    /// The rows could not be read.
+    pub fn read<R: Rows>(rows: &R, id: TombstoneId) -> Result<Option<Self>, RowsError> {
+        let key = keys::tombstone(id);
+        rows.get(&key)?.map(|value| Self::decode(&key, &value)).transpose()
+    }
+
+    fn decode(key: &[u8], value: &[u8]) -> Result<Self, RowsError> {
+        read_v1(key, value, |row| {
+            Ok(Self { expires: row.time()?, actions: row.actions()?, since: row.offset()? })
+        })
+    }
+}
+
+impl OpenRoom {
+    pub(crate) fn record_redaction<R: Rows>(&self, run: &mut Run<'_, R>, target: MessageId, now: Timestamp) {
+        let id = TombstoneId::new(&self.row.name, self.row.created, Removed::Content(target));
+        self.put_tombstone(run, id, Actions::NONE, Offset::FIRST, now);
+    }
+
+    /// Records a grant that has just changed, if it has lost one of the `former` actions now or has lost any before.
+    pub(crate) fn record_grant<R: Rows>(
+        &self,
+        run: &mut Run<'_, R>,
+        user: &UserId,
+        former: Actions,
+        now: Timestamp,
+    ) -> Result<(), RowsError> {
+        if !run.has_format_4 {
+            return Ok(());
+        }
+        let id = TombstoneId::new(&self.row.name, self.row.created, Removed::Grant(user));
+        let grant = run.grant(self.life, user)?;
+        let actions = grant.map_or(Actions::NONE, |grant| grant.actions);
+        if former.iter().any(|action| !actions.has(action)) || run.get(&keys::tombstone(id))?.is_some() {
+            self.put_tombstone(run, id, actions, grant.map_or(Offset::FIRST, |grant| grant.since), now);
+        }
+        Ok(())
+    }
+
+    fn put_tombstone<R: Rows>(
+        &self,
+        run: &mut Run<'_, R>,
+        id: TombstoneId,
+        actions: Actions,
+        since: Offset,
+        now: Timestamp,
+    ) {
+        let expires = after(now, TOMBSTONE_MS);
+        let mut value = vec![V1];
+        value.put_time(expires);
+        value.put_u8(actions.bits());
+        value.put_u64(since.get());
+        run.put(keys::tombstone(id), value.into());
+        run.put_due(Due { time: expires, life: self.life, what: DueKind::Tombstone(id) });
+    }
+}
+
+impl<R: Rows> Run<'_, R> {
+    /// Deletes a tombstone, unless a later change has renewed it.
+    pub(crate) fn expire_tombstone(&mut self, id: TombstoneId, now: Timestamp) -> Result<(), RowsError> {
+        let key = keys::tombstone(id);
+        if let Some(value) = self.get(&key)?
+            && Tombstone::decode(&key, &value)?.expires <= now
+        {
+            self.delete(key);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,276 @@
+//! Asks an export's original what it has [removed](roomkeeper_export::removals) since, on behalf of an import.
+//!
+//! The import reads the original's log before the first record and again after the last one. If it replaces the original, its last
+//! step applies the rest of that log.
+
+use std::collections::BTreeMap;
+
+use roomkeeper_export::removals::{Answer, Erased, Filter, FilterError, Grant, PAGE_MAX, Query, Question};
+use roomkeeper_protocol::{Error, ErrorCode};
+use roomkeeper_room::GRANTS_MAX;
+use roomkeeper_room::transfer::{CATCH_UP_MAX, CatchUp, Header, Position, Record};
+use roomkeeper_types::{Access, MessageId, Offset, RoomName, Timestamp, UserId};
+use serde::Deserialize;
+use tokio::time::Instant;
+
+use crate::call::{Call, Deadline};
+use crate::import::Import;
+use crate::local::LocalRoom;
+
+/// The grants that an imported room gets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum GrantSource {
+    /// The original's. If it is deleted, the export's without those that it revoked.
+    Current,
+    /// The export's.
+    Saved,
+}
+
+/// A name under which the original exists or existed.
+struct Original {
+    name: RoomName,
+    /// How far its log is read. `None`: it does not exist.
+    seen: Option<Position>,
+    is_granted: bool,
+}
+
+/// A record, and the line of the export that it is from.
+pub(crate) type Numbered = (usize, Record);
+
+/// The removals of one import.
+pub(crate) struct Removals<'a> {
+    import: &'a Import,
+    /// The name in the export's header.
+    exported: RoomName,
+    created: Timestamp,
+    /// The replaced room first, which may be an earlier copy of the exported one.
+    originals: Vec<Original>,
+    filter: Filter,
+    keeps_grants: bool,
+    /// The export's grants with their lines, held back if `keeps_grants`.
+    saved: BTreeMap<UserId, (usize, Grant)>,
+    /// False if an original's owner runs a release that cannot be asked.
+    pub(crate) is_complete: bool,
+}
+
+impl<'a> Removals<'a> {
+    pub(crate) async fn open(import: &'a Import, exported: RoomName, header: &Header) -> Result<Self, Error> {
+        let takes_place = import.replace || import.room == exported;
+        let wants_current = import.grants.map_or(takes_place, |grants| grants == GrantSource::Current);
+        let copy = (import.replace && import.room != exported).then(|| import.room.clone());
+        let mut removals = Self {
+            import,
+            exported: exported.clone(),
+            created: header.created,
+            originals: Vec::new(),
+            filter: Filter::new(&exported, header.clone(), erasures(import)?).map_err(refusal)?,
+            keeps_grants: wants_current && header.options.access == Access::Granted,
+            saved: BTreeMap::new(),
+            is_complete: true,
+        };
+        for name in copy.into_iter().chain([exported]) {
+            match removals.find(name).await {
+                Ok(original) => removals.originals.push(original),
+                Err(error) if error.code == ErrorCode::BadRequest && !import.rooms.host.has_format_4() => {
+                    removals.is_complete = false
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(removals)
+    }
+
+    /// Reads the redactions in a room's log. Those of format 3 have no tombstones.
+    async fn find(&mut self, name: RoomName) -> Result<Original, Error> {
+        let mut seen = None::<Position>;
+        loop {
+            let answer = self.ask(&name, Question::Log(seen.map_or(Offset::FIRST, |seen| seen.next))).await?;
+            if seen.is_some_and(|seen| Some(seen.life) != answer.life) {
+                return Err(overtaken());
+            }
+            seen = position(&answer);
+            self.filter.add_redactions(answer.redacted).map_err(refusal)?;
+            if answer.log.is_none_or(|log| log.count < PAGE_MAX) {
+                return Ok(Original { name, seen, is_granted: answer.is_granted });
+            }
+        }
+    }
+
+    /// Returns what is left of at most [`PAGE_MAX`] records.
+    pub(crate) async fn filter(&mut self, records: Vec<Numbered>) -> Result<Vec<Numbered>, Error> {
+        let probes: Vec<_> = records.iter().filter_map(|(_, record)| self.filter.probe(record)).collect();
+        let mut redacted = Vec::new();
+        if !probes.is_empty() {
+            for original in &self.originals {
+                redacted.extend(self.ask_again(original, Question::Redacted(probes.clone())).await?.redacted);
+            }
+        }
+        self.filter.add_redactions(redacted).map_err(refusal)?;
+        let mut left = Vec::new();
+        for (line, record) in records {
+            match self.filter.pass(record).map_err(refusal)? {
+                Some(Record::Grant { user, actions, since }) if self.keeps_grants && !actions.is_empty() => {
+                    if self.saved.insert(user.clone(), (line, Grant { user, actions, since })).is_some() {
+                        return Err(Error::bad_request(format!("line {line}: the user has a grant already")));
+                    }
+                    if self.saved.len() > GRANTS_MAX as usize {
+                        return Err(Error::bad_request(format!("line {line}: the room has too many grants")));
+                    }
+                }
+                Some(Record::Author(_) | Record::Sender(..)) if !self.import.rooms.host.has_format_4() => {}
+                record => left.extend(record.map(|record| (line, record))),
+            }
+        }
+        Ok(left)
+    }
+
+    /// The items and events that follow the export's records.
+    pub(crate) fn announcements(&self) -> Box<dyn Iterator<Item = Numbered> + Send + '_> {
+        let now = self.import.rooms.host.clock().now();
+        Box::new(
+            self.filter.announcements(&self.import.room, now, MessageId::generate).map(|record| (0, record)),
+        )
+    }
+
+    /// Reads what the originals have added to their logs. Call it before [`Removals::grants`], so that no change falls between them.
+    pub(crate) async fn catch_up(&self) -> Result<CatchUp, Error> {
+        let mut catch_up = CatchUp { redactions: Vec::new(), replaced: None, keeps_grants: false };
+        for original in &self.originals {
+            let Some(mut seen) = original.seen else { continue };
+            let mut expected = seen.uncounted;
+            let mut count = PAGE_MAX;
+            while count == PAGE_MAX && catch_up.redactions.len() <= CATCH_UP_MAX {
+                let answer = self.ask_again(original, Question::Log(seen.next)).await?;
+                seen = position(&answer).ok_or_else(overtaken)?;
+                count = answer.log.map_or(0, |log| log.count);
+                expected += count as u64;
+                catch_up.redactions.extend(answer.redacted);
+            }
+            // Retention may have trimmed a removal before it was read.
+            if seen.uncounted != expected || catch_up.redactions.len() > CATCH_UP_MAX {
+                return Err(overtaken());
+            }
+            if original.name == self.import.room {
+                catch_up.replaced = Some(seen);
+                catch_up.keeps_grants = self.keeps_grants;
+            }
+        }
+        Ok(catch_up)
+    }
+
+    /// The grants that take the place of those that [`Removals::filter`] has held back.
+    pub(crate) async fn grants(&self) -> Result<Vec<Numbered>, Error> {
+        let mut grants = match self.originals.iter().position(|original| original.is_granted) {
+            _ if !self.keeps_grants => return Ok(Vec::new()),
+            Some(index) => self.current_grants(&self.originals[index]).await?,
+            None => self.saved.clone(),
+        };
+        let users: Vec<_> = grants.keys().cloned().collect();
+        let mut has_current = false;
+        for original in &self.originals {
+            // The current grants include their room's revocations.
+            if original.is_granted && !std::mem::replace(&mut has_current, true) {
+                continue;
+            }
+            for users in users.chunks(PAGE_MAX) {
+                for latest in self.ask_again(original, Question::Revoked(users.to_vec())).await?.grants {
+                    grants.entry(latest.user).and_modify(|(_, grant)| {
+                        grant.actions =
+                            grant.actions.iter().filter(|action| latest.actions.has(*action)).collect();
+                        grant.since = grant.since.max(latest.since.min(self.filter.next_offset()));
+                    });
+                }
+            }
+        }
+        // A running erasure may not have reached the original yet.
+        for erased in erasures(self.import)?.iter().filter(|erased| erased.finished.is_none()) {
+            grants.remove(&erased.user);
+        }
+        let grants = grants.into_values().filter(|(_, grant)| !grant.actions.is_empty());
+        Ok(grants
+            .map(|(line, Grant { user, actions, since })| (line, Record::Grant { user, actions, since }))
+            .collect())
+    }
+
+    async fn current_grants(&self, original: &Original) -> Result<BTreeMap<UserId, (usize, Grant)>, Error> {
+        let end = self.filter.next_offset();
+        let mut grants = BTreeMap::new();
+        let mut after = None;
+        loop {
+            let page = self.ask_again(original, Question::Grants(after)).await?.grants;
+            after = page.get(PAGE_MAX - 1).map(|last| last.user.clone());
+            for mut grant in page {
+                // After an earlier restore, the original's offsets may name other messages. So a grant that hides any history shows
+                // no more than the export's grant did.
+                if grant.since > Offset::FIRST {
+                    grant.since = self
+                        .saved
+                        .get(&grant.user)
+                        .map_or(end, |(_, saved)| saved.since.max(grant.since).min(end));
+                }
+                grants.insert(grant.user.clone(), (0, grant));
+            }
+            if after.is_none() {
+                return Ok(grants);
+            }
+        }
+    }
+
+    /// Refuses if an erasure has begun that concerns the staged room. One that begins later waits for commands in flight, and so
+    /// finds the room.
+    pub(crate) fn check_erasures(&self) -> Result<(), Error> {
+        let has_missed =
+            erasures(self.import)?.iter().any(|erased| self.filter.has_missed(&self.exported, erased));
+        if has_missed { Err(overtaken()) } else { Ok(()) }
+    }
+
+    /// Asks an original, which must not have been deleted or replaced since it was found.
+    async fn ask_again(&self, original: &Original, question: Question) -> Result<Answer, Error> {
+        let answer = self.ask(&original.name, question).await?;
+        let life = original.seen.map(|seen| seen.life);
+        if life.is_none() || answer.life == life { Ok(answer) } else { Err(overtaken()) }
+    }
+
+    async fn ask(&self, name: &RoomName, question: Question) -> Result<Answer, Error> {
+        let Import { rooms, identity, .. } = self.import;
+        let query = &Query { created: self.created, question };
+        let deadline = Deadline::of_command(&rooms.config(), Instant::now());
+        let call = Call { is_repeatable: true, ..Call::new(name, deadline) };
+        let local = |room: LocalRoom, _| async move { room.answer_import(query.clone()).await.map(Ok) };
+        let remote = |owner, _| async move {
+            match serde_json::to_vec(query) {
+                Ok(body) => {
+                    rooms.peers.import_step(&owner, (name, identity), body.into(), deadline.reply).await
+                }
+                Err(error) => Ok(Err(Error::new(ErrorCode::Internal, error.to_string()))),
+            }
+        };
+        rooms.call(call, local, remote).await.map_err(|error| crate::Failure::from(error).error).flatten()
+    }
+}
+
+fn position(answer: &Answer) -> Option<Position> {
+    answer.life.zip(answer.log).map(|(life, log)| Position { life, next: log.next, uncounted: log.uncounted })
+}
+
+fn erasures(import: &Import) -> Result<Vec<Erased>, Error> {
+    let unreadable =
+        |why| Error::new(ErrorCode::Internal, format!("the record of an erasure is unreadable: {why}"));
+    import.rooms.host.erasures().iter().map(|record| Erased::decode(record).map_err(unreadable)).collect()
+}
+
+fn refusal(error: FilterError) -> Error {
+    let code = match error {
+        FilterError::Erased(_) => ErrorCode::Gone,
+        FilterError::TooManyRemovals => ErrorCode::TooLarge,
+    };
+    Error::new(code, error.to_string())
+}
+
+pub(crate) fn overtaken() -> Error {
+    Error::new(
+        ErrorCode::Conflict,
+        "nothing was imported, because that might undo a removal that was made meanwhile: run it again",
+    )
+}
