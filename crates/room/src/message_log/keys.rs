@@ -78,7 +78,7 @@ mod tests {
         ) {
             prop_assert_eq!(message(a.0, a.1).cmp(&message(b.0, b.1)), (a.0, a.1).cmp(&(b.0, b.1)));
             prop_assert_eq!(id(a.0, a.2).cmp(&id(b.0, b.2)), (a.0, a.2).cmp(&(b.0, b.2)));
-            for (table, key) in [(Table::Message.byte(), message(b.0, b.1).to_vec()), (Table::Id.byte(), id(b.0, b.2).to_vec())] {
+            for (table, key) in [(Table::Message, message(b.0, b.1).to_vec()), (Table::Id, id(b.0, b.2).to_vec())] {
                 let (from, to) = life_range(table, a.0);
                 prop_assert_eq!(from <= key && key < to, a.0 == b.0);
             }

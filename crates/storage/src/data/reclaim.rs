@@ -129,7 +129,9 @@ impl<'db> Survey<'db> {
             survey.count_tombstones(table);
         }
         let mut large = BULK_TABLES.to_vec();
-        large.retain(|&table| survey.measure(&[table], &[table + 1]) >= urgency.garbage_bytes_min());
+        large.retain(|&table| {
+            survey.measure(&table.range().start, &table.range().end) >= urgency.garbage_bytes_min()
+        });
         visit_dead_ranges(&rows, &large, |range| {
             survey.count_dead(&range);
             !db.scrubber.is_cancelled()
