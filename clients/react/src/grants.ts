@@ -45,7 +45,7 @@ const NO_GRANTS: Loaded = { status: "loading", grants: [], hasMore: false };
 /** Joins a granted room and returns who may use it. The list is loaded again after each change. */
 export function useGrants(name: string): Grants {
   const room = useClient()?.room(name);
-  const { status, error, accessChanges } = useReadable(room, undefined) ?? {};
+  const { status, error, accessChanges, restored } = useReadable(room, undefined) ?? {};
   // The list is outdated when this changes.
   const changedAt = accessChanges?.at(-1)?.offset;
   const [pages, setPages] = useState(1);
@@ -68,7 +68,7 @@ export function useGrants(name: string): Grants {
       isOver = true;
       clearTimeout(timer);
     };
-  }, [room, status, changedAt, pages]);
+  }, [room, status, changedAt, restored, pages]);
 
   const loadMore = useCallback(() => setPages((count) => count + 1), []);
   return useMemo(() => {

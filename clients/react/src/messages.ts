@@ -20,7 +20,7 @@ export interface Messages<T> extends RoomSnapshot<T> {
   readonly loadOlder: Room<T>["loadOlder"];
   /** Marks everything in the list as read, for all devices of this user. */
   readonly markRead: Room<T>["markRead"];
-  /** Starts over after `deleted` or `failed`. */
+  /** Joins again after `deleted` or `failed`. It never brings back a deleted room. */
   readonly rejoin: Room<T>["rejoin"];
 }
 

@@ -196,11 +196,13 @@ export class Account {
     return entries.map(([key]) => key).filter((key) => /^[mr]\//.test(key) && isOwn(key.slice(2)));
   }
 
-  /** The name and life of each of the user's rooms, from the entries of `r/`. */
+  /** The name and life of each room that the user has a copy of, from the entries of `r/`. */
   lives(entries: readonly Entry[]): (readonly [room: string, life: string | undefined])[] {
     const own = JSON.stringify(this.writer ?? "");
     const metas = new Map(entries as readonly (readonly [string, { life?: string } | null])[]);
-    return this.cached(entries).map((key) => [key.slice(key.startsWith(own, 2) ? 2 + own.length : 2), metas.get(key)?.life]);
+    return this.cached(entries)
+      .filter((key) => metas.get(key)?.life !== undefined)
+      .map((key) => [key.slice(key.startsWith(own, 2) ? 2 + own.length : 2), metas.get(key)?.life]);
   }
 
   /** Returns the changes that delete the user's data, and keep that of other users. */

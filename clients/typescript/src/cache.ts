@@ -1,19 +1,37 @@
 /** This device's copy of a room, for the current user. */
 import type { Account } from "./account.js";
+import type { Expiry } from "./expiry.js";
 import { type Row, redactedIds, scrub } from "./rows.js";
 import type { Entry } from "./types.js";
 import type { Vault } from "./vault.js";
+import type { Life } from "./wire.js";
 
 /** Number of items that stay on the device per room, the newest ones. */
 export const KEPT = 1_000;
 
+/** Prefix of the keys of all {@link Meta}s. */
+export const METAS = "r/";
+
 /** Stored state of a room, apart from its items. */
 export interface Meta {
-  life?: string | undefined;
-  user?: string | undefined;
+  /** Missing if the device knows only that the room has existed. */
+  readonly life?: string | undefined;
+  /** The server's description of that life. */
+  readonly current?: Life | undefined;
+  readonly user?: string | undefined;
   /** Offset of the last message marked as read. */
-  read: number;
+  readonly read: number;
+  /** Whether the room is known to need no grants. */
+  readonly isOpen?: boolean;
+  /** The start of the user's grant. */
+  readonly since?: number | undefined;
+  readonly retainMs?: number | undefined;
+  /** Set once a life has ended on this device. Rows that name no life may be left from it. */
+  readonly isReplaced?: true;
 }
+
+/** What remains of a room that was deleted, or that the user has lost. */
+export const ENDED: Meta = { read: 0, isReplaced: true };
 
 export interface Cached {
   readonly meta: Meta | undefined;
@@ -26,24 +44,36 @@ export interface Cached {
 export class RoomCache {
   /** Ids for the scrub that is waiting for the disk, and the rows it concerns. */
   #due: { readonly prefix: string; readonly ids: Set<string> } | undefined;
+  #forgetting: Promise<void> | undefined;
 
   constructor(
     private readonly name: string,
     private readonly account: Account,
     private readonly vault: Vault,
+    private readonly expiry: Expiry,
   ) {}
 
   get metaKey(): string {
-    return `r/${this.account.keyOf(this.name)}`;
+    return METAS + this.account.keyOf(this.name);
   }
 
   /** Reads the room, and finishes deletions that a crash has interrupted. Returns `undefined` if the disk fails. */
   async load(): Promise<Cached | undefined> {
     const prefix = this.#prefix;
-    const metas = await this.vault.read(this.metaKey, `${this.metaKey}\0`);
+    const { metaKey } = this;
+    await this.#forgetting;
+    const metas = await this.vault.list(metaKey, `${metaKey}\0`);
     const entries = metas && (await this.vault.list(prefix));
     if (!metas || !entries) return undefined;
-    const all = rowsOf(entries).sort((a, b) => a.offset - b.offset);
+    const meta = (metas[0]?.[1] ?? undefined) as Meta | undefined;
+    const foreign = rowsOf(entries).filter((row) => !belongsTo(row, meta));
+    if (foreign.length > 0) {
+      void this.vault.write(foreign.map(({ offset }) => [keyOf(prefix, offset), undefined]));
+      this.vault.compact();
+    }
+    const all = rowsOf(entries)
+      .filter((row) => belongsTo(row, meta))
+      .sort((a, b) => a.offset - b.offset);
     const oldest = (all.findLast((row) => !row.acked)?.offset ?? 0) - KEPT;
     const ids = redactedIds(all);
     if (prefix === this.#prefix) {
@@ -53,21 +83,22 @@ export class RoomCache {
     const rows = all.filter((row) => row.offset > oldest).map((row) => scrub(row, ids));
     const delivered = rows.filter((row) => !row.acked);
     const isComplete = delivered.every((row, at) => row.offset === delivered[0]!.offset + at && (hasContent(row) || row.whole));
-    return { meta: metas[0]?.[1] as Meta | undefined, rows, isComplete };
+    return { meta, rows, isComplete };
   }
 
   /** Reads the last `limit` delivered rows from `first` to `last`, both inclusive. */
-  async page(first: number, last: number, limit: number): Promise<Row[]> {
+  async page(first: number, last: number, limit: number, meta: Meta): Promise<Row[]> {
     const entries = await this.vault.read(keyOf(this.#prefix, first), keyOf(this.#prefix, last + 1), limit);
-    return rowsOf(entries ?? []).filter((row) => !row.acked);
+    return rowsOf(entries ?? []).filter((row) => !row.acked && belongsTo(row, meta));
   }
 
   /** Entries that save rows of a log that ends at `last`. Each one also deletes the row `KEPT` offsets earlier. */
-  entries(rows: readonly Row[], last: number): Entry[] {
+  entries(rows: readonly Row[], last: number, { life, retainMs }: Meta): Entry[] {
+    if (rows[0]) this.expiry.sweepLater(this.metaKey, rows[0].time, retainMs);
     const prefix = this.#prefix;
     return rows.flatMap((row): Entry[] => {
       if (row.offset <= last - KEPT) return [];
-      const entry: Entry = [keyOf(prefix, row.offset), hasContent(row) ? row : { ...row, whole: true }];
+      const entry: Entry = [keyOf(prefix, row.offset), { ...row, life, ...(!hasContent(row) && { whole: true }) }];
       return row.offset > KEPT ? [entry, [keyOf(prefix, row.offset - KEPT), undefined]] : [entry];
     });
   }
@@ -96,18 +127,44 @@ export class RoomCache {
   /** Deletes the rows before an offset. */
   forget(before = Number.MAX_SAFE_INTEGER): Promise<void> {
     const end = keyOf(this.#prefix, before);
-    return this.vault.rewrite((entries) => entries.filter(([key]) => key < end).map(([key]) => [key, undefined]), this.#prefix);
+    this.#forgetting = this.vault.rewrite((entries) => entries.filter(([key]) => key < end).map(([key]) => [key, undefined]), this.#prefix);
+    return this.#forgetting;
   }
 
-  /** Deletes everything. */
-  async clear(): Promise<void> {
-    await Promise.all([this.vault.write([[this.metaKey, undefined]]), this.forget()]);
+  /** Gives the rows that `former` shares with its continuation to that life, and deletes its other rows. */
+  restore(former: Meta, life: string, from: number): Promise<void> {
+    const prefix = this.#prefix;
+    const move = (row: Row): Entry => [
+      keyOf(prefix, row.offset),
+      row.offset < from && belongsTo(row, former) ? { ...row, life } : undefined,
+    ];
+    return this.vault.rewrite(
+      (entries) =>
+        rowsOf(entries)
+          .filter((row) => row.life !== life)
+          .map(move),
+      prefix,
+    );
   }
 
-  /** Room names contain no slash. */
+  /** Deletes everything, except for the fact that the room has existed. */
+  async end(): Promise<void> {
+    await Promise.all([this.vault.write([[this.metaKey, { ...ENDED, user: this.account.writer }]]), this.forget()]);
+  }
+
   get #prefix(): string {
-    return `m/${this.account.keyOf(this.name)}/`;
+    return rowsPrefix(this.metaKey);
   }
+}
+
+/** Room names contain no slash. */
+export function rowsPrefix(metaKey: string): string {
+  return `m/${metaKey.slice(METAS.length)}/`;
+}
+
+function belongsTo(row: Row, meta: Meta | undefined): boolean {
+  if (row.life !== undefined) return row.life === meta?.life;
+  return meta?.life !== undefined && !meta.isReplaced;
 }
 
 /** Padded offsets sort like numbers. */

@@ -1,15 +1,18 @@
 import { Account } from "./account.js";
 import { RoomCache } from "./cache.js";
+import { ClosedRooms } from "./closed.js";
 import { Connection } from "./connection.js";
 import { Delivery } from "./delivery.js";
 import { RoomkeeperError } from "./errors.js";
+import { Expiry } from "./expiry.js";
 import { indexedDbStorage } from "./indexeddb.js";
+import { KnownRooms } from "./known.js";
 import { GrantedList, listRooms } from "./listing.js";
 import { memoryStorage } from "./memory.js";
 import { Notices } from "./notices.js";
 import { SocketPool } from "./pool.js";
 import { Queue } from "./queue.js";
-import { RoomState } from "./room.js";
+import { RoomState } from "./room/state.js";
 import { Tabs } from "./tabs.js";
 import type { News } from "./tabs.js";
 import { within } from "./time.js";
@@ -36,6 +39,9 @@ class ClientState {
   readonly #caches = new Map<string, RoomCache>();
   readonly #vault: Vault;
   readonly #account: Account;
+  readonly #known: KnownRooms;
+  readonly #expiry: Expiry;
+  readonly #closed: ClosedRooms;
   readonly #tabs: Tabs;
   readonly #connection: Connection;
   readonly #queue: Queue;
@@ -57,9 +63,11 @@ class ClientState {
     this.#vault = new Vault(storage, {
       changed: () => this.#queue.store.changed(),
       recovered: () => this.#recovered(),
-      kept: () => [...this.#queue.entries(), ...[...this.#rooms.values()].map((room) => room.meta).filter(([, meta]) => meta)],
+      kept: () => [...this.#queue.entries(), ...this.#loaded().map(({ name, copy }) => [this.#cache(name).metaKey, copy.meta] as const)],
     });
     this.#account = new Account(options, this.#vault, () => this.#userChanged());
+    this.#known = new KnownRooms(this.#account, this.#vault);
+    this.#expiry = new Expiry(!options.keepExpired, this.#vault, () => this.#connection.now());
     this.#shownFor = this.#account.user;
     this.#loadedFor = this.#account.id;
     this.#tabs = new Tabs(storage.sharedAs, {
@@ -88,34 +96,50 @@ class ClientState {
       changed: (room) => this.#rooms.get(room)?.changed(),
       stored: (groups) =>
         groups.flatMap(([group, offset]) => {
+          this.#delivery.reached.add(group.room);
           if (group.action === "redact") this.#redact(group.room, new Set([group.messages[0]!.ref!]));
           return this.#rooms.get(group.room)?.stored(group, offset) ?? [];
         }),
     });
-    this.#delivery = new Delivery(this.#queue, this.#connection, {
+    this.#delivery = new Delivery(this.#queue, this.#connection, this.#known, {
       isLeading: () => this.#tabs.isLeading,
       nudge: () => this.#tabs.nudge(),
       recover: (room) => this.#recover(room),
       answered: (answers) => this.#tabs.tell({ answers }),
       noGrant: (room) => this.#suspect(room),
       redacted: (room, id) => this.#redact(room, new Set([id])),
+      restored: (room, former, current) => {
+        const subscription = this.#rooms.get(room)?.subscription;
+        if (subscription?.life?.life === former) subscription.continueIn(current);
+      },
+      deletedLife: (room) => this.#rooms.get(room)?.subscription.deletedLife,
       discardElsewhere: (id) => this.#discardElsewhere(id),
     });
     this.#notices = new Notices(this.#account, this.#connection, this.#vault, {
       room: (name) => this.#room(name),
-      loaded: () => [...this.#rooms.values()].filter((room) => room.isLoaded).map((room) => room.name),
-      isOpen: (name) => this.#rooms.get(name)?.isUsed === true,
+      loaded: () => this.#loaded().map((room) => room.name),
+      isOpen: (name) => this.#isOpen(name),
       changed: () => {
         void this.#granted.refresh();
-        for (const room of this.#rooms.values()) room.regranted();
+        for (const room of this.#rooms.values()) room.subscription.regranted();
       },
       verify: (room, isNamed) => this.#verify(room, isNamed),
     });
-    this.#granted = new GrantedList(this.#account, this.#connection, this.#vault, this.#notices, (name) => this.#rooms.get(name));
+    this.#closed = new ClosedRooms(this.#account, this.#connection, this.#vault, {
+      cache: (name) => this.#cache(name),
+      isOpen: (name) => this.#isOpen(name),
+      redacted: (name, ids) => this.#redact(name, ids),
+      unload: (name) => this.#rooms.get(name)?.copy.unload(),
+      forget: (name) => this.#forget(name),
+      noGrant: (name) => this.#suspect(name),
+    });
+    const loaded = (name: string) => this.#rooms.get(name);
+    this.#granted = new GrantedList(this.#account, this.#connection, this.#vault, this.#notices, this.#known, this.#expiry, loaded);
     this.#pool = new SocketPool(options, this.#connection, device);
     this.api = this.#makeApi();
     this.#listen(true);
     void this.#queue.loaded;
+    void this.#expiry.sweep();
     this.#tabs.open(this.#account.writer);
     if (options.connect !== false) this.#connection.connect();
     else if (options.token && this.#account.isAnonymous) this.#connection.identify();
@@ -129,14 +153,22 @@ class ClientState {
       outbox: this.#delivery.api,
       // An app's types exist only at compile time.
       room: ((name: string, options?: RoomOptions<unknown>) => this.#room(name, options)) as Client["room"],
-      rooms: (query = {}) => listRooms(this.#connection, query),
+      rooms: async (query = {}) => {
+        const page = await listRooms(this.#connection, query);
+        void this.#known.addPrivate(page.rooms.filter((room) => room.actions).map((room) => room.name));
+        return page;
+      },
       grantedRooms: this.#granted.api,
       createRoom: async (name, { access = "token" } = {}) => {
         if (access !== "token") this.#connection.require("grants");
-        await this.#connection.request("create", { room: name, options: access === "token" ? {} : { access } });
+        const { life } = await this.#connection.request("create", { room: name, options: access === "token" ? {} : { access } });
+        if (this.#rooms.has(name)) await this.#rooms.get(name)!.created(life);
+        else if (this.#known.has(name)) await this.#cache(name).end();
+        if (access !== "token") await this.#known.addPrivate([name]);
       },
       deleteRoom: async (name) => {
         await this.#connection.request("delete", { room: name });
+        if (!this.#isOpen(name)) this.#forget(name);
       },
       connect: () => {
         if (!this.#connection.isBusy) this.#account.asking();
@@ -158,13 +190,17 @@ class ClientState {
         delivery: this.#delivery,
         vault: this.#vault,
         cache: this.#cache(name),
+        known: this.#known,
+        expiry: this.#expiry,
         notices: this.#notices,
         pool: this.#pool,
         summarize: () => this.#granted.update(this.#rooms.get(name)!),
+        outdated: () => this.#granted.outdated(name),
+        forget: () => this.#forget(name),
         redacted: (ids) => this.#redact(name, ids),
         revoked: (error) => this.#revoked(name, error),
         verify: () => this.#suspect(name),
-        read: (offset) => this.#tabs.tell({ read: [name, offset] }),
+        read: (offset, life) => this.#tabs.tell({ read: [name, offset, life] }),
       });
       this.#rooms.set(name, room as RoomState<unknown>);
     }
@@ -173,13 +209,13 @@ class ClientState {
 
   #cache(name: string): RoomCache {
     let cache = this.#caches.get(name);
-    if (!cache) this.#caches.set(name, (cache = new RoomCache(name, this.#account, this.#vault)));
+    if (!cache) this.#caches.set(name, (cache = new RoomCache(name, this.#account, this.#vault, this.#expiry)));
     return cache;
   }
 
   /** Removes the content of these messages and of their edits from memory and from this device. */
   #redact(name: string, ids: ReadonlySet<string>): void {
-    this.#rooms.get(name)?.redact(ids);
+    this.#rooms.get(name)?.copy.redact(ids);
     this.#delivery.redact(name, ids);
     this.#granted.redact(name, ids);
     if (this.#account.user !== undefined) this.#cache(name).scrub(ids);
@@ -187,9 +223,16 @@ class ClientState {
 
   /** Deletes everything of a room for which the user has no grant. */
   #revoked(name: string, error: RoomkeeperError): void {
-    this.#rooms.get(name)?.revoked(error);
+    const room = this.#rooms.get(name);
+    if (room) room.subscription.revoked(error);
+    else void this.#cache(name).end();
     this.#granted.remove(name);
-    void this.#cache(name).clear();
+  }
+
+  /** Deletes the messages of a closed room. Its life stays, so that opening it reports a deletion or a restore. */
+  #forget(name: string): void {
+    void this.#cache(name).forget();
+    this.#rooms.get(name)?.copy.unload();
   }
 
   /** A grant may allow reading and refuse other commands, so only a refusal to read deletes the room. Rejects if the result is unknown. */
@@ -201,7 +244,7 @@ class ClientState {
     } catch (error) {
       if (!(error instanceof RoomkeeperError) || isUnknown(error) || error.retry) throw error;
       // Deleting a granted room ends its grants. If it is open, it shows `deleted` instead.
-      const isDeleted = isNamed && error.code === "not_found" && !this.#rooms.get(name)?.isUsed;
+      const isDeleted = isNamed && error.code === "not_found" && !this.#isOpen(name);
       if (user === this.#account.user && (isNoGrant(error) || isDeleted)) this.#revoked(name, error);
     }
   }
@@ -239,6 +282,8 @@ class ClientState {
     for (const room of this.#rooms.values()) room.online();
     this.#notices.follow();
     this.#notices.check();
+    this.#closed.online();
+    this.#expiry.check();
     void this.#granted.refresh();
   }
 
@@ -246,11 +291,15 @@ class ClientState {
     this.#tabs.yield();
     for (const room of this.#rooms.values()) room.offline();
     this.#granted.offline();
+    this.#closed.offline();
+    this.#delivery.interrupted();
   }
 
   /** Uses what is on disk, which could not be read so far. */
   #recovered(): void {
     void this.#lead();
+    void this.#known.loaded();
+    void this.#expiry.sweep();
     for (const room of this.#rooms.values()) room.reload();
   }
 
@@ -268,7 +317,11 @@ class ClientState {
     const rooms = new Set(news.groups?.map(({ room }) => room));
     // Behind what is older on disk.
     if (rooms.size > 0) void this.#leading.then(() => rooms.forEach((room) => this.#tabs.isLeading && this.#delivery.pump(room)));
-    if (news.read) this.#rooms.get(news.read[0])?.markRead(news.read[1], false);
+    if (news.read) {
+      const [name, offset, life] = news.read;
+      const room = this.#rooms.get(name);
+      if (room?.copy.meta.life === life) room?.markRead(offset, false);
+    }
     if (news.discard !== undefined && this.#tabs.isLeading) {
       const id = news.discard;
       void this.#delivery.discard(id).then((done) => this.#tabs.tell({ discarded: [id, done] }));
@@ -287,7 +340,7 @@ class ClientState {
   }
 
   async #recover(name: string): Promise<void> {
-    const room = this.#rooms.get(name);
+    const room = this.#rooms.get(name)?.subscription;
     // A joined room joins again by itself.
     await room?.joined();
     if (!room?.isJoined) await this.#connection.request("leave", { room: name }).catch(() => undefined);
@@ -299,16 +352,26 @@ class ClientState {
     if (presence) this.#rooms.get(presence.room)?.presence(presence);
     if (signal) this.#rooms.get(signal.room)?.signal(signal);
     if (view) this.#rooms.get(view.room)?.view(view);
-    if (deleted) this.#rooms.get(deleted.room)?.deleted();
-    if (moved) void this.#rooms.get(moved.room)?.moved(moved.retry_after_ms);
+    if (deleted) this.#rooms.get(deleted.room)?.subscription.lifeEnded(deleted.life);
+    if (moved) this.#rooms.get(moved.room)?.moved(moved.retry_after_ms);
   }
 
   #joined(): RoomState<unknown>[] {
-    return [...this.#rooms.values()].filter((room) => room.isJoined);
+    return [...this.#rooms.values()].filter((room) => room.subscription.isJoined);
+  }
+
+  #loaded(): RoomState<unknown>[] {
+    return [...this.#rooms.values()].filter((room) => room.copy.meta.life !== undefined);
+  }
+
+  /** Whether something subscribes to a room. */
+  #isOpen(name: string): boolean {
+    return this.#rooms.get(name)?.subscription.isUsed === true;
   }
 
   async #loadDevice(): Promise<string> {
-    await this.#account.read();
+    // Connecting waits for this, so no command is sent before the known rooms are read.
+    await Promise.all([this.#account.read(), this.#known.loaded()]);
     if (this.options.device !== undefined) return this.options.device;
     const [entry] = (await this.#vault.read("device", "device\0")) ?? [];
     if (entry?.[1]) return String(entry[1]);
@@ -327,6 +390,7 @@ class ClientState {
   }
 
   readonly #wake = () => {
+    this.#expiry.check();
     if (document.visibilityState === "hidden") void this.#vault.flush();
     else this.#connection.wake();
   };
@@ -362,6 +426,7 @@ class ClientState {
 
   async #close(): Promise<void> {
     this.#listen(false);
+    this.#expiry.close();
     this.#connection.disconnect("closed");
     for (const room of this.#rooms.values()) room.close();
     // Ends promises that wait for messages to be stored.

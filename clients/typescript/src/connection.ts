@@ -2,13 +2,14 @@
 import type { NoToken } from "./account.js";
 import { Addresses } from "./addresses.js";
 import { RoomkeeperError } from "./errors.js";
+import { explain } from "./lineage.js";
 import { type Request, Retry, RetryBudget } from "./retry.js";
 import { Store } from "./store.js";
 import { atLeast, background } from "./time.js";
 import { claimOf, parseToken } from "./token.js";
 import type { ClientOptions, ConnectionSnapshot } from "./types.js";
 import { ServerError } from "./wire.js";
-import type { Commands, Feature, Frame, HelloOk, Push } from "./wire.js";
+import type { Commands, Feature, Frame, HelloOk, Push, Target } from "./wire.js";
 
 const SUBPROTOCOL = "roomkeeper.v1.json";
 /** Time limit for the handshake, and the shortest one for the reply to `hello`. */
@@ -192,7 +193,8 @@ export class Connection {
   request<C extends keyof Commands>(command: C, fields: Commands[C][0], taken?: (ok: Commands[C][1]) => void): Promise<Commands[C][1]> {
     if (this.isClosed) return Promise.reject(closed());
     if (!this.#link || !this.isOnline) return Promise.reject(offline("there is no connection"));
-    return this.#send(this.#link, command, fields, taken);
+    const reply = this.#send(this.#link, command, fields, taken);
+    return "life" in fields ? reply.catch((error) => explain(this, fields as Target, error)) : reply;
   }
 
   /** Paces the retries of a request together with all others on this connection. */

@@ -1,11 +1,14 @@
 /** Reads a room from a named cursor, with credit, across reconnects and changes of owner. */
 import { type Connection, closed } from "./connection.js";
 import { RoomkeeperError } from "./errors.js";
+import type { KnownRooms } from "./known.js";
+import { continuationOf, currentOf } from "./lineage.js";
 import type { SocketPool, Subscriber } from "./pool.js";
 import { gap, isRemoval, type Reader, type Row, redactedIds, scrub, toAccessChange, toItem } from "./rows.js";
+import { guard } from "./store.js";
 import { pause } from "./time.js";
 import type { ConsumedItem, Consumer, ConsumerOptions } from "./types.js";
-import { type From, isUnknown, type JoinOk, type Push } from "./wire.js";
+import { type From, isGone, isNoGrant, isUnknown, type JoinOk, type Life, type Push, roomDeleted } from "./wire.js";
 
 const CREDIT = 100;
 const CREDIT_MAX = 10_000;
@@ -13,11 +16,14 @@ const CREDIT_MAX = 10_000;
 export class RoomConsumer<T> implements Subscriber {
   readonly api: Consumer<T>;
   readonly #credit: number;
+  readonly #onRestore: ConsumerOptions["onRestore"];
+  /** For each restore: the last offset that it kept, and the position before it. */
+  readonly #restores: { readonly kept: number; readonly position: number }[] = [];
   /** Set while the loop runs. */
   #socket: Connection | undefined;
   /** The user of the first join. Cursors belong to a user. */
   #user: string | undefined;
-  #life: string | undefined;
+  #life: Life | undefined;
   /** Offset of the last item that the loop has received, or else the cursor. Unknown until the first join. */
   #position: number | undefined;
   /** First offset of the subscription. Earlier items that the loop has not received were trimmed. */
@@ -34,15 +40,17 @@ export class RoomConsumer<T> implements Subscriber {
   constructor(
     private readonly room: string,
     private readonly name: string,
-    { credit = CREDIT }: ConsumerOptions,
+    { credit = CREDIT, onRestore }: ConsumerOptions,
     private readonly reader: Reader<T>,
     private readonly main: Connection,
     private readonly pool: SocketPool,
+    private readonly known: KnownRooms,
   ) {
     if (!Number.isInteger(credit) || credit < 1 || credit > CREDIT_MAX) {
       throw new TypeError(`credit: ${credit} is not a whole number from 1 to ${CREDIT_MAX}`);
     }
     this.#credit = credit;
+    this.#onRestore = onRestore;
     const items = this.#items();
     this.api = { [Symbol.asyncIterator]: () => items, commit: (offset) => this.#commit(offset), close: () => this.#close() };
   }
@@ -64,7 +72,8 @@ export class RoomConsumer<T> implements Subscriber {
       const ids = redactedIds(this.#buffer);
       this.#buffer = this.#buffer.map((row) => scrub(row, ids));
     }
-    if (deleted) this.#error = new RoomkeeperError("recreated", "the room was deleted", false);
+    // The join tells whether another life continues this one.
+    if (deleted) void this.#join(this.#socket, 0, this.#buffer);
     if (moved) void this.#join(this.#socket, moved.retry_after_ms ?? 0);
     this.#wake();
   }
@@ -105,7 +114,8 @@ export class RoomConsumer<T> implements Subscriber {
     return ++this.#joins;
   }
 
-  async #join(socket: Connection, waitMs: number): Promise<void> {
+  /** @param remaining the last items of a life that has ended; the loop receives them unless the room was restored */
+  async #join(socket: Connection, waitMs: number, remaining?: Row[]): Promise<void> {
     const join = this.#restart();
     const isOver = () => join !== this.#joins;
     this.#state = "joining";
@@ -116,23 +126,45 @@ export class RoomConsumer<T> implements Subscriber {
       try {
         const fields = { ...this.#target(socket), from, credit: this.#credit, presence: false };
         // Taken at once: items may arrive before a promise goes on.
-        await retry.track(socket.request("join", fields, (ok) => isOver() || this.#joined(ok)));
+        const ask = async (life = fields.life) =>
+          isOver() || socket.request("join", { ...fields, life }, (ok) => isOver() || this.#joined(ok));
+        await retry.track(!this.#life && this.known.has(this.room) ? this.known.ifExists(socket, this.room, ask) : ask());
         return;
       } catch (error) {
-        if (isOver() || !(error instanceof RoomkeeperError)) return;
+        if (isOver() || !(error instanceof RoomkeeperError) || this.#continues(error)) return;
         if (error.code === "trimmed") from = "beginning";
         else if (isUnknown(error) || error.retry) await retry.wait(error);
         else {
-          this.#error = error;
+          if (isNoGrant(error)) void this.known.addPrivate([this.room]);
+          const isDeleted = remaining !== undefined && isGone(error);
+          if (isDeleted) this.#buffer = remaining;
+          this.#error = isDeleted ? roomDeleted() : error;
           return this.#wake();
         }
       }
     }
   }
 
-  #joined({ life, from, committed }: JoinOk): void {
+  /** If the error names a life that continues the consumer's, goes back to the last offset that both share and joins it. */
+  #continues(error: unknown): boolean {
+    const continuation = continuationOf(this.#life, currentOf(error));
+    if (!continuation) return false;
+    const { current, from = 1 } = continuation;
+    const position = this.#position ?? 0;
+    this.#restores.push({ kept: from - 1, position });
+    this.#life = current;
+    // Without a known offset, only the restored cursor tells what was processed.
+    this.#position = continuation.from === undefined ? undefined : Math.min(position, from - 1);
+    this.#from = 0;
+    if (this.#socket) void this.#join(this.#socket, 0);
+    guard(() => this.#onRestore?.({ from }));
+    return true;
+  }
+
+  #joined({ life, from, committed, current }: JoinOk): void {
+    if (current?.access === "granted") void this.known.addPrivate([this.room]);
     this.#state = "joined";
-    this.#life = life;
+    this.#life = current ?? { life };
     this.#from = from;
     // A new consumer has missed nothing.
     this.#position ??= committed || from - 1;
@@ -147,11 +179,14 @@ export class RoomConsumer<T> implements Subscriber {
       if (user !== this.#user)
         throw new RoomkeeperError("forbidden", "another user is signed in than the one who started the consumer", false);
     }
-    return { room: this.room, consumer: this.name, ...(this.#life !== undefined && { life: this.#life }) };
+    return { room: this.room, consumer: this.name, ...(this.#life !== undefined && { life: this.#life.life }) };
   }
 
   async #commit(offset = this.#position ?? 0): Promise<void> {
-    if (!Number.isInteger(offset) || offset < 0 || offset > (this.#position ?? 0)) {
+    // The restores since the item was received begin here. The cursor must not pass the items that have replaced a lost one.
+    const since =
+      offset <= (this.#position ?? 0) ? this.#restores.length : this.#restores.findLastIndex(({ position }) => offset <= position);
+    if (!Number.isInteger(offset) || offset < 0 || since < 0) {
       throw new TypeError(`offset: ${offset} is not the offset of an item that this consumer has received`);
     }
     if (offset === 0) return;
@@ -159,10 +194,13 @@ export class RoomConsumer<T> implements Subscriber {
     for (;;) {
       // Only a commit on the subscription's socket renews its credit.
       const socket = this.#socket ?? this.main;
+      const life = this.#life?.life;
+      const kept = Math.min(offset, ...this.#restores.slice(since).map(({ kept }) => kept));
       try {
-        await retry.track(socket.request("commit", { ...this.#target(socket), offset }));
+        await retry.track(socket.request("commit", { ...this.#target(socket), offset: kept }));
         return;
       } catch (error) {
+        if (life !== this.#life?.life || this.#continues(error)) continue;
         if (!(error instanceof RoomkeeperError) || (!isUnknown(error) && !error.retry)) throw error;
         const failure = failureOf(this.main) ?? failureOf(socket);
         if (failure) throw failure;

@@ -4,10 +4,13 @@ import type { Connection } from "./connection.js";
 import { RoomkeeperError } from "./errors.js";
 import { isExtended } from "./group.js";
 import type { Group } from "./group.js";
+import type { KnownRooms } from "./known.js";
+import { continuationOf, currentOf } from "./lineage.js";
 import { errorOf } from "./queue.js";
 import type { Draft, Queue } from "./queue.js";
 import type { Json, Outbox } from "./types.js";
-import { type Commands, isNoGrant, isUnknown, ServerError } from "./wire.js";
+import { uuid } from "./uuid.js";
+import { type Commands, isNoGrant, isUnknown, type Life, ServerError } from "./wire.js";
 
 /** Size limit for several groups in one publish. A slow link must be able to send it before the heartbeat times out. */
 const PUBLISH_BYTES_MAX = 65_536;
@@ -39,12 +42,18 @@ export interface DeliveryHost {
   noGrant: (room: string) => void;
   /** The server has said that this message is redacted. */
   redacted: (room: string, id: string) => void;
+  /** Another life continues the room's life `former`. */
+  restored: (room: string, former: string, current: Life) => void;
+  /** The life of a room that shows `deleted`. */
+  deletedLife: (room: string) => Life | undefined;
   /** Asks the sending tab to discard a group. */
   discardElsewhere: (id: string) => Promise<boolean>;
 }
 
 export class Delivery {
   readonly #busy = new Set<string>();
+  /** The rooms that have stored a message of this client. It may know nothing else of them. */
+  readonly reached = new Set<string>();
   /** New groups that are not on disk yet. Those of one task are written together. */
   #unsaved: Group[] = [];
   /** Who waits for an answer, by message. */
@@ -55,6 +64,7 @@ export class Delivery {
   constructor(
     private readonly queue: Queue,
     private readonly connection: Connection,
+    private readonly rooms: KnownRooms,
     private readonly host: DeliveryHost,
   ) {}
 
@@ -69,7 +79,8 @@ export class Delivery {
   /** Queues messages as one group; returns their ids. */
   send(room: string, draft: Draft): readonly string[] {
     if (this.connection.isClosed) throw closed();
-    const group = this.queue.add(room, draft);
+    const needsRoom = draft.needsRoom || this.rooms.mayBePrivate(room) || (this.reached.has(room) && !this.connection.isOnline);
+    const group = this.queue.add(room, { ...draft, needsRoom });
     if (this.#unsaved.push(group) === 1) this.saved = this.#flush();
     return group.messages.map((message) => message.id);
   }
@@ -108,7 +119,8 @@ export class Delivery {
       try {
         // No room expects offset 2^53 - 1, so a new room of that name does not store it.
         const fields = { room, messages: [...messages], expect: Number.MAX_SAFE_INTEGER };
-        const { answers } = await retry.track(this.connection.request("publish", fields));
+        const publish = (life: string) => this.connection.request("publish", { ...fields, life });
+        const { answers } = await retry.track(this.rooms.ifExists(this.connection, room, publish));
         return answers?.[0] ?? null;
       } catch (error) {
         if (!isUnknown(error) && (error as RoomkeeperError).code !== "rate_limited") throw error;
@@ -143,6 +155,13 @@ export class Delivery {
     for (const room of this.queue.rooms()) this.pump(room);
   }
 
+  /** Sending was interrupted. If a room disappears before it resumes, the waiting groups must not create it again. */
+  interrupted(rooms = this.queue.rooms()): void {
+    const waiting = rooms.filter((room) => this.reached.has(room)).flatMap((room) => this.queue.waiting(room));
+    const unbound = waiting.filter((group) => group.life === undefined && !group.needsRoom);
+    if (unbound.length > 0) void this.queue.save(unbound.map((group) => ({ ...group, needsRoom: true })));
+  }
+
   /** Starts sending a room's queue, unless that is in progress. */
   pump(room: string): void {
     if (this.#busy.has(room) || !this.#canSend()) return;
@@ -171,10 +190,23 @@ export class Delivery {
   #retry(id: string): void {
     const groups = this.queue.together(id);
     if (!groups[0]?.ended) return;
-    const { room, action } = groups[0];
+    const { ended, tried, life: former, together, ...first } = groups[0];
+    const { room, action } = first;
     const messages = groups.flatMap((group) => group.messages);
-    // Without a life: the room may have been created anew.
-    const ids = this.send(room, { messages, action });
+    // What was written for a private room reaches its successor only after `rejoin`.
+    const life = this.rooms.mayBePrivate(room) ? this.host.deletedLife(room) : undefined;
+    const needsRoom = former !== undefined || first.needsRoom === true || ended.state === "uncertain" || this.reached.has(room);
+    // Such a refusal says nothing about earlier attempts, so the server has to recognize the ids.
+    if (tried !== undefined && OF_ALL.includes(ended.code)) {
+      if (this.connection.isClosed) throw closed();
+      const again = { ...first, messages, order: uuid(), ...(life && { life: life.life, created: life.created }), ...(needsRoom && { needsRoom }) };
+      void Promise.all([this.queue.save([again]), this.queue.remove(groups.slice(1))]).then(() => {
+        this.pump(room);
+        this.host.nudge();
+      });
+      return;
+    }
+    const ids = this.send(room, { messages, action, life, needsRoom });
     void this.queue.remove(groups);
     // Edits and replies follow their target to its new id.
     const renamed = new Map(messages.map(({ id }, at) => [id, ids[at]!]));
@@ -274,8 +306,10 @@ export class Delivery {
       if (user !== this.connection.state.getSnapshot().user) return this.#end(groups, "refused", otherUser());
       try {
         const sent = action === "redact" ? messages.map(({ data, ...message }) => message) : messages;
-        const fields = { room, messages: sent, ...(life !== undefined && { life }) };
-        const reply = this.connection.request(action, fields, ({ answers = [] }) => this.#answered(groups, answers));
+        const needsRoom = this.rooms.mayBePrivate(room) || groups.some(({ id }) => this.queue.get(id)?.needsRoom);
+        const request = (life: string | undefined) =>
+          this.connection.request(action, { room, messages: sent, life }, ({ answers = [] }) => this.#answered(groups, answers));
+        const reply = life === undefined && needsRoom ? this.rooms.ifExists(this.connection, room, request) : request(life);
         const { offsets } = (await Promise.race([retry.track(reply), delivered])) ?? {};
         if (!offsets) return void reply.catch(() => this.#answered(groups));
         let at = 0;
@@ -288,7 +322,9 @@ export class Delivery {
       } catch (error) {
         if (!(error instanceof RoomkeeperError)) throw error;
         if (!this.connection.isOnline) return;
+        if (life !== undefined && (await this.#continues(room, life, error))) return;
         if (isUnknown(error) || error.code === "rate_limited") {
+          this.interrupted([room]);
           this.queue.mark(groups, true, error);
           await retry.wait(error);
           if (isUnknown(error)) await this.host.recover(room);
@@ -303,10 +339,23 @@ export class Delivery {
           const half = OF_ALL.includes(error.code) ? undefined : seams[seams.length >> 1];
           if (half === undefined) return this.#end(groups, "refused", error);
           await this.#publish(room, groups.slice(0, half));
+          // The second half must not overtake a first one that waits for a restored room.
+          if (this.queue.waiting(room).some(({ id }) => id === groups[half - 1]!.id)) return;
           return this.#publish(room, groups.slice(half));
         }
       }
     }
+  }
+
+  /** If the error shows that the room was restored, moves the waiting groups to its new life. They keep their ids, which it may know. */
+  async #continues(room: string, life: string, error: RoomkeeperError): Promise<boolean> {
+    const bound = this.queue.waiting(room).filter((group) => group.life === life);
+    const { current } = continuationOf({ life, created: bound[0]?.created }, currentOf(error)) ?? {};
+    if (!current) return false;
+    this.host.restored(room, life, current);
+    await this.queue.save(bound.map((group) => ({ ...group, life: current.life, created: current.created })));
+    await this.host.recover(room);
+    return true;
   }
 
   /** Tells all tabs what the room's app answered, or that nobody will know. */

@@ -23,6 +23,10 @@ export interface Group {
   readonly candidates?: readonly string[];
   /** The life of the room at that time, if known. */
   readonly life?: string;
+  /** When that room was created. It identifies the room across restores. */
+  readonly created?: number | undefined;
+  /** Set if it must not create the room, although it names no life. */
+  readonly needsRoom?: true;
   /** Time of writing, by this device's clock. */
   readonly written: number;
   /**

@@ -2,6 +2,8 @@
 import type { Account } from "./account.js";
 import type { Connection } from "./connection.js";
 import { RoomkeeperError } from "./errors.js";
+import type { Expiry } from "./expiry.js";
+import type { KnownRooms } from "./known.js";
 import type { Notices } from "./notices.js";
 import { toItem } from "./rows.js";
 import { Store } from "./store.js";
@@ -40,7 +42,7 @@ async function ask(connection: Connection, query: Commands["rooms"][0]): Promise
 }
 
 async function toInfo(connection: Connection, entry: RoomEntry): Promise<RoomInfo> {
-  const { room: name, messages, members, owner, actions, last } = entry;
+  const { room: name, messages, members, owner, actions, last, retain_ms: retainMs } = entry;
   const { user } = connection.state.getSnapshot();
   return {
     name,
@@ -48,6 +50,7 @@ async function toInfo(connection: Connection, entry: RoomEntry): Promise<RoomInf
     unread: entry.unread ?? (await countUnread(connection, entry)),
     ...(members !== undefined && { members }),
     ...(owner !== undefined && { owner }),
+    ...(retainMs !== undefined && { retainMs }),
     ...(actions && { actions }),
     ...(last && { last: toItem(last, undefined, { parse: (data) => data, isOwn: (from) => from === user }) }),
   };
@@ -66,6 +69,7 @@ function countUnread(connection: Connection, { room, messages, next }: RoomEntry
 export interface Summary {
   readonly unread: number;
   readonly last: Item | undefined;
+  readonly retainMs: number | undefined;
 }
 
 /** A room, as the list sees it. */
@@ -96,6 +100,8 @@ export class GrantedList {
     private readonly connection: Connection,
     private readonly vault: Vault,
     private readonly notices: Notices,
+    private readonly known: KnownRooms,
+    private readonly expiry: Expiry,
     private readonly loaded: (name: string) => Listed | undefined,
   ) {
     this.#store = new Store(
@@ -143,9 +149,11 @@ export class GrantedList {
     const known = this.#rooms.get(room.name);
     const summary = known && room.summary;
     if (!summary) return;
-    const { unread, last = known.last } = summary;
-    if (unread !== known.unread || JSON.stringify(last) !== JSON.stringify(known.last)) {
-      this.#rooms.set(room.name, { ...known, unread, ...(last && { last }) });
+    const { unread, last = known.last, retainMs } = summary;
+    if (retainMs !== known.retainMs || unread !== known.unread || JSON.stringify(last) !== JSON.stringify(known.last)) {
+      const { retainMs: former, ...rest } = known;
+      this.#rooms.set(room.name, { ...rest, unread, ...(last && { last }), ...(retainMs !== undefined && { retainMs }) });
+      this.#expire(room.name);
       this.#store.changed();
     }
     // The server counts own and redacted messages too, which would show as unread once the room is left.
@@ -154,12 +162,30 @@ export class GrantedList {
 
   /** Removes a last message that was redacted. */
   redact(name: string, ids: ReadonlySet<string>): void {
+    const last = this.#rooms.get(name)?.last;
+    if (last?.kind === "message" && ids.has(last.id)) this.outdated(name);
+  }
+
+  /** Removes a room's last message until the next list. */
+  outdated(name: string): void {
+    this.#dropLast(name);
+    void this.refresh();
+  }
+
+  /** Removes a room's last message when it has expired. */
+  #expire(name: string): void {
+    const { last, retainMs } = this.#rooms.get(name) ?? {};
+    if (last?.kind !== "message") return;
+    if (this.expiry.hasExpired(last.time, retainMs)) this.#dropLast(name);
+    else this.expiry.schedule(`last/${name}`, last.time, retainMs, () => this.#expire(name));
+  }
+
+  #dropLast(name: string): void {
     const known = this.#rooms.get(name);
-    if (known?.last?.kind !== "message" || !ids.has(known.last.id)) return;
+    if (!known) return;
     const { last, ...rest } = known;
     this.#rooms.set(name, rest);
     this.#store.changed();
-    void this.refresh();
   }
 
   #use(used: boolean): void {
@@ -185,6 +211,8 @@ export class GrantedList {
         after = page.next;
       } while (after !== undefined);
       this.#rooms = new Map(rooms.map((room) => [room.name, room]));
+      void this.known.addPrivate([...this.#rooms.keys()]);
+      for (const { name } of rooms) this.#expire(name);
       for (const room of rooms.flatMap(({ name }) => this.loaded(name) ?? [])) this.update(room);
       this.#show("live");
       this.#save();
@@ -205,6 +233,7 @@ export class GrantedList {
     const saved = (await this.vault.list(this.#key))?.[0]?.[1];
     if (isOver() || !Array.isArray(saved)) return;
     this.#rooms = new Map((saved as RoomInfo[]).map((room) => [room?.name, room]));
+    void this.known.addPrivate([...this.#rooms.keys()]);
     this.#show("stale");
   }
 

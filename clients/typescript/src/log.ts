@@ -25,6 +25,8 @@ export class Log<T> {
   first = 1;
   /** How many messages the server counted between the read position and `next`, at the last join. */
   counted: { readonly unread: number; readonly next: number } | undefined;
+  /** The newest row that `expire` has dropped. */
+  expired: Pick<Row, "offset" | "time"> | undefined;
 
   constructor(private readonly reader: Reader<T>) {}
 
@@ -33,7 +35,7 @@ export class Log<T> {
   }
 
   get last(): number | undefined {
-    return this.#cells.at(-1)?.offset;
+    return this.#cells.at(-1)?.offset ?? this.expired?.offset;
   }
 
   /** The row at this offset; `undefined` if it is not in memory. */
@@ -77,6 +79,27 @@ export class Log<T> {
     this.#cells = [];
     this.first = 1;
     this.counted = undefined;
+    this.expired = undefined;
+  }
+
+  /** Drops the rows from an offset on, undoes the edits among them, and returns them. */
+  truncate(from: number): Row[] {
+    const lost = this.#cells.filter((cell) => cell.offset >= from).map((cell) => cell.row);
+    this.#cells.length -= lost.length;
+    if (this.#cells.length === 0) this.clear();
+    this.fold(new Set());
+    return lost;
+  }
+
+  /** Drops the oldest rows as long as they have expired. Returns the oldest one that remains. */
+  expire(hasExpired: (row: Row) => boolean): Row | undefined {
+    const kept = this.#cells.findIndex(({ row }) => !hasExpired(row));
+    const newest = this.#cells.splice(0, kept < 0 ? this.#cells.length : kept).at(-1)?.row;
+    if (newest && newest.offset > (this.expired?.offset ?? 0)) {
+      this.expired = { offset: newest.offset, time: newest.time };
+      this.first = Math.max(this.first, newest.offset + 1);
+    }
+    return this.#cells[0]?.row;
   }
 
   /** Adds rows; returns those that are new, without redacted content. */

@@ -155,6 +155,6 @@ function isFinal(error: unknown): error is RoomkeeperError {
   return error instanceof RoomkeeperError && !isUnknown(error) && !error.retry;
 }
 
-function noticesOf(user: string): string {
+export function noticesOf(user: string): string {
   return `~${user.replaceAll("%", "%25").replaceAll(":", "%3A")}:grants`;
 }

@@ -10,14 +10,15 @@ import type { Tabs } from "./tabs.js";
 import type { Entry, OutboxSnapshot, UnsentMessage } from "./types.js";
 import { follow, uuid } from "./uuid.js";
 import type { Vault } from "./vault.js";
-import type { NewMessage } from "./wire.js";
+import type { Life, NewMessage } from "./wire.js";
 
 /** What the caller decides about a new group. */
 export interface Draft {
   readonly messages: readonly Omit<NewMessage, "id">[];
   readonly action?: Group["action"];
-  readonly life?: string | undefined;
+  readonly life?: Life | undefined;
   readonly together?: boolean;
+  readonly needsRoom?: boolean;
 }
 
 /** A stored group and the offset of its first message. */
@@ -180,15 +181,16 @@ export class Queue {
   }
 
   /** Adds a group in memory; `save` writes it to disk. */
-  add(room: string, { messages: drafts, action, life, together }: Draft): Group {
+  add(room: string, { messages: drafts, action, life, together, needsRoom }: Draft): Group {
     const messages = drafts.map((message) => ({ ...message, id: uuid() }));
     const group = this.account.sign({
       id: messages[0]!.id,
       room,
       messages,
       written: Date.now(),
-      ...(life !== undefined && { life }),
+      ...(life && { life: life.life, created: life.created }),
       ...(together && { together }),
+      ...(needsRoom && { needsRoom }),
       ...(action && { action }),
     });
     this.#put(group);

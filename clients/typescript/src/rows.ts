@@ -8,6 +8,8 @@ export interface Row extends WireItem {
   readonly acked?: true;
   /** Set on the device in rows without content. Older clients stored edits and redactions as such rows, without their `ref`. */
   readonly whole?: true;
+  /** Set on the device, where a tab that lags may write beside one that has joined a newer life. Older clients did not set it. */
+  readonly life?: string | undefined;
 }
 
 /** How a room presents its rows. */

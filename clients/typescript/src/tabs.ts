@@ -7,7 +7,7 @@ const SILENCE_MS = 5_000;
 
 export interface News extends QueueNews {
   /** A new read position. */
-  read?: readonly [room: string, offset: number];
+  read?: readonly [room: string, offset: number, life?: string | undefined];
   /** Asks the sending tab for a sign of life, and answers. */
   ask?: true;
   awake?: true;

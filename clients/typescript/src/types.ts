@@ -47,6 +47,8 @@ export interface ClientOptions {
    * `"default"`. Without it, a client whose token callback throws takes the storage's last user.
    */
   readonly profile?: string;
+  /** Whether to keep messages that are older than their room's `retain_ms`, in memory and on this device. Default: false. */
+  readonly keepExpired?: boolean;
   /** Whether to connect immediately. Default: true. */
   readonly connect?: boolean;
   /** Default: the global `WebSocket`. Node.js 20 has none; pass the one of the package `ws`. */
@@ -207,6 +209,8 @@ export type ConsumedItem<T = Json> = (Item<T> | MessageChange<T> | AccessChange)
 export interface ConsumerOptions {
   /** Number of items that the server sends beyond the last commit; then the loop waits for a commit. 1 to 10,000; default 100. */
   readonly credit?: number;
+  /** Called when the room was restored. Items from the offset `from` on were lost, and the loop receives others at their offsets. */
+  readonly onRestore?: (restore: Pick<Restore, "from">) => void;
 }
 
 /**
@@ -226,6 +230,14 @@ export interface Consumer<T = Json> extends AsyncIterable<ConsumedItem<T>> {
 /** An entry of a room's list. */
 export type Item<T = Json> = Message<T> | Gap;
 
+/** A restore or an import has taken a room back to an earlier point of its history. */
+export interface Restore {
+  /** The first offset that was not kept. New items reuse the offsets from here on. */
+  readonly from: number;
+  /** The ids of the loaded messages that were lost. Empty, with `from` 1, if the room cannot tell which it has kept. */
+  readonly lost: readonly string[];
+}
+
 /** What the client knows about a room. Also available offline. */
 export interface RoomSnapshot<T = Json> {
   /**
@@ -233,7 +245,7 @@ export interface RoomSnapshot<T = Json> {
    * - `loading`: nothing to show yet.
    * - `live`: up to date.
    * - `stale`: shows stored messages until the room is joined again.
-   * - `deleted`: the room was deleted. `rejoin` joins the new room of that name, or creates it.
+   * - `deleted`: the room was deleted, and so was this device's copy. `rejoin` joins a new room of that name; `Client.createRoom` creates one.
    * - `failed`: the server refused the join; `error` says why. `rejoin` tries again.
    */
   readonly status: "idle" | "loading" | "live" | "stale" | "deleted" | "failed";
@@ -243,6 +255,8 @@ export interface RoomSnapshot<T = Json> {
    * room joins again by itself.
    */
   readonly revoked?: true;
+  /** The latest restore that this client has followed: a new object for each. The room continues by itself. */
+  readonly restored?: Restore;
   /** Messages and gaps, oldest first. Unsent messages are last, in the order they were written. */
   readonly items: readonly Item<T>[];
   /** `items` without the gaps. */
@@ -378,7 +392,7 @@ export interface Room<T = Json> extends Readable<RoomSnapshot<T>> {
   readonly follow: () => AsyncGenerator<Item<T>, never, void>;
   /** Marks all messages in the list as read, on all devices of this user. */
   readonly markRead: () => void;
-  /** Joins again after `deleted` or `failed`, and asks again for the views. */
+  /** Joins again after `deleted` or `failed`, and asks again for the views. It never brings back a deleted room. */
   readonly rejoin: () => void;
   /** The members. Subscribing to the list does not make this user a member; `enter` does. */
   readonly presence: Readable<PresenceSnapshot>;
@@ -430,7 +444,10 @@ export interface OutboxSnapshot {
 
 /** The messages that the server has not stored yet. */
 export interface Outbox extends Readable<OutboxSnapshot> {
-  /** Sends a `refused` or `uncertain` message again, with the rest of its group, under new ids. */
+  /**
+   * Sends a `refused` or `uncertain` message again, with the rest of its group. They keep their ids after `unauthorized`, `forbidden`,
+   * `not_found` and `recreated`, and otherwise get new ones. It never brings back a deleted room.
+   */
   readonly retry: (id: string) => void;
   /** Deletes a message and the rest of its group. Returns false if an attempt to send it has already begun. */
   readonly discard: (id: string) => Promise<boolean>;
@@ -451,6 +468,8 @@ export interface RoomInfo {
   readonly owner?: number;
   /** Number of messages after this user's read position. */
   readonly unread: number;
+  /** How long the room keeps messages, if that is limited. */
+  readonly retainMs?: number;
   /** The user's grant, in a granted room. */
   readonly actions?: readonly Action[];
   /** The newest message that counts as unread, if the list was asked for it. A gap if it was redacted or cannot be read. */
@@ -493,7 +512,7 @@ export interface Client {
   readonly grantedRooms: GrantedRooms;
   /**
    * Creates a room; rejects with `already_exists` if there is one. With `access: "granted"`, only users with a grant can use it, and this
-   * user gets all actions. Other rooms need no call: joining or sending creates them.
+   * user gets all actions. Other rooms need no call: the first join or message creates them.
    */
   readonly createRoom: (name: string, options?: { readonly access?: "token" | "granted" }) => Promise<void>;
   /** Lists rooms by name. For the next page, pass `next` of the reply as `after`; it is missing on the last page. */

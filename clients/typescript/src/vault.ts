@@ -67,12 +67,12 @@ export class Vault {
     return this.#failure ?? this.#damage;
   }
 
-  /** Returns the entries whose key begins with `prefix`, with the changes that are not on disk yet; `undefined` as {@link read}. */
-  async list(prefix: string): Promise<readonly Entry[] | undefined> {
+  /** Returns the entries whose key begins with `prefix` and is below `end`, with the changes that are not on disk yet; `undefined` as {@link read}. */
+  async list(prefix: string, end = `${prefix}\uffff`): Promise<readonly Entry[] | undefined> {
     // A write may end while the disk is read.
     const before = [...this.#unsaved];
-    const entries = await this.read(prefix, `${prefix}\uffff`);
-    return entries && present(new Map([...entries, ...before, ...this.#unsaved]), prefix);
+    const entries = await this.read(prefix, end);
+    return entries && present(new Map([...entries, ...before, ...this.#unsaved]), prefix).filter(([key]) => key < end);
   }
 
   /** Returns the entries whose key begins with `prefix` and that are not on disk yet. */

@@ -1,11 +1,12 @@
 /** A view of a room's app: its newest value, and the watch that keeps it up to date. */
 import type { Connection } from "./connection.js";
 import { RoomkeeperError } from "./errors.js";
+import type { KnownRooms } from "./known.js";
 import type { Retry } from "./retry.js";
 import { Store } from "./store.js";
 import { LEAVE_MS } from "./time.js";
 import type { ViewSnapshot } from "./types.js";
-import { isNoGrant, isUnknown, ServerError } from "./wire.js";
+import { isGone, isNoGrant, isUnknown, ServerError } from "./wire.js";
 import type { ViewPush, ViewRef } from "./wire.js";
 
 /** Pauses before asking again for a view that was refused. They double from the first to the second. */
@@ -21,10 +22,13 @@ export class View {
   #watch = 0;
   #retryTimer: ReturnType<typeof setTimeout> | undefined;
   #watches = 0;
+  /** Whether the room has answered. Only a first watch may create it. */
+  #hasExisted = false;
 
   constructor(
     private readonly ref: ViewRef,
     private readonly connection: Connection,
+    private readonly known: KnownRooms,
   ) {
     this.store = new Store(
       () => this.#snapshot,
@@ -47,7 +51,7 @@ export class View {
     this.store.changed();
   }
 
-  /** Forgets the value, because the user has lost the room. */
+  /** Forgets the value, because the room was deleted or the user has lost it. */
   revoke(error: RoomkeeperError): void {
     this.#snapshot = this.#isUsed ? { status: "failed", error } : { status: "idle" };
     this.store.changed();
@@ -67,11 +71,14 @@ export class View {
     if (isOver()) return;
     clearTimeout(this.#retryTimer);
     try {
+      const { room } = this.ref;
       // Taken at once: the next push may arrive before a promise goes on.
-      await retry.track(this.connection.request("watch", this.ref, (ok) => isOver() || this.push(ok)));
+      const watch = async (life?: string) => isOver() || this.connection.request("watch", { ...this.ref, life }, (ok) => isOver() || this.push(ok));
+      await retry.track(this.#hasExisted || this.known.has(room) ? this.known.ifExists(this.connection, room, watch) : watch());
     } catch (error) {
       if (isOver() || !(error instanceof RoomkeeperError)) return;
       if (isUnknown(error) || error.retry) return void retry.wait(error).then(() => this.#ask(isOver, refusals, retry));
+      this.#hasExisted ||= isNoGrant(error) || error.code === "invalid";
       const isNews = this.#snapshot.status !== "failed" || this.#snapshot.error?.message !== error.message;
       if (isNews) this.#show({ status: "failed", error });
       // A refused watch has ended on the server, so no push tells when the app allows it.
@@ -82,10 +89,12 @@ export class View {
 
   push({ value, error }: Pick<ViewPush, "value" | "error">): void {
     if (this.#watch === 0) return;
+    this.#hasExisted = true;
     if (!error) return this.#show({ status: "live", value: value as never });
     const cause = new ServerError(error);
     this.#show({ status: error.retry ? "stale" : "failed", error: cause });
-    if (!error.retry) return;
+    // The room may have been restored.
+    if (!error.retry && !isGone(cause)) return;
     const isOver = this.#begin();
     const retry = this.#retrying(isOver);
     void retry.wait(cause).then(() => this.#ask(isOver, 0, retry));
@@ -121,10 +130,10 @@ export class View {
     this.#show({ status: "idle" });
   }
 
-  /** Shows the last value until there is another one, unless the user has lost the room. */
+  /** Shows the last value until there is another one, unless the room was deleted or the user has lost it. */
   #show(next: ViewSnapshot<never>): void {
     const { value } = this.#snapshot;
-    this.#snapshot = { ...(value !== undefined && !isNoGrant(next.error) && { value }), ...next };
+    this.#snapshot = { ...(value !== undefined && !isNoGrant(next.error) && !isGone(next.error) && { value }), ...next };
     this.store.changed();
   }
 }

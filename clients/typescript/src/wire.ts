@@ -38,7 +38,7 @@ export interface NewMessage {
 }
 
 /** What `hello` lists if the server has it. An older server would ignore some of the fields. */
-export type Feature = "grants" | "edits";
+export type Feature = "grants" | "edits" | "lineage";
 
 export interface HelloOk {
   node: number;
@@ -58,6 +58,10 @@ export interface JoinOk {
   next: number;
   from: number;
   committed?: number;
+  current?: Life;
+  /** The start of the user's grant. */
+  since?: number;
+  retain_ms?: number;
   unread?: number;
 }
 
@@ -67,6 +71,7 @@ export interface HoldOk {
 
 export interface RoomEntry {
   room: string;
+  life: string;
   messages: number;
   members?: number;
   owner?: number;
@@ -74,28 +79,46 @@ export interface RoomEntry {
   actions?: Action[];
   unread?: number;
   last?: Item;
+  retain_ms?: number;
 }
 
 export type From = "beginning" | "committed" | { last: number } | { offset: number } | { range: [number, number] };
 
+/** The room of a command. With `life`, the command does not create it. */
+export interface Target {
+  room: string;
+  life?: string | undefined;
+}
+
+/** One life of a room. Older servers and older stored data give only `life`. */
+export interface Life {
+  readonly life: string;
+  /** When the room was created. A restore keeps it. */
+  readonly created?: number | undefined;
+  readonly access?: "token" | "granted";
+  /** Set if it was restored or imported. Its items below `next` are those of that life. */
+  readonly lineage?: readonly { readonly life: string; readonly next: number }[];
+}
+
 /** Fields and reply of each command. */
 export interface Commands {
   hello: [{ token?: string; user?: string; device?: string; client: string }, HelloOk];
-  join: [{ room: string; life?: string; from: From; consumer?: string; credit?: number; presence?: boolean }, JoinOk];
+  join: [Target & { from: From; consumer?: string; credit?: number; presence?: boolean }, JoinOk];
+  life: [{ room: string }, Life];
   leave: [{ room: string }, unknown];
   publish: [
-    { room: string; life?: string; messages: NewMessage[]; hold_ms?: number; expect?: number },
+    Target & { messages: NewMessage[]; hold_ms?: number; expect?: number },
     { offsets: number[]; expires?: number; answers?: Json[] },
   ];
   edit: Commands["publish"];
-  redact: [{ room: string; life?: string; messages: Omit<NewMessage, "data">[] }, Commands["publish"][1]];
-  create: [{ room: string; options: { access?: "granted" } }, unknown];
-  grant: [{ room: string; user: string } & GrantOptions, unknown];
-  revoke: [{ room: string; user?: string }, unknown];
-  grants: [{ room: string; after?: string; limit?: number }, { grants: Grant[]; next?: string }];
-  signal: [{ room: string; data: Json }, unknown];
-  history: [{ room: string; life?: string; from: From; limit?: number }, { items: Item[]; next: number }];
-  commit: [{ room: string; life?: string; consumer: string; offset: number }, { committed: number }];
+  redact: [Target & { messages: Omit<NewMessage, "data">[] }, Commands["publish"][1]];
+  create: [{ room: string; options: { access?: "granted" } }, { life: string }];
+  grant: [Target & { user: string } & GrantOptions, unknown];
+  revoke: [Target & { user?: string }, unknown];
+  grants: [Target & { after?: string; limit?: number }, { grants: Grant[]; next?: string }];
+  signal: [Target & { data: Json }, unknown];
+  history: [Target & { from: From; limit?: number }, { items: Item[]; next: number }];
+  commit: [Target & { consumer: string; offset: number }, { committed: number }];
   heartbeat: [{ rooms: Record<string, { here: boolean; upto?: number; seen?: string[] }> }, unknown];
   confirm: [{ room: string; ids: string[] }, { offsets: number[] }];
   rollback: [{ room: string; ids: string[] }, unknown];
@@ -104,7 +127,7 @@ export interface Commands {
     { rooms: RoomEntry[]; next?: string },
   ];
   delete: [{ room: string }, unknown];
-  watch: [ViewRef, { value: Json }];
+  watch: [ViewRef & Target, { value: Json }];
   unwatch: [ViewRef, unknown];
 }
 
@@ -164,6 +187,15 @@ export class ServerError extends RoomkeeperError {
     });
     this.first = error.first;
   }
+}
+
+/** Whether the room, or the life that the command named, does not exist. */
+export function isGone(error: RoomkeeperError | undefined): boolean {
+  return error?.code === "not_found" || error?.code === "recreated";
+}
+
+export function roomDeleted(): RoomkeeperError {
+  return new RoomkeeperError("recreated", "the room was deleted", false);
 }
 
 /** Whether the user's grant, as opposed to the token, does not allow the command. */

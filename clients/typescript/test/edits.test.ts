@@ -2,49 +2,11 @@
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
-import { type Client, type ClientOptions, createClient, memoryStorage, type Room, type Storage } from "../src/index.js";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { createClient, memoryStorage } from "../src/index.js";
 import { fileStorage } from "../src/node.js";
-import { FakeRoom, Refusal } from "./support/fake-room.js";
-
-let server: FakeRoom;
-let storage: Storage;
-const clients: Client[] = [];
-
-beforeEach(() => {
-  vi.useFakeTimers();
-  vi.spyOn(globalThis, "fetch").mockRejectedValue(new Error("no list of nodes"));
-  server = new FakeRoom();
-  storage = memoryStorage();
-});
-afterEach(async () => {
-  for (const client of clients.splice(0)) await close(client);
-  vi.useRealTimers();
-  vi.restoreAllMocks();
-});
-
-const pass = () => vi.advanceTimersByTimeAsync(1_000);
-const close = (client: Client) => Promise.all([client.close(), pass()]);
-const disk = async () => JSON.stringify(await storage.read("", "\uffff"));
-const shown = (room: Room) =>
-  room.getSnapshot().items.map((item) => (item.kind === "message" ? item.data : item.redacted ? `(${item.redacted.from})` : item.reason));
-const unsent = (client: Client) => client.outbox.getSnapshot().messages.map(({ action, data, error }) => [action, data, error?.code]);
-const filler = (count: number) => server.say(...Array.from({ length: count }, (_, n) => n));
-
-function connect(options: ClientOptions = {}): Client {
-  const client = createClient({ url: "http://127.0.0.1:9", user: "ann", WebSocket: server.WebSocket, storage, ...options });
-  clients.push(client);
-  return client;
-}
-
-/** Loads a page that shows the room, three items at a time. */
-async function page(options: ClientOptions = {}): Promise<{ client: Client; room: Room }> {
-  const client = connect(options);
-  const room = client.room("a", { page: 3 });
-  room.subscribe(() => {});
-  await pass();
-  return { client, room };
-}
+import { close, connect, disk, filler, page, pass, server, shown, storage, unsent } from "./support/fake-device.js";
+import { Refusal } from "./support/fake-room.js";
 
 describe("reading", () => {
   it("a message has the content of its latest edit, also if it is loaded after the edit", async () => {

@@ -55,6 +55,27 @@ export async function startNodes(count: number, settings: Record<string, string>
   const others = Object.entries(process.env).filter(([name]) => !name.startsWith("ROOMKEEPER_"));
   // An idle node works the more, the more shards it has.
   const env = { ...Object.fromEntries(others), ROOMKEEPER_CLUSTER_SHARDS: "8", ...RELAXED_TIMERS, ...settings };
+  let stopNodes = await run(binary, args, env, log, "Ready: ");
+  const stop = async () => {
+    await stopNodes();
+    rmSync(folder, { recursive: true, force: true });
+  };
+  /** Deletes the data of all nodes, and starts a new cluster at the same addresses from the newest backup in `place`. */
+  const restore = async (place: string) => {
+    await stopNodes();
+    rmSync(join(folder, "data"), { recursive: true });
+    const listen = ["--listen", "--listen-peer", "--listen-admin"].flatMap((flag, at) => [flag, `127.0.0.1:${port + at}`]);
+    const found = ["--bootstrap", "--initial-nodes", String(count), "--zone", "node1", "--restore", place];
+    const stopFirst = await run(binary, ["serve", "--data-dir", join(folder, "data/node1"), ...listen, ...found], env, log, "serving");
+    await stopFirst();
+    stopNodes = await run(binary, args, env, log, "Ready: ");
+  };
+  return { port, log, stop, restore };
+}
+
+/** Starts a program, and waits until it prints `ready`. Returns the function that stops it. */
+async function run(binary: string, args: string[], env: NodeJS.ProcessEnv, log: string, ready: string): Promise<() => Promise<void>> {
+  rmSync(log, { force: true });
   // No pipe in between: `killNode` reads process ids from the log, which must not lag behind the nodes.
   const file = openSync(log, "a");
   const nodes = spawn(binary, args, { env, stdio: ["ignore", file, file] });
@@ -62,16 +83,14 @@ export async function startNodes(count: number, settings: Record<string, string>
   const exited = new Promise<void>((resolve) => nodes.once("exit", () => resolve()));
   const isOver = { now: false };
   void exited.then(() => (isOver.now = true));
-  while (!readLog(log).includes("Ready: ")) {
+  while (!readLog(log).includes(ready)) {
     if (isOver.now) throw new Error(`the cluster did not start:\n${readLog(log)}`);
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
-  const stop = async () => {
+  return () => {
     nodes.kill("SIGTERM");
-    await exited;
-    rmSync(folder, { recursive: true, force: true });
+    return exited;
   };
-  return { port, log, stop };
 }
 
 function readLog(path: string): string {

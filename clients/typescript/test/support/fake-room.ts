@@ -1,10 +1,11 @@
 /** A node without a network that serves one room, for tests with a paused clock. Unlike `FakeNode`, it pushes items. */
 import type { Json, WebSocketConstructor } from "../../src/index.js";
-import type { From, Item, NewMessage } from "../../src/wire.js";
+import type { From, Item, Life, NewMessage } from "../../src/wire.js";
 
 interface Fields {
   readonly user?: string;
   readonly room?: string;
+  readonly life?: string;
   readonly from?: From;
   readonly messages?: readonly NewMessage[];
 }
@@ -29,7 +30,11 @@ export class FakeRoom {
   readonly items: Item[] = [];
   /** The oldest offset that it keeps. */
   first = 1;
-  features = ["grants", "edits"];
+  /** `undefined` while the room is deleted. */
+  current: Life | undefined = { life: "1-1-1", created: 1, access: "token" };
+  retainMs: number | undefined;
+  since: number | undefined;
+  features = ["grants", "edits", "lineage"];
   /** The names of the commands that it has received. */
   readonly commands: string[] = [];
   /** Runs before each command. It may throw a {@link Refusal}. */
@@ -89,6 +94,23 @@ export class FakeRoom {
     }
   }
 
+  /** Ends the life. Its successor, if there is one, has the first `kept` items. */
+  replace(successor: Life | undefined, kept = 0): void {
+    for (const session of this.#sessions) {
+      if (session.next !== undefined) session.send({ deleted: { room: "a", life: this.current?.life } });
+      session.next = undefined;
+    }
+    this.current = successor;
+    this.items.length = kept;
+  }
+
+  #find(command: string, life: string | undefined): void {
+    if (life === undefined && ["join", "publish", "watch"].includes(command))
+      this.current ??= { life: "implicit", created: 2, access: "token" };
+    if (!this.current) throw new Refusal("not_found");
+    if (life !== undefined && life !== this.current.life) throw new Refusal("recreated");
+  }
+
   #append(fields: Partial<Item>): Item {
     const item: Item = { offset: this.items.length + 1, id: crypto.randomUUID(), from: "bob", time: Date.now(), ...fields };
     const isRemoved = ({ kind, id, ref, from, via }: Item) => {
@@ -122,6 +144,8 @@ export class FakeRoom {
       return { node: 1, user: session.user, features: this.features, heartbeat_ms: [3_500, 7_000], limits };
     }
     if (fields.room !== undefined && fields.room !== "a") throw new Refusal("not_found");
+    if (command !== "leave" && fields.room !== undefined) this.#find(command, fields.life);
+    if (command === "life") return this.current!;
     if (fields.messages) return { offsets: fields.messages.map((message) => this.#store(command, message, session.user)) };
     if (command === "leave") session.next = undefined;
     if (typeof fields.from !== "object") return {};
@@ -132,7 +156,8 @@ export class FakeRoom {
     // A node sends a long backlog slowly, so a client that joins again receives none of it.
     session.next = next - start > 1_000 ? undefined : start;
     const unread = this.items.filter(({ kind, unread }) => kind === undefined && unread !== false).length;
-    return { owner: 1, life: "1-1-1", first: this.first, next, from: start, committed: 0, unread };
+    const { current, since, retainMs: retain_ms } = this;
+    return { owner: 1, life: current?.life, current, since, retain_ms, first: this.first, next, from: start, committed: 0, unread };
   }
 
   #store(command: string, { data, ...message }: NewMessage, from: string): number {

@@ -1,0 +1,47 @@
+/** A room's commands that need a connection, and bypass the outbox. */
+import { toMessages } from "../drafts.js";
+import { toJson } from "../json.js";
+import type { Room } from "../types.js";
+import { uuid } from "../uuid.js";
+import type { RoomHost } from "./host.js";
+
+type Commands<T> = Pick<Room<T>, "grant" | "revoke" | "grants" | "signal" | "hold">;
+
+/** @param deletedLife keeps the commands of a deleted room from its successor */
+export function commands<T>(room: string, host: RoomHost, deletedLife: () => string | undefined): Commands<T> {
+  const { connection, known } = host;
+  const target = () => ({ room, life: deletedLife() });
+  return {
+    grant: async (user, options) => {
+      connection.require("grants");
+      await connection.request("grant", { ...options, ...target(), user });
+    },
+    revoke: async (user) => {
+      connection.require("grants");
+      await connection.request("revoke", { ...target(), ...(user !== undefined && { user }) });
+      if (user === undefined || user === host.account.user) host.verify();
+    },
+    grants: async (query) => {
+      connection.require("grants");
+      return connection.request("grants", { ...query, ...target() });
+    },
+    signal: async (data) => {
+      await connection.request("signal", { ...target(), data: toJson(data, "data") });
+    },
+    hold: async (data, ms) => {
+      const messages = toMessages(data).map((message) => ({ ...message, id: uuid() }));
+      const ids = messages.map((message) => message.id);
+      const publish = (life = deletedLife()) => connection.request("publish", { room, life, messages, hold_ms: ms });
+      const needsRoom = known.mayBePrivate(room) && deletedLife() === undefined;
+      const { expires = 0 } = await (needsRoom ? known.ifExists(connection, room, publish) : publish());
+      return {
+        ids,
+        expires,
+        confirm: async () => (await connection.request("confirm", { room, ids })).offsets,
+        rollback: async () => {
+          await connection.request("rollback", { room, ids });
+        },
+      };
+    },
+  };
+}

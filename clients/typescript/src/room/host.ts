@@ -1,0 +1,39 @@
+import type { Account } from "../account.js";
+import type { RoomCache } from "../cache.js";
+import type { Connection } from "../connection.js";
+import type { Delivery } from "../delivery.js";
+import type { RoomkeeperError } from "../errors.js";
+import type { Expiry } from "../expiry.js";
+import type { KnownRooms } from "../known.js";
+import type { Notices } from "../notices.js";
+import type { SocketPool } from "../pool.js";
+import type { Queue } from "../queue.js";
+import type { Vault } from "../vault.js";
+
+/** The parts of the client that a room uses. */
+export interface RoomHost {
+  account: Account;
+  connection: Connection;
+  queue: Queue;
+  delivery: Delivery;
+  vault: Vault;
+  cache: RoomCache;
+  known: KnownRooms;
+  expiry: Expiry;
+  notices: Notices;
+  pool: SocketPool;
+  /** `summary` may have changed. */
+  summarize: () => void;
+  /** The room was deleted or restored, so lists are outdated. */
+  outdated: () => void;
+  /** Deletes the messages of a room that nothing uses. */
+  forget: () => void;
+  /** These messages were redacted or erased. */
+  redacted: (ids: ReadonlySet<string>) => void;
+  /** The user has no grant for the room. */
+  revoked: (error: RoomkeeperError) => void;
+  /** Asks the server whether the user still has a grant. */
+  verify: () => void;
+  /** Shares the read position with other tabs. */
+  read: (offset: number, life: string | undefined) => void;
+}

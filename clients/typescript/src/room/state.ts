@@ -1,0 +1,290 @@
+/** A room: its interface and its snapshot, assembled from the copy, the subscription, the members and the views. */
+import { RoomConsumer } from "../consumer.js";
+import { toChange, toMessages } from "../drafts.js";
+import type { Group } from "../group.js";
+import { toJson } from "../json.js";
+import type { Summary } from "../listing.js";
+import { withChanges } from "../pending.js";
+import { People } from "../people.js";
+import type { Reader, Row } from "../rows.js";
+import { guard, Store } from "../store.js";
+import type { Entry, Json, Message, Room, RoomOptions, RoomSnapshot, SendOptions, Signal, Unsubscribe } from "../types.js";
+import { View } from "../view.js";
+import type { Presence, ViewPush } from "../wire.js";
+import { commands } from "./commands.js";
+import { RoomCopy } from "./copy.js";
+import { follow } from "./follow.js";
+import type { RoomHost } from "./host.js";
+import { OlderPages } from "./older.js";
+import { Subscription } from "./subscription.js";
+
+const PAGE = 50;
+
+export class RoomState<T> {
+  readonly api: Room<T>;
+  readonly copy: RoomCopy<T>;
+  readonly subscription: Subscription<T>;
+  readonly #older: OlderPages<T>;
+  readonly #store: Store<RoomSnapshot<T>>;
+  readonly #people: People;
+  /** By name and arguments. */
+  readonly #views = new Map<string, View>();
+  readonly #signalListeners = new Set<(signal: Signal) => void>();
+  readonly #together: boolean;
+  #entered = 0;
+
+  constructor(
+    readonly name: string,
+    options: RoomOptions<T>,
+    private readonly host: RoomHost,
+  ) {
+    this.#together = options.together ?? false;
+    const reader: Reader<T> = { parse: options.parse ?? ((data) => data as T), isOwn: (user) => user === host.account.user };
+    const changed = () => this.changed();
+    const copy = new RoomCopy(name, reader, options.page ?? PAGE, host, changed);
+    const subscription = new Subscription(name, copy, host, {
+      presence: () => ({ isShown: this.#people.isUsed, isMember: this.#entered > 0 }),
+      changed,
+      ended: (error) => {
+        this.#people.push({ room: name, members: [], settled: false });
+        for (const view of this.#views.values()) view.revoke(error);
+      },
+      watchAgain: () => this.#watchAgain(),
+    });
+    this.copy = copy;
+    this.subscription = subscription;
+    this.#older = new OlderPages(name, copy, host, changed);
+    this.#store = new Store(
+      () => this.#snapshot(),
+      (used) => subscription.use(used),
+    );
+    this.#people = new People((used) => {
+      subscription.use(used);
+      this.#joinAgain();
+    });
+    this.api = {
+      ...commands<T>(name, host, () => subscription.deletedLife?.life),
+      name,
+      subscribe: this.#store.subscribe,
+      getSnapshot: this.#store.getSnapshot,
+      send: (data: T, options?: SendOptions) => this.#send([data], options)[0]!,
+      sendAll: (data: readonly T[], options?: SendOptions) => this.#send(data, options),
+      ask: async (data: T, options?: SendOptions) => this.host.delivery.answer(this.#send([data], options)[0]!),
+      edit: (id, data) => host.delivery.send(name, { ...toChange("edit", id, data), life: subscription.life })[0]!,
+      redact: (id) => host.delivery.send(name, { ...toChange("redact", id, null), life: subscription.life })[0]!,
+      consume: (consumer, options = {}) => new RoomConsumer(name, consumer, options, reader, host.connection, host.pool, host.known).api,
+      loadOlder: () => this.#older.load(),
+      follow: () => follow(this.#store, copy, subscription),
+      markRead: () => this.markRead(copy.log.last ?? 0),
+      rejoin: () => {
+        subscription.rejoin();
+        this.#watchAgain();
+      },
+      presence: { subscribe: this.#people.store.subscribe, getSnapshot: this.#people.store.getSnapshot },
+      enter: () => this.#enter(),
+      onSignal: (listener) => this.#onSignal(listener),
+      watch: (view, args) => this.#view(view, args === undefined ? args : toJson(args, "args")).store,
+    };
+  }
+
+  get summary(): Summary | undefined {
+    const { log, meta } = this.copy;
+    return this.subscription.status === "live"
+      ? { unread: log.othersAfter(meta.read), last: log.newest(), retainMs: meta.retainMs }
+      : undefined;
+  }
+
+  /** This room's part of a heartbeat. */
+  get seen(): { here: boolean; upto?: number } {
+    const upto = this.copy.log.last;
+    return { here: this.#entered > 0, ...(upto !== undefined && { upto }) };
+  }
+
+  changed(): void {
+    this.#store.changed();
+  }
+
+  /** The client is connected. */
+  online(): void {
+    this.#older.isExhausted = false;
+    this.subscription.join();
+    this.#watchAgain();
+  }
+
+  offline(): void {
+    this.subscription.offline();
+    this.#people.unsettle();
+    for (const view of this.#views.values()) view.offline();
+  }
+
+  /** The disk can be read, which may have failed before. */
+  reload(): void {
+    if (this.subscription.isUsed) void this.copy.loaded();
+    if (this.copy.log.redacted().size > 0) this.host.cache.scrub();
+  }
+
+  /** The user has changed or signed out: forgets everything in memory, and loads what the device has for the new user. */
+  reset(): void {
+    this.subscription.reset();
+    this.copy.reset();
+    this.#people.push({ room: this.name, members: [], settled: false });
+    for (const view of this.#views.values()) view.reset();
+    if (!this.host.connection.isClosed) this.online();
+  }
+
+  /** The token was renewed, and may allow more. */
+  renewed(): void {
+    if (this.subscription.status === "failed") this.subscription.join();
+  }
+
+  /** This client has created the room, so any other life has ended. */
+  async created(life: string): Promise<void> {
+    await this.copy.loaded();
+    if (![undefined, life].includes(this.subscription.life?.life)) this.subscription.deleted();
+    this.api.rejoin();
+  }
+
+  /** The client is closed. */
+  close(): void {
+    this.subscription.close();
+    for (const view of this.#views.values()) view.close();
+  }
+
+  /** The owner changed. */
+  moved(retryAfterMs: number | undefined): void {
+    this.#people.unsettle();
+    void this.subscription.moved(retryAfterMs);
+  }
+
+  /** A view has a new value. */
+  view({ view, args, ...news }: ViewPush): void {
+    this.#views.get(keyOf(view, args))?.push(news);
+  }
+
+  messages(items: readonly Row[]): void {
+    const { copy, subscription, host } = this;
+    const fresh = subscription.isReceiving ? copy.add(items) : [];
+    if (fresh.length === 0) return;
+    const own = [];
+    for (const { id, offset } of fresh) {
+      const group = host.queue.get(id);
+      // Proof that it was stored, even if no publish was answered.
+      if (group) own.push([group, offset] as const);
+    }
+    void host.queue.stored(own);
+    copy.cache(fresh);
+    // A new grant may show earlier messages, and the content of their edits. The join's reply tells.
+    const { since = 1 } = copy.meta;
+    if (since > 1 && fresh.some(({ kind, user, offset }) => kind === "grant" && user === host.account.user && offset > since))
+      subscription.join();
+    subscription.catchUp();
+  }
+
+  presence(push: Presence): void {
+    this.#people.push(push);
+  }
+
+  signal(signal: Signal): void {
+    if (signal.from === this.host.connection.state.getSnapshot().user) return;
+    for (const listener of [...this.#signalListeners]) guard(() => listener(signal));
+  }
+
+  /** An own message or edit was stored. Returns entries to save. */
+  stored(group: Group, first: number): readonly Entry[] {
+    const { subscription } = this;
+    // The message has created the room, or found a new one.
+    if (subscription.status === "deleted") subscription.join();
+    // Programs that only send messages need no copies.
+    return subscription.isUsed && !subscription.isRevoked && subscription.status !== "deleted" ? this.copy.stored(group, first) : [];
+  }
+
+  /** Marks messages up to `offset` as read. `isOwn` is false if another tab did. */
+  markRead(offset: number, isOwn = true): void {
+    const { copy } = this;
+    if (offset <= copy.meta.read) return;
+    copy.meta = { ...copy.meta, read: offset };
+    this.changed();
+    this.host.summarize();
+    if (!isOwn) return;
+    this.host.read(offset, copy.meta.life);
+    copy.save({});
+    this.subscription.commit();
+  }
+
+  #view(view: string, args: Json | undefined): View {
+    const key = keyOf(view, args);
+    const ref = { room: this.name, view, ...(args !== undefined && { args }) };
+    if (!this.#views.has(key)) this.#views.set(key, new View(ref, this.host.connection, this.host.known));
+    return this.#views.get(key)!;
+  }
+
+  #watchAgain(): void {
+    for (const view of this.#views.values()) void view.watch();
+  }
+
+  #send(data: readonly T[], options: SendOptions | undefined): readonly string[] {
+    const messages = toMessages(data, options);
+    return messages.length === 0
+      ? []
+      : this.host.delivery.send(this.name, { messages, life: this.subscription.life, together: this.#together });
+  }
+
+  #enter(): Unsubscribe {
+    this.#entered++;
+    if (this.#entered === 1) this.#joinAgain();
+    this.subscription.use(true);
+    let isIn = true;
+    return () => {
+      if (!isIn) return;
+      isIn = false;
+      this.#entered--;
+      if (this.#entered === 0) this.#joinAgain();
+      this.subscription.use(false);
+    };
+  }
+
+  #onSignal(listener: (signal: Signal) => void): Unsubscribe {
+    const entry = (signal: Signal) => listener(signal);
+    this.#signalListeners.add(entry);
+    this.subscription.use(true);
+    return () => {
+      if (this.#signalListeners.delete(entry)) this.subscription.use(false);
+    };
+  }
+
+  /** Joins again if the required presence changed. */
+  #joinAgain(): void {
+    if (this.subscription.isJoined) this.subscription.join();
+  }
+
+  #snapshot(): RoomSnapshot<T> {
+    const { log, meta, restored } = this.copy;
+    const { status, error, owner, isRevoked } = this.subscription;
+    const unsent = this.host.queue.unsent(this.name);
+    const acked = [...this.copy.acked.values()];
+    const own = [...acked.flatMap(({ item }) => item ?? []), ...(unsent.filter(({ action }) => !action) as Message[] as Message<T>[])];
+    const items = withChanges(
+      [...log.items(), ...own],
+      acked.map(({ row }) => row),
+      unsent,
+    );
+    const accessChanges = log.accessChanges();
+    return {
+      status,
+      items,
+      messages: items.filter((item) => item.kind === "message"),
+      ...(accessChanges.length > 0 && { accessChanges }),
+      ...(isRevoked && { revoked: true }),
+      ...(restored && { restored }),
+      hasOlder: !this.#older.isExhausted && log.missing() !== undefined,
+      loadingOlder: this.#older.isLoading,
+      unread: log.othersAfter(meta.read),
+      ...(error && { error }),
+      ...(owner !== undefined && { owner }),
+    };
+  }
+}
+
+function keyOf(view: string, args: Json | undefined): string {
+  return JSON.stringify([view, args]);
+}

@@ -1,0 +1,325 @@
+/** Keeps a room joined while something uses it, across reconnects, changes of owner and restores. Decides the room's status. */
+import { RoomkeeperError } from "../errors.js";
+import { continuationOf, currentOf } from "../lineage.js";
+import { noticesOf } from "../notices.js";
+import { atLeast, background, LEAVE_MS, pause } from "../time.js";
+import type { RoomSnapshot } from "../types.js";
+import { type From, isGone, isNoGrant, isUnknown, type JoinOk, type Life, READER, roomDeleted } from "../wire.js";
+import type { RoomCopy } from "./copy.js";
+import type { RoomHost } from "./host.js";
+
+/** If more messages are missing after an absence, start with the newest page. */
+const CATCH_UP_MAX = 1_000;
+/** No push announces that a missing room was restored. The pause between joins doubles from the first to the second. */
+const MISSING_MS = [1_000, 30_000] as const;
+
+/** The rest of the room. */
+export interface Subscriber {
+  /** Whether the application shows the members, and whether the user is one. */
+  presence: () => { readonly isShown: boolean; readonly isMember: boolean };
+  changed: () => void;
+  /** The room was deleted, or the user has lost it. */
+  ended: (error: RoomkeeperError) => void;
+  /** The views have ended with the subscription. */
+  watchAgain: () => void;
+}
+
+export class Subscription<T> {
+  status: RoomSnapshot["status"] = "idle";
+  error: RoomkeeperError | undefined;
+  owner: number | undefined;
+  isJoined = false;
+  /** Whether pushed items belong to the copy. Those of a life that has ended may still arrive. */
+  isReceiving = false;
+  /** Whether the user has no grant. The room then waits for a notice. */
+  isRevoked = false;
+  /** Until `rejoin`, commands name the deleted life, so that they reach a restored room but no other successor. */
+  deletedLife: Life | undefined;
+  /** Offset of the newest message that the join will deliver; 0 if there is none. */
+  #head = 0;
+  #committed = 0;
+  /** Counts the notices. One may overtake the refusal of a join. */
+  #notices = 0;
+  /** Number of reasons to stay joined. */
+  #uses = 0;
+  #leaveTimer: ReturnType<typeof setTimeout> | undefined;
+  #missingTimer: ReturnType<typeof setTimeout> | undefined;
+  #missingMs: number = MISSING_MS[0];
+  #joining: Promise<void> | undefined;
+  /** Number of the current join; the results of earlier ones are ignored. */
+  #joins = 0;
+
+  constructor(
+    private readonly room: string,
+    private readonly copy: RoomCopy<T>,
+    private readonly host: RoomHost,
+    private readonly subscriber: Subscriber,
+  ) {}
+
+  get isUsed(): boolean {
+    return this.#uses > 0;
+  }
+
+  /** The life that joins and new messages name. */
+  get life(): Life | undefined {
+    const { life, current } = this.copy.meta;
+    return this.deletedLife ?? current ?? (life === undefined ? undefined : { life });
+  }
+
+  /** Counts the reasons to stay joined. */
+  use(used: boolean): void {
+    this.#uses += used ? 1 : -1;
+    clearTimeout(this.#leaveTimer);
+    if (this.#uses === 0) this.#leaveTimer = setTimeout(() => this.#leave(), LEAVE_MS);
+    else if (this.#uses === 1 && used && !this.isJoined) this.join();
+  }
+
+  /** Joins, or joins again, if something uses the room. */
+  join(): void {
+    if (!this.isUsed) return;
+    const joining = this.#tryJoin().finally(() => {
+      if (this.#joining === joining) this.#joining = undefined;
+    });
+    this.#joining = joining;
+  }
+
+  /** Resolves when no join is in progress. */
+  async joined(): Promise<void> {
+    while (this.#joining) await this.#joining;
+  }
+
+  /** Joins the room that has this name now, if there is one. */
+  rejoin(): void {
+    if (this.status !== "deleted" && this.status !== "failed" && this.deletedLife === undefined) return;
+    this.reset();
+    this.join();
+  }
+
+  /** Forgets why the last join has failed. */
+  reset(): void {
+    this.#end();
+    this.deletedLife = undefined;
+    this.#show("idle");
+  }
+
+  offline(): void {
+    this.#interrupt();
+    if (this.status === "live") this.#show("stale");
+  }
+
+  close(): void {
+    clearTimeout(this.#leaveTimer);
+    this.#interrupt();
+  }
+
+  /** The owner changed, which ended the subscription and the views. */
+  async moved(retryAfterMs = 0): Promise<void> {
+    // The answer to a join may have arrived in the same packet, and is handled after this. Its subscription has ended too.
+    const wasJoined = this.isJoined || this.#joining !== undefined;
+    if (wasJoined) this.#interrupt();
+    const join = this.#joins;
+    await pause(Math.random() * retryAfterMs);
+    this.subscriber.watchAgain();
+    if (wasJoined && join === this.#joins) this.join();
+  }
+
+  /** The joined life has ended. The next join tells whether another one continues it. */
+  lifeEnded(life: string): void {
+    // The outbox has found the continuation first.
+    if (life !== this.life?.life && this.isUsed) return;
+    this.offline();
+    // Until then, the server takes all commands as meant for that life.
+    this.#sendLeave();
+    if (this.isUsed) this.join();
+    else this.host.forget();
+  }
+
+  /** Moves to this life if it continues the room's own. Returns whether it does. */
+  continueIn(current: Life | undefined): boolean {
+    const continuation = continuationOf(this.life, current);
+    if (!continuation) return false;
+    this.#end();
+    this.deletedLife = undefined;
+    this.copy.restore(continuation);
+    this.#show("idle");
+    this.join();
+    this.subscriber.watchAgain();
+    return true;
+  }
+
+  deleted(): void {
+    this.#end();
+    if (this.status === "deleted") return;
+    const error = roomDeleted();
+    this.deletedLife = this.life;
+    this.#missingMs = MISSING_MS[0];
+    this.copy.end({ isOpen: !this.host.known.mayBePrivate(this.room) });
+    this.subscriber.ended(error);
+    this.subscriber.watchAgain();
+    this.host.outdated();
+    this.#show("deleted", error);
+  }
+
+  /** The user has no grant: forgets the room. The outbox stays, and the server refuses its entries. */
+  revoked(error: RoomkeeperError): void {
+    this.reset();
+    this.copy.end({ isOpen: false });
+    this.subscriber.ended(error);
+    this.#setRevoked(this.isUsed);
+    if (this.isUsed) this.#show("failed", error);
+  }
+
+  /** The user's grants have changed. */
+  regranted(): void {
+    this.#notices++;
+    if (this.isRevoked || this.status === "deleted") this.join();
+  }
+
+  /** The room is live when the messages that were there before the join have arrived. */
+  catchUp(): void {
+    if (this.isJoined && (this.status !== "live" || this.error) && (this.copy.log.last ?? 0) >= this.#head) this.#show("live");
+    this.host.summarize();
+  }
+
+  /** Sends the read position to the server. */
+  commit(): void {
+    const { read: offset, life } = this.copy.meta;
+    if (!this.isJoined || offset <= this.#committed) return;
+    this.#committed = offset;
+    this.host.connection.request("commit", { room: this.room, life, consumer: READER, offset }).catch(() => {
+      // The next join returns the cursor and commits again.
+    });
+  }
+
+  /** Shows the stored messages, then joins; repeats that until it succeeds or is refused. */
+  async #tryJoin(): Promise<void> {
+    const { copy, host } = this;
+    const join = ++this.#joins;
+    const isOver = () => join !== this.#joins;
+    if (this.status !== "live" && this.status !== "deleted" && !this.isRevoked)
+      this.#show(copy.log.last === undefined ? "loading" : "stale");
+    await copy.loaded();
+    if (!isOver() && this.status === "loading" && copy.log.last !== undefined) this.#show("stale");
+    const retry = host.connection.retrying({ kind: "read", room: this.room, isOver });
+    while (!isOver() && host.connection.isOnline) {
+      const notices = this.#notices;
+      try {
+        copy.isIncomplete &&= host.connection.has("edits");
+        const last = copy.isIncomplete ? undefined : copy.log.resumeAfter(CATCH_UP_MAX);
+        return await retry.track(this.#ask(last === undefined ? { last: copy.page } : { offset: last + 1 }, isOver));
+      } catch (error) {
+        if (isOver() || !(error instanceof RoomkeeperError)) return;
+        if (isNoGrant(error) && notices !== this.#notices) continue;
+        if (!isUnknown(error) && !error.retry) return this.#refused(error);
+        if (this.status !== "deleted") this.#show(this.status, error);
+        await retry.wait(error);
+      }
+    }
+  }
+
+  #refused(error: RoomkeeperError): void {
+    if (this.continueIn(currentOf(error))) return;
+    if (isNoGrant(error)) this.host.revoked(error);
+    else if (!isGone(error) || (this.life === undefined && this.#mayCreate)) this.#show("failed", error);
+    else {
+      this.deleted();
+      if (this.#mayCreate) this.rejoin();
+      else if (error.code === "not_found") {
+        this.#missingTimer = background(() => this.join(), atLeast(this.#missingMs));
+        this.#missingMs = Math.min(2 * this.#missingMs, MISSING_MS[1]);
+      }
+    }
+  }
+
+  /** Only the first join of a name creates a room. The user's notices are the exception: nobody else can read or create them. */
+  get #mayCreate(): boolean {
+    return !this.host.known.has(this.room) || this.room === noticesOf(this.host.account.user ?? "");
+  }
+
+  async #ask(from: Exclude<From, string>, isOver: () => boolean): Promise<void> {
+    const { copy, room } = this;
+    const life = this.life?.life;
+    const { connection, known } = this.host;
+    const { isShown, isMember } = this.subscriber.presence();
+    const presence = isShown ? { presence: true } : isMember ? {} : { presence: false };
+    let ok: JoinOk;
+    try {
+      // Taken at once: messages may arrive before a promise goes on.
+      const begin = (ok: JoinOk) => [life, ok.life].includes(this.life?.life) && this.#begin(ok, from);
+      const join = (life: string | undefined) => connection.request("join", { room, life, from, ...presence, consumer: READER }, begin);
+      ok = await (life === undefined && !this.#mayCreate ? known.ifExists(connection, room, join) : join(life));
+    } catch (error) {
+      // The next message was trimmed, or the server's log is shorter than ours: start over with the newest page.
+      const isBehind = error instanceof RoomkeeperError && (error.code === "trimmed" || error.code === "bad_request");
+      if (!isBehind || "last" in from || isOver()) throw error;
+      copy.isIncomplete ||= error.code === "bad_request";
+      return this.#ask({ last: copy.page }, isOver);
+    }
+    if (isOver()) {
+      if (!this.isUsed) this.#sendLeave();
+      return;
+    }
+    if ("offset" in from && (copy.isIncomplete || ok.next - ok.from > CATCH_UP_MAX)) return this.#ask({ last: copy.page }, isOver);
+    this.isJoined = true;
+    this.owner = ok.owner;
+    this.#head = ok.from < ok.next ? ok.next - 1 : 0;
+    this.#committed = ok.committed ?? 0;
+    if (isShown && !this.subscriber.presence().isMember)
+      connection.request("heartbeat", { rooms: { [room]: { here: false } } }).catch(ignoreOffline);
+    this.commit();
+    this.subscriber.changed();
+    this.catchUp();
+  }
+
+  #begin(ok: JoinOk, from: Exclude<From, string>): void {
+    if (this.isRevoked || this.status === "deleted") this.#show("loading");
+    this.#setRevoked(false);
+    this.deletedLife = undefined;
+    this.copy.isIncomplete ||= this.copy.differsFrom(ok);
+    // An incomplete log is replaced by the newest page.
+    this.isReceiving = !this.copy.isIncomplete || "last" in from;
+    if (this.isReceiving) this.copy.begin(ok);
+  }
+
+  #leave(): void {
+    if (this.isJoined) this.#sendLeave();
+    this.#interrupt();
+    this.#setRevoked(false);
+    this.#show("idle");
+  }
+
+  #sendLeave(): void {
+    this.host.connection.request("leave", { room: this.room }).catch(ignoreOffline);
+  }
+
+  /** Abandons the current join. */
+  #interrupt(): void {
+    this.#joins++;
+    this.isJoined = false;
+    clearTimeout(this.#missingTimer);
+  }
+
+  /** Also ignores what that join still delivers. */
+  #end(): void {
+    this.#interrupt();
+    this.#setRevoked(false);
+    this.isReceiving = false;
+    this.owner = undefined;
+  }
+
+  #setRevoked(isRevoked: boolean): void {
+    if (this.isRevoked === isRevoked) return;
+    this.isRevoked = isRevoked;
+    this.host.notices.use(isRevoked);
+  }
+
+  #show(status: RoomSnapshot["status"], error?: RoomkeeperError): void {
+    this.status = status;
+    this.error = error;
+    this.subscriber.changed();
+  }
+}
+
+function ignoreOffline(): void {
+  // The server drops the subscription with the connection.
+}

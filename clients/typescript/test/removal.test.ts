@@ -1,0 +1,84 @@
+/** Expired and removed content leaves the device, against a fake node. */
+import { describe, expect, it, vi } from "vitest";
+import { close, connect, disk, filler, page, pass, server, shown } from "./support/fake-device.js";
+
+const RETAIN_MS = 60_000;
+const passHalf = () => vi.advanceTimersByTimeAsync(RETAIN_MS / 2);
+
+describe("a message past retain_ms", () => {
+  it.each([false, true])("leaves an offline client, unless keepExpired (%s)", async (keepExpired) => {
+    server.retainMs = RETAIN_MS;
+    server.say("secret");
+    const { client, room } = await page({ keepExpired });
+    await passHalf();
+    server.say("newer");
+    await pass();
+    client.disconnect();
+    await passHalf();
+    expect(shown(room)).toEqual([keepExpired ? "secret" : "trimmed", "newer"]);
+    expect((await disk()).includes("secret")).toBe(keepExpired);
+  });
+
+  it("leaves a closed room of another user", async () => {
+    server.retainMs = RETAIN_MS;
+    server.say("secret");
+    await close((await page()).client);
+    connect({ user: "eve", connect: false });
+    await passHalf();
+    expect(await disk()).toContain("secret");
+    await passHalf();
+    expect(await disk()).not.toContain("secret");
+  });
+
+  it("follows changes of the limit", async () => {
+    server.say("secret");
+    const { room } = await page();
+    for (const retainMs of [500, undefined]) {
+      server.retainMs = retainMs;
+      server.move();
+      await pass();
+      expect([room.getSnapshot().status, shown(room)]).toEqual(["live", [retainMs ? "trimmed" : "secret"]]);
+      expect((await disk()).includes("secret")).toBe(!retainMs);
+    }
+  });
+});
+
+describe.each(["open", "closed"])("a trimmed message leaves a room that is %s", (state) => {
+  it.each<[string, (id: string) => void]>([
+    ["its redaction", (ref) => server.add({ kind: "redaction", ref })],
+    ["an erasure", () => server.add({ kind: "erasure", user: "bob", from: "operator" })],
+    ["the room's deletion", () => server.replace(undefined)],
+    [
+      "a redaction that was trimmed too",
+      (ref) => {
+        server.add({ kind: "redaction", ref });
+        server.first = server.items.length + 1;
+      },
+    ],
+  ])("after %s", async (_, remove) => {
+    const { client } = await page();
+    const [id] = server.say("secret");
+    filler(5);
+    await pass();
+    await close(client);
+    expect(await disk()).toContain("secret");
+    server.first = 3;
+    remove(id!);
+    if (state === "open") await page();
+    else connect();
+    await passHalf();
+    expect(await disk()).not.toContain("secret");
+  });
+});
+
+it("a hidden edit is read again when a grant shows its message", async () => {
+  const [id] = server.say("typo");
+  server.add({ kind: "edit", ref: id! });
+  server.first = server.since = 2;
+  const { room } = await page();
+  server.first = server.since = 1;
+  server.items[1]!.content = "corrected";
+  server.add({ kind: "grant", user: "ann" });
+  await pass();
+  expect([room.getSnapshot().status, shown(room)]).toEqual(["live", ["corrected"]]);
+});
