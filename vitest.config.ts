@@ -13,6 +13,7 @@ const SLOW = [
   "examples/test/apps.test.ts",
   "examples/test/qt.test.ts",
   "examples/test/team-chat/browser.test.ts",
+  "examples/test/team-chat/restore.test.ts",
   "examples/test/tutorial.test.ts",
 ];
 

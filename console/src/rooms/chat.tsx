@@ -3,6 +3,7 @@ import { useEffect, type ReactNode } from "react";
 
 import { ChatHeader } from "./chat-header.js";
 import { Composer } from "./composer.js";
+import { Deleted } from "./deleted.js";
 import { MessageList } from "./message-list.js";
 import { MessageRow } from "./message-row.js";
 import { OutboxBar } from "./outbox-bar.js";
@@ -40,21 +41,28 @@ export function Chat({ room: name }: { readonly room: string }): ReactNode {
             ))}
           </div>
         </>
-      ) : room.status === "deleted" || room.status === "failed" ? (
+      ) : room.status === "deleted" ? (
+        <Deleted name={name} rejoin={room.rejoin} />
+      ) : room.status === "failed" ? (
         <div className="chat-over">
-          <p>{room.status === "deleted" ? "This room was deleted." : (room.error?.message ?? "This room cannot be opened.")}</p>
+          <p>{room.error?.message ?? "This room cannot be opened."}</p>
           <button type="button" onClick={room.rejoin}>
-            {room.status === "deleted" ? "Start it again" : "Try again"}
+            Try again
           </button>
         </div>
       ) : (
         <MessageList room={room} takeovers={takeovers} />
       )}
+      {room.restored && room.restored.lost.length > 0 && (
+        <p className="chat-restored hint" role="status">
+          This room was restored. What it had from offset {room.restored.from} on was lost.
+        </p>
+      )}
       <p className="typing" role="status">
         {typing.who.length > 0 && `${list(typing.who)} ${typing.who.length === 1 ? "is" : "are"} typing …`}
       </p>
       <OutboxBar />
-      {!room.revoked && (
+      {!room.revoked && room.status !== "deleted" && (
         <Composer
           name={name}
           onType={typing.tell}

@@ -49,13 +49,14 @@ interface ChatProps extends Conversation {
 }
 
 export function Chat({ room, kind, title, users, onBack, onLeft }: ChatProps) {
-  const { items, accessChanges = [], unread, hasOlder, loadOlder, markRead, send } = useRoom(room);
+  const { items, accessChanges = [], restored, unread, hasOlder, loadOlder, markRead, send } = useRoom(room);
   const rows = useMemo(() => rowsOf({ items, accessChanges: kind === "direct" ? [] : accessChanges }), [items, accessChanges, kind]);
   const members = useGrants(room).grants.filter(({ user }) => user !== BACKEND);
   const isManager = members.some(({ user, actions }) => user === me && actions.includes("manage"));
   const connection = useConnection();
   const [typing, announceTyping] = useTyping(room);
   const [areMembersShown, setMembersShown] = useState(false);
+  const [dismissed, setDismissed] = useState<typeof restored>();
   const { error, run } = useAction();
   const log = useRef<HTMLDivElement>(null);
 
@@ -110,6 +111,14 @@ export function Chat({ room, kind, title, users, onBack, onLeft }: ChatProps) {
         </div>
       </div>
       <footer>
+        {restored && restored !== dismissed && restored.lost.length > 0 && (
+          <p className="restored" role="alert">
+            This conversation was restored from a backup. Messages written after that backup were lost.
+            <button type="button" onClick={() => setDismissed(restored)}>
+              Dismiss
+            </button>
+          </p>
+        )}
         {connection.status !== "online" && <p className="offline">You are offline. Your messages will be sent later.</p>}
         <Editor
           label={`Message ${kind === "direct" ? "" : "#"}${title}`}

@@ -1,6 +1,6 @@
 /** The list of conversations, beside the open one. */
 import { useConnection, useEnter, useGrantedRooms, usePresence, useUnsent } from "@roomkeeper/react";
-import { useState, useSyncExternalStore } from "react";
+import { type ReactNode, useState, useSyncExternalStore } from "react";
 
 import { type Conversation, conversationOf, directRoom, GENERAL } from "../app/model.ts";
 import { Chat, useRoom } from "./chat.tsx";
@@ -25,6 +25,10 @@ export function Workspace({ users }: { users: string[] }) {
   const conversations = rooms.flatMap(({ name }) => conversationOf(name, me) ?? []);
   const find = (room: string) => conversations.find((conversation) => conversation.room === room);
   const current = find(selected);
+  // The open conversation stays joined when it leaves the list, to learn why.
+  const [opened, setOpened] = useState<string>();
+  if (current && opened !== selected) setOpened(selected);
+  const toGeneral = () => select(GENERAL);
 
   function select(room: string): void {
     location.hash = room;
@@ -40,6 +44,15 @@ export function Workspace({ users }: { users: string[] }) {
 
   const link = (conversation: Conversation) => (
     <RoomLink key={conversation.room} {...conversation} isCurrent={conversation === current} online={online} onSelect={select} />
+  );
+  const content = current ? (
+    <Chat key={selected} {...current} users={users} onBack={() => setListShown(true)} onLeft={toGeneral} />
+  ) : status === "live" ? (
+    <Closed room={selected} onBack={toGeneral}>
+      <h2>You are not a member of this conversation</h2>
+    </Closed>
+  ) : (
+    <main className="empty">Connecting…</main>
   );
   return (
     <div className={isListShown ? "workspace list-shown" : "workspace"}>
@@ -76,10 +89,12 @@ export function Workspace({ users }: { users: string[] }) {
           <a href="/">Switch</a>
         </footer>
       </nav>
-      {current ? (
-        <Chat key={selected} {...current} users={users} onBack={() => setListShown(true)} onLeft={() => select(GENERAL)} />
+      {opened === selected ? (
+        <UnlessDeleted room={selected} hasSuccessor={current !== undefined} onBack={toGeneral}>
+          {content}
+        </UnlessDeleted>
       ) : (
-        <NoAccess room={selected} isKnown={status === "live"} onBack={() => select(GENERAL)} />
+        content
       )}
       {isAdding && <AddChannel joined={conversations} onOpen={open} onClose={() => setAdding(false)} />}
     </div>
@@ -105,14 +120,34 @@ function RoomLink({ room, kind, title, isCurrent, online, onSelect }: RoomLinkPr
   );
 }
 
-/** Shown after a removal, with the messages that the room refused because of it. */
-function NoAccess({ room, isKnown, onBack }: { room: string; isKnown: boolean; onBack: () => void }) {
+interface ClosedProps {
+  room: string;
+  onBack: () => void;
+  children: ReactNode;
+}
+
+function UnlessDeleted({ room, hasSuccessor, onBack, children }: ClosedProps & { hasSuccessor: boolean }) {
+  const { status, rejoin } = useRoom(room);
+  if (status !== "deleted") return children;
+  return (
+    <Closed room={room} onBack={onBack}>
+      <h2>This conversation was deleted</h2>
+      {hasSuccessor && (
+        <button type="button" onClick={rejoin}>
+          Open the new one of this name
+        </button>
+      )}
+    </Closed>
+  );
+}
+
+/** Shown after a removal or a deletion, with the messages that were refused because of it. */
+function Closed({ room, onBack, children }: ClosedProps) {
   const { messages, discard } = useUnsent();
-  if (!isKnown) return <main className="empty">Connecting…</main>;
   const unsent = messages.filter((message) => message.room === room);
   return (
     <main className="empty">
-      <h2>You are not a member of this conversation</h2>
+      {children}
       {unsent.map(({ id, data }) => (
         <p key={id} role="alert">
           Not sent: {(data as { text?: string } | null)?.text ?? "a change"}{" "}

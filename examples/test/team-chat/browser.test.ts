@@ -3,39 +3,14 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
-import type { Page, WebSocketRoute } from "playwright-core";
+import type { Page } from "playwright-core";
 import { expect, onTestFinished, test } from "vitest";
 
-import { launch, picture } from "../../../console/test/chromium.js";
-import { PATIENCE_MS } from "../support/program.js";
+import { picture } from "../../../console/test/chromium.js";
+import { button, goOffline, goOnline, link, message, openBrowser, say, texts } from "./pages.js";
 import { startChat } from "./start.js";
 
 const MARKUP = "The heading still says <b>Beta</b>";
-
-const button = (page: Page, name: string | RegExp) => page.getByRole("button", { name, exact: true });
-const link = (page: Page, title: string) => page.locator("nav .room", { hasText: title });
-const message = (page: Page, text: string) => page.getByRole("article").filter({ hasText: text });
-const texts = async (page: Page) => (await page.locator(".body").allTextContents()).map((text) => text.trim());
-
-const offline = new Set<Page>();
-const sockets = new Map<Page, WebSocketRoute>();
-
-/** Chromium's own offline mode leaves open sockets connected. */
-async function goOffline(page: Page): Promise<void> {
-  offline.add(page);
-  await sockets.get(page)?.close();
-  await page.getByText("You are offline").waitFor();
-}
-
-async function goOnline(page: Page): Promise<void> {
-  offline.delete(page);
-  await page.evaluate(() => dispatchEvent(new Event("online")));
-}
-
-async function say(page: Page, text: string): Promise<void> {
-  await page.getByPlaceholder(/^Message /).fill(text);
-  await page.keyboard.press("Enter");
-}
 
 async function act(page: Page, text: string, action: string): Promise<void> {
   await message(page, text).focus();
@@ -77,23 +52,7 @@ test("invite, chat, edit, remove a member, ask the bot, and lose the owner", { t
   const bot = await startBot();
   const chat = await startChat(3, { CHAT_BOT_URL: bot.url });
   onTestFinished(chat.stop);
-  const browser = await launch();
-  onTestFinished(() => browser.close());
-  const errors: Error[] = [];
-  async function signIn(user: string, node: number): Promise<Page> {
-    const page = await browser.newPage({ viewport: { width: 1280, height: 800 } });
-    page.setDefaultTimeout(PATIENCE_MS);
-    page.on("pageerror", (error) => errors.push(error)).on("dialog", (dialog) => dialog.accept());
-    await page.routeWebSocket(/./, (socket) => {
-      if (offline.has(page)) return socket.close();
-      sockets.set(page, socket);
-      socket.connectToServer();
-    });
-    await page.goto(chat.origin);
-    await page.getByRole("link", { name: user }).click();
-    await page.getByText(`Connected to node ${node}`).waitFor();
-    return page;
-  }
+  const { signIn, errors } = await openBrowser(chat.origin);
   const [ann, bob, carol] = [await signIn("ann", 1), await signIn("bob", 2), await signIn("carol", 3)];
 
   // A public channel is there for everybody to join.

@@ -1,8 +1,9 @@
 /** The team chat's backend, on nodes that ask for tokens. */
-import { execFileSync } from "node:child_process";
+import { execFile, execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { promisify } from "node:util";
 
 import { startNodes } from "../../../clients/typescript/test/support/cluster.js";
 import { Program, repository } from "../support/program.js";
@@ -35,5 +36,15 @@ export async function startChat(count: number, settings: Record<string, string> 
     const headers = { Authorization: `Bearer ${await (await api(user, "token")).json()}`, "Content-Type": "application/json" };
     return fetch(`${url}/v1/rooms/${path}`, { method, headers, body: body ? JSON.stringify(body) : null });
   }
-  return { origin, backend, log: nodes.log, api, room, stop };
+
+  /** Runs the command line as an administrator. */
+  async function operate(...args: string[]): Promise<void> {
+    const run = (...all: string[]) => promisify(execFile)(BINARY, all, { env: { HOME: folder } });
+    const rights = ["--role", "admin", "--rooms", "*", "--actions", "all"];
+    const { stdout } = await run("token", "create", "--key", key, "--kid", "main", "--sub", "operator", ...rights);
+    await run(...args, "--url", url, "--token", stdout.trim());
+  }
+  const backUp = () => operate("backup", "create", join(folder, "backups"));
+  const restore = () => nodes.restore(join(folder, "backups"));
+  return { origin, backend, log: nodes.log, api, room, operate, backUp, restore, stop };
 }

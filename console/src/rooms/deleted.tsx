@@ -1,0 +1,27 @@
+import { useClient } from "@roomkeeper/react";
+import type { ReactNode } from "react";
+
+import { Problem } from "../ui/problem.js";
+import { useAction } from "../ui/use-action.js";
+
+/** Replaces a deleted room. The user decides whether it returns, and who may then read it. */
+export function Deleted({ name, rejoin }: { readonly name: string; readonly rejoin: () => void }): ReactNode {
+  const client = useClient();
+  const { run, isBusy, error } = useAction();
+  const create = (access: "token" | "granted") => run(async () => client?.createRoom(name, { access }));
+  return (
+    <div className="chat-over">
+      <p>This room was deleted.</p>
+      <button type="button" onClick={rejoin}>
+        Look for a new room of this name
+      </button>
+      <button type="button" aria-disabled={isBusy} onClick={() => create("token")}>
+        Create it as an open room
+      </button>
+      <button type="button" aria-disabled={isBusy} onClick={() => create("granted")}>
+        Create it with grants
+      </button>
+      <Problem error={error} />
+    </div>
+  );
+}
