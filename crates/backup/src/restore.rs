@@ -96,7 +96,7 @@ impl Repository {
         on_progress: OnProgress<'_>,
     ) -> Result<(), Error> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let tag = RestoreTag::at(Timestamp(now.as_millis() as u64));
+        let tag = RestoreTag::of(founded.cluster);
         let stored = self.objects_in(PACKS).await?;
         let mut progress = Progress { total: manifest.parts().count(), ..Progress::default() };
         let mut advance = |done, bytes| {
@@ -119,6 +119,11 @@ impl Repository {
             let member = record.replicas[0];
             let rows = dir.data().replica(member.replica).map_err(Error::restore)?;
             self.load(&self.complete_index(part, &stored).await?, &rows, Some(tag), &mut advance).await?;
+            let store = rows.clone();
+            blocking(move || {
+                tag.record_lineages(&store, |writes| write_rows(&store, writes)).map_err(Error::restore)
+            })
+            .await?;
             shards.push((rows, member, beyond(part.at, now)));
         }
         let stores: Vec<_> = shards.iter().map(|(rows, ..)| rows.clone()).collect();
@@ -130,14 +135,18 @@ impl Repository {
             let now = Timestamp(now.as_millis() as u64);
             let erase_all = move || {
                 for (shard, (rows, _, at)) in founded.shards.iter().zip(shards) {
-                    let write = |rows: &ReplicaStore, writes: &[Write]| {
-                        write(rows, writes).map_err(|error| RowsError::Io(error.into()))
-                    };
                     erase(
-                        &OfflineShard { rows: &rows, write, shard, shards: founded.shards, at, now },
+                        &OfflineShard {
+                            rows: &rows,
+                            write: write_rows,
+                            shard,
+                            shards: founded.shards,
+                            at,
+                            now,
+                        },
                         &later.erasures,
                     )?;
-                    write(&rows, &mark_for_scrub(&rows, at.index, Extent::All)?)?;
+                    write_rows(&rows, &mark_for_scrub(&rows, at.index, Extent::All)?)?;
                 }
                 Ok::<_, RowsError>(())
             };
@@ -196,8 +205,13 @@ fn write(store: &ReplicaStore, writes: &[Write]) -> Result<(), Error> {
     }
 }
 
+/// The same, for code that works on any rows.
+fn write_rows(store: &ReplicaStore, writes: &[Write]) -> Result<(), RowsError> {
+    write(store, writes).map_err(|error| RowsError::Io(error.into()))
+}
+
 /// Where a restored shard's log continues: beyond all that the former cluster, or an earlier restore, may have reached after the
-/// backup. Otherwise a new room could get a life that a client knows, and a fencing token could fall. No shard has an election every
+/// backup. Otherwise a fencing token could fall. No shard has an election every
 /// second or an entry every microsecond, so the time since 1970 is such a position.
 fn beyond(backed_up: LogPosition, now: Duration) -> LogPosition {
     LogPosition {

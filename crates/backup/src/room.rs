@@ -25,7 +25,7 @@ const PAGE_BYTES: usize = 4 << 20;
 const READ_AHEAD_MAX: usize = 64;
 
 impl Repository {
-    /// The export of a room as a backup has it. `None`: the backup has no such room.
+    /// The export of a room as a backup has it. `None`: the backup has no such room. For `has_lineage`, see [`Writer::open`].
     ///
     /// # Errors
     /// The storage failed, or what the room needs of the backup is damaged. The stream fails for the same reasons.
@@ -33,6 +33,7 @@ impl Repository {
         &self,
         manifest: &Manifest,
         room: &RoomName,
+        has_lineage: bool,
     ) -> Result<Option<BoxStream<'static, Result<Bytes, Error>>>, Error> {
         let shards = ShardCount::try_from(manifest.shards.len() as u32).map_err(Error::Input)?;
         let mut shard = self.shard(manifest, room.hash_shard(shards)).await?;
@@ -41,7 +42,9 @@ impl Repository {
             shard = self.shard(manifest, placed).await?;
         }
         let name = room.clone();
-        let Some(writer) = shard.read(move |rows| Writer::open(rows, &name)).await? else { return Ok(None) };
+        let Some(writer) = shard.read(move |rows| Writer::open(rows, &name, has_lineage)).await? else {
+            return Ok(None);
+        };
         let pages = stream::try_unfold(writer, move |mut writer| {
             shard.read(move |rows| Ok(writer.page(rows, PAGE_BYTES)?.map(|page| (page, writer))))
         });

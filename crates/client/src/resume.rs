@@ -191,6 +191,8 @@ mod tests {
             next: Offset(from),
             from: Offset(from),
             since: None,
+            current: None,
+            retain_ms: None,
             members: None,
             committed: None,
             unread: None,

@@ -105,7 +105,12 @@ impl Part {
             // Apps handle `erased` for their events, and imports apply erasures themselves.
             Table::Tell | Table::Staging => None,
             // These hold only hashes and positions.
-            Table::Tree | Table::Refusal | Table::Tombstone | Table::Stamp => None,
+            Table::Tree
+            | Table::Refusal
+            | Table::Tombstone
+            | Table::Lineage
+            | Table::PrivateName
+            | Table::Stamp => None,
         };
         Table::ALL
             .into_iter()

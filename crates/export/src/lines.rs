@@ -9,7 +9,8 @@ use roomkeeper_room::row::HoldRow;
 use roomkeeper_room::transfer::{Header, Record};
 use roomkeeper_room::{Item, NewMessage, Payload, PayloadKind, RoomOptions, Sender};
 use roomkeeper_types::{
-    Access, AppName, AppVersion, ConsumerId, Epoch, MessageId, Offset, RoomName, Timestamp, UserId, Via,
+    Access, Ancestor, AppName, AppVersion, ConsumerId, Epoch, LINEAGE_MAX, MessageId, Offset, RoomName,
+    Timestamp, UserId, Via,
 };
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
@@ -113,6 +114,8 @@ pub(crate) struct HeaderLine {
     options: RoomOptions,
     #[serde(skip_serializing_if = "Option::is_none")]
     app: Option<App>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    lineage: Vec<Ancestor>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -165,10 +168,32 @@ fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Json>, D
 }
 
 impl HeaderLine {
-    pub(crate) fn new(version: u64, room: &RoomName, header: Header, next: Offset) -> Self {
+    pub(crate) fn new(
+        version: u64,
+        room: &RoomName,
+        header: Header,
+        next: Offset,
+        lineage: Vec<Ancestor>,
+    ) -> Self {
         let Header { created, creator, first, options, app } = header;
         let app = app.map(|(name, version)| App { name, version });
-        Self { version, room: room.to_string(), created, creator, first, next, options, app }
+        Self { version, room: room.to_string(), created, creator, first, next, options, app, lineage }
+    }
+
+    /// The lineage, which never reaches beyond the file's messages.
+    pub(crate) fn lineage(&self) -> Result<Vec<Ancestor>, String> {
+        if self.lineage.len() > LINEAGE_MAX
+            || self.lineage.iter().any(|ancestor| ancestor.next < Offset::FIRST)
+        {
+            return Err(format!(
+                "lineage: expected at most {LINEAGE_MAX} lives, each with a next of 1 or more"
+            ));
+        }
+        Ok(self
+            .lineage
+            .iter()
+            .map(|ancestor| Ancestor { next: ancestor.next.min(self.next), ..*ancestor })
+            .collect())
     }
 
     pub(crate) fn into_header(self) -> Header {
@@ -229,6 +254,7 @@ impl Line {
                 Self::Cursor { user, consumer: consumer.as_str().to_owned(), offset }
             }
             Record::Grant { user, actions, since } => Self::Grant { user, actions: names(actions), since },
+            Record::Lineage(_) => return Err("a lineage belongs in the header".to_owned()),
             Record::Author(user) => Self::Author(user),
             Record::Sender(offset, Sender { from, via }) => Self::Sender { offset, from, via },
             Record::Row { key, value } => Self::Row { key: text(&key)?.to_owned(), value: json(&value)? },

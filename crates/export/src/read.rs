@@ -5,7 +5,7 @@ use std::io::{self, BufRead, Read};
 
 use roomkeeper_room::transfer::{Header, Record};
 use roomkeeper_text::Lines;
-use roomkeeper_types::{Offset, RoomName};
+use roomkeeper_types::{Ancestor, Offset, RoomName};
 use serde::Deserialize;
 
 use crate::lines::{Line, VERSION};
@@ -73,6 +73,7 @@ pub struct Reader {
     room: Option<RoomName>,
     /// The header's `first` and `next`.
     offsets: Option<(Offset, Offset)>,
+    lineage: Vec<Ancestor>,
     records: u64,
     messages: u64,
     has_trailer: bool,
@@ -81,7 +82,16 @@ pub struct Reader {
 impl Default for Reader {
     fn default() -> Self {
         let lines = Lines::new(Buffer::default());
-        Self { lines, line: 0, room: None, offsets: None, records: 0, messages: 0, has_trailer: false }
+        Self {
+            lines,
+            line: 0,
+            room: None,
+            offsets: None,
+            lineage: Vec::new(),
+            records: 0,
+            messages: 0,
+            has_trailer: false,
+        }
     }
 }
 
@@ -105,6 +115,12 @@ impl Reader {
     #[must_use]
     pub fn room(&self) -> Option<&RoomName> {
         self.room.as_ref()
+    }
+
+    /// The history that the imported room continues, once the header is read. Empty for version 1.
+    #[must_use]
+    pub fn lineage(&self) -> &[Ancestor] {
+        &self.lineage
     }
 
     /// The next part. `None`: call [`Reader::feed`] first.
@@ -155,6 +171,7 @@ impl Reader {
         })?;
         match (line, self.offsets) {
             (Line::Export(line), None) => {
+                self.lineage = line.lineage()?;
                 self.room = line.room.parse().ok();
                 let (next, header) = (line.next, line.into_header());
                 self.offsets = Some((header.first, next));

@@ -58,6 +58,7 @@ pub fn check(identity: &Identity, command: &Command, bound: Option<&RoomName>) -
         Command::Grants(grants) => {
             any(&[Action::Subscribe, Action::History, Action::Manage], &grants.room.room)
         }
+        Command::Life(room) => any(&[Action::Publish, Action::Subscribe, Action::History], &room.room),
         Command::Delete(room) => allowed(Action::Delete, &room.room),
     }
 }

@@ -62,6 +62,7 @@ kinds! {
     Grant = "grant",
     Revoke = "revoke",
     Grants = "grants",
+    Life = "life",
 }
 
 impl Command {
@@ -90,6 +91,7 @@ impl Command {
             Self::Grant(_) => CommandKind::Grant,
             Self::Revoke(_) => CommandKind::Revoke,
             Self::Grants(_) => CommandKind::Grants,
+            Self::Life(_) => CommandKind::Life,
         }
     }
 
@@ -119,7 +121,7 @@ impl Command {
             Self::Grant(grant) => Some(&mut grant.room),
             Self::Revoke(revoke) => Some(&mut revoke.room),
             Self::Grants(grants) => Some(&mut grants.room),
-            Self::Leave(room) | Self::Delete(room) => Some(room),
+            Self::Leave(room) | Self::Delete(room) | Self::Life(room) => Some(room),
             Self::Hello(_) | Self::Heartbeat(_) | Self::Rooms(_) | Self::Create(_) => None,
         }
     }
@@ -150,6 +152,7 @@ impl Reply {
             Self::Grant(_) => CommandKind::Grant,
             Self::Revoke(_) => CommandKind::Revoke,
             Self::Grants(_) => CommandKind::Grants,
+            Self::Life(_) => CommandKind::Life,
         }
     }
 }

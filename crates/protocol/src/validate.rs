@@ -58,7 +58,7 @@ pub fn validate(command: &Command, limits: &Limits) -> Result<(), Error> {
         Command::Grant(grant) => check_grant(grant),
         Command::Grants(grants) => range("limit", grants.limit.map(u64::from), 1, LIMIT_MAX),
         // Their fields are names, which parse or do not.
-        Command::Leave(_) | Command::Delete(_) | Command::Revoke(_) => Ok(()),
+        Command::Leave(_) | Command::Delete(_) | Command::Revoke(_) | Command::Life(_) => Ok(()),
     }
 }
 

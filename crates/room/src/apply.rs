@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::json::is_same_value;
 use roomkeeper_types::{
-    Action, Epoch, ItemKind, LifeId, LogPosition, MessageId, Offset, RoomName, ShardCount, ShardId,
-    Timestamp, UserId, Via,
+    Action, ClusterId, Epoch, ItemKind, LifeId, LogPosition, MessageId, Offset, RoomName, ShardCount,
+    ShardId, Timestamp, UserId, Via,
 };
 
 pub use crate::outcome::{Effect, Outcome, Refusal};
@@ -20,10 +20,11 @@ use crate::message_log::{IdState, KnownId};
 use crate::open::OpenRoom;
 use crate::outcome::RefusedIds;
 use crate::overlay::{Overlay, Place, Run, Slot, Stamp};
+use crate::restore::salt;
 use crate::row::{RoomApp, RoomRow};
 use crate::staging::Stagings;
 use crate::{
-    Batch, Command, Create, Delete, Forward, NewMessage, Publish, RoomOptions, Rows, RowsError, Write,
+    Batch, Command, Create, Delete, Forward, HoldId, NewMessage, Publish, RoomOptions, Rows, RowsError, Write,
 };
 
 /// Applies a run of entries over a view of the rows; later entries see the writes of earlier ones. The
@@ -31,6 +32,8 @@ use crate::{
 pub struct Applier<'r, R> {
     shard: ShardId,
     shards: ShardCount,
+    /// See [`Applier::in_cluster`].
+    salt: Option<u64>,
     pub(crate) overlay: Overlay<'r, R>,
     pub(crate) stagings: Stagings,
     pub(crate) scratch: Scratch,
@@ -71,11 +74,19 @@ impl<'r, R: Rows> Applier<'r, R> {
         Self {
             shard,
             shards,
+            salt: None,
             overlay: Overlay::new(rows),
             stagings: Stagings::new(),
             scratch: Scratch::default(),
             failed: false,
         }
+    }
+
+    /// Makes new lives unique beyond this log, from format 4 on: the cluster and the entry's time are added to their index. The time sets
+    /// apart the indexes that a recovered shard uses again. It never falls, so the sum still grows with each entry.
+    #[must_use]
+    pub fn in_cluster(self, cluster: ClusterId) -> Self {
+        Self { salt: Some(salt(cluster)), ..self }
     }
 
     /// Applies one entry. One outcome per command, in order; effects are appended to `effects` in log order.
@@ -128,9 +139,12 @@ impl<'r, R: Rows> Applier<'r, R> {
         mut apply: impl FnMut(&mut Self, Stamp, C) -> Result<Outcome, Stop>,
     ) -> Result<Vec<Outcome>, RowsError> {
         let mut outcomes = Vec::with_capacity(commands.len());
+        let salt = self.salt.filter(|_| self.overlay.run().has_format_4);
+        let shift = salt.map_or(0, |salt| salt.wrapping_add(time.millis() << 20));
         for (ordinal, command) in (0..).zip(commands) {
-            let life = LifeId { shard: self.shard, index: at.index.get(), ordinal };
-            let decided = apply(self, Stamp { epoch: at.epoch, time, life }, command);
+            let life = LifeId { shard: self.shard, index: at.index.get().wrapping_add(shift), ordinal };
+            let hold = HoldId { index: at.index.get(), ordinal };
+            let decided = apply(self, Stamp { epoch: at.epoch, time, life, hold }, command);
             outcomes.push(match decided {
                 Ok(outcome) => outcome,
                 Err(Stop::Refused(refusal)) => Outcome::Refused(refusal),
@@ -186,6 +200,9 @@ impl<'r, R: Rows> Applier<'r, R> {
             Some(_) if create.exclusive => Err(Refusal::AlreadyExists.into()),
             Some(room) => Ok(Outcome::Created { life: room.life, existed: true }),
             None => {
+                if !create.exclusive {
+                    self.overlay.run().check_implicit_creation(&create.room, create.options)?;
+                }
                 self.overlay.admit_room(&create.from)?;
                 let names = (&create.room, &create.from, Via::Client);
                 let (room, _) = self.overlay.open_or_create(slot, names, create.options, stamp);
@@ -219,7 +236,9 @@ impl<'r, R: Rows> Applier<'r, R> {
         // An existing room keeps its options.
         let (next, options) = match self.overlay.open(slot) {
             Some((room, run)) => {
-                check_life(publish.life, room.life)?;
+                if let Some(former) = publish.life.filter(|life| *life != room.life) {
+                    return room.answer_former_life(run, former, &publish, &self.scratch.digests, stamp.time);
+                }
                 let sender = (&publish.from, publish.via);
                 let is_exempt = publish.is_exempt || publish.via != Via::Client;
                 let actions = room.actions_of(run, &publish.from, is_exempt)?;
@@ -251,7 +270,13 @@ impl<'r, R: Rows> Applier<'r, R> {
                 (room.row.next, room.row.options)
             }
             None if kind != ItemKind::Message => return Err(Refusal::NotFound.into()),
-            None => (Offset::FIRST, created_with(publish.life, publish.create)?),
+            None => {
+                let options = created_with(publish.life, publish.create)?;
+                if publish.via == Via::Client {
+                    self.overlay.run().check_implicit_creation(&publish.room, options)?;
+                }
+                (Offset::FIRST, options)
+            }
         };
         if let Some(expected) = publish.expect.filter(|expected| *expected != next) {
             return Err(Refusal::Expected { expected, next }.into());

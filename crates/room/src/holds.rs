@@ -56,6 +56,7 @@ impl<R: Rows> Applier<'_, R> {
             None => {
                 let options = created_with(hold.life, hold.create)?;
                 refuse_if_granted(options)?;
+                self.overlay.run().check_implicit_creation(&hold.room, options)?;
                 self.overlay.admit_room(&hold.from)?;
                 (options, ShareRow::default())
             }
@@ -67,8 +68,7 @@ impl<R: Rows> Applier<'_, R> {
         let items = row.items().into();
         let (room, run) = self.overlay.open_or_create(slot, (&name, &row.from, Via::Client), options, stamp);
         let life = room.life;
-        let id = HoldId { index: stamp.life.index, ordinal: stamp.life.ordinal };
-        room.put_hold(run, id, (row, share), &self.scratch.digests);
+        room.put_hold(run, stamp.hold, (row, share), &self.scratch.digests);
         effects.push(Effect::Held { room: name, life, items, expires });
         Ok(Outcome::Held { life, epoch, expires, duplicate: false })
     }

@@ -28,6 +28,8 @@
 //! sender    18 │ life (16)                 │ offset u64                                  see `trimmed.rs`
 //! author    19 │ life (16)                 │ nothing, or user                            see `trimmed.rs`
 //! tombstone 1a │ tombstone id (16)                                                       see `tombstones.rs`
+//! lineage   1c │ life (16)                                                               see `lineage.rs`
+//! private   1d │ BLAKE3 of a room's name (16)                                            nothing but a version
 //!
 //! kinds and rests of dues      1 │ hold: index u64, ordinal u32     2 │ message id (16)     3 │ nothing
 //!                              4 │ consumer, 00 (nothing is done)   5 │ user, 00 │ consumer, 00
@@ -38,7 +40,7 @@
 //!
 //! Keys of the cursor table without a zero are of format 1, whose cursors had no user: see `released/`.
 //!
-//! A life is shard u32, log index u64, ordinal u32 (see [`LifeId::to_bytes`]). No room's rows are found by its
+//! A life is shard u32, index u64, ordinal u32 (see [`LifeId::to_bytes`]). No room's rows are found by its
 //! name but the first, so that a deleted room's rows can never be taken for those of its successor.
 
 use std::ops::RangeInclusive;
@@ -137,6 +139,14 @@ pub(crate) fn author(life: LifeId, user: Option<&UserId>) -> Vec<u8> {
 
 pub(crate) fn tombstone(id: TombstoneId) -> Vec<u8> {
     [&[Table::Tombstone.byte()], &id.0[..]].concat()
+}
+
+pub(crate) fn lineage(life: LifeId) -> Vec<u8> {
+    under(Table::Lineage, life, &[])
+}
+
+pub(crate) fn private_name(name: &RoomName) -> Vec<u8> {
+    [&[Table::PrivateName.byte()], &blake3::hash(name.as_str().as_bytes()).as_bytes()[..16]].concat()
 }
 
 pub(crate) fn refusal(id: PublishId) -> Vec<u8> {

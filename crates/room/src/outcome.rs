@@ -112,6 +112,9 @@ pub enum Refusal {
     /// The room does not exist and the command does not create it.
     #[error("the room does not exist")]
     NotFound,
+    /// A join or publish would create an open room where one with grants was deleted.
+    #[error("the room was private and has been deleted: use `create` to start another one with its name")]
+    WasPrivate,
     /// An exclusive create of a room that exists.
     #[error("the room exists already")]
     AlreadyExists,
@@ -318,6 +321,11 @@ pub enum Effect {
         /// The room.
         room: RoomName,
         /// Its life.
+        life: LifeId,
+    },
+    /// The option `retain_ms` has changed.
+    RetentionChanged {
+        /// The room's life.
         life: LifeId,
     },
     /// A redaction or an erasure removed stored content.

@@ -18,7 +18,7 @@ use crate::read::{self, Found};
 use crate::row::{self, CountRow, NameRow, RoomRow, TellRow, encode_app_row};
 use crate::rows::WriteBuffer;
 use crate::table::{Deletion, Table};
-use crate::{Due, DueKind, QuotaError, Quotas, Refusal, RoomOptions, Rows, RowsError, Write};
+use crate::{Due, DueKind, HoldId, QuotaError, Quotas, Refusal, RoomOptions, Rows, RowsError, Write};
 
 /// Rooms that the run has met, over the rows as they were before it.
 pub(crate) struct Overlay<'r, R> {
@@ -60,8 +60,10 @@ pub(crate) struct Run<'r, R> {
 pub(crate) struct Stamp {
     pub(crate) epoch: Epoch,
     pub(crate) time: Timestamp,
-    /// The life of a room that it creates. Its index and ordinal are also the id of a hold that it makes.
+    /// The life of a room that it creates.
     pub(crate) life: LifeId,
+    /// The id of a hold that it makes.
+    pub(crate) hold: HoldId,
 }
 
 /// Where a name's room is, or would be.
@@ -215,6 +217,10 @@ impl<'r, R: Rows> Overlay<'r, R> {
         // The run's own rows of this life were pushed before, so the range takes them too.
         self.run.writes.delete(keys::name(name));
         self.run.writes.delete(keys::room(life));
+        self.run.release_name(&row)?;
+        if self.run.get(&keys::lineage(life))?.is_some() {
+            self.run.delete(keys::lineage(life));
+        }
         for table in Table::ALL {
             if table.deletion() == Deletion::Range && !table.is_unused_by(&row) {
                 self.run.writes.delete_range(keys::life_range(table, life));

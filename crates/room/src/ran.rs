@@ -11,7 +11,7 @@
 
 use bytes::{BufMut, Bytes};
 use roomkeeper_types::{
-    AppLimits, AppName, AppVersion, Handled, LifeId, MessageId, Offset, RowWrite, ShardId, Tell, Timestamp,
+    AppLimits, AppName, AppVersion, Handled, LifeId, MessageId, Offset, RowWrite, Tell, Timestamp,
 };
 
 use crate::wire::{Reader, Reason, WriteExt, option_len};
@@ -52,7 +52,7 @@ const HANDLED_MIN: usize = 14;
 
 impl Ran {
     /// A state that no room has, as no room's next offset is 0. A publish upon it stores nothing, and learns the room's state.
-    pub const NOWHERE: (LifeId, Offset) = (LifeId { shard: ShardId(0), index: 0, ordinal: 0 }, Offset(0));
+    pub const NOWHERE: (LifeId, Offset) = (LifeId::NONE, Offset(0));
 
     /// The id of an event that the app told, or of a message that it sent, which stands at `what.at`: a UUID of version 8
     /// from the first bytes of BLAKE3 of `seed (16) │ life │ at: offset u64 │ place u32`. All replicas make the same.

@@ -1,42 +1,82 @@
 //! Gives the rooms of a restored shard new lives.
 //!
 //! A restored log lacks what was published after the backup, and gives those offsets to other messages. Clients compare lives, so with a
-//! new one none of them takes the new messages for the ones it has. An entry has at most 4,096 commands, which leaves the upper 20
-//! bits of a life's ordinal for a tag that names the restore. Proofs name the life without it, and so stay valid.
+//! new one none of them takes the new messages for the ones it has. Each room's lineage tells them how much is still true.
 
 use bytes::Bytes;
-use roomkeeper_types::{LifeId, Timestamp};
+use roomkeeper_types::{Ancestor, ClusterId, LifeId};
 
-use crate::row::NameRow;
-use crate::{RowsError, Table};
+use crate::lineage::LineageRow;
+use crate::row::{NameRow, RoomRow};
+use crate::scan::{Order, scan_while};
+use crate::wire::Reader;
+use crate::{Rows, RowsError, Table, Write, keys};
 
 const ORDINAL_BITS: u32 = 12;
 /// Most commands of one log entry.
 pub const ENTRY_COMMANDS_MAX: usize = 1 << ORDINAL_BITS;
-/// Tags are 1 to this number.
-const TAG_MAX: u64 = (1 << (u32::BITS - ORDINAL_BITS)) - 1;
+/// Lineages that are written at a time.
+const PAGE_ROOMS: usize = 1_000;
 
-/// The life that a room was created with, before any restore.
-#[must_use]
-pub fn original_life(life: LifeId) -> LifeId {
+/// A life without the tag that restores of format 3 put into the upper bits of its ordinal.
+pub(crate) fn untagged(life: LifeId) -> LifeId {
     LifeId { ordinal: life.ordinal & ((1 << ORDINAL_BITS) - 1), ..life }
 }
 
-/// Names one restore.
+/// 64 random bits of a cluster's id. Replicas agree on it: never change it.
+pub(crate) fn salt(cluster: ClusterId) -> u64 {
+    let id = u128::from_be_bytes(cluster.0);
+    (id >> 64) as u64 ^ id as u64
+}
+
+/// Names one restore. It is added to the index of every life.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RestoreTag(u32);
+pub struct RestoreTag(u64);
 
 impl RestoreTag {
-    /// The tag of a restore at this time. Restores within 12 days have different tags; of later ones, one in a million repeats a tag.
+    /// The tag of the restore that founds this cluster.
     #[must_use]
-    pub fn at(time: Timestamp) -> Self {
-        Self((1 + time.millis() / 1_000 % TAG_MAX) as u32)
+    pub fn of(cluster: ClusterId) -> Self {
+        // The cluster's new rooms get the salt itself.
+        Self(salt(cluster).reverse_bits())
     }
 
     /// A room's life after this restore.
     #[must_use]
     pub fn life(self, life: LifeId) -> LifeId {
-        LifeId { ordinal: original_life(life).ordinal | self.0 << ORDINAL_BITS, ..life }
+        LifeId { index: life.index.wrapping_add(self.0), ..life }
+    }
+
+    /// Records that each room continues its life in the backup. Call it once, after [`RestoreTag::row`] has renamed all rows, and before
+    /// any item is appended.
+    ///
+    /// # Errors
+    /// The rows could not be read or written.
+    pub fn record_lineages<R: Rows>(
+        self,
+        rows: &R,
+        mut write: impl FnMut(&[Write]) -> Result<(), RowsError>,
+    ) -> Result<(), RowsError> {
+        let mut rest = Table::Room.range();
+        loop {
+            let mut rooms = Vec::new();
+            scan_while(rows, (&rest.start, &rest.end), Order::Forward, |key, value| {
+                let life = Reader::new(&key[1..]).life().map_err(|reason| RowsError::corrupt(key, reason))?;
+                rooms.push((life, RoomRow::decode(key, value)?.next));
+                Ok(rooms.len() < PAGE_ROOMS)
+            })?;
+            let Some((last, _)) = rooms.last() else { return Ok(()) };
+            rest.start = Table::Room.of_life(*last).end;
+            let mut writes = Vec::new();
+            for (life, next) in rooms {
+                let former = Self(self.0.wrapping_neg()).life(life);
+                let mut row = LineageRow::read(rows, life)?
+                    .unwrap_or(LineageRow { original: untagged(former), ancestors: Vec::new() });
+                row.ancestors = Ancestor { life: former, next }.before(&row.ancestors);
+                writes.push(Write::Put(keys::lineage(life).into(), row.encode()));
+            }
+            write(&writes)?;
+        }
     }
 
     /// A row of a shard after this restore.
@@ -52,7 +92,12 @@ impl RestoreTag {
                 };
                 return Ok((key, row.encode()));
             }
-            Table::Stamp | Table::Rooms | Table::Granted | Table::Refusal | Table::Tombstone => {
+            Table::Stamp
+            | Table::Rooms
+            | Table::Granted
+            | Table::Refusal
+            | Table::Tombstone
+            | Table::PrivateName => {
                 return Ok((key, value));
             }
             Table::Room
@@ -69,7 +114,8 @@ impl RestoreTag {
             | Table::Edits
             | Table::Uncounted
             | Table::Sender
-            | Table::Author => 1,
+            | Table::Author
+            | Table::Lineage => 1,
             Table::Due | Table::Tell => 9,
         };
         let mut renamed = key.to_vec();
@@ -82,24 +128,16 @@ impl RestoreTag {
 
 #[cfg(test)]
 mod tests {
-    use roomkeeper_types::ShardId;
+    use roomkeeper_types::{ShardId, Timestamp};
 
     use super::*;
-    use crate::{Due, DueKind, keys};
+    use crate::{Due, DueKind};
 
     const LIFE: LifeId = LifeId { shard: ShardId(3), index: 70, ordinal: 4_095 };
 
     #[test]
-    fn each_restore_gives_another_life_with_the_same_original() {
-        let [first, second] = [0, 1_000].map(|ms| RestoreTag::at(Timestamp(ms)));
-        let lives = [LIFE, first.life(LIFE), second.life(first.life(LIFE))];
-        assert!(lives[0] != lives[1] && lives[1] != lives[2] && lives[2] != lives[0]);
-        assert_eq!(lives.map(original_life), [LIFE; 3]);
-    }
-
-    #[test]
     fn rows_name_the_new_life() {
-        let tag = RestoreTag::at(Timestamp(1_800_000_000_000));
+        let tag = RestoreTag::of(ClusterId(1u128.to_be_bytes()));
         let rows = |life| {
             let due = Due { time: Timestamp(9), life, what: DueKind::Age };
             [

@@ -28,6 +28,9 @@ impl<R: Rows> Applier<'_, R> {
         let (room, run) = self.overlay.open(slot).ok_or(Refusal::NotFound)?;
         check_life(*life, room.life)?;
         let options = &mut room.row.options;
+        if change.retain_ms.is_some_and(|ms| ms != options.retain_ms) {
+            effects.push(Effect::RetentionChanged { life: room.life });
+        }
         options.retain_ms = change.retain_ms.unwrap_or(options.retain_ms);
         options.retain_messages = change.retain_messages.unwrap_or(options.retain_messages);
         options.retain_bytes = change.retain_bytes.unwrap_or(options.retain_bytes);

@@ -77,6 +77,10 @@ impl Staging {
                 self.add_cursor(run, (user, consumer), offset, stamp.time)
             }
             Record::Grant { user, actions, since } => self.add_grant(run, &user, actions, since),
+            Record::Lineage(ancestors) => {
+                self.room.set_lineage(run, ancestors);
+                Ok(())
+            }
             Record::Author(user) => {
                 require(
                     self.room.row.first > Offset::FIRST,

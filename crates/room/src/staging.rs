@@ -170,6 +170,9 @@ impl<'r, R: Rows> Applier<'r, R> {
             return Err(Refusal::AlreadyExists.into());
         }
         let Staging { mut room, .. } = self.stagings.insert(life, None).flatten().ok_or(OVER)?;
+        if let Some((replaced, run)) = self.overlay.open(slot) {
+            room.succeed(run, replaced)?;
+        }
         if let Some(former) = former {
             self.overlay.delete(slot, (&import.room, former), now)?;
             effects.push(Effect::Deleted { room: import.room.clone(), life: former });

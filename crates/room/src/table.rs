@@ -73,6 +73,10 @@ tables! {
     Author = 0x19,
     /// The redactions and revocations of the last year.
     Tombstone = 0x1a,
+    /// Life → the history that a restored or imported room continues.
+    Lineage = 0x1c,
+    /// The hashed names of deleted rooms that had grants.
+    PrivateName = 0x1d,
 }
 
 /// How a room's rows leave a table when the room is deleted.
@@ -132,10 +136,10 @@ impl Table {
             | Self::Uncounted
             | Self::Sender
             | Self::Author => Deletion::Range,
-            Self::Room | Self::Staging | Self::Grant | Self::Slot => Deletion::Rows,
+            Self::Room | Self::Staging | Self::Grant | Self::Slot | Self::Lineage => Deletion::Rows,
             Self::Name | Self::Rooms | Self::Granted => Deletion::Index,
             Self::Due | Self::Tell => Deletion::Search,
-            Self::Stamp | Self::Refusal | Self::Tombstone => Deletion::Never,
+            Self::Stamp | Self::Refusal | Self::Tombstone | Self::PrivateName => Deletion::Never,
         }
     }
 

@@ -72,7 +72,7 @@ pub fn is_repeatable(command: &Command) -> bool {
         // A reset might undo a commit that came in between.
         Command::Commit(commit) => !commit.reset,
         Command::Publish(_) | Command::Confirm(_) | Command::Rollback(_) => true,
-        Command::History(_) | Command::Watch(_) | Command::Grants(_) => true,
+        Command::History(_) | Command::Watch(_) | Command::Grants(_) | Command::Life(_) => true,
         _ => false,
     }
 }

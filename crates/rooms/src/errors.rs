@@ -28,7 +28,9 @@ pub(crate) fn refused(refusal: &Refusal) -> Error {
 fn refused_as_a_whole(refusal: &Refusal) -> Error {
     let text = refusal.to_string();
     match refusal {
-        Refusal::NotFound | Refusal::UnknownId(_) => Error::new(ErrorCode::NotFound, text),
+        Refusal::NotFound | Refusal::WasPrivate | Refusal::UnknownId(_) => {
+            Error::new(ErrorCode::NotFound, text)
+        }
         Refusal::AlreadyExists => Error::new(ErrorCode::AlreadyExists, text),
         Refusal::Recreated { .. } => Error::new(ErrorCode::Recreated, text),
         Refusal::Expected { next, .. } => {

@@ -10,7 +10,7 @@ use futures::{Stream, TryStreamExt};
 use roomkeeper_auth::Identity;
 use roomkeeper_export::{Part, Reader};
 use roomkeeper_protocol::{Error, ErrorCode};
-use roomkeeper_room::transfer::{Header, Step};
+use roomkeeper_room::transfer::{Header, Record, Step};
 use roomkeeper_types::{LifeId, RoomName};
 use serde::Serialize;
 use tokio::time::Instant;
@@ -134,6 +134,9 @@ impl Import {
     ) -> Result<Imported, Error> {
         let staged = &mut Staged { life, records: 0 };
         let mut batch = Batch::default();
+        if self.rooms.host.has_format_4() {
+            batch.push((reader.line(), Record::Lineage(reader.lineage().to_vec())));
+        }
         let messages = loop {
             match next_part(reader, input).await? {
                 Part::Record(record) => {

@@ -163,13 +163,13 @@ impl MessageId {
 }
 
 /// One life of a room: a room that is deleted and created again has another one, and starts anew at
-/// offset 1. Opaque to clients; it is the place in the log where the room was created, so it is unique
-/// without coordination. Data keys begin with it.
+/// offset 1. Opaque to clients; it derives from the cluster and the log entry that created the room, so it is unique
+/// without coordination. Data keys begin with it. The order of lives has no meaning.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LifeId {
     /// Shard whose log holds the creating entry.
     pub shard: ShardId,
-    /// Index of that entry.
+    /// Names that entry. Before format 4, its index.
     pub index: u64,
     /// Which of the entry's commands created it, from 0.
     pub ordinal: u32,
@@ -178,6 +178,9 @@ pub struct LifeId {
 impl LifeId {
     /// Bytes of the binary form.
     pub const LEN: usize = 16;
+
+    /// No room has this life, so a command that names it finds no room and creates none.
+    pub const NONE: Self = Self { shard: ShardId(0), index: 0, ordinal: 0 };
 
     /// Binary form, sorted as the id: shard u32, index u64, ordinal u32, all big-endian.
     #[must_use]

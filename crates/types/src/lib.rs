@@ -9,6 +9,7 @@ mod app;
 mod attributes;
 mod ids;
 pub mod json;
+mod lineage;
 mod name;
 mod options;
 mod position;
@@ -25,6 +26,7 @@ pub use app::{
 };
 pub use attributes::{Attributes, ItemKind};
 pub use ids::{ClusterId, LifeId, MessageId, NodeId, ParseIdError, ReplicaId, ShardCount, ShardId};
+pub use lineage::{Ancestor, LINEAGE_MAX, Life};
 pub use name::{ConsumerId, NameError, RoomName, UserId};
 pub use options::OptionsChange;
 pub use position::{Epoch, LogIndex, LogPosition, Offset, Timestamp};

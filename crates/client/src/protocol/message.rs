@@ -123,7 +123,7 @@ released! {
         committed: Option<Offset>,
         /// Messages above the cursor; `None` where the join named no consumer.
         unread: Option<u64>,
-    } + since;
+    } + since + current + retain_ms;
 
     /// One message to append.
     struct NewMessage {
@@ -218,7 +218,7 @@ released! {
         members: Option<u64>,
         /// Its first messages, where a page was asked for.
         items: Vec<Item> => all,
-    } + actions + unread + last;
+    } + actions + unread + last + retain_ms;
 
     /// A range of a room's log.
     struct HistoryOk {

@@ -459,6 +459,7 @@ impl<W> Session<W> {
             | Command::Credit(_)
             | Command::Heartbeat(_)
             | Command::Rooms(_)
+            | Command::Life(_)
             | Command::Create(_) => return,
         };
         room.life = room.life.or(self.life);

@@ -171,8 +171,15 @@ async fn open(shared: Arc<Shared>, shard: ShardId, member: Member, first_voters:
     let stamps = Arc::new(Stamps::new(shared.pings.clock().clone()));
     let traffic = Arc::<Traffic>::default();
     let (observer, path) = (shared.observer.clone(), &shared.write_path);
-    let machine =
-        ShardMachine::new(shard, shared.identity.shards, stamps.clone(), traffic.clone(), observer, path);
+    let machine = ShardMachine::new(
+        shared.identity.cluster,
+        shard,
+        shared.identity.shards,
+        stamps.clone(),
+        traffic.clone(),
+        observer,
+        path,
+    );
     let timing = shared.tuning.shard;
     let opened = shared.consensus.open(GroupId::Shard(shard), member.replica, timing, machine, first_voters);
     match opened.await {

@@ -11,7 +11,7 @@ use roomkeeper_room::{
 };
 use roomkeeper_storage::{Extent, ReplicaStore};
 use roomkeeper_telemetry::Histogram;
-use roomkeeper_types::{LogPosition, ShardCount, ShardId, Timestamp};
+use roomkeeper_types::{ClusterId, LogPosition, ShardCount, ShardId, Timestamp};
 use tokio::time::Instant;
 
 use crate::observer::Observer;
@@ -35,6 +35,7 @@ struct UnreadableEntry {
 
 /// A shard's state machine.
 pub(crate) struct ShardMachine {
+    cluster: ClusterId,
     shard: ShardId,
     shards: ShardCount,
     id_filter: IdFilter,
@@ -46,6 +47,7 @@ pub(crate) struct ShardMachine {
 
 impl ShardMachine {
     pub(crate) fn new(
+        cluster: ClusterId,
         shard: ShardId,
         shards: ShardCount,
         stamps: Arc<Stamps>,
@@ -54,12 +56,12 @@ impl ShardMachine {
         path: &WritePath,
     ) -> Self {
         let (id_filter, apply_times) = (IdFilter::new(path.id_filters.clone()), path.apply.clone());
-        Self { shard, shards, id_filter, stamps, traffic, observer, apply_times }
+        Self { cluster, shard, shards, id_filter, stamps, traffic, observer, apply_times }
     }
 
     /// Applies a run over any rows.
     fn run<R: Rows>(&self, rows: &R, entries: &[Committed]) -> Result<Applied, RowsError> {
-        let mut applier = Applier::new(rows, self.shard, self.shards);
+        let mut applier = Applier::new(rows, self.shard, self.shards).in_cluster(self.cluster);
         let mut replies = Vec::with_capacity(entries.len());
         let mut effects = Vec::new();
         let (mut time, mut last_removal) = (None, None);
@@ -188,6 +190,7 @@ mod tests {
     fn machine() -> ShardMachine {
         let shards = ShardCount::new(1).unwrap();
         ShardMachine::new(
+            ClusterId([0; 16]),
             ShardId(0),
             shards,
             Arc::default(),

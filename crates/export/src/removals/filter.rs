@@ -132,6 +132,7 @@ impl Filter {
             | Record::Cursor { user: None, .. }
             | Record::Author(None)
             | Record::Sender(..)
+            | Record::Lineage(_)
             | Record::Timer { .. } => {}
         }
         Ok((!is_erased).then_some(record))

@@ -6,7 +6,7 @@ use roomkeeper_room::{
     CURSOR_IDLE_MS, Command, Create, Delete, Hold, HoldRef, MemRows, NewMessage, Outcome, Payload,
     PayloadKind, Publish, Refusal, RoomOptions, Tree, Write, read,
 };
-use roomkeeper_types::{Attributes, Epoch, ItemKind, MessageId, Offset, Timestamp, Via};
+use roomkeeper_types::{Attributes, ClusterId, Epoch, ItemKind, MessageId, Offset, Timestamp, Via};
 
 use crate::shard::{Shard, command};
 use crate::{ROOM, VERSION_1};
@@ -189,7 +189,7 @@ fn unfinished_import_is_invisible_and_swept_also_after_a_restore() {
     finished.sweep_after(IMPORT_IDLE_MS);
     assert_eq!(read::holds(&finished.rows, finished.room(ROOM).unwrap().life, None, 0).unwrap(), []);
 
-    let (mut restored, tag) = (shard.clone(), RestoreTag::at(Timestamp(5)));
+    let (mut restored, tag) = (shard.clone(), RestoreTag::of(ClusterId(1u128.to_be_bytes())));
     let rows = shard.rows.iter().map(|(key, value)| tag.row(key.clone(), value.clone()).unwrap());
     restored.rows = MemRows::default();
     restored.rows.apply_writes(&rows.map(|(key, value)| Write::Put(key, value)).collect::<Vec<_>>());

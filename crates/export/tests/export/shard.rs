@@ -95,7 +95,7 @@ impl Shard {
 
     /// In pages of one row.
     pub(crate) fn export(&self, room: &str) -> String {
-        let mut writer = Writer::open(&self.rows, &room.parse().unwrap()).unwrap().unwrap();
+        let mut writer = Writer::open(&self.rows, &room.parse().unwrap(), false).unwrap().unwrap();
         let pages: Vec<_> = std::iter::from_fn(|| writer.page(&self.rows, 0).unwrap()).collect();
         String::from_utf8(pages.concat()).unwrap()
     }

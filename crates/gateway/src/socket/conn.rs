@@ -45,6 +45,8 @@ impl Conn {
     pub(super) fn welcome(&self, hello: &Hello) -> HelloOk {
         let (rooms, principal) = (&self.edge.rooms, self.client.principal());
         let user = principal.identity().user().clone();
+        // Until format 4, a room's owner may not know the command `life`.
+        let lineage = self.client.rooms.host.has_format_4().then_some("lineage");
         HelloOk {
             node: rooms.host.identity().node,
             cluster: rooms.host.identity().cluster,
@@ -54,7 +56,11 @@ impl Conn {
             time: rooms.access.now(),
             heartbeat_ms: HEARTBEAT_MS,
             limits: if self.client.is_relay { rooms.config().limits } else { self.limits },
-            features: ["apps", "views", "grants", "edits"].map(str::to_owned).into(),
+            features: ["apps", "views", "grants", "edits"]
+                .into_iter()
+                .chain(lineage)
+                .map(str::to_owned)
+                .collect(),
             expires: principal.identity().expires(),
         }
     }

@@ -56,6 +56,8 @@ pub enum Command {
     Revoke(Revoke),
     /// List a room's grants.
     Grants(Grants),
+    /// Describe the life that has a room's name now.
+    Life(RoomRef),
 }
 
 /// Names a room, and which life of it the sender means.

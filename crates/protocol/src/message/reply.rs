@@ -1,7 +1,9 @@
 //! Replies to commands.
 
 use bytes::Bytes;
-use roomkeeper_types::{Actions, ClusterId, Epoch, LifeId, NodeId, Offset, RoomName, Timestamp, UserId};
+use roomkeeper_types::{
+    Actions, ClusterId, Epoch, Life, LifeId, NodeId, Offset, RoomName, Timestamp, UserId,
+};
 use serde::{Deserialize, Serialize};
 
 use super::{GrantOk, GrantsOk, Item, Member};
@@ -39,6 +41,7 @@ pub enum Reply {
     Grant(GrantOk),
     Revoke(GrantOk),
     Grants(GrantsOk),
+    Life(Life),
 }
 
 /// The server and its limits.
@@ -107,6 +110,12 @@ pub struct JoinOk {
     /// In a granted room, the start of the client's grant: 1 if it needs none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<Offset>,
+    /// The life joined; `None` from earlier releases.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub current: Option<Box<Life>>,
+    /// The room's option.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retain_ms: Option<u64>,
     /// Members of the room, this one included; `None` where presence is off, or the grant lacks it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub members: Option<u64>,
@@ -225,6 +234,9 @@ pub struct RoomSummary {
     /// The newest message that counts as unread, with the content of its latest edit, where it was asked for.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last: Option<Item>,
+    /// The room's option.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retain_ms: Option<u64>,
 }
 
 /// A room was created.

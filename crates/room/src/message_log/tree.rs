@@ -13,7 +13,7 @@ use roomkeeper_types::{Attributes, ItemKind, LifeId, Offset, RoomName, UserId, V
 use sha2::{Digest, Sha256};
 
 use super::{TreeRow, keys};
-use crate::restore::original_life;
+use crate::lineage::original_life;
 use crate::rows::WriteBuffer;
 use crate::{Item, PayloadKind, Rows, RowsError};
 
@@ -22,12 +22,11 @@ pub type TreeHash = [u8; 32];
 
 /// A message as the tree has it: one line of JSON, without a line break at its end.
 ///
-/// These are the fields that readers see, in the order in which they see them, behind the room and its original life. Line
+/// These are the fields that readers see, in the order in which they see them, behind the room and its [`original_life`]. Line
 /// breaks within the data, which mean nothing in JSON, are spaces. A stored format: never change it.
 #[must_use]
 pub fn leaf(room: &RoomName, life: LifeId, item: &Item) -> Vec<u8> {
     let Item { offset, epoch, id, from, time, sent, payload, via } = item;
-    let life = original_life(life);
     let from = escaped(from);
     let (offset, epoch, time) = (offset.get(), epoch.get(), time.millis());
     let mut line = format!(
@@ -94,6 +93,8 @@ fn node_hash(left: &TreeHash, right: &TreeHash) -> TreeHash {
 pub(super) struct TreeWriter {
     /// The last complete subtree of each level that the run made.
     subtrees: BTreeMap<u32, TreeHash>,
+    /// The life that the leaves name, once the run has read it.
+    original: Option<LifeId>,
 }
 
 impl TreeWriter {
@@ -106,7 +107,9 @@ impl TreeWriter {
         (room, life): (&RoomName, LifeId),
         item: &Item,
     ) -> Result<(), RowsError> {
-        self.add_hash(rows, writes, (life, item.offset), leaf_hash(&leaf(room, life, item)))
+        let original = self.original.map_or_else(|| original_life(rows, life), Ok)?;
+        self.original = Some(original);
+        self.add_hash(rows, writes, (life, item.offset), leaf_hash(&leaf(room, original, item)))
     }
 
     /// The same for the hash of a leaf.

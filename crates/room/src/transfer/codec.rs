@@ -16,6 +16,7 @@
 //!          8 │ user │ actions u8 │ since u64              grant
 //!         12 │ offset u64 │ value                         sender
 //!         13 │ user?                                      author
+//!         15 │ count u32 │ (life │ next u64) …            lineage
 //!
 //! value, key, JSON    len u64, bytes; a value has the layout of its row
 //! ```
@@ -24,6 +25,7 @@ use bytes::{BufMut, Bytes};
 use roomkeeper_types::AppVersion;
 
 use super::{CatchUp, Header, Position, Record, Step};
+use crate::lineage::{ANCESTOR_LEN, put_ancestors, read_ancestors};
 use crate::message_log::KnownId;
 use crate::row::HoldRow;
 use crate::wire::{Reader, Reason, WriteExt, messages_len};
@@ -136,6 +138,7 @@ impl Record {
                 | Self::Sender(_, Sender { from: user, .. }) => user.as_str().len(),
                 Self::Row { key, value } => key.len() + value.len(),
                 Self::Timer { event, .. } => event.len(),
+                Self::Lineage(ancestors) => ancestors.len() * ANCESTOR_LEN,
             }
     }
 }
@@ -181,6 +184,10 @@ fn put_record(out: &mut Vec<u8>, record: &Record) {
             out.put_u8(13);
             out.put_option(user.as_ref(), |out, user| out.put_name(user.as_str()));
         }
+        Record::Lineage(ancestors) => {
+            out.put_u8(15);
+            put_ancestors(out, ancestors);
+        }
         Record::Row { key, value } => {
             out.put_u8(6);
             out.put_long_bytes(key);
@@ -214,6 +221,7 @@ fn read_record(step: &mut Reader<'_>, whole: &Bytes) -> Result<Record, Reason> {
         8 => Record::Grant { user: step.user()?, actions: step.actions()?, since: step.offset()? },
         12 => Record::Sender(step.offset()?, Sender::decode(&[], step.long_bytes()?).map_err(reason)?),
         13 => Record::Author(step.option(Reader::user)?),
+        15 => Record::Lineage(read_ancestors(step)?),
         _ => return Err("unknown kind of record"),
     })
 }

@@ -12,7 +12,7 @@ mod read;
 
 use bytes::Bytes;
 use roomkeeper_types::{
-    Actions, AppName, AppVersion, ConsumerId, LifeId, MessageId, Offset, Timestamp, UserId,
+    Actions, Ancestor, AppName, AppVersion, ConsumerId, LifeId, MessageId, Offset, Timestamp, UserId,
 };
 
 pub use read::Records;
@@ -114,6 +114,8 @@ pub enum Record {
     Sender(Offset, Sender),
     /// An author of trimmed messages. `None`: the records name all of them. From format 4 on.
     Author(Option<UserId>),
+    /// The history that the room continues. An export has it in its header. From format 4 on.
+    Lineage(Vec<Ancestor>),
 }
 
 /// One command of an import. Each may be repeated after an unknown outcome.

@@ -3,10 +3,11 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use roomkeeper_types::{ConsumerId, LifeId, Offset, RoomName, Via};
+use roomkeeper_types::{Ancestor, ConsumerId, LifeId, Offset, RoomName, Via};
 
 use super::{Header, Record};
 use crate::keys::{self, LIFE_END};
+use crate::lineage::LineageRow;
 use crate::message_log::{IdState, KnownId, TreeRow, keys as log_keys};
 use crate::read::{Found, find};
 use crate::row::{self, CursorRow, GrantRow, HoldRow, RoomRow, TellRow, decode_app_row};
@@ -74,6 +75,15 @@ impl Records {
             })?;
         }
         Ok(has_row)
+    }
+
+    /// The lineage that a copy of the room has.
+    ///
+    /// # Errors
+    /// The rows could not be read.
+    pub fn lineage<R: Rows>(&self, rows: &R) -> Result<Vec<Ancestor>, RowsError> {
+        let earlier = LineageRow::read(rows, self.life)?.map(|row| row.ancestors).unwrap_or_default();
+        Ok(Ancestor { life: self.life, next: self.room.next }.before(&earlier))
     }
 
     /// The offset after the room's last message.
@@ -174,7 +184,7 @@ fn rank(table: Table) -> Option<u8> {
         Table::Author => Some(8),
         Table::Sender => Some(9),
         // The header has these.
-        Table::Name | Table::Room => None,
+        Table::Name | Table::Room | Table::Lineage => None,
         // An import derives these.
         Table::Due
         | Table::Share
@@ -184,7 +194,7 @@ fn rank(table: Table) -> Option<u8> {
         | Table::Edits
         | Table::Uncounted => None,
         // These belong to the shard.
-        Table::Stamp | Table::Staging | Table::Refusal | Table::Tombstone => None,
+        Table::Stamp | Table::Staging | Table::Refusal | Table::Tombstone | Table::PrivateName => None,
     }
 }
 

@@ -159,9 +159,11 @@ async fn restore(
     let grants = grants.or(name.as_ref().map(|_| Grants::Current));
     let name = name.as_ref().unwrap_or(&room);
     let is_overtaken = |error: &anyhow::Error| matches!(error.downcast_ref(), Some(roomkeeper_client::Error::Server(it)) if it.code == ErrorCode::Conflict);
+    let has_lineage =
+        client.room(name.clone()).connect().await?.features.iter().any(|feature| feature == "lineage");
     let mut attempt = 1;
     let imported = loop {
-        let export = repository.export_room(&manifest, &room).await?;
+        let export = repository.export_room(&manifest, &room, has_lineage).await?;
         let export = export.with_context(|| {
             format!("backup {id} has no room {room}: choose another one with --backup ID")
         })?;

@@ -36,6 +36,8 @@ pub(crate) struct Feed {
     fresh: AtomicU64,
     /// How often a user has gained or lost access since the feed began.
     pub(super) access_changes: AtomicU64,
+    /// How often `retain_ms` has changed since then.
+    pub(super) retention_changes: AtomicU64,
     listeners: Arc<Listeners>,
     state: Mutex<State>,
     /// Under a separate lock, so that the apply thread does not wait while many are woken.
@@ -99,6 +101,7 @@ impl Feed {
             dirty: AtomicBool::new(false),
             fresh: AtomicU64::new(0),
             access_changes: AtomicU64::new(0),
+            retention_changes: AtomicU64::new(0),
             listeners,
             state: Mutex::default(),
             waiters: Mutex::default(),
@@ -178,6 +181,12 @@ impl Feed {
 
     pub(super) fn end(&self) {
         self.state.lock().ended = true;
+        self.has_end.store(true, Ordering::Release);
+    }
+
+    /// Ends the present subscriptions, whose clients were told another `retain_ms`.
+    pub(super) fn change_retention(&self) {
+        self.retention_changes.fetch_add(1, Ordering::AcqRel);
         self.has_end.store(true, Ordering::Release);
     }
 

@@ -137,7 +137,8 @@ impl Hub {
         feed.register(id, waiter);
         self.counts.subscriptions.inc();
         drop(feeds);
-        Subscriber { hub: self.clone(), feed, id }
+        let retention_changes = feed.retention_changes.load(Ordering::Acquire);
+        Subscriber { hub: self.clone(), feed, id, retention_changes }
     }
 
     fn unsubscribe(&self, feed: &Feed, id: u64) {
@@ -262,6 +263,12 @@ impl Observer for Hub {
                         self.mark_dirty(&feed);
                     }
                 }
+                Effect::RetentionChanged { life } => {
+                    if let Some(feed) = self.feed(life) {
+                        feed.change_retention();
+                        self.mark_dirty(&feed);
+                    }
+                }
                 // Readers notice when they read. Feeds go by the item of a redaction, which other nodes get too.
                 Effect::Trimmed { .. } | Effect::Redacted { .. } | Effect::Noticed => {}
             }
@@ -277,6 +284,8 @@ pub(crate) struct Subscriber {
     hub: Arc<Hub>,
     feed: Arc<Feed>,
     id: u64,
+    /// The feed's count when it subscribed.
+    retention_changes: u64,
 }
 
 impl Subscriber {
@@ -303,6 +312,11 @@ impl Subscriber {
     /// How often a user has gained or lost access since the feed began.
     pub(crate) fn access_changes(&self) -> u64 {
         self.feed.access_changes.load(Ordering::Acquire)
+    }
+
+    /// Whether `retain_ms` has changed since it subscribed.
+    pub(crate) fn has_new_retention(&self) -> bool {
+        self.feed.retention_changes.load(Ordering::Acquire) != self.retention_changes
     }
 
     /// Whether the life is over.

@@ -54,6 +54,8 @@ impl Fixture {
             next: Offset(next),
             from: Offset(next),
             since: None,
+            current: None,
+            retain_ms: None,
             members: None,
             committed: None,
             unread: None,

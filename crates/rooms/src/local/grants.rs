@@ -63,7 +63,12 @@ impl LocalRoom {
         }
     }
 
-    async fn seen_by(&self, view: &View, reader: Reader, life: Option<LifeId>) -> Result<VisibleRoom, Error> {
+    pub(super) async fn seen_by(
+        &self,
+        view: &View,
+        reader: Reader,
+        life: Option<LifeId>,
+    ) -> Result<VisibleRoom, Error> {
         let info = self.find_in(view, life).await?.ok_or_else(|| errors::not_found(&self.name))?;
         let visibility =
             self.read(view, move |view| reader.visibility(view, info.life, info.options.access)).await?;

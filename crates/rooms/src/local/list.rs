@@ -170,6 +170,7 @@ fn summary(
         actions,
         unread: cursor.map(|cursor| cursor.unread),
         last: last.map(to_protocol),
+        retain_ms: info.options.retain_ms,
     })
 }
 
@@ -293,6 +294,7 @@ mod tests {
             actions: None,
             unread: None,
             last: None,
+            retain_ms: None,
             room: name.parse().unwrap(),
             life: LifeId { shard: ShardId(0), index: 1, ordinal: 0 },
             owner: None,

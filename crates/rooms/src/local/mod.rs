@@ -198,6 +198,7 @@ impl LocalRoom {
                 Reply::Revoke(self.change_grant(identity, revoke.room.life, change).await?)
             }
             Command::Grants(ask) => Reply::Grants(self.grants(identity, ask).await?),
+            Command::Life(_) => Reply::Life(self.life(identity).await?),
             Command::Confirm(hold) => Reply::Confirm(self.confirm(user, hold).await?),
             Command::Rollback(hold) => self.rollback(user, hold).await.map(|()| Reply::Rollback)?,
             Command::Presence(presence) => Reply::Presence(self.presence(identity, &presence).await?),

@@ -6,8 +6,8 @@ use std::time::Duration;
 use roomkeeper_auth::{Action, Checkpoint, Identity, NoteSigner};
 use roomkeeper_cluster::ProofKey;
 use roomkeeper_protocol::Error;
+use roomkeeper_room::lineage::original_life;
 use roomkeeper_room::read::{self, RoomInfo};
-use roomkeeper_room::restore::original_life;
 use roomkeeper_room::{Item, RowsError, Tree, TreeHash, leaf};
 use roomkeeper_types::{ClusterId, LifeId, Offset};
 use tokio::time::timeout;
@@ -72,9 +72,10 @@ impl LocalRoom {
     pub async fn checkpoint(&self, reader: &Identity, life: Option<LifeId>) -> Result<Checkpoint, Error> {
         let (view, VisibleRoom { info, .. }) = self.provable(reader, life).await?;
         let size = info.next.get() - 1;
+        let original = self.read(&view, move |view| original_life(view, info.life)).await?;
         let root = self.wait_for_rows(move || Tree::new(&view, info.life, size).root()).await?;
         let log = log_name(self.rooms.host.identity().cluster);
-        Ok(Checkpoint { origin: format!("{log}/{}/{}", self.name, original_life(info.life)), size, root })
+        Ok(Checkpoint { origin: format!("{log}/{}/{original}", self.name), size, root })
     }
 
     /// Messages in the order of their offsets, each with the proof that it is in the room's log. All of them are trimmed, or none.
@@ -110,11 +111,12 @@ impl LocalRoom {
             let shown: Vec<_> = kept.iter().cloned().map(to_protocol).collect();
             let anchors = Anchors::read(&view, life, &shown)?;
             let hidden = shown.iter().map(|item| visibility.since.hides(item, &anchors));
+            let original = original_life(&view, life)?;
             let line = |item: &Item, is_hidden: bool| {
                 let is_redacted = item.payload.attributes().is_some_and(|attributes| attributes.is_redacted);
                 // JSON data is checked when it is published. If it is not text after all, its proof will not fit.
                 (!is_redacted && !is_hidden)
-                    .then(|| String::from_utf8_lossy(&leaf(&name, life, item)).into_owned())
+                    .then(|| String::from_utf8_lossy(&leaf(&name, original, item)).into_owned())
             };
             kept.iter()
                 .zip(hidden)
@@ -146,8 +148,10 @@ impl LocalRoom {
         let view = self.current_view().await?;
         let room = self.visible_in(&view, reader, &[Action::History], None).await?;
         let info = &room.info;
+        let current = info.life;
+        let original = self.read(&view, move |view| original_life(view, current)).await?;
         // A restored room's checkpoints name its original life.
-        if life.is_some_and(|life| life != info.life && life != original_life(info.life)) {
+        if life.is_some_and(|life| life != current && life != original) {
             return Err(errors::recreated(info.life));
         }
         match info.options.proofs {

@@ -6,10 +6,10 @@ use roomkeeper_auth::Identity;
 use roomkeeper_protocol::{
     Error, ErrorCode, From, History, HistoryOk, Isolation, Presence, PresenceOk, Push, Watch, WatchOk,
 };
-use roomkeeper_room::read;
 use roomkeeper_room::read::RoomInfo;
+use roomkeeper_room::{lineage, read};
 use roomkeeper_sabotage::{self as sabotage, Bug};
-use roomkeeper_types::{Access, Action, LifeId, Offset};
+use roomkeeper_types::{Access, Action, Life, LifeId, Offset};
 use tokio::time::Instant;
 
 use super::write::open_holds;
@@ -56,6 +56,21 @@ impl LocalRoom {
     /// `not_found` too.
     pub async fn info(&self, life: Option<LifeId>) -> Result<RoomInfo, Error> {
         self.find(life).await?.ok_or_else(|| errors::not_found(&self.name))
+    }
+
+    /// The life that has the name now. A user without a grant learns which lives it continues, but not how long their logs were.
+    pub(super) async fn life(&self, identity: &Identity) -> Result<Life, Error> {
+        let view = self.current_view().await?;
+        let room = self.seen_by(&view, Reader::new(identity, &self.name), None).await?;
+        let mut life = self.describe(&view, room.info).await?;
+        if !room.visibility.is_admitted() {
+            life.lineage.iter_mut().flatten().for_each(|ancestor| ancestor.next = Offset::FIRST);
+        }
+        Ok(life)
+    }
+
+    pub(crate) async fn describe(&self, view: &View, room: RoomInfo) -> Result<Life, Error> {
+        self.read(view, move |view| lineage::describe(view, &room)).await
     }
 
     /// Reads a part of the log: at most `limit` items and about [`REPLY_BYTES`]. With isolation `uncommitted`, open

@@ -42,7 +42,8 @@ impl LocalRoom {
     ) -> Result<impl Stream<Item = Result<Bytes, Error>> + Send + use<>, Error> {
         let (view, name) = (self.current_view().await?, self.name.clone());
         self.find_in(&view, life).await?;
-        let writer = self.read(&view, move |view| Writer::open(view, &name)).await?;
+        let has_lineage = self.rooms.host.has_format_4();
+        let writer = self.read(&view, move |view| Writer::open(view, &name, has_lineage)).await?;
         let writer = writer.ok_or_else(|| errors::not_found(&self.name))?;
         let room = self.clone();
         let pages = stream::try_unfold(writer, move |mut writer| {

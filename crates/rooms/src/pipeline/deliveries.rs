@@ -214,7 +214,7 @@ impl Deliveries {
                 Some(Push::Deleted { room: room(), life: subscription.life() })
             }
             // The client joins again and learns what is wrong, so it misses no message unknowingly.
-            ended @ (Ok(Turn::Revoked) | Err(_)) => {
+            ended @ (Ok(Turn::Rejoin) | Err(_)) => {
                 if let Err(gap) = &ended {
                     tracing::warn!(room = %room(), %gap, "a subscription cannot go on");
                 }

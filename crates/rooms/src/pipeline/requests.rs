@@ -118,7 +118,7 @@ impl Pipeline {
             }
             None => return Some(responder),
         };
-        let is_read = matches!(command, Command::History(_) | Command::Grants(_));
+        let is_read = matches!(command, Command::History(_) | Command::Grants(_) | Command::Life(_));
         let is_repeatable = is_repeatable(&command) && !self.client.is_relay;
         let mut reply = upstream.execute(&self.client, command, deadline).await;
         if is_read && reply.is_ok() && !upstream.is_current() {
@@ -188,6 +188,7 @@ fn needs_admission(command: &Command) -> bool {
         | Command::Watch(_)
         | Command::History(_)
         | Command::Grants(_)
+        | Command::Life(_)
         | Command::Presence(_) => true,
         Command::Publish(_)
         | Command::Confirm(_)

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use roomkeeper_protocol::{Command, Error, Isolation, Join, JoinOk, OwnerHint, Publish, Reply, Seen};
+use roomkeeper_protocol::{Command, Error, From, Isolation, Join, JoinOk, OwnerHint, Publish, Reply, Seen};
 use roomkeeper_room::CursorId;
 use roomkeeper_room::read::RoomInfo;
-use roomkeeper_types::{Access, Action, RoomName};
+use roomkeeper_types::{Access, Action, Offset, RoomName};
 
 use super::client::{Client, Outgoing};
 use super::remote::RemoteUpstream;
@@ -207,7 +207,13 @@ async fn subscribe(
     join: &Join,
 ) -> Result<(JoinOk, Subscription), Error> {
     let identity = client.identity();
-    let life = room.open(&identity, join.room.life).await?.life;
+    let life = match join.from {
+        // The client resumes, so it does not mean a new room.
+        From::Offset(from) | From::Range(from, _) if from > Offset::FIRST => {
+            room.info(join.room.life).await?.life
+        }
+        _ => room.open(&identity, join.room.life).await?.life,
+    };
     let id = client.next_subscription();
     let waiter = Waiter::new(id, client.ready.clone());
     let subscriber = room.rooms.hub.subscribe(&room.name, life, waiter.clone());
@@ -231,6 +237,7 @@ async fn subscribe(
         }
         None => None,
     };
+    let current = room.describe(&view, info.clone()).await?;
     let committed = cursor.map(|cursor| cursor.committed);
     let span = Span::of_consumer(join.from, info.first, info.next, committed)?;
     // Clients are members unless they say otherwise, but hear of others only if they ask.
@@ -253,6 +260,8 @@ async fn subscribe(
         next: info.next,
         from: span.from,
         since: (info.options.access == Access::Granted).then_some(visible.visibility.since.0),
+        current: Some(Box::new(current)),
+        retain_ms: info.options.retain_ms,
         members,
         committed,
         unread: cursor.map(|cursor| cursor.unread),

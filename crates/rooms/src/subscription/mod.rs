@@ -80,8 +80,8 @@ pub(crate) enum Turn {
     Ended,
     /// Nothing any more: the room was deleted.
     Deleted,
-    /// Nothing any more: the user has lost its grant.
-    Revoked,
+    /// Nothing until the client joins again: its grant or the retention has changed.
+    Rejoin,
 }
 
 /// Why a subscription cannot continue.
@@ -186,8 +186,8 @@ impl Subscription {
     /// # Errors
     /// The subscription cannot continue without skipping messages.
     pub(crate) async fn turn(&mut self, rooms: &Rooms) -> Result<Turn, LogGap> {
-        if self.is_revoked {
-            return Ok(Turn::Revoked);
+        if self.is_revoked || self.subscriber.has_new_retention() {
+            return Ok(Turn::Rejoin);
         }
         if self.source.readiness() == Readiness::Doubtful || self.has_lost_exemption() {
             return Ok(Turn::Suspended);

@@ -276,6 +276,8 @@ impl Story {
             next: Offset(from),
             from: Offset(from),
             since: None,
+            current: None,
+            retain_ms: None,
             members: Some(1),
             committed: None,
             unread: None,

@@ -286,6 +286,8 @@ impl Connection {
             next,
             from,
             since: None,
+            current: None,
+            retain_ms: None,
             members: Some(1),
             committed: cursor,
             unread: cursor.map(|cursor| next.get() - 1 - cursor.get()),

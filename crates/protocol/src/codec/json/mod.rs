@@ -198,6 +198,7 @@ fn read_reply(kind: CommandKind, text: &str) -> Result<Reply, Error> {
         CommandKind::Grant => read(text).map(Reply::Grant),
         CommandKind::Revoke => read(text).map(Reply::Revoke),
         CommandKind::Grants => read(text).map(Reply::Grants),
+        CommandKind::Life => read(text).map(Reply::Life),
     };
     reply.map_err(|error| Error::bad_request(format!("{}: {error}", kind.name())))
 }

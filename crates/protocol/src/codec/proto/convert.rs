@@ -79,6 +79,18 @@ impl<T: Convert> Convert for Option<T> {
     }
 }
 
+impl<T: Convert> Convert for Box<T> {
+    type Form = T::Form;
+
+    fn write(&self) -> Self::Form {
+        T::write(self)
+    }
+
+    fn read(form: Self::Form) -> Result<Self, Wrong> {
+        T::read(form).map(Self::new)
+    }
+}
+
 impl<T: Convert> Convert for Vec<T> {
     type Form = Vec<T::Form>;
 

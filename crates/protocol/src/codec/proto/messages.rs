@@ -1,6 +1,6 @@
 //! The messages: field by field where both sides have the same fields, by hand where the schema differs.
 
-use roomkeeper_types::{Offset, RoomName};
+use roomkeeper_types::{Ancestor, Life, Offset, RoomName};
 
 use super::convert::{Convert, Wrong, read};
 use super::pb;
@@ -51,14 +51,15 @@ macro_rules! commands {
 messages! {
     Rooms { prefix, after, limit, page, granted, consumer, last }
     Create { room, options, placement, app }
-    JoinOk { room, owner, epoch, life, first, next, from, since, members, committed, unread }
+    JoinOk { room, owner, epoch, life, first, next, from, since, current, retain_ms, members, committed, unread }
+    Ancestor { life, next }
     PublishOk { epoch, offsets, duplicates, held, expires, answers }
     HistoryOk { items, next, more_held }
     CommitOk { committed }
     PresenceOk { members, next }
     HoldOk { offsets }
     RoomsOk { rooms, next }
-    RoomSummary { room, life, owner, messages, first, next, members, items, actions, unread, last }
+    RoomSummary { room, life, owner, messages, first, next, members, items, actions, unread, last, retain_ms }
     CreateOk { owner, epoch, life }
     Limits { max_frame, max_message, max_batch }
     Member { user, device, since }
@@ -305,6 +306,29 @@ impl Convert for HelloOk {
             features: form.features,
             expires: read("expires", form.expires)?,
             hint: form.hint,
+        })
+    }
+}
+
+impl Convert for Life {
+    type Form = pb::Life;
+
+    fn write(&self) -> pb::Life {
+        pb::Life {
+            life: self.life.write(),
+            created: self.created.write(),
+            access: self.access.write(),
+            restored: self.lineage.is_some(),
+            lineage: self.lineage.write().unwrap_or_default(),
+        }
+    }
+
+    fn read(form: pb::Life) -> Result<Self, Wrong> {
+        Ok(Self {
+            life: read("life", form.life)?,
+            created: read("created", form.created)?,
+            access: read("access", form.access)?,
+            lineage: read("lineage", form.restored.then_some(form.lineage))?,
         })
     }
 }

@@ -56,6 +56,7 @@ pub(super) fn encode_request(request: &Request) -> Bytes {
         Command::Grant(grant) => WireCommand::Grant(grant.write()),
         Command::Revoke(revoke) => WireCommand::Revoke(revoke.write()),
         Command::Grants(grants) => WireCommand::Grants(grants.write()),
+        Command::Life(room) => WireCommand::Life(room.write()),
     };
     pb::ClientFrame { id: request.id, command: Some(command) }.encode_to_vec().into()
 }
@@ -106,6 +107,7 @@ fn read_command(command: Option<WireCommand>, frame: &Bytes) -> Result<Command, 
         WireCommand::Grant(grant) => Command::Grant(Convert::read(grant)?),
         WireCommand::Revoke(revoke) => Command::Revoke(Convert::read(revoke)?),
         WireCommand::Grants(grants) => Command::Grants(Convert::read(grants)?),
+        WireCommand::Life(room) => Command::Life(Convert::read(room)?),
     })
 }
 
@@ -152,6 +154,7 @@ pub(super) fn encode_reply(id: CommandId, reply: &Result<Reply, Error>) -> Bytes
         Ok(Reply::Grant(grant)) => Outcome::Grant(grant.write()),
         Ok(Reply::Revoke(revoke)) => Outcome::Revoke(revoke.write()),
         Ok(Reply::Grants(grants)) => Outcome::Grants(grants.write()),
+        Ok(Reply::Life(life)) => Outcome::Life(life.write()),
         Err(error) => Outcome::Error(error.write()),
     };
     encode(Frame::Reply(pb::Reply { id, outcome: Some(outcome) }))
@@ -286,6 +289,7 @@ fn read_reply(
         Outcome::Grant(grant) => Reply::Grant(Convert::read(grant)?),
         Outcome::Revoke(revoke) => Reply::Revoke(Convert::read(revoke)?),
         Outcome::Grants(grants) => Reply::Grants(Convert::read(grants)?),
+        Outcome::Life(life) => Reply::Life(Convert::read(life)?),
     };
     let Some(kind) = sent() else { return Ok(None) };
     if reply.kind() != kind {

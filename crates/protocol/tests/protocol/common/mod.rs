@@ -15,8 +15,8 @@ use roomkeeper_protocol::{
     ViewPush, Watch, WatchOk,
 };
 use roomkeeper_types::{
-    Access, Action, Actions, Attributes, ClusterId, ConsumerId, Epoch, ItemKind, LifeId, MessageId, NodeId,
-    Offset, RoomName, ShardId, Since, Timestamp, UserId, Via,
+    Access, Action, Actions, Ancestor, Attributes, ClusterId, ConsumerId, Epoch, ItemKind, Life, LifeId,
+    MessageId, NodeId, Offset, RoomName, ShardId, Since, Timestamp, UserId, Via,
 };
 
 /// Largest number on the wire.
@@ -98,6 +98,8 @@ pub(crate) fn join_ok() -> JoinOk {
         next: Offset(6),
         from: Offset(4),
         since: None,
+        current: None,
+        retain_ms: None,
         members: Some(2),
         committed: None,
         unread: None,
@@ -157,6 +159,12 @@ pub(crate) fn small_replies() -> Vec<Reply> {
         Reply::Grant(GrantOk { offset: Offset(4) }),
         Reply::Revoke(GrantOk { offset: Offset(0) }),
         Reply::Grants(grants_ok()),
+        Reply::Life(Life {
+            life: life(),
+            created: Timestamp(5),
+            access: Access::Granted,
+            lineage: Some(vec![Ancestor { life: life(), next: Offset(4) }]),
+        }),
     ]
 }
 
@@ -254,6 +262,7 @@ pub(crate) fn small_commands() -> Vec<Command> {
         }),
         Command::Revoke(Revoke { room: room_ref(), user: Some(user("bob")) }),
         Command::Grants(Grants { room: room_ref(), after: Some(user("ann")), limit: Some(1_000) }),
+        Command::Life(room_ref()),
     ]
 }
 
@@ -274,6 +283,7 @@ pub(crate) fn rooms_ok() -> RoomsOk {
         actions: None,
         unread: None,
         last: None,
+        retain_ms: None,
     };
     let bare = RoomSummary {
         room: room("~ann:notes"),

@@ -1,5 +1,6 @@
 use roomkeeper_room::restore::RestoreTag;
 use roomkeeper_room::{Hold, HoldRef, Ran, Write};
+use roomkeeper_types::ClusterId;
 use roomkeeper_types::{Action, AppLimits, AppVersion, Handled};
 
 use super::*;
@@ -192,7 +193,8 @@ fn restored_room_has_its_grants_and_edits() {
     let mut shard = Shard::with(granted());
     shard.run(&[grant("ann", 1, "bob", MEMBER, None), say("bob", 2, "first"), edit("bob", 3, 2, "second")]);
     let rename = |(key, value): (&bytes::Bytes, &bytes::Bytes)| {
-        let (key, value) = RestoreTag::at(Timestamp(0)).row(key.clone(), value.clone()).unwrap();
+        let (key, value) =
+            RestoreTag::of(ClusterId(1u128.to_be_bytes())).row(key.clone(), value.clone()).unwrap();
         Write::Put(key, value)
     };
     let writes: Vec<_> = shard.rows.iter().map(rename).collect();

@@ -78,7 +78,10 @@ pub(crate) fn effect(effect: &Effect) -> String {
             format!("  rolled back {room} {life}{ids}\n")
         }
         Effect::Trimmed { room, life, first } => format!("  trimmed {room} {life}, first {first}\n"),
-        Effect::AccessChanged { .. } | Effect::Redacted { .. } | Effect::Noticed => format!("  {effect:?}\n"),
+        Effect::AccessChanged { .. }
+        | Effect::RetentionChanged { .. }
+        | Effect::Redacted { .. }
+        | Effect::Noticed => format!("  {effect:?}\n"),
     }
 }
 

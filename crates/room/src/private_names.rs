@@ -1,0 +1,40 @@
+//! Remembers the names of deleted rooms that had grants, so that a member's retry or rejoin cannot bring one back as an open room.
+
+use bytes::Bytes;
+use roomkeeper_types::{Access, RoomName};
+
+use crate::apply::Stop;
+use crate::overlay::Run;
+use crate::row::{self, RoomRow};
+use crate::{Refusal, RoomOptions, Rows, RowsError, keys};
+
+impl<R: Rows> Run<'_, R> {
+    /// Records whether the last room of a name had grants.
+    pub(crate) fn release_name(&mut self, deleted: &RoomRow) -> Result<(), RowsError> {
+        if !self.has_format_4 {
+            return Ok(());
+        }
+        let key = keys::private_name(&deleted.name);
+        match deleted.options.access {
+            Access::Granted => self.put(key, Bytes::from_static(row::EMPTY)),
+            Access::Token if self.get(&key)?.is_some() => self.delete(key),
+            Access::Token => {}
+        }
+        Ok(())
+    }
+
+    /// Checks that a client's join or publish may create a room with these options.
+    pub(crate) fn check_implicit_creation(
+        &mut self,
+        name: &RoomName,
+        options: RoomOptions,
+    ) -> Result<(), Stop> {
+        if self.has_format_4
+            && options.access == Access::Token
+            && self.get(&keys::private_name(name))?.is_some()
+        {
+            return Err(Refusal::WasPrivate.into());
+        }
+        Ok(())
+    }
+}
