@@ -14,7 +14,7 @@ use crate::keys::{LIFE_END, life_range, of_life};
 /// Key of a message.
 #[must_use]
 pub fn message(life: LifeId, offset: Offset) -> [u8; LIFE_END + 8] {
-    of_offset(Table::Message.byte(), life, offset)
+    of_offset(Table::Message, life, offset)
 }
 
 /// The inverse of [`message`]; `None` for other keys.
@@ -34,7 +34,7 @@ pub fn end_of_messages(key: &[u8]) -> Option<Vec<u8>> {
 /// Key of the hashes that a message adds to the room's tree.
 #[must_use]
 pub fn tree(life: LifeId, offset: Offset) -> [u8; LIFE_END + 8] {
-    of_offset(Table::Tree.byte(), life, offset)
+    of_offset(Table::Tree, life, offset)
 }
 
 /// Key of an entry of the id index.

@@ -1,7 +1,6 @@
 //! Sizes, and the RocksDB options that follow from them.
 
 use rocksdb::{BlockBasedIndexType, BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, Options};
-use roomkeeper_room::Table;
 
 use crate::rocks;
 

@@ -3,7 +3,7 @@
 use std::ops::{ControlFlow, Range};
 use std::path::Path;
 
-use roomkeeper_room::keys::{self};
+use roomkeeper_room::keys;
 use roomkeeper_room::row::RoomRow;
 use roomkeeper_room::{RoomOptions, Rows, Table, Write};
 use roomkeeper_storage::{DataStore, Extent, Reclaimed, ReplicaStore, Urgency};
