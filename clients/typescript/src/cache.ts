@@ -1,8 +1,9 @@
 /** This device's copy of a room, for the current user. */
 import type { Account } from "./account.js";
 import type { Expiry } from "./expiry.js";
+import type { Continuation } from "./lineage.js";
 import { type Row, redactedIds, scrub } from "./rows.js";
-import type { Entry } from "./types.js";
+import type { Entry, Restore } from "./types.js";
 import type { Vault } from "./vault.js";
 import type { Life } from "./wire.js";
 
@@ -28,6 +29,8 @@ export interface Meta {
   readonly retainMs?: number | undefined;
   /** Set once a life has ended on this device. Rows that name no life may be left from it. */
   readonly isReplaced?: true;
+  /** A restore that happened while the room was closed. */
+  readonly unreported?: Restore | undefined;
 }
 
 /** What remains of a room that was deleted, or that the user has lost. */
@@ -44,7 +47,8 @@ export interface Cached {
 export class RoomCache {
   /** Ids for the scrub that is waiting for the disk, and the rows it concerns. */
   #due: { readonly prefix: string; readonly ids: Set<string> } | undefined;
-  #forgetting: Promise<void> | undefined;
+  /** The last deletion of rows. `load` waits for it. */
+  #deleting: Promise<void> | undefined;
 
   constructor(
     private readonly name: string,
@@ -61,7 +65,7 @@ export class RoomCache {
   async load(): Promise<Cached | undefined> {
     const prefix = this.#prefix;
     const { metaKey } = this;
-    await this.#forgetting;
+    await this.#deleting;
     const metas = await this.vault.list(metaKey, `${metaKey}\0`);
     const entries = metas && (await this.vault.list(prefix));
     if (!metas || !entries) return undefined;
@@ -127,24 +131,21 @@ export class RoomCache {
   /** Deletes the rows before an offset. */
   forget(before = Number.MAX_SAFE_INTEGER): Promise<void> {
     const end = keyOf(this.#prefix, before);
-    this.#forgetting = this.vault.rewrite((entries) => entries.filter(([key]) => key < end).map(([key]) => [key, undefined]), this.#prefix);
-    return this.#forgetting;
+    this.#deleting = this.vault.rewrite((entries) => entries.filter(([key]) => key < end).map(([key]) => [key, undefined]), this.#prefix);
+    return this.#deleting;
   }
 
-  /** Gives the rows that `former` shares with its continuation to that life, and deletes its other rows. */
-  restore(former: Meta, life: string, from: number): Promise<void> {
+  /** Gives the rows that `former` shares with its continuation to that life, and deletes its other rows. Returns the meta to save. */
+  restore(former: Meta, { current, from = 1 }: Continuation): Meta {
+    const { life } = current;
     const prefix = this.#prefix;
     const move = (row: Row): Entry => [
       keyOf(prefix, row.offset),
       row.offset < from && belongsTo(row, former) ? { ...row, life } : undefined,
     ];
-    return this.vault.rewrite(
-      (entries) =>
-        rowsOf(entries)
-          .filter((row) => row.life !== life)
-          .map(move),
-      prefix,
-    );
+    const formerRows = (entries: readonly Entry[]) => rowsOf(entries).filter((row) => row.life !== life);
+    this.#deleting = this.vault.rewrite((entries) => formerRows(entries).map(move), prefix);
+    return { ...former, life, current, isReplaced: true, read: Math.min(former.read, from - 1) };
   }
 
   /** Deletes everything, except for the fact that the room has existed. */

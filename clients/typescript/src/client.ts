@@ -125,12 +125,13 @@ class ClientState {
       },
       verify: (room, isNamed) => this.#verify(room, isNamed),
     });
-    this.#closed = new ClosedRooms(this.#account, this.#connection, this.#vault, {
+    this.#closed = new ClosedRooms(this.#account, this.#connection, this.#vault, options.keepExpired ?? false, {
       cache: (name) => this.#cache(name),
       isOpen: (name) => this.#isOpen(name),
       redacted: (name, ids) => this.#redact(name, ids),
       unload: (name) => this.#rooms.get(name)?.copy.unload(),
       forget: (name) => this.#forget(name),
+      continueIn: (name, current) => this.#rooms.get(name)?.subscription.continueIn(current) === true,
       noGrant: (name) => this.#suspect(name),
     });
     const loaded = (name: string) => this.#rooms.get(name);

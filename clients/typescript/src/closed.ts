@@ -1,12 +1,13 @@
 /** Brings redactions, erasures, deletions and restores to the cached rooms that nothing subscribes to. */
 import type { Account } from "./account.js";
-import { KEPT, METAS, type RoomCache } from "./cache.js";
+import { KEPT, METAS, type Meta, type RoomCache } from "./cache.js";
 import type { Connection } from "./connection.js";
 import { RoomkeeperError } from "./errors.js";
-import { isRemoval, redactedIds } from "./rows.js";
+import { type Continuation, continuationOf, currentOf, toRestore } from "./lineage.js";
+import { isRemoval, type Row, redactedIds } from "./rows.js";
 import { atLeast, background } from "./time.js";
 import type { Vault } from "./vault.js";
-import { isGone, isNoGrant } from "./wire.js";
+import { isGone, isNoGrant, type Life, ServerError } from "./wire.js";
 
 /** Open rooms go first after connecting. */
 const FIRST_ROUND_MS = 2_000;
@@ -24,6 +25,8 @@ export interface ClosedRoomsHost {
   unload: (name: string) => void;
   /** Deletes a room's messages. */
   forget: (name: string) => void;
+  /** Moves a room in memory to the life that continues its own. Returns false if memory lacks the room. */
+  continueIn: (name: string, current: Life) => boolean;
   /** The user's grant did not allow reading. */
   noGrant: (name: string) => void;
 }
@@ -35,6 +38,7 @@ export class ClosedRooms {
     private readonly account: Account,
     private readonly connection: Connection,
     private readonly vault: Vault,
+    private readonly keepsExpired: boolean,
     private readonly host: ClosedRoomsHost,
   ) {}
 
@@ -65,7 +69,7 @@ export class ClosedRooms {
     return names.filter((name) => !this.host.isOpen(name));
   }
 
-  async #update(room: string, isOver: () => boolean): Promise<void> {
+  async #update(room: string, isOver: () => boolean, mayRepeat = true): Promise<void> {
     const cache = this.host.cache(room);
     const { meta, rows = [] } = (await cache.load()) ?? {};
     if (isOver() || meta?.life === undefined || !rows[0]) return;
@@ -73,7 +77,8 @@ export class ClosedRooms {
     try {
       for (let offset = start; offset < start + KEPT; ) {
         const { items, next } = await this.connection.request("history", { room, life: meta.life, from: { offset } });
-        if (isOver() || items.length === 0) return;
+        if (isOver()) return;
+        if (items.length === 0) return await this.#trim(room, meta, rows[0].offset, isOver);
         this.vault.cache(cache.entries(items, next - 1, meta));
         if (items.some(isRemoval)) this.host.redacted(room, redactedIds([...rows, ...items]));
         // Memory may reach back further than the device.
@@ -84,10 +89,33 @@ export class ClosedRooms {
       if (!(error instanceof RoomkeeperError)) throw error;
       if (isOver()) return;
       if (isNoGrant(error)) this.host.noGrant(room);
+      const continuation = continuationOf(meta.current ?? { life: meta.life }, currentOf(error));
+      // Only the server knows whether a lost redaction still applies.
+      if (continuation && !rows.some((row) => row.offset >= (continuation.from ?? 1) && isRemoval(row))) {
+        if (!this.host.continueIn(room, continuation.current)) await this.#restore(cache, meta, rows, continuation);
+        return mayRepeat ? this.#update(room, isOver, false) : undefined;
+      }
       // The next round tries again.
       if (!isGone(error) && error.code !== "trimmed") return;
     }
     // The life has ended, or the device has missed items.
     this.host.forget(room);
+  }
+
+  /** Deletes what the server has trimmed. Only a join would tell whether that is because `retain_ms` has changed. */
+  async #trim(room: string, { life }: Meta, offset: number, isOver: () => boolean): Promise<void> {
+    if (this.keepsExpired) return;
+    try {
+      await this.connection.request("history", { room, life, from: { offset }, limit: 1 });
+    } catch (error) {
+      if (!(error instanceof ServerError) || error.first === undefined || isOver()) throw error;
+      void this.host.cache(room).forget(error.first);
+      this.host.unload(room);
+    }
+  }
+
+  async #restore(cache: RoomCache, meta: Meta, rows: readonly Row[], continuation: Continuation): Promise<void> {
+    const restored = cache.restore(meta, continuation);
+    await this.vault.write([[cache.metaKey, { ...restored, unreported: toRestore(continuation, rows) } satisfies Meta]]);
   }
 }

@@ -1,6 +1,8 @@
 /** Decides whether a room continues the life that a client knows, after a restore or an import, and up to where. */
 import type { Connection } from "./connection.js";
 import { RoomkeeperError } from "./errors.js";
+import type { Row } from "./rows.js";
+import type { Restore } from "./types.js";
 import type { Life, Target } from "./wire.js";
 
 export interface Continuation {
@@ -41,6 +43,12 @@ export function continuationOf(former: Life | undefined, current: Life | undefin
   const shared = [...endsOf(current)].flatMap(([life, next]) => (ends.has(life) ? Math.min(next, ends.get(life)!) : []));
   if (shared.length > 0) return { current, from: Math.max(...shared) };
   return former.created === current.created ? { current, from: undefined } : undefined;
+}
+
+/** Tells the application which of these rows were lost. */
+export function toRestore({ from }: Continuation, rows: readonly Row[]): Restore {
+  if (from === undefined) return { from: 1, lost: [] };
+  return { from, lost: rows.filter((row) => row.kind === undefined && row.offset >= from).map((row) => row.id) };
 }
 
 /** For a life and each one that it continues, the first offset that they do not share. */

@@ -137,6 +137,18 @@ describe("a restored room", () => {
     expect([server.items.map(({ id }) => id), unsent(next)]).toEqual([ids, []]);
   });
 
+  it("is followed while it is closed, and reports that when it is opened", async () => {
+    const [, lost] = server.say("kept", "secret");
+    await close((await page()).client);
+    restore(1);
+    server.say("new");
+    connect();
+    await passMinute();
+    expect(await disk()).not.toContain("secret");
+    const { room } = await page({ connect: false });
+    expect([shown(room), room.getSnapshot().restored]).toEqual([["kept", "new"], { from: 2, lost: [lost] }]);
+  });
+
   it("continues in two tabs of one device", async () => {
     server.say("kept", "lost");
     const tabs = [await page(), await page()];

@@ -30,6 +30,16 @@ describe("a message past retain_ms", () => {
     expect(await disk()).not.toContain("secret");
   });
 
+  it("leaves a closed room whose limit the device has not learned", async () => {
+    server.say("secret", "newer");
+    await close((await page()).client);
+    server.first = 2;
+    connect();
+    await passHalf();
+    expect(await disk()).not.toContain("secret");
+    expect(await disk()).toContain("newer");
+  });
+
   it("follows changes of the limit", async () => {
     server.say("secret");
     const { room } = await page();
@@ -65,7 +75,7 @@ describe.each(["open", "closed"])("a trimmed message leaves a room that is %s", 
     server.first = 3;
     remove(id!);
     if (state === "open") await page();
-    else connect();
+    else connect({ keepExpired: true });
     await passHalf();
     expect(await disk()).not.toContain("secret");
   });

@@ -1,7 +1,7 @@
 /** What the client has of one life of a room: in memory, and through the cache on the device. */
 import { ENDED, KEPT, type Meta } from "../cache.js";
 import type { Group } from "../group.js";
-import type { Continuation } from "../lineage.js";
+import { type Continuation, toRestore } from "../lineage.js";
 import { Log } from "../log.js";
 import { isRemoval, type Reader, type Row, scrub, toItem } from "../rows.js";
 import type { Entry, Item, Restore } from "../types.js";
@@ -59,18 +59,16 @@ export class RoomCopy<T> {
   }
 
   /** Moves to the life that continues this one, and drops the items that they do not share. */
-  restore({ current, from: parting }: Continuation): void {
-    const { life } = current;
-    const from = parting ?? 1;
+  restore(continuation: Continuation): void {
+    const { from = 1 } = continuation;
     const acked = [...this.acked.values()].map(({ row }) => row).filter((row) => row.offset >= from);
     const lost = [...this.log.truncate(from), ...acked];
     for (const { id } of acked) this.acked.delete(id);
     this.resets++;
     // Only the server knows whether a lost redaction still applies.
     this.isIncomplete ||= lost.some(isRemoval);
-    this.restored = { from, lost: parting === undefined ? [] : lost.filter((row) => row.kind === undefined).map((row) => row.id) };
-    void this.host.cache.restore(this.meta, life, from);
-    this.save({ life, current, isReplaced: true, read: Math.min(this.meta.read, from - 1) });
+    this.restored = toRestore(continuation, lost);
+    this.save(this.host.cache.restore(this.meta, continuation));
     this.host.outdated();
     this.changed();
   }
@@ -201,6 +199,10 @@ export class RoomCopy<T> {
     // The room was joined while the disk did not answer, and is another one than this device knows.
     if (this.meta.life !== undefined && meta.life !== this.meta.life) return cache.forget();
     this.meta = { ...meta, ...this.meta, read: Math.max(this.meta.read, meta.read || 0) };
+    if (meta.unreported) {
+      this.restored = meta.unreported;
+      this.save({ unreported: undefined });
+    }
     if (!known.has(this.name)) known.set(this.name, this.meta);
     this.changed();
     // That join has skipped what the device was missing.

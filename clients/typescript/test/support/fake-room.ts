@@ -61,7 +61,13 @@ export class FakeRoom {
           this.#reply({ id, ok: room.#run(command, fields, this.#session) }, command === "history" ? room.historyMs : 0);
         } catch (error) {
           if (!(error instanceof Refusal)) throw error;
-          this.#reply({ id, error: { code: error.code, message: error.message, retry: false } }, 0);
+          this.#reply(
+            {
+              id,
+              error: { code: error.code, message: error.message, retry: false, ...(error.code === "trimmed" && { first: room.first }) },
+            },
+            0,
+          );
         }
         room.#push();
       }
