@@ -265,6 +265,11 @@ impl<W> Calls<W> {
         self.sent.drain(..).chain(self.outbox.drain(..)).filter_map(Outgoing::into_waiter)
     }
 
+    /// All commands without an answer.
+    pub(crate) fn commands_mut(&mut self) -> impl Iterator<Item = &mut Command> {
+        self.sent.iter_mut().chain(&mut self.outbox).map(|entry| &mut entry.request.command)
+    }
+
     /// Whether anyone waits.
     pub(crate) fn any(&self) -> bool {
         self.sent.iter().chain(&self.outbox).any(Outgoing::is_call)

@@ -7,10 +7,11 @@ use std::time::Duration;
 use reqwest::redirect::Policy;
 use reqwest::{StatusCode, Url};
 use roomkeeper_tls::Roots;
-use roomkeeper_types::{LifeId, RoomName, UserId};
+use roomkeeper_types::{RoomName, UserId};
 use tokio::sync::watch;
 
 use crate::dial::{Targets, are_encrypted, parse_base};
+use crate::driver::Lives;
 use crate::protocol::Codec;
 use crate::retry::Budget;
 use crate::{Connection, Error, Room, TokenSource, driver};
@@ -93,21 +94,16 @@ impl Client {
     /// Outside a tokio runtime, as the room is served by a task.
     #[must_use]
     pub fn room(&self, name: RoomName) -> Room {
-        self.open(name, None, watch::Sender::default())
+        self.open(name, Lives::Continuing, watch::Sender::default())
     }
 
-    /// A room, in that life only if one is given, whose connection is told there.
-    pub(crate) fn open(
-        &self,
-        name: RoomName,
-        life: Option<LifeId>,
-        connection: watch::Sender<Connection>,
-    ) -> Room {
+    /// A room that reports the state of its socket to `connection`.
+    pub(crate) fn open(&self, name: RoomName, lives: Lives, connection: watch::Sender<Connection>) -> Room {
         let targets = Targets::new(self.seeds.to_vec(), &mut rand::rng());
         let told = connection.subscribe();
         let (config, metrics) = (self.config.clone(), self.metrics.clone());
         let handle =
-            driver::spawn(config, metrics, self.budget.clone(), targets, name.clone(), life, connection);
+            driver::spawn(config, metrics, self.budget.clone(), targets, name.clone(), lives, connection);
         Room::new(name, handle, self.config.window, self.config.buffer, told)
     }
 }

@@ -25,6 +25,15 @@ use crate::{ClientConfig, Error, Metrics, Route};
 /// Calls taken, and frames read, before the other gets its turn.
 const BATCH: usize = 256;
 
+/// Which lives of its room a handle takes part in.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Lives {
+    /// The one that it joins first, and those that continue it after a restore.
+    Continuing,
+    /// Only this one, or else the one that it joins first.
+    One(Option<LifeId>),
+}
+
 /// Starts a room's task.
 pub(crate) fn spawn(
     config: Arc<ClientConfig>,
@@ -32,10 +41,9 @@ pub(crate) fn spawn(
     budget: Arc<Budget>,
     targets: Targets,
     room: RoomName,
-    life: Option<LifeId>,
+    lives: Lives,
     connection: watch::Sender<Connection>,
 ) -> Handle {
-    let (handle, ops) = Handle::new(config.window);
     let hello = roomkeeper_protocol::Hello {
         user: config.user.clone(),
         device: config.device.clone(),
@@ -44,8 +52,13 @@ pub(crate) fn spawn(
     };
     let settings =
         Settings { patience: config.deadline, fill_holes: config.fill_holes, seed: rand::random() };
+    let session = match lives {
+        Lives::Continuing => Session::new(hello, None, settings).following_restores(),
+        Lives::One(life) => Session::new(hello, life, settings),
+    };
+    let (handle, ops) = Handle::new(config.window, session.shared());
     let driver = Driver {
-        session: Session::new(hello, life, settings),
+        session,
         renewal: Renewal::new(config.token.clone()),
         refusals: Refusals::new(&config),
         silence: Silence::new(&config, Instant::now()),

@@ -54,6 +54,19 @@ impl Feed {
         Ok(())
     }
 
+    /// Starts again in a life whose log differs from `fork` on.
+    pub(crate) fn rewind(&mut self, fork: Offset) {
+        let from = match self.resume.from() {
+            // Nothing is known to be shared, but the cursor belongs to the new history.
+            From::Offset(_) if fork == Offset::FIRST && self.options.consumer.is_some() => From::Committed,
+            From::Offset(_) if fork == Offset::FIRST => From::Beginning,
+            From::Offset(next) | From::Range(next, _) => self.resume.since(next.min(fork)),
+            from @ (From::Latest | From::Beginning | From::Committed | From::Last(_)) => from,
+        };
+        self.resume.restart(from);
+        self.flow = Flow::new(&self.options);
+    }
+
     /// A join from `asked` was refused, because the room keeps messages from `first` on. Returns whether another join helps: a
     /// consumer with credit asks again for what it has received and not committed, but does not need it.
     pub(crate) fn trimmed(&mut self, asked: From, first: Offset) -> bool {

@@ -1,11 +1,14 @@
 //! The way from a room's handle to its task, and back.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use roomkeeper_protocol::{Command, Reply, Watch};
 use roomkeeper_types::Offset;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
 
+use crate::session::SharedState;
 use crate::{Error, Event, SubscribeOptions, ViewSnapshot};
 
 /// Calls that may wait to be taken beyond the window of publishes; then callers wait.
@@ -65,17 +68,20 @@ pub(crate) enum Op {
 
 /// The way to a room's task. The task ends after the last one is gone.
 #[derive(Debug, Clone)]
-pub(crate) struct Handle(mpsc::Sender<Op>);
+pub(crate) struct Handle {
+    ops: mpsc::Sender<Op>,
+    pub(crate) shared: Arc<Mutex<SharedState>>,
+}
 
 impl Handle {
     /// A handle whose calls arrive at the receiver.
-    pub(crate) fn new(window: usize) -> (Self, mpsc::Receiver<Op>) {
+    pub(crate) fn new(window: usize, shared: Arc<Mutex<SharedState>>) -> (Self, mpsc::Receiver<Op>) {
         let (sender, ops) = mpsc::channel(window + OPS);
-        (Self(sender), ops)
+        (Self { ops: sender, shared }, ops)
     }
 
     pub(crate) async fn send(&self, op: Op) -> Result<(), Error> {
-        self.0.send(op).await.map_err(|_| Error::Stopped)
+        self.ops.send(op).await.map_err(|_| Error::Stopped)
     }
 
     /// Sends a command and waits for its answer.
@@ -91,7 +97,7 @@ impl Handle {
     /// Ends the room's task, whatever others ask of it.
     pub(crate) async fn close(&self) {
         if self.send(Op::Close).await.is_ok() {
-            self.0.closed().await;
+            self.ops.closed().await;
         }
     }
 

@@ -78,7 +78,7 @@ pub use model::{
     RoomInfo, ShardEntry,
 };
 pub use outbox::timeline::{
-    Entry, Gap, GapReason, Line, Message, MessageLine, Timeline, TimelineSnapshot, TimelineStatus,
+    Entry, Gap, GapReason, Line, Message, MessageLine, Restored, Timeline, TimelineSnapshot, TimelineStatus,
     TimelineView,
 };
 pub use outbox::{Delivery, Outbox, OutboxView, Receipt, StorageError, Unsent};

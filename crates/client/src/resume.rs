@@ -43,6 +43,11 @@ impl Resume {
         Self { from, next: None, last, patient, early, hole_since: None, given_up: None }
     }
 
+    /// Forgets what was taken.
+    pub(crate) fn restart(&mut self, from: From) {
+        *self = Self::new(from, self.patient);
+    }
+
     /// The offset that comes next, once the first join was answered.
     pub(crate) fn next(&self) -> Option<Offset> {
         self.next

@@ -11,7 +11,7 @@ use roomkeeper_protocol::{
     self as current, Command, Commit, CreateOk, Data, HelloOk, History, HoldOk, HoldRef, Isolation, Member,
     Placement, Presence, Publish, PublishOk, Reply, RoomRef, Signal, Watch,
 };
-use roomkeeper_types::{ConsumerId, MessageId, Offset, RoomName, UserId};
+use roomkeeper_types::{ConsumerId, Life, MessageId, Offset, RoomName, UserId};
 use tokio::sync::{Semaphore, mpsc, watch};
 
 use crate::feed::Flow;
@@ -24,7 +24,7 @@ use crate::{Connection, Draft, Error, LogPage, NewRoom, SubscribeOptions, Subscr
 /// is opened with the first call and closed when the last clone, the subscription and the views are gone and every
 /// call is answered.
 ///
-/// A handle is bound to the life of the room that it joined: after [`Error::Recreated`] open another one.
+/// A handle is bound to the room that it joined, and follows it through a restore. After [`Error::Recreated`], open another one.
 ///
 /// What all calls do about failures: an answer that leaves the outcome open, and a connection that ends, have
 /// the same command sent again, with the same ids, until the deadline; `rate_limited` has it sent again after
@@ -391,6 +391,19 @@ impl Room {
             Reply::Hello(ok) => Ok(ok),
             other => Err(wrong_reply("hello", &other)),
         }
+    }
+
+    /// The life that has the room's name now. The server must have the feature `lineage`.
+    pub(crate) async fn life(&self) -> Result<Life, Error> {
+        match self.handle.call(Command::Life(RoomRef::default())).await? {
+            Reply::Life(life) => Ok(life),
+            other => Err(wrong_reply("life", &other)),
+        }
+    }
+
+    /// The last reply to a join, with all its fields.
+    pub(crate) fn last_join(&self) -> Option<current::JoinOk> {
+        self.handle.shared.lock().joined.clone()
     }
 
     /// Publishes on one connection only: if that ends, the outcome is not known, and nothing is sent again.

@@ -17,7 +17,7 @@ use crate::{Error, LogItem, room};
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub enum Event {
-    /// Messages. Over all of a subscription's events: every offset once, in order.
+    /// Messages. Over all of a subscription's events: every offset once, in order, except after [`Event::Restored`].
     Items(Vec<Item>),
     /// The same with the attributes of each item; only from [`Room::subscribe_log`](crate::Room::subscribe_log).
     Log(Vec<LogItem>),
@@ -46,6 +46,12 @@ pub enum Event {
     Reconnected(JoinOk),
     /// The room has moved to another owner, or is about to get one. For information: the client goes there.
     Moved(OwnerHint),
+    /// The room was restored, or replaced by its export. Items received from `from` on may be lost, and others take their offsets. The
+    /// subscription continues there at the latest. If `from` is 1, a consumer continues at its restored cursor.
+    Restored {
+        /// The first offset at which the two histories may differ.
+        from: Offset,
+    },
 }
 
 /// Who came and went, and who is there now. Over all of a subscription's events, `members` is what `joined` and
@@ -119,6 +125,10 @@ impl Stream for Subscription {
         let last = match &polled {
             Poll::Ready(Some(Ok(Event::Items(items)))) => items.last().map(|item| item.offset),
             Poll::Ready(Some(Ok(Event::Log(items)))) => items.last().map(|item| item.offset),
+            Poll::Ready(Some(Ok(Event::Restored { .. }))) => {
+                self.room.shared.lock().unread_restores.pop_front();
+                Some(Offset(0))
+            }
             _ => None,
         };
         if let (Some(last), Some(read)) = (last, &self.read) {

@@ -100,6 +100,14 @@ impl State {
 }
 
 impl Shared {
+    /// Deletes the journal's old lines, which have the content of sent messages. A long queue is not rewritten for that.
+    pub(crate) fn purge_sent(&self) {
+        const QUEUE_BYTES_MAX: usize = 1 << 20;
+        let mut state = self.state.lock();
+        state.must_purge |= state.queue.bytes() <= QUEUE_BYTES_MAX;
+        self.to_write.notify_one();
+    }
+
     /// These messages were redacted. Deletes their unsent edits, and the journal's old lines, which may have their content.
     pub(crate) fn redacted(&self, room: &RoomName, targets: &HashSet<MessageId>) {
         let gone = roomkeeper_protocol::Error::new(ErrorCode::Gone, "the message was redacted");

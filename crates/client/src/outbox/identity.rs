@@ -14,6 +14,7 @@ use tokio::time::timeout;
 
 use super::queue::Ended;
 use super::{Shared, State};
+use crate::driver::Lives;
 use crate::token::{names, subject};
 use crate::{ClientConfig, Connection, Error, Room};
 
@@ -161,7 +162,7 @@ impl Shared {
             (None, _) => Err(Error::Stopped),
         };
         let source = self.client.config().token.as_ref().map(|source| source.checked(check));
-        self.client.with_token(source).open(room, life, connection)
+        self.client.with_token(source).open(room, Lives::One(life), connection)
     }
 
     /// The server has named the user of a connection.

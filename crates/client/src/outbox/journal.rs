@@ -8,7 +8,7 @@
 //! line  = checksum of what follows (xxh3, 16 hex digits), space, JSON, line feed
 //! JSON  = {"format": 1 | 2, "users"?: {"first", "last"}} in the first line, then [change, …]
 //! change = {"put": {"publish": {"room", "life"?, "messages"}, "user"?, "subject"?, "unknown_author"?, "written", "tried"?, "together"?,
-//!          "ended"?, "attributes"?: [{"kind", "ref", "quiet"}, … one for each message]}} | {"drop": id}
+//!          "ended"?, "destination"?, "attributes"?: [{"kind", "ref", "quiet"}, … one for each message]}} | {"drop": id}
 //! ```
 //!
 //! A file has format 2 only if a group in it has `attributes`: earlier releases would send an edit as a new message.
@@ -28,6 +28,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::KnownLife;
 use super::identity::{Identity, Users};
 use super::queue::{Ended, Group};
 use crate::Draft;
@@ -99,7 +100,7 @@ struct Header {
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Change {
-    Put(Saved),
+    Put(Box<Saved>),
     Drop(MessageId),
 }
 
@@ -120,6 +121,9 @@ struct Saved {
     together: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     ended: Option<Ended>,
+    /// All that is known of the life that `publish` names.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    destination: Option<KnownLife>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     attributes: Vec<SavedAttributes>,
 }
@@ -317,7 +321,7 @@ impl Change {
             false => Vec::new(),
         };
         let publish = Publish {
-            room: RoomRef { room: Some(group.room.clone()), life: group.life },
+            room: RoomRef { room: Some(group.room.clone()), life: group.life.as_ref().map(|life| life.id) },
             messages: group.messages.iter().map(plain).collect(),
             expect: None,
             hold_ms: None,
@@ -328,7 +332,7 @@ impl Change {
         let publish = RawValue::from_string(text).expect("the codec writes JSON");
         let Group { author, written, tried, together, ended, .. } = group.clone();
         let Identity { user, subject, is_unknown: unknown_author } = author;
-        Self::Put(Saved {
+        Self::Put(Box::new(Saved {
             publish,
             user,
             subject,
@@ -337,8 +341,9 @@ impl Change {
             tried,
             together,
             ended,
+            destination: group.life.clone(),
             attributes,
-        })
+        }))
     }
 }
 
@@ -351,7 +356,7 @@ impl Saved {
         attributes.into_iter().zip(&mut messages).for_each(|(saved, message)| saved.restore(message));
         let group = Group {
             room,
-            life,
+            life: self.destination.or(life.map(KnownLife::from)),
             messages,
             author: Identity { user, subject, is_unknown: unknown_author },
             written,

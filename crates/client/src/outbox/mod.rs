@@ -4,9 +4,11 @@
 //! publishes a room's messages while there are any. [`identity`] keeps users apart, and [`edits`] changes messages.
 //! docs/sdk.md specifies all of it.
 
+mod destination;
 mod edits;
 mod identity;
 mod journal;
+mod known_life;
 mod queue;
 mod sender;
 pub(crate) mod timeline;
@@ -21,8 +23,8 @@ use std::task::{Context, Poll};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use parking_lot::Mutex;
-use roomkeeper_protocol::{Data, Item, PublishOk};
+use parking_lot::{Mutex, MutexGuard};
+use roomkeeper_protocol::{Data, ErrorCode, Item, PublishOk};
 use roomkeeper_types::{Attributes, MessageId, Offset, RoomName, Timestamp, UserId, Via};
 use tokio::sync::{Notify, Semaphore, oneshot, watch};
 
@@ -30,7 +32,8 @@ use crate::{Client, Draft, Error, LogItem};
 pub(crate) use identity::Identity;
 use identity::Users;
 pub use journal::StorageError;
-use queue::{Ended, Group, Queue};
+use known_life::KnownLife;
+use queue::{Ended, Group, Queue, life_of};
 use timeline::{Live, Timeline};
 
 /// Unsent messages are in memory too. With this many bytes of them `send` refuses more.
@@ -80,7 +83,21 @@ impl Outbox {
     /// # Panics
     /// Outside a tokio runtime.
     pub async fn open(client: Client, folder: impl Into<PathBuf>) -> Result<Self, StorageError> {
-        let folder = folder.into();
+        Self::start(client, folder.into(), false).await
+    }
+
+    /// The same, but timelines keep messages that are older than their room's `retain_ms`.
+    ///
+    /// # Errors
+    /// As [`Outbox::open`].
+    pub async fn open_keeping_expired(
+        client: Client,
+        folder: impl Into<PathBuf>,
+    ) -> Result<Self, StorageError> {
+        Self::start(client, folder.into(), true).await
+    }
+
+    async fn start(client: Client, folder: PathBuf, keeps_expired: bool) -> Result<Self, StorageError> {
         let path = folder.clone();
         let found = tokio::task::spawn_blocking(move || journal::Journal::open(&path)).await;
         let found = found.expect("opening an outbox does not panic")?;
@@ -95,6 +112,7 @@ impl Outbox {
         let shared = Arc::new(Shared {
             client,
             folder,
+            keeps_expired,
             state: Mutex::new(state),
             changes: watch::Sender::default(),
             written: watch::Sender::default(),
@@ -104,6 +122,10 @@ impl Outbox {
             turns: Semaphore::new(SENDERS_MAX),
             copies: Arc::default(),
         });
+        if !keeps_expired {
+            shared.state.lock().followed += 1;
+            tokio::spawn(timeline::expire_copies(shared.clone()));
+        }
         tokio::spawn(writer::run(shared.clone(), found.journal));
         shared.to_write.notify_one();
         shared.resume();
@@ -165,18 +187,32 @@ impl Outbox {
         }
     }
 
-    /// Sends a refused or uncertain message again, with its group and those that belong to it, as one group with new ids. `None`: there
-    /// is no such message.
+    /// Sends a refused or uncertain message again, with its group and those that belong to it, as one group. `None`: there is no such
+    /// message. They keep their ids if the room was missing or replaced, and otherwise get new ones.
+    ///
+    /// They go to the room that has the name now, and never bring a deleted room back. A private room's messages go to an open successor
+    /// only once its [`Timeline`] has joined that.
     ///
     /// # Errors
     /// As [`Outbox::send_all`].
     pub fn retry(&self, id: MessageId) -> Result<Option<Receipt>, Error> {
         let shared = self.shared();
-        let groups = shared.state.lock().queue.together(id);
+        let mut state = shared.lock_unless_closed()?;
+        let groups = state.queue.together(id);
         let Some(first) = groups.first().filter(|group| group.ended.is_some()) else { return Ok(None) };
-        let messages = groups.iter().flat_map(|group| &group.messages);
-        let drafts = messages.map(|message| shared.state.lock().redraft(&first.room, message)).collect();
-        let receipt = shared.send(&first.room, drafts, Kind::Again)?;
+        let life = state.shown_life(&first.room).or(life_of(&groups).cloned()).map(KnownLife::or_successor);
+        let messages = || groups.iter().flat_map(|group| &group.messages);
+        let drafts: Vec<_> = messages().map(|message| state.redraft(&first.room, message)).collect();
+        // A restored room may have stored an earlier attempt.
+        if let Some(Ended::Refused(error)) = &first.ended
+            && matches!(error.code, ErrorCode::NotFound | ErrorCode::Recreated)
+            && messages().zip(&drafts).all(|(message, draft)| message.data == draft.data)
+        {
+            let group = state.queue.revive(&groups, life);
+            return Ok(Some(shared.queued(state, group)));
+        }
+        drop(state);
+        let receipt = shared.send(&first.room, drafts, Kind::Again(life))?;
         shared.discard(id);
         Ok(Some(receipt))
     }
@@ -329,14 +365,14 @@ impl Future for Receipt {
 }
 
 /// How messages are sent.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 enum Kind {
     /// In the life of the room that its timeline shows.
     New,
     /// The same, with those that still wait for the room, or not at all.
     Together,
-    /// They were refused, and go to whatever room has the name now.
-    Again,
+    /// They were refused, and go to this life or its successor.
+    Again(Option<KnownLife>),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -354,6 +390,7 @@ const CLOSED: u64 = u64::MAX;
 pub(crate) struct Shared {
     pub(crate) client: Client,
     folder: PathBuf,
+    keeps_expired: bool,
     state: Mutex<State>,
     changes: watch::Sender<()>,
     /// The last revision that the writer has seen to: it is on disk, or `failure` says why not.
@@ -380,7 +417,7 @@ struct State {
     /// Why a room's last attempt failed.
     trouble: HashMap<RoomName, Error>,
     timelines: HashMap<RoomName, Weak<Live>>,
-    /// Tasks of timelines that run.
+    /// Running tasks that write copies of rooms.
     followed: usize,
     /// The current user.
     identity: Identity,
@@ -416,6 +453,11 @@ impl State {
         })
     }
 
+    /// The life that the room's timeline shows.
+    fn shown_life(&self, room: &RoomName) -> Option<KnownLife> {
+        self.timelines.get(room)?.upgrade()?.life()
+    }
+
     /// No publish to this room is under way any more.
     fn rests(&mut self, room: &RoomName) {
         self.queue.rest(room);
@@ -447,20 +489,32 @@ impl Shared {
                 Data::json(text.clone())?;
             }
         }
-        let ((resolve, outcome), (answer, answers)) = (oneshot::channel(), oneshot::channel());
-        let mut state = self.state.lock();
-        if *self.mode.borrow() == Mode::Closed {
-            return Err(Error::Stopped);
-        }
+        let mut state = self.lock_unless_closed()?;
         if state.queue.bytes() + drafts.iter().map(|draft| draft.data.bytes().len()).sum::<usize>()
             > BYTES_MAX
         {
             return Err(Error::OutboxFull { limit: BYTES_MAX });
         }
         let author = state.author(self.client.config());
-        let live = state.timelines.get(room).and_then(Weak::upgrade).filter(|_| kind != Kind::Again);
-        let life = live.and_then(|live| live.life());
-        let group = state.queue.add(room.clone(), drafts, author, life, kind == Kind::Together, now());
+        let together = kind == Kind::Together;
+        let life = match kind {
+            Kind::New | Kind::Together => state.shown_life(room),
+            Kind::Again(life) => life,
+        };
+        let group = state.queue.add(room.clone(), drafts, author, life, together, now());
+        Ok(self.queued(state, group))
+    }
+
+    fn lock_unless_closed(&self) -> Result<MutexGuard<'_, State>, Error> {
+        let state = self.state.lock();
+        if *self.mode.borrow() == Mode::Closed { Err(Error::Stopped) } else { Ok(state) }
+    }
+
+    /// Has a group that was added to the queue saved and sent.
+    fn queued(self: &Arc<Self>, mut state: MutexGuard<'_, State>, group: Arc<Group>) -> Receipt {
+        let (resolve, outcome) = oneshot::channel();
+        let (answer, answers) = oneshot::channel();
+        let room = &group.room;
         state.receipts.insert(group.id(), resolve);
         state.answers.insert(group.id(), answer);
         state.withdraw_target(&group);
@@ -468,7 +522,7 @@ impl Shared {
         drop(state);
         self.wake(room);
         let ids = group.messages.iter().map(|message| message.id).collect();
-        Ok(Receipt { group, ids, revision, generation, shared: self.clone(), outcome, answers })
+        Receipt { group, ids, revision, generation, shared: self.clone(), outcome, answers }
     }
 
     /// Deletes a message with all that is sent together with it, unless an attempt may have stored them.

@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use roomkeeper_protocol::{Limits, NewMessage};
-use roomkeeper_types::{ItemKind, LifeId, MessageId, RoomName, Timestamp, UserId};
+use roomkeeper_types::{ItemKind, MessageId, RoomName, Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 
-use super::Identity;
+use super::{Identity, KnownLife};
 use crate::Draft;
 
 /// Several groups share a publish up to this many bytes. A slow link must be able to send it before the server counts as gone.
@@ -27,7 +27,7 @@ pub(super) struct Group {
     /// The user who wrote it, as far as known.
     pub(super) author: Identity,
     /// The room's life at that time, if known.
-    pub(super) life: Option<LifeId>,
+    pub(super) life: Option<KnownLife>,
     /// When, by this machine's clock.
     pub(super) written: Timestamp,
     /// The server's time at the first attempt. Groups with the same one were published together, and are again.
@@ -70,8 +70,8 @@ pub(super) fn user_of(groups: &[Arc<Group>]) -> Option<&UserId> {
 }
 
 /// The life of the room that these groups are for, if one of them knows it.
-pub(super) fn life_of(groups: &[Arc<Group>]) -> Option<LifeId> {
-    groups.iter().find_map(|group| group.life)
+pub(super) fn life_of(groups: &[Arc<Group>]) -> Option<&KnownLife> {
+    groups.iter().find_map(|group| group.life.as_ref())
 }
 
 /// Whether a group is not for the same life, or of the same user, as those before it.
@@ -168,7 +168,7 @@ impl Queue {
         room: RoomName,
         drafts: Vec<Draft>,
         author: Identity,
-        life: Option<LifeId>,
+        life: Option<KnownLife>,
         together: bool,
         now: Timestamp,
     ) -> Arc<Group> {
@@ -176,6 +176,24 @@ impl Queue {
             drafts.into_iter().map(|draft| draft.into_message(self.new_id(now), Some(now))).collect();
         let (written, tried, ended) = (now, None, None);
         let group = Arc::new(Group { room, messages, author, life, written, tried, together, ended });
+        self.put(group.clone());
+        group
+    }
+
+    /// Queues ended groups again, as one group with the same ids.
+    pub(super) fn revive(&mut self, groups: &[Arc<Group>], life: Option<KnownLife>) -> Arc<Group> {
+        for group in groups {
+            self.remove(group.id());
+        }
+        let messages = groups.iter().flat_map(|group| group.messages.clone()).collect();
+        let group = Arc::new(Group {
+            messages,
+            life,
+            tried: None,
+            together: false,
+            ended: None,
+            ..groups[0].as_ref().clone()
+        });
         self.put(group.clone());
         group
     }
@@ -290,14 +308,14 @@ impl Queue {
                 // Edits and redactions go one by one, because a refusal concerns only their target.
                 let is_other = first.tried != group.tried
                     || (first.kind(), group.kind()) != (ItemKind::Message, ItemKind::Message)
-                    || differ(life, group.life, group.together)
+                    || differ(life, group.life.as_ref(), group.together)
                     || differ(user, group.author.user.as_ref(), group.together);
                 let is_full = count > limits.max_batch as usize || bytes > PUBLISH_BYTES_MAX;
                 if is_other || (is_full && !group.together) {
                     break;
                 }
             }
-            (life, user) = (life.or(group.life), user.or(group.author.user.as_ref()));
+            (life, user) = (life.or(group.life.as_ref()), user.or(group.author.user.as_ref()));
             batch.push(group.clone());
         }
         let tried = batch.first()?.tried;

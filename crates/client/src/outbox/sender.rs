@@ -4,11 +4,12 @@ use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_protocol::{CloseCode, ErrorCode, From, HelloOk, Publish, RoomRef};
+use roomkeeper_protocol::{CloseCode, ErrorCode, From, HelloOk};
 use roomkeeper_types::{ItemKind, Offset, RoomName, Timestamp};
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 
+use super::destination::Destination;
 use super::queue::{Ended, Group, life_of, user_of};
 use super::timeline::delete_copy;
 use super::{Mode, Shared};
@@ -36,7 +37,9 @@ pub(super) async fn run(shared: Arc<Shared>, room: RoomName, wake: Arc<Notify>) 
     loop {
         let generation = *generations.borrow_and_update();
         let connection = shared.open_room(generation, room.clone(), None, watch::Sender::default());
-        let sender = Sender { shared: &shared, room: &room, connection: &connection, generation };
+        let destination = Destination::new(&shared, generation, &connection);
+        let sender =
+            Sender { shared: &shared, destination, room: &room, connection: &connection, generation };
         let work = async {
             let _turn = shared.turns.acquire().await;
             sender.work(&wake).await;
@@ -64,6 +67,7 @@ struct Sender<'a> {
     shared: &'a Arc<Shared>,
     room: &'a RoomName,
     connection: &'a Room,
+    destination: Destination<'a>,
     generation: u64,
 }
 
@@ -146,14 +150,8 @@ impl Sender<'_> {
                 self.end(groups, &Ended::Refused(error));
                 continue;
             }
-            let publish = Publish {
-                room: RoomRef { room: None, life: life_of(groups) },
-                messages: groups.iter().flat_map(|group| group.messages.iter().cloned()).collect(),
-                expect: None,
-                hold_ms: None,
-                timeout_ms: None,
-            };
-            let error = match self.connection.publish_once(publish).await {
+            let messages = groups.iter().flat_map(|group| group.messages.iter().cloned()).collect();
+            let error = match self.destination.publish(messages, life_of(groups), hello).await {
                 Ok(ok) => {
                     if let Some(target) = groups[0].target_of(ItemKind::Redaction) {
                         self.shared.redacted(self.room, &HashSet::from([target]));

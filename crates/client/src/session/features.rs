@@ -10,6 +10,7 @@ use crate::Error;
 /// Features that a server lists in its reply to `hello`.
 pub(crate) const GRANTS: &str = "grants";
 pub(crate) const EDITS: &str = "edits";
+pub(crate) const LINEAGE: &str = "lineage";
 
 /// The error for a server that lacks a feature.
 pub(crate) fn unsupported(feature: &str) -> Error {

@@ -15,6 +15,7 @@
 //!   credit.
 
 mod features;
+mod recovery;
 mod subscription;
 mod views;
 
@@ -31,7 +32,9 @@ use tokio::time::Instant;
 use crate::calls::{Calls, Origin, Outgoing};
 use crate::heartbeat::Heartbeats;
 use crate::{Error, Event};
-pub(crate) use features::{EDITS, GRANTS, unsupported};
+pub(crate) use features::{EDITS, GRANTS, LINEAGE, unsupported};
+pub(crate) use recovery::SharedState;
+use recovery::{Inquiry, Recovery, limit_commit};
 use subscription::Subscription;
 use views::Views;
 
@@ -86,6 +89,7 @@ pub(crate) struct Session<W> {
     heartbeats: Heartbeats,
     /// The life this session is bound to, once it has joined one.
     life: Option<LifeId>,
+    recovery: Recovery,
     connected: bool,
     /// A command has succeeded on this connection.
     healthy: bool,
@@ -109,6 +113,7 @@ impl<W> Session<W> {
             views: Views::new(settings.seed),
             heartbeats: Heartbeats::new(settings.seed),
             life,
+            recovery: Recovery::default(),
             connected: false,
             healthy: false,
             throttled: None,
@@ -120,10 +125,15 @@ impl<W> Session<W> {
     }
 
     /// A caller's command; `once`: only on one connection.
-    pub(crate) fn call(&mut self, command: Command, waiter: W, deadline: Instant, once: bool) {
+    pub(crate) fn call(&mut self, mut command: Command, waiter: W, deadline: Instant, once: bool) {
         if let Some(failure) = &self.failure {
             self.effects.push_back(Effect::Answer(waiter, Err(failure.clone())));
             return;
+        }
+        if matches!(command, Command::Commit(_))
+            && let Some(fork) = self.recovery.unread_fork()
+        {
+            limit_commit(&mut command, fork);
         }
         if let (Command::Commit(commit), Some(subscription)) = (&command, &mut self.subscription) {
             subscription.feed.commits(commit);
@@ -182,6 +192,7 @@ impl<W> Session<W> {
     pub(crate) fn disconnected(&mut self, cause: Error) {
         self.connected = false;
         self.greeting = None;
+        self.recovery.inquiry = Inquiry::default();
         self.heartbeats.stop();
         for waiter in self.calls.end() {
             self.effects.push_back(Effect::Answer(waiter, Err(cause.clone())));
@@ -357,9 +368,11 @@ impl<W> Session<W> {
                     self.effects.push_back(Effect::Healthy);
                 }
                 self.calls.ease();
+                self.learn_access(kind);
                 match (entry.origin, reply) {
                     (Origin::Session, Reply::Hello(ok)) => self.greeted(ok, now),
                     (Origin::Session, Reply::Join(ok)) => self.joined(ok, now),
+                    (Origin::Session, Reply::Life(life)) => self.life_answered(Some(life)),
                     (Origin::Session, Reply::Presence(ok)) => self.counted(&entry.request.command, ok),
                     (Origin::Session, Reply::Watch(ok)) => {
                         if let Command::Watch(watch) = &entry.request.command {
@@ -373,6 +386,7 @@ impl<W> Session<W> {
                 }
             }
             Err(error) if entry.is_of_the_moment() => self.passed(&entry, &error, now),
+            Err(Error::Recreated) if self.can_recover() => self.inquire_after_refusal(entry),
             // Views are asked for again by themselves.
             Err(error) if matches!(entry.request.command, Command::Watch(_) | Command::Unwatch(_)) => {
                 self.refused(entry, error);
@@ -409,6 +423,7 @@ impl<W> Session<W> {
             }
             (Origin::Session, Command::Hello(_)) => self.fail(error),
             (Origin::Session, Command::Join(join)) => self.join_refused(join, error),
+            (Origin::Session, Command::Life(_)) => self.life_answered(None),
             // Older nodes answer so when the room has moved. The next join has its own credit.
             (Origin::Session, Command::Credit(_)) if error.code() == Some(ErrorCode::BadRequest) => {
                 self.reconnect(Error::disconnected("the server", error));

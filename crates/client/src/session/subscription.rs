@@ -49,6 +49,7 @@ impl<W> Session<W> {
             self.effects.push_back(Effect::Answer(waiter, Err(error)));
             return false;
         }
+        self.recovery.shared.lock().unread_restores.clear();
         let feed = Feed::new(options, self.settings.fill_holes);
         let waiter = Some((waiter, deadline));
         self.subscription = Some(Subscription { feed, waiter, joined: false, wants_log, counting: None });
@@ -62,6 +63,7 @@ impl<W> Session<W> {
 
     /// The subscriber has gone.
     pub(crate) fn unsubscribe(&mut self) {
+        self.recovery.shared.lock().unread_restores.clear();
         let Some(subscription) = self.subscription.take() else { return };
         self.leave(subscription.joined);
     }
@@ -69,6 +71,9 @@ impl<W> Session<W> {
     /// The subscriber has read everything up to there.
     pub(crate) fn read(&mut self, offset: Offset) {
         let Some(subscription) = &mut self.subscription else { return };
+        if self.recovery.unread_fork().is_some() {
+            return;
+        }
         subscription.feed.read(offset);
         self.grant();
     }
@@ -82,6 +87,7 @@ impl<W> Session<W> {
     pub(super) fn joined(&mut self, ok: JoinOk, now: Instant) {
         let Some(subscription) = &mut self.subscription else { return };
         self.life = Some(ok.life);
+        self.recovery.joined(&ok);
         subscription.joined = true;
         if let Err(gap) = subscription.feed.joined(&ok, now) {
             self.end_subscription(Some(gap));
@@ -121,7 +127,7 @@ impl<W> Session<W> {
             Push::RolledBack { ids, .. } => Some(Event::RolledBack(ids)),
             // Of an earlier life, where that is not the one that was joined.
             Push::Deleted { life, .. } if self.life == Some(life) => {
-                return self.end_subscription(Some(Error::Deleted));
+                return self.inquire_after_deletion();
             }
             Push::Deleted { .. } => None,
             // The session has seen to them.

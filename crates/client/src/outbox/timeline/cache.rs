@@ -4,16 +4,17 @@
 //! a page of history.
 
 use std::fs;
-use std::io;
+use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
 use roomkeeper_protocol::{CommandKind, HistoryOk, Reply, decode_reply_json, encode_reply_json};
-use roomkeeper_types::{LifeId, MessageId, Offset, RoomName};
+use roomkeeper_types::{Access, MessageId, Offset, RoomName};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::Retention;
 use crate::LogItem;
-use crate::outbox::{Identity, Shared};
+use crate::outbox::{Identity, KnownLife, Shared};
 use crate::protocol::message::all;
 
 /// Messages kept of each room, the newest ones.
@@ -23,7 +24,10 @@ pub(super) const KEPT: usize = 1_000;
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct About {
     pub(super) room: RoomName,
-    pub(super) life: LifeId,
+    #[serde(flatten)]
+    pub(super) life: KnownLife,
+    #[serde(flatten)]
+    pub(super) retention: Retention,
     pub(super) read: Offset,
     /// The first own message that the server has stored, but not delivered to this client. Such messages are last, and their
     /// time is this machine's.
@@ -44,15 +48,15 @@ pub(super) fn read(
     user: &Identity,
     first: &Identity,
 ) -> Option<(About, Vec<LogItem>)> {
-    let text = fs::read(path(folder, room)).ok()?;
+    let (about, items) = parse(fs::read(path(folder, room)).ok()?)?;
+    (about.room == *room && user.owns(about.reader.as_ref().unwrap_or(first))).then_some((about, items))
+}
+
+fn parse(text: Vec<u8>) -> Option<(About, Vec<LogItem>)> {
     let end = text.iter().position(|byte| *byte == b'\n')?;
-    let about: About = serde_json::from_slice(&text[..end]).ok()?;
-    if !user.owns(about.reader.as_ref().unwrap_or(first)) {
-        return None;
-    }
-    let page = bytes::Bytes::from(text).slice(end + 1..);
-    match decode_reply_json(CommandKind::History, &page) {
-        Ok(Reply::History(page)) if about.room == *room => Some((about, all(page.items))),
+    let about = serde_json::from_slice(&text[..end]).ok()?;
+    match decode_reply_json(CommandKind::History, &bytes::Bytes::from(text).slice(end + 1..)) {
+        Ok(Reply::History(page)) => Some((about, all(page.items))),
         _ => None,
     }
 }
@@ -72,24 +76,111 @@ pub(super) fn write(folder: &Path, about: &About, items: Vec<LogItem>) -> io::Re
 }
 
 /// Deletes the copy of a room that belongs to this generation's user; with `containing`, only if it has that message.
+/// The life of a room that may be private stays.
 pub(in crate::outbox) async fn delete_copy(
     outbox: &Shared,
     generation: u64,
     room: &RoomName,
     containing: Option<MessageId>,
 ) {
-    let turn = outbox.copies.clone().lock_owned().await;
     let Some((user, first)) = outbox.identities(generation) else { return };
-    let (folder, name) = (outbox.history(), room.clone());
+    let room = room.clone();
+    let delete = move |folder: &Path| {
+        let Some((about, items)) = read(folder, &room, &user, &first) else { return Ok(()) };
+        if containing.is_some_and(|id| items.iter().all(|item| item.id != id)) {
+            return Ok(());
+        }
+        // Removing works on a full disk too.
+        fs::remove_file(path(folder, &room))?;
+        if about.life.has(Access::Token) { Ok(()) } else { write_life(folder, room, about.life, user) }
+    };
+    with_folder(outbox, delete).await;
+}
+
+/// The life in the copy of this generation's user.
+pub(in crate::outbox) async fn recall_life(
+    outbox: &Shared,
+    generation: u64,
+    room: &RoomName,
+) -> Option<KnownLife> {
+    let (user, first) = outbox.identities(generation)?;
+    let room = room.clone();
+    let (about, _) = with_folder(outbox, move |folder| Ok(read(folder, &room, &user, &first))).await??;
+    Some(about.life)
+}
+
+/// Stores a room's life, unless the room has a copy.
+pub(in crate::outbox) async fn remember_life(
+    outbox: &Shared,
+    generation: u64,
+    room: &RoomName,
+    life: KnownLife,
+) {
+    let Some((user, _)) = outbox.identities(generation) else { return };
+    let room = room.clone();
+    let remember = move |folder: &Path| {
+        if path(folder, &room).try_exists()? { Ok(()) } else { write_life(folder, room, life, user) }
+    };
+    with_folder(outbox, remember).await;
+}
+
+/// Writes a copy without messages.
+fn write_life(folder: &Path, room: RoomName, life: KnownLife, reader: Identity) -> io::Result<()> {
+    let about = About {
+        room,
+        life: life.or_successor(),
+        retention: Retention::default(),
+        read: Offset(0),
+        acked: None,
+        reader: Some(reader),
+        knows_kinds: true,
+    };
+    write(folder, &about, Vec::new())
+}
+
+/// Removes the expired messages from the copies of all users.
+pub(super) fn expire(folder: &Path) -> io::Result<()> {
+    if !folder.try_exists()? {
+        return Ok(());
+    }
+    for entry in fs::read_dir(folder)?.collect::<io::Result<Vec<_>>>()? {
+        let path = entry.path();
+        if let Err(error) = expire_file(folder, &path) {
+            tracing::warn!(path = %path.display(), %error, "cannot remove expired messages");
+        }
+    }
+    Ok(())
+}
+
+fn expire_file(folder: &Path, path: &Path) -> io::Result<()> {
+    if path.extension().is_some_and(|extension| extension == "new") {
+        // A crash has left it.
+        return fs::remove_file(path);
+    }
+    let mut line = Vec::new();
+    BufReader::new(fs::File::open(path)?).read_until(b'\n', &mut line)?;
+    if serde_json::from_slice(&line).is_ok_and(|it: Retention| it.retain_ms.is_some())
+        && let Some((about, mut items)) = parse(fs::read(path)?)
+        && let Some(last) = items.iter().rposition(|item| about.retention.has_expired(item))
+    {
+        write(folder, &about, items.split_off(last + 1))?;
+    }
+    Ok(())
+}
+
+/// Works on the folder of copies, while no other task does. `None`: that failed, and was logged.
+pub(super) async fn with_folder<T: Send + 'static>(
+    outbox: &Shared,
+    work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
+) -> Option<T> {
+    let turn = outbox.copies.clone().lock_owned().await;
+    let folder = outbox.history();
     let work = move || {
         let _turn = turn;
-        let Some((_, items)) = read(&folder, &name, &user, &first) else { return Ok(()) };
-        let is_affected = containing.is_none_or(|id| items.iter().any(|item| item.id == id));
-        if is_affected { fs::remove_file(path(&folder, &name)) } else { Ok(()) }
+        work(&folder)
     };
-    if let Err(error) = tokio::task::spawn_blocking(work).await.unwrap_or_else(|error| Err(error.into())) {
-        tracing::warn!(%room, %error, "the copy on disk was not deleted");
-    }
+    let result = tokio::task::spawn_blocking(work).await.unwrap_or_else(|error| Err(error.into()));
+    result.inspect_err(|error| tracing::warn!(%error, "cannot update the copies of rooms")).ok()
 }
 
 /// Names of rooms differ in ways that not every file system tells apart.

@@ -6,7 +6,7 @@ use roomkeeper_protocol::Data;
 use roomkeeper_types::{Attributes, ItemKind, MessageId, NodeId, Timestamp, UserId, Via};
 
 use super::log::Part;
-use super::{Entry, Gap, Message, TimelineStatus, TimelineView};
+use super::{Entry, Gap, Message, Restored, TimelineStatus, TimelineView};
 use crate::{Delivery, LogItem, Unsent};
 
 /// A room at one moment, with all that is known of each line.
@@ -23,6 +23,8 @@ pub struct TimelineSnapshot {
     pub has_older: bool,
     /// The room's owner, once it was joined.
     pub owner: Option<NodeId>,
+    /// The last restore that this timeline has followed.
+    pub restored: Option<Restored>,
 }
 
 /// A line of a [`TimelineSnapshot`].
@@ -53,7 +55,7 @@ pub struct MessageLine {
 }
 
 impl From<TimelineSnapshot> for TimelineView {
-    fn from(TimelineSnapshot { status, lines, unread, has_older, owner }: TimelineSnapshot) -> Self {
+    fn from(TimelineSnapshot { status, lines, unread, has_older, owner, .. }: TimelineSnapshot) -> Self {
         let entry = |line| match line {
             Line::Message(line) => Some(Entry::Message(line.message)),
             Line::Gap(gap) => Some(Entry::Gap(gap)),

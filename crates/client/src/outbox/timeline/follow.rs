@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use roomkeeper_protocol::{CloseCode, Data, ErrorCode, From};
-use roomkeeper_types::{ConsumerId, Offset};
+use roomkeeper_types::{ConsumerId, LifeId, Offset};
 use tokio::time::{sleep, timeout};
 
 use super::cache::{self, About, KEPT, delete_copy};
 use super::{Inner, PAGE, State, TimelineStatus, fold, read_position};
-use crate::outbox::Mode;
+use crate::outbox::{KnownLife, Mode, now};
 use crate::protocol::JoinOk;
 use crate::retry::Backoff;
 use crate::session::EDITS;
@@ -36,6 +36,7 @@ pub(super) async fn run(inner: Arc<Inner>) {
     tokio::select! {
         () = is_over => {}
         () = inner.follow_for_each_user() => {}
+        () = inner.expire_often(), if !inner.outbox.keeps_expired => {}
     }
     let connection = inner.state.lock().connection.take();
     if let Some(room) = connection {
@@ -48,6 +49,8 @@ pub(super) async fn run(inner: Arc<Inner>) {
 /// Why a subscription has ended.
 enum End {
     Offline,
+    /// The timeline has moved to another life.
+    Succeeded,
     /// Another one may do better.
     Again(Error),
     /// Somebody has to call `rejoin`.
@@ -79,17 +82,23 @@ impl Inner {
         loop {
             // The sender is part of the outbox.
             let _ = mode.wait_for(|mode| *mode == Mode::Online).await;
-            let life = self.state.lock().life;
+            let life = self.state.lock().life.as_ref().map(|life| life.id);
             let room = self.outbox.open_room(generation, self.room.clone(), life, self.connection.clone());
             self.state.lock().connection = Some(room.clone());
+            let following = async {
+                match self.subscribe(&room, generation, &mut backoff).await {
+                    Error::Deleted | Error::Recreated => self.follow_successor(&room).await,
+                    error => Err(error),
+                }
+            };
             let end = tokio::select! {
-                end = self.subscribe(&room, generation, &mut backoff) => self.sort(end),
+                end = following => end.map_or_else(|error| self.sort(error), |()| End::Succeeded),
                 _ = mode.wait_for(|mode| *mode != Mode::Online) => End::Offline,
             };
             self.state.lock().connection = None;
             room.close().await;
             match end {
-                End::Offline => self.show(TimelineStatus::Stale),
+                End::Offline | End::Succeeded => self.show(TimelineStatus::Stale),
                 End::Again(error) => {
                     tracing::debug!(room = %self.room, %error, "joining again");
                     self.show(TimelineStatus::Stale);
@@ -97,24 +106,32 @@ impl Inner {
                     sleep(pause).await;
                 }
                 End::Stopped(status) => {
-                    self.forget_if_forbidden(&status).await;
-                    self.show(status);
+                    self.stop(status).await;
                     self.rejoin.notified().await;
                 }
             }
         }
     }
 
-    /// Deletes the messages if the user has no grant. A copy that names no reader is another user's if this one may not read the room.
-    async fn forget_if_forbidden(&self, status: &TimelineStatus) {
-        let TimelineStatus::Failed(error) = status else { return };
-        let is_forbidden = error.code() == Some(ErrorCode::Forbidden)
-            || matches!(error, Error::Closed { code, .. } if *code == CloseCode::Forbidden.number());
-        let is_of_unknown_reader = self.state.lock().is_of_unknown_reader;
-        if error.is_missing_grant() || (is_forbidden && is_of_unknown_reader) {
-            *self.state.lock() = State::default();
+    /// Deletes the messages if the room is deleted or the user has no grant. The life stays, so that no later command creates the room.
+    async fn stop(&self, status: TimelineStatus) {
+        let is_gone = match &status {
+            TimelineStatus::Failed(error) => {
+                let is_forbidden = error.code() == Some(ErrorCode::Forbidden)
+                    || matches!(error, Error::Closed { code, .. } if *code == CloseCode::Forbidden.number());
+                // A copy that names no reader is another user's if this one may not read the room.
+                error.is_missing_grant() || (is_forbidden && self.state.lock().is_of_unknown_reader)
+            }
+            TimelineStatus::Deleted => true,
+            TimelineStatus::Stale | TimelineStatus::Live => false,
+        };
+        if is_gone {
+            let life = self.state.lock().life.clone().unwrap_or(KnownLife::from(LifeId::NONE).or_successor());
+            *self.state.lock() = State { life: Some(life), has_ended: true, ..State::default() };
             self.save().await;
+            self.outbox.purge_sent();
         }
+        self.show(status);
     }
 
     fn sort(&self, error: Error) -> End {
@@ -141,6 +158,7 @@ impl Inner {
             return error;
         }
         self.state.lock().has_edits = hello.features.iter().any(|feature| feature == EDITS);
+        self.state.lock().retention.skew_ms = hello.time.millis().wrapping_sub(now().millis()).cast_signed();
         let consumer = read_position();
         let subscription = match self.join(room, &consumer).await {
             Ok(subscription) => subscription,
@@ -148,7 +166,7 @@ impl Inner {
         };
         backoff.reset();
         tokio::select! {
-            error = self.take_events(subscription) => error,
+            error = self.take_events(room, subscription) => error,
             error = self.commit_reads(room, &consumer) => error,
             () = self.save_often() => Error::Stopped,
             () = self.tell_of_connection() => Error::Stopped,
@@ -184,13 +202,13 @@ impl Inner {
                 Err(error) => return Err(error),
             },
         };
-        self.joined(subscription.joined())?;
+        self.joined(room, subscription.joined())?;
         Ok(subscription)
     }
 
     /// # Errors
     /// Too much is missing to load all of it.
-    fn joined(&self, ok: &JoinOk) -> Result<(), Error> {
+    fn joined(&self, room: &Room, ok: &JoinOk) -> Result<(), Error> {
         let mut state = self.state.lock();
         let is_newest = std::mem::take(&mut state.is_far_behind);
         if !is_newest && ok.next.get() - ok.from.get() > CATCH_UP_MAX {
@@ -209,7 +227,17 @@ impl Inner {
         }
         state.status = TimelineStatus::Stale;
         state.is_of_unknown_reader = false;
-        state.life = Some(ok.life);
+        state.has_ended = false;
+        if let Some(joined) = room.last_join() {
+            state.life = Some(KnownLife { details: joined.current, ..joined.life.into() });
+            state.retention.retain_ms = joined.retain_ms;
+            if state.log.trim_while(|item| Some(item.offset) < joined.since) {
+                self.was_redacted.notify_one();
+            }
+        }
+        if !self.outbox.keeps_expired {
+            state.expire();
+        }
         state.owner = Some(ok.owner);
         state.log.first = ok.first;
         state.committed = ok.committed.unwrap_or_default();
@@ -224,12 +252,12 @@ impl Inner {
         Ok(())
     }
 
-    async fn take_events(&self, mut subscription: Subscription) -> Error {
+    async fn take_events(&self, room: &Room, mut subscription: Subscription) -> Error {
         while let Some(event) = subscription.next().await {
             match event {
                 Ok(Event::Log(items)) => self.take(items),
                 Ok(Event::Reconnected(ok)) => {
-                    if let Err(error) = self.joined(&ok) {
+                    if let Err(error) = self.joined(room, &ok) {
                         return error;
                     }
                 }
@@ -252,6 +280,9 @@ impl Inner {
         self.outbox.delivered(&self.room, &items);
         let has_removal = items.iter().any(fold::is_removal);
         let mut state = self.state.lock();
+        if let Some(restored) = &mut state.restored {
+            restored.lost.retain(|id| items.iter().all(|item| item.id != *id));
+        }
         state.log.add(items);
         // After a long absence the log has a gap instead of them.
         if let Some(last) = state.log.last() {
@@ -308,20 +339,30 @@ impl Inner {
     }
 
     /// Writes a copy of what is here.
-    async fn save(&self) {
+    pub(super) async fn save(&self) {
         let (folder, room) = (self.outbox.history(), self.room.clone());
         let generation = self.generation.load(Ordering::Acquire);
         let turn = self.outbox.copies.clone().lock_owned().await;
         let Some((user, _)) = self.outbox.identities(generation) else { return };
         let copy = {
             let state = self.state.lock();
-            state.life.map(|life| {
+            state.life.clone().map(|life| {
+                let life = if state.has_ended { life.or_successor() } else { life };
                 let acked = state.acked.keys().next().copied();
                 let mut items = state.log.newest(KEPT);
                 items.extend(state.acked.values().cloned());
                 let reader = (!state.is_of_unknown_reader).then(|| user.clone());
                 let knows_kinds = !state.may_hide_redactions;
-                (About { room: room.clone(), life, read: state.read, acked, reader, knows_kinds }, items)
+                let about = About {
+                    room: room.clone(),
+                    life,
+                    retention: state.retention,
+                    read: state.read,
+                    acked,
+                    reader,
+                    knows_kinds,
+                };
+                (about, items)
             })
         };
         let Some((about, items)) = copy else {
@@ -355,9 +396,13 @@ impl Inner {
                 !about.knows_kinds && items.iter().any(|item| item.data == Data::Withheld);
             state.life = Some(about.life);
             state.read = about.read;
+            state.retention = about.retention;
             state.log.add(items);
             // Not in the log, so that the next join begins before them and brings the server's time.
             state.acked.extend(acked.into_iter().map(|item| (item.offset, item)));
+            if !self.outbox.keeps_expired {
+                state.expire();
+            }
         }
         self.generation.store(generation, Ordering::Release);
         self.changes.send_replace(());

@@ -76,6 +76,20 @@ impl Log {
         !std::mem::replace(&mut self.items, kept).is_empty()
     }
 
+    /// Takes out the items from this offset on.
+    pub(super) fn split_off(&mut self, from: Offset) -> BTreeMap<Offset, LogItem> {
+        self.items.split_off(&from)
+    }
+
+    /// Drops the oldest items while they match. Returns whether any did.
+    pub(super) fn trim_while(&mut self, is_gone: impl Fn(&LogItem) -> bool) -> bool {
+        let before = self.items.len();
+        while let Some(oldest) = self.items.first_entry().filter(|oldest| is_gone(oldest.get())) {
+            self.first = self.first.max(oldest.remove().offset.next());
+        }
+        self.items.len() < before
+    }
+
     /// The newest messages, oldest first.
     pub(super) fn newest(&self, count: usize) -> Vec<LogItem> {
         let mut newest: Vec<_> = self.items.values().rev().take(count).cloned().collect();

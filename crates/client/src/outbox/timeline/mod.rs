@@ -4,9 +4,11 @@
 //! edits and redactions.
 
 mod cache;
+mod expiry;
 mod fold;
 mod follow;
 mod log;
+mod succession;
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -15,15 +17,18 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 use roomkeeper_protocol::{Data, From};
 use roomkeeper_types::{
-    Attributes, ConsumerId, LifeId, MessageId, NodeId, Offset, RoomName, Timestamp, UserId,
+    Access, Attributes, ConsumerId, MessageId, NodeId, Offset, RoomName, Timestamp, UserId,
 };
 use tokio::sync::{Notify, watch};
 
-use crate::outbox::{Delivery, Outbox, Shared, Unsent};
+use crate::outbox::{Delivery, KnownLife, Outbox, Shared, Unsent};
 use crate::{Connection, ConnectionState, Error, LogItem, Room};
-pub(super) use cache::delete_copy;
+pub(super) use cache::{delete_copy, recall_life, remember_life};
+use expiry::Retention;
+pub(super) use expiry::expire_copies;
 pub use fold::{Line, MessageLine, TimelineSnapshot};
 use log::{Log, Part};
+pub use succession::Restored;
 
 /// Messages loaded at first, and with each [`Timeline::load_older`].
 const PAGE: u32 = 50;
@@ -85,7 +90,7 @@ pub enum TimelineStatus {
     Stale,
     /// Up to date.
     Live,
-    /// The room was deleted. [`Timeline::rejoin`] shows the one that has its name now, or makes it.
+    /// The room was deleted, and its messages have left this device. [`Timeline::rejoin`] shows the one that has its name now.
     Deleted,
     /// The server refuses the join. [`Timeline::rejoin`] tries again. If the [grant is missing](Error::is_missing_grant), the room's
     /// messages were deleted from this device.
@@ -174,6 +179,7 @@ impl Timeline {
     /// # Errors
     /// [`Error::Disconnected`] while there is no connection; the server's definite no, [`Error::Deadline`].
     pub async fn load_older(&self) -> Result<(), Error> {
+        let life = self.live.life();
         let (room, missing) = {
             let state = self.live.0.state.lock();
             (state.connection.clone(), state.log.missing())
@@ -190,6 +196,8 @@ impl Timeline {
         }
         let mut state = self.live.0.state.lock();
         match result {
+            // The page belongs to a life that has ended meanwhile.
+            Ok(_) if state.life != life || state.has_ended => {}
             Ok(page) => {
                 state.log.add(page.items);
                 // A redaction may have overtaken the page.
@@ -216,12 +224,17 @@ impl Timeline {
         self.live.changed();
     }
 
-    /// Joins again after [`TimelineStatus::Deleted`] or [`TimelineStatus::Failed`].
+    /// Joins again after [`TimelineStatus::Deleted`] or [`TimelineStatus::Failed`]. It creates a missing room only if the deleted one
+    /// is known to have been open to every token.
     pub fn rejoin(&self) {
         let mut state = self.live.0.state.lock();
+        let was_open = state.life.as_ref().is_some_and(|life| life.has(Access::Token));
         match state.status {
-            TimelineStatus::Deleted => *state = State::default(),
-            TimelineStatus::Failed(_) => state.status = TimelineStatus::Stale,
+            TimelineStatus::Deleted if was_open => *state = State::default(),
+            TimelineStatus::Deleted | TimelineStatus::Failed(_) => {
+                state.status = TimelineStatus::Stale;
+                state.life = state.life.take().map(KnownLife::or_successor);
+            }
             TimelineStatus::Stale | TimelineStatus::Live => return,
         }
         drop(state);
@@ -263,7 +276,9 @@ struct State {
     log: Log,
     /// Own messages that are stored, and not delivered to this subscription yet.
     acked: BTreeMap<Offset, LogItem>,
-    life: Option<LifeId>,
+    life: Option<KnownLife>,
+    retention: Retention,
+    restored: Option<Restored>,
     owner: Option<NodeId>,
     /// The last message that the user has read, and what the server knows of that.
     read: Offset,
@@ -276,6 +291,8 @@ struct State {
     is_of_unknown_reader: bool,
     /// The messages are from an earlier release's copy, which may have redactions that it did not apply.
     may_hide_redactions: bool,
+    /// The room or the grant is gone. After a restart, the timeline joins the room that has the name then.
+    has_ended: bool,
     /// Whether the server has edits and redactions.
     has_edits: bool,
     /// While there is one.
@@ -324,17 +341,21 @@ impl Live {
             unread: state.log.others_after(state.read, user),
             has_older: state.log.missing().is_some(),
             owner: state.owner,
+            restored: state.restored.clone(),
         }
     }
 
     /// The life of the room that is shown.
-    pub(crate) fn life(&self) -> Option<LifeId> {
-        self.0.state.lock().life.filter(|_| self.0.is_current())
+    pub(crate) fn life(&self) -> Option<KnownLife> {
+        self.0.state.lock().life.clone().filter(|_| self.0.is_current())
     }
 
     /// Own messages were stored.
     pub(crate) fn stored(&self, items: Vec<LogItem>) {
         let mut state = self.0.state.lock();
+        if matches!(state.status, TimelineStatus::Deleted) {
+            return;
+        }
         let has_removal = items.iter().any(fold::is_removal);
         for item in items {
             if state.log.last() < Some(item.offset) {

@@ -17,6 +17,7 @@ mod credit;
 mod holes;
 mod others;
 mod reconnects;
+mod restores;
 mod views;
 
 const LIFE: LifeId = LifeId { shard: ShardId(3), index: 17, ordinal: 0 };
@@ -43,6 +44,7 @@ enum Told {
     Hole(u64),
     Expires(u64),
     Resumed,
+    Restored(u64),
     Moved,
     Over(Option<&'static str>),
     Reconnect,
@@ -255,7 +257,7 @@ impl Story {
             time: Timestamp(1),
             heartbeat_ms: [3500, 7000],
             limits: Limits::default(),
-            features: Vec::new(),
+            features: vec![LINEAGE.to_owned()],
             expires,
             hint: None,
         };
@@ -322,6 +324,7 @@ impl Story {
                 Effect::Hole(offset) => Told::Hole(offset.0),
                 Effect::Expires(at) => Told::Expires(at.0),
                 Effect::Event(Event::Reconnected(_)) => Told::Resumed,
+                Effect::Event(Event::Restored { from }) => Told::Restored(from.0),
                 Effect::Event(Event::Moved(_)) => Told::Moved,
                 Effect::Unsubscribed(error) => Told::Over(error.as_ref().map(short)),
                 Effect::Reconnect(cause, _) => {

@@ -1,0 +1,73 @@
+//! The life that a timeline shows, or that a message is meant for. Commands name it, so they never create a room.
+
+use roomkeeper_protocol::HelloOk;
+use roomkeeper_types::{Access, Life, LifeId, Offset};
+use serde::{Deserialize, Serialize};
+
+use crate::session::LINEAGE;
+use crate::{Client, Error, Room};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct KnownLife {
+    #[serde(rename = "life")]
+    pub(super) id: LifeId,
+    /// `None` from servers and copies of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) details: Option<Box<Life>>,
+    /// Whether an unrelated room of the same name may take its place.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) accepts_successor: bool,
+}
+
+impl From<LifeId> for KnownLife {
+    fn from(id: LifeId) -> Self {
+        Self { id, details: None, accepts_successor: false }
+    }
+}
+
+impl From<Life> for KnownLife {
+    fn from(life: Life) -> Self {
+        Self { id: life.life, details: Some(Box::new(life)), accepts_successor: false }
+    }
+}
+
+impl KnownLife {
+    pub(super) fn or_successor(self) -> Self {
+        Self { accepts_successor: true, ..self }
+    }
+
+    /// Whether the room is known to have this access.
+    pub(super) fn has(&self, access: Access) -> bool {
+        self.details.as_ref().is_some_and(|life| life.access == access)
+    }
+
+    /// The first offset at which `current` may differ from this life. `None`: they are unrelated.
+    pub(super) fn fork_of(&self, current: &Self) -> Option<Offset> {
+        let current = current.details.as_ref()?;
+        self.details.as_ref().map_or_else(|| current.shares_with(self.id), |own| current.continues(own))
+    }
+
+    /// Whether a message for this life may go to `current`. A private message never goes to an open successor.
+    pub(super) fn leads_to(&self, current: &Self) -> bool {
+        let is_disclosure = self.has(Access::Granted) && current.has(Access::Token);
+        self.fork_of(current).is_some() || (self.accepts_successor && !is_disclosure)
+    }
+
+    /// Asks which life has replaced this one.
+    ///
+    /// # Errors
+    /// `not_found`; [`Error::Recreated`] if the server is too old for its answer to matter.
+    pub(super) async fn find_successor(&self, client: &Client, room: &Room) -> Result<Self, Error> {
+        if has_lineage(&room.connect().await?) {
+            Ok(room.life().await?.into())
+        } else if self.accepts_successor {
+            Ok(client.room_info(room.name()).await?.life.into())
+        } else {
+            Err(Error::Recreated)
+        }
+    }
+}
+
+pub(super) fn has_lineage(hello: &HelloOk) -> bool {
+    hello.features.iter().any(|feature| feature == LINEAGE)
+}
