@@ -22,9 +22,9 @@ class RecreatedError extends RoomkeeperError {
 
 /** Rejects with a command's error. After `recreated`, it first asks which life has the name now. */
 export async function explain(connection: Connection, { room, life }: Target, error: RoomkeeperError): Promise<never> {
-  if (error.code !== "recreated" || !connection.has("lineage")) throw error;
+  if (error.code !== "recreated") throw error;
   const current = await connection.request("life", { room }).catch((failure: RoomkeeperError) => {
-    // The owner runs an older release.
+    // An older release lacks the command. `hello` does not tell: the upgrade may have finished since.
     throw failure.code === "bad_request" ? error : failure;
   });
   if (current.life === life) throw new RoomkeeperError("unavailable", "the socket has not left the room's former life yet", true);

@@ -65,6 +65,8 @@ export class Notices {
     const look = () => {
       const { status, items } = room.getSnapshot();
       const newest = items.at(-1)?.id ?? "";
+      // Notices are dropped while their room is missing.
+      if (status === "loading") heard = undefined;
       if (status !== "live" || newest === heard) return;
       heard = newest;
       this.host.changed();

@@ -38,7 +38,7 @@ export interface NewMessage {
 }
 
 /** What `hello` lists if the server has it. An older server would ignore some of the fields. */
-export type Feature = "grants" | "edits" | "lineage";
+export type Feature = "grants" | "edits";
 
 export interface HelloOk {
   node: number;

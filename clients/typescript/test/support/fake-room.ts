@@ -34,7 +34,7 @@ export class FakeRoom {
   current: Life | undefined = { life: "1-1-1", created: 1, access: "token" };
   retainMs: number | undefined;
   since: number | undefined;
-  features = ["grants", "edits", "lineage"];
+  features = ["grants", "edits"];
   /** The names of the commands that it has received. */
   readonly commands: string[] = [];
   /** Runs before each command. It may throw a {@link Refusal}. */
