@@ -134,6 +134,7 @@ components:
         grant: {$ref: "#/components/schemas/grant"}
         revoke: {$ref: "#/components/schemas/revoke"}
         grants: {$ref: "#/components/schemas/grants"}
+        life: {$ref: "#/components/schemas/life"}
         signal: {$ref: "#/components/schemas/signal"}
         history: {$ref: "#/components/schemas/history"}
         commit: {$ref: "#/components/schemas/commit"}
@@ -173,6 +174,7 @@ components:
         - {"id": 25, "grants": {"room": "staff", "limit": 10}}
         - {"id": 26, "rooms": {"granted": true, "consumer": "laptop", "last": true}}
         - {"id": 27, "revoke": {"room": "staff", "user": "bob"}}
+        - {"id": 28, "life": {"room": "talk"}}
         - {"id": 15, "leave": {"room": "talk"}}
         - {"id": 16, "delete": {"room": "talk"}}
     hello:
@@ -354,6 +356,11 @@ components:
         view: {type: string}
         args: {description: Any JSON value.}
     unwatch: *watch
+    life:
+      type: object
+      additionalProperties: false
+      properties:
+        room: {$ref: "#/components/schemas/RoomName"}
     leave:
       type: object
       additionalProperties: false
@@ -432,6 +439,8 @@ components:
         first: {$ref: "#/components/schemas/Offset"}
         next: {$ref: "#/components/schemas/Offset"}
         from: {$ref: "#/components/schemas/Offset"}
+        current: {$ref: "#/components/schemas/ok_life"}
+        retain_ms: {$ref: "#/components/schemas/Count"}
         since: {description: "In a granted room, the first offset that the user may read.", $ref: "#/components/schemas/Offset"}
         members: {$ref: "#/components/schemas/Count"}
         committed: {$ref: "#/components/schemas/Count"}
@@ -454,6 +463,23 @@ components:
       properties:
         offset: {$ref: "#/components/schemas/Count"}
     ok_revoke: *granted
+    ok_life:
+      type: object
+      required: [life, created, access]
+      properties:
+        life: {$ref: "#/components/schemas/Life"}
+        created: {$ref: "#/components/schemas/Time"}
+        access: {enum: [token, granted]}
+        lineage:
+          description: Only after a restore or import. The room has the same items as each of these lives below `next`.
+          type: array
+          maxItems: 32
+          items:
+            type: object
+            required: [life, next]
+            properties:
+              life: {$ref: "#/components/schemas/Life"}
+              next: {$ref: "#/components/schemas/Offset"}
     ok_grants:
       type: object
       required: [grants]

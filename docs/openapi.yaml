@@ -979,6 +979,7 @@ components:
         items: {type: array, items: {$ref: "#/components/schemas/Item"}}
         actions: {description: "The user's grant, if any.", $ref: "#/components/schemas/Actions"}
         unread: {description: Only with `consumer`., type: integer, minimum: 0}
+        retain_ms: {description: The room's option., type: integer, minimum: 1}
         last: {description: "The newest message that counts as unread, with the content of its latest edit.", $ref: "#/components/schemas/Item"}
     Publish:
       type: object

@@ -248,6 +248,7 @@ impl Client {
     /// change is missed, and list again after each notice.
     ///
     /// The stream survives reconnects. It ends with [`Error::Trimmed`] if it has missed more than 100 notices; start over then.
+    /// After a restore, which changes grants without notices, it yields [`Error::Recreated`] and continues: list the rooms again.
     ///
     /// # Errors
     /// `forbidden`: `user` is somebody else; `bad_request`: the server has no grants; [`Error::Deadline`].
@@ -260,8 +261,11 @@ impl Client {
         }
         let options = SubscribeOptions { presence: Some(false), ..SubscribeOptions::default() };
         let items = room.subscribe(options).await?.map_ok(|event| {
-            let items = if let Event::Items(items) = event { items } else { Vec::new() };
-            stream::iter(items.into_iter().map(Ok::<Item, Error>))
+            stream::iter(match event {
+                Event::Items(items) => items.into_iter().map(Ok).collect(),
+                Event::Restored { .. } => vec![Err(Error::Recreated)],
+                _ => Vec::new(),
+            })
         });
         // Clients can publish to this room too, and later servers may send other types.
         let notice =

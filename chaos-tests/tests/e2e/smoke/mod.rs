@@ -10,6 +10,7 @@ mod clients;
 mod failover;
 mod input;
 mod interface;
+mod lives;
 mod redirects;
 mod releases;
 mod reload;

@@ -12,6 +12,20 @@ fn sample_of_version_1_is_imported_and_exported_unchanged() {
 }
 
 #[test]
+fn sample_of_version_2_keeps_its_records_and_lineage() {
+    let sample = include_str!("version-2.jsonl");
+    let mut shard = Shard::new();
+    shard.import(ROOM, sample, false).unwrap();
+    assert!(shard.export(ROOM).lines().skip(1).eq(sample.lines().skip(1)));
+    let mut reader = roomkeeper_export::Reader::default();
+    reader.feed(Some(sample.as_bytes()));
+    reader.feed(None);
+    reader.read().unwrap();
+    assert_eq!(reader.lineage().iter().map(|ancestor| ancestor.next.get()).collect::<Vec<_>>(), [8, 5]);
+    assert!(parse(sample.replace(r#""next":5"#, r#""next":0"#)).unwrap_err().starts_with("line 1: lineage"));
+}
+
+#[test]
 fn room_of_format_1_keeps_its_cursors_without_users() {
     let old = VERSION_1.replace(r#""creator":"ann","#, "").replace(r#""user":"ann","#, "");
     let mut shard = Shard::new();
@@ -49,7 +63,7 @@ fn line_without_an_end_is_refused_before_all_of_it_has_arrived() {
 fn error_names_the_line_and_the_fault() {
     let cursor = "{\"cursor\":{\"user\":\"ann\",\"consumer\":\"phone\",\"offset\":4}}\n";
     for (from, to, expected) in [
-        (r#""version":1"#, r#""version":2"#, "line 1: the export has version 2"),
+        (r#""version":1"#, r#""version":3"#, "line 1: the export has version 3"),
         (r#"{"export""#, r#"{"room""#, "line 1: it is not the header"),
         (r#""sent":590"#, r#""snet":590"#, "line 4: unknown field `snet`"),
         ("AP8KDQ==", "AP8!", "line 5: data_b64 is not base64"),

@@ -31,6 +31,7 @@ mod heartbeat;
 mod holds;
 mod lagging;
 mod limits;
+mod lives;
 mod long_replies;
 mod marks;
 mod metrics;

@@ -7,7 +7,7 @@ use crate::apps::{history, publish};
 use crate::common::{Log, Served, one_node, two_nodes};
 use crate::metrics::until;
 
-async fn export(node: &Served, room: &str) -> String {
+pub(crate) async fn export(node: &Served, room: &str) -> String {
     let answer = node.rest().get(&format!("/v1/rooms/{room}/export?route=proxy")).await;
     assert_eq!((answer.status, answer.header("content-type")), (StatusCode::OK, "application/x-ndjson"));
     answer.body.as_str().unwrap().to_owned()

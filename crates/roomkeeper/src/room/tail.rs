@@ -185,6 +185,9 @@ fn event_lines(event: &Event) -> Vec<String> {
             let to = hint.node.map_or("another node".to_owned(), |node| node.to_string());
             vec![format!("the room moves to {to}")]
         }
+        Event::Restored { from } => {
+            vec![format!("the room was restored; it may differ from offset {} on", from.get())]
+        }
         Event::Reconnected(ok) => vec![format!("connected again, to {}, epoch {}", ok.owner, ok.epoch.get())],
         _ => Vec::new(),
     }
@@ -214,6 +217,7 @@ fn event_json(event: &Event) -> Option<String> {
         }
         Event::RolledBack(ids) => json!({"rolled_back": { "ids": ids }}),
         Event::Moved(hint) => json!({"moved": { "node": hint.node, "epoch": hint.epoch }}),
+        Event::Restored { from } => json!({"restored": { "from": from }}),
         Event::Reconnected(ok) => json!({"reconnected": { "owner": ok.owner, "epoch": ok.epoch }}),
         _ => return None,
     };

@@ -235,9 +235,6 @@ impl Inner {
                 self.was_redacted.notify_one();
             }
         }
-        if !self.outbox.keeps_expired {
-            state.expire();
-        }
         state.owner = Some(ok.owner);
         state.log.first = ok.first;
         state.committed = ok.committed.unwrap_or_default();

@@ -2,6 +2,7 @@
 
 mod edits;
 mod grants;
+mod lives;
 mod random;
 mod removals;
 

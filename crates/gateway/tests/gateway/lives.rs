@@ -1,0 +1,67 @@
+//! What clients learn about a room's life and retention.
+
+use http::Method;
+use serde_json::{Value, json};
+
+use crate::common::{Way, two_nodes};
+
+/// As a release without lineages writes it.
+fn as_version_1(export: &str) -> String {
+    let (header, records) = export.split_once('\n').unwrap();
+    let mut header: Value = serde_json::from_str(header).unwrap();
+    header["export"]["version"] = json!(1);
+    header["export"].as_object_mut().unwrap().remove("lineage").unwrap();
+    format!("{header}\n{records}")
+}
+
+#[tokio::test(start_paused = true)]
+async fn import_continues_the_room_that_it_replaces() {
+    Way::each(async |way| {
+        for convert in [str::to_owned, as_version_1] {
+            let (_cluster, owner, other) = two_nodes().await;
+            let mut ann = way.open(&owner, &other, "a", "ann").await;
+            let created = ann.ok("create", json!({ "room": "a", "options": { "access": "granted" } })).await;
+            ann.publish(Some("a"), json!("kept")).await;
+            let export = convert(&crate::transfer::export(&owner, "a").await);
+            ann.publish(Some("a"), json!("lost")).await;
+            ann.ok("join", json!({ "room": "a" })).await;
+            assert!(
+                other
+                    .rest()
+                    .send(Method::POST, "/v1/rooms/a/import?replace=true", &export)
+                    .await
+                    .status
+                    .is_success()
+            );
+            assert_eq!(ann.push().await.unwrap()["deleted"]["life"], created["life"]);
+
+            let life = ann.ok("life", json!({ "room": "a" })).await;
+            assert_eq!(life["lineage"], json!([{ "life": created["life"], "next": 2 }]), "{way:?}");
+            assert_eq!(ann.ok("join", json!({ "room": "a" })).await["current"], life);
+            let mut eve = way.open(&owner, &other, "a", "eve").await;
+            assert_eq!(eve.ok("life", json!({ "room": "a" })).await["lineage"][0]["next"], 1);
+        }
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn join_that_resumes_creates_no_room() {
+    let (_cluster, owner, _other) = two_nodes().await;
+    let mut socket = owner.room("a").await;
+    assert_eq!(socket.code("join", json!({ "from": { "offset": 2 } })).await, "not_found");
+    assert_eq!(socket.code("life", json!({})).await, "not_found");
+}
+
+#[tokio::test(start_paused = true)]
+async fn subscriber_joins_again_to_learn_a_new_retention() {
+    Way::each(async |way| {
+        let (_cluster, owner, other) = two_nodes().await;
+        let (mut socket, _) = way.join((&owner, &other), "a", "ann", json!({ "credit": 0 })).await;
+        owner.rest().send(Method::PATCH, "/v1/rooms/a", r#"{"options":{"retain_ms":5000}}"#).await;
+        assert_eq!(socket.push().await.unwrap()["moved"]["room"], "a", "{way:?}");
+        let (_, joined) = way.join((&owner, &other), "a", "ann", json!({})).await;
+        assert_eq!(joined["retain_ms"], 5000);
+    })
+    .await;
+}
