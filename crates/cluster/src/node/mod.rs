@@ -163,7 +163,7 @@ impl Node {
     /// Whether the cluster has format 4, as far as this node knows.
     #[must_use]
     pub fn has_format_4(&self) -> bool {
-        self.shared.meta.state().format() >= Format(4)
+        self.shared.meta.state().format() >= roomkeeper_meta::Format(4)
     }
 
     /// The cluster's time.
