@@ -169,7 +169,14 @@ impl Sessions {
     pub async fn end(&self, room: &LocalRoom, id: MessageId, deadline: Instant) -> Result<(), Failure> {
         let Some(info) = room.find(None).await? else { return Ok(()) };
         let event = Bytes::from_static(br#"{"type":"end","why":"closed"}"#);
-        fire_timer(&self.executor, room, publish_of([(id, event)], Some(info.life)), (deadline, true)).await
+        fire_timer(
+            &self.executor,
+            room,
+            &Identity::of_app(&room.name, Via::Timer),
+            publish_of([(id, event)], Some(info.life)),
+            (deadline, true),
+        )
+        .await
     }
 }
 

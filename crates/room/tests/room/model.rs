@@ -10,7 +10,7 @@ use proptest::strategy::ValueTree;
 use roomkeeper_room::read::{AppRange, NameRange};
 use roomkeeper_room::{
     Applier, Batch, Command, CursorId, Effect, MemRows, Outcome, RoomHash, Rows, RowsError, Table, Tree,
-    Write, keys, leaf, read,
+    Write, leaf, read,
 };
 use roomkeeper_types::{LifeId, LogPosition, Offset, Timestamp};
 use sha2::Sha256;

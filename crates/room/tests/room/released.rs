@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use roomkeeper_room::{
     Applier, Batch, CURSOR_IDLE_MS, Command, Commit, CursorId, DEDUPE_MIN_MS, Delete, Hold, HoldRef, MemRows,
-    NewMessage, Outcome, Payload, PayloadKind, QuotaError, Quotas, Refusal, StoredBatch, Table, keys, read,
+    NewMessage, Outcome, Payload, PayloadKind, QuotaError, Quotas, Refusal, StoredBatch, Table, read,
 };
 use roomkeeper_types::{
     Epoch, LifeId, LogIndex, LogPosition, MessageId, Offset, RoomName, ShardCount, ShardId, Timestamp,

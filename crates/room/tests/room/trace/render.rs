@@ -7,7 +7,7 @@ use bytes::Bytes;
 use roomkeeper_room::read::{OpenHold, RoomInfo};
 use roomkeeper_room::row::TellRow;
 use roomkeeper_room::{
-    Due, DueKind, Effect, Item, MemRows, Outcome, PayloadKind, Refusal, RefusedIds, RoomOptions, Table, keys,
+    Due, DueKind, Effect, Item, MemRows, Outcome, PayloadKind, Refusal, RefusedIds, RoomOptions, Table,
 };
 use roomkeeper_types::{LifeId, MessageId, Offset, Via};
 
