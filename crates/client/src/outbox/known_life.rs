@@ -61,7 +61,7 @@ impl KnownLife {
         if has_lineage(&room.connect().await?) {
             Ok(room.life().await?.into())
         } else if self.accepts_successor {
-            Ok(client.room_info(room.name()).await?.life.into())
+            client.room_info(room.name()).await?.life.map(Self::from).ok_or(Error::Recreated)
         } else {
             Err(Error::Recreated)
         }

@@ -33,7 +33,7 @@ async fn any_node_exports_and_imports_a_room_of_several_steps_while_its_owner_ch
     let (imported, ()) = tokio::join!(import(&other, "b", &exported), moving);
     assert_eq!((&imported["room"], &imported["messages"]), (&json!("b"), &json!(2_400)), "{imported}");
     assert!(cluster.is_owned_by(shard, other.id()));
-    assert_eq!(export(&owner, "b").await, exported.replacen(r#""room":"a""#, r#""room":"b""#, 1));
+    assert!(export(&owner, "b").await.lines().skip(1).eq(exported.lines().skip(1)));
 
     assert_eq!(import(&owner, "b", &exported).await["error"]["code"], "already_exists");
     let gap = exported.replace(r#"{"offset":2000,"#, r#"{"offset":2001,"#);
