@@ -21,7 +21,7 @@ fn chat() -> RoomName {
 }
 
 async fn open(cluster: &Cluster, device: &Scratch) -> Outbox {
-    Outbox::open(cluster.client(), device.path()).await.unwrap()
+    Outbox::open(cluster.client().clone(), device.path()).await.unwrap()
 }
 
 async fn say(outbox: &Outbox, text: &str) {
@@ -133,7 +133,7 @@ async fn expired_message_leaves_open_and_closed_rooms_unless_the_application_kee
     let cluster = Cluster::start(1).await.unwrap();
     let [device, archive] = [(); 2].map(|()| Scratch::new().unwrap());
     let outbox = open(&cluster, &device).await;
-    let keeping = Outbox::open_keeping_expired(cluster.client(), archive.path()).await.unwrap();
+    let keeping = Outbox::open_keeping_expired(cluster.client().clone(), archive.path()).await.unwrap();
     say(&outbox, "secret").await;
     let [timeline, kept] = [&outbox, &keeping].map(|outbox| outbox.timeline(&chat()));
     shows(&timeline, &["secret"]).await;

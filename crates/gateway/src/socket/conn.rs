@@ -46,7 +46,7 @@ impl Conn {
         let (rooms, principal) = (&self.edge.rooms, self.client.principal());
         let user = principal.identity().user().clone();
         // Until format 4, a room's owner may not know the command `life`.
-        let lineage = self.client.rooms.host.has_format_4().then_some("lineage");
+        let lineage = rooms.host.has_format_4().then_some("lineage");
         HelloOk {
             node: rooms.host.identity().node,
             cluster: rooms.host.identity().cluster,
