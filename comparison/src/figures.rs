@@ -27,6 +27,7 @@ pub(crate) enum Figure {
     RestartSeconds,
     /// Thousands of stored messages that a new node receives per second.
     FillThousands,
+    ShardMegabytes,
     /// The time from starting a new node until it has replaced a replica.
     RebuildSeconds,
     Snapshots,

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
 use clap::ValueEnum;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::args::Args;
 use crate::figures::{Figure, Figures, Summary, percentile};
 use crate::load::{Access, Feed, Ids, Load, Pace, Running};
-use crate::machine::resident_kib;
+use crate::machine::{CpuTimes, resident_kib};
 use crate::run::{Run, Settings, WARM_UP};
 use crate::servers::Servers;
 use crate::systems::{Cluster, Roomkeeper};
@@ -29,6 +29,8 @@ const PROBE: Load = Load { rooms: 1, publishers: 1, pace: Pace::Rate(200), ..CHA
 const PROBE_TIME: Duration = Duration::from_secs(3);
 /// After this many entries a log has been purged, so that a new replica needs a snapshot.
 const PURGED_AFTER: u64 = 21_000;
+/// Servers that together use less have finished their compactions.
+const IDLE_CORES: f64 = 0.15;
 const POLL: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -84,12 +86,19 @@ async fn rebuild(bytes: u64, program: &Path, servers: &mut Servers, settings: &S
         access: Access::Direct,
         ..CHAT
     };
-    let mut filling = run.begin("fill", fill).await?;
-    while Roomkeeper::table_bytes(servers)? < bytes {
-        filling.watch(POLL).await?;
+    drop(single);
+    // Running compactions inflate the shard's size, and would compete with the rebuild.
+    let mut round = 0;
+    while Roomkeeper::table_bytes(servers)? < bytes / 20 * 19 {
+        round += 1;
+        let mut filling = run.begin(&format!("fill{round}"), fill).await?;
+        while Roomkeeper::table_bytes(servers)? < bytes {
+            filling.watch(POLL).await?;
+        }
+        filling.drain().await?;
+        wait_until_idle(&run.pids).await?;
     }
-    filling.drain().await?;
-    drop((single, filling));
+    let shard_bytes = Roomkeeper::table_bytes(servers)?;
 
     let mut chat = run.begin("chat", CHAT).await?;
     chat.watch(5 * WARM_UP).await?;
@@ -103,6 +112,7 @@ async fn rebuild(bytes: u64, program: &Path, servers: &mut Servers, settings: &S
         mib_max = mib_max.max(largest_mib(&servers.pids())?);
     }
     let figures = Figures::from([
+        (Figure::ShardMegabytes, shard_bytes as f64 / 1e6),
         (Figure::RebuildSeconds, began.elapsed().as_secs_f64()),
         (Figure::Snapshots, (servers.count_in_logs("sending a snapshot")? - snapshots_before) as f64),
         (Figure::EarlyMib, mib_before),
@@ -164,6 +174,16 @@ impl Run<'_, Roomkeeper> {
         let mut latencies = probe.take_latencies();
         latencies.sort_unstable();
         Ok(percentile(&latencies, 50).context("the probe got no ack")?.as_secs_f64() * 1e3)
+    }
+}
+
+async fn wait_until_idle(pids: &[u32]) -> Result<()> {
+    loop {
+        let before = CpuTimes::now(pids)?;
+        sleep(PROBE_TIME).await;
+        if CpuTimes::now(pids)?.since(before).servers < IDLE_CORES {
+            return Ok(());
+        }
     }
 }
 
