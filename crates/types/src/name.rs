@@ -256,7 +256,7 @@ mod tests {
             assert_eq!(name.parse::<RoomName>().map(String::from).as_deref(), Ok(name));
         }
         assert_eq!("~ann:notes".parse::<RoomName>().unwrap().user(), Some("ann"));
-        assert!(AUDIT.parse::<RoomName>().unwrap().is_audit());
+        assert!(crate::ReservedName::Audit.room().is_audit());
     }
 
     #[test]
