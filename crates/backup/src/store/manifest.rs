@@ -120,7 +120,7 @@ impl Manifest {
     /// Bytes of all rows before compression.
     #[must_use]
     pub fn bytes(&self) -> u64 {
-        self.parts().map(|part| part.bytes).sum()
+        self.parts().map(|part| part.bytes).fold(0, u64::saturating_add)
     }
 
     /// The shards in order, then meta.
@@ -189,5 +189,26 @@ impl Repository {
         let manifest: Manifest =
             serde_json::from_slice(&text).map_err(|error| Error::damaged(&object, error))?;
         if manifest.format > NEWEST_FORMAT { Err(Error::TooNew(object)) } else { Ok(manifest) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn absurd_sizes_do_not_overflow() {
+        let meta =
+            Part { at: LogPosition::default(), bytes: u64::MAX, index: String::new(), hash: String::new() };
+        let shards = vec![meta.clone()];
+        let manifest = Manifest {
+            cluster: ClusterId([1; 16]),
+            format: 3,
+            time: Timestamp(1),
+            added_bytes: 0,
+            shards,
+            meta,
+        };
+        assert_eq!(manifest.bytes(), u64::MAX);
     }
 }
