@@ -1,5 +1,6 @@
 /** Compares the system with the model. A message names the broken rule before its colon; shrinking keeps that part the same. */
 import assert from "node:assert/strict";
+import { isDeepStrictEqual } from "node:util";
 import { type Entry, type Model, USERS, type User } from "./model.js";
 import type { System } from "./system/system.js";
 import { fileContains, type Text, textsIn } from "./text.js";
@@ -13,7 +14,7 @@ function appTexts({ room }: Model): Text[] {
 }
 
 function assertSame(found: unknown, expected: unknown, fault: string): void {
-  assert.deepEqual(found, expected, `${fault} ${JSON.stringify(found)} instead of ${JSON.stringify(expected)}`);
+  assert(isDeepStrictEqual(found, expected), `${fault} ${JSON.stringify(found)} instead of ${JSON.stringify(expected)}`);
 }
 
 function assertSubset(subset: Iterable<Text>, superset: Iterable<Text>, fault: string): void {
@@ -24,14 +25,15 @@ function assertSubset(subset: Iterable<Text>, superset: Iterable<Text>, fault: s
 
 /** Runs after each step. The node must be right as soon as the outboxes are empty; its clients get time to follow. */
 export async function check(model: Model, system: System): Promise<void> {
-  model.synchronise();
   const online = USERS.filter((user) => model.devices[user].isOnline);
+  model.synchronise(() => allowVisibleTexts(model, system, online));
   for (const user of online) await system.until(() => checkOutbox(system, user));
   await checkRoom(model, system);
   await Promise.all(USERS.map((user) => checkReplies(model, system, user)));
   for (const user of online) {
     await system.until(() => checkDevice(model, system, user));
-    checkFrames(model, system, user);
+    const { received, allowed } = system.devices[user];
+    assertSubset(received, allowed, `a socket leaks: ${user} received`);
   }
   await system.until(() => checkWebhook(model, system));
   await system.until(() => checkConsumer(model, system));
@@ -68,15 +70,19 @@ async function checkReplies(model: Model, system: System, user: User): Promise<v
   assertSubset(list.texts, texts(readable), `a list leaks: ${user} reads`);
 }
 
-function checkFrames(model: Model, system: System, user: User): void {
-  const { received, allowed } = system.devices[user];
-  for (const { text } of model.visible(user)) allowed.add(text);
-  if (model.room?.pinned && model.hasAccess(user)) allowed.add(model.room.pinned);
-  assertSubset(received, allowed, `a socket leaks: ${user} received`);
+function allowVisibleTexts(model: Model, system: System, users: User[]): void {
+  for (const user of users) {
+    const { allowed } = system.devices[user];
+    for (const { text } of model.visible(user)) allowed.add(text);
+    if (model.room?.pinned && model.hasAccess(user)) allowed.add(model.room.pinned);
+  }
 }
 
 async function checkDevice(model: Model, system: System, user: User): Promise<void> {
   const device = system.devices[user];
+  assertSubset(await device.stored(), storable(model, user), `a device stores too much: ${user} has`);
+  if (!device.isRoomOpen) return;
+
   const expected = model.devices[user].status;
   const snapshot = device.room.getSnapshot();
   const status = snapshot.revoked ? "revoked" : snapshot.status;
@@ -88,13 +94,10 @@ async function checkDevice(model: Model, system: System, user: User): Promise<vo
     detached: ["deleted", "revoked", ...(model.hasAccess(user) ? ["live"] : [])],
   }[expected];
   assert(allowed.includes(status), `a device is ${status} instead of ${expected}: ${user}, with the error ${snapshot.error}`);
-  // A deleted room may keep its messages until the application leaves it.
-  if (status === "deleted") return;
 
   const visible = model.visible(user);
   assertSubset(device.shown(), texts(visible), `a device shows too much: ${user} sees`);
-  assertSubset(await device.stored(), storable(model, user), `a device stores too much: ${user} has`);
-  if (status === "revoked") return;
+  if (status !== "live") return;
 
   if (snapshot.hasOlder || snapshot.items.some((item) => item.kind === "gap" && item.reason === "not-loaded"))
     await device.room.loadOlder();
@@ -140,8 +143,8 @@ export function checkFiles(model: Model, system: System, written: Text[]): void 
   assertSubset([...texts(model.retained()), ...appTexts(model)], found, "the node's files lack a text:");
   assertSubset(found, [...texts(model.log.filter((entry) => !entry.isRemoved)), ...appTexts(model)], "the node's files keep a text:");
   for (const user of USERS) {
-    const { isOnline, opened } = model.devices[user];
-    if (isOnline && opened)
-      assertSubset(system.devices[user].inFiles(), storable(model, user), `a device's files keep a text: ${user} has`);
+    if (!model.devices[user].isOnline) continue;
+
+    assertSubset(system.devices[user].inFiles(), storable(model, user), `a device's files keep a text: ${user} has`);
   }
 }

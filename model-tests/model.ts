@@ -33,14 +33,20 @@ export interface Room {
   isExpired: boolean;
 }
 
-interface Erasure {
-  user: User;
-  time: number;
+type Removal =
+  | { kind: "redaction"; message: Text }
+  | { kind: "revocation"; user: User; room: number; time: number }
+  | { kind: "erasure"; user: User; time: number };
+
+interface Cluster {
+  /** Identifies the cluster and those restored from it. In another cluster, a name may belong to another person. */
+  founded: number;
+  removals: Removal[];
 }
 
 export interface Backup {
   room: Room | undefined;
-  erasures: Erasure[];
+  cluster: Cluster;
 }
 
 export interface Device {
@@ -66,7 +72,7 @@ export class Model {
   consumed: number | undefined;
   /** Oldest first. */
   readonly backups: Backup[] = [];
-  #erasures: Erasure[] = [];
+  #cluster: Cluster = { founded: 0, removals: [] };
   /** A logical clock, which no restore turns back. */
   #time = 0;
 
@@ -113,48 +119,52 @@ export class Model {
   }
 
   redact(message: Text): void {
-    for (const entry of this.log) if (entry.message === message) entry.isRemoved = true;
+    this.#remove({ kind: "redaction", message });
+  }
+
+  revoke(user: User): void {
+    this.#remove({ kind: "revocation", user, room: this.room!.created, time: ++this.#time });
   }
 
   erase(user: User): void {
-    this.#erasures.push({ user, time: ++this.#time });
-    this.#applyErasures(this.#erasures);
+    this.#remove({ kind: "erasure", user, time: ++this.#time });
   }
 
   backUp(): void {
-    this.backups.push(structuredClone({ room: this.room, erasures: this.#erasures }));
+    this.backups.push(structuredClone({ room: this.room, cluster: this.#cluster }));
   }
 
   /** Everything after the backup is lost, except the erasures that newer backups record. */
   restoreCluster(backup: number): void {
-    this.room = structuredClone(this.backups[backup]!.room);
-    this.#erasures = this.#erasuresFrom(backup);
-    this.#applyErasures(this.#erasures);
+    const saved = structuredClone(this.backups[backup]!);
+    this.room = saved.room;
+    this.#cluster = saved.cluster;
+    for (const erasure of this.#erasuresInPlace(backup)) this.#remove(erasure);
   }
 
   restoreRoom(backup: number, grants: "current" | "saved"): void {
     this.importRoom(backup, grants);
-    this.#applyErasures(this.#erasuresFrom(backup));
+    for (const erasure of this.#erasuresInPlace(backup)) this.#apply(erasure);
   }
 
-  /** Keeps the cluster's erasures and, if the same room still exists, its redactions and grants. */
+  /** Takes back no removal that the cluster knows, except revocations if the saved grants are chosen. */
   importRoom(backup: number, grants: "current" | "saved"): void {
     const replaced = this.room;
     this.room = structuredClone(this.backups[backup]!.room!);
-    if (replaced?.created === this.room.created) {
-      for (const entry of replaced.log) if (entry.isRemoved) this.redact(entry.message);
-      if (grants === "current") this.room.grants = replaced.grants;
-    }
-    this.#applyErasures(this.#erasures);
+    for (const removal of this.#cluster.removals) if (removal.kind !== "revocation" || grants === "current") this.#apply(removal);
+    if (replaced?.created !== this.room.created) return;
+    for (const entry of replaced.log) if (entry.isRemoved) this.#apply({ kind: "redaction", message: entry.message });
+    if (grants === "current") this.room.grants = replaced.grants;
   }
 
   replaceCluster(): void {
     this.room = undefined;
-    this.#erasures = [];
+    this.#cluster = { founded: ++this.#time, removals: [] };
   }
 
-  /** Lets each online device learn what became of its room, and send its outbox. This never creates a room. */
-  synchronise(): void {
+  /** Lets each online device learn what became of its room, and send its outbox. Calls `observe` in each state on the way. */
+  synchronise(observe: () => void): void {
+    observe();
     if (this.consumed !== this.room?.created) this.consumed = undefined;
     for (const user of USERS) {
       const device = this.devices[user];
@@ -167,6 +177,7 @@ export class Model {
       }
       for (const write of device.outbox.splice(0)) {
         if (device.status !== "live" || !this.#store(user, write)) device.refused.push(write);
+        observe();
       }
     }
   }
@@ -196,16 +207,35 @@ export class Model {
     return this.room.grants.get(user)?.since ?? Infinity;
   }
 
-  #erasuresFrom(backup: number): Erasure[] {
-    return this.backups.slice(backup).flatMap(({ erasures }) => erasures);
+  #erasuresInPlace(backup: number): Removal[] {
+    const { founded } = this.backups[backup]!.cluster;
+    const newer = this.backups.slice(backup + 1).filter(({ cluster }) => cluster.founded === founded);
+    return newer.flatMap(({ cluster }) => cluster.removals).filter(({ kind }) => kind === "erasure");
   }
 
-  /** An erasure spares what a new user of that name has written or been granted since. */
-  #applyErasures(erasures: Erasure[]): void {
-    for (const { user, time } of erasures) {
-      for (const entry of this.log) if (entry.author === user && entry.time < time) entry.isRemoved = true;
-      const grant = this.room?.grants.get(user);
-      if (grant && grant.time < time) this.room?.grants.delete(user);
+  #remove(removal: Removal): void {
+    this.#cluster.removals.push(removal);
+    this.#apply(removal);
+  }
+
+  /** A removal spares what was written or granted after it. */
+  #apply(removal: Removal): void {
+    switch (removal.kind) {
+      case "redaction":
+        for (const entry of this.log) entry.isRemoved ||= entry.message === removal.message;
+        break;
+      case "revocation":
+        if (this.room?.created === removal.room) this.#dropGrant(removal.user, removal.time);
+        break;
+      case "erasure":
+        for (const entry of this.log) entry.isRemoved ||= entry.author === removal.user && entry.time < removal.time;
+        this.#dropGrant(removal.user, removal.time);
+        break;
     }
+  }
+
+  #dropGrant(user: User, before: number): void {
+    const grant = this.room?.grants.get(user);
+    if (grant && grant.time < before) this.room?.grants.delete(user);
   }
 }

@@ -145,7 +145,7 @@ export const OPERATIONS: Record<string, Operation> = {
     args: [USERS],
     when: ({ model }, user) => model.room?.grants.has(user),
     async run({ model, system }, user) {
-      model.room!.grants.delete(user);
+      model.revoke(user);
       await system.request("POST", "/revoke", { user });
     },
   }),
@@ -346,6 +346,20 @@ export const OPERATIONS: Record<string, Operation> = {
     args: [USERS],
     async run({ system }, user) {
       system.devices[user] = await system.devices[user].reload();
+      system.devices[user].openRoom();
+    },
+  }),
+
+  /** The application starts online, and opens the room only after the SDK has sent its outbox and cleaned its storage. */
+  launch: operation({
+    weight: 4,
+    args: [USERS],
+    when: ({ model }, user) => !model.devices[user].isOnline,
+    async run({ model, system }, user) {
+      model.devices[user].isOnline = true;
+      system.devices[user] = await system.devices[user].reload();
+      await check(model, system);
+      system.devices[user].openRoom();
     },
   }),
 

@@ -33,7 +33,10 @@ async function setUp(model: Model, system: System): Promise<void> {
   for (const { operation, args } of ["create granted", "grant ann beginning", "grant bob beginning"].map(parse)) {
     await operation.run({ model, system, text: textOf(0), written: [] }, ...args);
   }
-  for (const user of USERS) model.devices[user].opened = model.room?.created;
+  for (const user of USERS) {
+    model.devices[user].opened = model.room?.created;
+    system.devices[user].openRoom();
+  }
   await check(model, system);
 }
 

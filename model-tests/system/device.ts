@@ -1,4 +1,4 @@
-/** An application that keeps the room open with the TypeScript SDK, and stores its data in a folder. */
+/** An application that uses the TypeScript SDK, and stores its data in a folder. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Client, Room, Storage } from "@roomkeeper/client";
@@ -22,10 +22,11 @@ export class Device {
   readonly allowed = new Set<Text>();
   /** While set, the network drops the node's frames. */
   isLosingFrames = false;
+  isRoomOpen = false;
   readonly #options: DeviceOptions;
   readonly #storage: Storage;
 
-  /** Starts offline. */
+  /** Starts offline, and shows only the list of rooms. */
   constructor(options: DeviceOptions) {
     const WebSocket = filteredSocket((frame) => {
       for (const text of textsIn(frame)) this.received.add(text);
@@ -36,9 +37,13 @@ export class Device {
     this.#storage = fileStorage(options.folder);
     this.client = createClient({ url, token, storage: this.#storage, connect: false, WebSocket });
     this.room = this.client.room(options.room, { page: 1000 });
-    this.room.subscribe(() => {});
     this.client.grantedRooms.subscribe(() => {});
-    if (options.hasApp) this.room.watch("pinned").subscribe(() => {});
+  }
+
+  openRoom(): void {
+    this.isRoomOpen = true;
+    this.room.subscribe(() => {});
+    if (this.#options.hasApp) this.room.watch("pinned").subscribe(() => {});
   }
 
   /** Closes the application, and starts it again on the same storage. */
