@@ -231,7 +231,7 @@ fn parameters(method: &Method, path: &str) -> &'static [&'static str] {
         (&Method::GET, PROOFS) => &["from", "limit", "size", "life"],
         (&Method::GET, CONSISTENCY) => &["from", "to", "life"],
         (_, EXPORT) => &["life"],
-        (_, IMPORT) => &["replace"],
+        (_, IMPORT) => &["replace", "grants"],
         (_, SESSIONS) => &["id", "timeout_ms"],
         (&Method::POST, SESSION) => &["id", "timeout_ms", "else"],
         (_, SESSION) => &["id", "timeout_ms"],
