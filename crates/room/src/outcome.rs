@@ -337,6 +337,13 @@ pub enum Effect {
     },
     /// The entry gave the outbox notices about grants.
     Noticed,
+    /// An import finished. The room's items appeared without being appended.
+    Imported {
+        /// The room.
+        room: RoomName,
+        /// Its new life.
+        life: LifeId,
+    },
     /// The room ended.
     Deleted {
         /// The room.

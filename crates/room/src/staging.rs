@@ -190,6 +190,7 @@ impl<'r, R: Rows> Applier<'r, R> {
         // Nobody subscribes to this life yet, so the effect is not needed.
         room.age(run, TRIM_MAX, now)?;
         self.overlay.adopt(slot, room)?;
+        effects.push(Effect::Imported { room: import.room.clone(), life });
         Ok(Outcome::Staged { life })
     }
 

@@ -1,7 +1,7 @@
 //! Delivers one webhook's items from the shards that this node owns.
 //!
-//! Rooms enter the [`Backlog`] when items are appended, or when a scan finds them. A shard is scanned when this node becomes its
-//! owner, after its rooms did not fit into the backlog, and periodically, because an import appends nothing.
+//! Rooms enter the [`Backlog`] when they are appended to or imported, or when a scan finds them. A shard is scanned when this node becomes its
+//! owner, after its rooms did not fit into the backlog, and periodically.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::panic::resume_unwind;

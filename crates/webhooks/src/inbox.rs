@@ -15,7 +15,7 @@ use crate::webhook::Webhook;
 pub(crate) struct Notice {
     pub(crate) shard: ShardId,
     pub(crate) room: RoomName,
-    /// The offsets that were just appended. `None`: a scan found the room.
+    /// The offsets that were just appended. `None`: the room was imported, or a scan found it.
     pub(crate) appended: Option<Range<Offset>>,
 }
 
@@ -55,14 +55,18 @@ impl Inbox {
         }
         let was_empty = notices.rooms.is_empty();
         for effect in effects {
-            let Effect::Appended { room, life, items } = effect else { continue };
-            let Some((first, last)) = items.first().zip(items.last()) else { continue };
-            let end = last.offset.next();
-            if let Some(Notice { appended: Some(appended), .. }) = notices.rooms.get_mut(life) {
-                appended.end = end;
+            let (room, life, appended) = match effect {
+                Effect::Appended { room, life, items } => {
+                    let Some((first, last)) = items.first().zip(items.last()) else { continue };
+                    (room, life, Some(first.offset..last.offset.next()))
+                }
+                Effect::Imported { room, life } => (room, life, None),
+                _ => continue,
+            };
+            if let Some(Notice { appended: Some(earlier), .. }) = notices.rooms.get_mut(life) {
+                earlier.end = appended.map_or(earlier.end, |appended| appended.end);
             } else if webhook.matches(room) {
                 if notices.rooms.len() < self.rooms_max {
-                    let appended = Some(first.offset..end);
                     notices.rooms.insert(*life, Notice { shard, room: room.clone(), appended });
                 } else {
                     notices.overflowed.insert(shard);

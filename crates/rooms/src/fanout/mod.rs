@@ -270,7 +270,10 @@ impl Observer for Hub {
                     }
                 }
                 // Readers notice when they read. Feeds go by the item of a redaction, which other nodes get too.
-                Effect::Trimmed { .. } | Effect::Redacted { .. } | Effect::Noticed => {}
+                Effect::Trimmed { .. }
+                | Effect::Redacted { .. }
+                | Effect::Imported { .. }
+                | Effect::Noticed => {}
             }
         }
         for (feed, items) in runs.values().flatten() {

@@ -81,6 +81,7 @@ pub(crate) fn effect(effect: &Effect) -> String {
         Effect::AccessChanged { .. }
         | Effect::RetentionChanged { .. }
         | Effect::Redacted { .. }
+        | Effect::Imported { .. }
         | Effect::Noticed => format!("  {effect:?}\n"),
     }
 }
