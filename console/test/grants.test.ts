@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 
 import { url } from "../../clients/typescript/test/support/nodes.js";
 import { isOnDisk, picture } from "./chromium.js";
-import { chooseFromMenu, open, say } from "./pages.js";
+import { chooseFromMenu, open, say, shown } from "./pages.js";
 
 async function act(page: Page, text: string, action: "Edit" | "Delete"): Promise<void> {
   const row = page.locator(".message", { hasText: text });
@@ -57,4 +57,16 @@ test("a granted room: add a user, edit, delete, and remove the user", async () =
   expect(await bob.getByText("Outbox empty").count()).toBe(0);
   await expect.poll(() => isOnDisk(bob, "Friday")).toBe(false);
   await picture(bob, "grants-5-removed");
+});
+
+test("a deleted room returns only when a user creates it", async () => {
+  const ann = await open(`${url(1)}/?user=ann#/rooms/doomed`);
+  await say(ann, "Before");
+  await expect.poll(() => shown(ann)).toEqual(["1 Before"]);
+  await fetch(`${url(1)}/v1/rooms/doomed?route=proxy`, { method: "DELETE" });
+  await ann.getByText("This room was deleted.").waitFor();
+  await picture(ann, "grants-6-deleted");
+  await ann.getByRole("button", { name: "Create it with grants" }).click();
+  await say(ann, "After");
+  await expect.poll(() => shown(ann)).toEqual(["1 After"]);
 });

@@ -53,6 +53,8 @@ describe("a deleted room", () => {
       if (server.current && command === "join" && room === "a") throw new Refusal("forbidden", "no grant allows this");
     };
     const { client, room } = await page();
+    // The room, the notices, and the room once more.
+    expect(server.commands.filter((command) => command === "join")).toHaveLength(3);
     client.disconnect();
     server.replace(undefined);
     client.connect();

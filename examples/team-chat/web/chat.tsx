@@ -113,7 +113,7 @@ export function Chat({ room, kind, title, users, onBack, onLeft }: ChatProps) {
       <footer>
         {restored && restored !== dismissed && restored.lost.length > 0 && (
           <p className="restored" role="alert">
-            This conversation was restored from a backup. Messages written after that backup were lost.
+            This conversation was restored from a backup. Some recent messages were lost.
             <button type="button" onClick={() => setDismissed(restored)}>
               Dismiss
             </button>

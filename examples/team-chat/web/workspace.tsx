@@ -156,9 +156,11 @@ function Closed({ room, onBack, children }: ClosedProps) {
           </button>
         </p>
       ))}
-      <button type="button" onClick={onBack}>
-        Go to #general
-      </button>
+      {room !== GENERAL && (
+        <button type="button" onClick={onBack}>
+          Go to #general
+        </button>
+      )}
     </main>
   );
 }

@@ -55,7 +55,8 @@ export class RoomCopy<T> {
     this.restored = undefined;
     this.meta = ENDED;
     this.save(access);
-    void this.host.cache.forget();
+    // The next join waits for this, or its rows would be deleted too.
+    this.#loading = this.host.cache.forget();
   }
 
   /** Moves to the life that continues this one, and drops the items that they do not share. */

@@ -162,11 +162,12 @@ export class Subscription<T> {
 
   /** The user has no grant: forgets the room. The outbox stays, and the server refuses its entries. */
   revoked(error: RoomkeeperError): void {
-    this.reset();
+    this.#end({ isRevoked: this.isUsed });
+    this.deletedLife = undefined;
     this.copy.end({ isOpen: false });
     this.subscriber.ended(error);
-    this.#setRevoked(this.isUsed);
     if (this.isUsed) this.#show("failed", error);
+    else this.#show("idle");
   }
 
   /** The user's grants have changed. */
@@ -300,9 +301,9 @@ export class Subscription<T> {
   }
 
   /** Also ignores what that join still delivers. */
-  #end(): void {
+  #end({ isRevoked } = { isRevoked: false }): void {
     this.#interrupt();
-    this.#setRevoked(false);
+    this.#setRevoked(isRevoked);
     this.isReceiving = false;
     this.owner = undefined;
   }

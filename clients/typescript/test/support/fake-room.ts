@@ -149,6 +149,7 @@ export class FakeRoom {
       const limits = { max_frame: 1_048_576, max_message: 65_536, max_batch: 1_000 };
       return { node: 1, user: session.user, features: this.features, heartbeat_ms: [3_500, 7_000], limits };
     }
+    if (command === "join" && fields.room?.endsWith(":grants")) return { owner: 1, life: "notices", first: 1, next: 1, from: 1 };
     if (fields.room !== undefined && fields.room !== "a") throw new Refusal("not_found");
     if (command !== "leave" && fields.room !== undefined) this.#find(command, fields.life);
     if (command === "life") return this.current!;
