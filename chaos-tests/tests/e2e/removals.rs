@@ -135,7 +135,10 @@ async fn older_backup_gets_the_erasures_of_a_restored_cluster_but_not_of_a_stran
     };
     erase_and_back_up(Cluster::start_restored(Setup::plain(1), &place, &ONE_NODE).await.unwrap(), "ann")
         .await;
-    erase_and_back_up(start(1, &scratch).await, "bob").await;
+    let stranger = start(1, &scratch).await;
+    run(&stranger, &["backup", "restore", &place, "--backup", oldest, "--room", "notes:a"]).await;
+    assert_app_is_told(&stranger, "notes:a").await;
+    erase_and_back_up(stranger, "bob").await;
 
     let settings = [("ROOMKEEPER_DISK_SCRUB_INTERVAL", "3s")];
     let cluster =

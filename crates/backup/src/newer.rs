@@ -19,6 +19,14 @@ pub(crate) struct LaterRemovals {
 }
 
 impl Repository {
+    /// The erasures after a backup that the place records.
+    ///
+    /// # Errors
+    /// The storage failed, or the chosen backup is damaged.
+    pub async fn later_erasures(&self, chosen: BackupId, manifest: &Manifest) -> Result<Vec<Erased>, Error> {
+        Ok(self.later_removals(chosen, manifest).await?.erasures)
+    }
+
     /// Reads the backups after `chosen` that are of the same cluster, or of one that restores connect with it.
     pub(crate) async fn later_removals(
         &self,
@@ -61,6 +69,13 @@ impl Repository {
                 if let Err(error) = merged.revocations.add(revocation.clone()) {
                     tracing::warn!(subject = %revocation.subject, %error, "a revocation of a newer backup is not applied");
                 }
+            }
+        }
+        // A backup reads meta after the shards, so it may record an erasure as finished that they lack.
+        for (user, record) in &stored.erasures {
+            let erased = Erased::decode(record).map_err(Error::restore)?;
+            if erased.finished.is_some() && erased.covers(manifest.time) {
+                erasures.entry(user.clone()).or_insert(erased);
             }
         }
         forget_oldest(&mut merged)?;

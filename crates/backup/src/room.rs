@@ -11,6 +11,7 @@ use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
 use parking_lot::Mutex;
 use roomkeeper_export::Writer;
+use roomkeeper_export::removals::{AsOf, Erased};
 use roomkeeper_room::{Rows, RowsError, Visitor, read};
 use roomkeeper_types::{RoomName, ShardCount, ShardId};
 use tokio::runtime::Handle;
@@ -25,7 +26,7 @@ const PAGE_BYTES: usize = 4 << 20;
 const READ_AHEAD_MAX: usize = 64;
 
 impl Repository {
-    /// The export of a room as a backup has it. `None`: the backup has no such room. For `has_lineage`, see [`Writer::open`].
+    /// The export of a room as a backup has it, with later `erasures` for the import to apply. `None`: the backup has no such room. For `has_lineage`, see [`Writer::open`].
     ///
     /// # Errors
     /// The storage failed, or what the room needs of the backup is damaged. The stream fails for the same reasons.
@@ -34,6 +35,7 @@ impl Repository {
         manifest: &Manifest,
         room: &RoomName,
         has_lineage: bool,
+        erasures: Vec<Erased>,
     ) -> Result<Option<BoxStream<'static, Result<Bytes, Error>>>, Error> {
         let shards = ShardCount::try_from(manifest.shards.len() as u32).map_err(Error::Input)?;
         let mut shard = self.shard(manifest, room.hash_shard(shards)).await?;
@@ -42,9 +44,10 @@ impl Repository {
             shard = self.shard(manifest, placed).await?;
         }
         let name = room.clone();
-        let Some(writer) = shard.read(move |rows| Writer::open(rows, &name, has_lineage)).await? else {
+        let Some(mut writer) = shard.read(move |rows| Writer::open(rows, &name, has_lineage)).await? else {
             return Ok(None);
         };
+        writer.set_as_of(AsOf { time: manifest.time, erasures });
         let pages = stream::try_unfold(writer, move |mut writer| {
             shard.read(move |rows| Ok(writer.page(rows, PAGE_BYTES)?.map(|page| (page, writer))))
         });

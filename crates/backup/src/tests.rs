@@ -349,12 +349,18 @@ async fn one_room_is_read_as_its_export_from_a_small_part_of_the_backup() {
     );
     let repository = open(&dir, Some(1));
     let Created { manifest, .. } = create(&repository, &fake).await.unwrap();
-    assert!(repository.export_room(&manifest, &"other".parse().unwrap(), true).await.unwrap().is_none());
+    assert!(
+        repository
+            .export_room(&manifest, &"other".parse().unwrap(), true, Vec::new())
+            .await
+            .unwrap()
+            .is_none()
+    );
 
     let mut writer = roomkeeper_export::Writer::open(&fake.rows, &room, true).unwrap().unwrap();
     let expected: Vec<_> = std::iter::from_fn(|| writer.page(&fake.rows, 1 << 20).unwrap()).collect();
     let export = async || {
-        let pages = repository.export_room(&manifest, &room, true).await?.unwrap();
+        let pages = repository.export_room(&manifest, &room, true, Vec::new()).await?.unwrap();
         pages.try_collect::<Vec<_>>().await.map(|pages| pages.concat())
     };
     let index = repository.index(&manifest.shards[0]).await.unwrap();

@@ -16,6 +16,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 
 use crate::attributes::{AttributeFields, actions, names};
+use crate::removals::AsOf;
 
 /// A new field or kind of line takes the next version, since readers refuse what they do not know.
 pub(crate) const VERSION: u64 = 2;
@@ -103,17 +104,19 @@ pub(crate) enum Line {
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct HeaderLine {
-    version: u64,
+    pub(crate) version: u64,
     pub(crate) room: String,
     created: Timestamp,
     #[serde(skip_serializing_if = "Option::is_none")]
     creator: Option<UserId>,
-    first: Offset,
+    pub(crate) first: Offset,
     pub(crate) next: Offset,
     #[serde(with = "Options")]
     options: RoomOptions,
     #[serde(skip_serializing_if = "Option::is_none")]
     app: Option<App>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) as_of: Option<AsOf>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     lineage: Vec<Ancestor>,
 }
@@ -177,7 +180,18 @@ impl HeaderLine {
     ) -> Self {
         let Header { created, creator, first, options, app } = header;
         let app = app.map(|(name, version)| App { name, version });
-        Self { version, room: room.to_string(), created, creator, first, next, options, app, lineage }
+        Self {
+            version,
+            room: room.to_string(),
+            as_of: None,
+            created,
+            creator,
+            first,
+            next,
+            options,
+            app,
+            lineage,
+        }
     }
 
     /// The lineage, which never reaches beyond the file's messages.

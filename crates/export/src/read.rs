@@ -9,6 +9,7 @@ use roomkeeper_types::{Ancestor, Offset, RoomName};
 use serde::Deserialize;
 
 use crate::lines::{Line, VERSION};
+use crate::removals::AsOf;
 
 /// Largest record: a publish has at most 4 MiB.
 const RECORD_MAX: usize = 4_400 << 10;
@@ -71,6 +72,7 @@ pub struct Reader {
     lines: Lines<Buffer>,
     line: usize,
     room: Option<RoomName>,
+    as_of: Option<AsOf>,
     /// The header's `first` and `next`.
     offsets: Option<(Offset, Offset)>,
     lineage: Vec<Ancestor>,
@@ -86,6 +88,7 @@ impl Default for Reader {
             lines,
             line: 0,
             room: None,
+            as_of: None,
             offsets: None,
             lineage: Vec::new(),
             records: 0,
@@ -121,6 +124,12 @@ impl Reader {
     #[must_use]
     pub fn lineage(&self) -> &[Ancestor] {
         &self.lineage
+    }
+
+    /// When the export was made, if its header says so.
+    #[must_use]
+    pub fn as_of(&self) -> Option<&AsOf> {
+        self.as_of.as_ref()
     }
 
     /// The next part. `None`: call [`Reader::feed`] first.
@@ -172,6 +181,7 @@ impl Reader {
         match (line, self.offsets) {
             (Line::Export(line), None) => {
                 self.lineage = line.lineage()?;
+                self.as_of.clone_from(&line.as_of);
                 self.room = line.room.parse().ok();
                 let (next, header) = (line.next, line.into_header());
                 self.offsets = Some((header.first, next));

@@ -3,9 +3,10 @@
 use bytes::Bytes;
 use roomkeeper_room::transfer::Records;
 use roomkeeper_room::{Rows, RowsError};
-use roomkeeper_types::RoomName;
+use roomkeeper_types::{Offset, RoomName};
 
 use crate::lines::{HeaderLine, Line};
+use crate::removals::AsOf;
 
 /// The export of one room, a page at a time. Every call must get the same view of the rows.
 pub struct Writer {
@@ -28,6 +29,19 @@ impl Writer {
         let lineage = if has_lineage { records.lineage(rows)? } else { Vec::new() };
         let header = HeaderLine::new(version, room, records.header(), records.next_offset(), lineage);
         Ok(Some(Self { header: Some(header), records: Some(records), count: 0 }))
+    }
+
+    /// Whether retention has trimmed all items, so that none shows when the export was made.
+    #[must_use]
+    pub fn is_emptied(&self) -> bool {
+        self.header.as_ref().is_some_and(|header| header.first > Offset::FIRST && header.first == header.next)
+    }
+
+    /// Dates the export, unless it has version 1. Call it before the first page.
+    pub fn set_as_of(&mut self, as_of: AsOf) {
+        if let Some(header) = self.header.as_mut().filter(|header| header.version > 1) {
+            header.as_of = Some(as_of);
+        }
     }
 
     /// The lines for about the next `max_bytes` of rows, which may be none. `None`: the export is complete.

@@ -63,7 +63,7 @@ impl<R: Rows> Applier<'_, R> {
         // A room that lacks some authors gets the item of every erasure. That must not displace its last messages.
         let lacks_authors =
             run.has_format_4 && room.row.first > Offset::FIRST && !room.has_all_authors(run)?;
-        if room.row.next > next && !lacks_authors {
+        if room.row.next > next && !(lacks_authors && room.keeps_too_much()) {
             effects.extend(room.retain(run, 2, stamp.time)?);
         }
         Ok(Outcome::Erased { messages })

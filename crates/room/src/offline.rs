@@ -37,7 +37,7 @@ impl<R: Rows> OfflineShard<'_, R> {
         }
     }
 
-    /// Gives a room's app a timer that is due at once, unless the room is deleted.
+    /// Gives a room's app a timer that fires before all others, unless the room is deleted.
     ///
     /// # Errors
     /// The rows cannot be read or written.
@@ -47,7 +47,7 @@ impl<R: Rows> OfflineShard<'_, R> {
         if let Some((room, run)) = slot.and_then(|slot| applier.overlay.open(slot))
             && let Some(app) = &mut room.row.app
         {
-            // No message has the offset 0, so later timers have other keys.
+            // No command writes a key with this time.
             let due =
                 |place| Due { time: self.now, life, what: DueKind::Tell(TellId { at: Offset(0), place }) };
             let mut place = 0;

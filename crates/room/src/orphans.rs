@@ -21,36 +21,35 @@ pub struct Page {
     pub next: Option<Vec<u8>>,
 }
 
-/// Searches about `max_bytes` of rows, beginning at the key `from`. A search begins at the empty key.
+/// The tables that may hold orphans.
+pub fn tables() -> impl Iterator<Item = Table> {
+    Table::ALL.into_iter().filter(|table| table.deletion() == Deletion::Search)
+}
+
+/// Searches about `max_bytes` of a table, beginning at the key `from`. A search begins at the empty key.
 ///
 /// # Errors
 /// The rows could not be read.
-pub fn page<R: Rows>(rows: &R, from: &[u8], max_bytes: usize) -> Result<Page, RowsError> {
+pub fn page<R: Rows>(rows: &R, table: Table, from: &[u8], max_bytes: usize) -> Result<Page, RowsError> {
     let mut page = Page::default();
     let mut budget = Budget::of(max_bytes);
-    for table in Table::ALL.into_iter().filter(|table| table.deletion() == Deletion::Search) {
-        let all = table.range();
-        if page.next.is_some() || from >= &all.end[..] {
-            continue;
+    let all = table.range();
+    let mut candidates = Vec::new();
+    scan_while(rows, (from.max(&all.start), &all.end), Order::Forward, |key, value| {
+        if page.orphans.len() + candidates.len() == ORPHANS_MAX || !budget.takes(key.len() + value.len()) {
+            page.next = Some(key.to_vec());
+            return Ok(false);
         }
-        let mut candidates = Vec::new();
-        scan_while(rows, (from.max(&all.start), &all.end), Order::Forward, |key, value| {
-            if page.orphans.len() + candidates.len() == ORPHANS_MAX || !budget.takes(key.len() + value.len())
-            {
-                page.next = Some(key.to_vec());
-                return Ok(false);
-            }
-            let due = keys::read_due_key(key)?;
-            // Events for other rooms outlive their sender.
-            let is_for_others = table == Table::Tell
-                && TellRow::decode(key, &Bytes::copy_from_slice(value))?.via() != Via::Timer;
-            candidates.extend((due.what.has_content() && !is_for_others).then_some(due));
-            Ok(true)
-        })?;
-        for due in candidates {
-            if rows.get(&keys::room(due.life))?.is_none() && rows.get(&keys::staging(due.life))?.is_none() {
-                page.orphans.push(due);
-            }
+        let due = keys::read_due_key(key)?;
+        // Events for other rooms outlive their sender.
+        let is_for_others =
+            table == Table::Tell && TellRow::decode(key, &Bytes::copy_from_slice(value))?.via() != Via::Timer;
+        candidates.extend((due.what.has_content() && !is_for_others).then_some(due));
+        Ok(true)
+    })?;
+    for due in candidates {
+        if rows.get(&keys::room(due.life))?.is_none() && rows.get(&keys::staging(due.life))?.is_none() {
+            page.orphans.push(due);
         }
     }
     Ok(page)

@@ -181,7 +181,7 @@ impl OpenRoom {
     }
 
     /// Whether there are more messages or bytes than the options allow. The newest message is never too much.
-    fn keeps_too_much(&self) -> bool {
+    pub(crate) fn keeps_too_much(&self) -> bool {
         let (row, options) = (&self.row, &self.row.options);
         let is_above = |kept: u64, limit: Option<u64>| limit.is_some_and(|limit| kept > limit);
         row.messages > 1

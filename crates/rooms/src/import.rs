@@ -100,7 +100,7 @@ impl Import {
             return Err(Error::new(ErrorCode::Internal, "the export has no header"));
         };
         let header = self.adapt(header).await?;
-        let removals = Removals::open(self, reader.room().unwrap_or(&self.room).clone(), &header).await?;
+        let removals = Removals::open(self, &reader, &header).await?;
         let life = self.step(Step::Begin { header, replace: self.replace }, &[]).await?;
         let imported = self.complete(life, removals, &mut reader, input).await;
         if imported.is_err()

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use roomkeeper_export::Reader;
 use roomkeeper_export::removals::{Answer, Erased, Filter, FilterError, Grant, PAGE_MAX, Query, Question};
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::GRANTS_MAX;
@@ -55,7 +56,8 @@ pub(crate) struct Removals<'a> {
 }
 
 impl<'a> Removals<'a> {
-    pub(crate) async fn open(import: &'a Import, exported: RoomName, header: &Header) -> Result<Self, Error> {
+    pub(crate) async fn open(import: &'a Import, reader: &Reader, header: &Header) -> Result<Self, Error> {
+        let exported = reader.room().unwrap_or(&import.room).clone();
         let takes_place = import.replace || import.room == exported;
         let wants_current = import.grants.map_or(takes_place, |grants| grants == GrantSource::Current);
         let copy = (import.replace && import.room != exported).then(|| import.room.clone());
@@ -64,7 +66,8 @@ impl<'a> Removals<'a> {
             exported: exported.clone(),
             created: header.created,
             originals: Vec::new(),
-            filter: Filter::new(&exported, header.clone(), erasures(import)?).map_err(refusal)?,
+            filter: Filter::new(&exported, header.clone(), reader.as_of(), erasures(import)?)
+                .map_err(refusal)?,
             keeps_grants: wants_current && header.options.access == Access::Granted,
             saved: BTreeMap::new(),
             is_complete: true,
@@ -109,6 +112,10 @@ impl<'a> Removals<'a> {
         self.filter.add_redactions(redacted).map_err(refusal)?;
         let mut left = Vec::new();
         for (line, record) in records {
+            // The app must forget an erased user before an overdue timer sends the user's data.
+            if matches!(record, Record::Timer { .. }) {
+                left.extend(self.filter.take_events().into_iter().map(|event| (line, event)));
+            }
             match self.filter.pass(record).map_err(refusal)? {
                 Some(Record::Grant { user, actions, since }) if self.keeps_grants && !actions.is_empty() => {
                     if self.saved.insert(user.clone(), (line, Grant { user, actions, since })).is_some() {
@@ -126,7 +133,7 @@ impl<'a> Removals<'a> {
     }
 
     /// The items and events that follow the export's records.
-    pub(crate) fn announcements(&self) -> Box<dyn Iterator<Item = Numbered> + Send + '_> {
+    pub(crate) fn announcements(&mut self) -> Box<dyn Iterator<Item = Numbered> + Send + '_> {
         let now = self.import.rooms.host.clock().now();
         Box::new(
             self.filter.announcements(&self.import.room, now, MessageId::generate).map(|record| (0, record)),

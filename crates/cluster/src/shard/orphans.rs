@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures::future::join_all;
 use roomkeeper_consensus::next_shared_tick;
-use roomkeeper_room::{Command, RowsError, orphans};
+use roomkeeper_room::{Command, RowsError, Table, orphans};
 use roomkeeper_types::ShardCount;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
@@ -18,7 +19,7 @@ use crate::shard::traffic::Traffic;
 /// Time between two checks for deletions.
 const POLL: Duration = Duration::from_secs(1);
 const PAGE_BYTES: usize = 256 << 10;
-/// A search pauses this many times as long as it reads, for each shard. So all searches together use a tenth of one core at most.
+/// A search pauses this many times as long as it reads, for each shard. So all searches of a table use a tenth of one core at most.
 const PAUSE_FACTOR: u32 = 10;
 /// One stalled read must not hold up a search for long.
 const PAUSE_MAX: Duration = Duration::from_secs(10);
@@ -31,15 +32,19 @@ enum Error {
     Shard(#[from] SubmitError),
 }
 
-/// Works until the ownership ends.
+/// Works until the ownership ends. Each table has its own search, so that millions of other dues do not hold up the timers.
 pub(crate) async fn run(ownership: Ownership, traffic: Arc<Traffic>, shards: ShardCount) {
+    join_all(orphans::tables().map(|table| watch(&ownership, &traffic, table, shards))).await;
+}
+
+async fn watch(ownership: &Ownership, traffic: &Traffic, table: Table, shards: ShardCount) {
     let mut handled = None;
-    while while_owned(&ownership, sleep_until(next_shared_tick(POLL))).await.is_ok() {
+    while while_owned(ownership, sleep_until(next_shared_tick(POLL))).await.is_ok() {
         let deletions = Some(traffic.deletions.load(Ordering::Acquire));
         if deletions == handled || !ownership.has_format_4() {
             continue;
         }
-        match search(&ownership, shards).await {
+        match search(ownership, table, shards).await {
             Ok(()) => handled = deletions,
             Err(_) if ownership.has_ended() => {}
             Err(error) => {
@@ -49,13 +54,14 @@ pub(crate) async fn run(ownership: Ownership, traffic: Arc<Traffic>, shards: Sha
     }
 }
 
-async fn search(ownership: &Ownership, shards: ShardCount) -> Result<(), Error> {
+async fn search(ownership: &Ownership, table: Table, shards: ShardCount) -> Result<(), Error> {
     let mut next = Some(Vec::new());
     while let Some(from) = next {
         let store = ownership.store().clone();
         let read = tokio::task::spawn_blocking(move || {
             let began = Instant::now();
-            orphans::page(&store.view().uncached(), &from, PAGE_BYTES).map(|page| (page, began.elapsed()))
+            orphans::page(&store.view().uncached(), table, &from, PAGE_BYTES)
+                .map(|page| (page, began.elapsed()))
         });
         // Awaited in any case: a read that outlives its task would keep the store open.
         let (page, took) = read.await.map_err(|stopped| RowsError::Io(stopped.into()))??;

@@ -4,13 +4,13 @@ use std::collections::{BTreeSet, HashMap};
 
 use bytes::Bytes;
 use roomkeeper_types::{MessageId, Timestamp, UserId};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 /// The row that every session has, and no table of an app. Same key in crates/apps/src/executor/placement.rs.
 pub const SESSION_ROW: &[u8] = b"\0session";
 
 /// A user's latest erasure: the part of its record in meta that a restore needs.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Erased {
     /// The user.
     pub user: UserId,
@@ -38,6 +38,17 @@ impl Erased {
     pub fn covers(&self, stored: Timestamp) -> bool {
         self.finished.is_none_or(|finished| stored <= finished)
     }
+}
+
+/// Places an export among erasures. Without it, the export counts as made with its newest item.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct AsOf {
+    /// The export has everything that was acked before this time.
+    pub time: Timestamp,
+    /// Later erasures, which the importing cluster may not know.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub erasures: Vec<Erased>,
 }
 
 /// The event that tells an app of an erasure.

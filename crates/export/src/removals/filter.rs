@@ -10,7 +10,7 @@ use roomkeeper_types::{
     Actions, Attributes, Epoch, ItemKind, MessageId, Offset, RoomName, Timestamp, UserId, Via,
 };
 
-use super::{Erased, NameFinder, Probe, SESSION_ROW, erased_event};
+use super::{AsOf, Erased, NameFinder, Probe, SESSION_ROW, erased_event};
 
 /// Most ids in a filter's memory, at about 60 bytes each.
 const IDS_MAX: usize = 4_000_000;
@@ -57,6 +57,8 @@ pub struct Filter {
     unannounced: BTreeSet<MessageId>,
     /// The export was made at this time or later.
     newest: Timestamp,
+    /// Whether the export is dated, and any user who was erased since may have written its trimmed messages.
+    lacks_authors: bool,
     next: Offset,
 }
 
@@ -65,14 +67,28 @@ impl Filter {
     ///
     /// # Errors
     /// [`FilterError::Erased`].
-    pub fn new(original: &RoomName, header: Header, mut erasures: Vec<Erased>) -> Result<Self, FilterError> {
+    pub fn new(
+        original: &RoomName,
+        header: Header,
+        as_of: Option<&AsOf>,
+        mut erasures: Vec<Erased>,
+    ) -> Result<Self, FilterError> {
+        erasures.extend(as_of.iter().flat_map(|as_of| &as_of.erasures).cloned());
+        erasures.sort_by(|a, b| a.user.cmp(&b.user));
+        // The cluster's record comes first, and keeps its id.
+        erasures.dedup_by(|other, kept| {
+            let is_same = other.user == kept.user;
+            if is_same {
+                kept.finished = kept.finished.zip(other.finished).map(|(a, b)| a.max(b));
+            }
+            is_same
+        });
         // Nodes write the audit log, under names that a user could have too.
         erasures.retain(|_| !original.is_audit());
         let owns = |erased: &&Erased| original.user().is_some() && original.belongs_to(&erased.user);
         if let Some(erased) = erasures.iter().find(owns).filter(|erased| erased.covers(header.created)) {
             return Err(FilterError::Erased(erased.user.clone()));
         }
-        erasures.sort_by(|a, b| a.user.cmp(&b.user));
         Ok(Self {
             names: NameFinder::new(erasures.iter().map(|erased| &erased.user)),
             traces: BTreeMap::new(),
@@ -82,7 +98,8 @@ impl Filter {
             redactions: HashSet::new(),
             emptied: HashMap::new(),
             unannounced: BTreeSet::new(),
-            newest: header.created,
+            newest: as_of.map_or(header.created, |as_of| as_of.time),
+            lacks_authors: as_of.is_some() && header.first > Offset::FIRST && original.user().is_none(),
             next: header.first,
             erasures,
             header,
@@ -128,9 +145,9 @@ impl Filter {
             Record::Cursor { user: Some(user), .. } => is_erased = self.meet(user, self.newest).is_some(),
             Record::Grant { user, .. } => is_erased = self.meet_author(user),
             Record::Author(Some(user)) => drop(self.meet_author(user)),
+            Record::Author(None) => self.lacks_authors = false,
             Record::Leaf(_)
             | Record::Cursor { user: None, .. }
-            | Record::Author(None)
             | Record::Sender(..)
             | Record::Lineage(_)
             | Record::Timer { .. } => {}
@@ -154,25 +171,48 @@ impl Filter {
         !is_applied && !original.is_audit() && (may_know_anybody || self.users.contains(&erased.user))
     }
 
+    /// The timers that tell the room's app of the erased users found so far. Each is returned once.
+    pub fn take_events(&mut self) -> Vec<Record> {
+        // An event would also remove the rows of a new user of the name.
+        let found =
+            self.traces.keys().filter(|index| self.header.app.is_some() && !self.reused.contains(index));
+        let untold =
+            found.map(|index| &self.erasures[*index]).filter(|erased| self.untold.remove(&erased.id));
+        untold
+            .map(|erased| Record::Timer {
+                id: erasure_timer_id(erased.id),
+                at: Timestamp(0),
+                event: erased_event(&erased.user),
+            })
+            .collect()
+    }
+
     /// The records that follow the export's: items for the readers of `room`, and events for its app.
     pub fn announcements(
-        &self,
+        &mut self,
         room: &RoomName,
         now: Timestamp,
         new_id: fn() -> MessageId,
     ) -> impl Iterator<Item = Record> + Send {
-        let mut erasures = Vec::new();
-        let mut events = Vec::new();
-        // An item or an event would also remove what a new user of the name has written.
-        for (index, traces) in self.traces.iter().filter(|(index, _)| !self.reused.contains(index)) {
-            let Erased { user, id, .. } = &self.erasures[*index];
-            if traces.has_content && !traces.has_item {
-                erasures.push(Attributes::of_user(ItemKind::Erasure, user.clone(), Actions::NONE));
-            }
-            if self.header.app.is_some() && self.untold.contains(id) {
-                events.push(Record::Timer { id: erasure_timer_id(*id), at: now, event: erased_event(user) });
-            }
+        let events = self.take_events();
+        let later: Vec<_> =
+            (0..self.erasures.len()).filter(|index| self.erasures[*index].covers(self.newest)).collect();
+        // Items for users who may never have been here must not displace all messages.
+        if self.lacks_authors
+            && self.header.options.retain_messages.is_none_or(|kept| kept > later.len() as u64)
+        {
+            later.into_iter().for_each(|index| self.traces.entry(index).or_default().has_content = true);
         }
+        // An item would also remove what a new user of the name has written.
+        let authors = self
+            .traces
+            .iter()
+            .filter(|(index, it)| it.has_content && !it.has_item && !self.reused.contains(index));
+        let erasures: Vec<_> = authors
+            .map(|(index, _)| {
+                Attributes::of_user(ItemKind::Erasure, self.erasures[*index].user.clone(), Actions::NONE)
+            })
+            .collect();
         let redactions = self.unannounced.iter().map(|id| Attributes::of_target(ItemKind::Redaction, *id));
         let items = redactions.chain(erasures).zip(self.next.get()..).map(move |(attributes, offset)| Item {
             offset: Offset(offset),

@@ -1,7 +1,7 @@
 //! What the filter of an import removes, and what it leaves.
 
 use roomkeeper_export::Part;
-use roomkeeper_export::removals::{Erased, Filter, FilterError, SESSION_ROW};
+use roomkeeper_export::removals::{AsOf, Erased, Filter, FilterError, SESSION_ROW};
 use roomkeeper_room::hash::Digest;
 use roomkeeper_room::message_log::{IdState, KnownId};
 use roomkeeper_room::transfer::{Header, Record};
@@ -25,7 +25,7 @@ fn filter(has_app: bool) -> Filter {
         app: header.app.filter(|_| has_app),
         ..header
     };
-    Filter::new(&ROOM.parse().unwrap(), header, vec![erased("ann")]).unwrap()
+    Filter::new(&ROOM.parse().unwrap(), header, None, vec![erased("ann")]).unwrap()
 }
 
 /// Passes an item whose id, offset and time are `number`. Returns whether it keeps its content.
@@ -79,4 +79,17 @@ fn late_erasure_matters_only_if_the_room_knows_its_user() {
     keeps(&mut filter, "bob", 2, &Attributes::default());
     let has_missed = |user| filter.has_missed(&ROOM.parse().unwrap(), &erased(user));
     assert_eq!(["ann", "bob", "kim"].map(has_missed), [false, true, false]);
+}
+
+#[test]
+fn dated_export_without_authors_announces_only_later_erasures() {
+    let (_, Part::Header(header)) = parse(VERSION_1).unwrap().remove(0) else { panic!("no header") };
+    let header = Header { first: Offset(5), options: Default::default(), ..header };
+    let room = ROOM.parse().unwrap();
+    let count = |time| {
+        let as_of = AsOf { time: Timestamp(time), erasures: vec![erased("ann"), erased("bob")] };
+        let mut filter = Filter::new(&room, header.clone(), Some(&as_of), vec![erased("ann")]).unwrap();
+        filter.announcements(&room, Timestamp(20), || MessageId([0; 16])).count()
+    };
+    assert_eq!([9, 11].map(count), [2, 0]);
 }

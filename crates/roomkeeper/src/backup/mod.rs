@@ -158,12 +158,12 @@ async fn restore(
     // Only for a copy does the nodes' default differ.
     let grants = grants.or(name.as_ref().map(|_| Grants::Current));
     let name = name.as_ref().unwrap_or(&room);
-    let is_overtaken = |error: &anyhow::Error| matches!(error.downcast_ref(), Some(roomkeeper_client::Error::Server(it)) if it.code == ErrorCode::Conflict);
+    let erasures = repository.later_erasures(id, &manifest).await?;
     let has_lineage =
         client.room(name.clone()).connect().await?.features.iter().any(|feature| feature == "lineage");
     let mut attempt = 1;
     let imported = loop {
-        let export = repository.export_room(&manifest, &room, has_lineage).await?;
+        let export = repository.export_room(&manifest, &room, has_lineage, erasures.clone()).await?;
         let export = export.with_context(|| {
             format!("backup {id} has no room {room}: choose another one with --backup ID")
         })?;
@@ -174,6 +174,11 @@ async fn restore(
     };
     println!("Restored {name} from backup {id}, with {}.", print::count(imported.messages, "message"));
     Ok(FINE)
+}
+
+fn is_overtaken(error: &anyhow::Error) -> bool {
+    let Some(roomkeeper_client::Error::Server(refusal)) = error.downcast_ref() else { return false };
+    refusal.code == ErrorCode::Conflict
 }
 
 /// The first SIGINT or SIGTERM lets the command release its lock. The second one ends the process.

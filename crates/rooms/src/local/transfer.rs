@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use futures::{Stream, TryStreamExt, future, stream};
 use roomkeeper_export::Writer;
-use roomkeeper_export::removals::{Answer, Query};
+use roomkeeper_export::removals::{Answer, AsOf, Query};
 use roomkeeper_protocol::Error;
 use roomkeeper_room::{Command, Import, Outcome};
 use roomkeeper_types::LifeId;
@@ -40,11 +40,16 @@ impl LocalRoom {
         &self,
         life: Option<LifeId>,
     ) -> Result<impl Stream<Item = Result<Bytes, Error>> + Send + use<>, Error> {
+        let time = self.rooms.host.clock().now();
         let (view, name) = (self.current_view().await?, self.name.clone());
         self.find_in(&view, life).await?;
         let has_lineage = self.rooms.host.has_format_4();
         let writer = self.read(&view, move |view| Writer::open(view, &name, has_lineage)).await?;
-        let writer = writer.ok_or_else(|| errors::not_found(&self.name))?;
+        let mut writer = writer.ok_or_else(|| errors::not_found(&self.name))?;
+        // Only then, so that other rooms give the same export until they change.
+        if writer.is_emptied() {
+            writer.set_as_of(AsOf { time, erasures: Vec::new() });
+        }
         let room = self.clone();
         let pages = stream::try_unfold(writer, move |mut writer| {
             let (room, view) = (room.clone(), view.clone());

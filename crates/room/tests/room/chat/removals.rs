@@ -112,7 +112,7 @@ fn dues_are_swept_early_only_after_their_room_and_from_format_4_on() {
     shard.ok(say("ann", 1, "hi"));
     shard.ok(Command::Commit(Commit { room: room(), life: None, cursor, offset: Offset(1), reset: false }));
     let dues = read::due(&shard.rows, EVER, 9).unwrap();
-    let found = |shard: &Shard| orphans::page(&shard.rows, &[], usize::MAX).unwrap().orphans;
+    let found = |shard: &Shard| orphans::page(&shard.rows, Table::Due, &[], usize::MAX).unwrap().orphans;
     assert_eq!(found(&shard), []);
     shard.run(&[Command::Sweep(dues.clone()), delete()]);
     for has_format_4 in [false, true] {
