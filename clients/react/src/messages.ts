@@ -20,7 +20,7 @@ export interface Messages<T> extends RoomSnapshot<T> {
   readonly loadOlder: Room<T>["loadOlder"];
   /** Marks everything in the list as read, for all devices of this user. */
   readonly markRead: Room<T>["markRead"];
-  /** Joins again after `deleted` or `failed`. It never brings back a deleted room. */
+  /** Joins again after `deleted` or `failed`. It creates a deleted room again only if that was open. */
   readonly rejoin: Room<T>["rejoin"];
 }
 

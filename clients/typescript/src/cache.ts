@@ -149,8 +149,8 @@ export class RoomCache {
   }
 
   /** Deletes everything, except for the fact that the room has existed. */
-  async end(): Promise<void> {
-    await Promise.all([this.vault.write([[this.metaKey, { ...ENDED, user: this.account.writer }]]), this.forget()]);
+  async end(isOpen = false): Promise<void> {
+    await Promise.all([this.vault.write([[this.metaKey, { ...ENDED, isOpen, user: this.account.writer }]]), this.forget()]);
   }
 
   get #prefix(): string {

@@ -1,5 +1,5 @@
 import { Account } from "./account.js";
-import { RoomCache } from "./cache.js";
+import { ENDED, RoomCache } from "./cache.js";
 import { ClosedRooms } from "./closed.js";
 import { Connection } from "./connection.js";
 import { Delivery } from "./delivery.js";
@@ -67,7 +67,7 @@ class ClientState {
     });
     this.#account = new Account(options, this.#vault, () => this.#userChanged());
     this.#known = new KnownRooms(this.#account, this.#vault);
-    this.#expiry = new Expiry(!options.keepExpired, this.#vault, () => this.#connection.now());
+    this.#expiry = new Expiry(!options.keepExpired, this.#vault);
     this.#shownFor = this.#account.user;
     this.#loadedFor = this.#account.id;
     this.#tabs = new Tabs(storage.sharedAs, {
@@ -163,9 +163,7 @@ class ClientState {
       createRoom: async (name, { access = "token" } = {}) => {
         if (access !== "token") this.#connection.require("grants");
         const { life } = await this.#connection.request("create", { room: name, options: access === "token" ? {} : { access } });
-        if (this.#rooms.has(name)) await this.#rooms.get(name)!.created(life);
-        else if (this.#known.has(name)) await this.#cache(name).end();
-        if (access !== "token") await this.#known.addPrivate([name]);
+        await this.#created(name, life, access === "token");
       },
       deleteRoom: async (name) => {
         await this.#connection.request("delete", { room: name });
@@ -230,6 +228,17 @@ class ClientState {
     this.#granted.remove(name);
   }
 
+  /** This client has created a room. What the device knows of that name belongs to a deleted one. */
+  async #created(name: string, life: string, isOpen: boolean): Promise<void> {
+    const room = this.#rooms.get(name);
+    if (room) await room.created(life, isOpen);
+    else if (this.#known.has(name)) {
+      this.#known.set(name, { ...ENDED, isOpen });
+      await this.#cache(name).end(isOpen);
+    }
+    if (!isOpen) await this.#known.addPrivate([name]);
+  }
+
   /** Deletes the messages of a closed room. Its life stays, so that opening it reports a deletion or a restore. */
   #forget(name: string): void {
     void this.#cache(name).forget();
@@ -284,7 +293,7 @@ class ClientState {
     this.#notices.follow();
     this.#notices.check();
     this.#closed.online();
-    this.#expiry.check();
+    this.#expiry.setClock(Date.now() - this.#connection.now());
     void this.#granted.refresh();
   }
 

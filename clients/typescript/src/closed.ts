@@ -13,7 +13,9 @@ import { isGone, isNoGrant, type Life, ServerError } from "./wire.js";
 const FIRST_ROUND_MS = 2_000;
 const ROUND_MS = 300_000;
 /** Pause between two rooms. */
-const ROOM_MS = 200;
+const ROOM_MS = 500;
+/** Pause after a lost connection or a busy server. */
+const TROUBLE_MS = 30_000;
 
 export interface ClosedRoomsHost {
   cache: (name: string) => RoomCache;
@@ -33,6 +35,10 @@ export interface ClosedRoomsHost {
 
 export class ClosedRooms {
   #timer: ReturnType<typeof setTimeout> | undefined;
+  /** The rooms that this round has not updated yet. */
+  #remaining: string[] = [];
+  /** The earliest time of the next update. It outlasts the connection, so that a failover starts no rounds. */
+  #due = 0;
 
   constructor(
     private readonly account: Account,
@@ -43,23 +49,24 @@ export class ClosedRooms {
   ) {}
 
   online(): void {
-    this.#schedule(FIRST_ROUND_MS);
+    this.#schedule(Math.min(Math.max(this.#due - Date.now(), FIRST_ROUND_MS), ROUND_MS));
   }
 
   offline(): void {
     clearTimeout(this.#timer);
     this.#timer = undefined;
+    if (this.#due > 0) this.#due = Math.max(this.#due, Date.now() + TROUBLE_MS);
   }
 
-  /** Updates one of the `remaining` rooms after a pause. Without them, it starts a round. */
-  #schedule(ms: number, remaining?: string[]): void {
+  /** Updates the next room after a pause. */
+  #schedule(ms: number): void {
     const timer = background(async () => {
-      const names = remaining ?? (await this.#list());
-      const name = names.pop();
+      if (this.#remaining.length === 0) this.#remaining = await this.#list();
+      const name = this.#remaining.pop();
       if (name !== undefined) await this.#update(name, () => timer !== this.#timer || this.host.isOpen(name));
       if (timer !== this.#timer) return;
-      if (names.length > 0) this.#schedule(ROOM_MS, names);
-      else this.#schedule(ROUND_MS);
+      this.#due = Math.max(this.#due, Date.now() + (this.#remaining.length > 0 ? ROOM_MS : ROUND_MS));
+      this.#schedule(Math.min(this.#due - Date.now(), ROUND_MS));
     }, atLeast(ms));
     this.#timer = timer;
   }
@@ -88,6 +95,7 @@ export class ClosedRooms {
     } catch (error) {
       if (!(error instanceof RoomkeeperError)) throw error;
       if (isOver()) return;
+      if (error.retry) this.#due = Date.now() + TROUBLE_MS;
       if (isNoGrant(error)) this.host.noGrant(room);
       const continuation = continuationOf(meta.current ?? { life: meta.life }, currentOf(error));
       // Only the server knows whether a lost redaction still applies.

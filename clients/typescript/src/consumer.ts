@@ -128,7 +128,7 @@ export class RoomConsumer<T> implements Subscriber {
         // Taken at once: items may arrive before a promise goes on.
         const ask = async (life = fields.life) =>
           isOver() || socket.request("join", { ...fields, life }, (ok) => isOver() || this.#joined(ok));
-        await retry.track(!this.#life && this.known.has(this.room) ? this.known.ifExists(socket, this.room, ask) : ask());
+        await retry.track(!this.#life && this.known.has(this.room) ? this.known.ifExists(this.room, ask) : ask());
         return;
       } catch (error) {
         if (isOver() || !(error instanceof RoomkeeperError) || this.#continues(error)) return;

@@ -80,7 +80,7 @@ export class Delivery {
   send(room: string, draft: Draft): readonly string[] {
     if (this.connection.isClosed) throw closed();
     const needsRoom = draft.needsRoom || this.rooms.mayBePrivate(room) || (this.reached.has(room) && !this.connection.isOnline);
-    const group = this.queue.add(room, { ...draft, needsRoom });
+    const group = this.queue.add(room, { ...draft, needsRoom, privateLife: this.rooms.privateLife(room) });
     if (this.#unsaved.push(group) === 1) this.saved = this.#flush();
     return group.messages.map((message) => message.id);
   }
@@ -119,8 +119,8 @@ export class Delivery {
       try {
         // No room expects offset 2^53 - 1, so a new room of that name does not store it.
         const fields = { room, messages: [...messages], expect: Number.MAX_SAFE_INTEGER };
-        const publish = (life: string) => this.connection.request("publish", { ...fields, life });
-        const { answers } = await retry.track(this.rooms.ifExists(this.connection, room, publish));
+        const publish = (life?: string) => this.connection.request("publish", { ...fields, life });
+        const { answers } = await retry.track(this.rooms.ifExists(room, publish));
         return answers?.[0] ?? null;
       } catch (error) {
         if (!isUnknown(error) && (error as RoomkeeperError).code !== "rate_limited") throw error;
@@ -190,7 +190,7 @@ export class Delivery {
   #retry(id: string): void {
     const groups = this.queue.together(id);
     if (!groups[0]?.ended) return;
-    const { ended, tried, life: former, together, ...first } = groups[0];
+    const { ended, tried, life: former, privateLife, together, ...first } = groups[0];
     const { room, action } = first;
     const messages = groups.flatMap((group) => group.messages);
     // What was written for a private room reaches its successor only after `rejoin`.
@@ -306,10 +306,11 @@ export class Delivery {
       if (user !== this.connection.state.getSnapshot().user) return this.#end(groups, "refused", otherUser());
       try {
         const sent = action === "redact" ? messages.map(({ data, ...message }) => message) : messages;
-        const needsRoom = this.rooms.mayBePrivate(room) || groups.some(({ id }) => this.queue.get(id)?.needsRoom);
+        const privateLife = known("privateLife", groups) ?? this.rooms.privateLife(room);
+        const needsRoom = privateLife !== undefined || groups.some(({ id }) => this.queue.get(id)?.needsRoom);
         const request = (life: string | undefined) =>
           this.connection.request(action, { room, messages: sent, life }, ({ answers = [] }) => this.#answered(groups, answers));
-        const reply = life === undefined && needsRoom ? this.rooms.ifExists(this.connection, room, request) : request(life);
+        const reply = life === undefined && needsRoom ? this.rooms.ifExists(room, request, privateLife) : request(life);
         const { offsets } = (await Promise.race([retry.track(reply), delivered])) ?? {};
         if (!offsets) return void reply.catch(() => this.#answered(groups));
         let at = 0;
@@ -431,7 +432,7 @@ function otherUser(): RoomkeeperError {
 }
 
 /** The user who wrote these groups, or the life of their room. One that was written offline may not know it. */
-function known(what: "life" | "user", groups: readonly Group[]): string | undefined {
+function known(what: "life" | "privateLife" | "user", groups: readonly Group[]): string | undefined {
   return groups.find((group) => group[what] !== undefined)?.[what];
 }
 

@@ -5,6 +5,8 @@ import { background } from "./time.js";
 import type { Entry } from "./types.js";
 import type { Vault } from "./vault.js";
 
+/** Key of how far this device's clock is ahead of the server's. */
+const CLOCK = "clock";
 /** Timers stop while a device sleeps, so the clock is read at least this often. */
 const CHECK_MS = 60_000;
 /** A room is swept at most once per hundredth of its retention, within these bounds: a sweep reads all of its rows. */
@@ -16,22 +18,36 @@ export class Expiry {
   readonly #tasks = new Map<unknown, { readonly due: number; readonly run: () => void }>();
   #timer: ReturnType<typeof setTimeout> | undefined;
   #timerDue = Number.POSITIVE_INFINITY;
+  #aheadMs: number | undefined;
+  #loading: Promise<void> | undefined;
 
-  /** @param now the server's time */
   constructor(
     private isEnabled: boolean,
     private readonly vault: Vault,
-    private readonly now: () => number,
   ) {}
 
+  /** Reads the clock's last known error, which applies until the client connects. */
+  loaded(): Promise<void> {
+    this.#loading ??= this.vault.list(CLOCK).then((entries) => {
+      this.#aheadMs ??= Number(entries?.[0]?.[1]) || 0;
+    });
+    return this.#loading;
+  }
+
+  setClock(aheadMs: number): void {
+    if (aheadMs !== this.#aheadMs) void this.vault.write([[CLOCK, aheadMs]]);
+    this.#aheadMs = aheadMs;
+    this.check();
+  }
+
   hasExpired(time: number, retainMs: number | undefined): boolean {
-    return this.isEnabled && retainMs !== undefined && time + retainMs <= this.now();
+    return this.isEnabled && retainMs !== undefined && time + retainMs <= this.#now();
   }
 
   /** Calls `run` when a message of this time has expired. Only the earliest task of each `key` runs. */
   schedule(key: unknown, time: number, retainMs: number | undefined, run: () => void): void {
     if (!this.isEnabled || retainMs === undefined || !Number.isFinite(time)) return;
-    const due = Math.max(time + retainMs, this.now() + Math.min(Math.max(retainMs / 100, SWEEP_MS_MIN), SWEEP_MS_MAX));
+    const due = Math.max(time + retainMs, this.#now() + Math.min(Math.max(retainMs / 100, SWEEP_MS_MIN), SWEEP_MS_MAX));
     if (due < (this.#tasks.get(key)?.due ?? Number.POSITIVE_INFINITY)) this.#tasks.set(key, { due, run });
     this.#wakeAt(due);
   }
@@ -41,7 +57,7 @@ export class Expiry {
     clearTimeout(this.#timer);
     this.#timerDue = Number.POSITIVE_INFINITY;
     for (const [key, { due, run }] of [...this.#tasks]) {
-      if (due > this.now()) this.#wakeAt(due);
+      if (due > this.#now()) this.#wakeAt(due);
       else {
         this.#tasks.delete(key);
         run();
@@ -52,6 +68,7 @@ export class Expiry {
   /** Deletes expired rows from the device: in the room with this meta, or in all rooms. */
   async sweep(metaKey?: string): Promise<void> {
     if (!this.isEnabled) return;
+    await this.loaded();
     const metas = await (metaKey === undefined ? this.vault.list(METAS) : this.vault.list(metaKey, `${metaKey}\0`));
     for (const [key, meta] of metas ?? []) {
       const retainMs = (meta as Meta | null)?.retainMs;
@@ -76,11 +93,16 @@ export class Expiry {
     clearTimeout(this.#timer);
   }
 
+  /** The server's time. */
+  #now(): number {
+    return Date.now() - (this.#aheadMs ?? 0);
+  }
+
   #wakeAt(due: number): void {
     if (due >= this.#timerDue) return;
     this.#timerDue = due;
     clearTimeout(this.#timer);
-    this.#timer = background(() => this.check(), Math.min(due - this.now(), CHECK_MS));
+    this.#timer = background(() => this.check(), Math.min(due - this.#now(), CHECK_MS));
   }
 }
 

@@ -27,6 +27,8 @@ export interface Group {
   readonly created?: number | undefined;
   /** Set if it must not create the room, although it names no life. */
   readonly needsRoom?: true;
+  /** Set if it was written for a room that may be private. Without `life`, it must not reach an open successor of this life. */
+  readonly privateLife?: string | undefined;
   /** Time of writing, by this device's clock. */
   readonly written: number;
   /**

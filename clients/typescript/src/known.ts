@@ -1,9 +1,8 @@
 /** The rooms that have existed, as far as this device knows. If one of them is missing, the client does not create it. */
 import type { Account } from "./account.js";
 import { METAS, type Meta } from "./cache.js";
-import type { Connection } from "./connection.js";
 import { RoomkeeperError } from "./errors.js";
-import { currentOf } from "./lineage.js";
+import { continuationOf, currentOf } from "./lineage.js";
 import type { Entry } from "./types.js";
 import type { Vault } from "./vault.js";
 import type { Life } from "./wire.js";
@@ -12,8 +11,8 @@ import type { Life } from "./wire.js";
 const NO_LIFE = "0-0-0";
 
 export class KnownRooms {
-  /** Whether each room was open, by the key of its {@link Meta}. */
-  readonly #rooms = new Map<string, boolean>();
+  /** By the key of each room's {@link Meta}. */
+  readonly #rooms = new Map<string, Pick<Meta, "life" | "isOpen">>();
   /** The newest life that the server has named, by room. */
   readonly #lives = new Map<string, Life>();
   #loading: Promise<void> | undefined;
@@ -35,13 +34,19 @@ export class KnownRooms {
 
   /** Whether the room had grants, or may have had them. Not even a new message creates such a room. */
   mayBePrivate(name: string): boolean {
-    return this.#rooms.get(this.#keyOf(name)) === false;
+    return this.privateLife(name) !== undefined;
+  }
+
+  /** The last known life of a room that may be private. */
+  privateLife(name: string): string | undefined {
+    const room = this.#rooms.get(this.#keyOf(name));
+    return room && !room.isOpen ? (room.life ?? NO_LIFE) : undefined;
   }
 
   /** Records a room whose meta is on disk. */
-  set(name: string, { isOpen = false, current }: Meta): void {
+  set(name: string, { isOpen = false, life, current }: Meta): void {
     if (current) this.#lives.set(name, current);
-    this.#rooms.set(this.#keyOf(name), isOpen);
+    this.#rooms.set(this.#keyOf(name), { life, isOpen });
   }
 
   /** Records rooms with grants, which the client may never have joined. */
@@ -49,23 +54,30 @@ export class KnownRooms {
     const { user } = this.account;
     const keys = names.filter((name) => !this.mayBePrivate(name)).map((name) => this.#keyOf(name));
     if (user === undefined || keys.length === 0) return;
-    for (const key of keys) this.#rooms.set(key, false);
+    for (const key of keys) this.#rooms.set(key, {});
     const entries = await this.vault.list(METAS);
     if (!entries || user !== this.account.user) return;
     const metas = new Map(entries);
     await this.vault.write(keys.map((key): Entry => [key, { user, read: 0, ...(metas.get(key) as Partial<Meta>), isOpen: false }]));
   }
 
-  /** Sends a command to the room that has this name now. It names a life, so a missing room is `not_found` instead of being created. */
-  async ifExists<T>(connection: Connection, room: string, request: (life: string) => Promise<T>): Promise<T> {
-    const guess = this.#lives.get(room)?.life ?? NO_LIFE;
+  /**
+   * Sends a command to the room that has this name now. It names a life, so a missing room is `not_found` instead of being created.
+   * @param privateLife the command was meant for this life, so an open successor is `recreated`
+   */
+  async ifExists<T>(room: string, request: (life?: string) => Promise<T>, privateLife?: string): Promise<T> {
+    const discloses = (to: Life) =>
+      privateLife !== undefined && to.access === "token" && to.life !== privateLife && !continuationOf({ life: privateLife }, to);
+    const last = this.#lives.get(room);
     try {
-      return await request(guess);
+      return await request(last && !discloses(last) ? last.life : (privateLife ?? NO_LIFE));
     } catch (error) {
       if (!(error instanceof RoomkeeperError) || error.code !== "recreated") throw error;
-      const current = currentOf(error) ?? (await lookUp(connection, room));
-      if (!current) throw error;
+      const current = currentOf(error);
+      // An older server tells only that the room exists.
+      if (!current) return request();
       this.#lives.set(room, current);
+      if (discloses(current)) throw error;
       return request(current.life);
     }
   }
@@ -74,16 +86,10 @@ export class KnownRooms {
     const entries = await this.vault.list(METAS);
     // The next attempt may succeed.
     if (!entries) this.#loading = undefined;
-    for (const [key, meta] of entries ?? []) if (!this.#rooms.has(key)) this.#rooms.set(key, (meta as Meta | null)?.isOpen === true);
+    for (const [key, meta] of entries ?? []) if (!this.#rooms.has(key)) this.#rooms.set(key, meta ?? {});
   }
 
   #keyOf(name: string): string {
     return METAS + this.account.keyOf(name);
   }
-}
-
-/** For servers without the command `life`. */
-async function lookUp(connection: Connection, room: string): Promise<Life | undefined> {
-  const [entry] = (await connection.request("rooms", { prefix: room, limit: 1 })).rooms;
-  return entry?.room === room ? { life: entry.life } : undefined;
 }

@@ -19,6 +19,7 @@ export interface Draft {
   readonly life?: Life | undefined;
   readonly together?: boolean;
   readonly needsRoom?: boolean;
+  readonly privateLife?: string | undefined;
 }
 
 /** A stored group and the offset of its first message. */
@@ -181,7 +182,7 @@ export class Queue {
   }
 
   /** Adds a group in memory; `save` writes it to disk. */
-  add(room: string, { messages: drafts, action, life, together, needsRoom }: Draft): Group {
+  add(room: string, { messages: drafts, action, life, together, needsRoom, privateLife }: Draft): Group {
     const messages = drafts.map((message) => ({ ...message, id: uuid() }));
     const group = this.account.sign({
       id: messages[0]!.id,
@@ -190,6 +191,7 @@ export class Queue {
       written: Date.now(),
       ...(life && { life: life.life, created: life.created }),
       ...(together && { together }),
+      ...(!life && privateLife !== undefined && { privateLife }),
       ...(needsRoom && { needsRoom }),
       ...(action && { action }),
     });

@@ -245,7 +245,7 @@ export interface RoomSnapshot<T = Json> {
    * - `loading`: nothing to show yet.
    * - `live`: up to date.
    * - `stale`: shows stored messages until the room is joined again.
-   * - `deleted`: the room was deleted, and so was this device's copy. `rejoin` joins a new room of that name; `Client.createRoom` creates one.
+   * - `deleted`: the room was deleted, and so was this device's copy. `rejoin` joins a new room of that name.
    * - `failed`: the server refused the join; `error` says why. `rejoin` tries again.
    */
   readonly status: "idle" | "loading" | "live" | "stale" | "deleted" | "failed";
@@ -392,7 +392,7 @@ export interface Room<T = Json> extends Readable<RoomSnapshot<T>> {
   readonly follow: () => AsyncGenerator<Item<T>, never, void>;
   /** Marks all messages in the list as read, on all devices of this user. */
   readonly markRead: () => void;
-  /** Joins again after `deleted` or `failed`, and asks again for the views. It never brings back a deleted room. */
+  /** Joins again after `deleted` or `failed`, and asks again for the views. It creates a deleted room again only if that was open. */
   readonly rejoin: () => void;
   /** The members. Subscribing to the list does not make this user a member; `enter` does. */
   readonly presence: Readable<PresenceSnapshot>;

@@ -74,7 +74,7 @@ export class View {
       const { room } = this.ref;
       // Taken at once: the next push may arrive before a promise goes on.
       const watch = async (life?: string) => isOver() || this.connection.request("watch", { ...this.ref, life }, (ok) => isOver() || this.push(ok));
-      await retry.track(this.#hasExisted || this.known.has(room) ? this.known.ifExists(this.connection, room, watch) : watch());
+      await retry.track(this.#hasExisted || this.known.has(room) ? this.known.ifExists(room, watch) : watch());
     } catch (error) {
       if (isOver() || !(error instanceof RoomkeeperError)) return;
       if (isUnknown(error) || error.retry) return void retry.wait(error).then(() => this.#ask(isOver, refusals, retry));

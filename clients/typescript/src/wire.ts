@@ -71,7 +71,6 @@ export interface HoldOk {
 
 export interface RoomEntry {
   room: string;
-  life: string;
   messages: number;
   members?: number;
   owner?: number;

@@ -48,6 +48,18 @@ describe("a deleted room", () => {
     expect([next.getSnapshot().status, server.current]).toEqual(["deleted", undefined]);
   });
 
+  it("that was open is created by each rejoin, and by nothing else", async () => {
+    const { room } = await page();
+    for (let round = 0; round < 2; round++) {
+      server.replace(undefined);
+      await passMinute();
+      expect(server.current).toBeUndefined();
+      room.rejoin();
+      await pass();
+      expect(room.getSnapshot().status).toBe("live");
+    }
+  });
+
   it("is not created by a user who waits for a grant", async () => {
     server.intercept = (command, { room }) => {
       if (server.current && command === "join" && room === "a") throw new Refusal("forbidden", "no grant allows this");
@@ -96,6 +108,18 @@ describe("a deleted room", () => {
     expect(await disk()).not.toContain("secret");
   });
 
+  it("keeps what was written while it was closed from an open successor", async () => {
+    server.current = PRIVATE;
+    await close((await page()).client);
+    server.replace(SUCCESSOR);
+    const client = connect();
+    const id = client.room("a").send("for members");
+    await pass();
+    client.outbox.retry(id);
+    await pass();
+    expect([unsent(client), server.items]).toEqual([[[undefined, "for members", "recreated"]], []]);
+  });
+
   it("returns by itself when it is restored, and a retry keeps its id", async () => {
     const { client, room } = await page();
     server.replace(undefined);
@@ -107,6 +131,20 @@ describe("a deleted room", () => {
     await passMinute();
     expect([room.getSnapshot().status, shown(room), unsent(client)]).toEqual(["live", ["pay"], []]);
   });
+});
+
+it("a client that only sends resumes on a server without the command life", async () => {
+  server.intercept = (command) => {
+    if (command === "life") throw new Refusal("bad_request");
+  };
+  const client = connect();
+  for (const text of ["one", "two"]) {
+    client.disconnect();
+    client.room("a").send(text);
+    client.connect();
+    await pass();
+  }
+  expect(server.items).toMatchObject([{ data: "one" }, { data: "two" }]);
 });
 
 describe("a restored room", () => {

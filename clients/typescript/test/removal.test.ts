@@ -40,6 +40,15 @@ describe("a message past retain_ms", () => {
     expect(await disk()).toContain("newer");
   });
 
+  it("is judged by the server's clock, also after an offline reload", async () => {
+    server.retainMs = RETAIN_MS;
+    server.clockMs = -10 * RETAIN_MS;
+    server.say("fresh");
+    await close((await page()).client);
+    expect(shown((await page({ connect: false })).room)).toEqual(["fresh"]);
+    expect(await disk()).toContain("fresh");
+  });
+
   it("follows changes of the limit", async () => {
     server.say("secret");
     const { room } = await page();
@@ -79,6 +88,19 @@ describe.each(["open", "closed"])("a trimmed message leaves a room that is %s", 
     await passHalf();
     expect(await disk()).not.toContain("secret");
   });
+});
+
+it("a reconnect does not read the closed rooms again", async () => {
+  server.say("one");
+  await close((await page()).client);
+  const client = connect();
+  await passHalf();
+  const reads: string[] = [];
+  server.intercept = (command, { room }) => room === "a" && reads.push(command);
+  client.disconnect();
+  client.connect();
+  await passHalf();
+  expect(reads).not.toContain("history");
 });
 
 it("a hidden edit is read again when a grant shows its message", async () => {

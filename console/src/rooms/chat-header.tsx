@@ -50,7 +50,7 @@ export function ChatHeader({ name, room }: ChatHeaderProps): ReactNode {
             </>
           )}
           {!isOnline && <span className="chat-status">not connected</span>}
-          {isOnline && room.status !== "live" && !room.revoked && <span className="chat-status">loading …</span>}
+          {isOnline && (room.status === "loading" || room.status === "stale") && <span className="chat-status">loading …</span>}
         </p>
       </div>
       <div className="chat-switch">

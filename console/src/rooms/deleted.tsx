@@ -13,7 +13,7 @@ export function Deleted({ name, rejoin }: { readonly name: string; readonly rejo
     <div className="chat-over">
       <p>This room was deleted.</p>
       <button type="button" onClick={rejoin}>
-        Look for a new room of this name
+        Join again
       </button>
       <button type="button" aria-disabled={isBusy} onClick={() => create("token")}>
         Create it as an open room

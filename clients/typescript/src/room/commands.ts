@@ -33,7 +33,7 @@ export function commands<T>(room: string, host: RoomHost, deletedLife: () => str
       const ids = messages.map((message) => message.id);
       const publish = (life = deletedLife()) => connection.request("publish", { room, life, messages, hold_ms: ms });
       const needsRoom = known.mayBePrivate(room) && deletedLife() === undefined;
-      const { expires = 0 } = await (needsRoom ? known.ifExists(connection, room, publish) : publish());
+      const { expires = 0 } = await (needsRoom ? known.ifExists(room, publish, known.privateLife(room)) : publish());
       return {
         ids,
         expires,

@@ -121,7 +121,9 @@ export class RoomCopy<T> {
 
   /** Writes rows of the log to the device, and carries out the removals among them. */
   cache(rows: readonly Row[]): void {
-    this.host.vault.cache(this.host.cache.entries(rows, this.log.last ?? 0, this.meta));
+    const { cache, vault } = this.host;
+    // A tab that lags may have replaced the meta, without which the rows would never expire.
+    vault.cache([[cache.metaKey, this.meta], ...cache.entries(rows, this.log.last ?? 0, this.meta)]);
     if (rows.some(isRemoval)) this.host.redacted(this.log.redacted());
   }
 
@@ -186,7 +188,7 @@ export class RoomCopy<T> {
   async #load(): Promise<void> {
     const { account, cache, connection, known } = this.host;
     const { resets, log } = this;
-    const isRead = await account.read();
+    const [isRead] = await Promise.all([account.read(), this.host.expiry.loaded()]);
     if (resets !== this.resets || account.user === undefined) return;
     const cached = isRead ? await cache.load() : undefined;
     if (resets !== this.resets) return;

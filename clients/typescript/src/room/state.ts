@@ -138,9 +138,10 @@ export class RoomState<T> {
   }
 
   /** This client has created the room, so any other life has ended. */
-  async created(life: string): Promise<void> {
+  async created(life: string, isOpen: boolean): Promise<void> {
     await this.copy.loaded();
     if (![undefined, life].includes(this.subscription.life?.life)) this.subscription.deleted();
+    if (this.host.known.has(this.name)) this.copy.save({ isOpen });
     this.api.rejoin();
   }
 

@@ -38,6 +38,8 @@ export class Subscription<T> {
   /** Offset of the newest message that the join will deliver; 0 if there is none. */
   #head = 0;
   #committed = 0;
+  /** Whether the application has called `rejoin`, and no join has been answered since. */
+  #isRejoining = false;
   /** Counts the notices. One may overtake the refusal of a join. */
   #notices = 0;
   /** Number of reasons to stay joined. */
@@ -88,10 +90,11 @@ export class Subscription<T> {
     while (this.#joining) await this.#joining;
   }
 
-  /** Joins the room that has this name now, if there is one. */
+  /** Joins the room that has this name now. It creates one only in place of an open room. */
   rejoin(): void {
     if (this.status !== "deleted" && this.status !== "failed" && this.deletedLife === undefined) return;
     this.reset();
+    this.#isRejoining = true;
     this.join();
   }
 
@@ -221,8 +224,10 @@ export class Subscription<T> {
   #refused(error: RoomkeeperError): void {
     if (this.continueIn(currentOf(error))) return;
     if (isNoGrant(error)) this.host.revoked(error);
-    else if (!isGone(error) || (this.life === undefined && this.#mayCreate)) this.#show("failed", error);
-    else {
+    else if (!isGone(error) || (this.life === undefined && this.#mayCreate)) {
+      this.#isRejoining = false;
+      this.#show("failed", error);
+    } else {
       this.deleted();
       if (this.#mayCreate) this.rejoin();
       else if (error.code === "not_found") {
@@ -232,9 +237,11 @@ export class Subscription<T> {
     }
   }
 
-  /** Only the first join of a name creates a room. The user's notices are the exception: nobody else can read or create them. */
+  /** Of the joins that the client repeats by itself, only that of the user's notices creates its room: nobody else can read it. */
   get #mayCreate(): boolean {
-    return !this.host.known.has(this.room) || this.room === noticesOf(this.host.account.user ?? "");
+    const { known, account } = this.host;
+    if (this.#isRejoining && !known.mayBePrivate(this.room)) return true;
+    return !known.has(this.room) || this.room === noticesOf(account.user ?? "");
   }
 
   async #ask(from: Exclude<From, string>, isOver: () => boolean): Promise<void> {
@@ -248,7 +255,7 @@ export class Subscription<T> {
       // Taken at once: messages may arrive before a promise goes on.
       const begin = (ok: JoinOk) => [life, ok.life].includes(this.life?.life) && this.#begin(ok, from);
       const join = (life: string | undefined) => connection.request("join", { room, life, from, ...presence, consumer: READER }, begin);
-      ok = await (life === undefined && !this.#mayCreate ? known.ifExists(connection, room, join) : join(life));
+      ok = await (life === undefined && !this.#mayCreate ? known.ifExists(room, join) : join(life));
     } catch (error) {
       // The next message was trimmed, or the server's log is shorter than ours: start over with the newest page.
       const isBehind = error instanceof RoomkeeperError && (error.code === "trimmed" || error.code === "bad_request");
@@ -276,6 +283,7 @@ export class Subscription<T> {
     if (this.isRevoked || this.status === "deleted") this.#show("loading");
     this.#setRevoked(false);
     this.deletedLife = undefined;
+    this.#isRejoining = false;
     this.copy.isIncomplete ||= this.copy.differsFrom(ok);
     // An incomplete log is replaced by the newest page.
     this.isReceiving = !this.copy.isIncomplete || "last" in from;
@@ -305,6 +313,7 @@ export class Subscription<T> {
     this.#interrupt();
     this.#setRevoked(isRevoked);
     this.isReceiving = false;
+    this.#isRejoining = false;
     this.owner = undefined;
   }
 

@@ -34,6 +34,8 @@ export class FakeRoom {
   current: Life | undefined = { life: "1-1-1", created: 1, access: "token" };
   retainMs: number | undefined;
   since: number | undefined;
+  /** How far its clock is ahead of the device's. */
+  clockMs = 0;
   features = ["grants", "edits"];
   /** The names of the commands that it has received. */
   readonly commands: string[] = [];
@@ -118,7 +120,7 @@ export class FakeRoom {
   }
 
   #append(fields: Partial<Item>): Item {
-    const item: Item = { offset: this.items.length + 1, id: crypto.randomUUID(), from: "bob", time: Date.now(), ...fields };
+    const item: Item = { offset: this.items.length + 1, id: crypto.randomUUID(), from: "bob", time: Date.now() + this.clockMs, ...fields };
     const isRemoved = ({ kind, id, ref, from, via }: Item) => {
       if (item.kind === "erasure") return from === item.user && via === undefined && (kind ?? "edit") === "edit";
       return item.kind === "redaction" && (kind === "edit" ? ref : id) === item.ref;
@@ -147,7 +149,14 @@ export class FakeRoom {
     if (command === "hello") {
       session.user = fields.user!;
       const limits = { max_frame: 1_048_576, max_message: 65_536, max_batch: 1_000 };
-      return { node: 1, user: session.user, features: this.features, heartbeat_ms: [3_500, 7_000], limits };
+      return {
+        node: 1,
+        time: Date.now() + this.clockMs,
+        user: session.user,
+        features: this.features,
+        heartbeat_ms: [3_500, 7_000],
+        limits,
+      };
     }
     if (command === "join" && fields.room?.endsWith(":grants")) return { owner: 1, life: "notices", first: 1, next: 1, from: 1 };
     if (fields.room !== undefined && fields.room !== "a") throw new Refusal("not_found");
