@@ -101,7 +101,7 @@ sdk-all: programs
 # The model test with new seeds: make model DURATION=30m. REPLAY runs the sequence that a failure printed.
 model: programs
 	scripts/npm.sh run build -w clients/typescript
-	MODEL_DURATION=$(DURATION) MODEL_REPLAY='$(REPLAY)' $(NPM) exec --no -- vitest run --mode all --project model
+	MODEL_DURATION=$(DURATION) MODEL_REPLAY='$(REPLAY)' $(NPM) exec --no -- vitest run --mode all --project model model.test
 
 # One chaos scenario, which needs no root.
 chaos-short: programs

@@ -1,6 +1,7 @@
 /** Compares the system with the model. A message names the broken rule before its colon; shrinking keeps that part the same. */
 import assert from "node:assert/strict";
 import { isDeepStrictEqual } from "node:util";
+import type { Client } from "@roomkeeper/client";
 import { type Entry, type Model, USERS, type User } from "./model.js";
 import type { System } from "./system/system.js";
 import { fileContains, type Text, textsIn } from "./text.js";
@@ -39,12 +40,16 @@ export async function check(model: Model, system: System): Promise<void> {
   await system.until(() => checkConsumer(model, system));
 }
 
-function checkOutbox(system: System, user: User): void {
-  const { client } = system.devices[user];
+function checkOnline(client: Client, name: string): void {
   const { status } = client.connection.getSnapshot();
   // This also cuts the backoff short after a restart.
   if (status !== "online" && status !== "connecting") client.connect();
-  assertSame(status, "online", `a device does not connect: ${user} is`);
+  assertSame(status, "online", `a client does not connect: ${name} is`);
+}
+
+function checkOutbox(system: System, user: User): void {
+  const { client } = system.devices[user];
+  checkOnline(client, user);
   const waiting = client.outbox.getSnapshot().messages.filter(({ state }) => state === "queued" || state === "sending");
   assertSame(waiting, [], `an outbox is stuck: ${user} has`);
 }
@@ -127,10 +132,13 @@ function checkWebhook(model: Model, { receiver }: System): void {
 /** The consumer continues for as long as its room does, and then reports the deletion. */
 function checkConsumer(model: Model, { worker }: System): void {
   if (!worker) return;
+  checkOnline(worker.client, "the consumer");
   if (model.consumed === undefined) {
     assert(worker.error, "a consumer outlives its room");
   } else {
     assert(!worker.error, `a consumer ends: ${worker.error}`);
+    // It may have passed these as gaps, and need not return to them if a restore brings them back.
+    for (const entry of model.log) if (entry.isRemoved || entry.isTrimmed) worker.processed.add(entry.text);
     assertSubset(texts(model.retained()), worker.processed, "a consumer misses a text:");
   }
 }

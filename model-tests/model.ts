@@ -57,12 +57,14 @@ export interface Device {
   opened: number | undefined;
   /** What it showed when it was last online. After reporting a deletion it is `detached`: it may follow a later room, but need not. */
   status: "live" | "revoked" | "deleted" | "detached";
+  /** Whether the last room that it joined may have been open to every token. */
+  knowsOpenRoom: boolean;
   outbox: Write[];
   refused: Write[];
 }
 
 function newDevice(): Device {
-  return { isOnline: true, isExempt: false, opened: undefined, status: "detached", outbox: [], refused: [] };
+  return { isOnline: true, isExempt: false, opened: undefined, status: "detached", knowsOpenRoom: false, outbox: [], refused: [] };
 }
 
 export class Model {
@@ -175,6 +177,8 @@ export class Model {
         device.status = device.status === "live" ? "deleted" : "detached";
         device.opened = undefined;
       }
+      if (this.room?.access === "token") device.knowsOpenRoom = true;
+      else if (device.status === "live") device.knowsOpenRoom = false;
       for (const write of device.outbox.splice(0)) {
         if (device.status !== "live" || !this.#store(user, write)) device.refused.push(write);
         observe();

@@ -366,7 +366,11 @@ export const OPERATIONS: Record<string, Operation> = {
   rejoin: operation({
     weight: 10,
     args: [USERS],
-    when: ({ model }, user) => model.devices[user].isOnline && model.devices[user].opened === undefined,
+    when({ model }, user) {
+      const { isOnline, opened, knowsOpenRoom } = model.devices[user];
+      // For a deleted open room, `rejoin` is the application's request to create it.
+      return isOnline && opened === undefined && (model.room || !knowsOpenRoom);
+    },
     run({ model, system }, user) {
       model.devices[user].opened = model.room?.created;
       system.devices[user].room.rejoin();

@@ -1,0 +1,15 @@
+/** Sequences that have failed, and that no test at a lower level covers. */
+import { expect, test } from "vitest";
+import { freePorts } from "../clients/typescript/test/support/cluster.js";
+import { runSequence } from "./sequence.js";
+
+const SEQUENCES = {
+  "a webhook learns of an erasure that its room missed": "publish ann, backUp, delete, erase ann, restoreRoom newest",
+  "a flag restores the backup's grants": "backUp, revoke bob, restoreWithGrants newest",
+};
+
+test.each(Object.entries(SEQUENCES))("%s", async (_, sequence) => {
+  const steps = sequence.split(", ");
+  const outcome = await runSequence(steps, { hasApp: false, port: await freePorts(), timeoutMs: 60_000 });
+  expect(outcome).toEqual({ executed: steps });
+});
