@@ -272,9 +272,7 @@ impl<'r, R: Rows> Applier<'r, R> {
             None if kind != ItemKind::Message => return Err(Refusal::NotFound.into()),
             None => {
                 let options = created_with(publish.life, publish.create)?;
-                if publish.via == Via::Client {
-                    self.overlay.run().check_implicit_creation(&publish.room, options)?;
-                }
+                self.overlay.run().check_implicit_creation(&publish.room, options)?;
                 (Offset::FIRST, options)
             }
         };

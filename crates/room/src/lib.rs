@@ -47,6 +47,7 @@ pub mod restore;
 mod retention;
 mod staged_records;
 mod staging;
+mod succession;
 mod sweep;
 mod target;
 pub mod tombstones;

@@ -5,18 +5,13 @@
 //! ```
 
 use bytes::{BufMut, Bytes};
-use roomkeeper_types::{Ancestor, LINEAGE_MAX, Life, LifeId, Offset, Timestamp};
+use roomkeeper_types::{Ancestor, LINEAGE_MAX, LifeId};
 
-use crate::apply::{Stop, known, stored, stored_before};
-use crate::hash::Digest;
-use crate::open::OpenRoom;
-use crate::overlay::Run;
-use crate::read::RoomInfo;
-use crate::restore::untagged;
 use crate::row::{V1, read_v1};
 use crate::wire::{Reader, Reason, WriteExt};
-use crate::{Outcome, Publish, Refusal, Rows, RowsError, keys};
+use crate::{Rows, RowsError, keys};
 
+pub(crate) const ORDINAL_BITS: u32 = 12;
 pub(crate) const ANCESTOR_LEN: usize = LifeId::LEN + 8;
 
 pub(crate) struct LineageRow {
@@ -33,7 +28,7 @@ impl LineageRow {
         out.into()
     }
 
-    fn decode(key: &[u8], value: &[u8]) -> Result<Self, RowsError> {
+    pub(crate) fn decode(key: &[u8], value: &[u8]) -> Result<Self, RowsError> {
         read_v1(key, value, |row| Ok(Self { original: row.life()?, ancestors: read_ancestors(row)? }))
     }
 
@@ -56,13 +51,9 @@ pub(crate) fn read_ancestors(bytes: &mut Reader<'_>) -> Result<Vec<Ancestor>, Re
     if ancestors.len() <= LINEAGE_MAX { Ok(ancestors) } else { Err("the lineage is too long") }
 }
 
-/// Describes a room's life. Reads one row.
-///
-/// # Errors
-/// The rows could not be read.
-pub fn describe<R: Rows>(rows: &R, room: &RoomInfo) -> Result<Life, RowsError> {
-    let lineage = LineageRow::read(rows, room.life)?.map(|row| row.ancestors);
-    Ok(Life { life: room.life, created: room.created, access: room.options.access, lineage })
+/// A life without the tag that restores of format 3 put into the upper bits of its ordinal.
+pub(crate) fn untagged(life: LifeId) -> LifeId {
+    LifeId { ordinal: life.ordinal & ((1 << ORDINAL_BITS) - 1), ..life }
 }
 
 /// The life that a room was created or imported with. Proofs name it, so they stay valid when the cluster is restored.
@@ -71,79 +62,4 @@ pub fn describe<R: Rows>(rows: &R, room: &RoomInfo) -> Result<Life, RowsError> {
 /// The rows could not be read.
 pub fn original_life<R: Rows>(rows: &R, life: LifeId) -> Result<LifeId, RowsError> {
     Ok(LineageRow::read(rows, life)?.map_or(untagged(life), |row| row.original))
-}
-
-impl OpenRoom {
-    fn describe<R: Rows>(&self, run: &mut Run<'_, R>) -> Result<Life, RowsError> {
-        let key = keys::lineage(self.life);
-        let row = run.get(&key)?.map(|value| LineageRow::decode(&key, &value)).transpose()?;
-        let lineage = row.map(|row| row.ancestors);
-        Ok(Life { life: self.life, created: self.row.created, access: self.row.options.access, lineage })
-    }
-
-    /// Sets the lineage of a staged room.
-    pub(crate) fn set_lineage<R: Rows>(&self, run: &mut Run<'_, R>, ancestors: Vec<Ancestor>) {
-        run.put(keys::lineage(self.life), LineageRow { original: self.life, ancestors }.encode());
-    }
-
-    /// Adds the room that a staged room replaces to its lineage, if they are related. Clients that know only that life's id need this.
-    pub(crate) fn succeed<R: Rows>(&self, run: &mut Run<'_, R>, replaced: &Self) -> Result<(), RowsError> {
-        let own = self.describe(run)?;
-        let former = replaced.describe(run)?;
-        let Some(mut next) = own.continues(&former) else { return Ok(()) };
-        let Some(mut ancestors) = own.lineage else { return Ok(()) };
-        if next == Offset::FIRST {
-            next = self.find_fork(run, replaced)?;
-        }
-        for ancestor in (Ancestor { life: former.life, next }).before(&former.lineage.unwrap_or_default()) {
-            if ancestors.len() < LINEAGE_MAX && ancestors.iter().all(|known| known.life != ancestor.life) {
-                ancestors.push(ancestor);
-            }
-        }
-        self.set_lineage(run, ancestors);
-        Ok(())
-    }
-
-    /// The offset after the last item that both logs keep, by binary search. Exports of version 1 name no life to compare.
-    fn find_fork<R: Rows>(&self, run: &Run<'_, R>, other: &Self) -> Result<Offset, RowsError> {
-        let mut open = self.row.first.max(other.row.first)..self.row.next.min(other.row.next);
-        let mut fork = Offset::FIRST;
-        while !open.is_empty() {
-            let middle = Offset(open.start.get().midpoint(open.end.get()));
-            // A message that was sent again after a restore has a later time.
-            let identify = |room: &Self| room.log.item(run.rows, middle).map(|item| (item.id, item.time));
-            if identify(self)? == identify(other)? {
-                fork = middle.next();
-                open.start = fork;
-            } else {
-                open.end = middle;
-            }
-        }
-        Ok(fork)
-    }
-
-    /// Answers a publish that names another life, and stores nothing. If the history that both share has its messages, they are
-    /// duplicates: after a refusal, the sender might repeat them with new ids.
-    pub(crate) fn answer_former_life<R: Rows>(
-        &mut self,
-        run: &mut Run<'_, R>,
-        former: LifeId,
-        publish: &Publish,
-        digests: &[Digest],
-        now: Timestamp,
-    ) -> Result<Outcome, Stop> {
-        let recreated = Err(Refusal::Recreated { now: self.life }.into());
-        let Some(fork) = self.describe(run)?.shares_with(former) else { return recreated };
-        let known = match known(self, run, (&publish.from, publish.via), &publish.messages, digests, now) {
-            Ok(Some(known)) => known,
-            Ok(None) | Err(Stop::Refused(_)) => return recreated,
-            Err(failed @ Stop::Failed(_)) => return Err(failed),
-        };
-        match stored(&known) {
-            Ok((epoch, offsets)) if offsets.iter().all(|offset| *offset < fork) => {
-                Ok(stored_before(self.life, epoch, offsets, &known))
-            }
-            Ok(_) | Err(_) => recreated,
-        }
-    }
 }

@@ -6,11 +6,12 @@ mod items;
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
-use roomkeeper_types::{LifeId, MessageId, Offset, RoomName, ShardId, Timestamp, Via};
+use roomkeeper_types::{Life, LifeId, MessageId, Offset, RoomName, ShardId, Timestamp, Via};
 
 pub use grants::{grant, granted_names, grants};
 pub use items::{digest, last_message, message, offset_of, uncounted, unread};
 
+use crate::lineage::LineageRow;
 use crate::message_log::MessageLog;
 use crate::row::{self, CursorRow, HoldRow, NameRow, RoomApp, RoomRow, TellRow};
 use crate::scan::{Budget, Order, collect, scan_while};
@@ -74,6 +75,15 @@ pub fn room<R: Rows>(rows: &R, name: &RoomName) -> Result<Option<RoomInfo>, Rows
 /// The rows could not be read.
 pub fn life<R: Rows>(rows: &R, life: LifeId) -> Result<Option<RoomInfo>, RowsError> {
     Ok(room_row(rows, life)?.map(|row| info(life, row)))
+}
+
+/// Describes a room's life. Reads one row.
+///
+/// # Errors
+/// The rows could not be read.
+pub fn describe<R: Rows>(rows: &R, room: &RoomInfo) -> Result<Life, RowsError> {
+    let lineage = LineageRow::read(rows, room.life)?.map(|row| row.ancestors);
+    Ok(Life { life: room.life, created: room.created, access: room.options.access, lineage })
 }
 
 /// Items of a life from `from` on, up to `last` (inclusive), at most `limit` of them and `max_bytes` by

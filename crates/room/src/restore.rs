@@ -6,22 +6,16 @@
 use bytes::Bytes;
 use roomkeeper_types::{Ancestor, ClusterId, LifeId};
 
-use crate::lineage::LineageRow;
+use crate::lineage::{LineageRow, ORDINAL_BITS, untagged};
 use crate::row::{NameRow, RoomRow};
 use crate::scan::{Order, scan_while};
 use crate::wire::Reader;
 use crate::{Rows, RowsError, Table, Write, keys};
 
-const ORDINAL_BITS: u32 = 12;
 /// Most commands of one log entry.
 pub const ENTRY_COMMANDS_MAX: usize = 1 << ORDINAL_BITS;
 /// Lineages that are written at a time.
 const PAGE_ROOMS: usize = 1_000;
-
-/// A life without the tag that restores of format 3 put into the upper bits of its ordinal.
-pub(crate) fn untagged(life: LifeId) -> LifeId {
-    LifeId { ordinal: life.ordinal & ((1 << ORDINAL_BITS) - 1), ..life }
-}
 
 /// 64 random bits of a cluster's id. Replicas agree on it: never change it.
 pub(crate) fn salt(cluster: ClusterId) -> u64 {

@@ -71,10 +71,12 @@ impl<'a> Destination<'a> {
             return Ok(Some(life));
         }
         let mut life = recall_life(self.shared, self.generation, self.room.name()).await;
-        if life.is_none() && has_lineage(hello) {
+        if !has_lineage(hello) {
+            life = life.filter(|life| life.details.is_some());
+        } else if life.as_ref().is_none_or(|life| life.details.is_none()) {
             life = match self.room.life().await {
                 Ok(life) => Some(life.into()),
-                Err(error) if error.code() == Some(ErrorCode::NotFound) => None,
+                Err(error) if error.code() == Some(ErrorCode::NotFound) => life,
                 Err(error) => return Err(error),
             };
             if let Some(private) = life.clone().filter(|life| life.has(Access::Granted)) {

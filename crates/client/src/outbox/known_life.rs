@@ -47,9 +47,9 @@ impl KnownLife {
         self.details.as_ref().map_or_else(|| current.shares_with(self.id), |own| current.continues(own))
     }
 
-    /// Whether a message for this life may go to `current`. A private message never goes to an open successor.
+    /// Whether a message for this life may go to `current`. A message that may be private never goes to an open successor.
     pub(super) fn leads_to(&self, current: &Self) -> bool {
-        let is_disclosure = self.has(Access::Granted) && current.has(Access::Token);
+        let is_disclosure = !self.has(Access::Token) && current.has(Access::Token);
         self.fork_of(current).is_some() || (self.accepts_successor && !is_disclosure)
     }
 
@@ -58,7 +58,8 @@ impl KnownLife {
     /// # Errors
     /// `not_found`; [`Error::Recreated`] if the server is too old for its answer to matter.
     pub(super) async fn find_successor(&self, client: &Client, room: &Room) -> Result<Self, Error> {
-        if has_lineage(&room.connect().await?) {
+        if room.last_join().is_some_and(|join| join.current.is_some()) || has_lineage(&room.connect().await?)
+        {
             Ok(room.life().await?.into())
         } else if self.accepts_successor {
             client.room_info(room.name()).await?.life.map(Self::from).ok_or(Error::Recreated)

@@ -188,7 +188,7 @@ impl Outbox {
     }
 
     /// Sends a refused or uncertain message again, with its group and those that belong to it, as one group. `None`: there is no such
-    /// message. They keep their ids if the room was missing or replaced, and otherwise get new ones.
+    /// message. They keep their ids if the room was missing, replaced or forbidden, and otherwise get new ones.
     ///
     /// They go to the room that has the name now, and never bring a deleted room back. A private room's messages go to an open successor
     /// only once its [`Timeline`] has joined that.
@@ -203,12 +203,16 @@ impl Outbox {
         let life = state.shown_life(&first.room).or(life_of(&groups).cloned()).map(KnownLife::or_successor);
         let messages = || groups.iter().flat_map(|group| &group.messages);
         let drafts: Vec<_> = messages().map(|message| state.redraft(&first.room, message)).collect();
-        // A restored room may have stored an earlier attempt.
+        // These refusals do not show that no earlier attempt was stored.
         if let Some(Ended::Refused(error)) = &first.ended
-            && matches!(error.code, ErrorCode::NotFound | ErrorCode::Recreated)
+            && matches!(
+                error.code,
+                ErrorCode::NotFound | ErrorCode::Recreated | ErrorCode::Forbidden | ErrorCode::Unauthorized
+            )
             && messages().zip(&drafts).all(|(message, draft)| message.data == draft.data)
         {
-            let group = state.queue.revive(&groups, life);
+            let author = state.author(shared.client.config());
+            let group = state.queue.revive(&groups, author, life);
             return Ok(Some(shared.queued(state, group)));
         }
         drop(state);

@@ -181,7 +181,12 @@ impl Queue {
     }
 
     /// Queues ended groups again, as one group with the same ids.
-    pub(super) fn revive(&mut self, groups: &[Arc<Group>], life: Option<KnownLife>) -> Arc<Group> {
+    pub(super) fn revive(
+        &mut self,
+        groups: &[Arc<Group>],
+        author: Identity,
+        life: Option<KnownLife>,
+    ) -> Arc<Group> {
         for group in groups {
             self.remove(group.id());
         }
@@ -189,6 +194,7 @@ impl Queue {
         let group = Arc::new(Group {
             messages,
             life,
+            author,
             tried: None,
             together: false,
             ended: None,

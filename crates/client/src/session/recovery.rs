@@ -72,8 +72,10 @@ impl<W> Session<W> {
     }
 
     pub(super) fn can_recover(&self) -> bool {
-        self.recovery.is_enabled
-            && self.greeting.as_ref().is_some_and(|(hello, _)| hello.features.iter().any(|it| it == LINEAGE))
+        let has_feature =
+            self.greeting.as_ref().is_some_and(|(hello, _)| hello.features.iter().any(|it| it == LINEAGE));
+        // An owner that describes its lives knows the command, even if the hello predates the end of the upgrade.
+        self.recovery.is_enabled && (has_feature || self.recovery.life.is_some())
     }
 
     /// A command has succeeded. A session that never joins binds itself to a private room, so that no retry creates it again.

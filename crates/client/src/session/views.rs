@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
-use roomkeeper_protocol::{Command, CommandKind, Reply, ViewPush, Watch, WatchOk};
+use roomkeeper_protocol::{Command, CommandKind, ErrorCode, Reply, ViewPush, Watch, WatchOk};
 use tokio::sync::watch::Sender;
 use tokio::time::Instant;
 
@@ -45,6 +45,7 @@ impl<W> View<W> {
                 (&shown.status, &status),
                 (ViewStatus::Failed(Error::Server(before)), ViewStatus::Failed(Error::Server(now))) if before == now
             );
+if matches!(&status, ViewStatus::Failed(error) if is_room_gone(error) || error.is_missing_grant()) { shown.value = ViewSnapshot::default().value; }
             shown.status = status;
             !is_repeated
         });
@@ -144,6 +145,14 @@ impl<W> Session<W> {
     pub(super) fn view_pushed(&mut self, ViewPush { view, args, value, error, .. }: ViewPush) {
         let result = error.map_or_else(|| Ok(value.unwrap_or_default()), |error| Err(error.into()));
         self.shown(&view, args.as_ref(), &result);
+        // The room may be restored. Only a watch that names a life cannot create it.
+        if self.life.is_some() && result.as_ref().is_err_and(is_room_gone) {
+            self.views
+                .all
+                .iter_mut()
+                .filter(|it| it.is(&view, args.as_ref()))
+                .for_each(|it| it.is_open = true);
+        }
     }
 
     fn shown(&mut self, view: &str, args: Option<&Bytes>, result: &Result<Bytes, Error>) {
@@ -188,4 +197,8 @@ impl<W> Session<W> {
             self.calls.push(Outgoing::own(Command::Watch(watch)));
         }
     }
+}
+
+fn is_room_gone(error: &Error) -> bool {
+    matches!(error.code(), Some(ErrorCode::NotFound | ErrorCode::Recreated))
 }

@@ -6,8 +6,8 @@ use roomkeeper_auth::Identity;
 use roomkeeper_protocol::{
     Error, ErrorCode, From, History, HistoryOk, Isolation, Presence, PresenceOk, Push, Watch, WatchOk,
 };
+use roomkeeper_room::read;
 use roomkeeper_room::read::RoomInfo;
-use roomkeeper_room::{lineage, read};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{Access, Action, Life, LifeId, Offset};
 use tokio::time::Instant;
@@ -70,7 +70,7 @@ impl LocalRoom {
     }
 
     pub(crate) async fn describe(&self, view: &View, room: RoomInfo) -> Result<Life, Error> {
-        self.read(view, move |view| lineage::describe(view, &room)).await
+        self.read(view, move |view| read::describe(view, &room)).await
     }
 
     /// Reads a part of the log: at most `limit` items and about [`REPLY_BYTES`]. With isolation `uncommitted`, open

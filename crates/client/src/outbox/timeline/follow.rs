@@ -19,6 +19,8 @@ use crate::{Error, Event, LogItem, Room, SubscribeOptions, Subscription};
 
 /// If more messages are missing after an absence, the newest page is loaded instead.
 const CATCH_UP_MAX: u64 = 1_000;
+/// Between two checks whether a restore has brought the room or the grant back.
+const RECHECK: Duration = Duration::from_secs(30);
 /// Between two copies on disk.
 const SAVE: Duration = Duration::from_secs(5);
 
@@ -53,7 +55,7 @@ enum End {
     Succeeded,
     /// Another one may do better.
     Again(Error),
-    /// Somebody has to call `rejoin`.
+    /// The room is gone, or refuses the user.
     Stopped(TimelineStatus),
 }
 
@@ -107,7 +109,9 @@ impl Inner {
                 }
                 End::Stopped(status) => {
                     self.stop(status).await;
-                    self.rejoin.notified().await;
+                    while timeout(RECHECK, self.rejoin.notified()).await.is_err()
+                        && !self.state.lock().has_ended
+                    {}
                 }
             }
         }

@@ -1,4 +1,4 @@
-use roomkeeper_room::lineage::{describe, original_life};
+use roomkeeper_room::lineage::original_life;
 use roomkeeper_room::restore::RestoreTag;
 use roomkeeper_types::{ClusterId, Life};
 
@@ -24,7 +24,7 @@ fn restored(backup: &Shard, number: u128) -> Shard {
 }
 
 fn life(shard: &Shard) -> Life {
-    describe(&shard.rows, &shard.info()).unwrap()
+    read::describe(&shard.rows, &shard.info()).unwrap()
 }
 
 fn message(number: u32, life: Option<LifeId>) -> Command {
