@@ -2,25 +2,24 @@
 
 use bytes::Bytes;
 use roomkeeper_meta::MetaCommand;
-use roomkeeper_room::{Batch, Command, Outcome, Refusal, StoredBatch};
+use roomkeeper_room::transfer::Step;
+use roomkeeper_room::{Batch, Command, StoredBatch};
 use roomkeeper_types::NodeId;
 
 use crate::Target;
 use crate::any::any_batch;
 use crate::export::{ROOM, SAMPLES};
-use crate::shard::{self, Shard};
+use crate::shard::Shard;
 use crate::target::samples;
 
 /// The target.
 pub const TARGET: Target = Target { name: "log_entry", parse, seeds };
 
 fn parse(input: &Bytes) -> bool {
-    // Only applying decodes a step.
-    let step = Shard::new().apply(shard::command(ROOM, input.clone()));
     [
         StoredBatch::decode(input.clone()).is_ok(),
         MetaCommand::decode(input).is_ok(),
-        !matches!(step, Outcome::Refused(Refusal::Malformed(_))),
+        Step::decode(input).is_ok(),
     ]
     .contains(&true)
 }

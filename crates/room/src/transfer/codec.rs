@@ -85,7 +85,11 @@ impl Step {
         out.into()
     }
 
-    pub(crate) fn decode(bytes: &Bytes) -> Result<Self, Reason> {
+    /// The inverse of [`Step::encode`].
+    ///
+    /// # Errors
+    /// What is wrong with the bytes.
+    pub fn decode(bytes: &Bytes) -> Result<Self, &'static str> {
         let mut step = Reader::new(bytes);
         let read = match step.u8()? {
             1 => {
