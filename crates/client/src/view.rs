@@ -7,7 +7,7 @@ use crate::Error;
 /// A [view](crate::Room::watch) of a room's app at one moment.
 #[derive(Debug, Clone, Default)]
 pub struct ViewSnapshot {
-    /// The newest value that the server has sent: the text of a JSON value.
+    /// The newest value that the server has sent: the text of a JSON value. `null` once the room or the grant is gone.
     pub value: Bytes,
     /// How up to date it is.
     pub status: ViewStatus,

@@ -43,7 +43,7 @@
 use bytes::{BufMut, Bytes};
 use roomkeeper_types::{LifeId, MessageId, OptionsChange, ShardId, Via};
 
-use crate::tombstones::TombstoneId;
+use crate::due::TombstoneId;
 use crate::wire::{Reader, Reason, WriteExt, messages_len, option_len, options_len};
 use crate::{
     Batch, Command, Commit, Create, CursorId, Delete, Due, DueKind, Erase, Forward, Grant, GrantChange, Hold,

@@ -4,8 +4,11 @@ use std::fmt;
 
 use roomkeeper_types::{ConsumerId, LifeId, MessageId, Offset, Timestamp};
 
-use crate::tombstones::TombstoneId;
 use crate::{CursorId, PublishId};
+
+/// Names a tombstone within its shard.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct TombstoneId(pub [u8; 16]);
 
 /// The place of the entry that made a hold: unique within a shard, in the order of the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

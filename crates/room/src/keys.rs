@@ -48,7 +48,7 @@ use std::ops::RangeInclusive;
 use roomkeeper_types::{LifeId, MessageId, Offset, RoomName, Timestamp, UserId};
 
 use crate::codec::{due_len, put_due, read_due};
-use crate::tombstones::TombstoneId;
+use crate::due::TombstoneId;
 use crate::wire::{Reader, WriteExt};
 use crate::{CursorId, Due, DueKind, HoldId, PublishId, RowsError, Table};
 

@@ -9,6 +9,7 @@
 use bytes::BufMut;
 use roomkeeper_types::{Actions, MessageId, Offset, RoomName, Timestamp, UserId};
 
+pub use crate::due::TombstoneId;
 use crate::open::OpenRoom;
 use crate::overlay::Run;
 use crate::retention::after;
@@ -27,10 +28,6 @@ pub enum Removed<'a> {
     /// Some or all actions of this user's grant.
     Grant(&'a UserId),
 }
-
-/// Names a tombstone within its shard.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct TombstoneId(pub [u8; 16]);
 
 impl TombstoneId {
     /// A room keeps its name and the time of its creation across restores, unlike its life.

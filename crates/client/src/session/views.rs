@@ -45,7 +45,7 @@ impl<W> View<W> {
                 (&shown.status, &status),
                 (ViewStatus::Failed(Error::Server(before)), ViewStatus::Failed(Error::Server(now))) if before == now
             );
-if matches!(&status, ViewStatus::Failed(error) if is_room_gone(error) || error.is_missing_grant()) { shown.value = ViewSnapshot::default().value; }
+if matches!(&status, ViewStatus::Failed(error) if is_room_gone(error) || error.is_missing_grant()) { shown.value = Bytes::from_static(b"null"); }
             shown.status = status;
             !is_repeated
         });
