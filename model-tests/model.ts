@@ -33,15 +33,14 @@ export interface Room {
   isExpired: boolean;
 }
 
-type Removal =
-  | { kind: "redaction"; message: Text }
-  | { kind: "revocation"; user: User; room: number; time: number }
-  | { kind: "erasure"; user: User; time: number };
+type Removal = { kind: "redaction"; message: Text } | { kind: "erasure"; user: User; time: number };
 
 interface Cluster {
   /** Identifies the cluster and those restored from it. In another cluster, a name may belong to another person. */
   founded: number;
   removals: Removal[];
+  /** Each revocation, and each later grant of that user. `since` is infinite in a revocation. */
+  revocations: { room: number; user: User; since: number }[];
 }
 
 export interface Backup {
@@ -74,7 +73,7 @@ export class Model {
   consumed: number | undefined;
   /** Oldest first. */
   readonly backups: Backup[] = [];
-  #cluster: Cluster = { founded: 0, removals: [] };
+  #cluster: Cluster = { founded: 0, removals: [], revocations: [] };
   /** A logical clock, which no restore turns back. */
   #time = 0;
 
@@ -114,6 +113,7 @@ export class Model {
     const { grants } = this.room!;
     const time = ++this.#time;
     grants.set(user, { time, since: since === "beginning" ? 0 : (grants.get(user)?.since ?? time) });
+    if (this.#sinceAfterRevocation(user) !== undefined) this.#recordGrant(user);
   }
 
   append(author: Entry["author"], text: Text, message: Text = text): void {
@@ -125,10 +125,11 @@ export class Model {
   }
 
   revoke(user: User): void {
-    this.#remove({ kind: "revocation", user, room: this.room!.created, time: ++this.#time });
+    if (this.room?.grants.delete(user)) this.#recordGrant(user);
   }
 
   erase(user: User): void {
+    this.revoke(user);
     this.#remove({ kind: "erasure", user, time: ++this.#time });
   }
 
@@ -145,23 +146,35 @@ export class Model {
   }
 
   restoreRoom(backup: number, grants: "current" | "saved"): void {
-    this.importRoom(backup, grants);
-    for (const erasure of this.#erasuresInPlace(backup)) this.#apply(erasure);
+    this.importRoom(backup, grants, this.#erasuresInPlace(backup));
   }
 
-  /** Takes back no removal that the cluster knows, except revocations if the saved grants are chosen. */
-  importRoom(backup: number, grants: "current" | "saved"): void {
-    const replaced = this.room;
-    this.room = structuredClone(this.backups[backup]!.room!);
-    for (const removal of this.#cluster.removals) if (removal.kind !== "revocation" || grants === "current") this.#apply(removal);
-    if (replaced?.created !== this.room.created) return;
-    for (const entry of replaced.log) if (entry.isRemoved) this.#apply({ kind: "redaction", message: entry.message });
-    if (grants === "current") this.room.grants = replaced.grants;
+  /** Takes back no removal that is known, except revocations if the saved grants are chosen. */
+  importRoom(backup: number, grants: "current" | "saved", erasures: Removal[] = []): void {
+    const room = structuredClone(this.backups[backup]!.room!);
+    const original = this.room?.created === room.created ? this.room : undefined;
+    this.room = room;
+    for (const removal of [...this.#cluster.removals, ...erasures]) this.#apply(removal);
+    for (const entry of original?.log ?? []) if (entry.isRemoved) this.#apply({ kind: "redaction", message: entry.message });
+    if (grants === "saved") return;
+
+    if (original) {
+      // A grant that hides some history shows no more of the backup than the backup's grant did.
+      for (const [user, grant] of original.grants) {
+        if (grant.since > 0) grant.since = Math.max(grant.since, room.grants.get(user)?.since ?? ++this.#time);
+      }
+      room.grants = original.grants;
+    } else {
+      for (const [user, grant] of room.grants) {
+        grant.since = Math.max(grant.since, this.#sinceAfterRevocation(user) ?? 0);
+        if (grant.since === Infinity) room.grants.delete(user);
+      }
+    }
   }
 
   replaceCluster(): void {
     this.room = undefined;
-    this.#cluster = { founded: ++this.#time, removals: [] };
+    this.#cluster = { founded: ++this.#time, removals: [], revocations: [] };
   }
 
   /** Lets each online device learn what became of its room, and send its outbox. Calls `observe` in each state on the way. */
@@ -228,18 +241,19 @@ export class Model {
       case "redaction":
         for (const entry of this.log) entry.isRemoved ||= entry.message === removal.message;
         break;
-      case "revocation":
-        if (this.room?.created === removal.room) this.#dropGrant(removal.user, removal.time);
-        break;
       case "erasure":
         for (const entry of this.log) entry.isRemoved ||= entry.author === removal.user && entry.time < removal.time;
-        this.#dropGrant(removal.user, removal.time);
+        if ((this.room?.grants.get(removal.user)?.time ?? Infinity) < removal.time) this.room?.grants.delete(removal.user);
         break;
     }
   }
 
-  #dropGrant(user: User, before: number): void {
-    const grant = this.room?.grants.get(user);
-    if (grant && grant.time < before) this.room?.grants.delete(user);
+  #recordGrant(user: User): void {
+    const { created, grants } = this.room!;
+    this.#cluster.revocations.push({ room: created, user, since: grants.get(user)?.since ?? Infinity });
+  }
+
+  #sinceAfterRevocation(user: User): number | undefined {
+    return this.#cluster.revocations.findLast((change) => change.room === this.room?.created && change.user === user)?.since;
   }
 }

@@ -185,7 +185,9 @@ impl<'a> Removals<'a> {
                     grants.entry(latest.user).and_modify(|(_, grant)| {
                         grant.actions =
                             grant.actions.iter().filter(|action| latest.actions.has(*action)).collect();
-                        grant.since = grant.since.max(latest.since.min(self.filter.next_offset()));
+                        if latest.since > grant.since {
+                            grant.since = self.filter.next_offset();
+                        }
                     });
                 }
             }
@@ -210,11 +212,13 @@ impl<'a> Removals<'a> {
             for mut grant in page {
                 // After an earlier restore, the original's offsets may name other messages. So a grant that hides any history shows
                 // no more than the export's grant did.
+                // A later start hides the whole export: after a restore, it is an offset of another history.
                 if grant.since > Offset::FIRST {
                     grant.since = self
                         .saved
                         .get(&grant.user)
-                        .map_or(end, |(_, saved)| saved.since.max(grant.since).min(end));
+                        .filter(|(_, saved)| grant.since <= saved.since)
+                        .map_or(end, |(_, saved)| saved.since.min(end));
                 }
                 grants.insert(grant.user.clone(), (0, grant));
             }
