@@ -201,7 +201,7 @@ impl<'r, R: Rows> Applier<'r, R> {
             Some(room) => Ok(Outcome::Created { life: room.life, existed: true }),
             None => {
                 if !create.exclusive {
-                    self.overlay.run().check_implicit_creation(&create.room, create.options)?;
+                    self.overlay.run().check_implicit_creation(&create.room, &create.from, create.options)?;
                 }
                 self.overlay.admit_room(&create.from)?;
                 let names = (&create.room, &create.from, Via::Client);
@@ -272,7 +272,7 @@ impl<'r, R: Rows> Applier<'r, R> {
             None if kind != ItemKind::Message => return Err(Refusal::NotFound.into()),
             None => {
                 let options = created_with(publish.life, publish.create)?;
-                self.overlay.run().check_implicit_creation(&publish.room, options)?;
+                self.overlay.run().check_implicit_creation(&publish.room, &publish.from, options)?;
                 (Offset::FIRST, options)
             }
         };

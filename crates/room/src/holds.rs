@@ -56,7 +56,7 @@ impl<R: Rows> Applier<'_, R> {
             None => {
                 let options = created_with(hold.life, hold.create)?;
                 refuse_if_granted(options)?;
-                self.overlay.run().check_implicit_creation(&hold.room, options)?;
+                self.overlay.run().check_implicit_creation(&hold.room, &hold.from, options)?;
                 self.overlay.admit_room(&hold.from)?;
                 (options, ShareRow::default())
             }

@@ -29,7 +29,7 @@
 //! author    19 │ life (16)                 │ nothing, or user                            see `trimmed.rs`
 //! tombstone 1a │ tombstone id (16)                                                       see `tombstones.rs`
 //! lineage   1c │ life (16)                                                               see `lineage.rs`
-//! private   1d │ BLAKE3 of a room's name (16)                                            nothing but a version
+//! private   1d │ BLAKE3 of a room's name (16)                                            version, BLAKE3 of its creator (16)
 //!
 //! kinds and rests of dues      1 │ hold: index u64, ordinal u32     2 │ message id (16)     3 │ nothing
 //!                              4 │ consumer, 00 (nothing is done)   5 │ user, 00 │ consumer, 00

@@ -1,7 +1,8 @@
-//! Remembers the names of deleted rooms that had grants, so that a member's retry or rejoin cannot bring one back as an open room.
+//! Remembers the names of deleted rooms that had grants, so that a member's retry or rejoin cannot bring one back as an open room
+//! or with another manager.
 
 use bytes::Bytes;
-use roomkeeper_types::{Access, RoomName};
+use roomkeeper_types::{Access, RoomName, UserId};
 
 use crate::apply::Stop;
 use crate::overlay::Run;
@@ -16,7 +17,7 @@ impl<R: Rows> Run<'_, R> {
         }
         let key = keys::private_name(&deleted.name);
         match deleted.options.access {
-            Access::Granted => self.put(key, Bytes::from_static(row::EMPTY)),
+            Access::Granted => self.put(key, creator_row(deleted.creator.as_ref())),
             Access::Token if self.get(&key)?.is_some() => self.delete(key),
             Access::Token => {}
         }
@@ -27,14 +28,21 @@ impl<R: Rows> Run<'_, R> {
     pub(crate) fn check_implicit_creation(
         &mut self,
         name: &RoomName,
+        creator: &UserId,
         options: RoomOptions,
     ) -> Result<(), Stop> {
         if self.has_format_4
-            && options.access == Access::Token
-            && self.get(&keys::private_name(name))?.is_some()
+            && let Some(former) = self.get(&keys::private_name(name))?
+            && (options.access == Access::Token || former != creator_row(Some(creator)))
         {
             return Err(Refusal::WasPrivate.into());
         }
         Ok(())
     }
+}
+
+/// The version, and 16 bytes of the hash of the creator's name, which is empty if unknown.
+fn creator_row(creator: Option<&UserId>) -> Bytes {
+    let hash = blake3::hash(creator.map_or("", UserId::as_str).as_bytes());
+    [row::EMPTY, &hash.as_bytes()[..16]].concat().into()
 }

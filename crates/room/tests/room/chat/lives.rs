@@ -93,3 +93,14 @@ fn deleted_private_room_returns_as_an_open_one_only_by_create() {
     shard.ok(delete());
     shard.ok(message(1, None));
 }
+
+#[test]
+fn deleted_private_room_returns_by_a_join_only_for_its_creator() {
+    let mut shard = Shard { has_format_4: true, ..Shard::with(granted()) };
+    shard.ok(delete());
+    let Command::Create(explicit) = create(granted()) else { unreachable!() };
+    let by_creator = Create { exclusive: false, ..explicit };
+    let by_member = Create { from: "member".parse().unwrap(), ..by_creator.clone() };
+    assert_eq!(shard.refusal(Command::Create(by_member)), Refusal::WasPrivate);
+    shard.ok(Command::Create(by_creator));
+}
