@@ -48,8 +48,11 @@ impl<R: Rows> OfflineShard<'_, R> {
             && let Some(app) = &mut room.row.app
         {
             // No command writes a key with this time.
-            let due =
-                |place| Due { time: self.now, life, what: DueKind::Tell(TellId { at: Offset(0), place }) };
+            let due = |place| Due {
+                time: Timestamp(0),
+                life,
+                what: DueKind::Tell(TellId { at: Offset(0), place }),
+            };
             let mut place = 0;
             while run.due(&due(place))?.is_some() {
                 place += 1;

@@ -211,8 +211,7 @@ impl<'a> Removals<'a> {
             after = page.get(PAGE_MAX - 1).map(|last| last.user.clone());
             for mut grant in page {
                 // After an earlier restore, the original's offsets may name other messages. So a grant that hides any history shows
-                // no more than the export's grant did.
-                // A later start hides the whole export: after a restore, it is an offset of another history.
+                // no more than the export's grant did, and a later start hides the whole export.
                 if grant.since > Offset::FIRST {
                     grant.since = self
                         .saved
