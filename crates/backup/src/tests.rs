@@ -358,6 +358,7 @@ async fn one_room_is_read_as_its_export_from_a_small_part_of_the_backup() {
     );
 
     let mut writer = roomkeeper_export::Writer::open(&fake.rows, &room, true).unwrap().unwrap();
+    writer.set_as_of(roomkeeper_export::removals::AsOf { time: manifest.time, erasures: Vec::new() });
     let expected: Vec<_> = std::iter::from_fn(|| writer.page(&fake.rows, 1 << 20).unwrap()).collect();
     let export = async || {
         let pages = repository.export_room(&manifest, &room, true, Vec::new()).await?.unwrap();

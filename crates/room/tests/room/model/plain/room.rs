@@ -311,6 +311,9 @@ impl Room {
             max_members: change.max_members.unwrap_or(before.max_members),
             ..before
         };
+        if self.options.retain_ms != before.retain_ms {
+            effects.push(Effect::RetentionChanged { life: self.life });
+        }
         dues.retain(|due| (due.life, &due.what) != (self.life, &DueKind::Age));
         let mut trims = Vec::new();
         self.trim(self.excess(), now, dues, &mut trims);
