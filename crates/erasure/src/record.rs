@@ -40,6 +40,9 @@ pub struct Erasure {
     /// How far pending shards are with [`Stage::Rooms`]. Older releases ignore and drop this field, and those shards start over.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     checkpoints: BTreeMap<ShardId, Checkpoint>,
+    /// Whether rooms that do not know their trimmed authors get the `erasure` item. Not so if an older release began the erasure.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) reaches_unknown_authors: bool,
     shards: ShardCount,
     /// The cluster in which the shards did their work.
     cluster: ClusterId,
@@ -108,6 +111,7 @@ impl Erasure {
     ) -> Self {
         let (id, stage, pending) = (MessageId::generate(), Stage::Rooms, shards.iter().collect());
         Self {
+            reaches_unknown_authors: true,
             user,
             by,
             began,

@@ -47,19 +47,19 @@ pub(crate) type Target = (LifeId, RoomName, usize);
 pub(crate) struct Survey {
     users: Vec<UserId>,
     names: NameFinder,
-    /// Before format 4, no room knows who wrote its trimmed items.
-    has_format_4: bool,
+    /// Whether a room that does not know who wrote its trimmed items counts every user as an author.
+    reaches_unknown_authors: bool,
     /// The users that the current room knows.
     known: BTreeMap<usize, Findings>,
     work: BTreeMap<Target, Work>,
 }
 
 impl Survey {
-    pub(crate) fn new(users: Vec<UserId>, has_format_4: bool) -> Self {
+    pub(crate) fn new(users: Vec<UserId>, reaches_unknown_authors: bool) -> Self {
         Self {
             names: NameFinder::new(&users),
             users,
-            has_format_4,
+            reaches_unknown_authors,
             known: BTreeMap::new(),
             work: BTreeMap::new(),
         }
@@ -143,7 +143,7 @@ impl Survey {
                 Authorship::Author => true,
                 Authorship::NoAuthor => false,
                 // Only its user writes to a private room.
-                Authorship::Unknown => self.has_format_4 && room.row.name.user().is_none(),
+                Authorship::Unknown => self.reaches_unknown_authors && room.row.name.user().is_none(),
             };
             let is_known = known.is_some() || is_session || trimmed == Authorship::Author;
             if !is_known && !may_be_author {

@@ -157,8 +157,10 @@ impl Worker<'_> {
 
     /// Walks the shard from the jobs' common checkpoint.
     async fn erase_in_rooms(&self, jobs: &[Erasure], counts: &mut [Counts]) -> Result<(), Error> {
+        let reaches_unknown_authors =
+            self.owned.has_format_4() && jobs.iter().any(|job| job.reaches_unknown_authors);
         let mut survey =
-            Survey::new(jobs.iter().map(|job| job.user.clone()).collect(), self.owned.has_format_4());
+            Survey::new(jobs.iter().map(|job| job.user.clone()).collect(), reaches_unknown_authors);
         let mut next = Some(Position::default());
         for (index, job) in jobs.iter().enumerate() {
             if let Some(checkpoint) = self.checkpoint(job) {
