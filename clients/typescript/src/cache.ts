@@ -12,6 +12,8 @@ export const KEPT = 1_000;
 
 /** Prefix of the keys of all {@link Meta}s. */
 export const METAS = "r/";
+/** Prefix of the keys of all rooms' items. */
+export const ROWS = "m/";
 
 /** Stored state of a room, apart from its items. */
 export interface Meta {
@@ -160,7 +162,7 @@ export class RoomCache {
 
 /** Room names contain no slash. */
 export function rowsPrefix(metaKey: string): string {
-  return `m/${metaKey.slice(METAS.length)}/`;
+  return `${ROWS}${metaKey.slice(METAS.length)}/`;
 }
 
 function belongsTo(row: Row, meta: Meta | undefined): boolean {

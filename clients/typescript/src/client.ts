@@ -1,5 +1,5 @@
 import { Account } from "./account.js";
-import { ENDED, RoomCache } from "./cache.js";
+import { ENDED, RoomCache, ROWS } from "./cache.js";
 import { ClosedRooms } from "./closed.js";
 import { Connection } from "./connection.js";
 import { Delivery } from "./delivery.js";
@@ -85,6 +85,7 @@ class ClientState {
       noToken: (why) => this.#isEnded || this.#account.noToken(why),
       greeted: (user, token) => this.#account.greeted(user, token),
       renewed: () => this.#rooms.forEach((room) => room.renewed()),
+      revoked: () => this.#forgetHistory(),
       // Ends the promises of `drained`.
       failed: () => this.#queue.store.changed(),
       online: () => this.#online(),
@@ -113,6 +114,7 @@ class ClientState {
         if (subscription?.life?.life === former) subscription.continueIn(current);
       },
       deletedLife: (room) => this.#rooms.get(room)?.subscription.deletedLife,
+      hasRejoined: (room) => this.#rooms.get(room)?.subscription.hasRejoined === true,
       discardElsewhere: (id) => this.#discardElsewhere(id),
     });
     this.#notices = new Notices(this.#account, this.#connection, this.#vault, {
@@ -160,7 +162,10 @@ class ClientState {
         return page;
       },
       grantedRooms: this.#granted.api,
-      createRoom: async (name, { access = "token" } = {}) => {
+      createRoom: async (name, { access = "token", ...others } = {}) => {
+        // A typo must not make a private room an open one.
+        if (Object.keys(others).length > 0)
+          throw new RoomkeeperError("bad_request", `createRoom: unknown option "${Object.keys(others)[0]}", expected { access }`, false);
         if (access !== "token") this.#connection.require("grants");
         const { life } = await this.#connection.request("create", { room: name, options: access === "token" ? {} : { access } });
         await this.#created(name, life, access === "token");
@@ -243,6 +248,11 @@ class ClientState {
   #forget(name: string): void {
     void this.#cache(name).forget();
     this.#rooms.get(name)?.copy.unload();
+  }
+
+  /** Deletes the messages of all rooms from the device. Without a token, it would never learn of their removal. */
+  #forgetHistory(): void {
+    void this.#vault.rewrite((rows) => this.#account.cached(rows).map((key) => [key, undefined]), ROWS);
   }
 
   /** A grant may allow reading and refuse other commands, so only a refusal to read deletes the room. Rejects if the result is unknown. */

@@ -48,6 +48,8 @@ export interface Host {
   greeted: (user: string, token: string | undefined) => void;
   /** The node has accepted a fresh token. */
   renewed: () => void;
+  /** The token was revoked, which is also the first step of erasing a user. */
+  revoked: () => void;
   /** The status is `failed`. */
   failed: () => void;
   /** `hello` was answered: commands can be sent. */
@@ -391,6 +393,7 @@ export class Connection {
   /** The node did not accept the token, or its lack. */
   #refused(link: Link, error: RoomkeeperError): void {
     const why = error.code === "client_offline" ? new RoomkeeperError("unauthorized", error.message, false) : error;
+    if (why.message.includes("was revoked")) this.host.revoked();
     if (link.token === undefined) return this.#stop("signed-out", why);
     if (typeof link.token !== "string") return this.#retry(link.token);
     const delay = REFUSED_MS[this.#tokensRefused++];

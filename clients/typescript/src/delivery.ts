@@ -46,6 +46,8 @@ export interface DeliveryHost {
   restored: (room: string, former: string, current: Life) => void;
   /** The life of a room that shows `deleted`. */
   deletedLife: (room: string) => Life | undefined;
+  /** Whether the application has chosen the room that has this name now. A reload joins it without asking. */
+  hasRejoined: (room: string) => boolean;
   /** Asks the sending tab to discard a group. */
   discardElsewhere: (id: string) => Promise<boolean>;
 }
@@ -80,7 +82,7 @@ export class Delivery {
   send(room: string, draft: Draft): readonly string[] {
     if (this.connection.isClosed) throw closed();
     const needsRoom = draft.needsRoom || this.rooms.mayBePrivate(room) || (this.reached.has(room) && !this.connection.isOnline);
-    const group = this.queue.add(room, { ...draft, needsRoom, privateLife: this.rooms.privateLife(room) });
+    const group = this.queue.add(room, { ...draft, needsRoom, privateLife: draft.privateLife ?? this.rooms.privateLife(room) });
     if (this.#unsaved.push(group) === 1) this.saved = this.#flush();
     return group.messages.map((message) => message.id);
   }
@@ -190,23 +192,25 @@ export class Delivery {
   #retry(id: string): void {
     const groups = this.queue.together(id);
     if (!groups[0]?.ended) return;
-    const { ended, tried, life: former, privateLife, together, ...first } = groups[0];
+    const { ended, tried, life: former, privateLife: writtenFor, together, ...first } = groups[0];
     const { room, action } = first;
     const messages = groups.flatMap((group) => group.messages);
     // What was written for a private room reaches its successor only after `rejoin`.
     const life = this.rooms.mayBePrivate(room) ? this.host.deletedLife(room) : undefined;
+    const privateLife = this.host.hasRejoined(room) ? undefined : writtenFor;
     const needsRoom = former !== undefined || first.needsRoom === true || ended.state === "uncertain" || this.reached.has(room);
     // Such a refusal says nothing about earlier attempts, so the server has to recognize the ids.
     if (tried !== undefined && OF_ALL.includes(ended.code)) {
       if (this.connection.isClosed) throw closed();
-      const again = { ...first, messages, order: uuid(), ...(life && { life: life.life, created: life.created }), ...(needsRoom && { needsRoom }) };
+      const bound = life && { life: life.life, created: life.created };
+      const again = { ...first, messages, order: uuid(), privateLife, ...bound, ...(needsRoom && { needsRoom }) };
       void Promise.all([this.queue.save([again]), this.queue.remove(groups.slice(1))]).then(() => {
         this.pump(room);
         this.host.nudge();
       });
       return;
     }
-    const ids = this.send(room, { messages, action, life, needsRoom });
+    const ids = this.send(room, { messages, action, life, needsRoom, privateLife });
     void this.queue.remove(groups);
     // Edits and replies follow their target to its new id.
     const renamed = new Map(messages.map(({ id }, at) => [id, ids[at]!]));

@@ -70,6 +70,7 @@ export class SocketPool {
       noToken: ignore,
       greeted: ignore,
       renewed: ignore,
+      revoked: ignore,
       failed: ignore,
       online: ignore,
       offline: ignore,

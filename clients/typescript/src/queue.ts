@@ -191,7 +191,7 @@ export class Queue {
       written: Date.now(),
       ...(life && { life: life.life, created: life.created }),
       ...(together && { together }),
-      ...(!life && privateLife !== undefined && { privateLife }),
+      ...(privateLife !== undefined && { privateLife }),
       ...(needsRoom && { needsRoom }),
       ...(action && { action }),
     });

@@ -511,8 +511,9 @@ export interface Client {
   };
   readonly grantedRooms: GrantedRooms;
   /**
-   * Creates a room; rejects with `already_exists` if there is one. With `access: "granted"`, only users with a grant can use it, and this
-   * user gets all actions. Other rooms need no call: the first join or message creates them.
+   * Creates a room; rejects with `already_exists` if there is one, and with `bad_request` for an unknown option.
+   * With `access: "granted"`, only users with a grant can use it, and this user gets all actions.
+   * Other rooms need no call: the first join or message creates them.
    */
   readonly createRoom: (name: string, options?: { readonly access?: "token" | "granted" }) => Promise<void>;
   /** Lists rooms by name. For the next page, pass `next` of the reply as `after`; it is missing on the last page. */

@@ -120,6 +120,25 @@ describe("a deleted room", () => {
     expect([unsent(client), server.items]).toEqual([[[undefined, "for members", "recreated"]], []]);
   });
 
+  it("keeps a retry from an open successor that only a reload has joined", async () => {
+    server.current = PRIVATE;
+    const former = await page();
+    server.replace(SUCCESSOR);
+    const id = former.room.send("for members");
+    await pass();
+    await close(former.client);
+    const { client, room } = await page();
+    for (let round = 0; round < 2; round++) {
+      client.outbox.retry(id);
+      await pass();
+      expect([room.getSnapshot().status, server.items]).toEqual(["live", []]);
+    }
+    room.rejoin();
+    client.outbox.retry(id);
+    await pass();
+    expect(server.items).toMatchObject([{ id }]);
+  });
+
   it("returns by itself when it is restored, and a retry keeps its id", async () => {
     const { client, room } = await page();
     server.replace(undefined);
@@ -131,6 +150,15 @@ describe("a deleted room", () => {
     await passMinute();
     expect([room.getSnapshot().status, shown(room), unsent(client)]).toEqual(["live", ["pay"], []]);
   });
+});
+
+it.each([{ acces: "granted" }, "granted"])("the options %j create no open room", async (options) => {
+  const client = connect();
+  await pass();
+  const refused = expect(client.createRoom("a", options as never)).rejects.toMatchObject({ code: "bad_request" });
+  await pass();
+  await refused;
+  expect(server.commands).not.toContain("create");
 });
 
 it("a client that only sends resumes on a server without the command life", async () => {

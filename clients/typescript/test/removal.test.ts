@@ -90,6 +90,19 @@ describe.each(["open", "closed"])("a trimmed message leaves a room that is %s", 
   });
 });
 
+it.each([
+  ["the token was revoked: get a new one", false],
+  ["the token is missing or no longer valid", true],
+])("after %j, the device keeps its history: %s", async (reason, isKept) => {
+  server.say("secret");
+  const { client, room } = await page();
+  server.closeSockets(4500, reason);
+  room.send("unsent");
+  await close(client);
+  expect((await disk()).includes("secret")).toBe(isKept);
+  expect(await disk()).toContain("unsent");
+});
+
 it("a reconnect does not read the closed rooms again", async () => {
   server.say("one");
   await close((await page()).client);

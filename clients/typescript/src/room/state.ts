@@ -77,6 +77,7 @@ export class RoomState<T> {
       follow: () => follow(this.#store, copy, subscription),
       markRead: () => this.markRead(copy.log.last ?? 0),
       rejoin: () => {
+        subscription.hasRejoined = true;
         subscription.rejoin();
         this.#watchAgain();
       },
@@ -125,6 +126,7 @@ export class RoomState<T> {
 
   /** The user has changed or signed out: forgets everything in memory, and loads what the device has for the new user. */
   reset(): void {
+    this.subscription.hasRejoined = false;
     this.subscription.reset();
     this.copy.reset();
     this.#people.push({ room: this.name, members: [], settled: false });

@@ -35,6 +35,8 @@ export class Subscription<T> {
   isRevoked = false;
   /** Until `rejoin`, commands name the deleted life, so that they reach a restored room but no other successor. */
   deletedLife: Life | undefined;
+  /** Whether the application has called `rejoin` since the last deletion. */
+  hasRejoined = false;
   /** Offset of the newest message that the join will deliver; 0 if there is none. */
   #head = 0;
   #committed = 0;
@@ -154,6 +156,7 @@ export class Subscription<T> {
     this.#end();
     if (this.status === "deleted") return;
     const error = roomDeleted();
+    this.hasRejoined = false;
     this.deletedLife = this.life;
     this.#missingMs = MISSING_MS[0];
     this.copy.end({ isOpen: !this.host.known.mayBePrivate(this.room) });

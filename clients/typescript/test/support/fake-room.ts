@@ -15,6 +15,7 @@ interface Session {
   /** The next offset to push, while it is joined. */
   next: number | undefined;
   readonly send: (frame: object) => void;
+  readonly close: (code: number, reason: string) => void;
 }
 
 export class Refusal extends Error {
@@ -51,7 +52,13 @@ export class FakeRoom {
     this.WebSocket = class {
       onopen = () => {};
       onmessage = (_: { data: string }) => {};
-      readonly #session: Session = { user: "", next: undefined, send: (frame) => this.#reply(frame, 0) };
+      onclose = (_: { code: number; reason: string }) => {};
+      readonly #session: Session = {
+        user: "",
+        next: undefined,
+        send: (frame) => this.#reply(frame, 0),
+        close: (code, reason) => this.onclose({ code, reason }),
+      };
       constructor() {
         room.#sessions.add(this.#session);
         setTimeout(() => this.onopen());
@@ -100,6 +107,10 @@ export class FakeRoom {
       if (session.next !== undefined) session.send({ moved: { room: "a" } });
       session.next = undefined;
     }
+  }
+
+  closeSockets(code: number, reason: string): void {
+    for (const session of [...this.#sessions]) session.close(code, reason);
   }
 
   /** Ends the life. Its successor, if there is one, has the first `kept` items. */
