@@ -213,6 +213,17 @@ impl Error {
         reason.starts_with("no grant")
     }
 
+    /// Whether the token was revoked, which is also the first step of erasing a user.
+    pub(crate) fn is_revoked_token(&self) -> bool {
+        let reason = match self {
+            Self::Server(error) if error.code == ErrorCode::Unauthorized => &error.message,
+            Self::Closed { code, reason } if *code == CloseCode::Unauthorized.number() => reason,
+            Self::Refused { status: 401, message, .. } => message,
+            _ => return false,
+        };
+        reason.contains("was revoked")
+    }
+
     /// How long the server has asked the client to wait; never zero.
     pub(crate) fn retry_after(&self) -> Option<Duration> {
         let delay = match self {

@@ -129,6 +129,55 @@ async fn private_room_that_a_new_cluster_lacks_leaves_the_device_and_stays_missi
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn retry_reaches_the_open_successor_of_a_private_room_only_after_a_rejoin() {
+    let cluster = Cluster::start(1).await.unwrap();
+    let device = Scratch::new().unwrap();
+    cluster.client().room(chat()).create_with(NewRoom::granted()).await.unwrap();
+    let outbox = open(&cluster, &device).await;
+    let timeline = outbox.timeline(&chat());
+    shows(&timeline, &[]).await;
+    run(&cluster, &["room", "delete", "chat", "--yes"]).await;
+    run(&cluster, &["room", "create", "chat"]).await;
+    until("the deletion", || matches!(timeline.view().status, TimelineStatus::Deleted)).await;
+    let receipt = outbox.send(&chat(), Data::json_string("for members")).unwrap();
+    let id = receipt.ids()[0];
+    receipt.await.unwrap_err();
+    outbox.close().await;
+
+    let outbox = open(&cluster, &device).await;
+    let timeline = outbox.timeline(&chat());
+    shows(&timeline, &["for members"]).await;
+    assert_eq!(outbox.retry(id).unwrap().unwrap().await.unwrap_err().code(), Some(ErrorCode::Recreated));
+    timeline.rejoin();
+    assert_eq!(outbox.retry(id).unwrap().unwrap().await.unwrap(), [Offset(1)]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn closed_room_loses_a_redacted_message_and_all_messages_of_a_deleted_room() {
+    let cluster = Cluster::start(1).await.unwrap();
+    let device = Scratch::new().unwrap();
+    let outbox = open(&cluster, &device).await;
+    let receipt = outbox.send(&chat(), Data::json_string("secret")).unwrap();
+    let id = receipt.ids()[0];
+    say(&outbox, "other text").await;
+    shows(&outbox.timeline(&chat()), &["secret", "other text"]).await;
+    outbox.close().await;
+
+    cluster.client().room(chat()).redact(id).await.unwrap();
+    assert!(stores(&device, "secret"));
+    let outbox = open(&cluster, &device).await;
+    until("the redaction", || !stores(&device, "secret")).await;
+    outbox.close().await;
+
+    run(&cluster, &["room", "delete", "chat", "--yes"]).await;
+    assert!(stores(&device, "other text"));
+    let outbox = open(&cluster, &device).await;
+    until("the deletion", || !stores(&device, "other text")).await;
+    let timeline = outbox.timeline(&chat());
+    until("the status", || matches!(timeline.view().status, TimelineStatus::Deleted)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn expired_message_leaves_open_and_closed_rooms_unless_the_application_keeps_it() {
     let cluster = Cluster::start(1).await.unwrap();
     let [device, archive] = [(); 2].map(|()| Scratch::new().unwrap());

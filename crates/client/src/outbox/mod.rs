@@ -126,6 +126,8 @@ impl Outbox {
             shared.state.lock().followed += 1;
             tokio::spawn(timeline::expire_copies(shared.clone()));
         }
+        shared.state.lock().followed += 1;
+        tokio::spawn(timeline::follow_closed_rooms(shared.clone()));
         tokio::spawn(writer::run(shared.clone(), found.journal));
         shared.to_write.notify_one();
         shared.resume();
@@ -191,7 +193,7 @@ impl Outbox {
     /// message. They keep their ids if the room was missing, replaced or forbidden, and otherwise get new ones.
     ///
     /// They go to the room that has the name now, and never bring a deleted room back. A private room's messages go to an open successor
-    /// only once its [`Timeline`] has joined that.
+    /// only after [`Timeline::rejoin`].
     ///
     /// # Errors
     /// As [`Outbox::send_all`].
@@ -200,7 +202,9 @@ impl Outbox {
         let mut state = shared.lock_unless_closed()?;
         let groups = state.queue.together(id);
         let Some(first) = groups.first().filter(|group| group.ended.is_some()) else { return Ok(None) };
-        let life = state.shown_life(&first.room).or(life_of(&groups).cloned()).map(KnownLife::or_successor);
+        let former = life_of(&groups).cloned().map(KnownLife::or_successor);
+        let shown = state.timeline(&first.room).and_then(|live| live.life_for_retry(former.as_ref()));
+        let life = shown.map(KnownLife::or_successor).or(former);
         let messages = || groups.iter().flat_map(|group| &group.messages);
         let drafts: Vec<_> = messages().map(|message| state.redraft(&first.room, message)).collect();
         // These refusals do not show that no earlier attempt was stored.
@@ -234,7 +238,7 @@ impl Outbox {
     pub fn timeline(&self, room: &RoomName) -> Timeline {
         let mut state = self.shared().state.lock();
         state.timelines.retain(|_, live| live.strong_count() > 0);
-        if let Some(live) = state.timelines.get(room).and_then(Weak::upgrade) {
+        if let Some(live) = state.timeline(room) {
             return Timeline::new(self.clone(), live);
         }
         state.followed += 1;
@@ -457,9 +461,9 @@ impl State {
         })
     }
 
-    /// The life that the room's timeline shows.
-    fn shown_life(&self, room: &RoomName) -> Option<KnownLife> {
-        self.timelines.get(room)?.upgrade()?.life()
+    /// The room's timeline, while the application holds one.
+    fn timeline(&self, room: &RoomName) -> Option<Arc<Live>> {
+        self.timelines.get(room)?.upgrade()
     }
 
     /// No publish to this room is under way any more.
@@ -502,7 +506,7 @@ impl Shared {
         let author = state.author(self.client.config());
         let together = kind == Kind::Together;
         let life = match kind {
-            Kind::New | Kind::Together => state.shown_life(room),
+            Kind::New | Kind::Together => state.timeline(room).and_then(|live| live.life()),
             Kind::Again(life) => life,
         };
         let group = state.queue.add(room.clone(), drafts, author, life, together, now());
@@ -574,7 +578,7 @@ impl Shared {
         }
         state.trouble.remove(&room);
         let is_own = state.identity.user.as_ref() == Some(user);
-        if let Some(live) = state.timelines.get(&room).and_then(Weak::upgrade).filter(|_| is_own) {
+        if let Some(live) = state.timeline(&room).filter(|_| is_own) {
             live.stored(items);
         }
         self.changed(&mut state, &room);
@@ -597,7 +601,7 @@ impl Shared {
         if own.is_empty() {
             return;
         }
-        if let Some(live) = state.timelines.get(room).and_then(Weak::upgrade) {
+        if let Some(live) = state.timeline(room) {
             live.stored(own);
         }
         self.changed(&mut state, room);
@@ -634,7 +638,7 @@ impl Shared {
     /// Tells those who show a room's unsent messages.
     fn tell(&self, state: &State, room: &RoomName) {
         self.changes.send_replace(());
-        if let Some(live) = state.timelines.get(room).and_then(Weak::upgrade) {
+        if let Some(live) = state.timeline(room) {
             live.changed();
         }
     }

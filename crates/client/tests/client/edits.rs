@@ -247,6 +247,22 @@ async fn copy_from_before_a_long_absence_is_dropped_because_the_gap_may_hide_a_r
 }
 
 #[tokio::test]
+async fn revoked_token_deletes_the_copy() {
+    let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
+    say(&cluster, "bob", "secret");
+    let outbox = online(&cluster, folder.path()).await;
+    shows(&outbox.timeline(&room()), "secret").await;
+    outbox.close().await;
+
+    let message = "the token is not valid: it was revoked: ask for a new one";
+    cluster.refuse_joins(Some(roomkeeper_protocol::Error::new(ErrorCode::Unauthorized, message)));
+    let outbox = online(&cluster, folder.path()).await;
+    let timeline = outbox.timeline(&room());
+    shown(&timeline, |view| matches!(view.status, TimelineStatus::Failed(_))).await;
+    assert!(lines(&timeline).is_empty() && !on_disk(folder.path()).contains("secret"));
+}
+
+#[tokio::test]
 async fn revocation_deletes_the_copy_and_refuses_what_is_unsent() {
     let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
     say(&cluster, "bob", "secret");

@@ -138,6 +138,25 @@ fn write_life(folder: &Path, room: RoomName, life: KnownLife, reader: Identity) 
     write(folder, &about, Vec::new())
 }
 
+/// The rooms that have a copy, of any user.
+pub(super) fn rooms(folder: &Path) -> io::Result<Vec<RoomName>> {
+    if !folder.try_exists()? {
+        return Ok(Vec::new());
+    }
+    let mut rooms = Vec::new();
+    for entry in fs::read_dir(folder)? {
+        let line = first_line(&entry?.path())?;
+        rooms.extend(serde_json::from_slice(&line).ok().map(|about: About| about.room));
+    }
+    Ok(rooms)
+}
+
+fn first_line(path: &Path) -> io::Result<Vec<u8>> {
+    let mut line = Vec::new();
+    BufReader::new(fs::File::open(path)?).read_until(b'\n', &mut line)?;
+    Ok(line)
+}
+
 /// Removes the expired messages from the copies of all users.
 pub(super) fn expire(folder: &Path) -> io::Result<()> {
     if !folder.try_exists()? {
@@ -157,9 +176,7 @@ fn expire_file(folder: &Path, path: &Path) -> io::Result<()> {
         // A crash has left it.
         return fs::remove_file(path);
     }
-    let mut line = Vec::new();
-    BufReader::new(fs::File::open(path)?).read_until(b'\n', &mut line)?;
-    if serde_json::from_slice(&line).is_ok_and(|it: Retention| it.retain_ms.is_some())
+    if serde_json::from_slice(&first_line(path)?).is_ok_and(|it: Retention| it.retain_ms.is_some())
         && let Some((about, mut items)) = parse(fs::read(path)?)
         && let Some(last) = items.iter().rposition(|item| about.retention.has_expired(item))
     {

@@ -18,7 +18,7 @@ use crate::session::EDITS;
 use crate::{Error, Event, LogItem, Room, SubscribeOptions, Subscription};
 
 /// If more messages are missing after an absence, the newest page is loaded instead.
-const CATCH_UP_MAX: u64 = 1_000;
+pub(super) const CATCH_UP_MAX: u64 = 1_000;
 /// Between two checks whether a restore has brought the room or the grant back.
 const RECHECK: Duration = Duration::from_secs(30);
 /// Between two copies on disk.
@@ -117,14 +117,17 @@ impl Inner {
         }
     }
 
-    /// Deletes the messages if the room is deleted or the user has no grant. The life stays, so that no later command creates the room.
+    /// Deletes the messages if the room is deleted, or the user has lost its grant or its token. The life stays, so that no later
+    /// command creates the room.
     async fn stop(&self, status: TimelineStatus) {
         let is_gone = match &status {
             TimelineStatus::Failed(error) => {
                 let is_forbidden = error.code() == Some(ErrorCode::Forbidden)
                     || matches!(error, Error::Closed { code, .. } if *code == CloseCode::Forbidden.number());
                 // A copy that names no reader is another user's if this one may not read the room.
-                error.is_missing_grant() || (is_forbidden && self.state.lock().is_of_unknown_reader)
+                error.is_missing_grant()
+                    || error.is_revoked_token()
+                    || (is_forbidden && self.state.lock().is_of_unknown_reader)
             }
             TimelineStatus::Deleted => true,
             TimelineStatus::Stale | TimelineStatus::Live => false,

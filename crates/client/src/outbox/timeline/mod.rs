@@ -1,9 +1,10 @@
 //! A room as an application shows it: its newest messages, what is missing between them, and those that are not sent yet.
 //!
 //! [`log`] is what is in memory, [`cache`] a copy of that on disk, [`follow`] the task that keeps both up to date. [`fold`] applies
-//! edits and redactions.
+//! edits and redactions. [`closed`] brings removals to the copies of rooms without a timeline.
 
 mod cache;
+mod closed;
 mod expiry;
 mod fold;
 mod follow;
@@ -24,6 +25,7 @@ use tokio::sync::{Notify, watch};
 use crate::outbox::{Delivery, KnownLife, Outbox, Shared, Unsent};
 use crate::{Connection, ConnectionState, Error, LogItem, Room};
 pub(super) use cache::{delete_copy, recall_life, remember_life};
+pub(super) use closed::follow_closed_rooms;
 use expiry::Retention;
 pub(super) use expiry::expire_copies;
 pub use fold::{Line, MessageLine, TimelineSnapshot};
@@ -228,9 +230,10 @@ impl Timeline {
     /// is known to have been open to every token.
     pub fn rejoin(&self) {
         let mut state = self.live.0.state.lock();
+        state.has_rejoined = true;
         let was_open = state.life.as_ref().is_some_and(|life| life.has(Access::Token));
         match state.status {
-            TimelineStatus::Deleted if was_open => *state = State::default(),
+            TimelineStatus::Deleted if was_open => *state = State { has_rejoined: true, ..State::default() },
             TimelineStatus::Deleted | TimelineStatus::Failed(_) => {
                 state.status = TimelineStatus::Stale;
                 state.life = state.life.take().map(KnownLife::or_successor);
@@ -293,6 +296,8 @@ struct State {
     may_hide_redactions: bool,
     /// The room or the grant is gone. After a restart, the timeline joins the room that has the name then.
     has_ended: bool,
+    /// The application has called [`Timeline::rejoin`] since the room last ended. A restart joins a successor without asking.
+    has_rejoined: bool,
     /// Whether the server has edits and redactions.
     has_edits: bool,
     /// While there is one.
@@ -348,6 +353,14 @@ impl Live {
     /// The life of the room that is shown.
     pub(crate) fn life(&self) -> Option<KnownLife> {
         self.0.state.lock().life.clone().filter(|_| self.0.is_current())
+    }
+
+    /// The life for the retry of a message that was written for `former`.
+    pub(crate) fn life_for_retry(&self, former: Option<&KnownLife>) -> Option<KnownLife> {
+        let has_rejoined = self.0.state.lock().has_rejoined;
+        self.life().filter(|shown| {
+            has_rejoined || former.is_none_or(|former| former.id == shown.id || former.leads_to(shown))
+        })
     }
 
     /// Own messages were stored.

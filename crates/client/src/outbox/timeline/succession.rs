@@ -27,7 +27,8 @@ impl Inner {
         match former.fork_of(&current) {
             Some(from) => self.state.lock().rewind(current, from),
             None if former.accepts_successor => {
-                *self.state.lock() = State { life: Some(current), ..State::default() }
+                let mut state = self.state.lock();
+                *state = State { life: Some(current), has_rejoined: state.has_rejoined, ..State::default() };
             }
             None => return Err(Error::Deleted),
         }
