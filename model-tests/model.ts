@@ -156,8 +156,11 @@ export class Model {
     this.room = room;
     for (const removal of [...this.#cluster.removals, ...erasures]) this.#apply(removal);
     for (const entry of original?.log ?? []) if (entry.isRemoved) this.#apply({ kind: "redaction", message: entry.message });
-    if (grants === "saved") return;
+    if (grants === "current") this.#keepRevocations(room, original);
+    for (const user of room.grants.keys()) if (this.#sinceAfterRevocation(user) === Infinity) this.#recordGrant(user);
+  }
 
+  #keepRevocations(room: Room, original: Room | undefined): void {
     if (original) {
       // A grant that hides some history shows no more of the backup than the backup's grant did.
       for (const [user, grant] of original.grants) {

@@ -98,10 +98,14 @@ impl<R: Rows> Applier<'_, R> {
         let rest = below.saturating_sub(limit as u32);
         for number in rest..below {
             let Some(SlotRow { user, room }) = self.overlay.run().slot(life, number)? else { continue };
-            let present = match self.overlay.find(&room)? {
-                Place::Here(slot) => self.overlay.room(slot).map(|room| room.life),
+            let open = match self.overlay.find(&room)? {
+                Place::Here(slot) => self.overlay.open(slot),
                 Place::Elsewhere(_) => None,
             };
+            let present = open.as_ref().map(|(room, _)| room.life);
+            if let Some((imported, run)) = open.filter(|_| present == Some(life)) {
+                imported.record_returned_grant(run, &user, now)?;
+            }
             let run = self.overlay.run();
             let is_over = present != Some(life);
             if is_over {

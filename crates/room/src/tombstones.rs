@@ -101,6 +101,25 @@ impl OpenRoom {
         Ok(())
     }
 
+    /// Records the actions that an import has given back, so that the next import does not revoke them again.
+    pub(crate) fn record_returned_grant<R: Rows>(
+        &self,
+        run: &mut Run<'_, R>,
+        user: &UserId,
+        now: Timestamp,
+    ) -> Result<(), RowsError> {
+        let id = TombstoneId::new(&self.row.name, self.row.created, Removed::Grant(user));
+        let key = keys::tombstone(id);
+        let Some(value) = run.get(&key)? else { return Ok(()) };
+        let recorded = Tombstone::decode(&key, &value)?.actions;
+        if let Some(grant) = run.grant(self.life, user)?
+            && grant.actions.iter().any(|action| !recorded.has(action))
+        {
+            self.put_tombstone(run, id, grant.actions, grant.since, now);
+        }
+        Ok(())
+    }
+
     fn put_tombstone<R: Rows>(
         &self,
         run: &mut Run<'_, R>,
