@@ -10,13 +10,19 @@ use serde_json::{Value, json};
 use crate::erasure::{ONE_NODE, OTHER, SECRET, connect, history, publish, run, wait_until_scrubbed};
 
 const NOTES: &str = r#"
-import { app, tell } from "roomkeeper:app";
+import { app, table, tell } from "roomkeeper:app";
+const pins = table("pins");
 export default app({
-  on: { note() {}, remind: ({ text }, { room }) => void tell(room, { type: "due", text }, 86400000) },
+  on: {
+    note() {},
+    pin: ({ text }, { id }) => pins.set(id, text),
+    remind: ({ text }, { room }) => void tell(room, { type: "due", text }, 86400000),
+  },
   told: { due() {}, erased() {} },
   edit() {},
   redact({ target }, { from }) {
     if (target.from !== from) throw new Error("not the author");
+    pins.delete(target.id);
   },
 });"#;
 
@@ -109,6 +115,24 @@ async fn restored_room_keeps_later_removals_in_place_as_a_copy_and_after_its_del
         .await
         .unwrap();
     assert!(code != 0 && said.contains("who was erased"), "{said}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restored_app_deletes_its_copy_of_a_redacted_message() {
+    let scratch = Scratch::new().unwrap();
+    let cluster = start(1, &scratch).await;
+    let place = scratch.path().join("place").display().to_string();
+    let mut ann = connect(&cluster, "ann").await;
+    let regretted = publish(&mut ann, "notes:a", json!({ "type": "pin", "text": SECRET })).await;
+    publish(&mut ann, "notes:a", json!({ "type": "pin", "text": OTHER })).await;
+    run(&cluster, &["backup", "create", &place]).await;
+    redact(&mut ann, "notes:a", regretted).await;
+    run(&cluster, &["backup", "restore", &place, "--room", "notes:a", "--replace"]).await;
+
+    let mut bob = connect(&cluster, "bob").await;
+    bob.ok("join", json!({ "room": "notes:a", "from": "beginning" })).await.unwrap();
+    assert_eq!(bob.messages("notes:a", 4).await.unwrap()[3]["from"], "~cluster:erasure");
+    assert_eq!(exported(&cluster, "notes:a", "row").await.len(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

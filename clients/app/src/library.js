@@ -208,6 +208,8 @@ const OVER = '"over"';
 
 /** The sender of `joined` and `left`. Same text, and same key of a present user's row, in crates/apps/src/arrivals.rs. */
 export const PRESENCE = "~cluster:presence";
+/** The sender of `erased`, and of the `redacted` that follows a restore. Both are made in crates/export/src/removals/erased.rs. */
+export const ERASURE = "~cluster:erasure";
 
 let room = {};
 
@@ -415,6 +417,11 @@ export function library(host) {
         return settled(handler(name === "edit" ? { target, data } : { target }, context), name);
       };
 
+      /** Repeats a redaction that the room's restored rows have not seen. It was allowed then, so it comes from a managing author. */
+      const redactAgain = ({ id, from, via }, context) => {
+        decide("redact", undefined, { from, via }, { ...context, from, via, ref: id, canManage: true });
+      };
+
       /** Notes who is present, so that each user's `joined` and `left` alternate whatever a node repeats or drops. */
       const arrive = (event, context) => {
         const [key, isPresent] = [`present:${event.user}`, event.type === "joined"];
@@ -433,6 +440,7 @@ export function library(host) {
         }
         if (typeof data?.type !== "string") refuse('an event is an object with a "type"');
         if (via === "room" && context.from === PRESENCE) return arrive(data, context);
+        if (via === "room" && context.from === ERASURE && data.type === "redacted") return redactAgain(data.target, context);
         if (session && via === "timer" && (data.type === "expire" || data.type === "end")) return end(data, context);
         if (session) use(via, now, room.name);
         const group = via === "client" ? "on" : "told";

@@ -1,7 +1,7 @@
 // Rooms in memory, for tests of apps. Everything happens at once: an event, what it tells other rooms, and what they tell.
 import { Buffer } from "node:buffer";
 import { Calls } from "./calls.js";
-import { ACTIONS, actionsOf, CALLS, MEMBER, PRESENCE, Refused } from "./library.js";
+import { ACTIONS, actionsOf, CALLS, ERASURE, MEMBER, PRESENCE, Refused } from "./library.js";
 import { sandboxed } from "./sandbox.js";
 
 /** Most rows that one list returns. */
@@ -15,8 +15,6 @@ const EVENT_MAX = 256 << 10;
 const PART_BYTES = 64;
 /** Events that follow from one publish: an app that tells itself to go on for ever fails here. */
 const EVENTS_MAX = 100_000;
-/** The room that tells apps of an erased user. */
-const ERASURE = "~cluster:erasure";
 
 const { parse, stringify } = JSON;
 

@@ -45,6 +45,10 @@ impl<R: Rows> Applier<'_, R> {
             match (change.kind, change.reference, change.user.as_ref().zip(replaced)) {
                 (ItemKind::Erasure, ..) => return Ok(false),
                 (ItemKind::Redaction, Some(target), _) if room.log.id(run.rows, target)?.is_some() => {
+                    // Only the import's filter makes the event that the app needs.
+                    if room.row.app.is_some() {
+                        return Ok(false);
+                    }
                     room.redact(run, target)?;
                     room.redact_trimmed(run, target)?;
                     let id = derived_id(&target.0, life, TellId { at: room.row.next, place: 0 });

@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use bytes::Bytes;
+use roomkeeper_room::Sender;
 use roomkeeper_types::{MessageId, Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 
@@ -55,6 +56,12 @@ pub struct AsOf {
 #[must_use]
 pub fn erased_event(user: &UserId) -> Bytes {
     serde_json::json!({ "type": "erased", "user": user }).to_string().into()
+}
+
+/// The event that makes an app run its handler `redact` for a message.
+pub(super) fn redacted_event(id: MessageId, Sender { from, via }: &Sender) -> Bytes {
+    let target = serde_json::json!({ "id": id, "from": from, "via": via });
+    serde_json::json!({ "type": "redacted", "target": target }).to_string().into()
 }
 
 /// Finds users' names in the keys and JSON values of apps. Its cost does not grow with the number of users.

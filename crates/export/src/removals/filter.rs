@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use roomkeeper_room::hash::Digest;
 use roomkeeper_room::message_log::{IdState, KnownId};
-use roomkeeper_room::transfer::{Header, Record, erasure_timer_id};
-use roomkeeper_room::{Item, Payload};
+use roomkeeper_room::transfer::{Header, Record, erasure_timer_id, redaction_timer_id};
+use roomkeeper_room::{Item, Payload, Sender};
 use roomkeeper_types::{
     Actions, Attributes, Epoch, ItemKind, MessageId, Offset, RoomName, Timestamp, UserId, Via,
 };
 
+use super::erased::redacted_event;
 use super::{AsOf, Erased, NameFinder, Probe, SESSION_ROW, erased_event};
 
 /// Most ids in a filter's memory, at about 60 bytes each.
@@ -55,6 +56,10 @@ pub struct Filter {
     emptied: HashMap<MessageId, Digest>,
     /// The messages that need a `redaction` item.
     unannounced: BTreeSet<MessageId>,
+    /// Those of them that the room's app has yet to be told of. `None`: it was trimmed, and its author is unknown.
+    unhandled: BTreeMap<MessageId, Option<Sender>>,
+    /// The name in the export.
+    original: RoomName,
     /// The export was made at this time or later.
     newest: Timestamp,
     /// Whether the export is dated, and any user who was erased since may have written its trimmed messages.
@@ -98,6 +103,8 @@ impl Filter {
             redactions: HashSet::new(),
             emptied: HashMap::new(),
             unannounced: BTreeSet::new(),
+            unhandled: BTreeMap::new(),
+            original: original.clone(),
             newest: as_of.map_or(header.created, |as_of| as_of.time),
             lacks_authors: as_of.is_some() && header.first > Offset::FIRST && original.user().is_none(),
             next: header.first,
@@ -171,20 +178,25 @@ impl Filter {
         !is_applied && !original.is_audit() && (may_know_anybody || self.users.contains(&erased.user))
     }
 
-    /// The timers that tell the room's app of the erased users found so far. Each is returned once.
+    /// The timers that tell the room's app of the redactions and erased users found so far. Each is returned once.
     pub fn take_events(&mut self) -> Vec<Record> {
+        let room = Sender { from: (&self.original).into(), via: Via::Room };
+        let redactions = std::mem::take(&mut self.unhandled).into_iter().map(|(id, sender)| Record::Timer {
+            id: redaction_timer_id(id),
+            at: Timestamp(0),
+            event: redacted_event(id, sender.as_ref().unwrap_or(&room)),
+        });
         // An event would also remove the rows of a new user of the name.
         let found =
             self.traces.keys().filter(|index| self.header.app.is_some() && !self.reused.contains(index));
         let untold =
             found.map(|index| &self.erasures[*index]).filter(|erased| self.untold.remove(&erased.id));
-        untold
-            .map(|erased| Record::Timer {
-                id: erasure_timer_id(erased.id),
-                at: Timestamp(0),
-                event: erased_event(&erased.user),
-            })
-            .collect()
+        let erasures = untold.map(|erased| Record::Timer {
+            id: erasure_timer_id(erased.id),
+            at: Timestamp(0),
+            event: erased_event(&erased.user),
+        });
+        redactions.chain(erasures).collect()
     }
 
     /// The records that follow the export's: items for the readers of `room`, and events for its app.
@@ -252,7 +264,8 @@ impl Filter {
             return;
         }
         if !is_announced {
-            self.unannounced.insert(message);
+            let sender = (message == item.id).then(|| Sender { from: item.from.clone(), via: item.via });
+            self.announce(message, sender);
         }
         // Without an app, only the author edits a message, and no record repeats its id.
         if is_redacted || self.header.app.is_some() {
@@ -267,7 +280,14 @@ impl Filter {
             *known = KnownId { digest: *digest, state: known.state, answer: None };
         } else if self.is_trimmed(known) && self.redactions.contains(&id) {
             *known = KnownId { digest: Digest::UNKNOWN, state: known.state, answer: None };
-            self.unannounced.insert(id);
+            self.announce(id, None);
+        }
+    }
+
+    /// Notes a redaction that the export lacks, for the room's readers and its app.
+    fn announce(&mut self, message: MessageId, sender: Option<Sender>) {
+        if self.unannounced.insert(message) && self.header.app.is_some() {
+            self.unhandled.insert(message, sender);
         }
     }
 

@@ -37,6 +37,15 @@ pub fn erasure_timer_id(mut erasure: MessageId) -> MessageId {
     erasure
 }
 
+/// The id of the timer with which a restore tells an app of a message's redaction. It is sent like an erasure's event.
+#[must_use]
+pub fn redaction_timer_id(message: MessageId) -> MessageId {
+    // Clients choose ids, which may differ only in the bytes that the prefix replaces.
+    let mut id = [0; 16];
+    id.copy_from_slice(&blake3::hash(&message.0).as_bytes()[..16]);
+    erasure_timer_id(MessageId(id))
+}
+
 /// Whether it is an [`erasure_timer_id`].
 #[must_use]
 pub fn is_erasure_timer(id: MessageId) -> bool {
