@@ -127,6 +127,9 @@ impl Worker<'_> {
         let bookmark = |job: &Erasure| self.checkpoint(job).map(|checkpoint| checkpoint.at);
         let start = jobs.first().and_then(bookmark);
         jobs.retain(|job| bookmark(job) == start);
+        // A walk also has one rule for unknown authors.
+        let reaches_unknown_authors = jobs.first().is_some_and(|job| job.reaches_unknown_authors);
+        jobs.retain(|job| job.reaches_unknown_authors == reaches_unknown_authors);
         let mut counts = vec![Counts::default(); jobs.len()];
         match stage {
             _ if jobs.is_empty() => {}
