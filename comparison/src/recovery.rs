@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result, anyhow, ensure};
 use clap::ValueEnum;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -31,6 +31,7 @@ const PROBE_TIME: Duration = Duration::from_secs(3);
 const PURGED_AFTER: u64 = 21_000;
 /// Servers that together use less have finished their compactions.
 const IDLE_CORES: f64 = 0.15;
+const IDLE_WAIT_MAX: Duration = Duration::from_secs(600);
 const POLL: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -178,7 +179,9 @@ impl Run<'_, Roomkeeper> {
 }
 
 async fn wait_until_idle(pids: &[u32]) -> Result<()> {
+    let began = Instant::now();
     loop {
+        ensure!(began.elapsed() < IDLE_WAIT_MAX, "the servers are still busy after {IDLE_WAIT_MAX:?}");
         let before = CpuTimes::now(pids)?;
         sleep(PROBE_TIME).await;
         if CpuTimes::now(pids)?.since(before).servers < IDLE_CORES {
