@@ -136,7 +136,7 @@ async fn retry_reaches_the_open_successor_of_a_private_room_only_after_a_rejoin(
     let outbox = open(&cluster, &device).await;
     let timeline = outbox.timeline(&chat());
     shows(&timeline, &[]).await;
-    run(&cluster, &["room", "delete", "chat", "--yes"]).await;
+    cluster.client().room(chat()).delete().await.unwrap();
     run(&cluster, &["room", "create", "chat"]).await;
     until("the deletion", || matches!(timeline.view().status, TimelineStatus::Deleted)).await;
     let receipt = outbox.send(&chat(), Data::json_string("for members")).unwrap();
