@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::follow::CATCH_UP_MAX;
-use super::{cache, fold};
+use super::{cache, fold, read_position};
 use crate::outbox::{KnownLife, Mode, Shared};
 use crate::{Error, LogItem, Room};
 
@@ -138,7 +138,14 @@ impl ClosedRooms<'_> {
         let mut next = start;
         let mut items = Vec::new();
         while next.get() - start.get() <= CATCH_UP_MAX {
-            let page = room.read_log(From::Offset(next), PAGE).await?;
+            let page = match room.read_log(From::Offset(next), PAGE).await {
+                Err(error) if error.is_missing_grant() => {
+                    // The grant may lack only `history`. Committing 0 changes nothing, and needs `subscribe`.
+                    room.commit(read_position(), Offset(0)).await?;
+                    return Ok(Removed::Items { items, life, next });
+                }
+                page => page?,
+            };
             items.extend(page.items.into_iter().filter(fold::is_removal));
             if page.next <= next {
                 return Ok(Removed::Items { items, life, next });
