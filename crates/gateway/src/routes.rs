@@ -21,6 +21,7 @@ use tower_http::cors::{AllowOrigin, CorsLayer};
 
 use crate::admin::{AdminPort, Parameters, check_operator};
 use crate::edge::Edge;
+use crate::http::commands::Form;
 use crate::http::credentials::{Caller, find_key};
 use crate::http::redirect::{OF_CLIENTS, check_parameters};
 use crate::http::response::{error_with, refused};
@@ -30,22 +31,10 @@ use crate::socket::handshake;
 
 const ROOMS: &str = "/v1/rooms";
 const ROOM: &str = "/v1/rooms/{room}";
-const MESSAGES: &str = "/v1/rooms/{room}/messages";
-const EDIT: &str = "/v1/rooms/{room}/edit";
-const REDACT: &str = "/v1/rooms/{room}/redact";
-const GRANT: &str = "/v1/rooms/{room}/grant";
-const REVOKE: &str = "/v1/rooms/{room}/revoke";
-const GRANTS: &str = "/v1/rooms/{room}/grants";
-const PRESENCE: &str = "/v1/rooms/{room}/presence";
-const CURSORS: &str = "/v1/rooms/{room}/cursors";
 const CURSOR: &str = "/v1/rooms/{room}/cursors/{consumer}";
-const CONFIRM: &str = "/v1/rooms/{room}/confirm";
-const ROLLBACK: &str = "/v1/rooms/{room}/rollback";
-const VIEW: &str = "/v1/rooms/{room}/views/{view}";
 const ROWS: &str = "/v1/rooms/{room}/rows";
 const EXPORT: &str = "/v1/rooms/{room}/export";
 const IMPORT: &str = "/v1/rooms/{room}/import";
-const SIGNAL: &str = "/v1/rooms/{room}/signal";
 const CHECKPOINT: &str = "/v1/rooms/{room}/checkpoint";
 const PROOFS: &str = "/v1/rooms/{room}/proofs";
 const CONSISTENCY: &str = "/v1/rooms/{room}/consistency";
@@ -54,28 +43,13 @@ const SESSION: &str = "/v1/session";
 
 /// The client listener's paths.
 pub(crate) fn client(edge: Arc<Edge>) -> Router {
-    Router::new()
+    commands::route(Router::new())
         .route("/v1/cluster", get(show::map_for_clients))
         .merge(sign_in_paths())
         .route("/v1/ws", get(handshake::multiplexed))
         .route(ROOMS, get(show::list))
-        .route(
-            ROOM,
-            get(show::show).put(commands::create).patch(manage::set_options).delete(commands::delete),
-        )
-        .route(MESSAGES, get(commands::history).post(commands::publish))
-        .route(EDIT, post(commands::edit))
-        .route(REDACT, post(commands::redact))
-        .route(GRANT, post(commands::grant))
-        .route(REVOKE, post(commands::revoke))
-        .route(GRANTS, get(commands::grants))
-        .route(PRESENCE, get(commands::presence))
-        .route(CURSORS, post(commands::commit))
+        .route(ROOM, get(show::show).patch(manage::set_options))
         .route(CURSOR, get(show::cursor))
-        .route(CONFIRM, post(commands::confirm))
-        .route(ROLLBACK, post(commands::rollback))
-        .route(SIGNAL, post(commands::signal))
-        .route(VIEW, get(commands::view))
         .route(ROWS, get(manage::rows))
         .route(EXPORT, get(transfer::export))
         .route(IMPORT, post(transfer::import))
@@ -215,6 +189,9 @@ fn admit(edge: &Edge, parts: &request::Parts, now: Instant) -> Result<(), Error>
 /// The query parameters that a path takes, besides those of every path.
 fn parameters(method: &Method, path: &str) -> &'static [&'static str] {
     let method = if *method == Method::HEAD { &Method::GET } else { method };
+    if let Some((_, form)) = Form::find(method, path) {
+        return form.parameters;
+    }
     match (method, path) {
         (&Method::GET, "/v1/cluster") => &["node"],
         // `shards` is sent by other nodes.
@@ -222,11 +199,6 @@ fn parameters(method: &Method, path: &str) -> &'static [&'static str] {
             &["prefix", "after", "limit", "page", "granted", "consumer", "last", "shards"]
         }
         (&Method::GET, ROOM) => &["life", "replica", "node"],
-        (&Method::GET, MESSAGES) => &["from", "to", "last", "limit", "life"],
-        (&Method::GET, PRESENCE) => &["after", "life"],
-        (&Method::GET, GRANTS) => &["after", "limit", "life"],
-        (_, EDIT | REDACT | GRANT | REVOKE | GRANTS) => &["life"],
-        (&Method::GET, VIEW) => &["args", "life"],
         (&Method::GET, ROWS) => &["table", "after", "limit", "life"],
         (&Method::GET, PROOFS) => &["from", "limit", "size", "life"],
         (&Method::GET, CONSISTENCY) => &["from", "to", "life"],
@@ -235,14 +207,15 @@ fn parameters(method: &Method, path: &str) -> &'static [&'static str] {
         (_, SESSIONS) => &["id", "timeout_ms"],
         (&Method::POST, SESSION) => &["id", "timeout_ms", "else"],
         (_, SESSION) => &["id", "timeout_ms"],
-        (_, ROOM | MESSAGES | PRESENCE | CURSORS | CURSOR | CONFIRM | ROLLBACK | SIGNAL | CHECKPOINT) => {
-            &["life"]
-        }
+        (_, ROOM | CURSOR | CHECKPOINT) => &["life"],
         _ => &[],
     }
 }
 
 fn asked(method: &Method, path: &str) -> Option<Asked> {
+    if let Some((kind, _)) = Form::find(method, path) {
+        return Some(Asked::Command(kind));
+    }
     let command = match (method, path) {
         (&Method::GET, ROOM | ROWS | EXPORT | CHECKPOINT | CONSISTENCY)
         | (&Method::PATCH, ROOM)
@@ -251,20 +224,9 @@ fn asked(method: &Method, path: &str) -> Option<Asked> {
         }
         (&Method::GET, CURSOR) => return Some(Asked::Cursor),
         (&Method::GET, ROOMS) => CommandKind::Rooms,
-        (&Method::PUT, ROOM) => CommandKind::Create,
-        (&Method::DELETE, ROOM) => CommandKind::Delete,
-        (&Method::GET, MESSAGES | PROOFS) => CommandKind::History,
-        (&Method::POST, MESSAGES | EDIT | REDACT | SESSIONS | SESSION) => CommandKind::Publish,
+        (&Method::GET, PROOFS) => CommandKind::History,
+        (&Method::POST, SESSIONS | SESSION) => CommandKind::Publish,
         (&Method::DELETE, SESSION) => CommandKind::Delete,
-        (&Method::GET, PRESENCE) => CommandKind::Presence,
-        (&Method::POST, CURSORS) => CommandKind::Commit,
-        (&Method::POST, CONFIRM) => CommandKind::Confirm,
-        (&Method::POST, ROLLBACK) => CommandKind::Rollback,
-        (&Method::POST, SIGNAL) => CommandKind::Signal,
-        (&Method::GET, VIEW) => CommandKind::Watch,
-        (&Method::POST, GRANT) => CommandKind::Grant,
-        (&Method::POST, REVOKE) => CommandKind::Revoke,
-        (&Method::GET, GRANTS) => CommandKind::Grants,
         _ => return None,
     };
     Some(Asked::Command(command))

@@ -33,7 +33,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::admin::Parameters;
-use crate::edge::{Draining, Edge};
+use crate::edge::Edge;
 use crate::http::HeadTimer;
 use crate::metrics::{ConnectionKind, Metrics};
 use crate::origins::Origins;
@@ -78,14 +78,7 @@ impl Gateway {
         let clients_max = rooms.connections.limits().parties[Party::Client as usize];
         metrics.connections_max.set(i64::try_from(clients_max).unwrap_or(i64::MAX));
         let sessions = Sessions::new(rooms.clone(), executor.clone());
-        let edge = Edge {
-            rooms,
-            executor,
-            sessions,
-            metrics,
-            origins: origins.into(),
-            draining: Draining::default(),
-        };
+        let edge = Edge { rooms, executor, sessions, metrics, origins: origins.into() };
         Self { edge: Arc::new(edge), pages: Pages::default(), services: None }
     }
 
@@ -233,15 +226,15 @@ impl Drain {
     /// From now on `/readyz` and `/routez` say `draining`, and HTTP connections are closed after their next answer. Everything is
     /// still served. Room sockets are sent to the new owners as their rooms move.
     pub fn begin(&self) {
-        self.edge.draining.begun.cancel();
+        self.edge.rooms.draining.begun.cancel();
     }
 
     /// Closes the remaining sockets with 4301, spread over a time that grows with their number, up to `longest`.
     /// Returns when that time is over.
     pub async fn dismiss(&self, longest: Duration) {
         let within = spread(self.edge.rooms.tasks.len()).min(longest);
-        let within = *self.edge.draining.within.get_or_init(|| within);
-        self.edge.draining.dismissed.cancel();
+        let within = *self.edge.rooms.draining.within.get_or_init(|| within);
+        self.edge.rooms.draining.dismissed.cancel();
         tokio::time::sleep(within).await;
     }
 }
@@ -301,7 +294,7 @@ async fn serve_connection(edge: Arc<Edge>, connection: Connection, peer: Peer, r
         async move {
             let mut answer = answer.await?;
             // So that no client sends a request on a connection that is being closed.
-            if edge.draining.has_begun() && answer.status() != StatusCode::SWITCHING_PROTOCOLS {
+            if edge.rooms.draining.has_begun() && answer.status() != StatusCode::SWITCHING_PROTOCOLS {
                 answer.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
             }
             Ok::<_, Infallible>(answer)

@@ -1,10 +1,35 @@
 //! The action that each command needs.
 
 use roomkeeper_auth::{Action, Identity};
-use roomkeeper_protocol::{Command, Commit, Error, ErrorCode};
+use roomkeeper_protocol::{Command, CommandKind, Commit, Error, ErrorCode};
 use roomkeeper_types::{AppName, ReservedName, RoomName, UserId};
 
 use super::forbidden;
+
+/// The actions of which a token needs at least one in the command's room. Empty: it needs none. [`check`] asks more of some commands.
+#[must_use]
+pub fn required_actions(kind: CommandKind) -> &'static [Action] {
+    match kind {
+        // A list has only what its client may see.
+        CommandKind::Hello | CommandKind::Leave | CommandKind::Unwatch | CommandKind::Rooms => &[],
+        CommandKind::Join | CommandKind::Credit | CommandKind::Watch | CommandKind::Heartbeat => {
+            &[Action::Subscribe]
+        }
+        CommandKind::Commit => &[Action::Subscribe, Action::Manage],
+        CommandKind::Publish | CommandKind::Signal | CommandKind::Confirm | CommandKind::Rollback => {
+            &[Action::Publish]
+        }
+        CommandKind::History => &[Action::History],
+        CommandKind::Presence => &[Action::Presence],
+        CommandKind::Create => &[Action::Create],
+        CommandKind::Delete => &[Action::Delete],
+        // The room decides by the client's grant, unless the token has `manage`.
+        CommandKind::Grant => &[Action::Publish, Action::Manage],
+        CommandKind::Revoke => &Action::ALL,
+        CommandKind::Grants => &[Action::Subscribe, Action::History, Action::Manage],
+        CommandKind::Life => &[Action::Publish, Action::Subscribe, Action::History],
+    }
+}
 
 /// Whether a client is allowed to send this command, on a socket that is bound to `bound`. Does not tell whether the
 /// room exists.
@@ -12,15 +37,14 @@ use super::forbidden;
 /// # Errors
 /// `forbidden`.
 pub fn check(identity: &Identity, command: &Command, bound: Option<&RoomName>) -> Result<(), Error> {
-    let any = |actions: &[Action], room: &Option<RoomName>| match room.as_ref().or(bound) {
+    let any = |actions: &[Action], room: Option<&RoomName>| match room.or(bound) {
         Some(room) if !actions.iter().any(|action| identity.allows(*action, room)) => Err(forbidden(room)),
         // A command without a room is refused later.
         _ => Ok(()),
     };
-    let allowed = |action: Action, room: &Option<RoomName>| any(&[action], room);
+    let required = required_actions(command.kind());
+    let room = command.room();
     match command {
-        // These need no action: a list has only what its client may see.
-        Command::Hello(_) | Command::Leave(_) | Command::Unwatch(_) | Command::Rooms(_) => Ok(()),
         // A visitor's cursors would take room on the disks, and its session needs none.
         Command::Commit(_) if identity.is_of_session() => {
             Err(Error::new(ErrorCode::Forbidden, "a session has no cursors"))
@@ -28,38 +52,24 @@ pub fn check(identity: &Identity, command: &Command, bound: Option<&RoomName>) -
         Command::Commit(Commit { user: Some(user), .. }) if ReservedName::includes(user.as_str()) => {
             Err(Error::new(ErrorCode::Forbidden, format!("user: {user} is reserved for the cluster")))
         }
-        Command::Join(join) => allowed(Action::Subscribe, &join.room.room),
         Command::Commit(commit) if commit.reset || is_of_another(commit, identity.user()) => {
-            allowed(Action::Manage, &commit.room.room)
+            any(&[Action::Manage], room)
         }
-        Command::Commit(commit) => allowed(Action::Subscribe, &commit.room.room),
-        Command::Credit(credit) => allowed(Action::Subscribe, &credit.room.room),
-        Command::Watch(watch) => allowed(Action::Subscribe, &watch.room.room),
+        Command::Commit(_) => any(&[Action::Subscribe], room),
         Command::Heartbeat(heartbeat) => {
-            heartbeat.rooms.iter().try_for_each(|(room, _)| allowed(Action::Subscribe, room))
+            heartbeat.rooms.iter().try_for_each(|(room, _)| any(required, room.as_ref()))
         }
-        Command::Publish(publish) => allowed(Action::Publish, &publish.room.room),
-        Command::Signal(signal) => allowed(Action::Publish, &signal.room.room),
-        Command::Confirm(hold) | Command::Rollback(hold) => allowed(Action::Publish, &hold.room.room),
-        Command::History(history) => allowed(Action::History, &history.room.room),
-        Command::Presence(presence) => allowed(Action::Presence, &presence.room.room),
         Command::Create(create) => {
-            allowed(Action::Create, &create.room)?;
-            let named = create.room.as_ref().or(bound).and_then(RoomName::app);
+            any(required, room)?;
+            let named = room.or(bound).and_then(RoomName::app);
             let other = create.app.as_ref().filter(|app| Some(*app) != named.as_ref());
             other.map_or(Ok(()), |app| may_run_anywhere(identity, app))
         }
-        // The room decides by the client's grant, unless the token has `manage`.
-        Command::Grant(grant) => any(&[Action::Publish, Action::Manage], &grant.room.room),
         Command::Revoke(revoke) if revoke.user.as_ref().is_some_and(|user| user != identity.user()) => {
-            any(&[Action::Publish, Action::Manage], &revoke.room.room)
+            any(required_actions(CommandKind::Grant), room)
         }
-        Command::Revoke(revoke) => any(&Action::ALL, &revoke.room.room),
-        Command::Grants(grants) => {
-            any(&[Action::Subscribe, Action::History, Action::Manage], &grants.room.room)
-        }
-        Command::Life(room) => any(&[Action::Publish, Action::Subscribe, Action::History], &room.room),
-        Command::Delete(room) => allowed(Action::Delete, &room.room),
+        _ if required.is_empty() => Ok(()),
+        _ => any(required, room),
     }
 }
 

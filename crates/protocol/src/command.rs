@@ -1,6 +1,6 @@
 //! The commands' names: one list for both codecs.
 
-use roomkeeper_types::ItemKind;
+use roomkeeper_types::{ItemKind, RoomName};
 
 use crate::{Command, Reply, RoomRef};
 
@@ -103,6 +103,29 @@ impl Command {
             Self::Publish(publish) if publish.kind() == ItemKind::Redaction => REDACT,
             _ => self.kind().name(),
         }
+    }
+
+    /// The room that it names. `None`: it leaves the room out, or is about no single room.
+    #[must_use]
+    pub fn room(&self) -> Option<&RoomName> {
+        let named = match self {
+            Self::Join(join) => &join.room,
+            Self::Publish(publish) => &publish.room,
+            Self::Signal(signal) => &signal.room,
+            Self::History(history) => &history.room,
+            Self::Commit(commit) => &commit.room,
+            Self::Credit(credit) => &credit.room,
+            Self::Confirm(hold) | Self::Rollback(hold) => &hold.room,
+            Self::Presence(presence) => &presence.room,
+            Self::Watch(watch) | Self::Unwatch(watch) => &watch.room,
+            Self::Grant(grant) => &grant.room,
+            Self::Revoke(revoke) => &revoke.room,
+            Self::Grants(grants) => &grants.room,
+            Self::Leave(room) | Self::Delete(room) | Self::Life(room) => room,
+            Self::Create(create) => return create.room.as_ref(),
+            Self::Hello(_) | Self::Heartbeat(_) | Self::Rooms(_) => return None,
+        };
+        named.room.as_ref()
     }
 
     /// The room and life that it names, or may name. `None`: it is about no room, about several, or, as a

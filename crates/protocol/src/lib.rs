@@ -10,6 +10,7 @@ pub mod codec;
 mod command;
 mod data;
 pub mod message;
+mod properties;
 pub mod rest;
 mod validate;
 
@@ -17,6 +18,7 @@ pub use code::{CloseCode, Error, ErrorCode, RefusedItem, SizeLimit};
 pub use codec::{Codec, DecodeError, Frame};
 pub use command::CommandKind;
 pub use message::*;
+pub use properties::{Effect, Properties, ReplySize};
 pub use rest::{
     decode_commit_json, decode_create_json, decode_edit_json, decode_error_json, decode_grant_json,
     decode_hold_json, decode_options_json, decode_publish_json, decode_redact_json, decode_reply_json,

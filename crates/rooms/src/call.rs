@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use roomkeeper_auth::{Action, Identity};
 use roomkeeper_identity::forbidden;
-use roomkeeper_protocol::{Command, Error, ErrorCode, Publish};
+use roomkeeper_protocol::{Error, ErrorCode, Publish};
 use roomkeeper_relay::{Failure, OwnerElsewhere, RelayError, Relayed};
 use roomkeeper_types::RoomName;
 use tokio::sync::Semaphore;
@@ -62,18 +62,6 @@ impl Deadline {
     /// The error when no owner has served the operation in time.
     fn missed(self) -> Error {
         if Instant::now() >= self.reply { errors::timed_out() } else { errors::no_owner() }
-    }
-}
-
-/// Whether the outcome is the same if the command is carried out twice.
-#[must_use]
-pub fn is_repeatable(command: &Command) -> bool {
-    match command {
-        // A reset might undo a commit that came in between.
-        Command::Commit(commit) => !commit.reset,
-        Command::Publish(_) | Command::Confirm(_) | Command::Rollback(_) => true,
-        Command::History(_) | Command::Watch(_) | Command::Grants(_) | Command::Life(_) => true,
-        _ => false,
     }
 }
 

@@ -141,11 +141,6 @@ pub fn timed_out() -> Error {
     Error::new(ErrorCode::Timeout, "no outcome in time; send it again with the same ids")
 }
 
-/// A command of the protocol that this server does not support.
-pub fn not_yet(what: &str) -> Error {
-    Error::bad_request(format!("{what}: not available yet on this server"))
-}
-
 /// The shard has no owner, and did not get one in time.
 pub fn no_owner() -> Error {
     Error::new(ErrorCode::Unavailable, "the room has no owner at the moment; try again")

@@ -3,13 +3,14 @@
 //! [`Rooms`] has two operations:
 //!
 //! - [`Rooms::call`] runs one operation at the room's owner, on this node or another, under one [`Deadline`].
-//! - [`Rooms::subscribe`] connects a long-lived [`Client`]. Its commands go through a [`Pipeline`] for each room, which keeps their
-//!   order across changes of owner. Replies and pushes come out of its [`Deliveries`].
+//! - [`Rooms::connect`] connects a long-lived client. Its [`Connection`] sends commands through a pipeline for each room, which keeps
+//!   their order across changes of owner. Replies and pushes come out of its [`Deliveries`].
 //!
 //! A pipeline finds its owner with `call`, so there is one forwarding path. Absent here: frames, HTTP, and the code of apps.
 
 // The operations.
 mod audit_writer;
+mod connection;
 mod import;
 mod import_removals;
 mod pipeline;
@@ -26,6 +27,7 @@ mod rooms;
 mod app_runtime;
 pub mod audit;
 mod config;
+mod draining;
 pub mod errors;
 mod fanout;
 pub mod host;
@@ -36,16 +38,17 @@ mod router;
 mod visibility;
 
 pub use app_runtime::{AppRuntime, CurrentReader, FirstValue, NextValue, ViewId, Viewer, WatchGuard};
-pub use call::{Attempt, Call, CallError, Deadline, is_repeatable};
+pub use call::{Attempt, Call, CallError, Deadline};
 pub use config::{ConfigError, GatewayConfig, RateLimits, RoomDefaults};
+pub use connection::{
+    Connection, Ended, HEARTBEAT_MS, Received, Refusal, Scope, Setup, SingleCommand, with_own_waker,
+};
+pub use draining::Draining;
 pub use fanout::{ChangedRows, Hub, RowWatch, SharedPush, to_protocol};
 pub use import::{Import, Imported};
 pub use import_removals::GrantSource;
 pub use local::{Cursor, LocalRoom, Proven, RowsQuery, StepOutcome, VisibleRoom, Wanted, publish_of};
-pub use pipeline::{
-    Claim, Client, ClientSetup, Deliveries, Delivery, Flow, Multiplexer, Pipeline, PipelineEvent, Responder,
-    units,
-};
+pub use pipeline::{Claim, Client, Deliveries, Delivery};
 pub use roomkeeper_relay::Failure;
 pub use rooms::{Rooms, is_in_client_task};
 pub use router::spread;

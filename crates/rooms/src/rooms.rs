@@ -6,8 +6,8 @@ use arc_swap::{ArcSwap, Guard};
 use roomkeeper_cluster::Reads;
 use roomkeeper_identity::Access;
 use roomkeeper_net::{ConnectionLimits, Connections, Party};
-use roomkeeper_protocol::{Error, OwnerHint};
-use roomkeeper_relay::{PeerAddress, Peers};
+use roomkeeper_protocol::{Error, Limits, OwnerHint};
+use roomkeeper_relay::{FRAME_MAX, PeerAddress, Peers};
 use roomkeeper_room::RowsError;
 use roomkeeper_telemetry::Tracer;
 use roomkeeper_types::RoomName;
@@ -19,6 +19,7 @@ use tokio_util::task::TaskTracker;
 use crate::app_runtime::AppRuntime;
 use crate::audit::Audit;
 use crate::config::GatewayConfig;
+use crate::draining::Draining;
 use crate::errors;
 use crate::fanout::Hub;
 use crate::host::{Host, Route, Tenure};
@@ -55,6 +56,8 @@ pub struct Rooms {
     pub audit: Audit,
     /// Every task that serves a client. The node waits for them when it stops.
     pub tasks: TaskTracker,
+    /// The progress of a planned stop.
+    pub draining: Draining,
     /// Cancelled when the node stops.
     pub stop: CancellationToken,
     /// Reads rows on threads that may block.
@@ -119,6 +122,7 @@ impl Rooms {
             router,
             audit,
             tasks,
+            draining: Draining::default(),
             stop,
             reads,
             hub,
@@ -131,6 +135,15 @@ impl Rooms {
     /// The current settings of the section `gateway`.
     pub fn config(&self) -> Guard<Arc<GatewayConfig>> {
         self.config.load()
+    }
+
+    /// The limits for a frame or a request's body. A relaying node has checked them against its own `max_frame`, which may be higher
+    /// than this node's.
+    pub fn limits(&self, is_relayed: bool) -> Limits {
+        match is_relayed {
+            true => Limits { max_frame: FRAME_MAX, ..self.config().limits },
+            false => self.config().limits,
+        }
     }
 
     /// Replaces the settings, except those that need a restart, which must not differ. Open sockets keep their `limits`.

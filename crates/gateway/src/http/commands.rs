@@ -1,187 +1,182 @@
-//! The REST forms of the commands on a room. Each is read into the command that a socket would bring, and carried out
-//! as that.
+//! The REST forms of the commands on a room: one table of their routes, and how each request becomes a command.
 
 use std::sync::Arc;
 
+use axum::Router;
 use axum::extract::State;
 use axum::response::Response;
+use axum::routing::{MethodFilter, on};
 use bytes::Bytes;
-use http::{StatusCode, Uri};
-use roomkeeper_auth::{Action, Identity};
-use roomkeeper_identity::check;
+use http::{Method, StatusCode, Uri};
+use roomkeeper_identity::required_actions;
 use roomkeeper_protocol::{
-    Command, Error, From, Grants, History, Isolation, Limits, Placement, Presence, RoomRef, Watch,
-    decode_commit_json, decode_create_json, decode_edit_json, decode_grant_json, decode_hold_json,
-    decode_publish_json, decode_redact_json, decode_revoke_json, decode_signal_json, validate,
+    Command, CommandKind, Error, From, Grants, History, Isolation, Limits, Placement, Presence, RoomRef,
+    Watch, decode_commit_json, decode_create_json, decode_edit_json, decode_grant_json, decode_hold_json,
+    decode_publish_json, decode_redact_json, decode_revoke_json, decode_signal_json, encode_reply_json,
 };
-use roomkeeper_rooms::limits::Publisher;
-use roomkeeper_rooms::{Attempt, LocalRoom, is_repeatable};
+use roomkeeper_rooms::SingleCommand;
 use roomkeeper_types::{LifeId, Offset, RoomName, UserId};
 use serde::Deserialize;
-use tokio::time::Instant;
 
 use super::forward::HttpCall;
 use super::request::{RoomRequest, life, param, query};
-use super::response::{Rejection, long_reply, reply};
+use super::response::{Rejection, json_bytes};
 use crate::edge::Edge;
 
-type Handled = Result<Response, Rejection>;
-
-/// `POST /v1/rooms/{room}/messages`.
-pub(crate) async fn publish(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Handled {
-    let read = |_: &_, body: &_, limits: &_| decode_publish_json(body, limits).map(Command::Publish);
-    execute(edge, request, &[Action::Publish], read).await
+/// A command as an HTTP request.
+pub(crate) struct Form {
+    method: Method,
+    path: &'static str,
+    /// Its query parameters, besides those of every path.
+    pub(crate) parameters: &'static [&'static str],
+    decode: Decode,
 }
 
-/// `POST /v1/rooms/{room}/edit`.
-pub(crate) async fn edit(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Handled {
-    let read = |_: &_, body: &_, limits: &_| decode_edit_json(body, limits).map(Command::Publish);
-    execute(edge, request, &[Action::Publish], read).await
+type Decode = fn(&Encoded<'_>) -> Result<Command, Error>;
+
+/// The parts of a request that describe a command.
+struct Encoded<'r> {
+    uri: &'r Uri,
+    body: &'r Bytes,
+    /// The path's `{view}`, if it has one.
+    view: &'r str,
+    limits: &'r Limits,
 }
 
-/// `POST /v1/rooms/{room}/redact`.
-pub(crate) async fn redact(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Handled {
-    let read = |_: &_, body: &_, limits: &_| decode_redact_json(body, limits).map(Command::Publish);
-    execute(edge, request, &[Action::Publish], read).await
-}
-
-/// `POST /v1/rooms/{room}/grant`.
-pub(crate) async fn grant(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Handled {
-    let read = |_: &_, body: &_, _: &_| decode_grant_json(body).map(Command::Grant);
-    execute(edge, request, &Action::ALL, read).await
-}
-
-/// `POST /v1/rooms/{room}/revoke`.
-pub(crate) async fn revoke(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Handled {
-    let read = |_: &_, body: &_, _: &_| decode_revoke_json(body).map(Command::Revoke);
-    execute(edge, request, &Action::ALL, read).await
-}
-
-/// `GET /v1/rooms/{room}/grants`.
-pub(crate) async fn grants(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Handled {
-    #[derive(Deserialize)]
-    struct GrantsQuery {
-        after: Option<UserId>,
-        limit: Option<u32>,
+impl Form {
+    const fn new(method: Method, path: &'static str, decode: Decode) -> Self {
+        Self { method, path, parameters: &["life"], decode }
     }
-    let read = |uri: &_, _: &_, _: &_| {
-        let GrantsQuery { after, limit } = query(uri)?;
-        Ok(Command::Grants(Grants { room: RoomRef::default(), after, limit }))
-    };
-    execute(edge, request, &Action::ALL, read).await
-}
 
-/// `GET /v1/rooms/{room}/messages`.
-pub(crate) async fn history(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Handled {
-    let read = |uri: &_, _: &_, _: &_| read_history(uri).map(Command::History);
-    execute(edge, request, &[Action::History], read).await
-}
-
-/// `GET /v1/rooms/{room}/presence`.
-pub(crate) async fn presence(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Handled {
-    #[derive(Deserialize)]
-    struct PresenceQuery {
-        after: Option<String>,
+    const fn get(path: &'static str, parameters: &'static [&'static str], decode: Decode) -> Self {
+        Self { method: Method::GET, path, parameters, decode }
     }
-    let read = |uri: &_, _: &_, _: &_| {
-        let PresenceQuery { after } = query(uri)?;
-        Ok(Command::Presence(Presence { room: RoomRef::default(), after }))
-    };
-    execute(edge, request, &[Action::Presence], read).await
-}
 
-/// `GET /v1/rooms/{room}/views/{view}`.
-pub(crate) async fn view(State(edge): State<Arc<Edge>>, mut request: RoomRequest) -> Handled {
-    #[derive(Deserialize)]
-    struct ViewQuery {
-        args: Option<String>,
+    const fn post(path: &'static str, decode: Decode) -> Self {
+        Self::new(Method::POST, path, decode)
     }
-    let view = param(&mut request.parts, &edge, "view").await?;
-    let read = |uri: &_, _: &_, _: &_| {
-        let ViewQuery { args } = query(uri)?;
-        Ok(Command::Watch(Watch { room: RoomRef::default(), view, args: args.map(Bytes::from) }))
-    };
-    execute(edge, request, &[Action::Subscribe], read).await
+
+    /// The form with this route, and its command.
+    pub(crate) fn find(method: &Method, path: &str) -> Option<(CommandKind, &'static Self)> {
+        all().find(|(_, form)| form.path == path && form.method == method)
+    }
 }
 
-/// `PUT /v1/rooms/{room}`.
-pub(crate) async fn create(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Handled {
-    let read = |_: &_, body: &_, _: &_| decode_create_json(body).map(Command::Create);
-    execute(edge, request, &[Action::Create], read).await
+fn forms(kind: CommandKind) -> &'static [Form] {
+    macro_rules! forms {
+        ($($form:expr),+ $(,)?) => {{
+            const FORMS: &[Form] = &[$($form),+];
+            FORMS
+        }};
+    }
+    match kind {
+        CommandKind::Publish => forms![
+            Form::post("/v1/rooms/{room}/messages", |it| {
+                decode_publish_json(it.body, it.limits).map(Command::Publish)
+            }),
+            Form::post("/v1/rooms/{room}/edit", |it| {
+                decode_edit_json(it.body, it.limits).map(Command::Publish)
+            }),
+            Form::post("/v1/rooms/{room}/redact", |it| {
+                decode_redact_json(it.body, it.limits).map(Command::Publish)
+            }),
+        ],
+        CommandKind::Signal => forms![Form::post("/v1/rooms/{room}/signal", |it| {
+            decode_signal_json(it.body, it.limits).map(Command::Signal)
+        })],
+        CommandKind::Confirm => forms![Form::post("/v1/rooms/{room}/confirm", |it| {
+            decode_hold_json(it.body, it.limits).map(Command::Confirm)
+        })],
+        CommandKind::Rollback => forms![Form::post("/v1/rooms/{room}/rollback", |it| {
+            decode_hold_json(it.body, it.limits).map(Command::Rollback)
+        })],
+        CommandKind::Commit => {
+            forms![
+                Form::post("/v1/rooms/{room}/cursors", |it| decode_commit_json(it.body).map(Command::Commit))
+            ]
+        }
+        CommandKind::Grant => {
+            forms![Form::post("/v1/rooms/{room}/grant", |it| decode_grant_json(it.body).map(Command::Grant))]
+        }
+        CommandKind::Revoke => {
+            forms![
+                Form::post("/v1/rooms/{room}/revoke", |it| decode_revoke_json(it.body).map(Command::Revoke))
+            ]
+        }
+        CommandKind::Create => forms![Form::new(Method::PUT, "/v1/rooms/{room}", |it| {
+            decode_create_json(it.body).map(Command::Create)
+        })],
+        CommandKind::Delete => {
+            forms![Form::new(Method::DELETE, "/v1/rooms/{room}", |_| Ok(Command::Delete(RoomRef::default())))]
+        }
+        CommandKind::History => {
+            forms![Form::get("/v1/rooms/{room}/messages", &["from", "to", "last", "limit", "life"], |it| {
+                read_history(it.uri).map(Command::History)
+            })]
+        }
+        CommandKind::Presence => {
+            forms![Form::get("/v1/rooms/{room}/presence", &["after", "life"], read_presence)]
+        }
+        CommandKind::Grants => {
+            forms![Form::get("/v1/rooms/{room}/grants", &["after", "limit", "life"], read_grants)]
+        }
+        CommandKind::Watch => {
+            forms![Form::get("/v1/rooms/{room}/views/{view}", &["args", "life"], read_watch)]
+        }
+        // It names no room: see `show::list`.
+        CommandKind::Rooms => &[],
+        // These need a lasting connection.
+        CommandKind::Hello
+        | CommandKind::Heartbeat
+        | CommandKind::Join
+        | CommandKind::Leave
+        | CommandKind::Credit
+        | CommandKind::Unwatch
+        | CommandKind::Life => &[],
+    }
 }
 
-/// `DELETE /v1/rooms/{room}`.
-pub(crate) async fn delete(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Handled {
-    let read = |_: &_, _: &_, _: &_| Ok(Command::Delete(RoomRef::default()));
-    execute(edge, request, &[Action::Delete], read).await
+fn all() -> impl Iterator<Item = (CommandKind, &'static Form)> {
+    CommandKind::ALL.iter().flat_map(|kind| forms(*kind).iter().map(|form| (*kind, form)))
 }
 
-/// `POST /v1/rooms/{room}/cursors`.
-pub(crate) async fn commit(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Handled {
-    let read = |_: &_, body: &_, _: &_| decode_commit_json(body).map(Command::Commit);
-    execute(edge, request, &[Action::Subscribe, Action::Manage], read).await
+/// Adds the route of every form.
+pub(crate) fn route(router: Router<Arc<Edge>>) -> Router<Arc<Edge>> {
+    all().fold(router, |router, (kind, form)| {
+        let method = MethodFilter::try_from(form.method.clone()).expect("forms use standard methods");
+        let handler =
+            move |State(edge): State<Arc<Edge>>, request: RoomRequest| execute(edge, request, kind, form);
+        router.route(form.path, on(method, handler))
+    })
 }
 
-/// `POST /v1/rooms/{room}/confirm`.
-pub(crate) async fn confirm(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Handled {
-    let read = |_: &_, body: &_, limits: &_| decode_hold_json(body, limits).map(Command::Confirm);
-    execute(edge, request, &[Action::Publish], read).await
-}
-
-/// `POST /v1/rooms/{room}/rollback`.
-pub(crate) async fn rollback(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Handled {
-    let read = |_: &_, body: &_, limits: &_| decode_hold_json(body, limits).map(Command::Rollback);
-    execute(edge, request, &[Action::Publish], read).await
-}
-
-/// `POST /v1/rooms/{room}/signal`.
-pub(crate) async fn signal(State(edge): State<Arc<Edge>>, request: RoomRequest) -> Handled {
-    let read = |_: &_, body: &_, limits: &_| decode_signal_json(body, limits).map(Command::Signal);
-    execute(edge, request, &[Action::Publish], read).await
-}
-
-/// Reads a request's command, and has the room's owner carry it out. Clients that are allowed none of `actions` are
-/// refused before the body is read.
+/// Reads a request's command, and has the room's owner run it.
 async fn execute(
     edge: Arc<Edge>,
-    request: RoomRequest,
-    actions: &[Action],
-    read: impl FnOnce(&Uri, &Bytes, &Limits) -> Result<Command, Error>,
-) -> Handled {
-    let identity = request.allow_any(&edge, actions)?;
+    mut request: RoomRequest,
+    kind: CommandKind,
+    form: &'static Form,
+) -> Result<Response, Rejection> {
+    // Before the body is read.
+    let identity = request.allow_any(&edge, required_actions(kind))?;
+    let view = param(&mut request.parts, &edge, "view").await?;
     let mut call = HttpCall::new(&edge, request).await?;
-    let mut command = read(&call.parts.uri, &call.body, &edge.rooms.config().limits)?;
+    let limits = edge.rooms.config().limits;
+    let mut command =
+        (form.decode)(&Encoded { uri: &call.parts.uri, body: &call.body, view: &view, limits: &limits })?;
     bind(&mut command, &call.room, life(&call.parts.uri)?)?;
-    check(&identity, &command, Some(&call.room))?;
-    validate(&command, &edge.rooms.config().limits)?;
-    edge.rooms.check_format(&command)?;
-    let is_long = matches!(command, Command::History(_) | Command::Presence(_) | Command::Grants(_));
-    let charge =
-        if is_long { Some(edge.rooms.limiter.reply(identity.user()).map_err(Error::from)?) } else { None };
-    if let Command::Publish(publish) = &command {
-        call.limit_as_publish(publish.timeout_ms);
-    }
-    let mut status = StatusCode::OK;
-    if let Command::Create(create) = &command {
-        status = StatusCode::CREATED;
-        if create.placement == Some(Placement::LeastLoaded) {
-            call.place_room().await?;
+    let accepted = SingleCommand::accept(&edge.rooms, identity, command, Some(&call.room))?;
+    match accepted.command() {
+        Command::Publish(publish) => call.limit_as_publish(publish.timeout_ms),
+        Command::Create(create) if create.placement == Some(Placement::LeastLoaded) => {
+            call.place_room().await?
         }
+        _ => {}
     }
-    let is_repeatable = is_repeatable(&command) || call.parts.method.is_safe();
-    let (command, sender, deadline) = (&command, (&identity, call.address()), call.deadline.reply);
-    let act = |room: LocalRoom, attempt: Attempt| async move {
-        // A limit is a definite no, which would be wrong if the command has been carried out.
-        if !attempt.may_be_done {
-            admit(&room, sender.0, command)?;
-        }
-        room.execute(sender, command.clone(), deadline).await
-    };
-    let (_, done) = call.run(is_repeatable, act).await?;
-    Ok(match charge {
-        Some(charge) => long_reply(charge, &done),
-        None => reply(status, &done),
-    })
+    let run = |room, attempt| accepted.run(room, attempt, call.address(), call.deadline.reply);
+    let (_, reply) = call.run(accepted.command().properties().is_repeatable(), run).await?;
+    let status = if kind == CommandKind::Create { StatusCode::CREATED } else { StatusCode::OK };
+    Ok(json_bytes(status, accepted.hold_reply(encode_reply_json(&reply))))
 }
 
 /// Binds a command to the room of the path, and to the life of the query unless its body names one.
@@ -189,31 +184,42 @@ async fn execute(
 /// # Errors
 /// `bad_request`: the body names another room.
 fn bind(command: &mut Command, room: &RoomName, life: Option<LifeId>) -> Result<(), Error> {
-    let named = match command {
-        Command::Create(create) => create.room.as_ref(),
-        other => other.room_mut().and_then(|named| {
-            named.life = named.life.or(life);
-            named.room.as_ref()
-        }),
-    };
-    match named {
+    if let Some(named) = command.room_mut() {
+        named.life = named.life.or(life);
+    }
+    match command.room() {
         Some(named) if named != room => Err(Error::bad_request(format!("room: the path names room {room}"))),
         _ => Ok(()),
     }
 }
 
-/// Counts the messages of a command against the rates of its user and room.
-///
-/// # Errors
-/// `rate_limited`.
-pub(super) fn admit(room: &LocalRoom, identity: &Identity, command: &Command) -> Result<(), Error> {
-    let messages = match command {
-        Command::Publish(publish) => publish.messages.len(),
-        Command::Signal(_) | Command::Grant(_) | Command::Revoke(_) => 1,
-        _ => return Ok(()),
-    };
-    let by = Publisher { meter: None, user: Some(identity.user()), room: Some(&room.name) };
-    Ok(room.rooms.limiter.publish(by, messages, Instant::now())?)
+fn read_grants(request: &Encoded<'_>) -> Result<Command, Error> {
+    #[derive(Deserialize)]
+    struct GrantsQuery {
+        after: Option<UserId>,
+        limit: Option<u32>,
+    }
+    let GrantsQuery { after, limit } = query(request.uri)?;
+    Ok(Command::Grants(Grants { room: RoomRef::default(), after, limit }))
+}
+
+fn read_presence(request: &Encoded<'_>) -> Result<Command, Error> {
+    #[derive(Deserialize)]
+    struct PresenceQuery {
+        after: Option<String>,
+    }
+    let PresenceQuery { after } = query(request.uri)?;
+    Ok(Command::Presence(Presence { room: RoomRef::default(), after }))
+}
+
+fn read_watch(request: &Encoded<'_>) -> Result<Command, Error> {
+    #[derive(Deserialize)]
+    struct ViewQuery {
+        args: Option<String>,
+    }
+    let ViewQuery { args } = query(request.uri)?;
+    let view = request.view.to_owned();
+    Ok(Command::Watch(Watch { room: RoomRef::default(), view, args: args.map(Bytes::from) }))
 }
 
 fn read_history(uri: &Uri) -> Result<History, Error> {

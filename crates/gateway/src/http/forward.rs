@@ -42,7 +42,7 @@ impl HttpCall {
     /// `too_large`, `bad_request`.
     pub(crate) async fn new(edge: &Arc<Edge>, request: RoomRequest) -> Result<Self, Error> {
         let RoomRequest { room, ask, parts, body: unread, .. } = request;
-        let body = body(edge, edge.limits(ask.relayed).max_frame, unread).await?;
+        let body = body(edge, edge.rooms.limits(ask.relayed).max_frame, unread).await?;
         let deadline = Deadline::of_command(&edge.rooms.config(), Instant::now());
         Ok(Self { edge: edge.clone(), room, ask, parts, body, deadline })
     }

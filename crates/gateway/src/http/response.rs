@@ -5,9 +5,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, LOCATION, RETRY_AFTER, UPGRADE, WWW_AUTHENTICATE};
 use http::{HeaderValue, StatusCode, Uri};
-use roomkeeper_protocol::{
-    Error, ErrorCode, OwnerHint, Reply, encode_error_json, encode_redirect_json, encode_reply_json,
-};
+use roomkeeper_protocol::{Error, ErrorCode, OwnerHint, encode_error_json, encode_redirect_json};
 use roomkeeper_relay::{APP_FAILED, CAUSE_HEADER, Misdirected, OwnerElsewhere, socket_url};
 use roomkeeper_rooms::host::{Host, Route, Tenure};
 use roomkeeper_rooms::limits::Charge;
@@ -89,16 +87,6 @@ pub(crate) fn error_with(status: StatusCode, error: &Error) -> Response {
     response
 }
 
-/// A reply's `ok` object.
-pub(crate) fn reply(status: StatusCode, reply: &Reply) -> Response {
-    json_bytes(status, encode_reply_json(reply))
-}
-
-/// A reply that may be long. Its client is charged for it until it is written.
-pub(crate) fn long_reply(charge: Charge, reply: &Reply) -> Response {
-    json_bytes(StatusCode::OK, charge.hold(encode_reply_json(reply)))
-}
-
 /// Plain text.
 pub(crate) fn text(body: String) -> Response {
     let mut response = Response::new(Body::from(body));
@@ -127,7 +115,8 @@ fn unwritable(error: &serde_json::Error) -> Response {
     refused(&Error::new(ErrorCode::Internal, "the server could not write its answer"))
 }
 
-fn json_bytes(status: StatusCode, body: Bytes) -> Response {
+/// Encoded JSON.
+pub(crate) fn json_bytes(status: StatusCode, body: Bytes) -> Response {
     let mut response = Response::new(Body::from(body));
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));

@@ -15,13 +15,12 @@ use http::header::AUTHORIZATION;
 use http::{HeaderValue, StatusCode, request};
 use roomkeeper_auth::{Action, Identity, SessionGrant};
 use roomkeeper_identity::session_over;
-use roomkeeper_protocol::{Command, Error, ErrorCode, PublishOk, decode_signal_json};
+use roomkeeper_protocol::{Error, ErrorCode, PublishOk, decode_signal_json};
 use roomkeeper_rooms::{Attempt, LocalRoom, errors, publish_of};
 use roomkeeper_types::{AppName, MessageId, RoomName, Timestamp};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use super::commands::admit;
 use super::credentials::{self, Caller, session_token};
 use super::forward::HttpCall;
 use super::redirect::{Ask, RouteMode};
@@ -187,10 +186,7 @@ impl SessionRequest {
         call.limit_as_publish(None);
         let (publish, deadline) = (&publish_of([(id, self.event.clone())], None), call.deadline.reply);
         let local = |room: LocalRoom, attempt: Attempt| async move {
-            // A limit is a definite no, which would be wrong if the event has been stored.
-            if !attempt.may_be_done {
-                admit(&room, &grant.identity(), &Command::Publish(publish.clone()))?;
-            }
+            room.check_rates(&grant.identity(), publish.messages.len(), attempt)?;
             self.edge.sessions.publish(&room, grant, publish.clone(), deadline).await
         };
         let (_, ok) = call.run(true, local).await?;

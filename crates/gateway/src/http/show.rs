@@ -11,9 +11,10 @@ use http::{HeaderMap, Method, StatusCode};
 use roomkeeper_auth::{Action, Behalf, Identity};
 use roomkeeper_cluster::{ClusterMap, process_id};
 use roomkeeper_identity::check;
-use roomkeeper_protocol::{Command, Commit, Error, ErrorCode, Reply, RoomRef, Rooms, validate};
+use roomkeeper_protocol::{Command, Commit, Error, ErrorCode, Reply, RoomRef, Rooms, encode_reply_json};
 use roomkeeper_relay::Forwarded;
 use roomkeeper_room::{CursorId, RoomOptions, read};
+use roomkeeper_rooms::SingleCommand;
 use roomkeeper_rooms::errors;
 use roomkeeper_rooms::host::{Owner, Route};
 use roomkeeper_rooms::{Cursor, LocalRoom};
@@ -24,7 +25,7 @@ use tokio::time::Instant;
 use super::credentials::{self, Caller};
 use super::forward::HttpCall;
 use super::request::{RoomRequest, ask, life, param, query};
-use super::response::{Rejection, json, long_reply, misdirected, passed_on};
+use super::response::{Rejection, json, json_bytes, misdirected, passed_on};
 use crate::edge::Edge;
 
 /// Longest wait for the node that `?node=` names: shorter than `roomkeeper status` waits for this one.
@@ -94,7 +95,7 @@ fn readiness(edge: &Edge) -> Result<(), String> {
 }
 
 fn check_running(edge: &Edge) -> Result<(), String> {
-    let stops = edge.draining.has_begun() || edge.rooms.stop.is_cancelled();
+    let stops = edge.rooms.draining.has_begun() || edge.rooms.stop.is_cancelled();
     if stops { Err("draining".to_owned()) } else { Ok(()) }
 }
 
@@ -354,13 +355,12 @@ pub(crate) async fn list(
     let ListQuery { prefix, after, limit, page, granted, consumer, last, shards: numbers } =
         query(&parts.uri)?;
     let rooms = Rooms { prefix, after, limit, page, granted, consumer, last };
-    let command = Command::Rooms(rooms.clone());
-    validate(&command, &edge.rooms.config().limits)?;
-    edge.rooms.check_format(&command)?;
-    let charge = edge.rooms.limiter.reply(identity.user()).map_err(Error::from)?;
+    let accepted = SingleCommand::accept(&edge.rooms, identity.clone(), Command::Rooms(rooms.clone()), None)?;
+    let respond =
+        |listed| json_bytes(StatusCode::OK, accepted.hold_reply(encode_reply_json(&Reply::Rooms(listed))));
     if !ask.relayed {
         let listed = edge.rooms.list(&identity, &rooms).await?;
-        return Ok(long_reply(charge, &Reply::Rooms(listed)));
+        return Ok(respond(listed));
     }
     let mut owned = Vec::new();
     for shard in shards(&edge, numbers.as_deref().unwrap_or_default())? {
@@ -369,7 +369,7 @@ pub(crate) async fn list(
             route => return Ok(misdirected(edge.rooms.host.as_ref(), &route)),
         }
     }
-    Ok(long_reply(charge, &Reply::Rooms(edge.rooms.list_owned(&identity, &owned, &rooms).await?)))
+    Ok(respond(edge.rooms.list_owned(&identity, &owned, &rooms).await?))
 }
 
 fn shards(edge: &Edge, numbers: &str) -> Result<Vec<ShardId>, Error> {

@@ -20,7 +20,7 @@ use roomkeeper_identity::{Principal, forbidden};
 use roomkeeper_net::Connection;
 use roomkeeper_protocol::{CloseCode, Codec, Error, ErrorCode, Limits};
 use roomkeeper_rooms::host::{Owner, Route};
-use roomkeeper_rooms::{Call, CallError, ClientSetup, Deadline};
+use roomkeeper_rooms::{Call, CallError, Deadline, Scope, Setup};
 use roomkeeper_types::RoomName;
 use tokio::time::Instant;
 use tokio_tungstenite::WebSocketStream;
@@ -58,7 +58,8 @@ pub(crate) async fn multiplexed(
     let ask = ask(&parts, &caller)?;
     let accepting = Accepting { edge, handshake, parts, ask };
     let who = accepting.who(&caller, None)?;
-    Ok(accepting.serve(who, Purpose::Multiplexed))
+    let scope = if ask.relayed { Scope::Relay } else { Scope::Multiplexed };
+    Ok(accepting.serve(who, scope, Purpose::Serve))
 }
 
 /// `GET /v1/rooms/{room}/ws`: a room socket.
@@ -76,7 +77,9 @@ pub(crate) async fn room(State(edge): State<Arc<Edge>>, request: RoomRequest) ->
     let found =
         rooms.call(call, |here, _| async { Ok::<_, Error>(Ok(here)) }, |owner, _| async { Ok(Err(owner)) });
     let owner: Owner = match found.await {
-        Ok(Ok(here)) => return Ok(accepting.serve(who, Purpose::Room(room, Some(here)))),
+        Ok(Ok(here)) => {
+            return Ok(accepting.serve(who, Scope::Bound { room, here: Some(here) }, Purpose::Serve));
+        }
         Ok(Err(owner)) => owner,
         Err(CallError::Misdirected(route)) => return Ok(misdirected(rooms.host.as_ref(), &route)),
         Err(CallError::Failed(failure)) => return Err(failure.error.into()),
@@ -84,10 +87,10 @@ pub(crate) async fn room(State(edge): State<Arc<Edge>>, request: RoomRequest) ->
     let way = way_to(rooms, &owner, ask);
     let hint = rooms.owner_hint(&room, &Route::Elsewhere(owner));
     Ok(match way {
-        Way::Proxy => accepting.serve(who, Purpose::Room(room, None)),
+        Way::Proxy => accepting.serve(who, Scope::Bound { room, here: None }, Purpose::Serve),
         Way::Frame => {
             edge.metrics.redirected(RedirectKind::Frame);
-            accepting.serve(who, Purpose::Redirect(hint))
+            accepting.serve(who, Scope::Multiplexed, Purpose::Redirect(hint))
         }
         Way::Redirect => {
             edge.metrics.redirected(RedirectKind::Http);
@@ -108,7 +111,7 @@ pub(crate) async fn tell_pages(State(edge): State<Arc<Edge>>, request: Request, 
         Some(handshake) => {
             let code = close_code(error.code);
             let accepting = Accepting { edge, handshake, parts, ask: Ask::default() };
-            accepting.serve(Principal::unknown(), Purpose::Refusal(error, code))
+            accepting.serve(Principal::unknown(), Scope::Multiplexed, Purpose::Refusal(error, code))
         }
         None => response,
     }
@@ -146,21 +149,18 @@ impl Accepting {
         }
     }
 
-    fn serve(self, who: Principal, purpose: Purpose) -> Response {
+    fn serve(self, principal: Principal, scope: Scope, purpose: Purpose) -> Response {
         let Self { edge, handshake, parts, ask } = self;
-        let setup = ClientSetup {
-            is_bound: !matches!(purpose, Purpose::Multiplexed),
-            is_relay: ask.relayed && matches!(purpose, Purpose::Multiplexed),
-            principal: who,
-            peer: parts.extensions.get().cloned(),
-        };
-        let kind = match purpose {
+        let kind = match (&purpose, &scope) {
             _ if ask.relayed => ConnectionKind::Relay,
-            Purpose::Multiplexed => ConnectionKind::Session,
-            Purpose::Room(_, None) => ConnectionKind::Proxied,
-            Purpose::Room(..) | Purpose::Redirect(_) | Purpose::Refusal(..) => ConnectionKind::Room,
+            (Purpose::Serve, Scope::Multiplexed) => ConnectionKind::Session,
+            (Purpose::Serve, Scope::Bound { here: None, .. }) => ConnectionKind::Proxied,
+            _ => ConnectionKind::Room,
         };
-        let (response, limits, codec) = (handshake.response(), edge.limits(setup.is_relay), handshake.codec);
+        let limits = edge.rooms.limits(matches!(scope, Scope::Relay));
+        let setup = Setup { principal, scope, peer: parts.extensions.get().cloned() };
+        let response = handshake.response();
+        let codec = handshake.codec;
         // Kept until the end: it holds this client's connection slot.
         let peer = setup.peer.clone();
         let address = peer.as_ref().map(|peer| peer.address);
@@ -169,9 +169,9 @@ impl Accepting {
         let upgrade = async move {
             let Some(socket) = handshake.socket(&limits).await else { return };
             let held = (edge.metrics.open(kind), peer);
-            let (client, deliveries) = edge.rooms.subscribe(setup);
-            let serving =
-                serve(socket, Arc::new(Conn::new(edge.clone(), client, codec)), deliveries, purpose);
+            let (connection, deliveries) = edge.rooms.connect(setup);
+            let conn = Arc::new(Conn::new(edge.clone(), connection.client().clone(), codec));
+            let serving = serve(socket, conn, connection, deliveries, purpose);
             // A task of its own, which needs no room for the handshake.
             edge.rooms.spawn_for_client(settled(Box::pin(serving)).map(|()| drop(held)).in_current_span());
         };

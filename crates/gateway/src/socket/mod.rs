@@ -3,17 +3,15 @@
 //! One task per socket, in which a reader and a writer take turns:
 //!
 //! ```text
-//! frames → reader → dispatch → pipelines ─┐
-//!                                         │ the crate `rooms`
-//! frames ←──────── writer ←── deliveries ─┘
+//! frames → reader → connection ─┐
+//!                               │ the crate `rooms`
+//! frames ← writer ← deliveries ─┘
 //! ```
 //!
 //! The socket is not read while the client has too many commands in flight.
 
 mod conn;
-mod dispatch;
 pub(crate) mod handshake;
-mod own_waker;
 mod reader;
 mod settled;
 mod writer;
@@ -24,10 +22,9 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::future::OptionFuture;
 use futures::stream::{SplitSink, SplitStream};
-use roomkeeper_net::{Connection, Progress, Traffic};
-use roomkeeper_protocol::{CloseCode, Error, Limits, OwnerHint, Push};
-use roomkeeper_rooms::{Deliveries, LocalRoom, Pipeline};
-use roomkeeper_types::RoomName;
+use roomkeeper_net::{Progress, Traffic};
+use roomkeeper_protocol::{CloseCode, Error, Limits, OwnerHint};
+use roomkeeper_rooms::{Connection, Deliveries, Ended, Refusal, with_own_waker};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
@@ -35,13 +32,10 @@ use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 
 use crate::metrics::Closed;
 use conn::Conn;
-use dispatch::{ReadEnd, serve_multiplexed, serve_room};
-use own_waker::with_own_waker;
-use reader::Reader;
 use writer::{WriteError, Writer};
 
 /// A client's socket.
-pub(crate) type Socket = WebSocketStream<Connection>;
+pub(crate) type Socket = WebSocketStream<roomkeeper_net::Connection>;
 
 /// A socket that is being closed is cut off after this long without any progress.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -57,10 +51,8 @@ const REASON_BYTES_MAX: usize = 123;
 
 /// What a socket is for.
 pub(crate) enum Purpose {
-    /// One room, with its state if this node owns it. Otherwise this node relays.
-    Room(RoomName, Option<LocalRoom>),
-    /// Any rooms.
-    Multiplexed,
+    /// Runs the client's commands.
+    Serve,
     /// Tells the client where the owner is.
     Redirect(OwnerHint),
     /// Tells the client why its handshake is refused: browsers show no other refusal to a page.
@@ -73,62 +65,44 @@ pub(crate) enum Purpose {
 fn serve(
     socket: Socket,
     conn: Arc<Conn>,
+    connection: Connection,
     deliveries: Box<Deliveries>,
     purpose: Purpose,
 ) -> impl Future<Output = ()> {
     let traffic = socket.get_ref().traffic();
-    serve_halves(socket.split(), traffic, conn, deliveries, Box::new(purpose))
+    serve_halves(socket.split(), traffic, conn, connection, deliveries, Box::new(purpose))
 }
 
 async fn serve_halves(
-    (sink, stream): (SplitSink<Socket, Message>, SplitStream<Socket>),
+    (sink, mut stream): (SplitSink<Socket, Message>, SplitStream<Socket>),
     traffic: Arc<Traffic>,
     conn: Arc<Conn>,
+    connection: Connection,
     deliveries: Box<Deliveries>,
     purpose: Box<Purpose>,
 ) {
-    let mut reader = Reader::new(stream, conn.clone());
     let mut writer = Writer::new(sink, Progress::new(traffic.clone()), conn.clone());
     let written = {
         let writing = writer.run(deliveries);
         tokio::pin!(writing);
         let reading = async {
             match *purpose {
-                Purpose::Room(room, here) => {
-                    serve_room(&conn, &mut reader, &mut Pipeline::bound(conn.client.clone(), room, here))
-                        .await
-                }
-                Purpose::Multiplexed => serve_multiplexed(&conn, &mut reader).await,
-                Purpose::Redirect(hint) => {
-                    conn.client.push(Push::Redirect(hint));
-                    conn.client.close_with(CloseCode::Moved, "the room has another owner");
-                    ReadEnd::Closing
-                }
+                Purpose::Serve => connection.serve(reader::requests(&mut stream, &conn)).await,
+                Purpose::Redirect(hint) => connection.redirect(hint),
                 Purpose::Refusal(error, code) => {
                     let reason =
                         error.message[..error.message.floor_char_boundary(REASON_BYTES_MAX)].to_owned();
-                    conn.client.refuse(error);
-                    conn.client.close_with(code, reason);
-                    ReadEnd::Closing
+                    connection.refuse(Refusal { error, code, reason: reason.into() })
                 }
             }
         };
-        let dismissal = async {
-            tokio::select! {
-                () = conn.edge.draining.dismissed() => conn.client.stop.cancel(),
-                // Boxed: a socket's task is as large as its largest future.
-                reason = Box::pin(conn.client.expired()) => conn.client.end(CloseCode::Unauthorized, reason),
-            }
-            std::future::pending().await
-        };
-        tokio::pin!(reading, dismissal);
+        tokio::pin!(reading);
         tokio::select! {
             written = &mut writing => Some(written),
-            () = with_own_waker(dismissal) => None,
-            end = with_own_waker(reading) => match end {
-                ReadEnd::Gone => None,
+            ended = with_own_waker(reading) => match ended {
+                Ended::Gone => None,
                 // Everything queued is still written, up to the close frame.
-                ReadEnd::Closing => {
+                Ended::Closing => {
                     let written = Progress::new(traffic.clone()).wait(CLOSE_TIMEOUT, &mut writing).await;
                     Some(written.unwrap_or(Err(WriteError::Stalled)))
                 }
@@ -150,7 +124,7 @@ async fn serve_halves(
     let longest = conn.edge.rooms.config().write_stall;
     // Frees the client's connection slot and ends its presence now, however long its connection takes to end.
     drop(conn);
-    let socket = writer.into_sink().reunite(reader.into_stream()).ok();
+    let socket = writer.into_sink().reunite(stream).ok();
     OptionFuture::from(socket.map(|socket| Box::pin(close_gracefully(socket, longest)))).await;
 }
 

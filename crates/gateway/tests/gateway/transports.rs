@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roomkeeper_identity::Principal;
-use roomkeeper_protocol::{Codec, Command, From, Join, Push, RoomRef};
-use roomkeeper_rooms::{Claim, ClientSetup, Delivery, Multiplexer, Responder, Rooms};
+use roomkeeper_protocol::{Codec, Command, From, Join, Push, Request, RoomRef};
+use roomkeeper_rooms::{Delivery, Received, Rooms, Scope, Setup};
 use roomkeeper_types::RoomName;
 use serde_json::json;
 use tokio::sync::mpsc;
@@ -19,19 +19,14 @@ struct Sse(String);
 /// A whole read-only transport. It joins again behind its last message when the room moves.
 async fn serve_sse(rooms: Arc<Rooms>, room: RoomName, body: mpsc::Sender<String>) {
     let principal = Principal::unverified("ann".parse().unwrap());
-    let (client, mut deliveries) =
-        rooms.subscribe(ClientSetup { principal, peer: None, is_bound: false, is_relay: false });
-    let mut pipelines = Multiplexer::new(client.clone());
-    let mut join = |from| {
-        let join = Command::Join(Join {
-            room: RoomRef { room: Some(room.clone()), life: None },
-            from,
-            ..Join::default()
-        });
-        client.check(&join, None).unwrap();
-        let responder =
-            Responder::new(1, (Some(join.kind()), Instant::now()), client.clone(), Claim::default());
-        pipelines.send(room.clone(), join, responder);
+    let (connection, mut deliveries) =
+        rooms.connect(Setup { principal, peer: None, scope: Scope::Multiplexed });
+    let (requests, received) = futures::channel::mpsc::unbounded();
+    tokio::spawn(connection.serve(received));
+    let join = |from| {
+        let room = RoomRef { room: Some(room.clone()), life: None };
+        let command = Command::Join(Join { room, from, ..Join::default() });
+        requests.unbounded_send(Ok(Received { request: Ok(Request { id: 1, command }), bytes: 0 })).unwrap();
     };
     let mut from = From::Beginning;
     join(from);

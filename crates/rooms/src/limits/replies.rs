@@ -134,7 +134,23 @@ pub(crate) fn reply_size(reply: &Reply) -> usize {
         Reply::Grants(page) => {
             page.grants.iter().map(|grant| ITEM_OVERHEAD + grant.user.as_str().len()).sum()
         }
-        _ => 0,
+        Reply::Watch(view) => view.value.len(),
+        Reply::Hello(_)
+        | Reply::Join(_)
+        | Reply::Leave
+        | Reply::Publish(_)
+        | Reply::Signal
+        | Reply::Commit(_)
+        | Reply::Credit
+        | Reply::Heartbeat
+        | Reply::Create(_)
+        | Reply::Delete
+        | Reply::Confirm(_)
+        | Reply::Rollback
+        | Reply::Unwatch
+        | Reply::Grant(_)
+        | Reply::Revoke(_)
+        | Reply::Life(_) => 0,
     }
 }
 

@@ -5,18 +5,15 @@
 
 use roomkeeper_auth::Identity;
 use roomkeeper_identity::forbidden;
-use roomkeeper_protocol::{
-    Command as ClientCommand, Error, GrantEntry, GrantOk, Grants, GrantsOk, Rooms as ListRooms,
-};
+use roomkeeper_protocol::{Error, GrantEntry, GrantOk, Grants, GrantsOk};
 use roomkeeper_room::read::{self, RoomInfo};
-use roomkeeper_room::{ATTRIBUTES_NEED_FORMAT_3, Command, Grant, GrantChange, Outcome};
+use roomkeeper_room::{Command, Grant, GrantChange, Outcome};
 use roomkeeper_types::{Access, Action, AppName, LifeId, MessageId};
 
 use super::LocalRoom;
 use super::write::unexpected;
 use crate::errors;
 use crate::host::View;
-use crate::rooms::Rooms;
 use crate::visibility::{Reader, Visibility};
 
 /// Grants of a list that names no limit.
@@ -150,28 +147,5 @@ impl LocalRoom {
         let grants =
             found.into_iter().map(|(user, row)| GrantEntry { user, actions: row.actions, since: row.since });
         Ok(GrantsOk { grants: grants.collect(), next })
-    }
-}
-
-impl Rooms {
-    /// Refuses a command while nodes of format 2 may be in the cluster, if such an owner would ignore a part of it.
-    ///
-    /// # Errors
-    /// `bad_request`.
-    pub fn check_format(&self, command: &ClientCommand) -> Result<(), Error> {
-        let is_new = match command {
-            ClientCommand::Publish(publish) => publish.messages.iter().any(|new| new.attributes.is_some()),
-            ClientCommand::Create(create) => create.options.access == Some(Access::Granted),
-            ClientCommand::Rooms(ListRooms { granted, consumer, last, .. }) => {
-                *granted || *last || consumer.is_some()
-            }
-            ClientCommand::Grant(_) | ClientCommand::Revoke(_) | ClientCommand::Grants(_) => true,
-            _ => false,
-        };
-        if is_new && self.host.has_format_2() {
-            Err(Error::bad_request(ATTRIBUTES_NEED_FORMAT_3))
-        } else {
-            Ok(())
-        }
     }
 }

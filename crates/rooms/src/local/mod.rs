@@ -210,7 +210,13 @@ impl LocalRoom {
                 let life = self.check_grant((identity, Action::Delete), room.life).await?;
                 self.delete_for(identity, from, life).await.map(|()| Reply::Delete)?
             }
-            other => return Err(errors::not_yet(other.name()).into()),
+            Command::Hello(_)
+            | Command::Heartbeat(_)
+            | Command::Rooms(_)
+            | Command::Join(_)
+            | Command::Leave(_)
+            | Command::Credit(_)
+            | Command::Unwatch(_) => unreachable!("a connection runs {} itself", command.name()),
         })
     }
 }

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::HashSet;
 use std::net::IpAddr;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -13,7 +13,8 @@ use roomkeeper_auth::{Action, Identity};
 use roomkeeper_identity::{HelloError, Principal};
 use roomkeeper_net::Party;
 use roomkeeper_protocol::{
-    CloseCode, Command, CommandId, CommandKind, Error, ErrorCode, Heartbeat, Hello, Push, Reply, Seen,
+    CloseCode, Command, CommandId, CommandKind, Error, ErrorCode, Heartbeat, Hello, Limits, Push, Reply,
+    ReplySize, Seen,
 };
 use roomkeeper_types::{RoomName, UserId};
 use tokio::sync::mpsc::UnboundedSender;
@@ -23,6 +24,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::watches::{NewValue, Watches};
 use crate::app_runtime::{CurrentReader, ViewId};
+use crate::connection::{Refusal, Scope};
 use crate::errors;
 use crate::fanout::{Ready, SharedPush};
 use crate::limits::{
@@ -82,8 +84,7 @@ pub struct Claim {
 
 impl Claim {
     /// The same for a command whose reply may be long.
-    #[must_use]
-    pub fn with_long_reply(self, charge: Option<Charge>) -> Self {
+    pub(crate) fn with_long_reply(self, charge: Option<Charge>) -> Self {
         Self { is_long: true, charge: charge.map(Box::new), ..self }
     }
 
@@ -107,12 +108,17 @@ impl Claim {
 /// One connected client, whatever its transport.
 pub struct Client {
     pub(crate) rooms: Arc<Rooms>,
-    /// See [`ClientSetup::is_bound`].
+    /// Names the connection to a client that wants to resume it. The protocol calls it `session`.
+    pub(crate) id: u128,
+    /// See [`Scope::Bound`].
     pub(crate) is_bound: bool,
-    /// See [`ClientSetup::is_relay`].
-    pub is_relay: bool,
-    /// Cancelled when this node ends the connection. The transport then stops reading commands, and calls [`Client::close`].
-    pub stop: CancellationToken,
+    /// See [`Scope::Relay`].
+    pub(crate) is_relay: bool,
+    /// Cancelled when this node ends the connection, which then takes no more commands and calls [`Client::close`].
+    pub(crate) stop: CancellationToken,
+    /// Those of the moment when it connected: the client is told them only once, so a reload must not change them.
+    limits: Limits,
+    sends_heartbeats: AtomicBool,
     /// The subscriptions that have something to deliver.
     pub(crate) ready: Arc<Ready>,
     pub(crate) watches: Watches,
@@ -137,29 +143,26 @@ pub struct Client {
     opened: Instant,
 }
 
-/// What a transport knows of a new client.
-pub struct ClientSetup {
-    /// The client's identity so far.
-    pub principal: Principal,
-    /// Its network connection.
-    pub peer: Option<Peer>,
-    /// Whether the connection serves one room, and ends when that room moves.
-    pub is_bound: bool,
-    /// Whether the client is another node that relays for its own clients. Nothing is relayed any further.
-    pub is_relay: bool,
-}
-
 impl Client {
-    pub(super) fn new(rooms: Arc<Rooms>, setup: ClientSetup, out: UnboundedSender<Outgoing>) -> Self {
+    pub(super) fn new(
+        rooms: Arc<Rooms>,
+        principal: Principal,
+        peer: Option<Peer>,
+        scope: &Scope,
+        out: UnboundedSender<Outgoing>,
+    ) -> Self {
         Self {
+            id: rand::random(),
+            limits: rooms.config().limits,
+            sends_heartbeats: AtomicBool::new(false),
             stop: rooms.stop.child_token(),
             publishes: rooms.publishes.for_socket(),
             rooms,
-            is_bound: setup.is_bound,
-            is_relay: setup.is_relay,
+            is_bound: matches!(scope, Scope::Bound { .. }),
+            is_relay: matches!(scope, Scope::Relay),
             ready: Arc::default(),
             watches: Watches::default(),
-            who: Arc::new(Mutex::new(setup.principal)),
+            who: Arc::new(Mutex::new(principal)),
             deleted: Mutex::default(),
             renewed: Notify::new(),
             end_reason: OnceLock::new(),
@@ -168,16 +171,29 @@ impl Client {
             units: Arc::new(Semaphore::new(UNITS_MAX as usize)),
             queued_reads: Semaphore::new(QUEUED_PER_SOCKET),
             meter: Meter::default(),
-            peer: setup.peer,
+            peer,
             subscriptions: AtomicU64::new(0),
             opened: Instant::now(),
         }
     }
 
-    /// Waits for the units of the next command; the transport reads nothing meanwhile. This bounds what a client has in flight, including
+    /// The limits for decoding the client's frames.
+    #[must_use]
+    pub fn limits(&self) -> Limits {
+        // A relay carries the commands of old and new clients.
+        if self.is_relay { self.rooms.limits(true) } else { self.limits }
+    }
+
+    /// Whether the client sends heartbeats, so that a transport can ping it less often.
+    #[must_use]
+    pub fn sends_heartbeats(&self) -> bool {
+        self.sends_heartbeats.load(Ordering::Relaxed)
+    }
+
+    /// Waits for the units of the next command; the connection reads nothing meanwhile. This bounds what a client has in flight, including
     /// replies that it does not read, to 1,024 small commands or 4 MiB.
     /// A publish also waits for a place in the node's backlog, unless a relaying node has given it one. Cancel-safe.
-    pub async fn admit(&self, kind: Option<CommandKind>, units: u32) -> Claim {
+    pub(crate) async fn admit(&self, kind: Option<CommandKind>, units: u32) -> Claim {
         // It is never closed.
         let own = self.units.clone().acquire_many_owned(units).await.ok();
         let is_counted = kind == Some(CommandKind::Publish) && !self.is_relay;
@@ -195,7 +211,7 @@ impl Client {
     ///
     /// # Errors
     /// `unauthorized`, `bad_request`, `rate_limited`.
-    pub fn hello(&self, hello: &Hello, rights_changed: impl FnOnce()) -> Result<(), Error> {
+    pub(crate) fn hello(&self, hello: &Hello, rights_changed: impl FnOnce()) -> Result<(), Error> {
         let before = self.changes();
         let greeted = self.who.lock().hello(hello, &self.rooms.access, self.rooms.host.identity().node);
         greeted.map_err(|refusal| match refusal {
@@ -230,7 +246,7 @@ impl Client {
     }
 
     /// The client's present identity.
-    pub fn principal(&self) -> MutexGuard<'_, Principal> {
+    pub(crate) fn principal(&self) -> MutexGuard<'_, Principal> {
         self.who.lock()
     }
 
@@ -238,7 +254,7 @@ impl Client {
     ///
     /// # Errors
     /// Too much is unread.
-    pub fn charge(&self) -> Result<Option<Charge>, Exceeded> {
+    pub(crate) fn charge(&self) -> Result<Option<Charge>, Exceeded> {
         if !self.is_measured_here() {
             return Ok(None);
         }
@@ -251,7 +267,7 @@ impl Client {
     }
 
     /// The client's rate meter, if this node enforces its limits.
-    pub fn meter(&self) -> Option<&Meter> {
+    pub(crate) fn meter(&self) -> Option<&Meter> {
         self.is_measured_here().then_some(&self.meter)
     }
 
@@ -281,7 +297,7 @@ impl Client {
     }
 
     /// The identity under which commands run.
-    pub fn identity(&self) -> Identity {
+    pub(crate) fn identity(&self) -> Identity {
         self.who.lock().identity().clone()
     }
 
@@ -301,14 +317,13 @@ impl Client {
     ///
     /// # Errors
     /// `unauthorized`, `forbidden`.
-    pub fn check(&self, command: &Command, bound: Option<&RoomName>) -> Result<(), Error> {
+    pub(crate) fn check(&self, command: &Command, bound: Option<&RoomName>) -> Result<(), Error> {
         if matches!(command, Command::Hello(_)) {
             return Ok(());
         }
         let now = self.rooms.access.now();
         let mut who = self.who.lock();
-        roomkeeper_identity::check(who.current(now)?, command, bound)?;
-        self.rooms.check_format(command)?;
+        self.rooms.authorise(who.current(now)?, command, bound)?;
         // These are carried out at once, so the name may still change.
         if !matches!(command, Command::Rooms(_) | Command::Heartbeat(_)) {
             who.settle();
@@ -324,7 +339,7 @@ impl Client {
     }
 
     /// Resolves when the client has not identified itself in time, or its token has expired, was revoked or lost its key; with the reason.
-    pub async fn expired(&self) -> &'static str {
+    pub(crate) async fn expired(&self) -> &'static str {
         let (mut revocations, mut keys) = (self.rooms.access.revocations(), self.rooms.access.key_changes());
         loop {
             let renewed = self.renewed.notified();
@@ -355,7 +370,7 @@ impl Client {
     }
 
     /// Ends the connection for this reason, once everything in flight is answered.
-    pub fn end(&self, code: CloseCode, reason: &'static str) {
+    pub(crate) fn end(&self, code: CloseCode, reason: &'static str) {
         // The first reason counts.
         self.end_reason.get_or_init(|| (code, reason));
         self.stop.cancel();
@@ -367,14 +382,14 @@ impl Client {
     }
 
     /// Ends the deliveries, for the reason that was given to [`Client::end`].
-    pub fn close(&self) {
+    pub(crate) fn close(&self) {
         let (code, reason) =
             self.end_reason.get().copied().unwrap_or((CloseCode::Draining, "the node stops"));
         self.close_with(code, reason);
     }
 
     /// Ends the deliveries behind everything that is queued.
-    pub fn close_with(&self, code: CloseCode, reason: impl Into<Cow<'static, str>>) {
+    pub(crate) fn close_with(&self, code: CloseCode, reason: impl Into<Cow<'static, str>>) {
         self.send(Outgoing::Close(code, reason.into()));
     }
 
@@ -396,14 +411,15 @@ impl Client {
     }
 
     /// Queues a push for this client alone.
-    pub fn push(&self, push: Push) {
+    pub(crate) fn push(&self, push: Push) {
         self.send(Outgoing::Push(SharedPush::new(push)));
     }
 
-    /// Replies, under the id 0, to input that is not a command.
-    pub fn refuse(&self, error: Error) {
+    /// Tells the client why it is disconnected, and ends the deliveries.
+    pub(crate) fn refuse(&self, Refusal { error, code, reason }: Refusal) {
         self.rooms.metrics.answered(Asked::Unreadable, Some(&error));
         self.send(Outgoing::Reply(0, Box::new(Err(error)), Claim::default()));
+        self.close_with(code, reason);
     }
 
     /// Notes that a room was deleted while the client was joined, or that this does not matter any more.
@@ -420,7 +436,9 @@ impl Client {
     ///
     /// # Errors
     /// `not_found`: a room of it was deleted since the client joined it.
-    pub fn answer_beat(&self, heartbeat: &Heartbeat) -> Result<Reply, Error> {
+    pub(crate) fn answer_beat(&self, heartbeat: &Heartbeat) -> Result<Reply, Error> {
+        // Relayed heartbeats say nothing about the relaying node.
+        self.sends_heartbeats.store(!self.is_relay, Ordering::Relaxed);
         let deleted = self.deleted.lock();
         let named = heartbeat.rooms.iter().filter_map(|(room, _)| room.as_ref());
         match named.filter(|_| !deleted.is_empty()).find(|room| deleted.contains(*room)) {
@@ -430,10 +448,9 @@ impl Client {
     }
 }
 
-/// The units that a command takes; see [`Client::admit`]. `reads`: its reply may be long.
-#[must_use]
-pub fn units(command_bytes: usize, reads: bool) -> u32 {
+/// The units that a command takes; see [`Client::admit`].
+pub(crate) fn units(command_bytes: usize, reply: ReplySize) -> u32 {
     let bytes = u32::try_from(command_bytes / UNIT_BYTES).unwrap_or(UNITS_MAX);
-    let units = 1 + bytes + if reads { READ_UNITS } else { 0 };
+    let units = 1 + bytes + if reply == ReplySize::Short { 0 } else { READ_UNITS };
     units.min(UNITS_MAX)
 }

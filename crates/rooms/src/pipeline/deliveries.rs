@@ -8,14 +8,17 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use roomkeeper_identity::Principal;
 use roomkeeper_protocol::{CloseCode, CommandId, Error, OwnerHint, Push, Reply};
 use roomkeeper_types::RoomName;
 use tokio::sync::mpsc::{self, UnboundedReceiver};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::client::{Claim, Client, ClientSetup, Outgoing};
+use super::client::{Claim, Client, Outgoing};
 use super::watches::Unwritten;
+use crate::connection::Scope;
 use crate::fanout::{SharedPush, SubscriptionId};
+use crate::limits::Peer;
 use crate::rooms::Rooms;
 use crate::subscription::{Subscription, Turn};
 
@@ -51,13 +54,17 @@ pub struct Deliveries {
     suspended_until: Instant,
 }
 
-impl Rooms {
-    /// Connects a client. It joins rooms, and sends all other commands, through a [`Multiplexer`](super::Multiplexer) or a single
-    /// [`Pipeline`](super::Pipeline).
-    pub fn subscribe(self: &Arc<Self>, setup: ClientSetup) -> (Arc<Client>, Box<Deliveries>) {
+impl Deliveries {
+    /// A new client, and its deliveries.
+    pub(crate) fn open(
+        rooms: Arc<Rooms>,
+        principal: Principal,
+        peer: Option<Peer>,
+        scope: &Scope,
+    ) -> (Arc<Client>, Box<Self>) {
         let (out, queue) = mpsc::unbounded_channel();
-        let client = Arc::new(Client::new(self.clone(), setup, out));
-        let deliveries = Deliveries {
+        let client = Arc::new(Client::new(rooms, principal, peer, scope, out));
+        let deliveries = Self {
             client: client.clone(),
             queue,
             received: None,
@@ -72,9 +79,7 @@ impl Rooms {
         // Boxed: it is passed through several async functions, and each would reserve room for it.
         (client, Box::new(deliveries))
     }
-}
 
-impl Deliveries {
     /// Resolves when [`Deliveries::next`] may have something again. Cancel-safe.
     pub async fn ready(&mut self) {
         tokio::select! {

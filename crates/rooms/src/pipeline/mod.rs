@@ -41,17 +41,18 @@ use remote::RelayPool;
 use upstream::{LocalUpstream, Upstream};
 use window::{InFlight, Window};
 
-pub use client::{Claim, Client, ClientSetup, units};
+pub(crate) use client::units;
+pub use client::{Claim, Client};
 pub use deliveries::{Deliveries, Delivery};
-pub use multiplexer::Multiplexer;
-pub use window::Responder;
+pub(crate) use multiplexer::Multiplexer;
+pub(crate) use window::Responder;
 
 /// How long a client that this node disconnects waits for the outcomes in flight.
 const LAST_OUTCOMES: Duration = Duration::from_secs(2);
 
 /// Whether the connection stays open.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Flow {
+pub(crate) enum Flow {
     /// It does.
     On,
     /// The client is bound to the room, and is closed.
@@ -60,7 +61,7 @@ pub enum Flow {
 
 /// What can happen to a pipeline between two commands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum PipelineEvent {
+pub(crate) enum PipelineEvent {
     /// The upstream is lost, or a publish ended unknown.
     Over,
     /// A publish may be overdue.
@@ -72,7 +73,7 @@ pub enum PipelineEvent {
 }
 
 /// One room for one client.
-pub struct Pipeline {
+pub(crate) struct Pipeline {
     room: RoomName,
     client: Arc<Client>,
     /// Where the room's commands go. `None`: the next command looks for the owner.
@@ -103,8 +104,7 @@ pub struct Pipeline {
 
 impl Pipeline {
     /// The only pipeline of a bound client. `here` is the room if this node owns it.
-    #[must_use]
-    pub fn bound(client: Arc<Client>, room: RoomName, here: Option<LocalRoom>) -> Self {
+    pub(crate) fn bound(client: Arc<Client>, room: RoomName, here: Option<LocalRoom>) -> Self {
         let relays = RelayPool::new(client.clone());
         let upstream = here.map(|room| Upstream::Local(LocalUpstream::new(room)));
         Self { upstream, ..Self::with_relays(client, room, relays) }
@@ -131,7 +131,7 @@ impl Pipeline {
     }
 
     /// The room.
-    pub fn room(&self) -> &RoomName {
+    pub(crate) fn room(&self) -> &RoomName {
         &self.room
     }
 
@@ -164,7 +164,7 @@ impl Pipeline {
 
     /// Carries out a command. Returns when the pipeline can take the next one: publishes may still be in flight, every
     /// other command is answered.
-    pub async fn handle(&mut self, command: Command, responder: Responder) -> Flow {
+    pub(crate) async fn handle(&mut self, command: Command, responder: Responder) -> Flow {
         if self.is_over() && Box::pin(self.lose()).await == Flow::End {
             // Before the client is closed.
             let error = if self.window.is_disk_full() { errors::disk_full() } else { errors::no_owner() };
@@ -180,7 +180,7 @@ impl Pipeline {
     }
 
     /// Passes on what the client says it has received. A client that has not joined misses nothing.
-    pub async fn beat(&mut self, seen: Seen) {
+    pub(crate) async fn beat(&mut self, seen: Seen) {
         if self.joined
             && let Some(upstream) = &mut self.upstream
         {
@@ -207,7 +207,7 @@ impl Pipeline {
     }
 
     /// Disconnects a bound client whose new token does not allow its subscription or views.
-    pub fn recheck_bound(&mut self) {
+    pub(crate) fn recheck_bound(&mut self) {
         self.exemption.note_token(&self.client, &self.room);
         let receives = self.joined || self.client.watches.has(&self.room);
         if receives && !self.client.may_receive(&self.room) {
@@ -217,7 +217,7 @@ impl Pipeline {
 
     /// Whether a bound client still takes commands. After its room has moved it does so only briefly, or a client that
     /// ignores `moved` would stay.
-    pub fn takes_commands(&self) -> bool {
+    pub(crate) fn takes_commands(&self) -> bool {
         self.leaving.is_none_or(|until| Instant::now() < until)
     }
 
@@ -228,7 +228,7 @@ impl Pipeline {
     }
 
     /// Waits for the next event. Cancel-safe.
-    pub async fn watch(&mut self) -> PipelineEvent {
+    pub(crate) async fn watch(&mut self) -> PipelineEvent {
         if self.exemption.is_due() {
             return PipelineEvent::NewToken;
         }
@@ -265,7 +265,7 @@ impl Pipeline {
     }
 
     /// Handles an event of [`Pipeline::watch`].
-    pub async fn react(&mut self, event: PipelineEvent) -> Flow {
+    pub(crate) async fn react(&mut self, event: PipelineEvent) -> Flow {
         if event == PipelineEvent::Left {
             return self.close();
         }
@@ -308,7 +308,7 @@ impl Pipeline {
     }
 
     /// Waits briefly for the outcomes of the commands in flight, and then closes a bound client.
-    pub async fn finish(&mut self) {
+    pub(crate) async fn finish(&mut self) {
         let until = Instant::now() + LAST_OUTCOMES;
         drop(timeout_at(until, self.settle()).await);
         self.window.give_up();

@@ -23,7 +23,7 @@ use crate::metrics::Limit;
 const IDLE_MAX: Duration = Duration::from_secs(3);
 
 /// The pipelines of a client that uses many rooms.
-pub struct Multiplexer {
+pub(crate) struct Multiplexer {
     client: Arc<Client>,
     relays: Arc<RelayPool>,
     rooms: HashMap<RoomName, PipelineHandle>,
@@ -71,14 +71,13 @@ enum Work {
 
 impl Multiplexer {
     /// A multiplexer without pipelines. They start with their first command.
-    #[must_use]
-    pub fn new(client: Arc<Client>) -> Self {
+    pub(crate) fn new(client: Arc<Client>) -> Self {
         let relays = RelayPool::new(client.clone());
         Self { client, relays, rooms: HashMap::new(), prune_at: 0, running: TaskTracker::new() }
     }
 
     /// Hands a command to its room's pipeline.
-    pub fn send(&mut self, room: RoomName, command: Command, responder: Responder) {
+    pub(crate) fn send(&mut self, room: RoomName, command: Command, responder: Responder) {
         let work = Work::Command(Box::new((command, responder)));
         let work = match self.rooms.get_mut(&room) {
             None => work,
@@ -116,7 +115,7 @@ impl Multiplexer {
 
     /// Tells the pipelines of rooms whose messages the client may not have any more. Once after each command is enough,
     /// as only commands subscribe.
-    pub fn forbid(&mut self) {
+    pub(crate) fn forbid(&mut self) {
         for (room, pipeline) in &mut self.rooms {
             if !pipeline.is_forbidden && !self.client.may_receive(room) {
                 pipeline.is_forbidden = true;
@@ -130,7 +129,7 @@ impl Multiplexer {
     }
 
     /// Passes a heartbeat on to the rooms' pipelines. A busy pipeline gets the next one.
-    pub fn beat(&self, heartbeat: Heartbeat) {
+    pub(crate) fn beat(&self, heartbeat: Heartbeat) {
         for (room, seen) in heartbeat.rooms {
             // A room without a pipeline is not joined: nothing can be missing.
             if let Some(pipeline) = room.and_then(|room| self.rooms.get(&room))
@@ -143,7 +142,7 @@ impl Multiplexer {
     }
 
     /// Waits briefly for the outcomes of the commands in flight, and then closes the client.
-    pub async fn finish(mut self) {
+    pub(crate) async fn finish(mut self) {
         let until = Instant::now() + LAST_OUTCOMES;
         self.rooms.clear();
         self.running.close();

@@ -2,14 +2,14 @@
 //! at the relay.
 
 use roomkeeper_identity::is_of_another;
-use roomkeeper_protocol::{Command, Credit, Error, Join, Reply};
+use roomkeeper_protocol::{Command, Credit, Effect, Error, Join, Reply};
 use tokio::time::Instant;
 
 use super::Pipeline;
 use super::client::Outgoing;
 use super::upstream::Upstream;
 use super::window::Responder;
-use crate::call::{Deadline, is_repeatable};
+use crate::call::Deadline;
 use crate::errors;
 use crate::subscription::{DeliveredFrom, Grant};
 
@@ -20,7 +20,7 @@ impl Pipeline {
     pub(super) async fn request(&mut self, command: Command, mut responder: Responder) {
         let mut deadline = Deadline::of_command(&self.client.rooms.config(), responder.taken());
         // A relaying node has admitted the command already, and a client that is leaving must not wait for the next owner.
-        if needs_admission(&command) && !self.client.is_relay && self.leaving.is_none() {
+        if command.properties().effect == Effect::Read && !self.client.is_relay && self.leaving.is_none() {
             match self
                 .client
                 .rooms
@@ -104,8 +104,9 @@ impl Pipeline {
     }
 
     async fn execute(&mut self, command: Command, responder: Responder, deadline: Deadline) -> Unanswered {
-        if matches!(command, Command::Signal(_) | Command::Grant(_) | Command::Revoke(_))
-            && let Err(exceeded) = self.admit(1, Instant::now())
+        let properties = command.properties();
+        if properties.messages > 0
+            && let Err(exceeded) = self.admit(properties.messages, Instant::now())
         {
             responder.answer(Err(exceeded.into()));
             return None;
@@ -118,10 +119,9 @@ impl Pipeline {
             }
             None => return Some(responder),
         };
-        let is_read = matches!(command, Command::History(_) | Command::Grants(_) | Command::Life(_));
-        let is_repeatable = is_repeatable(&command) && !self.client.is_relay;
+        let is_repeatable = properties.is_repeatable() && !self.client.is_relay;
         let mut reply = upstream.execute(&self.client, command, deadline).await;
-        if is_read && reply.is_ok() && !upstream.is_current() {
+        if properties.effect == Effect::Read && reply.is_ok() && !upstream.is_current() {
             // This node may have been paused since it read.
             reply = Err(errors::no_owner());
         }
@@ -178,31 +178,5 @@ impl Pipeline {
         }
         responder.answer(Ok(Reply::Credit));
         self.client.send(Outgoing::Grant(self.room.clone(), Grant::More(credit.more)));
-    }
-}
-
-/// Whether the command begins new work at the owner, as opposed to serving a client that is already there.
-fn needs_admission(command: &Command) -> bool {
-    match command {
-        Command::Join(_)
-        | Command::Watch(_)
-        | Command::History(_)
-        | Command::Grants(_)
-        | Command::Life(_)
-        | Command::Presence(_) => true,
-        Command::Publish(_)
-        | Command::Confirm(_)
-        | Command::Rollback(_)
-        | Command::Signal(_)
-        | Command::Commit(_)
-        | Command::Credit(_)
-        | Command::Create(_)
-        | Command::Delete(_)
-        | Command::Grant(_)
-        | Command::Revoke(_)
-        | Command::Leave(_)
-        | Command::Unwatch(_) => false,
-        // These name no room, and never reach a pipeline.
-        Command::Hello(_) | Command::Heartbeat(_) | Command::Rooms(_) => false,
     }
 }

@@ -290,7 +290,7 @@ impl Drop for InFlight {
 }
 
 /// Answers one command exactly once. If it is dropped, the answer is `unavailable`.
-pub struct Responder {
+pub(crate) struct Responder {
     id: CommandId,
     /// `None`: the input was not a command.
     kind: Option<CommandKind>,
@@ -309,8 +309,7 @@ pub struct Responder {
 
 impl Responder {
     /// For the command `id`, of this kind, that arrived at this time.
-    #[must_use]
-    pub fn new(
+    pub(crate) fn new(
         id: CommandId,
         (kind, taken): (Option<CommandKind>, Instant),
         client: Arc<Client>,
@@ -349,7 +348,7 @@ impl Responder {
     }
 
     /// Queues the reply.
-    pub fn answer(mut self, result: Result<Reply, Error>) {
+    pub(crate) fn answer(mut self, result: Result<Reply, Error>) {
         self.send(result);
     }
 

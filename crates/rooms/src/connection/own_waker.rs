@@ -26,7 +26,7 @@ impl Wake for Signal {
 
 /// Polls `future` at first, and then only after it was woken itself. `FuturesUnordered` does that too, but wakes its task once more
 /// after each poll.
-pub(super) fn with_own_waker<F: Future>(mut future: Pin<&mut F>) -> impl Future<Output = F::Output> {
+pub fn with_own_waker<F: Future>(mut future: Pin<&mut F>) -> impl Future<Output = F::Output> {
     let signal = Arc::new(Signal { is_woken: AtomicBool::new(true), task: AtomicWaker::new() });
     let waker = Waker::from(signal.clone());
     poll_fn(move |context| {

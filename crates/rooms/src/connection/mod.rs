@@ -1,0 +1,279 @@
+//! The way in for every transport: authorises, limits and runs a client's commands.
+//!
+//! A transport decodes requests for [`Connection::serve`], and encodes what the [`Deliveries`] return. A transport without a lasting
+//! connection uses [`SingleCommand`].
+//!
+//! - `inbox`: backpressure and the connection's rates.
+//! - `target`: which room a command is about.
+//! - `welcome`: the reply to `hello`.
+
+mod inbox;
+mod own_waker;
+mod single;
+mod target;
+mod welcome;
+
+use std::borrow::Cow;
+use std::pin::pin;
+use std::sync::Arc;
+
+use futures::Stream;
+use futures::future::BoxFuture;
+use roomkeeper_auth::Identity;
+use roomkeeper_identity::Principal;
+use roomkeeper_protocol::{CloseCode, Command, DecodeError, Error, Hello, OwnerHint, Push, Reply, Request};
+use roomkeeper_room::ATTRIBUTES_NEED_FORMAT_3;
+use roomkeeper_types::{RoomName, Token};
+
+use crate::limits::Peer;
+use crate::local::LocalRoom;
+use crate::pipeline::{Client, Deliveries, Flow, Multiplexer, Pipeline, Responder};
+use crate::rooms::Rooms;
+use inbox::Inbox;
+use target::Target;
+
+pub use own_waker::with_own_waker;
+pub use single::SingleCommand;
+pub use welcome::HEARTBEAT_MS;
+
+/// What a transport knows of a new connection.
+pub struct Setup {
+    /// The client's identity so far.
+    pub principal: Principal,
+    /// Its network connection.
+    pub peer: Option<Peer>,
+    /// Which rooms it serves.
+    pub scope: Scope,
+}
+
+/// Which rooms a connection serves.
+pub enum Scope {
+    /// Any rooms.
+    Multiplexed,
+    /// One room. The connection ends when that room moves.
+    Bound {
+        /// The room.
+        room: RoomName,
+        /// Its state, if this node owns it.
+        here: Option<LocalRoom>,
+    },
+    /// Any rooms of this node, for another node that has applied its client's limits. Nothing is relayed any further.
+    Relay,
+}
+
+/// A frame that a transport has decoded.
+pub struct Received {
+    /// The command, or why the frame is not one.
+    pub request: Result<Request, DecodeError>,
+    /// The frame's size.
+    pub bytes: usize,
+}
+
+/// Why a client is disconnected.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Refusal {
+    /// The reply, under the id 0.
+    pub error: Error,
+    /// The close code.
+    pub code: CloseCode,
+    /// The text beside that code.
+    pub reason: Cow<'static, str>,
+}
+
+/// Why a connection takes no more commands.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Ended {
+    /// The client is gone.
+    Gone,
+    /// This node ends the connection. The transport still sends the deliveries, up to [`Delivery::Close`](crate::Delivery::Close).
+    Closing,
+}
+
+/// The commands of one connected client.
+pub struct Connection {
+    client: Arc<Client>,
+    scope: Box<Scope>,
+}
+
+impl Rooms {
+    /// Connects a client.
+    pub fn connect(self: &Arc<Self>, setup: Setup) -> (Connection, Box<Deliveries>) {
+        let Setup { principal, peer, scope } = setup;
+        let (client, deliveries) = Deliveries::open(self.clone(), principal, peer, &scope);
+        (Connection { client, scope: Box::new(scope) }, deliveries)
+    }
+
+    /// Whether a client may send this command. `bound` is the room of a command that names none. Does not tell whether the room exists.
+    ///
+    /// # Errors
+    /// `forbidden`; `bad_request` if an owner of format 2 may be in the cluster, and would ignore a part of the command.
+    pub(crate) fn authorise(
+        &self,
+        identity: &Identity,
+        command: &Command,
+        bound: Option<&RoomName>,
+    ) -> Result<(), Error> {
+        roomkeeper_identity::check(identity, command, bound)?;
+        match command.properties().needs_format_3 && self.host.has_format_2() {
+            true => Err(Error::bad_request(ATTRIBUTES_NEED_FORMAT_3)),
+            false => Ok(()),
+        }
+    }
+}
+
+impl Connection {
+    /// The client.
+    #[must_use]
+    pub fn client(&self) -> &Arc<Client> {
+        &self.client
+    }
+
+    /// Runs commands until the client is gone, its token ends, or the node sends it away. `requests` is not polled while the client has
+    /// too much in flight, and ends when the client is gone.
+    pub async fn serve<S>(self, requests: S) -> Ended
+    where
+        S: Stream<Item = Result<Received, Refusal>> + Unpin,
+    {
+        let Self { client, scope } = self;
+        let mut inbox = Inbox::new(requests, &client);
+        let commands = async {
+            match *scope {
+                Scope::Bound { room, here } => {
+                    serve_bound(&client, &mut inbox, &mut Pipeline::bound(client.clone(), room, here)).await
+                }
+                Scope::Multiplexed | Scope::Relay => serve_multiplexed(&client, &mut inbox).await,
+            }
+        };
+        let dismissal = pin!(async {
+            tokio::select! {
+                () = client.rooms.draining.dismissed() => client.stop.cancel(),
+                // Boxed: a connection's task is as large as its largest future.
+                reason = Box::pin(client.expired()) => client.end(CloseCode::Unauthorized, reason),
+            }
+            std::future::pending().await
+        });
+        tokio::select! {
+            biased;
+            ended = with_own_waker(dismissal) => ended,
+            ended = commands => ended,
+        }
+    }
+
+    /// Tells the client where its room's owner is, and ends the connection.
+    pub fn redirect(self, hint: OwnerHint) -> Ended {
+        self.client.push(Push::Redirect(hint));
+        self.client.close_with(CloseCode::Moved, "the room has another owner");
+        Ended::Closing
+    }
+
+    /// Tells the client why it is not served, and ends the connection.
+    pub fn refuse(self, refusal: Refusal) -> Ended {
+        self.client.refuse(refusal);
+        Ended::Closing
+    }
+}
+
+async fn serve_bound<S>(client: &Arc<Client>, inbox: &mut Inbox<'_, S>, pipeline: &mut Pipeline) -> Ended
+where
+    S: Stream<Item = Result<Received, Refusal>> + Unpin,
+{
+    while !client.stop.is_cancelled() {
+        // Unbiased: a client that keeps the connection busy must not hold up the timeout of an earlier publish.
+        let step: BoxFuture<'_, Flow> = tokio::select! {
+            next = inbox.next(), if pipeline.takes_commands() => match next {
+                Ok((command, responder)) => Box::pin(run_bound(client, pipeline, command, responder)),
+                Err(ended) => return ended,
+            },
+            event = pipeline.watch() => Box::pin(pipeline.react(event)),
+            () = client.stop.cancelled() => break,
+        };
+        if step.await == Flow::End {
+            return Ended::Closing;
+        }
+    }
+    Box::pin(pipeline.finish()).await;
+    Ended::Closing
+}
+
+async fn run_bound(client: &Client, pipeline: &mut Pipeline, command: Command, responder: Responder) -> Flow {
+    match authorised_target(client, command, Some(pipeline.room())) {
+        Ok(Target::Room(_, command)) => return pipeline.handle(command, responder).await,
+        Ok(Target::Heartbeat(heartbeat)) => {
+            responder.answer(client.answer_beat(&heartbeat));
+            for (_, seen) in heartbeat.rooms {
+                pipeline.beat(seen).await;
+            }
+        }
+        Ok(Target::Hello(hello)) => greet(client, &hello, responder, || pipeline.recheck_bound()).await,
+        Ok(Target::List(query)) => list(client, query, responder),
+        Err(error) => responder.answer(Err(error)),
+    }
+    Flow::On
+}
+
+async fn serve_multiplexed<S>(client: &Arc<Client>, inbox: &mut Inbox<'_, S>) -> Ended
+where
+    S: Stream<Item = Result<Received, Refusal>> + Unpin,
+{
+    let mut pipelines = Multiplexer::new(client.clone());
+    loop {
+        let next = tokio::select! {
+            // First, or a client without a valid token could go on for as long as it sends without a pause.
+            biased;
+            () = client.stop.cancelled() => {
+                Box::pin(pipelines.finish()).await;
+                return Ended::Closing;
+            }
+            next = inbox.next() => next,
+        };
+        let (command, responder) = match next {
+            Ok(next) => next,
+            Err(ended) => return ended,
+        };
+        let greeting: BoxFuture<'_, ()> = match authorised_target(client, command, None) {
+            Ok(Target::Hello(hello)) => {
+                let pipelines = &mut pipelines;
+                Box::pin(async move { greet(client, &hello, responder, || pipelines.forbid()).await })
+            }
+            Ok(Target::Room(room, command)) => {
+                pipelines.send(room, command, responder);
+                continue;
+            }
+            Ok(Target::Heartbeat(heartbeat)) => {
+                responder.answer(client.answer_beat(&heartbeat));
+                pipelines.beat(heartbeat);
+                continue;
+            }
+            Ok(Target::List(query)) => {
+                list(client, query, responder);
+                continue;
+            }
+            Err(error) => {
+                responder.answer(Err(error));
+                continue;
+            }
+        };
+        greeting.await;
+    }
+}
+
+fn authorised_target(client: &Client, command: Command, bound: Option<&RoomName>) -> Result<Target, Error> {
+    client.check(&command, bound)?;
+    Target::of(command, bound)
+}
+
+/// Runs a `hello`. Calls `rights_changed` before the reply if a new token allows more or less.
+async fn greet(client: &Client, hello: &Hello, responder: Responder, rights_changed: impl FnOnce()) {
+    client.rooms.access.find_key(hello.token.as_ref().map(Token::secret)).await;
+    let greeted = client.hello(hello, rights_changed);
+    responder.answer(greeted.map(|()| Reply::Hello(welcome::welcome(client, hello))));
+}
+
+/// Lists rooms in a task, because that asks many shards and must not hold up other commands.
+fn list(client: &Client, query: roomkeeper_protocol::Rooms, responder: Responder) {
+    let rooms = client.rooms.clone();
+    let reader = client.identity();
+    client.rooms.spawn_for_client(async move {
+        responder.answer(rooms.list(&reader, &query).await.map(Reply::Rooms));
+    });
+}

@@ -1,0 +1,85 @@
+//! A command that arrives alone, without a lasting connection.
+
+use std::net::IpAddr;
+
+use roomkeeper_auth::Identity;
+use roomkeeper_protocol::{Command, Error, Reply, ReplySize, validate};
+use roomkeeper_relay::Failure;
+use roomkeeper_types::RoomName;
+use tokio::time::Instant;
+
+use crate::call::Attempt;
+use crate::limits::{Charge, Publisher};
+use crate::local::LocalRoom;
+use crate::rooms::Rooms;
+
+/// A command that its sender may send. The transport brings it to the owner with [`Rooms::call`].
+pub struct SingleCommand {
+    identity: Identity,
+    command: Command,
+    charge: Option<Charge>,
+}
+
+impl SingleCommand {
+    /// Authorises and validates a command, and reserves memory for its reply. `room` is the room of a command that names none.
+    ///
+    /// # Errors
+    /// `forbidden`, `bad_request`, `too_large`, `rate_limited`.
+    pub fn accept(
+        rooms: &Rooms,
+        identity: Identity,
+        command: Command,
+        room: Option<&RoomName>,
+    ) -> Result<Self, Error> {
+        rooms.authorise(&identity, &command, room)?;
+        validate(&command, &rooms.config().limits)?;
+        let is_page = command.properties().reply == ReplySize::Page;
+        let charge = is_page.then(|| rooms.limiter.reply(identity.user())).transpose()?;
+        Ok(Self { identity, command, charge })
+    }
+
+    /// The command.
+    #[must_use]
+    pub fn command(&self) -> &Command {
+        &self.command
+    }
+
+    /// Runs the command at its room's owner. `address` is the client's, unless another node relays for it.
+    ///
+    /// # Errors
+    /// As the command.
+    pub async fn run(
+        &self,
+        room: LocalRoom,
+        attempt: Attempt,
+        address: Option<IpAddr>,
+        deadline: Instant,
+    ) -> Result<Reply, Failure> {
+        room.check_rates(&self.identity, self.command.properties().messages, attempt)?;
+        room.execute((&self.identity, address), self.command.clone(), deadline).await
+    }
+
+    /// The encoded reply. A page counts against the node's budget until the last copy of its bytes is dropped.
+    #[must_use]
+    pub fn hold_reply(self, reply: bytes::Bytes) -> bytes::Bytes {
+        match self.charge {
+            Some(charge) => charge.hold(reply),
+            None => reply,
+        }
+    }
+}
+
+impl LocalRoom {
+    /// Counts the messages of a single command against the rates of its user and room.
+    ///
+    /// # Errors
+    /// `rate_limited`.
+    pub fn check_rates(&self, identity: &Identity, messages: usize, attempt: Attempt) -> Result<(), Error> {
+        // A limit is a definite no, which would be wrong if a former owner has run the command.
+        if messages == 0 || attempt.may_be_done {
+            return Ok(());
+        }
+        let by = Publisher { meter: None, user: Some(identity.user()), room: Some(&self.name) };
+        Ok(self.rooms.limiter.publish(by, messages, Instant::now())?)
+    }
+}

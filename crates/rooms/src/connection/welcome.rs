@@ -1,0 +1,47 @@
+//! The reply to `hello`.
+
+use roomkeeper_protocol::{Hello, HelloOk};
+use roomkeeper_types::UserId;
+
+use crate::pipeline::Client;
+
+/// Shortest and longest time between a client's heartbeats, milliseconds.
+pub const HEARTBEAT_MS: [u32; 2] = [3_500, 7_000];
+
+/// The reply to a `hello` that was accepted.
+pub(super) fn welcome(client: &Client, hello: &Hello) -> HelloOk {
+    let rooms = &client.rooms;
+    let principal = client.principal();
+    let user = principal.identity().user().clone();
+    // Until format 4, a room's owner may not know the command `life`.
+    let lineage = rooms.host.has_format_4().then_some("lineage");
+    HelloOk {
+        node: rooms.host.identity().node,
+        cluster: rooms.host.identity().cluster,
+        hint: if principal.is_unverified() { hint(hello, &user) } else { None },
+        user,
+        session: format!("{:032x}", client.id),
+        time: rooms.access.now(),
+        heartbeat_ms: HEARTBEAT_MS,
+        limits: if client.is_relay { rooms.config().limits } else { client.limits() },
+        features: ["apps", "views", "grants", "edits"]
+            .into_iter()
+            .chain(lineage)
+            .map(str::to_owned)
+            .collect(),
+        expires: principal.identity().expires(),
+    }
+}
+
+/// Tells a developer which part of a `hello` has no effect.
+fn hint(hello: &Hello, user: &UserId) -> Option<String> {
+    let mut hints = Vec::new();
+    if let Some(unknown) = &hello.unknown {
+        let unknown = unknown.join(", ");
+        hints.push(format!("hello has no field {unknown}: expected user, device, session, client or token"));
+    }
+    if hello.user.is_none() && *user == UserId::anonymous() {
+        hints.push("without `user` you are anonymous".to_owned());
+    }
+    (!hints.is_empty()).then(|| hints.join("; "))
+}
