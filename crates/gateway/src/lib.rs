@@ -6,12 +6,14 @@
 //! - `serve`: accepts connections. `routes`: every path of the client port.
 //! - `admin`: the admin API, and who may use it.
 //! - `socket`: WebSocket handshakes and frames.
+//! - `link`: the links of other nodes, and their channels.
 //! - `http`: the REST forms of commands, credentials, redirects.
 //! - `edge`, `origins`, `metrics`: what all transports share.
 
 pub mod admin;
 mod edge;
 mod http;
+mod link;
 mod metrics;
 mod origins;
 mod routes;

@@ -6,13 +6,14 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::to_bytes;
 use axum::extract::{MatchedPath, Request, State};
-use axum::middleware::{Next, from_fn_with_state};
+use axum::middleware::{Next, from_fn_with_state, map_response};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use http::header::{ALLOW, AUTHORIZATION, CONTENT_TYPE, LOCATION, RETRY_AFTER, WWW_AUTHENTICATE};
 use http::{HeaderName, Method, StatusCode, request};
 use roomkeeper_protocol::{CommandKind, Error};
 use roomkeeper_relay::USER_HEADER;
+use roomkeeper_relay::link::{CHANNEL_PATH, LINK_PATH};
 use roomkeeper_rooms::limits::Peer;
 use roomkeeper_rooms::metrics::{Asked, Outcome, ServedBy};
 use roomkeeper_telemetry::{TRACEPARENT_HEADER, Trace};
@@ -26,6 +27,7 @@ use crate::http::credentials::{Caller, find_key};
 use crate::http::redirect::{OF_CLIENTS, check_parameters};
 use crate::http::response::{error_with, refused};
 use crate::http::{commands, manage, proofs, sessions, show, sign_in, transfer};
+use crate::link;
 use crate::origins::check_near;
 use crate::socket::handshake;
 
@@ -47,6 +49,7 @@ pub(crate) fn client(edge: Arc<Edge>) -> Router {
         .route("/v1/cluster", get(show::map_for_clients))
         .merge(sign_in_paths())
         .route("/v1/ws", get(handshake::multiplexed))
+        .route(LINK_PATH, get(link::accept))
         .route(ROOMS, get(show::list))
         .route(ROOM, get(show::show).patch(manage::set_options))
         .route(CURSOR, get(show::cursor))
@@ -68,6 +71,12 @@ pub(crate) fn client(edge: Arc<Edge>) -> Router {
         .layer(from_fn_with_state(edge.clone(), handshake::tell_pages))
         .layer(cors(edge.clone()))
         .with_state(edge)
+}
+
+/// The paths on another node's link.
+pub(crate) fn link(edge: Arc<Edge>) -> Router {
+    let channels = Router::new().route(CHANNEL_PATH, post(link::channel)).with_state(edge.clone());
+    client(edge).merge(channels).layer(map_response(word_refusal))
 }
 
 /// The admin port's paths, with those that the binary adds.

@@ -276,7 +276,7 @@ async fn accept_until(
 }
 
 /// Keeps tokens out of debug output of a request's headers.
-fn hide_tokens(headers: &mut HeaderMap) {
+pub(crate) fn hide_tokens(headers: &mut HeaderMap) {
     for (name, value) in headers.iter_mut() {
         if *name == AUTHORIZATION || *name == SEC_WEBSOCKET_PROTOCOL {
             value.set_sensitive(true);

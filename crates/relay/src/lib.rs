@@ -1,19 +1,22 @@
 //! The client for other nodes' gateways.
 //!
-//! [`Peers`] reaches a room's owner in two ways. A single request goes over pooled HTTP connections. Commands that must keep their
-//! order, and pushes, go over a [`RelaySocket`]. Everything is signed as relayed, and the receiver never relays it again.
+//! [`Peers`] sends single requests to a room's owner, and opens a [`Channel`] for commands that must keep their order, and for pushes.
+//! Both travel on the [`link`]s to that node, or on the carriers in `released` while the cluster may have nodes of earlier releases.
+//! Everything is signed as relayed, and the receiver never relays it again.
 //!
 //! Absent here: which node to ask, and when to try again. The crate `rooms` decides that.
 
+mod channel;
 mod commands;
 mod connect;
-mod http;
-mod socket;
+pub mod link;
+mod peers;
+mod released;
 
-pub use self::http::{
-    CAUSE_HEADER, Forwarded, Misdirected, OwnerElsewhere, Peers, RELAY_HEADER, RelayError, Relayed,
-    TIMEOUT_HEADER, USER_HEADER,
-};
+pub use channel::{Channel, Done, FRAME_MAX, Listener, Protobuf};
 pub use commands::{APP_FAILED, Failure};
 pub use connect::{Directory, PeerAddress};
-pub use socket::{Done, FRAME_MAX, Listener, Protobuf, RelaySocket, socket_url};
+pub use peers::{
+    CAUSE_HEADER, Carrier, Forwarded, Misdirected, OwnerElsewhere, Peers, RELAY_HEADER, RelayError, Relayed,
+    ResponseBody, TIMEOUT_HEADER, USER_HEADER, socket_url,
+};

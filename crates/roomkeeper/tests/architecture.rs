@@ -77,6 +77,7 @@ const ONLY: &[(&str, &[&str])] = &[
     // Rooms and apps know neither frames nor HTTP.
     ("tokio-tungstenite", &["gateway", "relay", "client", "bench", "chaos-tests"]),
     ("http", &["gateway", "relay"]),
+    ("h2", &["relay"]),
     // The binary adds the console and some admin routes.
     ("axum", &["gateway", "monitoring", "webhooks", "services", "erasure", "roomkeeper"]),
 ];

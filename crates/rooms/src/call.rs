@@ -218,7 +218,7 @@ impl Rooms {
         };
         let silent = async {
             sleep(PROBE_AFTER).await;
-            self.links.lost(owner).await;
+            self.mirrors.lost(owner).await;
         };
         let relayed = tokio::select! {
             biased;

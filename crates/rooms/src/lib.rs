@@ -32,8 +32,8 @@ pub mod errors;
 mod fanout;
 pub mod host;
 pub mod limits;
-mod links;
 pub mod metrics;
+mod mirrors;
 mod router;
 mod visibility;
 

@@ -7,7 +7,7 @@ use roomkeeper_cluster::Reads;
 use roomkeeper_identity::Access;
 use roomkeeper_net::{ConnectionLimits, Connections, Party};
 use roomkeeper_protocol::{Error, Limits, OwnerHint};
-use roomkeeper_relay::{FRAME_MAX, PeerAddress, Peers};
+use roomkeeper_relay::{Carrier, FRAME_MAX, PeerAddress, Peers};
 use roomkeeper_room::RowsError;
 use roomkeeper_telemetry::Tracer;
 use roomkeeper_types::RoomName;
@@ -24,8 +24,8 @@ use crate::errors;
 use crate::fanout::Hub;
 use crate::host::{Host, Route, Tenure};
 use crate::limits::{Admission, Limiter, PublishBudget};
-use crate::links::{Node, NodeLinks};
 use crate::metrics::Metrics;
+use crate::mirrors::{Mirrors, Node};
 use crate::router::{Router, spread};
 
 /// Imports that a node runs at once. Each buffers its longest possible line.
@@ -65,7 +65,7 @@ pub struct Rooms {
     /// Fan-out for the rooms that this node owns.
     pub hub: Arc<Hub>,
     /// Fan-out for the rooms of other nodes.
-    pub(crate) links: NodeLinks,
+    pub(crate) mirrors: Mirrors,
     pub(crate) apps: Arc<dyn AppRuntime>,
     /// One permit for each running import.
     pub(crate) imports: Semaphore,
@@ -98,8 +98,17 @@ impl Rooms {
                 answers_pings: cluster.hears(node),
             })
         });
-        let peers = Arc::new(Peers::new(node, directory, access.clone(), connections.clone(), tasks.clone()));
-        let links = NodeLinks::new(Node {
+        let cluster = host.clone();
+        let carrier = move || if cluster.has_format_4() { Carrier::Link } else { Carrier::Released };
+        let peers = Arc::new(Peers::new(
+            node,
+            directory,
+            carrier,
+            access.clone(),
+            connections.clone(),
+            tasks.clone(),
+        ));
+        let mirrors = Mirrors::new(Node {
             host: host.clone(),
             router: router.clone(),
             peers: peers.clone(),
@@ -126,7 +135,7 @@ impl Rooms {
             stop,
             reads,
             hub,
-            links,
+            mirrors,
             apps,
             imports: Semaphore::new(IMPORTS_MAX),
         })

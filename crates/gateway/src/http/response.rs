@@ -6,7 +6,7 @@ use bytes::Bytes;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, LOCATION, RETRY_AFTER, UPGRADE, WWW_AUTHENTICATE};
 use http::{HeaderValue, StatusCode, Uri};
 use roomkeeper_protocol::{Error, ErrorCode, OwnerHint, encode_error_json, encode_redirect_json};
-use roomkeeper_relay::{APP_FAILED, CAUSE_HEADER, Misdirected, OwnerElsewhere, socket_url};
+use roomkeeper_relay::{APP_FAILED, CAUSE_HEADER, Misdirected, OwnerElsewhere, ResponseBody, socket_url};
 use roomkeeper_rooms::host::{Host, Route, Tenure};
 use roomkeeper_rooms::limits::Charge;
 use roomkeeper_rooms::{Failure, errors};
@@ -51,7 +51,7 @@ pub(crate) fn failed(failure: &Failure, is_relayed: bool) -> Response {
 }
 
 /// Another node's response, for the client.
-pub(crate) fn passed_on(response: Response<hyper::body::Incoming>) -> Response {
+pub(crate) fn passed_on(response: Response<ResponseBody>) -> Response {
     let (head, body) = response.into_parts();
     let mut passed = Response::new(Body::new(body));
     *passed.status_mut() = head.status;

@@ -10,7 +10,6 @@ use bytes::Bytes;
 use futures::{FutureExt, Sink, SinkExt};
 use roomkeeper_net::Progress;
 use roomkeeper_protocol::{Codec, Frame};
-use roomkeeper_relay::Protobuf;
 use roomkeeper_rooms::{Deliveries, Delivery, SharedPush};
 use tokio::time::Instant;
 use tokio_tungstenite::tungstenite;
@@ -18,6 +17,7 @@ use tokio_tungstenite::tungstenite::protocol::CloseFrame;
 use tokio_tungstenite::tungstenite::{Message, Utf8Bytes};
 
 use super::conn::{Conn, PingTimeouts};
+use crate::link::in_protobuf;
 
 /// The socket is flushed after this many bytes even if there is more to send.
 const FLUSH_BYTES: usize = 256 << 10;
@@ -193,9 +193,7 @@ fn together(pause: Duration, ping_interval: Duration) -> Duration {
 fn encode(push: &SharedPush, codec: Codec) -> Message {
     match codec {
         Codec::Json => push.encoded(|push| to_message(codec.encode_push(push))).clone(),
-        Codec::Proto => {
-            Message::Binary(push.encoded(|push| Protobuf(codec.encode_push(push).bytes().clone())).0.clone())
-        }
+        Codec::Proto => Message::Binary(in_protobuf(push).clone()),
     }
 }
 

@@ -188,7 +188,8 @@ async fn redirects_and_relays_are_counted_by_their_way() {
     until(&other, "sockets_closed_total{code=\"4300\"}", 1.0).await;
     let at_owner = owner.scrape();
     assert_eq!(at_owner.value("commands_total{command=\"create\",code=\"already_exists\"}"), 1.0);
-    assert_eq!(at_owner.value("connections{kind=\"relay\"}"), 2.0);
+    assert_eq!(at_owner.value("connections{kind=\"relay\"}"), 1.0);
+    assert_eq!(at_owner.value("connections{kind=\"channel\"}"), 2.0);
     assert_eq!(at_owner.value("messages_published_total"), 2.0);
 }
 

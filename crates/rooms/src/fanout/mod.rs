@@ -5,8 +5,8 @@
 //! page of the log if it lags too far. So a slow subscriber costs only a position, and is never dropped for being
 //! slow.
 //!
-//! A node has one hub for its own rooms, filled by the apply threads, and one for each link to another owner, filled
-//! by that link.
+//! A node has one hub for its own rooms, filled by the apply threads, and one for each mirror to another owner, filled
+//! by that mirror.
 //!
 //! Subscribers of a deleted room get the rest of its feed, and then `deleted`. Their further commands are answered
 //! `not_found` or `recreated`.

@@ -45,9 +45,9 @@ label! {
     pub RelayKind, "kind" {
         /// A plain HTTP request.
         Http = "http",
-        /// A bound client's relay socket.
+        /// A bound client's channel.
         Room = "room",
-        /// A multiplexed client's relay socket to one owner.
+        /// A multiplexed client's channel to one owner.
         Session = "session",
     }
 }

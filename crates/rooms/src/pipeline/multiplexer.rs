@@ -87,7 +87,7 @@ impl Multiplexer {
             },
         };
         self.rooms.remove(&room);
-        // A relaying node limits its clients itself; its link has the rooms of all of them.
+        // A relaying node limits its clients itself; its mirror has the rooms of all of them.
         let is_full = self.client.is_measured_here()
             && self.rooms.len() >= self.client.rooms.config().max_rooms_per_socket;
         if is_full || self.rooms.len() >= self.prune_at {

@@ -1,9 +1,9 @@
 //! The upstream of a room that another node owns.
 //!
-//! Each client has its own relay socket to each owner that it needs. The socket carries the client's commands in order, and brings
+//! Each client has its own channel to each owner that it needs. The channel carries the client's commands in order, and brings
 //! back pushes for this client alone. The owner decides where the subscription begins but grants it no credit: messages reach this node
-//! once, over its link, and fan out from here. A client that reads held messages gets everything over its own socket, because a held
-//! message must arrive before its confirmation and two sockets keep no common order.
+//! once, over its mirror, and fan out from here. A client that reads held messages gets everything over its own channel, because a held
+//! message must arrive before its confirmation and two channels keep no common order.
 
 use std::collections::HashMap;
 use std::future::pending;
@@ -18,7 +18,8 @@ use roomkeeper_protocol::{
     Command, Error, ErrorCode, From, Heartbeat, Hello, Isolation, Join, JoinOk, OwnerHint, Publish, Push,
     Reply, RoomRef, Seen, SignalPush, ViewPush, Watch,
 };
-use roomkeeper_relay::{Done, Listener, Protobuf, RelaySocket, Relayed};
+use roomkeeper_relay::link::Lane;
+use roomkeeper_relay::{Channel, Done, Listener, Protobuf, Relayed};
 use roomkeeper_types::{LifeId, NodeId, RoomName};
 use tokio::sync::{OnceCell, Semaphore, oneshot, watch};
 use tokio::time::Instant;
@@ -29,8 +30,8 @@ use super::window::{InFlight, Responder};
 use crate::app_runtime::ViewId;
 use crate::fanout::{SharedPush, Waiter};
 use crate::host::{Owner, Tenure};
-use crate::links::Followed;
 use crate::metrics::RelayKind;
+use crate::mirrors::Followed;
 use crate::router::route_after;
 use crate::subscription::{Credit, DeliveredFrom, Source, Subscription};
 
@@ -97,7 +98,7 @@ impl RemoteUpstream {
             }
         };
         tokio::select! {
-            // The owner says so, or its socket has ended.
+            // The owner says so, or its channel has ended.
             _ = self.state.wait_for(|state| matches!(state, RelayState::Moved(_))) => {}
             () = messages_lost => {}
             () = &mut self.overtaken => {}
@@ -167,11 +168,12 @@ impl RemoteUpstream {
         }
     }
 
-    /// Serves the client, which the owner has joined, from this node's link.
+    /// Serves the client, which the owner has joined, from this node's mirror.
     fn subscribe(&mut self, join: &Join, past: Option<DeliveredFrom>, ok: &JoinOk, identity: &Identity) {
         let id = self.client.next_subscription();
         let waiter = Waiter::new(id, self.client.ready.clone());
-        let (followed, subscriber) = self.client.rooms.links.follow(&self.owner, ok, &waiter);
+        let (followed, subscriber) =
+            self.client.rooms.mirrors.follow(&self.owner, self.relay.channel.carrier(), ok, &waiter);
         let followed = Arc::new(followed);
         self.followed = Some(followed.clone());
         let to = match join.from {
@@ -186,7 +188,7 @@ impl RemoteUpstream {
         self.client.send(Outgoing::Subscribe(Box::new(subscription.with_past(past))));
     }
 
-    /// Whether the owner sends the client's messages over the client's own relay socket.
+    /// Whether the owner sends the client's messages over the client's own channel.
     pub(crate) fn is_served_whole(&self) -> bool {
         matches!(*self.state.borrow(), RelayState::Joined { whole: true })
     }
@@ -238,7 +240,7 @@ impl RemoteUpstream {
     /// Ends a view at the owner. Does not wait.
     pub(crate) fn end_view(&self, view: &ViewId) {
         let ViewId { view, args, .. } = view.clone();
-        self.relay.socket.tell(Command::Unwatch(Watch { room: self.named(None), view, args }));
+        self.relay.channel.tell(Command::Unwatch(Watch { room: self.named(None), view, args }));
     }
 
     /// Ends the subscription but keeps the upstream.
@@ -292,7 +294,7 @@ impl RemoteUpstream {
     /// Sends a command and waits for the answer.
     ///
     /// # Errors
-    /// As the command; `unavailable` if the socket to the owner ends.
+    /// As the command; `unavailable` if the channel to the owner ends.
     pub(crate) async fn call(&mut self, command: Command) -> Result<Reply, Error> {
         let (done, reply) = oneshot::channel();
         let command = self.name(command);
@@ -306,7 +308,7 @@ impl RemoteUpstream {
         self.send(command, Box::new(move |reply| responder.answer(reply))).await;
     }
 
-    /// Names the room in a command, as the socket to the owner is not bound to one.
+    /// Names the room in a command, as the channel to the owner is not bound to one.
     fn name(&self, mut command: Command) -> Command {
         if let Command::Create(create) = &mut command {
             create.room = Some(self.room.clone());
@@ -328,10 +330,10 @@ fn joined_with(reply: &Reply) -> Option<JoinOk> {
     }
 }
 
-/// Most pushes of an owner that wait for delivery to the client. Beyond that, the relay socket is not read.
+/// Most pushes of an owner that wait for delivery to the client. Beyond that, the channel is not read.
 const PUSHES_MAX: usize = 64;
 
-/// A client's relay sockets: one to each node it needs.
+/// A client's channels: one to each node it needs.
 pub(crate) struct RelayPool {
     client: Arc<Client>,
     nodes: Mutex<HashMap<NodeId, Arc<OnceCell<Arc<Relay>>>>>,
@@ -342,7 +344,7 @@ impl RelayPool {
         Arc::new(Self { client, nodes: Mutex::default() })
     }
 
-    /// Connects to a room's owner, unless the client has a socket to that node already.
+    /// Connects to a room's owner, unless the client has a channel to that node already.
     ///
     /// # Errors
     /// The owner cannot be reached.
@@ -352,22 +354,22 @@ impl RelayPool {
         Ok(RemoteUpstream::new(self.client.clone(), relay.clone(), room.clone(), owner))
     }
 
-    /// The cell of the node's socket, emptied if the socket has ended.
+    /// The cell of the node's channel, emptied if the channel has ended.
     fn cell(&self, node: NodeId) -> Arc<OnceCell<Arc<Relay>>> {
         let mut nodes = self.nodes.lock();
         let cell = nodes.entry(node).or_default();
-        if cell.get().is_some_and(|relay| relay.socket.is_gone()) {
+        if cell.get().is_some_and(|relay| relay.channel.is_gone()) {
             *cell = Arc::default();
         }
         cell.clone()
     }
 }
 
-/// A client's relay socket to an owner.
+/// A client's channel to an owner.
 pub(crate) struct Relay {
     client: Arc<Client>,
     node: NodeId,
-    socket: RelaySocket,
+    channel: Channel,
     pub(crate) rooms: Arc<RelayedRooms>,
     /// The last change of the client's rights that the owner knows of.
     vouched: AtomicU64,
@@ -389,27 +391,28 @@ impl Relay {
         let user = Some(identity.user().clone());
         let hello =
             Hello { user, device: client.device(), session: client.resumed_connection(), ..Hello::default() };
-        let socket = RelaySocket::open(&client.rooms.peers, owner, behalf, hello, rooms.clone()).await?;
+        let peers = &client.rooms.peers;
+        let channel = Channel::open(peers, peers.carrier(), owner, behalf, hello, rooms.clone()).await?;
         client.rooms.metrics.relayed(if client.is_bound { RelayKind::Room } else { RelayKind::Session });
         let (client, vouched, vouching) = (client.clone(), AtomicU64::new(changes), Default::default());
-        Ok(Arc::new(Self { client, node: owner.node, socket, rooms, vouched, vouching }))
+        Ok(Arc::new(Self { client, node: owner.node, channel, rooms, vouched, vouching }))
     }
 
-    /// Sends a command. `done` gets the reply, or `unavailable` if the socket ends first. Waits while too many are
+    /// Sends a command. `done` gets the reply, or `unavailable` if the channel ends first. Waits while too many are
     /// waiting to be written.
     pub(crate) async fn call(&self, command: Command, done: Done) {
         self.keep_vouching().await;
-        self.socket.call(command, done).await;
+        self.channel.call(command, done).await;
     }
 
     /// Leaves a room after what was sent before. Does not wait.
     pub(crate) fn leave(&self, room: RoomRef) {
-        self.socket.tell(Command::Leave(room));
+        self.channel.tell(Command::Leave(room));
     }
 
-    /// Whether the socket has ended.
+    /// Whether the channel has ended.
     pub(crate) fn is_gone(&self) -> bool {
-        self.socket.is_gone()
+        self.channel.is_gone()
     }
 
     /// Tells the owner about changes of the client's rights before anything else is sent.
@@ -426,7 +429,7 @@ impl Relay {
         let identity = self.client.identity();
         let hop = Hop { from: self.client.rooms.host.identity().node, to: self.node };
         let token = self.client.rooms.access.vouch_hello(hop, identity);
-        self.socket.call(Command::Hello(Hello { token, ..Hello::default() }), Box::new(drop)).await;
+        self.channel.call(Command::Hello(Hello { token, ..Hello::default() }), Box::new(drop)).await;
         self.vouched.store(changes, Ordering::Release);
     }
 }
@@ -436,13 +439,13 @@ impl Relay {
 pub(crate) enum RelayState {
     /// Not subscribed. Pushes that still arrive belong to an earlier subscription.
     Idle,
-    /// Subscribed. `whole`: messages come over this socket too.
+    /// Subscribed. `whole`: messages come over this channel too.
     Joined { whole: bool },
     /// The node does not own the room.
     Moved(OwnerHint),
 }
 
-/// The rooms that have an upstream over the socket.
+/// The rooms that have an upstream over the channel.
 pub(crate) struct RelayedRooms {
     client: Arc<Client>,
     rooms: Mutex<HashMap<RoomName, watch::Sender<RelayState>>>,
@@ -478,6 +481,8 @@ impl RelayedRooms {
 }
 
 impl Listener for RelayedRooms {
+    const LANE: Lane = Lane::Clients;
+
     async fn push(&self, push: Push, encoded: Protobuf) {
         if let Push::View(ViewPush { room, view, args, .. }) = &push {
             // It takes the place of an older value, so that nothing has to wait.
@@ -493,7 +498,7 @@ impl Listener for RelayedRooms {
                 return self.set(&hint.room, RelayState::Moved(hint.clone()));
             }
             Push::Deleted { room, life } => {
-                // Others hear of it over the node's link, after the last message.
+                // Others hear of it over the node's mirror, after the last message.
                 if self.takes(room, true) {
                     self.client.note_deleted(room, true);
                     self.client.push(Push::Deleted { room: room.clone(), life: *life });

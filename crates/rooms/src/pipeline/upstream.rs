@@ -1,4 +1,4 @@
-//! Where a pipeline's commands go: to a room of this node, or to the room's owner through a relay socket.
+//! Where a pipeline's commands go: to a room of this node, or to the room's owner through a channel.
 
 use std::sync::Arc;
 
@@ -217,7 +217,7 @@ async fn subscribe(
     let id = client.next_subscription();
     let waiter = Waiter::new(id, client.ready.clone());
     let subscriber = room.rooms.hub.subscribe(&room.name, life, waiter.clone());
-    // A node that follows the room for its clients gets messages only. Each client gets the rest through its own relay socket to this node,
+    // A node that follows the room for its clients gets messages only. Each client gets the rest through its own channel to this node,
     // whose join asks for no messages, or for held ones too.
     let follows = client.is_relay && join.credit.is_none() && join.isolation == Isolation::Committed;
     let mut events = (!follows).then(|| {

@@ -26,8 +26,8 @@ pub(super) enum Guard {
     },
     /// It joined with a token that needs no grant.
     Exempt { access: Access, is_lost: bool },
-    /// It is another node's link. That node guards each of its clients.
-    Link { access: Access },
+    /// It is another node's mirror. That node guards each of its clients.
+    Mirror { access: Access },
 }
 
 impl Guard {
@@ -35,7 +35,7 @@ impl Guard {
         let reader = Reader::new(identity, &ok.room);
         let access = if ok.since.is_some() { Access::Granted } else { Access::Token };
         if identity.is_of_node() {
-            Self::Link { access }
+            Self::Mirror { access }
         } else if reader.needs_grant(Access::Granted) {
             // Not by `access`: an owner of format 3 sends no `since`.
             Self::Member { reader, since: ok.since.map_or(Horizon::NONE, Horizon), checked: 0 }
@@ -59,7 +59,7 @@ impl Guard {
         match self {
             Self::Member { since, .. } => *since != Horizon::NONE,
             Self::Exempt { .. } => false,
-            Self::Link { access } => *access == Access::Granted,
+            Self::Mirror { access } => *access == Access::Granted,
         }
     }
 
@@ -96,7 +96,7 @@ impl Guard {
                 items
             }),
             Self::Exempt { .. } => None,
-            Self::Link { .. } => {
+            Self::Mirror { .. } => {
                 let mut items: Vec<_> = part().cloned().collect();
                 anchors.attach(&mut items);
                 Some(items)

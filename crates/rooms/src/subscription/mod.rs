@@ -20,7 +20,7 @@ use tokio::time::Instant;
 
 use crate::fanout::{Batch, Entry, SharedPush, Step, Subscriber, SubscriptionId, Waiter};
 use crate::limits::{Bucket, Rate, item_size};
-use crate::links::{Page, PageAsk, Readiness};
+use crate::mirrors::{Page, PageAsk, Readiness};
 use crate::rooms::Rooms;
 use beat::{Beat, HeartbeatState, Step as BeatStep};
 use events::HoldsMissed;

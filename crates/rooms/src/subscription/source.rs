@@ -1,4 +1,4 @@
-//! Where a subscription reads: this node's rows, or the link to the room's owner.
+//! Where a subscription reads: this node's rows, or the mirror to the room's owner.
 
 use std::sync::Arc;
 
@@ -9,8 +9,8 @@ use roomkeeper_types::{LifeId, RoomName};
 use crate::errors;
 use crate::fanout::{Batch, Waiter, to_protocol};
 use crate::host::{Owned, View};
-use crate::links::{Followed, Page, PageAsk, Readiness, Reading};
 use crate::local::open_holds;
+use crate::mirrors::{Followed, Page, PageAsk, Readiness, Reading};
 use crate::rooms::Rooms;
 use crate::visibility::Anchors;
 

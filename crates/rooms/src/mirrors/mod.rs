@@ -1,16 +1,16 @@
 //! Rooms of other nodes that clients of this one are subscribed to.
 //!
-//! A node has one link to each owner that it needs. The link joins each room once, however many clients want it, and
+//! A node has one mirror of each owner that it needs, with its own channel. The mirror joins each room once, however many clients want it, and
 //! fills a feed of this node, from which they are served like subscribers of its own rooms. Clients that are too far
-//! behind for the feed read pages of the owner's log over the same link.
+//! behind for the feed read pages of the owner's log over the same channel.
 //!
-//! The link always reads, and a full feed drops its oldest batches. So a slow client holds up neither the link nor the
+//! The mirror always reads, and a full feed drops its oldest batches. So a slow client holds up neither the mirror nor the
 //! owner.
 //!
 //! The owner decides where a subscriber begins, in its reply to the client's own join. Only recent answers prove that the owner is still
 //! the owner: a node that was paused finds outdated messages in its sockets.
 
-mod link;
+mod mirror;
 mod pages;
 mod rooms;
 #[cfg(test)]
@@ -21,64 +21,72 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use roomkeeper_protocol::{Error, ErrorCode, JoinOk};
-use roomkeeper_relay::Peers;
+use roomkeeper_relay::{Carrier, Peers};
 use roomkeeper_types::{LifeId, NodeId, Offset};
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use self::link::Link;
+use self::mirror::Mirror;
 use self::pages::PageReply;
 use self::rooms::Following;
 use crate::fanout::{Batch, Hub, Subscriber, Waiter};
 use crate::host::{Host, Owner};
 use crate::router::Router;
 
-/// What links need of their node.
+/// What mirrors need of their node.
 #[derive(Clone)]
 pub(crate) struct Node {
     pub(crate) host: Arc<dyn Host>,
     pub(crate) router: Arc<Router>,
     pub(crate) peers: Arc<Peers>,
-    /// Counts what the links deliver.
+    /// Counts what the mirrors deliver.
     pub(crate) hub: Arc<Hub>,
     pub(crate) tasks: TaskTracker,
     /// Cancelled when the node stops.
     pub(crate) stop: CancellationToken,
 }
 
-/// This node's links to other owners.
-pub(crate) struct NodeLinks {
+/// This node's mirrors of other owners.
+pub(crate) struct Mirrors {
     node: Node,
-    nodes: Mutex<HashMap<NodeId, Arc<Link>>>,
+    nodes: Mutex<HashMap<(NodeId, Carrier), Arc<Mirror>>>,
 }
 
-impl NodeLinks {
+impl Mirrors {
     pub(crate) fn new(node: Node) -> Self {
         Self { node, nodes: Mutex::default() }
     }
 
     /// Follows a room for a subscriber whose join the owner has answered with `ok`. From then on it misses nothing.
-    pub(crate) fn follow(&self, owner: &Owner, ok: &JoinOk, waiter: &Arc<Waiter>) -> (Followed, Subscriber) {
-        self.with_link(owner, |link| link.follow(ok, waiter.clone()))
+    pub(crate) fn follow(
+        &self,
+        owner: &Owner,
+        carrier: Carrier,
+        ok: &JoinOk,
+        waiter: &Arc<Waiter>,
+    ) -> (Followed, Subscriber) {
+        self.with_mirror(owner, carrier, |mirror| mirror.follow(ok, waiter.clone()))
     }
 
     /// Resolves when the owner cannot be reached, or gives no sign of life.
     pub(crate) async fn lost(&self, owner: &Owner) {
-        let watch = self.with_link(owner, Link::watch);
+        let watch = self.with_mirror(owner, self.node.peers.carrier(), Mirror::watch);
         watch.lost().await;
     }
 
-    /// Calls `act` with the link to an owner, and with a new one if it returns `None`, as the link has ended.
-    fn with_link<T>(&self, owner: &Owner, act: impl Fn(&Arc<Link>) -> Option<T>) -> T {
+    /// Calls `act` with the mirror of an owner, and with a new one if it returns `None`, as the mirror has ended.
+    fn with_mirror<T>(&self, owner: &Owner, carrier: Carrier, act: impl Fn(&Arc<Mirror>) -> Option<T>) -> T {
         let mut nodes = self.nodes.lock();
         loop {
-            let link = nodes.entry(owner.node).or_insert_with(|| Link::open(&self.node, owner.clone()));
-            if let Some(done) = act(link) {
+            let mirror = nodes
+                .entry((owner.node, carrier))
+                .or_insert_with(|| Mirror::open(&self.node, owner.clone(), carrier));
+            if let Some(done) = act(mirror) {
                 return done;
             }
-            nodes.remove(&owner.node);
+            nodes.remove(&(owner.node, carrier));
         }
     }
 }
@@ -118,7 +126,7 @@ pub(crate) struct PageAsk {
 
 /// A subscriber's share in a room that this node follows. Dropping it leaves the room.
 pub(crate) struct Followed {
-    link: Arc<Link>,
+    mirror: Arc<Mirror>,
     following: Arc<Following>,
 }
 
@@ -129,8 +137,8 @@ pub(crate) struct Reading {
 }
 
 impl Followed {
-    pub(crate) fn new(link: Arc<Link>, following: Arc<Following>) -> Self {
-        Self { link, following }
+    pub(crate) fn new(mirror: Arc<Mirror>, following: Arc<Following>) -> Self {
+        Self { mirror, following }
     }
 
     /// Whether messages may be handed out now.
@@ -139,14 +147,14 @@ impl Followed {
             Readiness::Doubtful
         } else if !self.following.is_settled() {
             Readiness::NotYet
-        } else if self.link.is_alive() {
+        } else if self.mirror.is_alive() {
             Readiness::Ready
         } else {
             Readiness::Doubtful
         }
     }
 
-    /// Whether the ownership or the link is lost.
+    /// Whether the ownership or the mirror is lost.
     pub(crate) fn is_lost(&self) -> bool {
         self.following.lost().is_cancelled()
     }
@@ -170,7 +178,7 @@ impl Followed {
         let mut read = match reading.take().filter(|reading| reading.from == ask.from) {
             Some(read) => read,
             None => {
-                let reply = self.link.page(&self.following, ask.from, ask.to, waiter.clone());
+                let reply = self.mirror.page(&self.following, ask.from, ask.to, waiter.clone());
                 Reading { from: ask.from, reply }
             }
         };
@@ -180,7 +188,7 @@ impl Followed {
                 Ok(Page::NotYet)
             }
             Ok(Ok(Some(batch))) => Ok(Page::Here(batch)),
-            // The link has ended, or the owner does not answer. The subscription ends, or asks again.
+            // The mirror has ended, or the owner does not answer. The subscription ends, or asks again.
             Err(TryRecvError::Closed) | Ok(Ok(None)) => Ok(Page::Doubtful),
             Ok(Err(error)) => match (error.code, error.first) {
                 (ErrorCode::NotFound | ErrorCode::Recreated, _) => Ok(Page::Gone),
@@ -194,6 +202,6 @@ impl Followed {
 
 impl Drop for Followed {
     fn drop(&mut self) {
-        self.link.release(&self.following);
+        self.mirror.release(&self.following);
     }
 }

@@ -1,4 +1,4 @@
-//! The rooms that a link follows, as a plain state machine: events come in, requests to the owner come out.
+//! The rooms that a mirror follows, as a plain state machine: events come in, requests to the owner come out.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::fanout::{Batch, Hub};
 
-/// What a link follows.
+/// What a mirror follows.
 pub(crate) struct FollowedRooms {
     hub: Arc<Hub>,
     rooms: HashMap<RoomName, Room>,
@@ -256,7 +256,7 @@ impl FollowedRooms {
         }
     }
 
-    /// The link has ended.
+    /// The mirror has ended.
     pub(crate) fn lose_all(&mut self) {
         let lives = self.rooms.drain().flat_map(|(_, room)| room.lives);
         lives.for_each(|life| life.following.lost.cancel());

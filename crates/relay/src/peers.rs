@@ -1,19 +1,17 @@
-//! Single requests to another node, over pooled HTTP connections.
+//! The client for all other nodes, and single requests to them.
 
+use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
-use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Uri};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::body::Incoming;
-use hyper_util::client::legacy::Client;
-use hyper_util::rt::{TokioExecutor, TokioTimer};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode};
+use http_body_util::combinators::UnsyncBoxBody;
+use http_body_util::{BodyExt, Limited};
 use roomkeeper_auth::Behalf;
 use roomkeeper_cluster::Owner;
 use roomkeeper_identity::{Access, Hop};
-use roomkeeper_net::{Connections, Party};
+use roomkeeper_net::Connections;
 use roomkeeper_protocol::Error;
 use roomkeeper_telemetry::TRACEPARENT_HEADER;
 use roomkeeper_tls::explain;
@@ -22,7 +20,9 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout_at};
 use tokio_util::task::TaskTracker;
 
-use super::connect::{Connector, Directory, pooled};
+use crate::connect::{Connector, Directory};
+use crate::link::{self, Links};
+use crate::released::Pool;
 
 /// Marks a request as relayed, and says on whose behalf.
 pub const RELAY_HEADER: &str = "roomkeeper-relay";
@@ -33,9 +33,6 @@ pub const TIMEOUT_HEADER: &str = "roomkeeper-relay-timeout";
 /// In a response to a relayed request: the cause of a refusal.
 pub const CAUSE_HEADER: &str = "roomkeeper-relay-cause";
 
-/// Idle connections kept to each node, or fewer if there are few slots for relays.
-const IDLE_MAX: usize = 32;
-const IDLE_SHARE: usize = 64;
 /// Longest body of a `421`.
 const MISDIRECTED_BYTES: usize = 16 << 10;
 /// Headers of a client that are passed on to the room's owner.
@@ -49,13 +46,27 @@ const REQUEST_HEADERS: [HeaderName; 5] = [
 
 /// The client for all other nodes.
 pub struct Peers {
-    client: Client<Connector, Full<Bytes>>,
-    node: NodeId,
+    pub(crate) node: NodeId,
     access: Arc<Access>,
-    pub(super) connector: Connector,
-    /// Runs the tasks of sockets to other nodes.
-    pub(super) tasks: TaskTracker,
+    carrier: Box<dyn Fn() -> Carrier + Send + Sync>,
+    pub(crate) connector: Connector,
+    pub(crate) links: Links,
+    pool: Pool,
+    /// Runs the tasks of channels.
+    pub(crate) tasks: TaskTracker,
 }
+
+/// What carries requests and channels to other nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Carrier {
+    /// The links, which all clients share.
+    Link,
+    /// The connections that releases before format 4 understand.
+    Released,
+}
+
+/// The body of another node's response.
+pub type ResponseBody = UnsyncBoxBody<Bytes, io::Error>;
 
 /// A request to relay. Its body is in memory, so that it can be sent again to another owner.
 #[derive(Debug, Clone)]
@@ -113,33 +124,38 @@ pub struct OwnerElsewhere {
 }
 
 impl Peers {
-    /// The client of `node`. `tasks` runs the sockets.
+    /// The client of `node`. `carrier` tells what all nodes understand now, and `tasks` runs the channels.
     #[must_use]
     pub fn new(
         node: NodeId,
         directory: Directory,
+        carrier: impl Fn() -> Carrier + Send + Sync + 'static,
         access: Arc<Access>,
         connections: Connections,
         tasks: TaskTracker,
     ) -> Self {
-        let idle_max = connections.limits().parties[Party::Relay as usize] / IDLE_SHARE;
         let connector = Connector { directory, connections };
-        let client = Client::builder(TokioExecutor::new())
-            .pool_timer(TokioTimer::new())
-            .pool_idle_timeout(Duration::from_secs(30))
-            .pool_max_idle_per_host(idle_max.clamp(1, IDLE_MAX))
-            .build(connector.clone());
-        Self { client, node, access, connector, tasks }
+        let pool = Pool::new(connector.clone());
+        Self { node, access, carrier: Box::new(carrier), connector, links: Links::default(), pool, tasks }
+    }
+
+    /// The carrier for a new request or channel.
+    #[must_use]
+    pub fn carrier(&self) -> Carrier {
+        (self.carrier)()
     }
 
     /// Signs a request, which is otherwise complete, as relayed by this node.
-    pub(super) fn mark<B>(&self, to: NodeId, request: &mut Request<B>, behalf: &Behalf) {
+    pub(crate) fn mark<B>(&self, to: NodeId, request: &mut Request<B>, behalf: &Behalf) {
         let path = request.uri().path_and_query().map_or("/", |path| path.as_str());
         let mark =
             self.access.vouch(Hop { from: self.node, to }, &format!("{} {path}", request.method()), behalf);
         // Base64url and dots are always a valid header. Without a signature the request counts as a client's.
         let mark = mark.and_then(|mark| HeaderValue::from_str(&mark).ok());
-        request.headers_mut().insert(RELAY_HEADER, mark.unwrap_or_else(|| self.node.0.into()));
+        let mut mark = mark.unwrap_or_else(|| self.node.0.into());
+        // Also keeps it out of a link's table of repeated headers.
+        mark.set_sensitive(true);
+        request.headers_mut().insert(RELAY_HEADER, mark);
     }
 
     /// Sends a request to another node. The response's body is streamed.
@@ -151,11 +167,10 @@ impl Peers {
         to: &Owner,
         forwarded: &Forwarded,
         deadline: Instant,
-    ) -> Relayed<Response<Incoming>> {
-        let uri = pooled(to, &forwarded.path).parse::<Uri>();
-        let mut request = Request::new(Full::new(forwarded.body.clone()));
+    ) -> Relayed<Response<ResponseBody>> {
+        let mut request = Request::new(forwarded.body.clone());
         *request.method_mut() = forwarded.method.clone();
-        *request.uri_mut() = uri.map_err(|error| RelayError::Unsent(error.to_string()))?;
+        *request.uri_mut() = format!("{}{}", to.url, forwarded.path).parse().map_err(unsent)?;
         let passed = REQUEST_HEADERS
             .into_iter()
             .filter_map(|name| Some((name.clone(), forwarded.headers.get(name)?.clone())));
@@ -163,26 +178,41 @@ impl Peers {
         let left_ms = deadline.saturating_duration_since(Instant::now()).as_millis() + 1;
         request.headers_mut().insert(TIMEOUT_HEADER, u64::try_from(left_ms).unwrap_or(u64::MAX).into());
         self.mark(to.node, &mut request, &forwarded.behalf);
-        match timeout_at(deadline, self.client.request(request)).await {
-            Err(_) => Err(unanswered("it took too long")),
-            Ok(Err(error)) if error.is_connect() => Err(RelayError::Unsent(reason(&error))),
-            Ok(Err(error)) => Err(unanswered(error)),
-            Ok(Ok(response)) if response.status() == StatusCode::MISDIRECTED_REQUEST => {
-                let body = read(response.into_body(), MISDIRECTED_BYTES).await?;
-                let Misdirected { owner, .. } = serde_json::from_slice(&body).map_err(unanswered)?;
-                Err(RelayError::Misdirected(owner))
+        let calling = async {
+            match self.carrier() {
+                Carrier::Link => link::call(self, to, request).await,
+                Carrier::Released => self.pool.call(to.node, request).await,
             }
-            Ok(Ok(response)) => Ok(response),
+        };
+        let response = timeout_at(deadline, calling).await.map_err(|_| unanswered("it took too long"))??;
+        if response.status() != StatusCode::MISDIRECTED_REQUEST {
+            return Ok(response);
         }
+        let body = read(response.into_body(), MISDIRECTED_BYTES).await?;
+        let Misdirected { owner, .. } = serde_json::from_slice(&body).map_err(unanswered)?;
+        Err(RelayError::Misdirected(owner))
     }
 }
 
-pub(super) fn unanswered(why: impl ToString) -> RelayError {
+pub(crate) fn unsent(why: impl ToString) -> RelayError {
+    RelayError::Unsent(why.to_string())
+}
+
+pub(crate) fn unanswered(why: impl ToString) -> RelayError {
     RelayError::Unanswered(why.to_string())
 }
 
+/// The same address for a socket: `ws://` for `http://`, `wss://` for `https://`.
+#[must_use]
+pub fn socket_url(url: &str) -> String {
+    match url.strip_prefix("http") {
+        Some(rest) => format!("ws{rest}"),
+        None => url.to_owned(),
+    }
+}
+
 /// Why there is no connection to another node: the fault of its certificate, or the innermost error.
-pub(super) fn reason(error: &(dyn std::error::Error + 'static)) -> String {
+pub(crate) fn reason(error: &(dyn std::error::Error + 'static)) -> String {
     explain(error, "those that this node trusts (cluster.ca, tls.ca)").unwrap_or_else(|| {
         let behind = std::iter::successors(Some(error), |error| error.source()).last();
         behind.unwrap_or(error).to_string()
@@ -190,6 +220,6 @@ pub(super) fn reason(error: &(dyn std::error::Error + 'static)) -> String {
 }
 
 /// Reads a whole body of at most `limit` bytes.
-pub(super) async fn read(body: Incoming, limit: usize) -> Relayed<Bytes> {
+pub(crate) async fn read(body: ResponseBody, limit: usize) -> Relayed<Bytes> {
     Ok(Limited::new(body, limit).collect().await.map_err(unanswered)?.to_bytes())
 }

@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 use super::PageAsk;
 use crate::fanout::{Batch, Waiter};
 
-/// Most pages requested at once. Bounds their memory (about 256 KiB each), and lets the owner go on reading the link.
+/// Most pages requested at once. Bounds their memory (about 256 KiB each), and lets the owner go on reading the mirror.
 const IN_FLIGHT_MAX: usize = 8;
 
 /// A page of a log: `None` where there is nothing.
@@ -88,7 +88,7 @@ impl Pages {
         }
     }
 
-    /// The link has ended.
+    /// The mirror has ended.
     pub(crate) fn give_up(&mut self) {
         let Self { queued, in_flight, .. } = std::mem::take(self);
         for wanted in queued.into_values().chain(in_flight.into_values()) {
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_of_a_link_that_is_gone_wake_their_readers() {
+    fn pages_of_a_mirror_that_is_gone_wake_their_readers() {
         let mut pages = Pages::default();
         let (mut reader, ready) = want(&mut pages, 1);
         pages.give_up();

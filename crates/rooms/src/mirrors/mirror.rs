@@ -1,4 +1,4 @@
-//! This node's socket to an owner for the messages of all rooms there that its clients are subscribed to.
+//! This node's channel to an owner, for the messages of all rooms there that its clients are subscribed to.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,7 +13,8 @@ use roomkeeper_protocol::{
     Command, Error, ErrorCode, From, Heartbeat, Hello, History, HistoryOk, Isolation, Join, JoinOk, Push,
     Reply, RoomRef,
 };
-use roomkeeper_relay::{Listener, Protobuf, RelaySocket};
+use roomkeeper_relay::link::Lane;
+use roomkeeper_relay::{Carrier, Channel, Listener, Protobuf};
 use roomkeeper_types::{LifeId, Offset, RoomName};
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
@@ -28,13 +29,15 @@ use crate::router::{Router, route_after};
 
 /// How long a room is followed after its last subscriber left, as clients come back.
 const LINGER: Duration = Duration::from_secs(1);
-/// How long an unused link is kept.
+/// How long an unused mirror is kept.
 const UNUSED_MAX: Duration = Duration::from_secs(10);
+/// How often the owner is asked something, so that its [`Lease`] lasts.
+const RENEW_EVERY: Duration = Duration::from_millis(500);
 /// Most items of a page of the log.
 const PAGE_ITEMS: u32 = 256;
 
-/// This node's one socket to an owner.
-pub(crate) struct Link {
+/// This node's copy of an owner's feeds.
+pub(crate) struct Mirror {
     host: Arc<dyn Host>,
     router: Arc<Router>,
     /// The feeds of what is followed.
@@ -43,7 +46,7 @@ pub(crate) struct Link {
     state: Mutex<State>,
     /// Notified when there may be something to ask the owner for.
     changed: Notify,
-    /// Cancelled when the link has ended.
+    /// Cancelled when the mirror has ended.
     ended: CancellationToken,
 }
 
@@ -52,7 +55,7 @@ struct State {
     pages: Pages,
     /// HTTP requests that wait for the owner's answer.
     watches: usize,
-    /// The link has ended, or is about to.
+    /// The mirror has ended, or is about to.
     is_over: bool,
 }
 
@@ -63,10 +66,10 @@ impl State {
 }
 
 /// Keeps the owner watched for signs of life.
-pub(crate) struct Watch(Arc<Link>);
+pub(crate) struct Watch(Arc<Mirror>);
 
 impl Watch {
-    /// Resolves when the link has ended.
+    /// Resolves when the mirror has ended.
     pub(crate) async fn lost(&self) {
         self.0.ended.cancelled().await;
     }
@@ -85,9 +88,9 @@ enum Next {
     Page(PageRequest),
 }
 
-impl Link {
-    /// Opens a link. It can be used at once, and ends if the owner cannot be reached.
-    pub(crate) fn open(node: &Node, owner: Owner) -> Arc<Self> {
+impl Mirror {
+    /// Opens a mirror. It can be used at once, and ends if the owner cannot be reached.
+    pub(crate) fn open(node: &Node, owner: Owner, carrier: Carrier) -> Arc<Self> {
         let hub = Hub::counting_with(&node.hub);
         let state = State {
             rooms: FollowedRooms::new(hub.clone()),
@@ -95,7 +98,7 @@ impl Link {
             watches: 0,
             is_over: false,
         };
-        let link = Arc::new(Self {
+        let mirror = Arc::new(Self {
             host: node.host.clone(),
             router: node.router.clone(),
             hub,
@@ -104,11 +107,11 @@ impl Link {
             changed: Notify::new(),
             ended: CancellationToken::new(),
         });
-        node.tasks.spawn(link.clone().run(node.clone(), owner));
-        link
+        node.tasks.spawn(mirror.clone().run(node.clone(), owner, carrier));
+        mirror
     }
 
-    /// Follows a room for one more subscriber. `None`: the link is over.
+    /// Follows a room for one more subscriber. `None`: the mirror is over.
     pub(crate) fn follow(
         self: &Arc<Self>,
         ok: &JoinOk,
@@ -127,7 +130,7 @@ impl Link {
         Some((Followed::new(self.clone(), following), subscriber))
     }
 
-    /// Watches the owner. `None`: the link is over.
+    /// Watches the owner. `None`: the mirror is over.
     pub(crate) fn watch(self: &Arc<Self>) -> Option<Watch> {
         let mut state = self.state.lock();
         if state.is_over {
@@ -168,15 +171,15 @@ impl Link {
         self.lease.is_valid()
     }
 
-    async fn run(self: Arc<Self>, node: Node, owner: Owner) {
+    async fn run(self: Arc<Self>, node: Node, owner: Owner, carrier: Carrier) {
         // A relay is no member of the room.
         let hello = Hello { client: Some("roomkeeper relay".to_owned()), ..Hello::default() };
         let behalf = Behalf::Of(node_identity(node.host.identity().node));
-        match RelaySocket::open(&node.peers, &owner, behalf, hello, self.clone()).await {
-            Ok(socket) => tokio::select! {
-                () = self.serve(&node.stop, &socket) => {}
-                () = socket.gone() => {}
-                // Runs until the link ends.
+        match Channel::open(&node.peers, carrier, &owner, behalf, hello, self.clone()).await {
+            Ok(channel) => tokio::select! {
+                () = self.serve(&node.stop, &channel) => {}
+                () = channel.gone() => {}
+                // Runs until the mirror ends.
                 () = self.hub.run(self.host.clock()) => {}
             },
             Err(error) => tracing::info!(node = owner.node.0, %error, "cannot follow a node's rooms"),
@@ -184,19 +187,19 @@ impl Link {
         self.end();
     }
 
-    /// Asks the owner for rooms and pages, until the link was unused for a while.
-    async fn serve(self: &Arc<Self>, stop: &CancellationToken, socket: &RelaySocket) {
+    /// Asks the owner for rooms and pages, until the mirror was unused for a while.
+    async fn serve(self: &Arc<Self>, stop: &CancellationToken, channel: &Channel) {
         let mut watches = FuturesUnordered::new();
         let mut unused_since = None;
-        let mut is_watched = false;
+        let mut renew_at = Instant::now();
         loop {
             let stopping = stop.is_cancelled();
             let (linger, unused_max) =
                 if stopping { (Duration::ZERO, Duration::ZERO) } else { (LINGER, UNUSED_MAX) };
             while let Some(next) = self.next(linger) {
-                self.ask(socket, next).await;
+                self.ask(channel, next).await;
             }
-            let (unwatched, next_idle, has_watches) = {
+            let (unwatched, next_idle) = {
                 let mut state = self.state.lock();
                 if state.is_unused() {
                     let since = *unused_since.get_or_insert_with(Instant::now);
@@ -207,13 +210,14 @@ impl Link {
                 } else {
                     unused_since = None;
                 }
-                (state.rooms.unwatched(), state.rooms.next_idle(), state.watches > 0)
+                (state.rooms.unwatched(), state.rooms.next_idle())
             };
-            if has_watches && !is_watched {
-                // A command makes the socket check for signs of life.
-                socket.call(Command::Heartbeat(Heartbeat::default()), Box::new(drop)).await;
+            let is_used = unused_since.is_none();
+            if is_used && Instant::now() >= renew_at {
+                // Its reply renews the lease.
+                channel.call(Command::Heartbeat(Heartbeat::default()), Box::new(drop)).await;
+                renew_at = Instant::now() + RENEW_EVERY;
             }
-            is_watched = has_watches;
             for (shard, epoch) in unwatched {
                 let host = self.host.clone();
                 watches.push(async move {
@@ -223,7 +227,7 @@ impl Link {
             }
             let unused = unused_since.map(|since| since + unused_max);
             let idle = next_idle.map(|since| since + linger);
-            let due = unused.into_iter().chain(idle).min();
+            let due = unused.into_iter().chain(idle).chain(is_used.then_some(renew_at)).min();
             tokio::select! {
                 () = self.changed.notified() => {}
                 Some((shard, epoch)) = watches.next() => {
@@ -243,19 +247,19 @@ impl Link {
         state.pages.next_ask().map(Next::Page)
     }
 
-    async fn ask(self: &Arc<Self>, socket: &RelaySocket, next: Next) {
-        let link = self.clone();
+    async fn ask(self: &Arc<Self>, channel: &Channel, next: Next) {
+        let mirror = self.clone();
         match next {
             Next::Room(Ask::Leave(room)) => {
                 let room = RoomRef { room: Some(room), life: None };
                 // The reply is ignored.
-                socket.call(Command::Leave(room), Box::new(drop)).await;
+                channel.call(Command::Leave(room), Box::new(drop)).await;
             }
             Next::Room(Ask::Join(room, life)) => {
                 let named = RoomRef { room: Some(room.clone()), life: Some(life) };
                 let join = Join { room: named, presence: Some(false), ..Join::default() };
-                let done = move |reply| link.joined(&room, life, reply);
-                socket.call(Command::Join(join), Box::new(done)).await;
+                let done = move |reply| mirror.joined(&room, life, reply);
+                channel.call(Command::Join(join), Box::new(done)).await;
             }
             Next::Page(PageRequest { number, room, ask: PageAsk { life, from, to } }) => {
                 let history = History {
@@ -264,8 +268,8 @@ impl Link {
                     limit: Some(PAGE_ITEMS),
                     isolation: Isolation::Committed,
                 };
-                let done = move |reply| link.paged(&room, number, reply);
-                socket.call(Command::History(history), Box::new(done)).await;
+                let done = move |reply| mirror.paged(&room, number, reply);
+                channel.call(Command::History(history), Box::new(done)).await;
             }
         }
     }
@@ -291,8 +295,8 @@ impl Link {
     }
 }
 
-impl Listener for Link {
-    const READ_BYTES: usize = 16 << 10;
+impl Listener for Mirror {
+    const LANE: Lane = Lane::Feeds;
 
     async fn push(&self, push: Push, encoded: Protobuf) {
         match push {
@@ -310,17 +314,13 @@ impl Listener for Link {
                 self.state.lock().rooms.deleted(&room, life, Instant::now());
                 self.changed.notify_one();
             }
-            // For single clients, which have their own sockets to the owner.
+            // For single clients, which have their own channels to the owner.
             _ => {}
         }
     }
 
     fn answered(&self, sent: Instant) {
         self.lease.answered(sent);
-    }
-
-    fn watches(&self) -> bool {
-        !self.state.lock().is_unused()
     }
 
     fn end(&self) {

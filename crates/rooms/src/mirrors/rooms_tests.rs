@@ -262,7 +262,7 @@ fn shard_with_a_higher_epoch_takes_its_rooms_from_the_former_owner() {
 }
 
 #[test]
-fn link_that_is_gone_loses_all() {
+fn mirror_that_is_gone_loses_all() {
     let mut f = Fixture::new();
     let (first, ..) = f.follow(LIFE);
     let (second, ..) = f.follow(NEXT_LIFE);

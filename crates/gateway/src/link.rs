@@ -1,0 +1,186 @@
+//! The receiving end of another node's [link](roomkeeper_relay::link), and the transport of its channels.
+
+use std::convert::Infallible;
+use std::future::ready;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::response::Response;
+use bytes::{Bytes, BytesMut};
+use futures::{StreamExt, TryStreamExt, stream};
+use http::header::{CONNECTION, UPGRADE};
+use http::{HeaderValue, StatusCode, request};
+use hyper::body::Incoming;
+use hyper::server::conn::http2;
+use hyper::service::{Service, service_fn};
+use hyper::upgrade::OnUpgrade;
+use hyper_util::rt::TokioIo;
+use hyper_util::service::TowerToHyperService;
+use roomkeeper_identity::Principal;
+use roomkeeper_net::Progress;
+use roomkeeper_protocol::{Codec, Error, ErrorCode, Frame};
+use roomkeeper_relay::Protobuf;
+use roomkeeper_relay::link::frames::{self, BATCH_BYTES};
+use roomkeeper_relay::link::{LINK_WINDOW, Lane, PROTOCOL, silence};
+use roomkeeper_rooms::limits::Peer;
+use roomkeeper_rooms::{Deliveries, Delivery, Ended, Received, Rooms, Scope, Setup, SharedPush};
+use tokio_util::sync::CancellationToken;
+
+use crate::edge::Edge;
+use crate::http::credentials::{self, Caller, Credentials};
+use crate::http::response::Rejection;
+use crate::metrics::ConnectionKind;
+use crate::routes;
+use crate::serve::hide_tokens;
+
+/// Longest head of a request, which may have a client's token and a node's voucher for it.
+const HEAD_BYTES: u32 = 128 << 10;
+/// The other node pings twice a second, so a shorter `ping_interval` counts as this one.
+const PING_INTERVAL_MIN: Duration = Duration::from_secs(1);
+
+/// `GET /v1/link`: upgrades another node's connection.
+pub(crate) async fn accept(State(edge): State<Arc<Edge>>, request: Request) -> Result<Response, Rejection> {
+    let (mut parts, _) = request.into_parts();
+    vouched_for(&edge.rooms, &parts)?;
+    let is_asked = parts.headers.get(UPGRADE).is_some_and(|protocol| protocol == PROTOCOL);
+    let upgrade = parts.extensions.remove::<OnUpgrade>().filter(|_| is_asked);
+    let (upgrade, peer) = upgrade
+        .zip(parts.extensions.remove::<Peer>())
+        .ok_or_else(|| Error::bad_request(format!("Upgrade: expected {PROTOCOL}")))?;
+    edge.rooms.clone().spawn_for_client(async move {
+        let _open = edge.metrics.open(ConnectionKind::Relay);
+        let address = peer.address;
+        if let Err(error) = serve(&edge, upgrade, peer).await {
+            tracing::info!(%address, %error, "another node's link ended");
+        }
+    });
+    let mut response = Response::new(Body::empty());
+    *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
+    response.headers_mut().insert(CONNECTION, HeaderValue::from_static("upgrade"));
+    response.headers_mut().insert(UPGRADE, HeaderValue::from_static(PROTOCOL));
+    Ok(response)
+}
+
+/// The client, or the node itself, for which another node has signed the request.
+fn vouched_for(rooms: &Rooms, parts: &request::Parts) -> Result<Principal, Error> {
+    match Caller::of(rooms, parts) {
+        Caller::Client | Caller::Unproven => {
+            Err(Error::new(ErrorCode::Forbidden, "only the nodes of this cluster may use this path"))
+        }
+        caller @ (Caller::Relay(_) | Caller::Untimely) => {
+            credentials::of_handshake(&rooms.access, Credentials { parts, caller: &caller, offered: None })
+        }
+    }
+}
+
+/// Serves a link until it is closed, the other node is silent for two ping intervals, or this node has stopped.
+async fn serve(edge: &Arc<Edge>, upgrade: OnUpgrade, peer: Peer) -> io::Result<()> {
+    let upgraded = upgrade.await.map_err(io::Error::other)?.downcast::<TokioIo<roomkeeper_net::Connection>>();
+    let upgraded = upgraded.ok().filter(|upgraded| upgraded.read_buf.is_empty());
+    let io = upgraded.ok_or_else(|| io::Error::other("it sent data before the upgrade"))?.io;
+    let progress = Progress::new(io.inner().traffic());
+    let router = TowerToHyperService::new(routes::link(edge.clone()));
+    let service = service_fn(move |mut request: hyper::Request<Incoming>| {
+        request.extensions_mut().insert(peer.clone());
+        hide_tokens(request.headers_mut());
+        router.call(request)
+    });
+    let connection = http2::Builder::new(ClientTasks(edge.rooms.clone()))
+        .initial_stream_window_size(Lane::Clients.window())
+        .initial_connection_window_size(LINK_WINDOW)
+        .max_header_list_size(HEAD_BYTES)
+        .auto_date_header(false)
+        // The other node's connection slots bound its streams.
+        .max_concurrent_streams(None)
+        // Guards against attackers, which thousands of clients that leave at once would set off.
+        .max_pending_accept_reset_streams(usize::MAX)
+        .max_local_error_reset_streams(None)
+        .serve_connection(io, service);
+    let serving = async {
+        tokio::pin!(connection);
+        tokio::select! {
+            ended = &mut connection => ended,
+            () = edge.rooms.stop.cancelled() => {
+                connection.as_mut().graceful_shutdown();
+                connection.await
+            }
+        }
+    };
+    tokio::select! {
+        biased;
+        ended = serving => ended.map_err(io::Error::other),
+        () = silence(progress, |silent| silent > edge.rooms.config().ping_interval.max(PING_INTERVAL_MIN) * 2) => {
+            Err(io::Error::other("the node gives no sign of life"))
+        }
+    }
+}
+
+/// Runs each stream of a link as a client's task.
+#[derive(Clone)]
+struct ClientTasks(Arc<Rooms>);
+
+impl<F: Future<Output: Send> + Send + 'static> hyper::rt::Executor<F> for ClientTasks {
+    fn execute(&self, stream: F) {
+        self.0.spawn_for_client(stream);
+    }
+}
+
+/// `POST /v1/channel`: the request's body has commands, and the response's has replies and pushes.
+pub(crate) async fn channel(State(edge): State<Arc<Edge>>, request: Request) -> Result<Response, Rejection> {
+    let (parts, body) = request.into_parts();
+    let principal = vouched_for(&edge.rooms, &parts)?;
+    let setup = Setup { principal, peer: parts.extensions.get().cloned(), scope: Scope::Relay };
+    let (connection, deliveries) = edge.rooms.connect(setup);
+    let client = connection.client().clone();
+    let received = edge.metrics.bytes_received.clone();
+    let frames = frames::decode(body.into_data_stream().map_err(io::Error::other))
+        .inspect_err(|error| tracing::debug!(%error, "a channel ended"));
+    let requests = frames.scan((), |(), frame| ready(frame.ok())).map(move |frame| {
+        let bytes = frame.len();
+        received.inc_by(bytes as u64);
+        Received { request: Codec::Proto.decode_request(&Frame::Binary(frame), &client.limits()), bytes }
+    });
+    let gone = CancellationToken::new();
+    let is_gone = gone.clone().drop_guard();
+    let open = edge.metrics.open(ConnectionKind::Channel);
+    edge.rooms.spawn_for_client(async move {
+        match connection.serve(requests.map(Ok)).await {
+            Ended::Gone => drop(is_gone),
+            // The deliveries end by themselves, after the last replies.
+            Ended::Closing => drop(is_gone.disarm()),
+        }
+        drop(open);
+    });
+    let sent = edge.metrics.bytes_sent.clone();
+    let chunks = stream::unfold(Some(deliveries), next_chunk).take_until(gone.cancelled_owned());
+    Ok(Response::new(Body::from_stream(chunks.map(move |chunk| {
+        sent.inc_by(chunk.len() as u64);
+        Ok::<_, Infallible>(chunk)
+    }))))
+}
+
+/// Waits for deliveries, and encodes those that are ready. After the last chunk there are no deliveries.
+async fn next_chunk(deliveries: Option<Box<Deliveries>>) -> Option<(Bytes, Option<Box<Deliveries>>)> {
+    let mut deliveries = deliveries?;
+    let mut chunk = BytesMut::new();
+    while chunk.len() < BATCH_BYTES {
+        match deliveries.next().await {
+            Some(Delivery::Reply(id, result, _claim)) => {
+                frames::encode(Codec::Proto.encode_reply(id, &result).bytes(), &mut chunk);
+            }
+            Some(Delivery::Push(push)) => frames::encode(in_protobuf(&push), &mut chunk),
+            Some(Delivery::Close(..)) => return Some((chunk.freeze(), None)),
+            None if chunk.is_empty() => deliveries.ready().await,
+            None => break,
+        }
+    }
+    Some((chunk.freeze(), Some(deliveries)))
+}
+
+/// A push in protobuf. All connections share its bytes.
+pub(crate) fn in_protobuf(push: &SharedPush) -> &Bytes {
+    &push.encoded(|push| Protobuf(Codec::Proto.encode_push(push).into_bytes())).0
+}

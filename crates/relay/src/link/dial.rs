@@ -1,0 +1,144 @@
+//! Opens links, and replaces those that have ended.
+
+use std::collections::HashMap;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use h2::client::SendRequest;
+use h2::{Ping, PingPong};
+use http::header::{CONNECTION, HOST, UPGRADE};
+use http::{Request, StatusCode, Uri};
+use http_body_util::Empty;
+use hyper::client::conn::http1;
+use hyper::upgrade::Upgraded;
+use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
+use roomkeeper_auth::Behalf;
+use roomkeeper_cluster::Owner;
+use roomkeeper_identity::node_identity;
+use roomkeeper_net::{Connection, Progress};
+use roomkeeper_types::NodeId;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{CHECK_EVERY, LINK_PATH, LINK_WINDOW, Lane, PROTOCOL, is_lost, silence};
+use crate::peers::{Peers, RelayError, Relayed, reason, unsent};
+
+/// A node of the cluster accepts a link at once or is not there.
+const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
+/// After a failed attempt, all callers get its error for this long.
+const REDIAL_AFTER: Duration = Duration::from_millis(50);
+
+/// This node's links to other nodes.
+#[derive(Default)]
+pub(crate) struct Links(Mutex<HashMap<(NodeId, Lane), SharedLink>>);
+
+/// Locked while a caller dials, so that the others share its attempt.
+type SharedLink = Arc<tokio::sync::Mutex<Link>>;
+
+#[derive(Default)]
+enum Link {
+    #[default]
+    Unused,
+    Open {
+        url: String,
+        requests: SendRequest<Bytes>,
+    },
+    Failed {
+        at: Instant,
+        reason: String,
+    },
+}
+
+impl Peers {
+    /// A link to the node that is ready for a new stream.
+    ///
+    /// # Errors
+    /// The node cannot be reached.
+    pub(super) async fn link(&self, to: &Owner, lane: Lane) -> Relayed<SendRequest<Bytes>> {
+        let shared = self.links.0.lock().entry((to.node, lane)).or_default().clone();
+        let mut link = shared.lock().await;
+        match &*link {
+            Link::Open { url, requests } if *url == to.url => match requests.clone().ready().await {
+                Ok(ready) => return Ok(ready),
+                Err(error) => tracing::debug!(node = to.node.0, %error, "a link is replaced"),
+            },
+            Link::Failed { at, reason } if at.elapsed() < REDIAL_AFTER => return Err(unsent(reason)),
+            Link::Unused | Link::Open { .. } | Link::Failed { .. } => {}
+        }
+        let dialled = timeout(DIAL_TIMEOUT, Box::pin(self.dial(to, lane))).await;
+        match dialled.unwrap_or_else(|_| Err("it took too long".to_owned())) {
+            Ok(requests) => {
+                *link = Link::Open { url: to.url.clone(), requests: requests.clone() };
+                requests.ready().await.map_err(unsent)
+            }
+            Err(reason) => {
+                *link = Link::Failed { at: Instant::now(), reason: reason.clone() };
+                Err(RelayError::Unsent(reason))
+            }
+        }
+    }
+
+    /// Connects, and starts the task that runs the link until it ends or is dropped.
+    async fn dial(&self, to: &Owner, lane: Lane) -> Result<SendRequest<Bytes>, String> {
+        let uri: Uri = format!("{}{LINK_PATH}", to.url).parse().map_err(|error| reason(&error))?;
+        let connection = self.connector.connect(to.node, &uri).await.map_err(|error| reason(&error))?;
+        let progress = Progress::new(connection.traffic());
+        let upgraded = self.upgrade(to.node, &uri, connection).await?;
+        let handshake = h2::client::Builder::new()
+            .initial_window_size(lane.window())
+            .initial_connection_window_size(LINK_WINDOW)
+            // A guard against attackers, which thousands of clients that leave at once would set off.
+            .max_local_error_reset_streams(None)
+            .enable_push(false)
+            .handshake(TokioIo::new(upgraded));
+        let (requests, mut connection) = handshake.await.map_err(|error| reason(&error))?;
+        let pings = connection.ping_pong().expect("it is taken only here");
+        let node = to.node;
+        let directory = self.connector.directory.clone();
+        tokio::spawn(async move {
+            let ended = tokio::select! {
+                biased;
+                ended = connection => ended.err().map(|error| error.to_string()),
+                never = keep_pinging(pings) => match never {},
+                () = silence(progress, |silent| is_lost(&directory, node, silent)) => {
+                    Some("the node gives no sign of life".to_owned())
+                }
+            };
+            if let Some(error) = ended {
+                tracing::info!(node = node.0, %error, "a link to another node ended");
+            }
+        });
+        Ok(requests)
+    }
+
+    async fn upgrade(&self, to: NodeId, uri: &Uri, connection: Connection) -> Result<Upgraded, String> {
+        let request = Request::get(uri.path())
+            .header(HOST, uri.authority().map_or("", |authority| authority.as_str()))
+            .header(CONNECTION, "upgrade")
+            .header(UPGRADE, PROTOCOL);
+        let mut request = request.body(Empty::<Bytes>::new()).map_err(|error| reason(&error))?;
+        self.mark(to, &mut request, &Behalf::Of(node_identity(self.node)));
+        let handshake = http1::handshake(TokioIo::new(connection)).await;
+        let (mut sender, connection) = handshake.map_err(|error| reason(&error))?;
+        let upgrading = async {
+            let response = sender.send_request(request).await.map_err(|error| reason(&error))?;
+            if response.status() != StatusCode::SWITCHING_PROTOCOLS {
+                return Err(format!("the node refused the link with {}", response.status()));
+            }
+            hyper::upgrade::on(response).await.map_err(|error| reason(&error))
+        };
+        let driving = async { connection.with_upgrades().await.map_err(|error| reason(&error)) };
+        tokio::try_join!(upgrading, driving).map(|(upgraded, ())| upgraded)
+    }
+}
+
+/// Makes both ends hear from each other, also while the link is idle.
+async fn keep_pinging(mut pings: PingPong) -> Infallible {
+    while pings.ping(Ping::opaque()).await.is_ok() {
+        sleep(CHECK_EVERY).await;
+    }
+    // The connection reports the error.
+    std::future::pending().await
+}

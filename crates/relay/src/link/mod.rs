@@ -1,0 +1,45 @@
+//! Links: the connections on which one node relays to another, two for each ordered pair of nodes.
+//!
+//! A link begins as an HTTP/1.1 upgrade at [`LINK_PATH`], and then carries HTTP/2. A single request is one of its streams. So is a
+//! channel: a `POST` to [`CHANNEL_PATH`] with [frames] in both bodies. Each stream has its own flow-control window, and long bodies
+//! travel in pieces of 16 KiB, so a stalled client or a long reply delays no other stream.
+
+mod dial;
+pub mod frames;
+mod liveness;
+mod streams;
+
+pub(crate) use dial::Links;
+pub use liveness::silence;
+pub(crate) use liveness::{CHECK_EVERY, is_lost};
+pub(crate) use streams::{ChannelStream, call};
+
+/// Where a link begins.
+pub const LINK_PATH: &str = "/v1/link";
+/// The protocol that its `Upgrade` header names.
+pub const PROTOCOL: &str = "roomkeeper-link";
+/// Where a channel begins, on a link only.
+pub const CHANNEL_PATH: &str = "/v1/channel";
+
+/// The window of a whole link: the largest that HTTP/2 allows, so that only the windows of its streams limit them.
+pub const LINK_WINDOW: u32 = (1 << 31) - 1;
+
+/// Which of the two links to a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Lane {
+    /// The channels of clients, and single requests.
+    Clients,
+    /// The node's own channel for the messages of all rooms. Apart, so that replies never queue behind them in TCP.
+    Feeds,
+}
+
+impl Lane {
+    /// Bytes that a stream may have sent and its receiver not yet taken.
+    #[must_use]
+    pub const fn window(self) -> u32 {
+        match self {
+            Self::Clients => 128 << 10,
+            Self::Feeds => 4 << 20,
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! The streams of a link: single requests, and channels.
+
+use std::future::poll_fn;
+use std::io;
+use std::pin::pin;
+use std::task::ready;
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use futures::{Stream, StreamExt, TryStreamExt, stream};
+use h2::client::ResponseFuture;
+use h2::{Reason, RecvStream, SendStream};
+use http::header::HOST;
+use http::{HeaderValue, Method, Request, Response, StatusCode};
+use http_body_util::{BodyExt, StreamBody};
+use hyper::body::Frame;
+use roomkeeper_auth::Behalf;
+use roomkeeper_cluster::Owner;
+use tokio::time::timeout;
+
+use super::frames::{self, BATCH_BYTES};
+use super::{CHANNEL_PATH, Lane};
+use crate::channel::{Exchange, Listener, Queue};
+use crate::peers::{Peers, RelayError, Relayed, ResponseBody, unanswered, unsent};
+
+/// How long the owner has to read the last commands of a channel that was dropped.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Sends a single request. Dropping the future, or the response's body, cancels it.
+pub(crate) async fn call(
+    peers: &Peers,
+    to: &Owner,
+    request: Request<Bytes>,
+) -> Relayed<Response<ResponseBody>> {
+    let (head, body) = request.into_parts();
+    let request = Request::from_parts(head, ());
+    let (response, mut sending) = begin(peers, to, Lane::Clients, request, body.is_empty()).await?;
+    if !body.is_empty()
+        && let Err(error) = sending.send_data(body, true)
+    {
+        // The node may have refused the request by its head; the response tells.
+        tracing::debug!(%error, "the body of a relayed request was not sent");
+    }
+    let response = response.await.map_err(|error| {
+        // RFC 9113, 8.7: these streams were not processed.
+        let is_refused = error.reason() == Some(Reason::REFUSED_STREAM)
+            || (error.is_go_away() && error.is_remote() && error.reason() == Some(Reason::NO_ERROR));
+        if is_refused { unsent(error) } else { unanswered(error) }
+    })?;
+    Ok(response.map(|body| StreamBody::new(chunks(body).map_ok(Frame::data)).boxed_unsync()))
+}
+
+async fn begin(
+    peers: &Peers,
+    to: &Owner,
+    lane: Lane,
+    mut request: Request<()>,
+    is_complete: bool,
+) -> Relayed<(ResponseFuture, SendStream<Bytes>)> {
+    // A node without tokens checks this header.
+    let host = request.uri().authority().and_then(|authority| HeaderValue::from_str(authority.as_str()).ok());
+    request.headers_mut().extend(host.map(|host| (HOST, host)));
+    peers.link(to, lane).await?.send_request(request, is_complete).map_err(unsent)
+}
+
+/// The bytes of a stream. Taking them opens its window again.
+fn chunks(mut body: RecvStream) -> impl Stream<Item = io::Result<Bytes>> + Unpin {
+    stream::poll_fn(move |context| {
+        let chunk = ready!(body.poll_data(context)).map(|chunk| {
+            let chunk = chunk?;
+            body.flow_control().release_capacity(chunk.len())?;
+            Ok::<_, h2::Error>(chunk)
+        });
+        chunk.map(|chunk| chunk.map_err(io::Error::other)).into()
+    })
+}
+
+/// The stream of one channel.
+pub(crate) struct ChannelStream {
+    sending: SendStream<Bytes>,
+    receiving: RecvStream,
+}
+
+impl ChannelStream {
+    pub(crate) async fn open(peers: &Peers, to: &Owner, behalf: &Behalf, lane: Lane) -> Relayed<Self> {
+        let request = Request::builder().method(Method::POST).uri(format!("{}{CHANNEL_PATH}", to.url));
+        let mut request = request.body(()).map_err(unsent)?;
+        peers.mark(to.node, &mut request, behalf);
+        let (response, sending) = begin(peers, to, lane, request, false).await?;
+        let response = response.await.map_err(unsent)?;
+        match response.status() {
+            StatusCode::OK => Ok(Self { sending, receiving: response.into_body() }),
+            status => Err(RelayError::Unsent(format!("the node refused the channel with {status}"))),
+        }
+    }
+
+    /// Carries frames until either end closes the channel. Returning resets the stream, if it is still open.
+    pub(crate) async fn run<L: Listener>(self, exchange: &Exchange<L>, queue: Queue) -> io::Result<()> {
+        let Self { sending, receiving } = self;
+        let mut reading = pin!(async {
+            let mut frames = frames::decode(chunks(receiving));
+            while let Some(frame) = frames.next().await {
+                exchange.receive(frame?).await;
+            }
+            Ok(())
+        });
+        tokio::select! {
+            biased;
+            written = write(sending, exchange, queue) => written.map_err(io::Error::other)?,
+            ended = &mut reading => return ended,
+        }
+        // A reset would discard commands that are still on their way, such as a last read mark.
+        timeout(CLOSE_TIMEOUT, reading).await?
+    }
+}
+
+/// Writes all commands that wait as one chunk, whenever the stream's window is open.
+async fn write<L: Listener>(
+    mut sending: SendStream<Bytes>,
+    exchange: &Exchange<L>,
+    mut queue: Queue,
+) -> Result<(), h2::Error> {
+    while let Some(first) = queue.recv().await {
+        sending.reserve_capacity(1);
+        while sending.capacity() == 0 {
+            poll_fn(|context| sending.poll_capacity(context)).await.ok_or(Reason::STREAM_CLOSED)??;
+        }
+        let mut batch = BytesMut::new();
+        frames::encode(&exchange.encode(first), &mut batch);
+        while batch.len() < BATCH_BYTES
+            && let Ok(call) = queue.try_recv()
+        {
+            frames::encode(&exchange.encode(call), &mut batch);
+        }
+        sending.send_data(batch.freeze(), false)?;
+    }
+    sending.send_data(Bytes::new(), true)
+}
