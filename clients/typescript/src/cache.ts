@@ -24,6 +24,8 @@ export interface Meta {
   readonly user?: string | undefined;
   /** Offset of the last message marked as read. */
   readonly read: number;
+  /** Set until the server has confirmed `read`. */
+  readonly isReadUnsent?: true | undefined;
   /** Whether the room is known to need no grants. */
   readonly isOpen?: boolean;
   /** The start of the user's grant. */

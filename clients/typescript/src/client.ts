@@ -157,6 +157,7 @@ class ClientState {
       // An app's types exist only at compile time.
       room: ((name: string, options?: RoomOptions<unknown>) => this.#room(name, options)) as Client["room"],
       rooms: async (query = {}) => {
+        this.#flushMarks();
         const page = await listRooms(this.#connection, query);
         void this.#known.addPrivate(page.rooms.filter((room) => room.actions).map((room) => room.name));
         return page;
@@ -178,7 +179,7 @@ class ClientState {
         if (!this.#connection.isBusy) this.#account.asking();
         this.#connection.connect();
       },
-      disconnect: () => this.#connection.disconnect(),
+      disconnect: () => this.#disconnect(),
       close: () => this.#close(),
       wipe: () => this.#wipe(),
     };
@@ -411,12 +412,22 @@ class ClientState {
 
   readonly #wake = () => {
     this.#expiry.check();
-    if (document.visibilityState === "hidden") void this.#vault.flush();
-    else this.#connection.wake();
+    if (document.visibilityState !== "hidden") return this.#connection.wake();
+    this.#flushMarks();
+    void this.#vault.flush();
   };
 
+  #flushMarks(): void {
+    for (const room of this.#rooms.values()) room.subscription.marks.flush();
+  }
+
+  #disconnect(status?: "closed"): void {
+    this.#flushMarks();
+    this.#connection.disconnect(status);
+  }
+
   async #wipe(): Promise<void> {
-    this.#connection.disconnect("closed");
+    this.#disconnect("closed");
     // Also waits until the device's name is written.
     await Promise.allSettled([this.#account.read(), this.#device]);
     if (this.#account.isAnonymous) await within(this.#connection.identified, IDENTIFY_MS);
@@ -447,7 +458,7 @@ class ClientState {
   async #close(): Promise<void> {
     this.#listen(false);
     this.#expiry.close();
-    this.#connection.disconnect("closed");
+    this.#disconnect("closed");
     for (const room of this.#rooms.values()) room.close();
     // Ends promises that wait for messages to be stored.
     this.#queue.store.changed();

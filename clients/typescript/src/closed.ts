@@ -1,4 +1,4 @@
-/** Brings redactions, erasures, deletions and restores to the cached rooms that nothing subscribes to. */
+/** Brings redactions, erasures, deletions and restores to the cached rooms that nothing subscribes to, and sends their read marks. */
 import type { Account } from "./account.js";
 import { KEPT, METAS, type Meta, type RoomCache } from "./cache.js";
 import type { Connection } from "./connection.js";
@@ -7,7 +7,7 @@ import { type Continuation, continuationOf, currentOf, toRestore } from "./linea
 import { isRemoval, type Row, redactedIds } from "./rows.js";
 import { atLeast, background } from "./time.js";
 import type { Vault } from "./vault.js";
-import { isGone, isNoGrant, type Life, ServerError } from "./wire.js";
+import { isGone, isNoGrant, type Life, READER, ServerError } from "./wire.js";
 
 /** Open rooms go first after connecting. */
 const FIRST_ROUND_MS = 2_000;
@@ -79,7 +79,12 @@ export class ClosedRooms {
   async #update(room: string, isOver: () => boolean, mayRepeat = true): Promise<void> {
     const cache = this.host.cache(room);
     const { meta, rows = [] } = (await cache.load()) ?? {};
-    if (isOver() || meta?.life === undefined || !rows[0]) return;
+    if (isOver() || meta?.life === undefined) return;
+    if (meta.isReadUnsent)
+      this.connection.request("commit", { room, life: meta.life, consumer: READER, offset: meta.read }).catch(() => {
+        // The next round tries again.
+      });
+    if (!rows[0]) return;
     const start = (rows.findLast((row) => !row.acked)?.offset ?? rows[0].offset - 1) + 1;
     try {
       for (let offset = start; offset < start + KEPT; ) {

@@ -390,7 +390,7 @@ export interface Room<T = Json> extends Readable<RoomSnapshot<T>> {
    * the room until the loop ends. Throws a `RoomkeeperError` if the room is deleted or cannot be joined.
    */
   readonly follow: () => AsyncGenerator<Item<T>, never, void>;
-  /** Marks all messages in the list as read, on all devices of this user. */
+  /** Marks all messages in the list as read. `unread` drops at once; the user's other devices may learn of it some seconds later. */
   readonly markRead: () => void;
   /** Joins again after `deleted` or `failed`, and asks again for the views. It creates a deleted room again only if that was open. */
   readonly rejoin: () => void;

@@ -57,6 +57,7 @@ export interface JoinOk {
   first: number;
   next: number;
   from: number;
+  members?: number;
   committed?: number;
   current?: Life;
   /** The start of the user's grant. */

@@ -108,6 +108,7 @@ export class RoomState<T> {
   /** The client is connected. */
   online(): void {
     this.#older.isExhausted = false;
+    this.subscription.marks.flush();
     this.subscription.join();
     this.#watchAgain();
   }
@@ -184,6 +185,7 @@ export class RoomState<T> {
   }
 
   presence(push: Presence): void {
+    this.subscription.marks.members = push.count ?? 0;
     this.#people.push(push);
   }
 
@@ -210,8 +212,8 @@ export class RoomState<T> {
     this.host.summarize();
     if (!isOwn) return;
     this.host.read(offset, copy.meta.life);
-    copy.save({});
-    this.subscription.commit();
+    copy.save({ isReadUnsent: true });
+    this.subscription.marks.commit();
   }
 
   #view(view: string, args: Json | undefined): View {

@@ -7,6 +7,7 @@ import type { RoomSnapshot } from "../types.js";
 import { type From, isGone, isNoGrant, isUnknown, type JoinOk, type Life, READER, roomDeleted } from "../wire.js";
 import type { RoomCopy } from "./copy.js";
 import type { RoomHost } from "./host.js";
+import { ReadMarks } from "./marks.js";
 
 /** If more messages are missing after an absence, start with the newest page. */
 const CATCH_UP_MAX = 1_000;
@@ -25,6 +26,7 @@ export interface Subscriber {
 }
 
 export class Subscription<T> {
+  readonly marks: ReadMarks<T>;
   status: RoomSnapshot["status"] = "idle";
   error: RoomkeeperError | undefined;
   owner: number | undefined;
@@ -39,7 +41,6 @@ export class Subscription<T> {
   hasRejoined = false;
   /** Offset of the newest message that the join will deliver; 0 if there is none. */
   #head = 0;
-  #committed = 0;
   /** Whether the application has called `rejoin`, and no join has been answered since. */
   #isRejoining = false;
   /** Counts the notices. One may overtake the refusal of a join. */
@@ -58,7 +59,9 @@ export class Subscription<T> {
     private readonly copy: RoomCopy<T>,
     private readonly host: RoomHost,
     private readonly subscriber: Subscriber,
-  ) {}
+  ) {
+    this.marks = new ReadMarks(room, copy, host.connection);
+  }
 
   get isUsed(): boolean {
     return this.#uses > 0;
@@ -188,16 +191,6 @@ export class Subscription<T> {
     this.host.summarize();
   }
 
-  /** Sends the read position to the server. */
-  commit(): void {
-    const { read: offset, life } = this.copy.meta;
-    if (!this.isJoined || offset <= this.#committed) return;
-    this.#committed = offset;
-    this.host.connection.request("commit", { room: this.room, life, consumer: READER, offset }).catch(() => {
-      // The next join returns the cursor and commits again.
-    });
-  }
-
   /** Shows the stored messages, then joins; repeats that until it succeeds or is refused. */
   async #tryJoin(): Promise<void> {
     const { copy, host } = this;
@@ -274,10 +267,11 @@ export class Subscription<T> {
     this.isJoined = true;
     this.owner = ok.owner;
     this.#head = ok.from < ok.next ? ok.next - 1 : 0;
-    this.#committed = ok.committed ?? 0;
+    this.marks.members = ok.members ?? 0;
     if (isShown && !this.subscriber.presence().isMember)
       connection.request("heartbeat", { rooms: { [room]: { here: false } } }).catch(ignoreOffline);
-    this.commit();
+    if (copy.meta.read > (ok.committed ?? 0)) this.marks.commit();
+    else if (copy.meta.isReadUnsent) copy.save({ isReadUnsent: undefined });
     this.subscriber.changed();
     this.catchUp();
   }
@@ -294,6 +288,7 @@ export class Subscription<T> {
   }
 
   #leave(): void {
+    this.marks.flush();
     if (this.isJoined) this.#sendLeave();
     this.#interrupt();
     this.#setRevoked(false);

@@ -1,12 +1,13 @@
 /** A node without a network that serves one room, for tests with a paused clock. Unlike `FakeNode`, it pushes items. */
 import type { Json, WebSocketConstructor } from "../../src/index.js";
-import type { From, Item, Life, NewMessage } from "../../src/wire.js";
+import type { From, Item, Life, NewMessage, Presence } from "../../src/wire.js";
 
 interface Fields {
   readonly user?: string;
   readonly room?: string;
   readonly life?: string;
   readonly from?: From;
+  readonly offset?: number;
   readonly messages?: readonly NewMessage[];
 }
 
@@ -22,6 +23,7 @@ export class Refusal extends Error {
   constructor(
     readonly code: string,
     message: string = code,
+    readonly retry = false,
   ) {
     super(message);
   }
@@ -35,6 +37,9 @@ export class FakeRoom {
   current: Life | undefined = { life: "1-1-1", created: 1, access: "token" };
   retainMs: number | undefined;
   since: number | undefined;
+  members: number | undefined;
+  /** The offsets of the commits that it has accepted. */
+  readonly commits: number[] = [];
   /** How far its clock is ahead of the device's. */
   clockMs = 0;
   features = ["grants", "edits"];
@@ -46,6 +51,7 @@ export class FakeRoom {
   historyMs = 0;
   readonly WebSocket: WebSocketConstructor;
   readonly #sessions = new Set<Session>();
+  #cursor = 0;
 
   constructor() {
     const room = this;
@@ -73,7 +79,12 @@ export class FakeRoom {
           this.#reply(
             {
               id,
-              error: { code: error.code, message: error.message, retry: false, ...(error.code === "trimmed" && { first: room.first }) },
+              error: {
+                code: error.code,
+                message: error.message,
+                retry: error.retry,
+                ...(error.code === "trimmed" && { first: room.first }),
+              },
             },
             0,
           );
@@ -109,6 +120,11 @@ export class FakeRoom {
     }
   }
 
+  /** Pushes presence to all sockets. */
+  announce(presence: Omit<Presence, "room">): void {
+    for (const session of this.#sessions) session.send({ presence: { room: "a", ...presence } });
+  }
+
   closeSockets(code: number, reason: string): void {
     for (const session of [...this.#sessions]) session.close(code, reason);
   }
@@ -121,6 +137,7 @@ export class FakeRoom {
     }
     this.current = successor;
     this.items.length = kept;
+    this.#cursor = Math.min(this.#cursor, kept);
   }
 
   #find(command: string, life: string | undefined): void {
@@ -173,7 +190,12 @@ export class FakeRoom {
     if (fields.room !== undefined && fields.room !== "a") throw new Refusal("not_found");
     if (command !== "leave" && fields.room !== undefined) this.#find(command, fields.life);
     if (command === "life") return this.current!;
+    if (command === "rooms") return { rooms: [] };
     if (fields.messages) return { offsets: fields.messages.map((message) => this.#store(command, message, session.user)) };
+    if (command === "commit" && fields.offset) {
+      this.commits.push(fields.offset);
+      this.#cursor = Math.max(this.#cursor, fields.offset);
+    }
     if (command === "leave") session.next = undefined;
     if (typeof fields.from !== "object") return {};
     const { from } = fields;
@@ -183,8 +205,9 @@ export class FakeRoom {
     // A node sends a long backlog slowly, so a client that joins again receives none of it.
     session.next = next - start > 1_000 ? undefined : start;
     const unread = this.items.filter(({ kind, unread }) => kind === undefined && unread !== false).length;
-    const { current, since, retainMs: retain_ms } = this;
-    return { owner: 1, life: current?.life, current, since, retain_ms, first: this.first, next, from: start, committed: 0, unread };
+    const { current, since, members, retainMs: retain_ms } = this;
+    const committed = this.#cursor;
+    return { owner: 1, life: current?.life, current, since, retain_ms, first: this.first, next, from: start, committed, unread, members };
   }
 
   #store(command: string, { data, ...message }: NewMessage, from: string): number {

@@ -1,0 +1,55 @@
+/** Sends a room's read position to the server. Marks that follow each other closely become one commit. */
+import type { Connection } from "../connection.js";
+import type { RoomkeeperError } from "../errors.js";
+import { background } from "../time.js";
+import { READER } from "../wire.js";
+import type { RoomCopy } from "./copy.js";
+
+/** The pause after a commit grows with the room, so that up to 1,500 members commit 50 times a second together. */
+const MEMBER_MS = 20;
+const PAUSE_MS_MIN = 2_000;
+const PAUSE_MS_MAX = 30_000;
+
+export class ReadMarks<T> {
+  /** The room's size, as last reported. */
+  members = 0;
+  /** Whether the server lacks the read position, and no commit is carrying it. */
+  #isDue = false;
+  #pause: ReturnType<typeof setTimeout> | undefined;
+  readonly #room: string;
+  readonly #copy: RoomCopy<T>;
+  readonly #connection: Connection;
+
+  constructor(room: string, copy: RoomCopy<T>, connection: Connection) {
+    this.#room = room;
+    this.#copy = copy;
+    this.#connection = connection;
+  }
+
+  /** The read position is ahead of the server's: commits it now, or when the pause ends. */
+  commit(): void {
+    this.#isDue = true;
+    if (this.#pause === undefined) this.flush();
+  }
+
+  /** Commits a waiting position now, if there is a connection. */
+  flush(): void {
+    const copy = this.#copy;
+    const { read: offset, life } = copy.meta;
+    if (!this.#isDue || life === undefined || !this.#connection.isOnline) return;
+    this.#isDue = false;
+    clearTimeout(this.#pause);
+    this.#pause = background(
+      () => {
+        this.#pause = undefined;
+        this.flush();
+      },
+      Math.min(Math.max(this.members * MEMBER_MS, PAUSE_MS_MIN), PAUSE_MS_MAX),
+    );
+    this.#connection.request("commit", { room: this.#room, life, consumer: READER, offset }).then(
+      () => copy.meta.life === life && copy.meta.read === offset && copy.save({ isReadUnsent: undefined }),
+      // After a refusal, the next join tries again.
+      (error: RoomkeeperError) => error.retry && this.commit(),
+    );
+  }
+}
