@@ -6,8 +6,9 @@ use std::time::Duration;
 use crate::support::{FakeCluster, PATIENCE, id, messages, open, stepped_clock};
 use futures::StreamExt;
 use roomkeeper_client::protocol::{Data, ErrorCode, From, Isolation};
-use roomkeeper_client::types::{MessageId, Offset};
+use roomkeeper_client::types::{MessageId, Offset, Timestamp};
 use roomkeeper_client::{ClientConfig, Error, Event, Presence, SubscribeOptions, Subscription, TokenSource};
+use roomkeeper_protocol::{Member, PresencePush, Push};
 use tokio::time::timeout;
 
 async fn next(subscription: &mut Subscription) -> Event {
@@ -35,7 +36,7 @@ async fn members_become(subscription: &mut Subscription, expected: &[&str]) {
 }
 
 fn names(presence: &Presence) -> Vec<String> {
-    let name = |member: &roomkeeper_client::protocol::Member| match &member.device {
+    let name = |member: &Member| match &member.device {
         Some(device) => format!("{}/{device}", member.user),
         None => member.user.to_string(),
     };
@@ -64,6 +65,20 @@ async fn members_are_right_over_joins_leaves_and_lost_connections() {
     timeout(PATIENCE, both_again).await.expect("both come back");
     drop((at_desk, desk, hidden));
     members_become(&mut watching, &["ann"]).await;
+}
+
+#[tokio::test]
+async fn room_that_shrinks_lists_its_members_again() {
+    let cluster = FakeCluster::start(1).await;
+    let (_ann, ann) = open(&cluster, named("ann", None));
+    let mut watching = ann.subscribe(present()).await.unwrap();
+    members_become(&mut watching, &["ann"]).await;
+    let bob = Member { user: "bob".parse().unwrap(), device: None, since: Timestamp(1) };
+    for (count, members) in [(105, None), (1, Some(vec![bob]))] {
+        let (room, joined, left) = (ann.name().clone(), Vec::new(), Vec::new());
+        cluster.push(Push::Presence(PresencePush { room, joined, left, count, settled: true, members }));
+    }
+    members_become(&mut watching, &["bob"]).await;
 }
 
 #[tokio::test]

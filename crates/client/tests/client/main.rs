@@ -8,6 +8,7 @@ mod balancer;
 mod company;
 mod consumers;
 mod edits;
+mod marks;
 mod outbox;
 mod reconnect;
 mod released;

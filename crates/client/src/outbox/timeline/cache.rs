@@ -29,6 +29,9 @@ pub(super) struct About {
     #[serde(flatten)]
     pub(super) retention: Retention,
     pub(super) read: Offset,
+    /// Whether the server may lack `read`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_read_unsent: bool,
     /// The first own message that the server has stored, but not delivered to this client. Such messages are last, and their
     /// time is this machine's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -131,6 +134,7 @@ fn write_life(folder: &Path, room: RoomName, life: KnownLife, reader: Identity) 
         life: life.or_successor(),
         retention: Retention::default(),
         read: Offset(0),
+        is_read_unsent: false,
         acked: None,
         reader: Some(reader),
         knows_kinds: true,

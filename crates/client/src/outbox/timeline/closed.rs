@@ -1,4 +1,4 @@
-//! Brings redactions, erasures, revocations and deletions to the copies of rooms that no timeline shows.
+//! Brings redactions, erasures, revocations and deletions to the copies of rooms that no timeline shows, and sends their read marks.
 //!
 //! A copy only loses content here. It keeps its life and its position, so that its next timeline reports a deletion or a restore.
 
@@ -12,9 +12,10 @@ use roomkeeper_types::{LifeId, Offset, RoomName};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
+use super::cache::{self, About};
 use super::follow::CATCH_UP_MAX;
-use super::{cache, fold, read_position};
-use crate::outbox::{KnownLife, Mode, Shared};
+use super::{fold, read_position};
+use crate::outbox::{Mode, Shared};
 use crate::{Error, LogItem, Room};
 
 /// Timelines and unsent messages go first after opening.
@@ -80,8 +81,7 @@ impl ClosedRooms<'_> {
         let Some(last) = items.last().map(|item| item.offset) else { return Ok(()) };
         sleep(BETWEEN_ROOMS).await;
 
-        let removed = match self.find(generation, room, &about.life, about.acked.unwrap_or(last.next())).await
-        {
+        let removed = match self.find(generation, &about, about.acked.unwrap_or(last.next())).await {
             Ok(removed) => removed,
             Err(error) if ends_copy(&error) => Removed::All,
             Err(error) => return Err(error),
@@ -110,18 +110,18 @@ impl ClosedRooms<'_> {
         Ok(())
     }
 
-    /// Reads the log from the end of the copy, or from where a restored room parts from it.
-    async fn find(
-        &self,
-        generation: u64,
-        room: &RoomName,
-        life: &KnownLife,
-        end: Offset,
-    ) -> Result<Removed, Error> {
+    /// Reads the log from the end of the copy, or from where a restored room parts from it. Commits an unsent read position first.
+    async fn find(&self, generation: u64, about: &About, end: Offset) -> Result<Removed, Error> {
+        let About { room, life, .. } = about;
         let open =
             |life| self.outbox.open_room(generation, room.clone(), Some(life), watch::Sender::default());
         let former = open(life.id);
         self.outbox.greeted(generation, &former.connect().await?.user)?;
+        if about.is_read_unsent
+            && let Err(error) = former.commit(read_position(), about.read).await
+        {
+            tracing::debug!(%room, %error, "the read position waits for the next round");
+        }
         match self.read_removals(&former, life.id, end).await {
             Err(Error::Recreated) => {}
             removed => return removed,

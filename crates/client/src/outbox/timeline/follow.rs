@@ -40,11 +40,12 @@ pub(super) async fn run(inner: Arc<Inner>) {
         () = inner.follow_for_each_user() => {}
         () = inner.expire_often(), if !inner.outbox.keeps_expired => {}
     }
+    // A new timeline of the room may be about to read the copy, so that does not wait for the server.
+    tokio::join!(inner.flush_read(), inner.save());
     let connection = inner.state.lock().connection.take();
     if let Some(room) = connection {
         room.close().await;
     }
-    inner.save().await;
     inner.outbox.timeline_ended();
 }
 
@@ -70,6 +71,7 @@ impl Inner {
                 _ = generations.wait_for(|now| *now != generation) => {}
                 () = self.follow(generation) => {}
             }
+            self.flush_read().await;
             let former = std::mem::take(&mut *self.state.lock());
             if let Some(room) = former.connection {
                 room.close().await;
@@ -97,6 +99,9 @@ impl Inner {
                 end = following => end.map_or_else(|error| self.sort(error), |()| End::Succeeded),
                 _ = mode.wait_for(|mode| *mode != Mode::Online) => End::Offline,
             };
+            if matches!(end, End::Offline) {
+                self.flush_read().await;
+            }
             self.state.lock().connection = None;
             room.close().await;
             match end {
@@ -174,7 +179,7 @@ impl Inner {
         backoff.reset();
         tokio::select! {
             error = self.take_events(room, subscription) => error,
-            error = self.commit_reads(room, &consumer) => error,
+            error = self.commit_reads(room) => error,
             () = self.save_often() => Error::Stopped,
             () = self.tell_of_connection() => Error::Stopped,
         }
@@ -243,6 +248,7 @@ impl Inner {
             }
         }
         state.owner = Some(ok.owner);
+        state.members = ok.members.unwrap_or_default();
         state.log.first = ok.first;
         state.committed = ok.committed.unwrap_or_default();
         state.read = state.read.max(state.committed);
@@ -302,27 +308,6 @@ impl Inner {
         self.changes.send_replace(());
     }
 
-    /// Tells the server how far the user has read.
-    async fn commit_reads(&self, room: &Room, consumer: &ConsumerId) -> Error {
-        loop {
-            self.was_read.notified().await;
-            let (read, committed) = {
-                let state = self.state.lock();
-                (state.read, state.committed)
-            };
-            if read > committed {
-                match room.commit(consumer.clone(), read).await {
-                    Ok(committed) => self.state.lock().committed = committed,
-                    Err(error) if error.is_retryable() => return error,
-                    // Without the permission, the position stays on this machine.
-                    Err(error) => {
-                        tracing::debug!(room = %self.room, %error, "the read position is not shared")
-                    }
-                }
-            }
-        }
-    }
-
     fn show(&self, status: TimelineStatus) {
         self.state.lock().status = status;
         self.changes.send_replace(());
@@ -362,6 +347,7 @@ impl Inner {
                     life,
                     retention: state.retention,
                     read: state.read,
+                    is_read_unsent: state.is_read_unsent(),
                     acked,
                     reader,
                     knows_kinds,
@@ -400,6 +386,7 @@ impl Inner {
                 !about.knows_kinds && items.iter().any(|item| item.data == Data::Withheld);
             state.life = Some(about.life);
             state.read = about.read;
+            state.committed = if about.is_read_unsent { Offset(0) } else { about.read };
             state.retention = about.retention;
             state.log.add(items);
             // Not in the log, so that the next join begins before them and brings the server's time.

@@ -9,6 +9,7 @@ mod expiry;
 mod fold;
 mod follow;
 mod log;
+mod marks;
 mod succession;
 
 use std::collections::{BTreeMap, HashSet};
@@ -213,7 +214,7 @@ impl Timeline {
         Ok(())
     }
 
-    /// Marks all messages as read, on all devices of this user.
+    /// Marks all messages as read. `unread` drops at once; the user's other devices may learn of it some seconds later.
     pub fn mark_read(&self) {
         let mut state = self.live.0.state.lock();
         let last = state.log.last().unwrap_or_default();
@@ -286,6 +287,8 @@ struct State {
     /// The last message that the user has read, and what the server knows of that.
     read: Offset,
     committed: Offset,
+    /// The room's size at the last join.
+    members: u64,
     /// The newest message when the room was joined: with that the timeline is up to date.
     head: Offset,
     /// The gap is so large that the next join starts with the newest messages.

@@ -295,6 +295,11 @@ impl FakeCluster {
         self.state.synced.load(Ordering::SeqCst)
     }
 
+    /// Sends a push to all who have joined.
+    pub(crate) fn push(&self, push: Push) {
+        self.state.pushes.send(push).expect("a connection");
+    }
+
     /// A consumer's cursor.
     pub(crate) fn cursor(&self, consumer: &ConsumerId) -> Offset {
         self.state.room.lock().cursor(consumer)

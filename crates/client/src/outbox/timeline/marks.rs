@@ -1,0 +1,62 @@
+//! Sends the read position to the server. Marks that follow each other closely become one commit.
+
+use std::time::Duration;
+
+use tokio::time::{sleep, timeout};
+
+use super::{Inner, State, read_position};
+use crate::{Error, Room};
+
+/// The pause after a commit grows with the room, so that up to 1,500 members commit 50 times a second together.
+const PAUSE_MS_PER_MEMBER: u64 = 20;
+const PAUSE_MS_MIN: u64 = 2_000;
+const PAUSE_MS_MAX: u64 = 30_000;
+/// How long a connection stays open for its last commit.
+const LAST_COMMIT: Duration = Duration::from_secs(2);
+
+impl State {
+    pub(super) fn is_read_unsent(&self) -> bool {
+        self.read > self.committed
+    }
+}
+
+impl Inner {
+    /// Commits each new read position, at once or after the pause. Returns an error that requires a new connection.
+    pub(super) async fn commit_reads(&self, room: &Room) -> Error {
+        loop {
+            self.was_read.notified().await;
+            if !self.state.lock().is_read_unsent() {
+                continue;
+            }
+            if let Err(error) = self.commit_read(room).await {
+                if error.is_retryable() {
+                    return error;
+                }
+                // Without the permission, the position stays on this machine.
+                tracing::debug!(room = %self.room, %error, "the read position is not shared");
+            }
+            let pause_ms = self.state.lock().members.saturating_mul(PAUSE_MS_PER_MEMBER);
+            sleep(Duration::from_millis(pause_ms.clamp(PAUSE_MS_MIN, PAUSE_MS_MAX))).await;
+        }
+    }
+
+    /// Commits a waiting read position now, before the connection is closed.
+    pub(super) async fn flush_read(&self) {
+        let room = {
+            let state = self.state.lock();
+            state.connection.clone().filter(|_| state.is_read_unsent())
+        };
+        let Some(room) = room else { return };
+        let result = timeout(LAST_COMMIT, self.commit_read(&room)).await;
+        if !matches!(result, Ok(Ok(()))) {
+            tracing::debug!(room = %self.room, ?result, "the read position waits for the next connection");
+        }
+    }
+
+    async fn commit_read(&self, room: &Room) -> Result<(), Error> {
+        let read = self.state.lock().read;
+        let committed = room.commit(read_position(), read).await?;
+        self.state.lock().committed = committed;
+        Ok(())
+    }
+}
