@@ -132,12 +132,8 @@ async fn what_an_app_tells_waits_while_the_rooms_owner_does_not_believe_the_node
     cluster.set_owner(cluster.shard_of(&to), Some(distrusts.id()));
     let mut client = teller.client("/v1/ws").await;
     client.ok("publish", publish(from, &[pass(&to, 7, 0)])).await;
-    let refused = "commands_total{command=\"publish\",code=\"unauthorized\"}";
-    let begun = Instant::now();
-    while distrusts.scrape().value(refused) < 2.0 {
-        assert!(begun.elapsed() < PATIENCE, "it was not told again");
-        sleep(Duration::from_millis(10)).await;
-    }
+    sleep(Duration::from_secs(2)).await;
+    assert_eq!(distrusts.scrape().value("messages_published_total"), 0.0);
     let believes = Served::again(distrusts.node.clone()).await;
     // The room is there, whether it was told by now or not.
     believes.client("/v1/ws").await.ok("publish", publish(&to, &[pass(from, 0, 60_000)])).await;

@@ -64,6 +64,7 @@ struct Shared {
     /// Range scans by owners.
     scans: AtomicU64,
     has_format_2: AtomicBool,
+    has_format_3: AtomicBool,
 }
 
 struct Shard {
@@ -130,6 +131,7 @@ impl Cluster {
             deployed: AtomicU64::new(0),
             scans: AtomicU64::new(0),
             has_format_2: AtomicBool::new(false),
+            has_format_3: AtomicBool::new(false),
         };
         let cluster = Self(Arc::new(shared));
         for (shard, (submitted, mode)) in (0..).map(ShardId).zip(queues) {
@@ -317,6 +319,11 @@ impl Cluster {
     /// Whether an upgrade from format 2 is unfinished.
     pub(crate) fn set_format_2(&self, has_format_2: bool) {
         self.0.has_format_2.store(has_format_2, Ordering::Relaxed);
+    }
+
+    /// Whether nodes of format 3 may be in the cluster.
+    pub(crate) fn set_format_3(&self, has_format_3: bool) {
+        self.0.has_format_3.store(has_format_3, Ordering::Relaxed);
     }
 
     /// Revokes tokens, those issued before that time or all.

@@ -1,0 +1,210 @@
+//! Every command means the same on every transport. `auth/matrix.rs` has the permissions of tokens.
+
+use http::Method;
+use roomkeeper_protocol::CommandKind;
+use roomkeeper_rooms::{GatewayConfig, RateLimits};
+use serde_json::{Value, json};
+
+use crate::common::{Client, Cluster, Rest, Served, Way, config};
+
+const HELD: &str = "0195d4f2-0000-7000-8000-000000000001";
+const NEW: &str = "0195d4f2-0000-7000-8000-000000000002";
+
+/// How a client reaches the room `a`.
+#[derive(Debug, Clone, Copy)]
+struct Transport {
+    kind: Kind,
+    /// Whether the nodes use the carriers of a mixed cluster.
+    is_mixed: bool,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Kind {
+    Socket(Way),
+    Http,
+    RelayedHttp,
+}
+
+fn transports() -> impl Iterator<Item = Transport> {
+    let all = Way::ALL.map(Kind::Socket).into_iter().chain([Kind::Http, Kind::RelayedHttp]);
+    let relayed = [Kind::Socket(Way::FarSession), Kind::RelayedHttp];
+    let mixed = relayed.map(|kind| Transport { kind, is_mixed: true });
+    all.map(|kind| Transport { kind, is_mixed: false }).chain(mixed)
+}
+
+/// A valid use of a command.
+struct Example {
+    fields: Value,
+    /// Its method and path below the room's, if HTTP has the command.
+    http: Option<(Method, &'static str)>,
+    /// A field of the reply, and its value.
+    shows: Option<(&'static str, Value)>,
+    is_message: bool,
+    refuses_stranger: bool,
+}
+
+/// `None`: the command is about no room.
+fn example(kind: CommandKind) -> Option<Example> {
+    let plain =
+        Example { fields: json!({}), http: None, shows: None, is_message: false, refuses_stranger: true };
+    let post = |path| Some((Method::POST, path));
+    let get = |path| Some((Method::GET, path));
+    Some(match kind {
+        CommandKind::Hello | CommandKind::Heartbeat | CommandKind::Rooms => return None,
+        // They need an app: `views.rs` runs them on each transport.
+        CommandKind::Watch | CommandKind::Unwatch => return None,
+        // It needs a join with credit: `cursors.rs` runs it on each socket.
+        CommandKind::Credit => return None,
+        CommandKind::Join => Example { shows: Some(("/next", json!(2))), ..plain },
+        CommandKind::Leave => Example { refuses_stranger: false, ..plain },
+        CommandKind::Life => Example { refuses_stranger: false, ..plain },
+        CommandKind::Publish => Example {
+            fields: json!({ "messages": [{ "id": NEW, "data": 2 }] }),
+            http: post("/messages"),
+            shows: Some(("/offsets", json!([2]))),
+            is_message: true,
+            ..plain
+        },
+        CommandKind::Signal => {
+            Example { fields: json!({ "data": 1 }), http: post("/signal"), is_message: true, ..plain }
+        }
+        CommandKind::History => Example {
+            fields: json!({ "from": "beginning" }),
+            http: get("/messages"),
+            shows: Some(("/items/0/data", json!(1))),
+            ..plain
+        },
+        CommandKind::Commit => Example {
+            fields: json!({ "consumer": "c", "offset": 1 }),
+            http: post("/cursors"),
+            shows: Some(("/committed", json!(1))),
+            ..plain
+        },
+        CommandKind::Presence => {
+            Example { http: get("/presence"), shows: Some(("/members", json!([]))), ..plain }
+        }
+        CommandKind::Create => Example { http: Some((Method::PUT, "")), refuses_stranger: false, ..plain },
+        CommandKind::Delete => Example { http: Some((Method::DELETE, "")), ..plain },
+        CommandKind::Confirm => Example {
+            fields: json!({ "ids": [HELD] }),
+            http: post("/confirm"),
+            shows: Some(("/offsets", json!([2]))),
+            ..plain
+        },
+        CommandKind::Rollback => {
+            Example { fields: json!({ "ids": [HELD] }), http: post("/rollback"), ..plain }
+        }
+        CommandKind::Grant => Example {
+            fields: json!({ "user": "cat" }),
+            http: post("/grant"),
+            shows: Some(("/offset", json!(2))),
+            is_message: true,
+            ..plain
+        },
+        CommandKind::Revoke => {
+            Example { fields: json!({ "user": "cat" }), http: post("/revoke"), is_message: true, ..plain }
+        }
+        CommandKind::Grants => {
+            Example { http: get("/grants"), shows: Some(("/grants/0/user", json!("ann"))), ..plain }
+        }
+    })
+}
+
+enum Caller {
+    Socket(Box<Client>),
+    Http(Box<Rest>),
+}
+
+impl Caller {
+    /// The reply, or the code of the error.
+    async fn call(&mut self, kind: CommandKind, example: &Example) -> Result<Value, String> {
+        match self {
+            Self::Socket(client) => {
+                let mut fields = example.fields.clone();
+                fields["room"] = "a".into();
+                client
+                    .call(kind.name(), fields)
+                    .await
+                    .map_err(|error| error["code"].as_str().unwrap().to_owned())
+            }
+            Self::Http(rest) => {
+                let (method, path) = example.http.clone().unwrap();
+                let body = if method == Method::POST { example.fields.to_string() } else { String::new() };
+                let answer = rest.send(method, &format!("/v1/rooms/a{path}?route=proxy"), &body).await;
+                if answer.status.is_success() { Ok(answer.body) } else { Err(answer.code().to_owned()) }
+            }
+        }
+    }
+}
+
+/// Runs a check for each command on each transport that has it. Each gets a new cluster, with Ann's room `a`, which has one message.
+async fn each(
+    user: &str,
+    rates: RateLimits,
+    check: impl AsyncFn(&mut Caller, CommandKind, &Example, String),
+) {
+    for (kind, example) in CommandKind::ALL.iter().filter_map(|kind| Some((*kind, example(*kind)?))) {
+        for transport in transports() {
+            if example.http.is_none() && !matches!(transport.kind, Kind::Socket(_)) {
+                continue;
+            }
+            let cluster = Cluster::new(4);
+            cluster.set_format_3(transport.is_mixed);
+            let owner = Served::start(&cluster, config()).await;
+            let other = Served::start(&cluster, config()).await;
+            cluster.set_owner_of_all(owner.id());
+            if kind != CommandKind::Create {
+                let mut ann = owner.client("/v1/rooms/a/ws?user=ann").await;
+                // A granted room takes no held messages.
+                let is_of_hold = matches!(kind, CommandKind::Confirm | CommandKind::Rollback);
+                let access = if is_of_hold { "token" } else { "granted" };
+                ann.ok("create", json!({ "options": { "access": access } })).await;
+                ann.publish(None, json!(1)).await;
+                if is_of_hold {
+                    ann.ok("publish", json!({ "messages": [{ "id": HELD, "data": 2 }], "hold_ms": 60_000 }))
+                        .await;
+                }
+            }
+            // The rates forget these messages.
+            tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+            owner.rooms.reconfigure(GatewayConfig { rates: rates.clone(), ..config() });
+            let mut caller = match transport.kind {
+                Kind::Socket(way) => Caller::Socket(way.open(&owner, &other, "a", user).await.into()),
+                Kind::Http => Caller::Http(owner.rest().with("roomkeeper-user", user).into()),
+                Kind::RelayedHttp => Caller::Http(other.rest().with("roomkeeper-user", user).into()),
+            };
+            check(&mut caller, kind, &example, format!("{kind:?} by {transport:?}")).await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn command_has_its_reply() {
+    each("ann", RateLimits::NONE, async |caller, kind, example, case| {
+        let reply = caller.call(kind, example).await.unwrap_or_else(|code| panic!("{case}: {code}"));
+        if let Some((field, value)) = &example.shows {
+            assert_eq!(reply.pointer(field), Some(value), "{case}: {reply}");
+        }
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn stranger_is_refused() {
+    each("bob", RateLimits::NONE, async |caller, kind, example, case| {
+        let refusal = caller.call(kind, example).await.err();
+        assert_eq!(refusal.as_deref(), example.refuses_stranger.then_some("forbidden"), "{case}");
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_messages_count_against_the_rooms_rate() {
+    let rates = RateLimits { messages_per_room: 1, ..RateLimits::NONE };
+    each("ann", rates, async |caller, kind, example, case| {
+        caller.call(kind, example).await.unwrap_or_else(|code| panic!("{case}: {code}"));
+        let is_limited = caller.call(kind, example).await.is_err_and(|code| code == "rate_limited");
+        assert_eq!(is_limited, example.is_message, "{case}");
+    })
+    .await;
+}

@@ -1,0 +1,148 @@
+//! The links between two nodes, which all clients share.
+
+use std::time::Duration;
+
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+
+use crate::common::{Client, Cluster, Gate, Served, Way, config, two_nodes, uuid};
+
+/// An owner behind a gate, and a node that relays.
+async fn relayed(gate: impl AsyncFnOnce(&str) -> Gate) -> (Cluster, Served, Gate, Served) {
+    let (cluster, owner, relay) = two_nodes().await;
+    let gate = gate(&owner.url).await;
+    cluster.set_url(owner.id(), gate.url.clone());
+    (cluster, owner, gate, relay)
+}
+
+async fn joined(node: &Served, user: &str) -> Client {
+    let mut client = node.client(&format!("/v1/ws?user={user}")).await;
+    client.ok("join", json!({ "room": "a" })).await;
+    client
+}
+
+async fn until_channels(owner: &Served, count: f64) {
+    while owner.scrape().value("connections{kind=\"channel\"}") != count {
+        sleep(Duration::from_millis(50)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn clients_and_requests_share_two_links_which_outlast_a_crowd_that_leaves_at_once() {
+    let (_cluster, owner, relay) = two_nodes().await;
+    let mut stays = joined(&relay, "ann").await;
+    let mut crowd = Vec::new();
+    for number in 0..200 {
+        crowd.push(joined(&relay, &format!("user{number}")).await);
+    }
+    let rest = relay.rest();
+    let requests = (0..20).map(|_| rest.get("/v1/rooms/a/messages?route=proxy"));
+    assert!(futures::future::join_all(requests).await.iter().all(|answer| answer.status == 200));
+    let connections = |kind| owner.scrape().value(&format!("connections{{kind=\"{kind}\"}}"));
+    assert_eq!([connections("relay"), connections("http"), connections("channel")], [2.0, 0.0, 202.0]);
+    drop(crowd);
+    until_channels(&owner, 2.0).await;
+    assert_eq!(stays.publish(Some("a"), json!(1)).await, 1);
+    assert_eq!(stays.offsets(1).await, [1]);
+}
+
+/// A client that reads held messages gets all messages over its own channel.
+#[tokio::test(start_paused = true)]
+async fn stalled_client_delays_no_other_and_misses_nothing() {
+    const COUNT: usize = 400;
+    let (_cluster, owner, relay) = two_nodes().await;
+    let whole = json!({ "isolation": "uncommitted" });
+    let (mut stalled, _) = Way::FarSession.join((&owner, &relay), "a", "ann", whole.clone()).await;
+    let (mut quick, _) = Way::FarSession.join((&owner, &relay), "a", "bob", whole).await;
+    let sent = || owner.scrape().value("messages_delivered_total");
+    for offset in 1..=COUNT as u64 {
+        assert_eq!(quick.publish(Some("a"), json!("x".repeat(60_000))).await, offset);
+        assert_eq!(quick.offsets(1).await, [offset]);
+    }
+    assert!(sent() < 2.0 * COUNT as f64, "the owner has held messages back");
+    assert!(stalled.offsets(COUNT).await.into_iter().eq(1..=COUNT as u64));
+}
+
+#[tokio::test(start_paused = true)]
+async fn short_reply_overtakes_a_long_one_of_another_client() {
+    const RATE: usize = 200_000;
+    let (cluster, _owner, _gate, relay) = relayed(async |url| Gate::slow(url, RATE).await).await;
+    for _ in 0..8 {
+        cluster.append(cluster.shard_of("a"), "a", json!("x".repeat(60_000)));
+    }
+    let (mut reader, mut writer) = (relay.client("/v1/ws").await, relay.client("/v1/ws").await);
+    writer.publish(Some("b"), json!(1)).await;
+    let begun = Instant::now();
+    reader.send("history", json!({ "room": "a", "from": "beginning" })).await;
+    sleep(Duration::from_millis(300)).await;
+    writer.publish(Some("b"), json!(2)).await;
+    let short = begun.elapsed();
+    assert_eq!(reader.reply().await["ok"]["items"].as_array().unwrap().len(), 8);
+    assert!(short * 2 < begun.elapsed(), "{short:?} of {:?}", begun.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn last_command_of_a_client_that_closes_reaches_the_owner() {
+    let (_cluster, owner, gate, relay) = relayed(Gate::before).await;
+    let mut client = joined(&relay, "ann").await;
+    client.publish(Some("a"), json!(1)).await;
+    gate.there.hold();
+    let commit = |offset| json!({ "room": "a", "consumer": "read", "offset": offset });
+    client.send("commit", commit(1)).await;
+    client.socket.close(None).await.unwrap();
+    sleep(Duration::from_millis(300)).await;
+    gate.there.let_go();
+    until_channels(&owner, 1.0).await;
+    let mut later = owner.client("/v1/ws?user=ann").await;
+    assert_eq!(later.ok("commit", commit(0)).await["committed"], 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn members_of_a_node_that_is_cut_off_leave() {
+    let (_cluster, owner, gate, relay) = relayed(Gate::before).await;
+    owner
+        .rooms
+        .reconfigure(roomkeeper_rooms::GatewayConfig { ping_interval: Duration::from_secs(2), ..config() });
+    let _bob = joined(&relay, "bob").await;
+    let members = async || owner.rest().get("/v1/rooms/a").await.body["members"].clone();
+    sleep(Duration::from_secs(20)).await;
+    assert_eq!(members().await, 1, "an idle link stays");
+    gate.close();
+    sleep(Duration::from_secs(6)).await;
+    assert_eq!(members().await, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_nodes_open_links_and_only_links_have_channels() {
+    let (_cluster, owner, _) = two_nodes().await;
+    let upgrade = || owner.rest().with("connection", "upgrade").with("upgrade", "roomkeeper-link");
+    assert_eq!(upgrade().get("/v1/link").await.code(), "forbidden");
+    assert_eq!(upgrade().with("roomkeeper-relay", "9").get("/v1/link").await.code(), "forbidden");
+    let (header, mark) = owner.relay_mark("POST /v1/channel");
+    assert_eq!(owner.rest().with(header, mark).post("/v1/channel", json!({})).await.code(), "not_found");
+}
+
+#[tokio::test(start_paused = true)]
+async fn clients_from_before_and_after_an_upgrade_each_get_events_once() {
+    let (cluster, owner, relay) = two_nodes().await;
+    let told = json!({ "presence": true });
+    cluster.set_format_3(true);
+    let (mut ann, _) = Way::FarSession.join((&owner, &relay), "a", "ann", told.clone()).await;
+    assert_eq!(owner.scrape().value("connections{kind=\"channel\"}"), 0.0);
+    assert_eq!(ann.push().await.unwrap()["presence"]["count"], 1);
+    cluster.set_format_3(false);
+    let (mut bob, _) = Way::FarSession.join((&owner, &relay), "a", "bob", told).await;
+    for client in [&mut ann, &mut bob] {
+        assert_eq!(client.push().await.unwrap()["presence"]["count"], 2);
+    }
+    ann.ok("signal", json!({ "room": "a", "data": 1 })).await;
+    bob.ok("publish", json!({ "room": "a", "messages": [{ "id": uuid(), "data": 2 }] })).await;
+    for client in [&mut ann, &mut bob] {
+        let pushes = [client.push().await.unwrap(), client.push().await.unwrap()];
+        assert!(pushes.iter().any(|push| push["signal"]["data"] == 1), "{pushes:?}");
+        assert!(pushes.iter().any(|push| push["messages"]["items"][0]["data"] == 2), "{pushes:?}");
+        while !client.is_quiet_for(Duration::from_millis(500)).await {
+            assert!(client.push().await.unwrap()["presence"].is_object());
+        }
+    }
+}
