@@ -442,6 +442,7 @@ components:
         current: {$ref: "#/components/schemas/ok_life"}
         retain_ms: {$ref: "#/components/schemas/Count"}
         since: {description: "In a granted room, the first offset that the user may read.", $ref: "#/components/schemas/Offset"}
+        actions: {description: "The user's grant, where it needs one.", $ref: "#/components/schemas/Actions"}
         members: {$ref: "#/components/schemas/Count"}
         committed: {$ref: "#/components/schemas/Count"}
         unread: {$ref: "#/components/schemas/Count"}

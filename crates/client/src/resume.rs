@@ -196,6 +196,7 @@ mod tests {
             next: Offset(from),
             from: Offset(from),
             since: None,
+            actions: None,
             current: None,
             retain_ms: None,
             members: None,

@@ -107,6 +107,8 @@ pub struct RateLimits {
     pub messages_per_user: u32,
     /// Messages published to one room; kept by its owner.
     pub messages_per_room: u32,
+    /// Signals to one room times its subscribers; kept by its owner, which drops further signals.
+    pub signal_deliveries_per_room: u32,
 }
 
 impl RateLimits {
@@ -117,6 +119,7 @@ impl RateLimits {
         messages_per_connection: 0,
         messages_per_user: 0,
         messages_per_room: 0,
+        signal_deliveries_per_room: 0,
     };
 }
 
@@ -128,6 +131,7 @@ impl Default for RateLimits {
             messages_per_connection: 50_000,
             messages_per_user: 100_000,
             messages_per_room: 100_000,
+            signal_deliveries_per_room: 100_000,
         }
     }
 }

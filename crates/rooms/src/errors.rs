@@ -141,6 +141,11 @@ pub fn timed_out() -> Error {
     Error::new(ErrorCode::Timeout, "no outcome in time; send it again with the same ids")
 }
 
+/// The owner answered another question.
+pub(crate) fn mixed_up() -> Error {
+    Error::new(ErrorCode::Internal, "the room's owner mixed up two replies")
+}
+
 /// The shard has no owner, and did not get one in time.
 pub fn no_owner() -> Error {
     Error::new(ErrorCode::Unavailable, "the room has no owner at the moment; try again")

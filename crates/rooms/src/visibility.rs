@@ -1,6 +1,6 @@
 //! The one decision on what a reader may see of a room, from its current token and its current grant.
 //!
-//! Requests, lists and views make it in the snapshot that they read. A subscription makes it when it joins, and again after each change.
+//! Requests, lists and views make it in the snapshot that they read. A subscription makes it when it joins, and then follows the items that change its grant.
 
 use std::collections::BTreeMap;
 
@@ -60,7 +60,7 @@ impl Reader {
 pub struct Visibility {
     token: Actions,
     /// All actions if the reader needs no grant.
-    grant: Actions,
+    pub(crate) grant: Actions,
     pub(crate) since: Horizon,
 }
 

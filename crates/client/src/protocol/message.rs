@@ -123,7 +123,7 @@ released! {
         committed: Option<Offset>,
         /// Messages above the cursor; `None` where the join named no consumer.
         unread: Option<u64>,
-    } + since + current + retain_ms;
+    } + since + actions + current + retain_ms;
 
     /// One message to append.
     struct NewMessage {

@@ -54,6 +54,47 @@ async fn message_crosses_to_a_node_once_however_many_of_its_clients_want_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn signals_and_presence_cross_to_a_node_once() {
+    const CLIENTS: usize = 50;
+    const BYTES: usize = 4_000;
+    let (_cluster, owner, gate, relay) = relayed().await;
+    let mut clients = Vec::new();
+    for _ in 0..CLIENTS {
+        let mut client = relay.client("/v1/ws").await;
+        client.ok("join", json!({ "room": "a", "presence": true })).await;
+        assert_eq!(client.push().await.unwrap()["presence"]["count"], 1);
+        clients.push(client);
+    }
+    let before = gate.back.passed();
+    let mut writer = owner.client(&format!("/v1/ws?user={}", "w".repeat(100))).await;
+    writer.ok("join", json!({ "room": "a" })).await;
+    writer.ok("signal", json!({ "room": "a", "data": "x".repeat(BYTES) })).await;
+    for client in &mut clients {
+        while client.push().await.unwrap()["signal"].is_null() {}
+    }
+    drop(writer);
+    for client in &mut clients {
+        while client.push().await.unwrap()["presence"]["count"] != 1 {}
+    }
+    let crossed = gate.back.passed() - before;
+    assert!((BYTES..BYTES + 1_000).contains(&crossed), "{crossed} bytes");
+}
+
+/// The node goes on following the room for a moment, without a feed.
+#[tokio::test(start_paused = true)]
+async fn client_that_comes_right_after_the_last_one_left_gets_the_members() {
+    let (_cluster, owner, _gate, relay) = relayed().await;
+    let _stays = joined(&owner, "a", json!("latest")).await;
+    let mut client = relay.client("/v1/ws").await;
+    for _ in 0..2 {
+        client.ok("join", json!({ "room": "a", "presence": true })).await;
+        assert_eq!(client.push().await.unwrap()["presence"]["members"][0]["user"], "anonymous");
+        client.ok("leave", json!({ "room": "a" })).await;
+        client.so_far();
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn message_of_a_room_that_nobody_wants_any_more_does_not_cross() {
     let (_cluster, owner, gate, relay) = relayed().await;
     let mut writer = owner.client("/v1/ws").await;

@@ -1,8 +1,11 @@
 //! Signals: to everybody in the room now, and to nobody later.
 
+use std::time::Duration;
+
+use roomkeeper_rooms::{GatewayConfig, RateLimits};
 use serde_json::json;
 
-use crate::common::{Way, two_nodes};
+use crate::common::{Way, config, two_nodes};
 
 #[tokio::test(start_paused = true)]
 async fn signal_goes_to_all_who_are_joined_its_sender_included_and_is_not_stored() {
@@ -79,4 +82,26 @@ async fn signal_that_a_reader_is_too_slow_for_is_dropped() {
         }
     }
     assert!(count < COUNT, "{count}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn signals_beyond_the_rooms_budget_are_dropped_and_subscribers_on_all_nodes_count() {
+    let (_cluster, owner, other) = two_nodes().await;
+    let rates = RateLimits { signal_deliveries_per_room: 20, ..RateLimits::default() };
+    owner.rooms.reconfigure(GatewayConfig { rates, ..config() });
+    // Nine clients and the other node's mirror.
+    let mut readers = Vec::new();
+    for _ in 0..9 {
+        readers.push(Way::FarSession.join((&owner, &other), "a", "bob", json!({})).await.0);
+    }
+    let mut sender = owner.client("/v1/ws").await;
+    for number in 1..=5 {
+        sender.ok("signal", json!({ "room": "a", "data": number })).await;
+    }
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    sender.ok("signal", json!({ "room": "a", "data": 6 })).await;
+    for number in [1, 2, 6] {
+        assert_eq!(readers[0].push().await.unwrap()["signal"]["data"], number);
+    }
+    assert_eq!(owner.scrape().value("limited_total{limit=\"room_signals\"}"), 3.0);
 }

@@ -110,6 +110,9 @@ pub struct JoinOk {
     /// In a granted room, the start of the client's grant: 1 if it needs none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<Offset>,
+    /// The client's grant, where it needs one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub actions: Option<Actions>,
     /// The life joined; `None` from earlier releases.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub current: Option<Box<Life>>,

@@ -263,6 +263,11 @@ const GATEWAY: &[(&str, Kind, &str)] = &[
         Kind::Number,
         "Messages published per second to one room. The room's owner enforces it, so keep it the same on every node.",
     ),
+    (
+        "rates.signal_deliveries_per_room",
+        Kind::Number,
+        "Signals per second to one room, times its subscribers. The room's owner drops further signals without an error.",
+    ),
 ];
 
 /// All keys, in the order of the file.

@@ -22,6 +22,7 @@ use futures::future::BoxFuture;
 use roomkeeper_auth::Identity;
 use roomkeeper_identity::Principal;
 use roomkeeper_protocol::{CloseCode, Command, DecodeError, Error, Hello, OwnerHint, Push, Reply, Request};
+use roomkeeper_relay::Carrier;
 use roomkeeper_room::ATTRIBUTES_NEED_FORMAT_3;
 use roomkeeper_types::{RoomName, Token};
 
@@ -58,7 +59,7 @@ pub enum Scope {
         here: Option<LocalRoom>,
     },
     /// Any rooms of this node, for another node that has applied its client's limits. Nothing is relayed any further.
-    Relay,
+    Relay(Carrier),
 }
 
 /// A frame that a transport has decoded.
@@ -141,7 +142,7 @@ impl Connection {
                 Scope::Bound { room, here } => {
                     serve_bound(&client, &mut inbox, &mut Pipeline::bound(client.clone(), room, here)).await
                 }
-                Scope::Multiplexed | Scope::Relay => serve_multiplexed(&client, &mut inbox).await,
+                Scope::Multiplexed | Scope::Relay(_) => serve_multiplexed(&client, &mut inbox).await,
             }
         };
         let dismissal = pin!(async {

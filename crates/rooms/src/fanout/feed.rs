@@ -13,8 +13,10 @@ use tokio::time::Instant;
 
 use super::Waiter;
 use super::event::{Batch, EventNumber, Found, Ring, SharedPush};
+use super::grants::{GrantWatch, GrantWatches};
 use super::members::Members;
 use super::recent::{Entry, Recent};
+use crate::limits::{Bucket, Rate};
 
 /// Most batches a feed keeps.
 const BATCHS_MAX: usize = 256;
@@ -34,14 +36,12 @@ pub(crate) struct Feed {
     dirty: AtomicBool,
     /// Whether there are messages for which subscribers were not woken yet.
     fresh: AtomicU64,
-    /// How often a user has gained or lost access since the feed began.
-    pub(super) access_changes: AtomicU64,
-    /// How often `retain_ms` has changed since then.
+    /// How often `retain_ms` has changed since the feed began.
     pub(super) retention_changes: AtomicU64,
     listeners: Arc<Listeners>,
     state: Mutex<State>,
     /// Under a separate lock, so that the apply thread does not wait while many are woken.
-    waiters: Mutex<HashMap<u64, Arc<Waiter>>>,
+    waiters: Mutex<Waiters>,
     /// Subscribers to wake for events.
     event_waiters: Mutex<HashMap<u64, Arc<Waiter>>>,
     /// Whether there are events for which subscribers were not woken yet.
@@ -52,6 +52,20 @@ pub(crate) struct Feed {
     pub(super) members: Mutex<Members>,
     /// Whether it is in the hub's list of feeds whose members have changed.
     pub(super) changed_members: AtomicBool,
+}
+
+/// A feed's subscribers.
+#[derive(Default)]
+struct Waiters {
+    readers: HashMap<u64, Arc<Waiter>>,
+    /// Clients of other nodes, which get messages and events there. Only the end of the life wakes them.
+    absent: HashMap<u64, Arc<Waiter>>,
+}
+
+impl Waiters {
+    fn len(&self) -> usize {
+        self.readers.len() + self.absent.len()
+    }
 }
 
 /// Which events.
@@ -74,6 +88,9 @@ struct State {
     /// By [`EventKind`].
     events: [Ring; 2],
     recent: Recent,
+    grants: GrantWatches,
+    /// Limits the deliveries of signals.
+    signals: Bucket,
 }
 
 struct Kept {
@@ -100,7 +117,7 @@ impl Feed {
             life,
             dirty: AtomicBool::new(false),
             fresh: AtomicU64::new(0),
-            access_changes: AtomicU64::new(0),
+
             retention_changes: AtomicU64::new(0),
             listeners,
             state: Mutex::default(),
@@ -163,6 +180,7 @@ impl Feed {
         let messages = batch.last().next().get().saturating_sub(batch.first().get());
         self.fresh.fetch_add(messages, Ordering::Relaxed);
         state.recent.append(batch.items());
+        state.grants.note(&batch);
         state.next = state.next.max(batch.last().next());
         let removals = batch.removals();
         state.bytes += batch.bytes();
@@ -246,11 +264,12 @@ impl Feed {
             due.extend(self.event_waiters.lock().values().cloned());
         }
         if self.has_end.swap(false, Ordering::AcqRel) {
-            self.waiters.lock().values().for_each(|waiter| waiter.wake_anyway());
+            let waiters = self.waiters.lock();
+            waiters.readers.values().chain(waiters.absent.values()).for_each(|waiter| waiter.wake_anyway());
         }
         if self.has_messages.swap(false, Ordering::AcqRel) {
             fresh = self.fresh.swap(0, Ordering::Relaxed);
-            let waiters = self.waiters.lock();
+            let waiters = &self.waiters.lock().readers;
             due.extend(waiters.values().cloned());
             self.listeners.delivered(fresh, waiters.len() as u64);
         }
@@ -265,18 +284,46 @@ impl Feed {
     }
 
     pub(super) fn register(&self, id: u64, waiter: Arc<Waiter>) {
-        self.waiters.lock().insert(id, waiter);
+        self.waiters.lock().readers.insert(id, waiter);
         self.listeners.came();
+    }
+
+    pub(super) fn make_absent(&self, id: u64) {
+        let mut waiters = self.waiters.lock();
+        let reader = waiters.readers.remove_entry(&id);
+        waiters.absent.extend(reader);
+    }
+
+    /// Adds a watch, which sees all batches from the returned offset on.
+    pub(super) fn watch_grant(&self, watch: Arc<GrantWatch>) -> Offset {
+        let mut state = self.state.lock();
+        state.grants.add(watch);
+        state.next
+    }
+
+    pub(super) fn unwatch_grant(&self, watch: &Arc<GrantWatch>) {
+        self.state.lock().grants.remove(watch);
+    }
+
+    /// Every message below this offset is committed.
+    pub(super) fn next(&self) -> Offset {
+        self.state.lock().next
+    }
+
+    /// Takes one delivery for each subscriber from the room's budget for signals. Returns whether there were enough.
+    pub(super) fn admit_signal(&self, deliveries: Rate) -> bool {
+        let subscribers = self.waiters.lock().len() as u64;
+        self.state.lock().signals.take(deliveries, subscribers, Instant::now()).is_ok()
     }
 
     /// Whether it has no subscribers.
     pub(super) fn unregister(&self, id: u64) -> bool {
         self.event_waiters.lock().remove(&id);
         let mut waiters = self.waiters.lock();
-        if waiters.remove(&id).is_some() {
+        if waiters.readers.remove(&id).or_else(|| waiters.absent.remove(&id)).is_some() {
             self.listeners.went();
         }
-        waiters.is_empty()
+        waiters.len() == 0
     }
 
     /// Whether the caller must put the feed on the hub's list.

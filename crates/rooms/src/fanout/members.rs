@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
 use std::sync::Arc;
+use std::time::Duration;
 
 use roomkeeper_protocol::{Error, Member, PresenceOk, PresencePush, Push};
 use roomkeeper_types::{Epoch, RoomName, Timestamp, UserId};
@@ -16,9 +17,12 @@ use super::event::SharedPush;
 use crate::limits::{REPLY_BYTES, member_size};
 
 /// Above this many members, only their number is sent.
-const SHOWN_MAX: usize = 100;
+pub(super) const SHOWN_MAX: usize = 100;
 /// Most changes that are kept. Subscribers that lag further get the full list.
 const CHANGES_MAX: usize = 1024;
+
+/// Each member lengthens the pause between two announcements by this much, so that a room's subscribers get 10,000 a second at most.
+const PAUSE_PER_MEMBER: Duration = Duration::from_micros(100);
 
 /// A user on a device.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,6 +44,10 @@ impl MemberId {
         let user = user.parse();
         let user = user.map_err(|_| Error::bad_request("after: expected `next` of the reply before"))?;
         Ok(Self { user, device })
+    }
+
+    pub(super) fn is(&self, member: &Member) -> bool {
+        self.user == member.user && self.device == member.device
     }
 
     /// The user, a line break and the device: a user's name has no control characters.
@@ -81,6 +89,10 @@ pub(super) struct Members {
     next: u64,
     /// Changes below this one may be sent.
     announced: u64,
+    /// The earliest time for the next announcement.
+    quiet_until: Option<Instant>,
+    /// A subscriber that was last told before this change has only a count.
+    listed_from: u64,
     settles_at: Option<Instant>,
     /// The newest pushes, which most subscribers share.
     picture: Option<(u64, Arc<SharedPush>)>,
@@ -114,9 +126,15 @@ impl Members {
         self.epoch == epoch
     }
 
-    /// Lets subscribers hear of all changes so far.
-    pub(super) fn announce(&mut self) {
+    /// Lets subscribers hear of all changes so far, unless that is too early for a room of this size. Returns whether it did.
+    pub(super) fn announce(&mut self, now: Instant) -> bool {
+        if self.quiet_until.is_some_and(|until| now < until) {
+            return false;
+        }
+        self.quiet_until =
+            Some(now + PAUSE_PER_MEMBER * u32::try_from(self.present.len()).unwrap_or(u32::MAX));
         self.announced = self.next;
+        true
     }
 
     /// Adds a member's connection.
@@ -166,6 +184,9 @@ impl Members {
     fn note(&mut self, came: bool, member: Member) {
         self.changes.push_back(Change { came, member });
         self.next += 1;
+        if self.present.len() > SHOWN_MAX {
+            self.listed_from = self.next + 1;
+        }
         if self.changes.len() > CHANGES_MAX {
             self.changes.pop_front();
         }
@@ -224,6 +245,9 @@ impl Members {
         let oldest = self.next - self.changes.len() as u64;
         match told {
             Told::Until(from) if from >= self.announced => None,
+            Told::Until(from) if from < self.listed_from && self.present.len() <= SHOWN_MAX => {
+                Some((self.picture(room), until))
+            }
             Told::Until(from) if from >= oldest => Some((self.step(room, from), until)),
             // Not told yet, or too far behind.
             _ => Some((self.picture(room), until)),

@@ -21,7 +21,8 @@ fn said(event: &SharedPush) -> String {
 }
 
 fn tell(members: &mut Members, told: &mut Told, now: Instant) -> Option<String> {
-    members.announce();
+    members.quiet_until = None;
+    members.announce(now);
     let (event, until) = members.tell(&"a".parse().unwrap(), *told, now)?;
     *told = until;
     Some(said(&event))
@@ -169,4 +170,25 @@ fn page_of_members_says_where_to_go_on_until_all_are_told() {
     assert_eq!(members.page(Some(&id("ann"))).members.len(), members.page(None).members.len());
     assert!(members.page(Some(&id("bob"))).members.is_empty());
     assert!(MemberId::read("").is_err());
+}
+
+#[test]
+fn room_that_shrinks_lists_its_members_again() {
+    let (mut members, mut told, now) = (begun(None), Told::default(), Instant::now());
+    let ids: Vec<_> = (0..=SHOWN_MAX).map(|number| id(&format!("u{number}"))).collect();
+    ids.iter().for_each(|id| members.enter(id, Timestamp(1), None).unwrap());
+    assert_eq!(tell(&mut members, &mut told, now).unwrap(), "+[] -[] 101");
+    ids[2..].iter().for_each(|id| members.exit(id, Epoch(1)));
+    assert_eq!(tell(&mut members, &mut told, now).unwrap(), "+[] -[] 2 all[u0 u1]");
+    members.exit(&ids[1], Epoch(1));
+    assert_eq!(tell(&mut members, &mut told, now).unwrap(), "+[] -[u1] 1");
+}
+
+#[test]
+fn larger_room_is_announced_less_often() {
+    let (mut members, now) = (begun(None), Instant::now());
+    (0..20_000).for_each(|number| members.enter(&id(&format!("u{number}")), Timestamp(1), None).unwrap());
+    assert!(members.announce(now));
+    assert!(!members.announce(now + Duration::from_millis(1_999)));
+    assert!(members.announce(now + Duration::from_secs(2)));
 }

@@ -5,7 +5,7 @@
 //! page of the log if it lags too far. So a slow subscriber costs only a position, and is never dropped for being
 //! slow.
 //!
-//! A node has one hub for its own rooms, filled by the apply threads, and one for each mirror to another owner, filled
+//! A node has one hub for its own rooms, filled by the apply threads, and one for each mirror of another owner, filled
 //! by that mirror.
 //!
 //! Subscribers of a deleted room get the rest of its feed, and then `deleted`. Their further commands are answered
@@ -13,9 +13,11 @@
 
 mod event;
 mod feed;
+mod grants;
 mod members;
 mod presence;
 mod recent;
+mod roster;
 mod rows;
 #[cfg(test)]
 mod tests;
@@ -34,6 +36,7 @@ use roomkeeper_types::{LifeId, Offset, RoomName, ShardId, Timestamp};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use crate::limits::Rate;
 use crate::metrics::FanOut;
 use feed::{Audiences, Feed};
 use wakes::Passes;
@@ -41,9 +44,11 @@ use wakes::Passes;
 pub(crate) use event::{Batch, EventNumber, Found};
 pub use event::{SharedPush, to_protocol};
 pub(crate) use feed::{EventKind, Step};
+pub(crate) use grants::{GrantWatch, changes as grant_changes};
 pub(crate) use members::{Full, MemberId, Told};
 pub(crate) use presence::{Counting, Membership};
 pub(crate) use recent::Entry;
+pub(crate) use roster::{Newcomer, Roster};
 pub use rows::{ChangedRows, RowWatch};
 
 /// Locks over the feeds, by shard, so that apply threads of different shards do not contend.
@@ -138,7 +143,7 @@ impl Hub {
         self.counts.subscriptions.inc();
         drop(feeds);
         let retention_changes = feed.retention_changes.load(Ordering::Acquire);
-        Subscriber { hub: self.clone(), feed, id, retention_changes }
+        Subscriber { hub: self.clone(), feed, id, retention_changes, grant: None }
     }
 
     fn unsubscribe(&self, feed: &Feed, id: u64) {
@@ -176,9 +181,22 @@ impl Hub {
     }
 
     /// Sends an event of a life to the subscribers that listen for it.
-    pub(crate) fn tell(&self, life: LifeId, push: Push) {
+    pub(crate) fn tell(&self, life: LifeId, push: Arc<SharedPush>) {
         if let Some(feed) = self.feed(life) {
-            feed.tell(SharedPush::new(push));
+            feed.tell(push);
+            self.mark_dirty(&feed);
+        }
+    }
+
+    /// Whether a life's subscribers, on all nodes, may get one more signal within this rate of deliveries.
+    pub(crate) fn admit_signal(&self, life: LifeId, deliveries: Rate) -> bool {
+        self.feed(life).is_none_or(|feed| feed.admit_signal(deliveries))
+    }
+
+    /// Wakes the subscribers of a life that listen for events.
+    pub(crate) fn wake_listeners(&self, life: LifeId) {
+        if let Some(feed) = self.feed(life) {
+            feed.mark_events();
             self.mark_dirty(&feed);
         }
     }
@@ -207,6 +225,13 @@ impl Hub {
             rest = later;
         }
         self.mark_dirty(feed);
+    }
+
+    /// Appends what a run has gathered for a life so far, as something must follow it.
+    fn flush(&self, runs: &mut Appends, life: LifeId) {
+        if let Some(Some((feed, items))) = runs.remove(&life) {
+            self.append(&feed, &items);
+        }
     }
 
     fn mark_dirty(&self, feed: &Arc<Feed>) {
@@ -242,27 +267,22 @@ impl Observer for Hub {
                 }
                 Effect::Deleted { room, life } => {
                     self.note_rows(&room, None);
-                    if let Some(Some((feed, items))) = runs.remove(&life) {
-                        self.append(&feed, &items);
-                    }
+                    self.flush(&mut runs, life);
                     self.end(life);
                 }
                 Effect::Held { room, life, items, expires } => {
                     let items = items.iter().cloned().map(to_protocol).collect();
-                    self.tell(life, Push::Held { room, items, expires });
+                    self.flush(&mut runs, life);
+                    self.tell(life, SharedPush::new(Push::Held { room, items, expires }));
                 }
-                Effect::RolledBack { room, life, ids } => self.tell(life, Push::RolledBack { room, ids }),
+                Effect::RolledBack { room, life, ids } => {
+                    self.flush(&mut runs, life);
+                    self.tell(life, SharedPush::new(Push::RolledBack { room, ids }));
+                }
                 Effect::Changed { room, keys, .. } => {
                     self.note_rows(&room, (!keys.is_empty()).then_some(&keys))
                 }
-                Effect::AccessChanged { room, life } => {
-                    self.note_rows(&room, None);
-                    if let Some(feed) = self.feed(life) {
-                        feed.access_changes.fetch_add(1, Ordering::AcqRel);
-                        feed.mark_events();
-                        self.mark_dirty(&feed);
-                    }
-                }
+                Effect::AccessChanged { room, .. } => self.note_rows(&room, None),
                 Effect::RetentionChanged { life } => {
                     if let Some(feed) = self.feed(life) {
                         feed.change_retention();
@@ -289,6 +309,7 @@ pub(crate) struct Subscriber {
     id: u64,
     /// The feed's count when it subscribed.
     retention_changes: u64,
+    grant: Option<Arc<GrantWatch>>,
 }
 
 impl Subscriber {
@@ -312,9 +333,20 @@ impl Subscriber {
         self.feed.has_batches_until(end)
     }
 
-    /// How often a user has gained or lost access since the feed began.
-    pub(crate) fn access_changes(&self) -> u64 {
-        self.feed.access_changes.load(Ordering::Acquire)
+    /// The offset behind the last message that the feed knows of.
+    pub(crate) fn next(&self) -> Offset {
+        self.feed.next()
+    }
+
+    /// Lets the watch see all batches from the returned offset on, for as long as it is subscribed.
+    pub(crate) fn watch_grant(&mut self, watch: Arc<GrantWatch>) -> Offset {
+        assert!(self.grant.replace(watch.clone()).is_none(), "a subscriber has one user");
+        self.feed.watch_grant(watch)
+    }
+
+    /// Stops waking it for messages, because its client gets them from another node.
+    pub(crate) fn make_absent(&self) {
+        self.feed.make_absent(self.id);
     }
 
     /// Whether `retain_ms` has changed since it subscribed.
@@ -357,6 +389,9 @@ impl Subscriber {
 
 impl Drop for Subscriber {
     fn drop(&mut self) {
+        if let Some(watch) = &self.grant {
+            self.feed.unwatch_grant(watch);
+        }
         self.hub.unsubscribe(&self.feed, self.id);
     }
 }

@@ -38,6 +38,14 @@ pub(crate) struct Counting {
 }
 
 impl Subscriber {
+    /// Counts the room's members under this ownership, unless a newer one does.
+    pub(crate) fn count_members(&self, Counting { epoch, settles_at }: Counting) {
+        let is_new = self.feed.members.lock().begin(epoch, settles_at);
+        if let Some(at) = settles_at.filter(|_| is_new) {
+            self.hub.settling.lock().push((at, Arc::downgrade(&self.feed)));
+        }
+    }
+
     /// Makes the subscriber's client a member.
     ///
     /// # Errors
@@ -49,13 +57,9 @@ impl Subscriber {
         now: Timestamp,
         max: Option<u32>,
     ) -> Result<Membership, Full> {
-        let Counting { epoch, settles_at } = counting;
+        let epoch = counting.epoch;
+        self.count_members(counting);
         let mut members = self.feed.members.lock();
-        if members.begin(epoch, settles_at)
-            && let Some(at) = settles_at
-        {
-            self.hub.settling.lock().push((at, Arc::downgrade(&self.feed)));
-        }
         // Ignores members of an older ownership, as leaving does.
         if members.is_of(epoch) {
             members.enter(&id, now, max)?;
@@ -139,7 +143,10 @@ impl Hub {
             *at > now
         });
         for feed in changed {
-            feed.members.lock().announce();
+            if !feed.members.lock().announce(now) {
+                self.note_change(&feed);
+                continue;
+            }
             feed.mark_events();
             self.mark_dirty(&feed);
             self.member_listeners.read().iter().for_each(|listener| listener(&feed.room, feed.life));

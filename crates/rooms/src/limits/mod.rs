@@ -294,6 +294,7 @@ mod tests {
     fn refusal_says_which_limit_it_is_and_when_to_come_back() {
         let limiter = limiter(|config| {
             config.rates = RateLimits {
+                signal_deliveries_per_room: 0,
                 commands_per_connection: 10,
                 bytes_per_connection: 1_000,
                 messages_per_connection: 20,

@@ -26,8 +26,11 @@ use super::LocalRoom;
 use super::proofs::check_proofs_enabled;
 use crate::audit;
 use crate::errors;
+use crate::fanout::SharedPush;
 use crate::fanout::to_protocol;
 use crate::host::{Completion, SubmitError, View};
+use crate::limits::Rate;
+use crate::metrics::Limit;
 use crate::rooms::Rooms;
 
 /// Notices that a user's room of notices keeps. A reader that missed some lists its rooms again.
@@ -497,12 +500,17 @@ impl LocalRoom {
         if !self.owned.is_current() {
             return Err(errors::no_owner());
         }
+        let budget = Rate::new(self.rooms.config().rates.signal_deliveries_per_room);
+        if budget.is_some_and(|budget| !self.rooms.hub.admit_signal(info.life, budget)) {
+            self.rooms.metrics.limited(Limit::RoomSignals);
+            return Ok(());
+        }
         let push = Push::Signal(SignalPush {
             room: self.name.clone(),
             from: identity.user().clone(),
             data: signal.data,
         });
-        self.rooms.hub.tell(info.life, push);
+        self.rooms.hub.tell(info.life, SharedPush::new(push));
         Ok(())
     }
 }

@@ -73,6 +73,8 @@ label! {
         SocketRooms = "socket_rooms",
         /// `max_watches_per_socket`.
         SocketWatches = "socket_watches",
+        /// `rates.signal_deliveries_per_room`: the signal was dropped.
+        RoomSignals = "room_signals",
         /// `max_watches_per_room`.
         RoomWatches = "room_watches",
         /// `head_timeout`: the connection was closed.

@@ -1,4 +1,4 @@
-//! This node's channel to an owner, for the messages of all rooms there that its clients are subscribed to.
+//! This node's channel to an owner, for the messages and events of all rooms there that its clients are subscribed to.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,8 +10,8 @@ use parking_lot::Mutex;
 use roomkeeper_auth::Behalf;
 use roomkeeper_identity::node_identity;
 use roomkeeper_protocol::{
-    Command, Error, ErrorCode, From, Heartbeat, Hello, History, HistoryOk, Isolation, Join, JoinOk, Push,
-    Reply, RoomRef,
+    Command, Error, From, Heartbeat, Hello, History, HistoryOk, Isolation, Join, JoinOk, PresencePush, Push,
+    Reply, RoomRef, SignalPush,
 };
 use roomkeeper_relay::link::Lane;
 use roomkeeper_relay::{Carrier, Channel, Listener, Protobuf};
@@ -23,7 +23,8 @@ use tokio_util::sync::CancellationToken;
 use super::pages::{PageReply, PageRequest, Pages};
 use super::rooms::{Ask, FollowedRooms, Following};
 use super::{Followed, Node, PageAsk};
-use crate::fanout::{Batch, Hub, Subscriber, Waiter};
+use crate::errors;
+use crate::fanout::{Batch, Hub, SharedPush, Subscriber, Waiter};
 use crate::host::{Host, Owner};
 use crate::router::{Router, route_after};
 
@@ -277,7 +278,7 @@ impl Mirror {
     fn joined(&self, room: &RoomName, life: LifeId, reply: Result<Reply, Error>) {
         let reply = match reply {
             Ok(Reply::Join(ok)) => Ok(ok),
-            Ok(_) => Err(mixed_up()),
+            Ok(_) => Err(errors::mixed_up()),
             Err(error) => Err(error),
         };
         self.state.lock().rooms.joined(room, life, reply, Instant::now());
@@ -287,7 +288,7 @@ impl Mirror {
     fn paged(&self, room: &RoomName, number: u64, reply: Result<Reply, Error>) {
         let page = match reply {
             Ok(Reply::History(HistoryOk { items, .. })) => Ok(Batch::relayed(room.clone(), items, None)),
-            Ok(_) => Err(mixed_up()),
+            Ok(_) => Err(errors::mixed_up()),
             Err(error) => Err(error),
         };
         self.state.lock().pages.answered(number, &page);
@@ -304,6 +305,10 @@ impl Listener for Mirror {
                 if let Some(batch) = Batch::relayed(room.clone(), items, Some(encoded)) {
                     self.state.lock().rooms.messages(&room, batch);
                 }
+            }
+            Push::Signal(SignalPush { ref room, .. }) | Push::Presence(PresencePush { ref room, .. }) => {
+                let room = room.clone();
+                self.state.lock().rooms.event(&room, SharedPush::relayed(push, encoded));
             }
             Push::Moved(hint) => {
                 self.router.learn_hint(&hint);
@@ -330,11 +335,6 @@ impl Listener for Mirror {
         state.pages.give_up();
         self.ended.cancel();
     }
-}
-
-/// The owner answered another question.
-fn mixed_up() -> Error {
-    Error::new(ErrorCode::Internal, "the room's owner mixed up two replies")
 }
 
 async fn until(at: Option<Instant>) {

@@ -31,7 +31,7 @@ use tokio_util::task::TaskTracker;
 use self::mirror::Mirror;
 use self::pages::PageReply;
 use self::rooms::Following;
-use crate::fanout::{Batch, Hub, Subscriber, Waiter};
+use crate::fanout::{Batch, Hub, Newcomer, SharedPush, Subscriber, Told, Waiter};
 use crate::host::{Host, Owner};
 use crate::router::Router;
 
@@ -152,6 +152,20 @@ impl Followed {
         } else {
             Readiness::Doubtful
         }
+    }
+
+    /// Resolves when the owner sends the room's messages and events, or has said that the life is over.
+    pub(crate) async fn established(&self) {
+        self.following.established.cancelled().await;
+    }
+
+    /// The next presence push for a subscriber.
+    pub(crate) fn presence(
+        &self,
+        told: Told,
+        newcomer: Option<&Newcomer>,
+    ) -> Option<(Arc<SharedPush>, Told)> {
+        self.following.roster.lock().tell(told, newcomer)
     }
 
     /// Whether the ownership or the mirror is lost.

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use roomkeeper_protocol::{Error, ErrorCode, JoinOk};
+use parking_lot::Mutex;
+use roomkeeper_protocol::{Error, ErrorCode, JoinOk, Push};
 use roomkeeper_types::{Epoch, LifeId, Offset, RoomName, ShardId};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::fanout::{Batch, Hub};
+use crate::fanout::{Batch, Hub, Roster, SharedPush};
 
 /// What a mirror follows.
 pub(crate) struct FollowedRooms {
@@ -54,6 +55,10 @@ pub(crate) struct Following {
     pub(crate) life: LifeId,
     /// Whether the owner sends its messages, or has said that the life is over.
     settled: AtomicBool,
+    /// Cancelled after `settled` is set, when the feed knows where the mirror begins.
+    pub(super) established: CancellationToken,
+    /// Kept here, because the feed ends with its last subscriber, before the owner is left.
+    pub(super) roster: Mutex<Roster>,
     /// The ownership is over, or the way to the owner.
     lost: CancellationToken,
     /// Changed under the lock that is over [`FollowedRooms`].
@@ -124,6 +129,8 @@ impl FollowedRooms {
                 room: name.clone(),
                 life: id,
                 settled: AtomicBool::new(false),
+                established: CancellationToken::new(),
+                roster: Mutex::default(),
                 lost: CancellationToken::new(),
                 followers: AtomicUsize::new(0),
             };
@@ -191,6 +198,7 @@ impl FollowedRooms {
                     life.epoch = Some(ok.epoch);
                     life.following.settled.store(true, Ordering::Release);
                     self.hub.reached(id, life.next);
+                    life.following.established.cancel();
                     self.watch(id.shard, ok.epoch);
                 }
                 if let Some(former) = former {
@@ -215,6 +223,18 @@ impl FollowedRooms {
         let Some(life) = room.joined.and_then(|id| room.life(id)) else { return };
         life.next = life.next.max(batch.last().next());
         self.hub.put(life.following.life, batch);
+    }
+
+    /// A signal or a change of presence came.
+    pub(crate) fn event(&mut self, name: &RoomName, event: Arc<SharedPush>) {
+        let Some(room) = self.rooms.get_mut(name) else { return };
+        let Some(Life { following, .. }) = room.joined.and_then(|id| room.life(id)) else { return };
+        if matches!(event.push(), Push::Presence(_)) {
+            following.roster.lock().apply(event);
+            self.hub.wake_listeners(following.life);
+        } else {
+            self.hub.tell(following.life, event);
+        }
     }
 
     /// The room has moved away from the owner. A join on its way gets its own reply.
@@ -284,6 +304,7 @@ impl FollowedRooms {
         if let Some(life) = life {
             life.following.settled.store(true, Ordering::Release);
             self.hub.end(id);
+            life.following.established.cancel();
         }
     }
 

@@ -54,6 +54,7 @@ impl Fixture {
             next: Offset(next),
             from: Offset(next),
             since: None,
+            actions: None,
             current: None,
             retain_ms: None,
             members: None,

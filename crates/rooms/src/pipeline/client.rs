@@ -16,6 +16,7 @@ use roomkeeper_protocol::{
     CloseCode, Command, CommandId, CommandKind, Error, ErrorCode, Heartbeat, Hello, Limits, Push, Reply,
     ReplySize, Seen,
 };
+use roomkeeper_relay::Carrier;
 use roomkeeper_types::{RoomName, UserId};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
@@ -114,6 +115,8 @@ pub struct Client {
     pub(crate) is_bound: bool,
     /// See [`Scope::Relay`].
     pub(crate) is_relay: bool,
+    /// Whether it is a relay on a link, whose node fans out signals and presence itself.
+    pub(crate) is_linked: bool,
     /// Cancelled when this node ends the connection, which then takes no more commands and calls [`Client::close`].
     pub(crate) stop: CancellationToken,
     /// Those of the moment when it connected: the client is told them only once, so a reload must not change them.
@@ -159,7 +162,8 @@ impl Client {
             publishes: rooms.publishes.for_socket(),
             rooms,
             is_bound: matches!(scope, Scope::Bound { .. }),
-            is_relay: matches!(scope, Scope::Relay),
+            is_relay: matches!(scope, Scope::Relay(_)),
+            is_linked: matches!(scope, Scope::Relay(Carrier::Link)),
             ready: Arc::default(),
             watches: Watches::default(),
             who: Arc::new(Mutex::new(principal)),

@@ -6,7 +6,7 @@
 //!
 //! - `window`: the publishes in flight, and the rule that keeps their order.
 //! - `requests`: all other commands. `views`, `watches`: the views that a client watches. `exemption`: tokens that lose `manage`.
-//! - `upstream`, `remote`: where commands go. `moves`: finding the owner, and following the room.
+//! - `upstream`, `remote`, `relays`: where commands go. `moves`: finding the owner, and following the room.
 //! - `client`, `multiplexer`, `deliveries`: what all pipelines of a client share.
 
 mod client;
@@ -14,6 +14,7 @@ mod deliveries;
 mod exemption;
 mod moves;
 mod multiplexer;
+mod relays;
 mod remote;
 mod requests;
 mod upstream;
@@ -37,7 +38,7 @@ use crate::local::LocalRoom;
 use crate::subscription::DeliveredFrom;
 use client::Outgoing;
 use exemption::Exemption;
-use remote::RelayPool;
+use relays::RelayPool;
 use upstream::{LocalUpstream, Upstream};
 use window::{InFlight, Window};
 

@@ -14,7 +14,7 @@ use tokio_util::task::TaskTracker;
 
 use super::client::Client;
 use super::exemption::Exemption;
-use super::remote::RelayPool;
+use super::relays::RelayPool;
 use super::window::Responder;
 use super::{LAST_OUTCOMES, Pipeline};
 use crate::metrics::Limit;

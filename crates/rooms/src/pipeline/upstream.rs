@@ -18,7 +18,8 @@ use crate::fanout::{Full, MemberId, Membership, Subscriber, Waiter};
 use crate::host::{Completion, Tenure};
 use crate::local::{LocalRoom, Span, open_holds};
 use crate::metrics::ServedBy;
-use crate::subscription::{Credit, DeliveredFrom, Events, PAGE_BYTES, Source, Subscription};
+use crate::subscription::{Attendance, Credit, DeliveredFrom, Events, PAGE_BYTES, Source, Subscription};
+use crate::visibility::Reader;
 
 /// Where a pipeline's commands go.
 pub(crate) enum Upstream {
@@ -201,6 +202,34 @@ impl LocalUpstream {
     }
 }
 
+/// What a subscriber gets from the room's owner.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Role {
+    /// Events, and messages as far as its credit goes.
+    Reader,
+    /// Nothing: it is another node's client, and that node's mirror serves it. The owner only counts it as a member.
+    Member,
+    /// Messages, signals and presence, for all clients of another node.
+    Mirror,
+    /// Messages for all clients of a node in a mixed cluster. Each of them is a `Reader` without credit.
+    ReleasedMirror,
+}
+
+impl Role {
+    fn of(client: &Client, join: &Join) -> Self {
+        if !client.is_relay || join.isolation == Isolation::Uncommitted {
+            return Self::Reader;
+        }
+        // A node joins for a client without credit, and for its mirror without a limit.
+        match join.credit {
+            Some(_) if client.is_linked => Self::Member,
+            Some(_) => Self::Reader,
+            None if client.is_linked => Self::Mirror,
+            None => Self::ReleasedMirror,
+        }
+    }
+}
+
 async fn subscribe(
     room: &LocalRoom,
     client: &Arc<Client>,
@@ -217,13 +246,16 @@ async fn subscribe(
     let id = client.next_subscription();
     let waiter = Waiter::new(id, client.ready.clone());
     let subscriber = room.rooms.hub.subscribe(&room.name, life, waiter.clone());
-    // A node that follows the room for its clients gets messages only. Each client gets the rest through its own channel to this node,
-    // whose join asks for no messages, or for held ones too.
-    let follows = client.is_relay && join.credit.is_none() && join.isolation == Isolation::Committed;
-    let mut events = (!follows).then(|| {
-        let event_waiter = Waiter::new(id, client.ready.clone());
-        Events::new(&subscriber, event_waiter, join.isolation)
-    });
+    let role = Role::of(client, join);
+    let event_waiter = || Waiter::new(id, client.ready.clone());
+    let mut events = match role {
+        Role::Reader | Role::Mirror => Some(Events::new(&subscriber, event_waiter(), join.isolation)),
+        Role::Member => {
+            subscriber.make_absent();
+            Some(Events::silent(event_waiter()))
+        }
+        Role::ReleasedMirror => None,
+    };
     // `open` saw everything acked before the join. These rows have what was applied before the registration, and the
     // feed has what is applied after it.
     let view = room.owned.view();
@@ -241,14 +273,21 @@ async fn subscribe(
     let committed = cursor.map(|cursor| cursor.committed);
     let span = Span::of_consumer(join.from, info.first, info.next, committed)?;
     // Clients are members unless they say otherwise, but hear of others only if they ask.
-    let counts = info.options.presence && join.presence != Some(false);
-    if counts && let Some(listening) = events.take() {
-        let enter = enter_presence(room, info, client);
-        events = Some(
-            listening
-                .with_presence(&subscriber, join.presence == Some(true), enter)
-                .map_err(|full| errors::room_full(&full))?,
-        );
+    let attendance = match role {
+        _ if !info.options.presence => None,
+        Role::Reader | Role::Member if join.presence != Some(false) => {
+            let counted = Attendance::counted(&subscriber, enter_presence(room, info, client));
+            Some(counted.map_err(|full| errors::room_full(&full))?)
+        }
+        Role::Mirror => {
+            subscriber.count_members(room.counting(info));
+            Some(Attendance::Mirror)
+        }
+        Role::Reader | Role::Member | Role::ReleasedMirror => None,
+    };
+    if let Some(attendance) = attendance {
+        let is_wanted = role == Role::Mirror || join.presence == Some(true);
+        events = events.map(|events| events.with_presence(attendance, is_wanted));
     }
     let members = room.member_count(&visible);
     let ok = JoinOk {
@@ -260,6 +299,9 @@ async fn subscribe(
         next: info.next,
         from: span.from,
         since: (info.options.access == Access::Granted).then_some(visible.visibility.since.0),
+        actions: Reader::new(&identity, &room.name)
+            .needs_grant(info.options.access)
+            .then_some(visible.visibility.grant),
         current: Some(Box::new(current)),
         retain_ms: info.options.retain_ms,
         members,
@@ -271,13 +313,12 @@ async fn subscribe(
     let mut subscription =
         Subscription::new(id, subscriber, waiter, source, (&ok, span.to), &identity).with_credit(credit);
     if let Some(mut events) = events {
-        events.show_members(visible.visibility.shows_members());
         if join.isolation == Isolation::Uncommitted {
             let name = room.name.clone();
             let read = move || open_holds(&view, (&name, life), None, PAGE_BYTES);
             events.read_open(room.wait_for_rows(read).await?);
         }
-        subscription = subscription.with_events(events);
+        subscription = subscription.with_events(events, &ok);
     }
     Ok((ok, subscription))
 }

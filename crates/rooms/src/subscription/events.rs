@@ -7,7 +7,10 @@ use roomkeeper_protocol::{Isolation, Push};
 use roomkeeper_room::HoldId;
 use roomkeeper_types::MessageId;
 
-use crate::fanout::{EventKind, EventNumber, Found, Full, Membership, SharedPush, Subscriber, Told, Waiter};
+use super::Source;
+use crate::fanout::{
+    EventKind, EventNumber, Found, Full, Membership, Newcomer, SharedPush, Subscriber, Told, Waiter,
+};
 
 /// The client missed that messages were held or dropped. It must join again to get all open holds.
 #[derive(Debug, thiserror::Error)]
@@ -17,25 +20,51 @@ pub(crate) struct HoldsMissed;
 /// A subscription's position in the events of its room.
 pub(crate) struct Events {
     waiter: Arc<Waiter>,
-    signals: EventNumber,
+    /// `None`: another node sends the client its events.
+    signals: Option<EventNumber>,
     /// `None`: the client does not want held messages.
-    holds: Option<Holds>,
+    holds: Option<Box<Holds>>,
     presence: Option<Presence>,
 }
 
 /// How a client becomes a member.
 type Enter = dyn Fn(&Subscriber) -> Result<Membership, Full> + Send;
 
-/// A client that is a member.
+/// A subscriber's part in the room's presence.
 struct Presence {
-    /// Whether it asked to hear of other members.
+    /// Whether it asked to hear of the members.
     is_wanted: bool,
     /// `None`: it does not hear of them.
     told: Option<Told>,
-    /// `None`: the client says that it is away.
-    membership: Option<Membership>,
-    /// Makes it a member again.
-    enter: Box<Enter>,
+    attendance: Attendance,
+}
+
+/// How a subscriber counts as a member.
+pub(crate) enum Attendance {
+    /// This node owns the room, and counts it.
+    Counted {
+        /// `None`: the client says that it is away.
+        membership: Option<Membership>,
+        /// Makes it a member again.
+        enter: Box<Enter>,
+    },
+    /// Another node counts it. `None` once the client has said that it is away.
+    Relayed(Option<Box<Newcomer>>),
+    /// It is another node's mirror, and no member.
+    Mirror,
+}
+
+impl Attendance {
+    /// Makes a client a member by `enter`, which is called again when it comes back after being away.
+    ///
+    /// # Errors
+    /// The room is full.
+    pub(crate) fn counted(
+        subscriber: &Subscriber,
+        enter: impl Fn(&Subscriber) -> Result<Membership, Full> + Send + 'static,
+    ) -> Result<Self, Full> {
+        Ok(Self::Counted { membership: Some(enter(subscriber)?), enter: Box::new(enter) })
+    }
 }
 
 struct Holds {
@@ -62,41 +91,44 @@ impl Events {
             unread: None,
             catching_up: None,
         };
-        let holds = (isolation == Isolation::Uncommitted).then(holds);
-        Self { waiter, signals: numbers[EventKind::Signal as usize], holds, presence: None }
+        let holds = (isolation == Isolation::Uncommitted).then(|| Box::new(holds()));
+        Self { waiter, signals: Some(numbers[EventKind::Signal as usize]), holds, presence: None }
     }
 
-    /// Makes the client a member by `enter`, which is called again when it comes back after being away. `is_wanted`: it
-    /// asks to hear of other members, which [`Events::show_members`] allows.
-    ///
-    /// # Errors
-    /// The room is full.
-    pub(crate) fn with_presence(
-        self,
-        subscriber: &Subscriber,
-        is_wanted: bool,
-        enter: impl Fn(&Subscriber) -> Result<Membership, Full> + Send + 'static,
-    ) -> Result<Self, Full> {
-        let membership = Some(enter(subscriber)?);
-        let presence = Presence { is_wanted, told: None, membership, enter: Box::new(enter) };
-        Ok(Self { presence: Some(presence), ..self })
+    /// For a client that gets its events from another node's mirror, and is only a member here.
+    pub(crate) fn silent(waiter: Arc<Waiter>) -> Self {
+        Self { waiter, signals: None, holds: None, presence: None }
     }
 
-    /// Starts or stops presence pushes, as the client's grant allows. They start with the whole list.
-    pub(crate) fn show_members(&mut self, is_allowed: bool) {
-        if let Some(presence) = &mut self.presence {
-            presence.told =
-                (is_allowed && presence.is_wanted).then(|| presence.told.unwrap_or(Told::Nothing));
-        }
+    /// `is_wanted`: the subscriber asks to hear of the members, which [`Events::show_members`] allows.
+    pub(crate) fn with_presence(self, attendance: Attendance, is_wanted: bool) -> Self {
+        let is_wanted = is_wanted && self.signals.is_some();
+        Self { presence: Some(Presence { is_wanted, told: None, attendance }), ..self }
+    }
+
+    /// Wakes the subscription for events.
+    pub(super) fn waiter(&self) -> &Arc<Waiter> {
+        &self.waiter
+    }
+
+    /// Starts or stops presence pushes, as the client's grant allows. They start with the whole list. Returns whether that is a change.
+    pub(super) fn show_members(&mut self, is_allowed: bool) -> bool {
+        let Some(presence) = &mut self.presence else { return false };
+        let is_shown = is_allowed && presence.is_wanted;
+        let was_shown = presence.told.is_some();
+        presence.told = is_shown.then(|| presence.told.unwrap_or(Told::Nothing));
+        is_shown != was_shown
     }
 
     /// Notes whether the client is present. It stays away if the room is full by now.
     pub(crate) fn note_here(&mut self, subscriber: &Subscriber, here: bool) {
-        let Some(presence) = &mut self.presence else { return };
-        if !here {
-            presence.membership = None;
-        } else if presence.membership.is_none() {
-            presence.membership = (presence.enter)(subscriber).ok();
+        match self.presence.as_mut().map(|presence| &mut presence.attendance) {
+            Some(Attendance::Counted { membership, .. }) if !here => *membership = None,
+            Some(Attendance::Counted { membership: membership @ None, enter }) => {
+                *membership = enter(subscriber).ok();
+            }
+            Some(Attendance::Relayed(newcomer)) if !here => *newcomer = None,
+            Some(Attendance::Counted { .. } | Attendance::Relayed(_) | Attendance::Mirror) | None => {}
         }
     }
 
@@ -121,28 +153,38 @@ impl Events {
     ///
     /// # Errors
     /// The client has missed a hold.
-    pub(crate) fn next(&mut self, subscriber: &Subscriber) -> Result<Option<Arc<SharedPush>>, HoldsMissed> {
+    pub(crate) fn next(
+        &mut self,
+        subscriber: &Subscriber,
+        source: &Source,
+    ) -> Result<Option<Arc<SharedPush>>, HoldsMissed> {
         self.waiter.taken();
         if let Some(holds) = &mut self.holds
             && let Some(push) = holds.next(subscriber)?
         {
             return Ok(Some(push));
         }
-        let told = self.presence.as_mut().and_then(|presence| presence.told.as_mut());
-        if let Some(told) = told
-            && let Some((event, until)) = subscriber.presence(*told)
-        {
-            *told = until;
-            return Ok(Some(event));
+        if let Some(Presence { told: Some(told), attendance, .. }) = &mut self.presence {
+            let next = match (source, &*attendance) {
+                (Source::Remote(followed, _), Attendance::Relayed(newcomer)) => {
+                    followed.presence(*told, newcomer.as_deref())
+                }
+                _ => subscriber.presence(*told),
+            };
+            if let Some((event, until)) = next {
+                *told = until;
+                return Ok(Some(event));
+            }
         }
+        let Some(signals) = &mut self.signals else { return Ok(None) };
         loop {
-            match subscriber.event(EventKind::Signal, self.signals) {
+            match subscriber.event(EventKind::Signal, *signals) {
                 Found::Event(event) => {
-                    self.signals += 1;
+                    *signals += 1;
                     return Ok(Some(event));
                 }
                 // Signals are sent at most once.
-                Found::Missed(oldest) => self.signals = oldest,
+                Found::Missed(oldest) => *signals = oldest,
                 Found::None => return Ok(None),
             }
         }

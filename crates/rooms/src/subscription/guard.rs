@@ -1,29 +1,21 @@
-//! Keeps a subscription within its reader's [`Visibility`] while grants and tokens change.
+//! Keeps a subscription within its reader's [`Visibility`](crate::Visibility) while grants and tokens change.
 //!
-//! Messages follow the items that record the changes of a grant, which are the same on every node. Signals and presence have no offsets
-//! and come from the owner alone, which reads the grant again after each change of access.
+//! It follows the items that record the changes of a grant, which are the same on every node. For events, which have no offsets, see
+//! [`GrantWatch`](crate::fanout::GrantWatch).
 
 use std::ops::RangeInclusive;
 
 use roomkeeper_auth::Identity;
-use roomkeeper_protocol::{Error, Item, JoinOk};
-use roomkeeper_types::{Access, Action, ItemKind, Offset, RoomName};
+use roomkeeper_protocol::{Item, JoinOk};
+use roomkeeper_types::{Access, Action, Offset, RoomName, UserId};
 
-use crate::errors;
-use crate::fanout::{Batch, Subscriber};
-use crate::host::{Owned, View};
-use crate::rooms::Rooms;
-use crate::visibility::{Horizon, Reader, Visibility};
+use crate::fanout::{Batch, grant_changes};
+use crate::visibility::{Horizon, Reader};
 
 /// Why a subscriber may receive its room.
 pub(super) enum Guard {
     /// It joined with a token that needs a grant wherever rooms have them.
-    Member {
-        reader: Reader,
-        since: Horizon,
-        /// How many changes of access the feed had seen when the grant was last read.
-        checked: u64,
-    },
+    Member { user: UserId, since: Horizon },
     /// It joined with a token that needs no grant.
     Exempt { access: Access, is_lost: bool },
     /// It is another node's mirror. That node guards each of its clients.
@@ -38,7 +30,7 @@ impl Guard {
             Self::Mirror { access }
         } else if reader.needs_grant(Access::Granted) {
             // Not by `access`: an owner of format 3 sends no `since`.
-            Self::Member { reader, since: ok.since.map_or(Horizon::NONE, Horizon), checked: 0 }
+            Self::Member { user: reader.user, since: ok.since.map_or(Horizon::NONE, Horizon) }
         } else {
             Self::Exempt { access, is_lost: false }
         }
@@ -65,19 +57,12 @@ impl Guard {
 
     /// Applies the batch's changes of the user's grant, from `from` on. Returns the offset at which it loses `subscribe`, if it does.
     pub(super) fn follow_grants(&mut self, batch: &Batch, from: Offset) -> Option<Offset> {
-        let Self::Member { reader, since, .. } = self else { return None };
-        let items = if batch.changes_grants() { batch.items() } else { &[] };
-        for item in items.iter().filter(|item| item.offset >= from) {
-            let Some(change) = &item.attributes else { continue };
-            if !matches!(change.kind, ItemKind::Grant | ItemKind::Revocation)
-                || change.user.as_ref() != Some(&reader.user)
-            {
-                continue;
-            }
+        let Self::Member { user, since } = self else { return None };
+        for change in grant_changes(batch).filter(|change| change.offset >= from && change.user == user) {
             if !change.actions.has(Action::Subscribe) {
-                return Some(item.offset);
+                return Some(change.offset);
             }
-            if let Some(start) = batch.anchors().and_then(|anchors| anchors.get()?.of(item)) {
+            if let Some(start) = batch.anchors().and_then(|anchors| anchors.get()?.of(change.item)) {
                 *since = Horizon(start).min(*since);
             }
         }
@@ -102,24 +87,5 @@ impl Guard {
                 Some(items)
             }
         }
-    }
-
-    /// The reader's visibility now, if somebody's access has changed since the last call.
-    pub(super) async fn changed(
-        &mut self,
-        rooms: &Rooms,
-        owned: &Owned,
-        subscriber: &Subscriber,
-    ) -> Result<Option<Visibility>, Error> {
-        let Self::Member { reader, checked, .. } = self else { return Ok(None) };
-        let changes = subscriber.access_changes();
-        if std::mem::replace(checked, changes) == changes {
-            return Ok(None);
-        }
-        let life = subscriber.life();
-        let reader = reader.clone();
-        let read = move |view: &View| reader.visibility(view, life, Access::Granted);
-        let visibility = Box::pin(rooms.reads.read(&owned.view(), read)).await;
-        visibility.map(Some).map_err(|error| errors::unreadable(&error))
     }
 }

@@ -18,7 +18,7 @@ use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{Action, LifeId, Offset, RoomName};
 use tokio::time::Instant;
 
-use crate::fanout::{Batch, Entry, SharedPush, Step, Subscriber, SubscriptionId, Waiter};
+use crate::fanout::{Batch, Entry, GrantWatch, SharedPush, Step, Subscriber, SubscriptionId, Waiter};
 use crate::limits::{Bucket, Rate, item_size};
 use crate::mirrors::{Page, PageAsk, Readiness};
 use crate::rooms::Rooms;
@@ -27,7 +27,7 @@ use events::HoldsMissed;
 use guard::Guard;
 
 pub(crate) use credit::{Credit, Grant};
-pub(crate) use events::Events;
+pub(crate) use events::{Attendance, Events};
 pub(crate) use source::{PAGE_BYTES, Source};
 
 /// Bytes a second that heartbeats may fetch. The next heartbeat finds what is still missing.
@@ -59,6 +59,12 @@ pub(crate) struct Subscription {
     synced: Bucket,
     /// Everything besides messages. `None`: the room's owner sends it to the client.
     events: Option<Events>,
+    /// The user's grant as events must respect it, if the user needs one.
+    watch: Option<Arc<GrantWatch>>,
+    /// Offsets between the join and the start of `watch`. No event is sent until they are checked for changes of the grant.
+    unchecked: Range<Offset>,
+    /// An event for a mirror, and the offset that the mirror must reach first.
+    deferred: Option<(Offset, Arc<SharedPush>)>,
 }
 
 /// From where a client was sent a life's messages.
@@ -124,6 +130,9 @@ impl Subscription {
             beat: None,
             synced: Bucket::default(),
             events: None,
+            watch: None,
+            unchecked: from..from,
+            deferred: None,
         }
     }
 
@@ -138,8 +147,14 @@ impl Subscription {
         Self { heartbeats: self.heartbeats.since(since.map(|since| since.from)), ..self }
     }
 
-    /// Also delivers events.
-    pub(crate) fn with_events(self, events: Events) -> Self {
+    /// Also delivers events, as far as the grant in the reply to the join, and each change of it, allows.
+    pub(crate) fn with_events(mut self, mut events: Events, ok: &JoinOk) -> Self {
+        events.show_members(ok.actions.is_none_or(|actions| actions.has(Action::Presence)));
+        if let (Guard::Member { user, .. }, Some(actions)) = (&self.guard, ok.actions) {
+            let watch = GrantWatch::new(user.clone(), actions, ok.next, events.waiter().clone());
+            self.unchecked = ok.next..self.subscriber.watch_grant(watch.clone());
+            self.watch = Some(watch);
+        }
         Self { events: Some(events), ..self }
     }
 
@@ -193,6 +208,11 @@ impl Subscription {
             return Ok(Turn::Suspended);
         }
         // Whatever reads rows is boxed, because an idle client's task is as large as its largest future.
+        if !self.unchecked.is_empty()
+            && let Some(turn) = Box::pin(self.check_grant(rooms)).await?
+        {
+            return Ok(turn);
+        }
         if self.beat.is_some()
             && let Some(turn) = Box::pin(self.answer_beat(rooms)).await?
         {
@@ -224,7 +244,7 @@ impl Subscription {
             }
         }
         // Checked after the messages but sent before them, so that a held message arrives before its confirmation.
-        if let Some(push) = self.next_event(rooms).await? {
+        if let Some(push) = self.next_event()? {
             return Ok(Turn::Push(push));
         }
         match step {
@@ -245,26 +265,59 @@ impl Subscription {
         }
     }
 
-    /// The next signal, hold or change of presence. There are none once the user has lost its grant, even if the client lags.
-    async fn next_event(&mut self, rooms: &Rooms) -> Result<Option<Arc<SharedPush>>, LogGap> {
-        let Some(events) = &mut self.events else { return Ok(None) };
-        let mut event = events.next(&self.subscriber)?;
-        let Source::Local(owned) = &self.source else { return Ok(event) };
-        // After the event was taken, so that none which follows a revocation slips through.
-        while let Some(visibility) =
-            self.guard.changed(rooms, owned, &self.subscriber).await.map_err(LogGap::Unreadable)?
-        {
-            if !visibility.allows_any(&[Action::Subscribe]) {
-                self.events = None;
-                return Ok(None);
-            }
-            let shows_members = visibility.shows_members();
-            events.show_members(shows_members);
-            if event.as_ref().is_none_or(|it| !shows_members && matches!(it.push(), Push::Presence(_))) {
-                event = events.next(&self.subscriber)?;
+    /// Shows the watch the items that were appended before it began. `None`: it has seen them all.
+    async fn check_grant(&mut self, rooms: &Rooms) -> Result<Option<Turn>, LogGap> {
+        while let Some(watch) = self.watch.as_ref().filter(|_| !self.unchecked.is_empty()) {
+            let wanted = self.unchecked.start;
+            // Wakes it for the page even without credit.
+            self.waiter.taken();
+            let page = match self.subscriber.at(wanted) {
+                Step::Batch(batch) => Page::Here(batch),
+                Step::Ended => Page::Gone,
+                Step::Wait | Step::Log(_) => {
+                    let to = Offset(self.unchecked.end.get() - 1);
+                    let ask = PageAsk { life: self.subscriber.life(), from: wanted, to };
+                    let page = self.source.page(rooms, (self.subscriber.room(), ask), &self.waiter).await;
+                    page.map_err(LogGap::Unreadable)?
+                }
+            };
+            match page {
+                Page::Here(batch) if batch.first() <= wanted => {
+                    watch.note(&batch);
+                    self.unchecked.start = batch.last().next();
+                }
+                Page::Here(batch) => return Err(LogGap::Trimmed { wanted, found: batch.first() }),
+                Page::Trimmed(found) => return Err(LogGap::Trimmed { wanted, found }),
+                Page::NotYet => return Ok(Some(Turn::Wait)),
+                Page::Gone => return Ok(Some(Turn::Deleted)),
+                Page::Doubtful => return Ok(Some(Turn::Suspended)),
             }
         }
-        Ok(event)
+        Ok(None)
+    }
+
+    /// The next signal, hold or change of presence. There are none once the user has lost its grant, even if the client lags.
+    fn next_event(&mut self) -> Result<Option<Arc<SharedPush>>, LogGap> {
+        let Some(events) = &mut self.events else { return Ok(None) };
+        if matches!(self.guard, Guard::Mirror { .. }) {
+            // The mirror's node must know all earlier revocations when it gets an event.
+            if self.deferred.is_none() {
+                let event = events.next(&self.subscriber, &self.source)?;
+                self.deferred = event.map(|event| (self.subscriber.next(), event));
+            }
+            return Ok(self.deferred.take_if(|(after, _)| self.position >= *after).map(|(_, event)| event));
+        }
+        let event = events.next(&self.subscriber, &self.source)?;
+        let Some(watch) = &self.watch else { return Ok(event) };
+        // After the event was taken, so that none which follows a revocation slips through.
+        let Some(actions) = watch.actions() else {
+            self.events = None;
+            return Ok(None);
+        };
+        let shows_members = actions.has(Action::Presence);
+        let has_changed = events.show_members(shows_members);
+        let is_hidden = |event: &Arc<SharedPush>| !shows_members && matches!(event.push(), Push::Presence(_));
+        if has_changed && event.as_ref().is_none_or(is_hidden) { self.next_event() } else { Ok(event) }
     }
 
     /// Reads what the guard has to know of a batch. Returns whether the batch may still be handed out.

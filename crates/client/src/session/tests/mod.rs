@@ -278,6 +278,7 @@ impl Story {
             next: Offset(from),
             from: Offset(from),
             since: None,
+            actions: None,
             current: None,
             retain_ms: None,
             members: Some(1),

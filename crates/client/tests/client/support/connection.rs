@@ -286,6 +286,7 @@ impl Connection {
             next,
             from,
             since: None,
+            actions: None,
             current: None,
             retain_ms: None,
             members: Some(1),

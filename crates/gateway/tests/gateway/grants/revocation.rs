@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::{QUIET, assert_no_grant, column, create_team, grant, items_until_moved, revoke, socket};
-use crate::common::{Client, Way, two_nodes, uuid};
+use crate::common::{Client, Gate, Way, two_nodes, uuid};
 
 /// Checks that nothing follows `moved`, and that a room socket is closed.
 async fn assert_ended(way: Way, mut client: Client) {
@@ -176,4 +176,48 @@ async fn revocation_holds_at_the_next_owner() {
     revoke(&mut ann, "bob").await;
     let join = json!({ "room": "team", "from": { "offset": 2 } });
     assert_no_grant(&bob.call("join", join).await.unwrap_err(), "join");
+}
+
+/// The owner has more messages for the other node than its link takes, so the signal is ready before the revocation is sent.
+#[tokio::test(start_paused = true)]
+async fn signal_does_not_overtake_a_revocation_on_its_way_to_a_lagging_node() {
+    let (cluster, owner, other) = two_nodes().await;
+    let gate = Gate::before(&owner.url).await;
+    cluster.set_url(owner.id(), gate.url.clone());
+    let mut ann = create_team(&owner).await;
+    grant(&mut ann, "bob").await;
+    let nodes = (&owner, &other);
+    let (mut bob, _) = Way::FarSession.join(nodes, "team", "bob", json!({ "credit": 0 })).await;
+    let (mut anns_phone, _) = Way::FarSession.join(nodes, "team", "ann", json!({ "credit": 0 })).await;
+    gate.back.hold();
+    for _ in 0..100 {
+        cluster.append(cluster.shard_of("team"), "team", json!("x".repeat(60_000)));
+    }
+    revoke(&mut ann, "bob").await;
+    ann.ok("signal", json!({ "room": "team", "data": "after" })).await;
+    gate.back.let_go();
+    assert_eq!(anns_phone.push().await.unwrap()["signal"]["data"], "after");
+    assert!(bob.is_quiet_for(QUIET).await, "{:?}", bob.so_far());
+}
+
+/// The other node begins to follow the room only behind the revocation.
+#[tokio::test(start_paused = true)]
+async fn revocation_right_behind_a_relayed_join_stops_signals() {
+    let (cluster, owner, other) = two_nodes().await;
+    let gate = Gate::before(&owner.url).await;
+    cluster.set_url(owner.id(), gate.url.clone());
+    let mut ann = create_team(&owner).await;
+    grant(&mut ann, "bob").await;
+    let mut bob = socket(&other, "bob").await;
+    bob.ok("grants", json!({ "room": "team" })).await;
+    gate.back.hold();
+    bob.send("join", json!({ "room": "team", "credit": 0 })).await;
+    while ann.ok("presence", json!({ "room": "team" })).await["members"] == json!([]) {}
+    revoke(&mut ann, "bob").await;
+    gate.back.let_go();
+    assert_eq!(bob.reply().await["ok"]["next"], 2);
+    let (mut anns_phone, _) = Way::FarSession.join((&owner, &other), "team", "ann", json!({})).await;
+    ann.ok("signal", json!({ "room": "team", "data": "after" })).await;
+    assert_eq!(anns_phone.push().await.unwrap()["signal"]["data"], "after");
+    assert!(bob.is_quiet_for(QUIET).await, "{:?}", bob.so_far());
 }

@@ -51,7 +51,7 @@ macro_rules! commands {
 messages! {
     Rooms { prefix, after, limit, page, granted, consumer, last }
     Create { room, options, placement, app }
-    JoinOk { room, owner, epoch, life, first, next, from, since, current, retain_ms, members, committed, unread }
+    JoinOk { room, owner, epoch, life, first, next, from, since, actions, current, retain_ms, members, committed, unread }
     Ancestor { life, next }
     PublishOk { epoch, offsets, duplicates, held, expires, answers }
     HistoryOk { items, next, more_held }

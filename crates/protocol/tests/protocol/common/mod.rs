@@ -98,6 +98,7 @@ pub(crate) fn join_ok() -> JoinOk {
         next: Offset(6),
         from: Offset(4),
         since: None,
+        actions: None,
         current: None,
         retain_ms: None,
         members: Some(2),

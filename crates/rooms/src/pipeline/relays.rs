@@ -1,0 +1,220 @@
+//! A client's channels to the owners of its rooms, and the pushes that come over them.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use parking_lot::Mutex;
+use roomkeeper_auth::Behalf;
+use roomkeeper_identity::Hop;
+use roomkeeper_protocol::{Command, Hello, OwnerHint, Push, RoomRef, SignalPush, ViewPush};
+use roomkeeper_relay::link::Lane;
+use roomkeeper_relay::{Channel, Done, Listener, Protobuf, Relayed};
+use roomkeeper_types::{NodeId, RoomName};
+use tokio::sync::{OnceCell, Semaphore, watch};
+
+use super::client::{Client, Outgoing};
+use super::remote::RemoteUpstream;
+use super::watches::NewValue;
+use crate::app_runtime::ViewId;
+use crate::fanout::SharedPush;
+use crate::host::Owner;
+use crate::metrics::RelayKind;
+
+/// Most pushes of an owner that wait for delivery to the client. Beyond that, the channel is not read.
+const PUSHES_MAX: usize = 64;
+
+/// A client's channels: one to each node it needs.
+pub(crate) struct RelayPool {
+    client: Arc<Client>,
+    nodes: Mutex<HashMap<NodeId, Arc<OnceCell<Arc<Relay>>>>>,
+}
+
+impl RelayPool {
+    pub(crate) fn new(client: Arc<Client>) -> Arc<Self> {
+        Arc::new(Self { client, nodes: Mutex::default() })
+    }
+
+    /// Connects to a room's owner, unless the client has a channel to that node already.
+    ///
+    /// # Errors
+    /// The owner cannot be reached.
+    pub(crate) async fn upstream(&self, room: &RoomName, owner: Owner) -> Relayed<RemoteUpstream> {
+        let cell = self.cell(owner.node);
+        let relay = cell.get_or_try_init(|| Relay::open(&self.client, &owner)).await?;
+        Ok(RemoteUpstream::new(self.client.clone(), relay.clone(), room.clone(), owner))
+    }
+
+    /// The cell of the node's channel, emptied if the channel has ended.
+    fn cell(&self, node: NodeId) -> Arc<OnceCell<Arc<Relay>>> {
+        let mut nodes = self.nodes.lock();
+        let cell = nodes.entry(node).or_default();
+        if cell.get().is_some_and(|relay| relay.channel.is_gone()) {
+            *cell = Arc::default();
+        }
+        cell.clone()
+    }
+}
+
+/// A client's channel to an owner.
+pub(crate) struct Relay {
+    client: Arc<Client>,
+    node: NodeId,
+    pub(super) channel: Channel,
+    pub(crate) rooms: Arc<RelayedRooms>,
+    /// The last change of the client's rights that the owner knows of.
+    vouched: AtomicU64,
+    /// Held while the owner is told, so that it hears of changes in order.
+    vouching: tokio::sync::Mutex<()>,
+}
+
+impl Relay {
+    async fn open(client: &Arc<Client>, owner: &Owner) -> Relayed<Arc<Self>> {
+        // In this order: what changes in between is vouched for anew.
+        let (changes, identity) = (client.changes(), client.identity());
+        let behalf = Behalf::Of(identity.clone().without_end());
+        let rooms = Arc::new(RelayedRooms {
+            client: client.clone(),
+            rooms: Mutex::default(),
+            pushes: Arc::new(Semaphore::new(PUSHES_MAX)),
+        });
+        // The owner uses the same names for this client.
+        let user = Some(identity.user().clone());
+        let hello =
+            Hello { user, device: client.device(), session: client.resumed_connection(), ..Hello::default() };
+        let peers = &client.rooms.peers;
+        let channel = Channel::open(peers, peers.carrier(), owner, behalf, hello, rooms.clone()).await?;
+        client.rooms.metrics.relayed(if client.is_bound { RelayKind::Room } else { RelayKind::Session });
+        let (client, vouched, vouching) = (client.clone(), AtomicU64::new(changes), Default::default());
+        Ok(Arc::new(Self { client, node: owner.node, channel, rooms, vouched, vouching }))
+    }
+
+    /// Sends a command. `done` gets the reply, or `unavailable` if the channel ends first. Waits while too many are
+    /// waiting to be written.
+    pub(crate) async fn call(&self, command: Command, done: Done) {
+        self.keep_vouching().await;
+        self.channel.call(command, done).await;
+    }
+
+    /// Leaves a room after what was sent before. Does not wait.
+    pub(crate) fn leave(&self, room: RoomRef) {
+        self.channel.tell(Command::Leave(room));
+    }
+
+    /// Whether the channel has ended.
+    pub(crate) fn is_gone(&self) -> bool {
+        self.channel.is_gone()
+    }
+
+    /// Tells the owner about changes of the client's rights before anything else is sent.
+    async fn keep_vouching(&self) {
+        if self.vouched.load(Ordering::Acquire) == self.client.changes() {
+            return;
+        }
+        let _turn = self.vouching.lock().await;
+        // In this order: what changes in between is vouched for anew.
+        let changes = self.client.changes();
+        if self.vouched.load(Ordering::Acquire) == changes {
+            return;
+        }
+        let identity = self.client.identity();
+        let hop = Hop { from: self.client.rooms.host.identity().node, to: self.node };
+        let token = self.client.rooms.access.vouch_hello(hop, identity);
+        self.channel.call(Command::Hello(Hello { token, ..Hello::default() }), Box::new(drop)).await;
+        self.vouched.store(changes, Ordering::Release);
+    }
+}
+
+/// What an owner says about a client's subscription.
+#[derive(Debug, Clone)]
+pub(crate) enum RelayState {
+    /// Not subscribed. Pushes that still arrive belong to an earlier subscription.
+    Idle,
+    /// Subscribed. `whole`: messages come over this channel too.
+    Joined { whole: bool },
+    /// The node does not own the room.
+    Moved(OwnerHint),
+}
+
+/// The rooms that have an upstream over the channel.
+pub(crate) struct RelayedRooms {
+    client: Arc<Client>,
+    rooms: Mutex<HashMap<RoomName, watch::Sender<RelayState>>>,
+    pushes: Arc<Semaphore>,
+}
+
+impl RelayedRooms {
+    /// Adds a room's upstream, replacing an earlier one.
+    pub(crate) fn add(&self, room: &RoomName) -> watch::Receiver<RelayState> {
+        let (sender, receiver) = watch::channel(RelayState::Idle);
+        self.rooms.lock().insert(room.clone(), sender);
+        receiver
+    }
+
+    /// Tells the room's upstream, if there is one.
+    pub(crate) fn set(&self, room: &RoomName, state: RelayState) {
+        if let Some(sender) = self.rooms.lock().get(room) {
+            sender.send_replace(state);
+        }
+    }
+
+    /// Removes a room's upstream. Returns whether the client was subscribed through it.
+    pub(crate) fn remove(&self, room: &RoomName) -> bool {
+        let state = self.rooms.lock().remove(room);
+        state.is_some_and(|state| matches!(*state.borrow(), RelayState::Joined { .. }))
+    }
+
+    /// Whether a push of the room is for the client; `messages`: it needs a `whole` subscription.
+    fn takes(&self, room: &RoomName, messages: bool) -> bool {
+        let takes = |state: &RelayState| matches!(state, RelayState::Joined { whole } if *whole || !messages);
+        self.rooms.lock().get(room).is_some_and(|state| takes(&state.borrow()))
+    }
+}
+
+impl Listener for RelayedRooms {
+    const LANE: Lane = Lane::Clients;
+
+    async fn push(&self, push: Push, encoded: Protobuf) {
+        if let Push::View(ViewPush { room, view, args, .. }) = &push {
+            // It takes the place of an older value, so that nothing has to wait.
+            if self.rooms.lock().contains_key(room) {
+                let id = ViewId { room: room.clone(), view: view.clone(), args: args.clone() };
+                self.client.show(&Arc::new(id), NewValue { event: SharedPush::new(push), owned: None });
+            }
+            return;
+        }
+        let room = match &push {
+            Push::Moved(hint) => {
+                self.client.rooms.router.learn_hint(hint);
+                return self.set(&hint.room, RelayState::Moved(hint.clone()));
+            }
+            Push::Deleted { room, life } => {
+                // Others hear of it over the node's mirror, after the last message.
+                if self.takes(room, true) {
+                    self.client.note_deleted(room, true);
+                    self.client.push(Push::Deleted { room: room.clone(), life: *life });
+                }
+                return;
+            }
+            Push::Messages { room, .. }
+            | Push::Sync { room, .. }
+            | Push::Signal(SignalPush { room, .. })
+            | Push::Held { room, .. }
+            | Push::RolledBack { room, .. } => room,
+            Push::Presence(presence) => &presence.room,
+            Push::Redirect(_) | Push::View(_) => return,
+        };
+        if !self.takes(room, matches!(push, Push::Messages { .. })) {
+            return;
+        }
+        // Never closed.
+        let Ok(permit) = self.pushes.clone().acquire_owned().await else { return };
+        let room = room.clone();
+        self.client.send(Outgoing::Relayed(room, SharedPush::relayed(push, encoded), permit));
+    }
+
+    fn end(&self) {
+        // Dropping the senders tells the upstreams.
+        self.rooms.lock().clear();
+    }
+}
