@@ -82,6 +82,8 @@ pub const APP_REFUSALS: &str = "app_refusals";
 pub const REVOKED_DIRECT: &str = "revoked_direct";
 /// The same at a node that relays.
 pub const REVOKED_RELAYED: &str = "revoked_relayed";
+/// Signals that members of granted rooms received.
+pub const SIGNALS_HEARD: &str = "signals_heard";
 /// Publishes refused because their sender had no grant.
 pub const PUBLISHES_WITHOUT_GRANT: &str = "publishes_without_grant";
 /// Messages that were requested and received after the ack of their redaction.

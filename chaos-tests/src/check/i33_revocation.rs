@@ -1,4 +1,4 @@
-//! I33, revocation: a user receives nothing after the offset of a revocation until a new grant, and nothing before a grant with
+//! I33, revocation: a user receives no item or signal after the offset of a revocation until a new grant, and nothing before a grant with
 //! `since: "now"`, on any node. Nothing that the user publishes while revoked is stored.
 //!
 //! The final log says where each grant begins and ends. Acks bound when that happened, even if the change's own outcome is unknown.
@@ -6,7 +6,7 @@
 use roomkeeper_types::{Offset, RoomName, Since, UserId};
 
 use super::Findings;
-use super::counts::{PUBLISHES_WITHOUT_GRANT, REVOKED_DIRECT, REVOKED_RELAYED};
+use super::counts::{PUBLISHES_WITHOUT_GRANT, REVOKED_DIRECT, REVOKED_RELAYED, SIGNALS_HEARD};
 use crate::history::chat::{ChatEvent, Item, Kind, Path};
 use crate::history::{At, History};
 
@@ -57,6 +57,14 @@ fn check_member(
                 findings
                     .wrong(room, Some(*at), || format!("the log lacks the revocation of {user} at {offset}"));
             }
+            ChatEvent::Signalled { user, joined, revoked, offset } if user == member => {
+                findings.look(1);
+                if revoked == user && joined <= offset {
+                    findings.wrong(room, Some(*at), || {
+                        format!("{user} received a signal from after its revocation at {offset}")
+                    });
+                }
+            }
             ChatEvent::Received { user, began, path, items } if user == member => {
                 findings.look(items.len());
                 let may_hold =
@@ -97,10 +105,11 @@ fn tenures(events: &[(At, ChatEvent)], log: &[Item], member: &UserId) -> Vec<Ten
     log.iter().enumerate().filter(|(_, item)| is(item, Kind::Grant)).map(tenure).collect()
 }
 
-/// Counts the revocations that hit a subscription, and the publishes that they stopped.
+/// Counts the revocations that hit a subscription, the publishes that they stopped, and the signals that members received.
 pub(super) fn count(history: &History, add: &mut impl FnMut(&str, usize)) {
     for (_, event) in history.chat.values().flatten() {
         match event {
+            ChatEvent::Signalled { .. } => add(SIGNALS_HEARD, 1),
             ChatEvent::Refused => add(PUBLISHES_WITHOUT_GRANT, 1),
             // An earlier revocation, which a new grant shows again, is followed by further items.
             ChatEvent::Received { user, path: path @ (Path::Direct | Path::Relayed), items, .. }
@@ -167,6 +176,19 @@ mod tests {
         ] {
             assert_found(&check(&story(since, times, offset, 3).history), &format!("ann received o{offset}"));
         }
+    }
+
+    #[test]
+    fn signal_from_after_a_revocation_is_found_unless_the_user_joined_again() {
+        let signalled = |joined, revoked| {
+            let mut chat = story(Since::Now, (3, 3), 3, 3);
+            let (joined, revoked) = (Offset(joined), user(revoked));
+            chat.record(ChatEvent::Signalled { user: user("ann"), joined, revoked, offset: Offset(4) });
+            check(&chat.history)
+        };
+        assert_found(&signalled(4, "ann"), "ann received a signal from after its revocation at o4");
+        assert_fine(&signalled(8, "ann"), 3);
+        assert_fine(&signalled(4, "bob"), 3);
     }
 
     #[test]

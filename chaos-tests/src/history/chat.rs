@@ -27,6 +27,9 @@ pub enum ChatEvent {
     Failed { user: UserId, why: String },
     /// `user` received items, from a read or subscription that was requested at `began`.
     Received { user: UserId, began: At, path: Path, items: Vec<Item> },
+    /// `user`, who joined when the room's next offset was `joined`, received a signal. It was sent when `revoked` had no grant right
+    /// after `offset`.
+    Signalled { user: UserId, joined: Offset, revoked: UserId, offset: Offset },
     /// The room's only message is acked, in this `epoch` of its `shard`.
     Quiet { shard: ShardId, epoch: Epoch },
     /// The webhook's receiver accepted a request with these items.

@@ -45,12 +45,14 @@ pub const fn scenario_for(bug: Bug) -> &'static str {
         Bug::ZombieKeepsAcking | Bug::StaleRead => "zombies",
         Bug::ReplicaIdReused => "lost-log",
         Bug::RelayIgnoresRevocation
+        | Bug::SignalAfterRevocation
         | Bug::EditNotRedacted
         | Bug::WebhookBacklogDropped
         | Bug::ResultStoredTwice => "chat",
         Bug::DedupeInMemory
         | Bug::PartialBulk
         | Bug::BatchOutOfOrder
+        | Bug::ChannelOutOfOrder
         | Bug::ResumeResets
         | Bug::OffsetReused
         | Bug::CommitNotStored

@@ -163,6 +163,7 @@ impl Plan {
         let chat: &[(&str, u64)] = &[
             (counts::REVOKED_DIRECT, 3),
             (counts::REVOKED_RELAYED, 3),
+            (counts::SIGNALS_HEARD, 3),
             (counts::PUBLISHES_WITHOUT_GRANT, 20),
             (counts::REDACTED_MESSAGES_READ, 50),
             (counts::REDACTED_EDITS_READ, 20),

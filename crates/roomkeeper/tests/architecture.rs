@@ -36,7 +36,7 @@ const MAY_USE: &[(&str, &str)] = &[
     // Its `ring` is the library of ciphers, which has the name of ours.
     ("backup", "types text ring room export storage consensus meta cluster"),
     ("identity", "types sabotage protocol auth cluster"),
-    ("relay", "types telemetry protocol auth tls net cluster identity"),
+    ("relay", "types sabotage telemetry protocol auth tls net cluster identity"),
     ("rooms", "types sabotage telemetry protocol auth room export tls net cluster identity relay"),
     ("apps", "types sabotage telemetry protocol auth room sandbox cluster identity rooms"),
     (

@@ -97,6 +97,10 @@ bugs! {
     PrivateShown = "private_shown",
     /// A node that relays a room goes on delivering to a user whose grant was revoked.
     RelayIgnoresRevocation = "relay_ignores_revocation",
+    /// A node that relays a room sends signals to a revoked user who has not read the revocation yet.
+    SignalAfterRevocation = "signal_after_revocation",
+    /// Commands that wait for a shared link overtake each other.
+    ChannelOutOfOrder = "channel_out_of_order",
     /// A redaction leaves the content of the message's edits.
     EditNotRedacted = "edit_not_redacted",
     /// A new owner does not look for messages that webhooks have not received.

@@ -69,6 +69,7 @@ impl Chat {
                 member.record(ChatEvent::Member { user: member.name.clone(), since });
                 tasks.spawn(until(&stop, author.clone().manage(member.name.clone(), since, rng)));
                 tasks.spawn(until(&stop, member.clone().listen()));
+                tasks.spawn(until(&stop, member.clone().overhear(urls.clone(), token(name)?)));
                 tasks.spawn(until(&stop, member.talk(receiver.backlog())));
             }
             tasks.spawn(until(&stop, author.write(receiver.backlog(), plan.rng(AUTHOR, number))));
@@ -132,13 +133,18 @@ pub(crate) fn shard_of(room: &RoomName) -> ShardId {
     room.hash_shard(ShardCount::new(SHARDS).expect("a valid number of shards"))
 }
 
-/// The token lacks `manage`, so the user needs grants. Each socket stays at a random node, which relays unless it is the owner.
-fn user(recorder: &Recorder, urls: &[String], name: &str, room: &RoomName) -> Result<User> {
+/// It lacks `manage`, so the user needs grants.
+fn token(name: &str) -> Result<String> {
     let expires = (SystemTime::now() + TOKEN_LIFETIME).duration_since(UNIX_EPOCH)?.as_secs();
     let actions = ["publish", "subscribe", "history", "presence", "create"];
     let scopes = json!([{ "rooms": "chat:*", "actions": actions }, { "rooms": "bot:*", "actions": actions }]);
+    admission::token_of(name, expires, scopes)
+}
+
+/// Each socket stays at a random node, which relays unless it is the owner.
+fn user(recorder: &Recorder, urls: &[String], name: &str, room: &RoomName) -> Result<User> {
     let client = Client::new(ClientConfig {
-        token: Some(admission::token_of(name, expires, scopes)?.into()),
+        token: Some(token(name)?.into()),
         route: Route::Proxy,
         deadline: DEADLINE,
         fill_holes: false,

@@ -9,12 +9,14 @@ use rand::rngs::StdRng;
 use roomkeeper_client::protocol::{Data, From, PublishOk};
 use roomkeeper_client::{Client, Draft, Error, Event as Push, LogItem, NewGrant, Room};
 use roomkeeper_types::{MessageId, Offset, RoomName, Since, UserId};
+use serde_json::json;
 use tokio::time::{sleep, timeout};
 
 use super::receiver::Backlog;
 use super::{DEADLINE, shard_of};
 use crate::history::chat::{ChatEvent, Item, Path};
 use crate::history::{At, Event, Recorder};
+use crate::probe::{Socket, socket_url};
 
 const WRITE_PAUSE: Duration = Duration::from_millis(40);
 const MEMBER_PAUSE: Duration = Duration::from_millis(200);
@@ -22,6 +24,8 @@ const MEMBER_PAUSE: Duration = Duration::from_millis(200);
 const QUIET_PAUSE: Duration = Duration::from_millis(400);
 /// How long a grant lasts, and the time until the next one.
 const TURN_MS: Range<u64> = 500..1_500;
+/// Longer than a grant and the time until the next one.
+const OVERHEAR_FOR: Duration = Duration::from_secs(3);
 /// How far back a member asks: beyond the start of a new grant.
 const RECENT: u32 = 40;
 
@@ -35,13 +39,16 @@ pub(super) struct User {
 }
 
 impl User {
-    /// Grants and revokes a member in turns.
+    /// Grants and revokes a member in turns, and signals each revocation.
     pub(super) async fn manage(self, member: UserId, since: Since, mut rng: StdRng) {
+        let room = self.open();
         loop {
             self.note(self.client.grant(&self.room, NewGrant::to(member.clone()).since(since)).await);
             sleep(Duration::from_millis(rng.random_range(TURN_MS))).await;
             if let Some(offset) = self.note(self.client.revoke(&self.room, Some(member.clone())).await) {
                 self.record(ChatEvent::Revoked { user: member.clone(), offset });
+                let data = Data::json_string(&format!("{member} {}", offset.get()));
+                self.note(room.signal(data).await);
             }
             sleep(Duration::from_millis(rng.random_range(TURN_MS))).await;
         }
@@ -54,6 +61,36 @@ impl User {
             self.note(self.read(&room, From::Beginning).await);
             self.note(self.follow(&room, From::Last(RECENT.into()), Offset(u64::MAX)).await);
             sleep(MEMBER_PAUSE).await;
+        }
+    }
+
+    /// Listens for signals at each node in turn. It gives no credit, so it never reads its own revocation.
+    pub(super) async fn overhear(self, urls: Vec<String>, token: String) {
+        for url in urls.iter().cycle() {
+            if let Ok(Err(error)) = timeout(OVERHEAR_FOR, self.overhear_at(url, &token)).await {
+                self.record(ChatEvent::Failed { user: self.name.clone(), why: error.to_string() });
+                sleep(MEMBER_PAUSE).await;
+            }
+        }
+    }
+
+    async fn overhear_at(&self, url: &str, token: &str) -> anyhow::Result<()> {
+        let mut socket = Socket::open(&socket_url(url, "/v1/ws"), &[]).await?;
+        socket.ok("hello", json!({ "token": token })).await?;
+        let joined = loop {
+            match socket.call("join", json!({ "room": self.room, "credit": 0 })).await? {
+                Ok(mut ok) => break serde_json::from_value(ok["next"].take())?,
+                Err(_) => sleep(MEMBER_PAUSE).await,
+            }
+        };
+        loop {
+            let push = socket.push().await?;
+            if let Some((revoked, offset)) = push["signal"]["data"].as_str().and_then(|it| it.split_once(' '))
+            {
+                let revoked = revoked.parse()?;
+                let offset = Offset(offset.parse()?);
+                self.record(ChatEvent::Signalled { user: self.name.clone(), joined, revoked, offset });
+            }
         }
     }
 

@@ -16,6 +16,7 @@ use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
 use roomkeeper_auth::Behalf;
 use roomkeeper_cluster::Owner;
+use roomkeeper_sabotage::{self as sabotage, Bug};
 use tokio::time::timeout;
 
 use super::frames::{self, BATCH_BYTES};
@@ -126,6 +127,11 @@ async fn write<L: Listener>(
             poll_fn(|context| sending.poll_capacity(context)).await.ok_or(Reason::STREAM_CLOSED)??;
         }
         let mut batch = BytesMut::new();
+        if sabotage::is(Bug::ChannelOutOfOrder)
+            && let Ok(second) = queue.try_recv()
+        {
+            frames::encode(&exchange.encode(second), &mut batch);
+        }
         frames::encode(&exchange.encode(first), &mut batch);
         while batch.len() < BATCH_BYTES
             && let Ok(call) = queue.try_recv()

@@ -308,7 +308,9 @@ impl Subscription {
             return Ok(self.deferred.take_if(|(after, _)| self.position >= *after).map(|(_, event)| event));
         }
         let event = events.next(&self.subscriber, &self.source)?;
-        let Some(watch) = &self.watch else { return Ok(event) };
+        let is_sabotaged =
+            sabotage::is(Bug::SignalAfterRevocation) && matches!(self.source, Source::Remote(..));
+        let Some(watch) = self.watch.as_ref().filter(|_| !is_sabotaged) else { return Ok(event) };
         // After the event was taken, so that none which follows a revocation slips through.
         let Some(actions) = watch.actions() else {
             self.events = None;
