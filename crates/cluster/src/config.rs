@@ -7,6 +7,7 @@ use std::time::Duration;
 use roomkeeper_consensus::Timing;
 use roomkeeper_detector::PingTiming;
 use roomkeeper_net::{Credentials, Encryption, FileBudget};
+use roomkeeper_planner::Bounds;
 use roomkeeper_room::Quotas;
 use roomkeeper_storage::StorageBudget;
 use roomkeeper_types::ShardCount;
@@ -306,6 +307,10 @@ impl Tuning {
             memory_bytes: if self.storage_memory == 0 { derived.memory_bytes } else { self.storage_memory },
             threads: if self.storage_threads == 0 { derived.threads } else { self.storage_threads },
         }
+    }
+
+    pub(crate) fn move_bounds(&self) -> Bounds {
+        Bounds { per_node: self.moves_per_node, all: self.moves_max }
     }
 
     pub(crate) fn ping_timing(&self) -> PingTiming {

@@ -11,6 +11,7 @@ use crate::apps::{AppOrder, AppRefusal};
 use crate::certificates::{CertificateOrder, INVITATIONS_MAX};
 use crate::format::Format;
 use crate::identity::{JoinNonce, RelayKey};
+use crate::overrides::Override;
 use crate::proof_keys::NewProofKey;
 use crate::records::{RecordRefusal, SetRecord};
 use crate::revocations::RevocationOrder;
@@ -82,6 +83,8 @@ pub enum MetaCommand {
     Upgrade { format: Format, next_node: NodeId },
     /// A record changes. From format 3 on.
     SetRecord(SetRecord),
+    /// Like `Plan`, for nodes that deviate from the ring's placement. From format 4 on.
+    Override { shard: ShardId, version: PlanVersion, nodes: Vec<NodeId>, with: Override },
 }
 
 /// What a node says of itself.

@@ -13,6 +13,7 @@ mod format;
 mod identity;
 mod machine;
 mod members;
+mod overrides;
 mod plans;
 mod proof_keys;
 mod records;
@@ -37,6 +38,7 @@ pub use identity::{
     StoredIdentity, Surviving, has_identity,
 };
 pub use machine::{MetaMachine, Published, read_state};
+pub use overrides::{MoveCause, Override};
 pub use proof_keys::{NewProofKey, ProofKey};
 pub use records::{RecordRefusal, RecordTable, Records, SetRecord, read_records};
 pub use recovery::Recovery;

@@ -20,9 +20,10 @@ impl MetaState {
         version: PlanVersion,
         nodes: &[NodeId],
     ) -> Result<MetaReply, Refusal> {
-        let record = self.placed(shard)?;
-        check_version(shard, record, version)?;
+        check_version(shard, self.placed(shard)?, version)?;
         self.check_row(shard, nodes)?;
+        self.overrides.remove(&shard);
+        let record = self.placed(shard)?;
         if !record.bootstrapped {
             self.begin_anew(shard, nodes);
             return Ok(MetaReply::Done);

@@ -68,6 +68,7 @@ impl MetaState {
             }
         }
         for (shard, version, recovery) in recoveries {
+            self.overrides.remove(&shard);
             let record = self.unbootstrapped(&[recovery.from.node], version);
             self.shards[shard.0 as usize] =
                 ShardRecord { bootstrapped: true, recovery: Some(recovery), ..record };

@@ -101,7 +101,7 @@ pub(crate) fn decode_state(bytes: &[u8]) -> Result<MetaState, DecodeError> {
         shards: shards.into_iter().map(record).collect(),
         next_node,
         next_replica,
-        upgraded_to: None,
+        ..MetaState::default()
     })
 }
 

@@ -67,6 +67,11 @@ impl ShardRecord {
     pub fn wanted(&self) -> &[Member] {
         self.plan.as_ref().map_or(&self.replicas, |plan| &plan.target)
     }
+
+    /// The nodes of [`Self::wanted`].
+    pub fn wanted_nodes(&self) -> Vec<NodeId> {
+        self.wanted().iter().map(|member| member.node).collect()
+    }
 }
 
 /// Those of a group's replicas that vote: an odd number of them, in order of preference. With two replicas one votes

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::command::{Joined, MetaCommand, MetaReply, NodeSpec, Refusal};
 use crate::format::Format;
 use crate::identity::{FOUNDER, FOUNDER_META, JoinNonce, RelayKey};
+use crate::overrides::Override;
 use crate::released;
 use crate::shard::{PlanVersion, ShardRecord, voters};
 
@@ -36,6 +37,9 @@ pub struct MetaState {
     /// The format that the last upgrade switched to. Stored behind the other fields, if there was one.
     #[serde(skip)]
     pub(crate) upgraded_to: Option<Format>,
+    /// The shards that were moved for load or disk space. Stored behind `upgraded_to`, if there are any.
+    #[serde(skip)]
+    pub overrides: BTreeMap<ShardId, Override>,
 }
 
 /// The cluster's permanent settings.
@@ -98,6 +102,7 @@ impl Default for MetaState {
             next_node: FOUNDER,
             next_replica: FOUNDER_META,
             upgraded_to: None,
+            overrides: BTreeMap::new(),
         }
     }
 }
@@ -106,7 +111,8 @@ impl MetaState {
     /// The version byte, then postcard.
     pub fn encode(&self) -> Bytes {
         match self.upgraded_to {
-            Some(format) => versioned::encode(STATE_VERSION, &(self, format)),
+            Some(format) if self.overrides.is_empty() => versioned::encode(STATE_VERSION, &(self, format)),
+            Some(format) => versioned::encode(STATE_VERSION, &(self, format, &self.overrides)),
             None => versioned::encode(STATE_VERSION, self),
         }
     }
@@ -119,6 +125,7 @@ impl MetaState {
         let mut fields = Fields::of(STATE_VERSION, bytes)?;
         let mut state: Self = fields.read()?;
         state.upgraded_to = fields.added()?;
+        state.overrides = fields.added()?.unwrap_or_default();
         fields.end().map(|()| state)
     }
 
@@ -210,6 +217,9 @@ impl MetaState {
             MetaCommand::Place { table } => self.place(&table),
             MetaCommand::Born { replicas } => self.bootstrapped(&replicas),
             MetaCommand::Plan { shard, version, nodes } => self.plan(shard, version, &nodes),
+            MetaCommand::Override { shard, version, nodes, with } => {
+                self.plan_override(shard, version, &nodes, with)
+            }
             MetaCommand::Finish { shard, version } => self.finish(shard, version),
             MetaCommand::Renew { replica } => self.renew(replica),
             MetaCommand::Drain { node, force } => self.drain(node, force),

@@ -18,12 +18,14 @@ pub struct Load {
     pub subscribers: u64,
 }
 
+/// The cost of storing one message a second: 25 to 30 µs over three nodes.
+pub(crate) const MESSAGE_COST: u64 = 10;
+
 impl Load {
     /// Roughly what it costs: microseconds of a core per second, by `docs/benchmarks.md`. Only good for comparing.
     pub(crate) fn cost(&self) -> u64 {
         let parts = [
-            // 25 to 30 µs over three nodes.
-            self.messages_per_s.saturating_mul(10),
+            self.messages_per_s.saturating_mul(MESSAGE_COST),
             // Copied, hashed, synced and sent to two replicas.
             self.bytes_per_s >> 10,
             // 1.3 to 2.3 million a second on two cores.
@@ -32,6 +34,11 @@ impl Load {
             self.subscribers.saturating_mul(10),
         ];
         parts.into_iter().fold(0, u64::saturating_add)
+    }
+
+    /// The cost without that of idle subscribers, which are no reason to move a shard.
+    pub(crate) fn traffic_cost(&self) -> u64 {
+        Self { subscribers: 0, ..*self }.cost()
     }
 }
 

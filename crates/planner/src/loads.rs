@@ -1,8 +1,7 @@
-//! Each node's load, so that new rooms go to the least loaded one.
+//! The latest load report of each node.
 //!
 //! Every node measures itself once a second (`cluster/node/meter.rs`) and tells all others with its digests ([`Report`]). What it
-//! hears is good for `load_age_max`. Nothing here moves anything: it answers where a new room would be well placed
-//! (`new_rooms.rs`).
+//! hears is good for `load_age_max`.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
@@ -34,6 +33,13 @@ impl Loads {
     /// A node's last report.
     pub fn report(&self, node: NodeId) -> Option<Report> {
         self.reports.lock().get(&node).map(|(report, _)| report.clone())
+    }
+
+    /// The reports that are at most this old.
+    pub fn recent(&self, age_max: Duration) -> BTreeMap<NodeId, Report> {
+        let reports = self.reports.lock();
+        let recent = reports.iter().filter(|(_, (_, at))| at.elapsed() <= age_max);
+        recent.map(|(node, (report, _))| (*node, report.clone())).collect()
     }
 
     /// A node's load.
@@ -83,6 +89,8 @@ mod tests {
         assert_eq!(candidate(Duration::MAX).shards, [(ShardId(0), load), (ShardId(1), Load::default())]);
         std::thread::sleep(Duration::from_millis(2));
         assert_eq!(candidate(Duration::from_millis(1)).total, None);
+        assert_eq!(loads.recent(Duration::MAX).len(), 1);
+        assert_eq!(loads.recent(Duration::from_millis(1)).len(), 0);
         loads.retain(|_| false);
         assert_eq!(loads.load(node), None);
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use roomkeeper_consensus::versioned::{self, DecodeError};
+use roomkeeper_consensus::versioned::{self, DecodeError, Fields};
 use roomkeeper_types::ShardId;
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +20,27 @@ pub struct Report {
     pub total: Load,
     /// The shards that it owns and that have anything to do.
     pub shards: BTreeMap<ShardId, Load>,
+    /// Sent behind the other fields, from format 4 on: older releases would ignore the whole report.
+    #[serde(skip)]
+    pub disk: Option<Disk>,
+}
+
+/// The file system of a node's data directory.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Disk {
+    /// Its size.
+    pub total_bytes: u64,
+    /// The space that the node can still use.
+    pub free_bytes: u64,
+    /// The size of each replica that has flushed rows.
+    pub replica_bytes: BTreeMap<ShardId, u64>,
+}
+
+impl Disk {
+    /// The used part, from 0 to 1, after adding these bytes.
+    pub(crate) fn usage_with(&self, bytes: u64) -> f64 {
+        1.0 - self.free_bytes.saturating_sub(bytes) as f64 / self.total_bytes.max(1) as f64
+    }
 }
 
 impl Report {
@@ -28,17 +49,23 @@ impl Report {
         let mut total = Load::default();
         shards.values().for_each(|load| total += *load);
         shards.retain(|shard, load| *load != Load::default() && held.contains(shard));
-        Self { total, shards }
+        Self { total, shards, disk: None }
     }
 
     /// The version byte, then postcard.
     pub fn encode(&self) -> Bytes {
-        versioned::encode(VERSION, self)
+        match &self.disk {
+            Some(disk) => versioned::encode(VERSION, &(self, disk)),
+            None => versioned::encode(VERSION, self),
+        }
     }
 
     /// Reads the output of [`Self::encode`].
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
-        versioned::decode(VERSION, bytes)
+        let mut fields = Fields::of(VERSION, bytes)?;
+        let mut report: Self = fields.read()?;
+        report.disk = fields.added()?;
+        fields.end().map(|()| report)
     }
 }
 
@@ -55,6 +82,14 @@ mod tests {
         let report = Report::new(loads, &BTreeSet::from([0, 1].map(ShardId)));
         assert_eq!(report.total, Load { deliveries_per_s: 59, subscribers: 3, ..busy });
         assert_eq!(report.shards, BTreeMap::from([(ShardId(0), busy)]));
+        assert_eq!(Report::decode(&report.encode()), Ok(report));
+    }
+
+    #[test]
+    fn disk_follows_the_released_fields() {
+        assert_eq!(Report::default().encode(), &[VERSION, 0, 0, 0, 0, 0][..]);
+        let disk = Disk { total_bytes: 9, free_bytes: 4, replica_bytes: BTreeMap::from([(ShardId(1), 3)]) };
+        let report = Report { disk: Some(disk), ..Report::default() };
         assert_eq!(Report::decode(&report.encode()), Ok(report));
     }
 

@@ -1,10 +1,11 @@
 //! Which shard should be where, and which plans bring that about. Pure.
 
-use std::collections::BTreeMap;
-
-use roomkeeper_meta::{MetaState, NodeState, PlanVersion, ShardRecord, voters};
+use roomkeeper_meta::{MetaCommand, MetaState, NodeState, Override, PlanVersion, ShardRecord, voters};
 use roomkeeper_ring as ring;
 use roomkeeper_types::{NodeId, ShardId};
+
+use crate::busy::{Bounds, Busy};
+use crate::overrides;
 
 /// How a node's silence counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,15 +18,6 @@ pub enum Silence {
     Long,
 }
 
-/// How much may be in progress.
-#[derive(Debug, Clone, Copy)]
-pub struct Bounds {
-    /// Plans that give a node a replica, or take one away.
-    pub per_node: usize,
-    /// Plans in all.
-    pub all: usize,
-}
-
 /// A plan to be stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewPlan {
@@ -35,6 +27,17 @@ pub struct NewPlan {
     pub version: PlanVersion,
     /// Its new nodes, in order of preference.
     pub nodes: Vec<NodeId>,
+    /// Set if these nodes deviate from the ring's placement.
+    pub with: Option<Override>,
+}
+
+impl From<NewPlan> for MetaCommand {
+    fn from(NewPlan { shard, version, nodes, with }: NewPlan) -> Self {
+        match with {
+            Some(with) => Self::Override { shard, version, nodes, with },
+            None => Self::Plan { shard, version, nodes },
+        }
+    }
 }
 
 /// The nodes that may hold shards, as the ring sees them. Lost ones only while there are too few others: then they
@@ -84,7 +87,7 @@ pub fn new_beginnings(
     let placement = ring::place(&active, founded.shards, founded.replicas as usize)?;
     let plan = |(shard, record): (ShardId, &ShardRecord)| {
         let nodes = placement.shards[shard.0 as usize].nodes.clone();
-        NewPlan { shard, version: record.version, nodes }
+        NewPlan { shard, version: record.version, nodes, with: None }
     };
     Ok(stuck.into_iter().map(plan).collect())
 }
@@ -101,12 +104,19 @@ pub fn next_plans(
     let Some(founded) = state.founded else { return Ok(Vec::new()) };
     let members = members(state, |node| silence(node) != Silence::None);
     let may_hold = |node: NodeId| members.iter().any(|member| member.node == node);
-    let base: Vec<Vec<NodeId>> = state
-        .shards()
-        .map(|(_, record)| base(record, |node| may_hold(node) && silence(node) != Silence::Long))
-        .collect();
-    let replicas = (0..).map(ShardId).zip(base).map(|(shard, nodes)| ring::ShardReplicas { shard, nodes });
-    let current = ring::Placement { shards: replicas.collect() };
+    let is_abandoned = |record: &ShardRecord, node: NodeId| {
+        is_arriving(record, node) && (!may_hold(node) || silence(node) == Silence::Long)
+    };
+    let override_of = |shard: ShardId, record: &ShardRecord| {
+        overrides::in_force(state, shard, |node| may_hold(node) && !is_abandoned(record, node))
+    };
+    let counted = state.shards().map(|(shard, record)| {
+        let mut nodes =
+            override_of(shard, record).map_or_else(|| record.wanted_nodes(), |it| it.ring.clone());
+        nodes.retain(|node| !is_abandoned(record, *node));
+        ring::ShardReplicas { shard, nodes }
+    });
+    let current = ring::Placement { shards: counted.collect() };
     let next = ring::rebalance(&current, &members, founded.shards, founded.replicas as usize)?;
 
     let is_active = |member: &&ring::Member| state.nodes[&member.node].state == NodeState::Active;
@@ -114,11 +124,11 @@ pub fn next_plans(
 
     let mut busy = Busy::of(state, bounds);
     let mut plans = Vec::new();
-    for (((shard, record), before), after) in state.shards().zip(&current.shards).zip(next.shards) {
-        let target: Vec<NodeId> = record.wanted().iter().map(|member| member.node).collect();
+    for ((shard, record), after) in state.shards().zip(next.shards) {
+        let target = record.wanted_nodes();
         // A plan in progress is only changed if it cannot be carried out.
-        let stands =
-            record.plan.is_some() && before.nodes == target && target.iter().all(|node| may_hold(*node));
+        let stands = record.plan.is_some()
+            && target.iter().all(|node| may_hold(*node) && !is_abandoned(record, *node));
         // A silent node gets no copy. The shard waits for it, because with two copies it would have a single voter.
         let had = record.plan.as_ref().map_or(&record.replicas, |plan| &plan.from).len();
         let loses_copies = after.nodes.len() < copies.min(had);
@@ -127,24 +137,31 @@ pub fn next_plans(
             || record.recovery.is_some()
             || stands
             || after.nodes.is_empty()
-            || is_same(&target, &after.nodes)
         {
             continue;
         }
-        if busy.admit(record, &after.nodes) {
-            plans.push(NewPlan { shard, version: record.version, nodes: after.nodes });
+        let former = override_of(shard, record);
+        let nodes = match former {
+            Some(former) => overrides::carry_over(state, former, &target, &after.nodes),
+            None => after.nodes.clone(),
+        };
+        let is_settled = is_same(&target, &nodes) && former.is_none_or(|it| is_same(&it.ring, &after.nodes));
+        if !is_settled && busy.allows(record, &nodes) {
+            busy.begin(record, &nodes);
+            let kept = former.filter(|_| !is_same(&nodes, &after.nodes));
+            let with = kept.map(|kept| Override { ring: after.nodes, ..*kept });
+            plans.push(NewPlan { shard, version: record.version, nodes, with });
         }
     }
     Ok(plans)
 }
 
-/// Where a shard is, as far as that counts: on the nodes of its plan, but for those it has not reached and that
-/// cannot be relied on.
-fn base(record: &ShardRecord, is_reliable: impl Fn(NodeId) -> bool) -> Vec<NodeId> {
-    let target = record.wanted().iter();
-    let Some(plan) = &record.plan else { return target.map(|member| member.node).collect() };
-    let has = |node: NodeId| plan.from.iter().any(|member| member.node == node);
-    target.map(|member| member.node).filter(|node| has(*node) || is_reliable(*node)).collect()
+/// Whether the shard's plan gives this node a replica.
+fn is_arriving(record: &ShardRecord, node: NodeId) -> bool {
+    record.plan.as_ref().is_some_and(|plan| {
+        plan.target.iter().any(|member| member.node == node)
+            && plan.from.iter().all(|member| member.node != node)
+    })
 }
 
 /// Whether these are the same nodes, with the same one preferred and the same ones voting.
@@ -155,56 +172,6 @@ fn is_same(now: &[NodeId], next: &[NodeId]) -> bool {
         sorted
     };
     now.first() == next.first() && sorted(now) == sorted(next) && sorted(voters(now)) == sorted(voters(next))
-}
-
-/// What is in progress.
-struct Busy {
-    bounds: Bounds,
-    all: usize,
-    nodes: BTreeMap<NodeId, usize>,
-}
-
-impl Busy {
-    fn of(state: &MetaState, bounds: Bounds) -> Self {
-        let mut busy = Self { bounds, all: 0, nodes: BTreeMap::new() };
-        for (_, record) in state.shards().filter(|(_, record)| record.plan.is_some()) {
-            let target: Vec<NodeId> = record.wanted().iter().map(|member| member.node).collect();
-            busy.add(&touched(record, &target));
-        }
-        busy
-    }
-
-    /// Whether there is room for one more plan, which is then counted. One that replaces another, or that moves
-    /// nothing, is always admitted.
-    fn admit(&mut self, record: &ShardRecord, target: &[NodeId]) -> bool {
-        let touched = touched(record, target);
-        if touched.is_empty() || record.plan.is_some() {
-            return true;
-        }
-        let full = |node: &NodeId| self.nodes.get(node).is_some_and(|count| *count >= self.bounds.per_node);
-        if self.all >= self.bounds.all || touched.iter().any(full) {
-            return false;
-        }
-        self.add(&touched);
-        true
-    }
-
-    fn add(&mut self, touched: &[NodeId]) {
-        self.all += 1;
-        for node in touched {
-            *self.nodes.entry(*node).or_default() += 1;
-        }
-    }
-}
-
-/// Nodes that get a replica or lose theirs.
-fn touched(record: &ShardRecord, target: &[NodeId]) -> Vec<NodeId> {
-    let from: Vec<NodeId> = match &record.plan {
-        Some(plan) => plan.from.iter().map(|member| member.node).collect(),
-        None => record.replicas.iter().map(|member| member.node).collect(),
-    };
-    let gained = target.iter().filter(|node| !from.contains(node));
-    gained.chain(from.iter().filter(|node| !target.contains(node))).copied().collect()
 }
 
 #[cfg(test)]

@@ -50,9 +50,8 @@ fn cluster(count: u32) -> MetaState {
 fn begin(state: &mut MetaState, silence: impl Fn(NodeId) -> Silence) -> Vec<ShardId> {
     let mut plans = new_beginnings(state, &silence).unwrap();
     plans.extend(next_plans(state, silence, FEW).unwrap());
-    for NewPlan { shard, version, nodes } in &plans {
-        let command = MetaCommand::Plan { shard: *shard, version: *version, nodes: nodes.clone() };
-        assert_eq!(state.apply(command), MetaReply::Done);
+    for plan in &plans {
+        assert_eq!(state.apply(plan.clone().into()), MetaReply::Done);
     }
     plans.into_iter().map(|plan| plan.shard).collect()
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roomkeeper_meta::{MetaCommand, MetaReply, MetaState, NodeState, Refusal};
-use roomkeeper_planner::{Bounds, NewPlan, Watch, new_beginnings, next_plans};
+use roomkeeper_planner::{Watch, new_beginnings, next_plans};
 use roomkeeper_telemetry::{Event, EventKind};
 use roomkeeper_types::NodeId;
 use tokio::time::Instant;
@@ -67,24 +67,25 @@ async fn drive(
         }
     }
     let anew = new_beginnings(state, |node| watch.of(node)).map_err(|error| error.to_string())?;
-    for NewPlan { shard, version, nodes } in anew {
-        tracing::warn!(%shard, ?nodes, "too few nodes of a new shard are available: bootstrapping it on other nodes");
-        propose(leadership, MetaCommand::Plan { shard, version, nodes }).await?;
+    for plan in anew {
+        tracing::warn!(shard = %plan.shard, nodes = ?plan.nodes, "too few nodes of a new shard are available: bootstrapping it on other nodes");
+        propose(leadership, plan.into()).await?;
     }
-    let bounds = Bounds { per_node: tuning.moves_per_node, all: tuning.moves_max };
+    let bounds = tuning.move_bounds();
     let plans = next_plans(state, |node| watch.of(node), bounds).map_err(|error| error.to_string())?;
-    for NewPlan { shard, version, nodes } in plans {
-        tracing::info!(%shard, %version, ?nodes, "planned a move of the shard");
-        propose(leadership, MetaCommand::Plan { shard, version, nodes }).await?;
+    for plan in plans {
+        tracing::info!(shard = %plan.shard, version = %plan.version, nodes = ?plan.nodes, "planned a move of the shard");
+        propose(leadership, plan.into()).await?;
         tokio::time::sleep(tuning.move_interval).await;
     }
     Ok(())
 }
 
-async fn propose(leadership: &Leadership, command: MetaCommand) -> Result<(), String> {
+/// Returns `false` if another plan for the shard came first. The state shows that plan in a moment.
+pub(super) async fn propose(leadership: &Leadership, command: MetaCommand) -> Result<bool, String> {
     match leadership.meta.propose_here(command.encode()).await {
-        // Another proposal came first: the state says so in a moment.
-        Ok(MetaReply::Done | MetaReply::Refused(Refusal::OtherPlan { .. })) => Ok(()),
+        Ok(MetaReply::Done) => Ok(true),
+        Ok(MetaReply::Refused(Refusal::OtherPlan { .. })) => Ok(false),
         Ok(MetaReply::Refused(refusal)) => Err(refusal.to_string()),
         Ok(reply) => Err(format!("unexpected reply from meta: {reply:?}")),
         Err(error) => Err(error.to_string()),
