@@ -372,9 +372,11 @@ impl Cluster {
         // Just before the node takes the ports itself.
         node.reserved = None;
         let mut env = vec![("ROOMKEEPER_CLUSTER_SHARDS".to_owned(), SHARDS.to_string())];
-        // 89fa779 refuses this setting as unknown.
+        // 89fa779 refuses these settings as unknown.
         if node.release.is_none() {
             env.push(("ROOMKEEPER_CLUSTER_BOOTSTRAP_WAIT".to_owned(), "0s".to_owned()));
+            // Many tests expect that only faults and operators change owners.
+            env.push(("ROOMKEEPER_PLACEMENT_BALANCE".to_owned(), "false".to_owned()));
         }
         env.extend(self.setup.timers.settings());
         env.extend(self.settings.clone());

@@ -75,7 +75,7 @@ pub use grants::{Grant, GrantedRoom, NewGrant, NewRoom, Notice, RoomDetails, Roo
 pub use item::{Draft, LogItem, LogPage};
 pub use model::{
     ClusterMap, LocalCopy, NodeEntry, NodeLoad, NodeReport, NodeState, NodeVersion, ReplicaEntry, ReplicaLag,
-    RoomInfo, ShardEntry,
+    RoomInfo, ShardEntry, ShardMove,
 };
 pub use outbox::timeline::{
     Entry, Gap, GapReason, Line, Message, MessageLine, Restored, Timeline, TimelineSnapshot, TimelineStatus,

@@ -3,7 +3,7 @@
 //! [`ClusterMap`], [`NodeEntry`] and [`NodeState`] are not the node's own types: they must read the answers of older and newer
 //! releases, and a missing `peer` is an empty string here.
 
-pub use roomkeeper_protocol::admin::{NodeLoad, NodeVersion, ReplicaEntry, ShardEntry};
+pub use roomkeeper_protocol::admin::{NodeLoad, NodeVersion, ReplicaEntry, ShardEntry, ShardMove};
 use roomkeeper_types::{ClusterId, Epoch, LifeId, NodeId, Offset, RoomName, ShardId};
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -45,6 +45,9 @@ pub struct NodeReport {
     /// The replicas that catch up with it.
     #[serde(default)]
     pub transfers: Vec<roomkeeper_types::Transfer>,
+    /// The last move of each shard that was placed for load or disk space.
+    #[serde(default)]
+    pub moves: Vec<ShardMove>,
 }
 
 /// A node.

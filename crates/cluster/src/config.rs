@@ -109,6 +109,12 @@ pub struct Tuning {
     pub gossip_interval: Duration,
     /// How long a node's load report is valid.
     pub load_age_max: Duration,
+    /// Whether shards move away from overloaded nodes and nearly full disks.
+    pub balance: bool,
+    /// How long a node must be overloaded or nearly full before its shards move.
+    pub balance_after: Duration,
+    /// A node is never overloaded if its load costs less than storing this many messages a second.
+    pub balance_load_min: u32,
     /// A node that is silent for this long is replaced: other nodes get its replicas, if there are enough.
     pub replace_after: Duration,
     /// Maximum number of shards that move to or from a node at the same time.
@@ -161,6 +167,9 @@ impl Default for Tuning {
             bootstrap_wait: Duration::from_secs(2),
             gossip_interval: Duration::from_secs(1),
             load_age_max: Duration::from_secs(5),
+            balance: true,
+            balance_after: Duration::from_secs(30),
+            balance_load_min: 250,
             replace_after: Duration::from_secs(300),
             moves_per_node: 2,
             moves_max: 4,
@@ -349,6 +358,7 @@ impl Tuning {
             ("placement.restore_after", self.restore_after, ms(0)..=s(600), "0 to 600000"),
             ("placement.restore_interval", self.restore_interval, ms(0)..=s(60), "0 to 60000"),
             ("placement.load_age_max", self.load_age_max, ms(10)..=s(3_600), "10 to 3600000"),
+            ("placement.balance_after", self.balance_after, s(1)..=day, "1000 to 86400000"),
         ];
         for (what, time, range, expected) in times {
             duration(what, time, range.contains(&time), expected)?;
@@ -545,7 +555,7 @@ mod tests {
     fn times_out_of_their_range_are_refused_by_the_name_of_their_setting() {
         type Change = fn(&mut Tuning);
         const CENTURY: Duration = Duration::from_secs(100 * 365 * 24 * 3_600);
-        let changes: [(&str, Change); 12] = [
+        let changes: [(&str, Change); 13] = [
             ("failover.ping_interval", |tuning| tuning.ping_interval = Duration::from_millis(1)),
             ("failover.suspect_after", |tuning| tuning.ping_silence_max = Duration::from_millis(299)),
             ("failover.suspect_after", |tuning| tuning.ping_silence_max = Duration::from_secs(61)),
@@ -554,6 +564,7 @@ mod tests {
             ("placement.replace_after", |tuning| tuning.replace_after = Duration::from_secs(4)),
             ("placement.replace_after", |tuning| tuning.replace_after = CENTURY),
             ("placement.load_age_max", |tuning| tuning.load_age_max = Duration::from_millis(9)),
+            ("placement.balance_after", |tuning| tuning.balance_after = Duration::ZERO),
             // 50m for 50ms.
             ("placement.move_interval", |tuning| tuning.move_interval = Duration::from_secs(50 * 60)),
             ("placement.restore_after", |tuning| tuning.restore_after = CENTURY),

@@ -47,6 +47,7 @@ use crate::node::relay_key::agree_on_relay_key;
 use crate::node::replicas::open_shards;
 use crate::node::{Node, Shared};
 use crate::observer::Observer;
+use crate::placement::balance::balance_shards;
 use crate::placement::bootstrap::report_bootstraps;
 use crate::placement::driver::drive_placement;
 use crate::placement::first::place_shards;
@@ -232,7 +233,7 @@ async fn assemble(
         space,
         events,
         app_log: Arc::default(),
-        loads: Loads::default(),
+        loads: Arc::new(Loads::default()),
         forwards: Forwards::default(),
         reads: Reads::default(),
         observer,
@@ -311,6 +312,9 @@ impl Shared {
         self.tasks.spawn_loop(report_bootstraps(leadership.clone(), self.bootstraps.clone()));
         self.tasks.spawn_loop(report_recoveries(leadership.clone()));
         self.tasks.spawn_loop(drive_placement(leadership.clone(), tuning.clone()));
+        if tuning.balance {
+            self.tasks.spawn_loop(balance_shards(leadership.clone(), self.loads.clone(), tuning.clone()));
+        }
         self.tasks.spawn_loop(carry_out_plans(leadership.clone()));
         self.tasks.spawn_loop(restore_owners(leadership.clone(), tuning.clone()));
         self.tasks.spawn_loop(pursue_suspects(leadership.clone()));

@@ -48,7 +48,7 @@ pub struct ShardEntry {
     pub owner: Option<NodeId>,
     /// The owner's epoch, or the last known.
     pub epoch: Epoch,
-    /// The ring's choice of an owner.
+    /// The node that should own it.
     pub preferred: Option<NodeId>,
     /// How many voters it lacks to reach `cluster.replicas`. If any, the next failure may leave it without an owner.
     #[serde(default, skip_serializing_if = "is_zero")]
@@ -58,6 +58,21 @@ pub struct ShardEntry {
     /// The nodes that it is moving to, if it moves.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub moving_to: Option<Vec<NodeId>>,
+}
+
+/// The last move of a shard for load or disk space.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ShardMove {
+    /// The shard.
+    pub shard: ShardId,
+    /// The node that gave up its ownership or its replica.
+    pub from: NodeId,
+    /// The node that took it over.
+    pub to: NodeId,
+    /// When the move was planned.
+    pub at: Timestamp,
+    /// Why, in words.
+    pub reason: String,
 }
 
 /// A shard's replica.

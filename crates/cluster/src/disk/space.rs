@@ -135,6 +135,15 @@ pub(crate) fn free_and_total(path: &Path) -> io::Result<(u64, u64)> {
     Ok((found.blocks_available().saturating_mul(unit), found.blocks().saturating_mul(unit)))
 }
 
+/// Like [`free_and_total`], but the total leaves out free blocks that are reserved for root, as the percentage of `df` does.
+pub(crate) fn free_and_usable(path: &Path) -> io::Result<(u64, u64)> {
+    let found = statvfs(path)?;
+    let reserved = found.blocks_free().saturating_sub(found.blocks_available());
+    let usable = found.blocks().saturating_sub(reserved);
+    let unit = found.fragment_size();
+    Ok((found.blocks_available().saturating_mul(unit), usable.saturating_mul(unit)))
+}
+
 /// Checks how full the disk is, and tells operators.
 pub(crate) struct SpaceWatch {
     pub(crate) me: NodeId,

@@ -1,8 +1,8 @@
 //! The cluster as one node sees it: for clients that route by themselves, and for operators.
 
 use roomkeeper_consensus::{Role, Status};
-use roomkeeper_meta::{MetaState, NodeRecord, NodeState, Plan, ShardRecord};
-use roomkeeper_protocol::admin::{NodeLoad, ReplicaEntry, ShardEntry};
+use roomkeeper_meta::{MetaState, NodeRecord, NodeState, Override, Plan, ShardRecord};
+use roomkeeper_protocol::admin::{NodeLoad, ReplicaEntry, ShardEntry, ShardMove};
 use roomkeeper_types::{ClusterId, NodeId, ReplicaId, ShardId, Transfer};
 use serde::Serialize;
 
@@ -31,6 +31,9 @@ pub struct ClusterMap {
     /// The replicas that catch up with the node that answers.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub transfers: Vec<Transfer>,
+    /// The last move of each shard that was placed for load or disk space, by shard id.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub moves: Vec<ShardMove>,
 }
 
 /// One node.
@@ -79,6 +82,7 @@ impl Shared {
             shards: state.shards().map(|(shard, record)| self.shard_entry(&state, shard, record)).collect(),
             nodes: state.nodes.iter().map(|(node, record)| self.node_entry(*node, record)).collect(),
             transfers: self.consensus.transfers(),
+            moves: state.overrides.iter().map(|(shard, last)| shard_move(*shard, last)).collect(),
         }
     }
 
@@ -123,6 +127,10 @@ impl Shared {
             moving_to,
         }
     }
+}
+
+fn shard_move(shard: ShardId, last: &Override) -> ShardMove {
+    ShardMove { shard, from: last.from, to: last.to, at: last.at, reason: last.reason() }
 }
 
 /// How far a replica is behind the leader whose status this is.

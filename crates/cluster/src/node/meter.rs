@@ -5,10 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use roomkeeper_planner::{Load, Report};
+use roomkeeper_meta::Override;
+use roomkeeper_planner::{Disk, Load, Report};
 use roomkeeper_types::{ReplicaId, ShardId};
 use tokio::time::Instant;
 
+use crate::disk::space::free_and_usable;
 use crate::node::Shared;
 use crate::observer::Audience;
 use crate::shard::traffic::MEMORY;
@@ -23,11 +25,27 @@ pub(crate) async fn measure_load(shared: Arc<Shared>) {
     let mut meter = Meter::default();
     loop {
         ticks.tick().await;
-        let report = meter.measure(&shared);
+        let disk = measure_disk(&shared).await;
+        let report = Report { disk, ..meter.measure(&shared) };
         shared.loads.learn(shared.identity.node, report);
         let nodes = shared.meta.state();
         shared.loads.retain(|node| nodes.nodes.contains_key(&node));
     }
+}
+
+/// `None` if the disk does not tell, or other nodes could not read the result.
+async fn measure_disk(shared: &Shared) -> Option<Disk> {
+    if shared.meta.state().format() < Override::SINCE {
+        return None;
+    }
+    let path = shared.dir.path().to_owned();
+    let (free_bytes, total_bytes) =
+        tokio::task::spawn_blocking(move || free_and_usable(&path)).await.ok()?.ok()?;
+    let sizes = shared.shards.all().into_iter().filter_map(|local| {
+        let bytes = local.group.store().table_bytes().ok()?;
+        (bytes > 0).then_some((local.shard, bytes))
+    });
+    Some(Disk { total_bytes, free_bytes, replica_bytes: sizes.collect() })
 }
 
 /// The averages so far.

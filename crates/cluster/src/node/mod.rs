@@ -100,7 +100,7 @@ pub(crate) struct Shared {
     pub(crate) write_path: Arc<WritePath>,
     pub(crate) events: Arc<Events>,
     pub(crate) app_log: Arc<AppLog>,
-    pub(crate) loads: Loads,
+    pub(crate) loads: Arc<Loads>,
     pub(crate) forwards: Forwards,
     pub(crate) reads: Reads,
     pub(crate) observer: Arc<dyn Observer>,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_meta::{MetaState, NodeState, ShardRecord};
+use roomkeeper_meta::{MetaState, NodeState, Override, ShardRecord};
 use roomkeeper_planner::has_caught_up;
 use roomkeeper_types::{NodeId, ShardId};
 use tokio::time::Instant;
@@ -33,8 +33,11 @@ pub(crate) async fn restore_owners(leadership: Arc<Leadership>, tuning: Arc<Tuni
         }
         let mut pause = TICK;
         if let Some((shard, to)) = next(&leadership, &state, |shard, node| trust.gives(shard, node, now)) {
+            let last_move = state.overrides.get(&shard).filter(|it| it.from == leadership.me && it.to == to);
+            let reason =
+                last_move.map_or_else(|| "the preferred owner is healthy again".to_owned(), Override::reason);
             // Its event tells how it went.
-            let done = leadership.hand_over(shard, to, "the preferred owner is healthy again").await;
+            let done = leadership.hand_over(shard, to, &reason).await;
             tracing::debug!(%shard, %to, ?done, "given back");
             pause = tuning.restore_interval;
         }

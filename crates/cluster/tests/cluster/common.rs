@@ -141,6 +141,8 @@ impl Site {
             load_age_max: PATIENCE,
             join_timeout: PATIENCE,
             disk_ballast: 0,
+            // On a slow machine, a short load would count as sustained.
+            balance: false,
             bootstrap_wait: Duration::ZERO,
             ..Tuning::default()
         };

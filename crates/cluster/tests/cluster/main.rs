@@ -6,6 +6,7 @@ mod common;
 
 mod addresses;
 mod apps;
+mod balance;
 mod certificates;
 mod disk_full;
 mod drain;

@@ -179,8 +179,15 @@ settings! {
         restore_after: Time => restore_after,
         /// Minimum interval between two shards that a node hands back.
         restore_interval: Time => restore_interval,
-        /// Maximum age of a node's load report. With an older report, new least_loaded rooms are placed round-robin.
+        /// Maximum age of a node's load report. With an older report, new least_loaded rooms are placed round-robin, and that node
+        /// takes no part in balancing.
         load_age_max: Time => load_age_max,
+        /// Whether shards move away from overloaded nodes and nearly full disks.
+        balance: bool => balance,
+        /// How long a node must be overloaded or nearly full before its shards move. A moved shard stays for ten times as long.
+        balance_after: Time => balance_after,
+        /// Load below which a node never counts as overloaded, in stored messages a second. Ten deliveries count as one message.
+        balance_load_min: u32 => balance_load_min,
     }
 
     /// Failure detection.

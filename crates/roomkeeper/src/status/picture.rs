@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use roomkeeper_client::types::{ClusterId, Epoch, NodeId, ReplicaId, ShardId, Transfer, TransferPhase};
-use roomkeeper_client::{ClusterMap, NodeLoad, NodeVersion, ShardEntry};
+use roomkeeper_client::{ClusterMap, NodeLoad, NodeVersion, ShardEntry, ShardMove};
 use serde::Serialize;
 
 use super::View;
@@ -88,11 +88,14 @@ pub(super) struct ShardState {
     pub(super) preferred: Option<NodeId>,
     pub(super) replicas: Vec<ReplicaState>,
     pub(super) problems: Vec<Problem>,
-    /// It is not where the ring wants it: no harm, but worth knowing.
+    /// Another node than the preferred one owns it: no harm, but worth knowing.
     pub(super) away: bool,
     /// The nodes that it is moving to, if it moves.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) moving_to: Option<Vec<NodeId>>,
+    /// Its last move for load or disk space, if that still decides its place.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) moved: Option<ShardMove>,
 }
 
 /// One copy of a shard.
@@ -145,6 +148,8 @@ impl Picture {
         let mut shards: Vec<ShardState> =
             entries.values().filter_map(|said| judge_shard(said, &answers)).collect();
         let answered = views.iter().filter(|view| view.map.is_ok());
+        let mut moves = newest_moves(answered.clone());
+        shards.iter_mut().for_each(|shard| shard.moved = moves.remove(&shard.shard).cloned());
         let mut transfers: Vec<Transfer> = answered.flat_map(|view| view.transfers.clone()).collect();
         transfers.sort_by_key(|transfer| (transfer.shard, transfer.to));
         shards.iter_mut().for_each(|shard| shard.note_transfers(&transfers));
@@ -334,7 +339,24 @@ fn judge_shard(said: &[(NodeId, &ShardEntry)], answers: &impl Fn(NodeId) -> bool
     }
     let away = owner.is_some() && entry.preferred.is_some() && owner != entry.preferred;
     let (shard, preferred, moving_to) = (entry.shard, entry.preferred, entry.moving_to.clone());
-    Some(ShardState { shard, owner, epoch: newest, preferred, replicas, problems, away, moving_to })
+    Some(ShardState {
+        shard,
+        owner,
+        epoch: newest,
+        preferred,
+        replicas,
+        problems,
+        away,
+        moving_to,
+        moved: None,
+    })
+}
+
+/// Each shard's newest move that any node knows of.
+fn newest_moves<'v>(views: impl Iterator<Item = &'v View>) -> BTreeMap<ShardId, &'v ShardMove> {
+    let mut moves: Vec<&ShardMove> = views.flat_map(|view| &view.moves).collect();
+    moves.sort_by_key(|moved| moved.at);
+    moves.into_iter().map(|moved| (moved.shard, moved)).collect()
 }
 
 /// The nodes that say that their replica of the shard is in quarantine.

@@ -51,6 +51,7 @@ fn view(id: u32, map: ClusterMap) -> View {
     View {
         version: None,
         transfers: Vec::new(),
+        moves: Vec::new(),
         detour: None,
         node: node(id, true),
         map: Ok(map),
@@ -64,6 +65,7 @@ fn silent(id: u32) -> View {
     View {
         version: None,
         transfers: Vec::new(),
+        moves: Vec::new(),
         detour: None,
         node: node(id, true),
         map: Err("connection refused".into()),
@@ -339,4 +341,25 @@ fn replica_that_waits_for_a_snapshot_degrades_the_cluster_although_its_lag_is_sm
             vec![Transfer { shard: Some(ShardId(0)), to: NodeId(2), phase, ..Transfer::default() }];
         assert_eq!(Picture::of(&views).status, status);
     }
+}
+
+#[test]
+fn moved_shard_is_healthy_and_shows_its_newest_move() {
+    let moved = |at| ShardMove {
+        shard: ShardId(0),
+        from: NodeId(2),
+        to: NodeId(1),
+        at: roomkeeper_client::types::Timestamp(at),
+        reason: "n2 had 300% of the mean load".to_owned(),
+    };
+    let mut views = [
+        view(1, map(ALL, Some(1), 4, EVEN)),
+        view(2, map(ALL, Some(1), 4, UNKNOWN)),
+        view(3, map(ALL, Some(1), 4, UNKNOWN)),
+    ];
+    views[0].moves = vec![moved(9)];
+    views[1].moves = vec![moved(5)];
+    let picture = Picture::of(&views);
+    assert_eq!(picture.shards[0].moved, Some(moved(9)));
+    assert!(picture.is_healthy());
 }

@@ -7,7 +7,7 @@ use anyhow::Result;
 use futures::future::{join_all, join3};
 use roomkeeper_client::protocol::ErrorCode;
 use roomkeeper_client::types::{ClusterId, NodeId, Transfer};
-use roomkeeper_client::{Client, ClientConfig, ClusterMap, Error, NodeEntry, NodeVersion};
+use roomkeeper_client::{Client, ClientConfig, ClusterMap, Error, NodeEntry, NodeVersion, ShardMove};
 
 use crate::cli::ConnectArgs;
 
@@ -27,6 +27,8 @@ pub(crate) struct View {
     pub(super) version: Option<NodeVersion>,
     /// The replicas that catch up with it.
     pub(super) transfers: Vec<Transfer>,
+    /// The moves for load or disk space that it knows of.
+    pub(super) moves: Vec<ShardMove>,
     /// Whether it asks clients for a token. `None`: it did not say.
     pub(super) asks_for_token: Option<bool>,
     /// Why it is not reached at its own URL from here, if another node had to ask it.
@@ -82,6 +84,7 @@ pub(crate) async fn ask_everyone(connect: &ConnectArgs) -> Result<Vec<View>, Err
                         ready,
                         version: report.version,
                         transfers: report.transfers,
+                        moves: report.moves,
                         detour: Some(detour),
                         ..direct.0
                     },
@@ -151,6 +154,7 @@ async fn ask(client: &Client, cluster: ClusterId, node: &NodeEntry) -> (View, Op
         join3(client.report_of(url, None), client.ready(url), stranger.cluster_map_of(url)).await;
     let version = report.as_ref().ok().and_then(|report| report.version.clone());
     let transfers = report.as_ref().map(|report| report.transfers.clone()).unwrap_or_default();
+    let moves = report.as_ref().map(|report| report.moves.clone()).unwrap_or_default();
     let map = report.map(|report| report.map);
     let distrust = map.as_ref().err().filter(|error| matches!(error, Error::Insecure { .. })).cloned();
     let view = View {
@@ -159,6 +163,7 @@ async fn ask(client: &Client, cluster: ClusterId, node: &NodeEntry) -> (View, Op
         map: map.map_err(|error| reason(&error)).and_then(|map| told_by((cluster, node.node), map)),
         version,
         transfers,
+        moves,
         detour: None,
         ready: ready.map_err(|error| reason(&error)),
         asks_for_token: match for_stranger {

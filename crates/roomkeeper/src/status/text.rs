@@ -154,7 +154,10 @@ fn words(shard: &ShardState) -> String {
     if shard.away
         && let Some(preferred) = shard.preferred
     {
-        words.push(format!("the ring prefers {preferred}"));
+        words.push(format!("{preferred} should own it"));
+    }
+    if let Some(moved) = &shard.moved {
+        words.push(format!("moved from {} to {}, because {}", moved.from, moved.to, moved.reason));
     }
     if words.is_empty() { "fine".to_owned() } else { words.join("; ") }
 }
@@ -236,6 +239,10 @@ fn of_shards(shards: &[ShardState]) -> String {
     let moving = count(&|shard| shard.moving_to.is_some());
     if moving > 0 {
         text += &format!("; {} moving", print::count(moving as u64, "shard"));
+    }
+    let moved = count(&|shard| shard.moved.is_some());
+    if moved > 0 {
+        text += &format!("; {} placed by load or disk space (--shards)", print::count(moved as u64, "shard"));
     }
     let away = count(&|shard| shard.away);
     if away > 0 {
