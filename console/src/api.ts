@@ -33,6 +33,16 @@ export interface ShardEntry {
   readonly moving_to?: readonly number[];
 }
 
+/** The last move of a shard for load or disk space. */
+export interface ShardMove {
+  readonly shard: number;
+  readonly from: number;
+  readonly to: number;
+  /** When it was planned, in milliseconds since 1970. */
+  readonly at: number;
+  readonly reason: string;
+}
+
 export interface ClusterMap {
   readonly cluster: string;
   /** The node that answered. */
@@ -41,6 +51,7 @@ export interface ClusterMap {
   readonly meta_leader: number | null;
   readonly shards: readonly ShardEntry[];
   readonly nodes: readonly NodeEntry[];
+  readonly moves?: readonly ShardMove[];
 }
 
 /** What happened to ownership and replicas. */

@@ -2,6 +2,8 @@ import { expect, test } from "vitest";
 
 import type { ClusterMap, NodeEntry, ShardEntry } from "../src/api.js";
 import { health, holdings } from "../src/cluster/health.js";
+import { describeRelief } from "../src/cluster/moves.js";
+import { about } from "../src/cluster/ring.js";
 import { merge } from "../src/cluster/use-cluster.js";
 import { group, type NodeEvent } from "../src/cluster/event-groups.js";
 import { isBehindProxy } from "../src/nodes.js";
@@ -28,6 +30,17 @@ test("a shard's owner knows its lag, but an owner that is not the newest knows n
     [3, null],
     [5, null],
   ]);
+});
+
+test("a moved shard and its former node say why it moved", () => {
+  const moves = [
+    { shard: 0, from: 1, to: 2, at: 2_000, reason: "n1 had 300% of the mean load" },
+    { shard: 1, from: 1, to: 3, at: 1_000, reason: "the disk of n1 was 90% full" },
+  ];
+  expect(about(shard(1, 3, 4), moves)).toBe("On n1, n2, and n3; epoch 4. Moved from n1 to n3, because the disk of n1 was 90% full");
+  expect(about(shard(2, 3, 4), moves)).toBe("On n1, n2, and n3; epoch 4");
+  expect(describeRelief(1, moves)).toMatch(/^Gave up 2 shards\. s0 went to n2 on .*, because n1 had 300% of the mean load\.$/);
+  expect(describeRelief(2, moves)).toBeUndefined();
 });
 
 test("a shard whose owner is dead has none", () => {

@@ -4,6 +4,7 @@ import type { ClusterMap, NodeEntry } from "../api.js";
 import { hue, NodeTag } from "../ui/node-tag.js";
 import { DrainButton } from "./drain-button.js";
 import { holdings } from "./health.js";
+import { describeRelief } from "./moves.js";
 import type { ClusterView } from "./use-cluster.js";
 import "./nodes.css";
 
@@ -22,6 +23,7 @@ export function Nodes({ map, rates, mayDrain }: NodesProps): ReactNode {
       <ul>
         {map.nodes.map((node) => {
           const has = holdings(node.node, map.shards);
+          const relief = describeRelief(node.node, map.moves ?? []);
           return (
             <li key={node.node} data-alive={node.alive || undefined}>
               <div className="node-head">
@@ -39,6 +41,7 @@ export function Nodes({ map, rates, mayDrain }: NodesProps): ReactNode {
                 <Figure name="copies" value={has.held} />
                 <Figure name="entries behind" value={has.lag} />
               </dl>
+              {relief && <p className="hint">{relief}</p>}
             </li>
           );
         })}

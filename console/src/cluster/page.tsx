@@ -89,7 +89,7 @@ export function ClusterPage({ access, address }: ClusterPageProps): ReactNode {
           )}
         </Ring>
         <p className="ring-about hint">
-          {shard === undefined ? `${map.shards.length} shards; the thin rings are copies.` : about(shard)}
+          {shard === undefined ? `${map.shards.length} shards; the thin rings are copies.` : about(shard, map.moves)}
         </p>
         <FindRoom map={map} address={roomsAt} onFound={setFound} />
       </section>

@@ -1,6 +1,6 @@
 import type { ReactNode } from "react";
 
-import type { ClusterMap, ShardEntry } from "../api.js";
+import type { ClusterMap, ShardEntry, ShardMove } from "../api.js";
 import { hue } from "../ui/node-tag.js";
 import "./ring.css";
 
@@ -86,9 +86,11 @@ function arc(inner: number, outer: number, from: number, to: number): string {
   ].join("");
 }
 
-/** One line about a shard. */
-export function about(shard: ShardEntry): string {
+/** Where a shard is, and why it last moved. */
+export function about(shard: ShardEntry, moves: readonly ShardMove[] = []): string {
   const replicas = shard.replicas.toSorted((a, b) => a.node - b.node);
   const copies = replicas.map(({ node, lag }) => `n${node}${lag ? ` (${lag} entries behind)` : ""}`);
-  return `On ${new Intl.ListFormat("en").format(copies)}; epoch ${shard.epoch}`;
+  const place = `On ${new Intl.ListFormat("en").format(copies)}; epoch ${shard.epoch}`;
+  const move = moves.find((move) => move.shard === shard.shard);
+  return move ? `${place}. Moved from n${move.from} to n${move.to}, because ${move.reason}` : place;
 }
