@@ -88,6 +88,23 @@ fn keys_are_private_whatever_the_umask() {
 }
 
 #[test]
+fn shards_follow_the_expected_nodes() {
+    for (flags, shards) in [
+        ("--expected-nodes 8", None),
+        ("--nodes 12", Some(48)),
+        ("--nodes 12 --expected-nodes 5", Some(48)),
+        ("--expected-nodes 1024", Some(4_096)),
+    ] {
+        let machine = Machine::new();
+        machine.init(flags);
+        let settings: toml::Table =
+            fs::read_to_string(machine.path("etc/roomkeeper.toml")).unwrap().parse().unwrap();
+        assert_eq!(settings["cluster"].get("shards").and_then(toml::Value::as_integer), shards, "{flags}");
+    }
+    Machine::new().refuses("roomkeeper init $HOST --expected-nodes 1025", "1..=1024");
+}
+
+#[test]
 #[ignore = "needs root"]
 fn user_of_the_service_owns_only_its_data_and_certificates() {
     let machine = Machine::new();

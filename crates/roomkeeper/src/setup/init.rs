@@ -6,6 +6,8 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Context, Result, bail};
 use clap::Args;
 use roomkeeper_cluster::{BOOTSTRAP_FILE, JoinLine};
+use roomkeeper_types::ShardCount;
+use toml::Table;
 
 use super::folder::{Access, CA_CERTIFICATE, CA_KEY, CONFIG};
 use super::join::{command, lifetime, terms};
@@ -17,6 +19,8 @@ use crate::config::{load, set};
 
 /// The first line has this many uses beyond the initial nodes, for mistakes and early replacements.
 const SPARE_USES: u8 = 3;
+/// More would balance more finely, but idle shards cost heartbeats.
+const SHARDS_PER_NODE: u32 = 4;
 
 /// Flags of `init`.
 #[derive(Debug, Args)]
@@ -27,6 +31,10 @@ pub(crate) struct InitArgs {
     /// Serve rooms once this many nodes have joined [default: 3, or the number of --peers]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..))]
     nodes: Option<u8>,
+    /// How many nodes the cluster may grow to. It gets four shards for each, and at least 32; that number is permanent [default:
+    /// the initial nodes]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_024))]
+    expected_nodes: Option<u32>,
     /// How many machines may use the join line [default: the other nodes, and 3 more]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..), conflicts_with = "peers")]
     uses: Option<u8>,
@@ -62,7 +70,7 @@ pub(crate) async fn init(args: InitArgs) -> Result<u8> {
     let keys = args.keys.as_deref().map_or_else(Keys::generate, Keys::read_folder)?;
     let nodes = args.nodes.unwrap_or(3);
     let mut settings = machine.new_settings()?;
-    set(&mut settings, "cluster.initial_nodes", nodes.into())?;
+    set_size(&mut settings, nodes.into(), args.expected_nodes)?;
     machine.folder.create_for_node(&machine.data_dir)?;
     let marker = machine.data_dir.join(BOOTSTRAP_FILE);
     let marker = marker.to_str().context("--data-dir is not UTF-8")?.to_owned();
@@ -89,6 +97,16 @@ pub(crate) async fn init(args: InitArgs) -> Result<u8> {
     let started = args.machine.start.run(&machine).await;
     invite();
     started
+}
+
+/// Sets the initial nodes, and enough shards that the expected nodes can share the load.
+fn set_size(settings: &mut Table, initial_nodes: u32, expected_nodes: Option<u32>) -> Result<()> {
+    set(settings, "cluster.initial_nodes", initial_nodes.into())?;
+    let shards = SHARDS_PER_NODE * initial_nodes.max(expected_nodes.unwrap_or(0));
+    if shards > ShardCount::DEFAULT.get() {
+        set(settings, "cluster.shards", shards.into())?;
+    }
+    Ok(())
 }
 
 fn issue(keys: &Keys, machine: &Machine) -> Result<roomkeeper_tls::Issued> {
@@ -120,7 +138,7 @@ async fn set_up_peer(args: &InitArgs, machine: &Machine, keys: &Path) -> Result<
     }
     let mut settings = machine.new_settings()?;
     let nodes = args.nodes.map_or(u32::try_from(peers.len())?, u32::from);
-    set(&mut settings, "cluster.initial_nodes", nodes.into())?;
+    set_size(&mut settings, nodes, args.expected_nodes)?;
     set(&mut settings, "cluster.initial_peers", peers.into())?;
     folder.create_for_node(&machine.data_dir)?;
     machine.write(keys.files(), issue(&keys, machine)?, settings)?;
