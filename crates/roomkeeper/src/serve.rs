@@ -10,6 +10,7 @@ mod starting;
 
 use std::io::Write;
 use std::net::SocketAddr;
+use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -331,6 +332,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     let pages_beside_apps = args.dev_apps.as_deref().map(console::beside_apps).unwrap_or_default();
     let app_log = node.app_log().clone();
     let apps = apps(args.dev_apps.is_some(), move |line| app_log.push(line));
+    let apps = roomkeeper_sandbox::Options { workers: config.apps.worker_count(), ..apps };
     let gateway = Gateway::new(node.clone(), hub, config.gateway.clone(), access, apps)
         .with_services(Arc::new(roomkeeper_services::Directory::new(node.clone())))
         .with_pages(for_clients.merge(console::sdk()).merge(pages_beside_apps), for_operators);
@@ -425,13 +427,20 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
 /// The command that makes this program the worker of a node.
 pub(crate) const APP_WORKER: &str = "app-worker";
 
-/// How this process runs apps: this program is the worker too, also after its file was replaced.
+/// How this process runs apps, in one worker: this program is the worker too, also after its file was replaced.
 pub(crate) fn apps(
     is_fresh: bool,
     log: impl Fn(AppLine) + Send + Sync + 'static,
 ) -> roomkeeper_sandbox::Options {
     let program = Program::Process("/proc/self/exe".into(), vec![APP_WORKER.to_owned()]);
-    roomkeeper_sandbox::Options { program, limits: AppLimits::default(), is_fresh, log: Arc::new(log) }
+    let workers = NonZeroUsize::MIN;
+    roomkeeper_sandbox::Options {
+        program,
+        workers,
+        limits: AppLimits::default(),
+        is_fresh,
+        log: Arc::new(log),
+    }
 }
 
 /// Sees to it that connections leave the databases the files that they need.

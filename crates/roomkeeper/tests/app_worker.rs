@@ -28,7 +28,9 @@ impl Rows for Nothing {
 #[tokio::test]
 async fn program_runs_apps_also_after_one_took_all_memory_that_it_may_have() {
     let program = Program::Process(env!("CARGO_BIN_EXE_roomkeeper").into(), vec!["app-worker".into()]);
-    let options = Options { program, limits: AppLimits::default(), is_fresh: false, log: Arc::new(|_| {}) };
+    let workers = std::num::NonZeroUsize::MIN;
+    let options =
+        Options { program, workers, limits: AppLimits::default(), is_fresh: false, log: Arc::new(|_| {}) };
     let runner = Runner::start(options);
     let code = AppCode { entry: "a.ts".into(), files: [("a.ts".into(), APP.into())].into() };
     runner.load("a".parse().unwrap(), AppVersion(1), code).await.unwrap().unwrap();

@@ -1,6 +1,6 @@
 //! How long rooms and apps may keep the worker busy with code that has to be stopped.
 //!
-//! All apps of a node share one worker, which takes 50 ms to stop an event that loops. That time is charged to the event's room. The
+//! All apps of a node share its workers, and a worker takes 50 ms to stop an event that loops. That time is charged to the event's room. The
 //! app as a whole is charged only for what harms other apps in spite of their turns, such as killing the worker: anybody may be able to
 //! create rooms, and must not lock other users out. A room or app that exceeds its allowance rests: none of its events run until enough
 //! time has passed.

@@ -1,10 +1,11 @@
 //! The worker as a process: how a node starts and ends it, and its limits.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::process::parent_id;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::Duration;
@@ -23,7 +24,7 @@ use tokio::time::{Instant, timeout};
 use tokio_util::codec::{Framed, LengthDelimitedCodec};
 
 use crate::link::{Link, decode, encode};
-use crate::protocol::{FRAME_MAX, FromWorker, ToWorker};
+use crate::protocol::{FRAME_MAX, FromWorker, Load, ToWorker};
 use crate::sandbox::MEMORY_MAX;
 use crate::worker::{CONTEXTS_MAX, serve};
 
@@ -91,8 +92,8 @@ pub(crate) struct Budget {
 pub(crate) struct Process {
     frames: Framed<Join<pipe::Receiver, pipe::Sender>, LengthDelimitedCodec>,
     child: Option<Child>,
-    /// The apps that it has.
-    pub(crate) loaded: BTreeSet<AppName>,
+    /// The version of each app that it has.
+    pub(crate) loaded: BTreeMap<AppName, Arc<Load>>,
     /// When the worker's time was last looked up, and what it was.
     seen: (Instant, Duration),
 }
@@ -120,7 +121,7 @@ impl Process {
         let from_worker = pipe::Receiver::from_owned_fd(from_worker.into())?;
         let frames = Framed::new(join(from_worker, pipe::Sender::from_owned_fd(to_worker.into())?), codec);
         let mut process =
-            Self { frames, child, loaded: BTreeSet::new(), seen: (Instant::now(), Duration::ZERO) };
+            Self { frames, child, loaded: BTreeMap::new(), seen: (Instant::now(), Duration::ZERO) };
         let budget = process.allow(START_MAX);
         match process.read(budget).await? {
             FromWorker::Ready => Ok(process),

@@ -1,4 +1,4 @@
-//! The node's side: gives the worker what is to be run, answers its questions, and starts another one when it is lost.
+//! The node's side: gives each worker what is to be run, answers its questions, and starts another one when it is lost.
 
 mod job;
 
@@ -14,8 +14,9 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use lru::LruCache;
 use roomkeeper_types::{AppCode, AppLimits, AppName, AppVersion, RoomName};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::penalty::Penalties;
 use crate::process::{Process, Program};
@@ -42,6 +43,8 @@ const SUSPECTS: NonZeroUsize = NonZeroUsize::new(1_024).expect("not zero");
 pub struct Options {
     /// What runs the worker.
     pub program: Program,
+    /// The most workers that run at a time. Each starts when one of its rooms needs it.
+    pub workers: NonZeroUsize,
     /// How much an event may do.
     pub limits: AppLimits,
     /// Whether each event gets a fresh context: for development, so that state kept in variables is gone at once.
@@ -54,6 +57,7 @@ impl fmt::Debug for Options {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Options")
             .field("program", &self.program)
+            .field("workers", &self.workers)
             .field("limits", &self.limits)
             .finish_non_exhaustive()
     }
@@ -79,33 +83,43 @@ pub enum Error {
     Rests(Duration),
 }
 
-/// Runs apps in a worker. Clones share it; it ends with the last one.
+/// Runs apps in workers. Clones share them; they end with the last one.
+///
+/// A room always uses the same worker, which caches its rows. The first worker loads each new version; if that succeeds, the others
+/// load it before their next job of that app.
 #[derive(Debug, Clone)]
 pub struct Runner {
-    jobs: mpsc::Sender<Job>,
+    /// One for each worker.
+    queues: Arc<[mpsc::Sender<Job>]>,
     limits: AppLimits,
     is_fresh: bool,
     workers_lost: Arc<AtomicU64>,
 }
 
 impl Runner {
-    /// Starts the worker when there is something to run. Needs a tokio runtime.
+    /// Starts a worker when there is something to run. Needs a tokio runtime.
     #[must_use]
     pub fn start(options: Options) -> Self {
-        let (jobs, queue) = mpsc::channel(QUEUE);
         let Options { limits, is_fresh, .. } = options;
         let workers_lost = Arc::<AtomicU64>::default();
-        let keeper = Keeper {
-            options,
-            apps: BTreeMap::new(),
-            waiting: RoundRobin::new(),
-            process: None,
-            suspects: LruCache::new(SUSPECTS),
-            penalties: Penalties::new(),
-            workers_lost: workers_lost.clone(),
+        let apps = watch::Sender::default();
+        let start_keeper = |index: usize| {
+            let (jobs, queue) = mpsc::channel(QUEUE);
+            let keeper = Keeper {
+                options: options.clone(),
+                apps: apps.clone(),
+                is_first: index == 0,
+                waiting: RoundRobin::new(),
+                process: None,
+                suspects: LruCache::new(SUSPECTS),
+                penalties: Penalties::new(),
+                workers_lost: workers_lost.clone(),
+            };
+            tokio::spawn(keeper.run(queue));
+            jobs
         };
-        tokio::spawn(keeper.run(queue));
-        Self { jobs, limits, is_fresh, workers_lost }
+        let queues = (0..options.workers.get()).map(start_keeper).collect();
+        Self { queues, limits, is_fresh, workers_lost }
     }
 
     /// Counts the workers that were killed, crashed or did not start.
@@ -114,7 +128,7 @@ impl Runner {
         self.workers_lost.clone()
     }
 
-    /// Gives the worker an app, in place of an older version. The inner error is for the app's author; then the older version stays.
+    /// Gives the workers an app, in place of an older version. The inner error is for the app's author; then the older version stays.
     ///
     /// # Errors
     /// The worker is not available.
@@ -124,7 +138,7 @@ impl Runner {
         version: AppVersion,
         code: AppCode,
     ) -> Result<Result<About, String>, Error> {
-        let load = Load { app, version, code, limits: self.limits, is_fresh: self.is_fresh };
+        let load = Arc::new(Load { app, version, code, limits: self.limits, is_fresh: self.is_fresh });
         self.ask(|reply| Job::Load { load, reply }).await
     }
 
@@ -148,14 +162,21 @@ impl Runner {
     async fn ask<T>(&self, job: impl FnOnce(Reply<T>) -> Job) -> Result<T, Error> {
         let ended = || Error::Worker("the node is stopping".into());
         let (reply, answer) = oneshot::channel();
-        self.jobs.send(job(reply)).await.map_err(|_| ended())?;
+        let job = job(reply);
+        let worker =
+            job.room().map_or(0, |room| xxh3_64(room.as_str().as_bytes()) % self.queues.len() as u64);
+        self.queues[worker as usize].send(job).await.map_err(|_| ended())?;
         answer.await.unwrap_or_else(|_| Err(ended()))
     }
 }
 
+/// Serves one worker.
 struct Keeper {
     options: Options,
-    apps: BTreeMap<AppName, Load>,
+    /// The current version of each app, shared by all keepers.
+    apps: watch::Sender<BTreeMap<AppName, Arc<Load>>>,
+    /// Only the first keeper changes `apps`: another one may finish loading a version that was replaced meanwhile.
+    is_first: bool,
     /// By [`Job::needs`].
     waiting: RoundRobin<Option<AppName>, Job>,
     process: Option<Process>,
@@ -235,7 +256,7 @@ impl Keeper {
             *one_by_one = !self.suspects.is_empty() && run.publishes.iter().any(is_suspect);
         }
         let Some((app, room)) = job.needs().zip(job.room()) else { return Some(job) };
-        let error = match self.apps.get(app).map(|load| self.penalties.rest((app, load.version), room)) {
+        let error = match self.current(app).map(|load| self.penalties.rest((app, load.version), room)) {
             None => Error::NoApp(app.clone()),
             Some(Some(rest)) => Error::Rests(rest),
             Some(None) => return Some(job),
@@ -244,7 +265,11 @@ impl Keeper {
         None
     }
 
-    /// Takes the worker, with this app loaded. Starts a new one if there is none.
+    fn current(&self, app: &AppName) -> Option<Arc<Load>> {
+        self.apps.borrow().get(app).cloned()
+    }
+
+    /// Takes the worker, with the current version of this app loaded. Starts a new one if there is none.
     async fn process_for(&mut self, app: Option<&AppName>) -> Result<Process, Error> {
         let process = match self.process.take() {
             Some(process) => process,
@@ -254,14 +279,16 @@ impl Keeper {
                 Error::Worker(error.to_string())
             })?,
         };
-        match app.filter(|app| !process.loaded.contains(*app)).and_then(|app| self.apps.get(app)) {
-            Some(load) => self.reload(process, load.clone()).await,
+        let is_loaded =
+            |load: &Arc<Load>| process.loaded.get(&load.app).is_some_and(|it| Arc::ptr_eq(it, load));
+        match app.and_then(|app| self.current(app)).filter(|load| !is_loaded(load)) {
+            Some(load) => self.reload(process, load).await,
             None => Ok(process),
         }
     }
 
-    /// Gives a new worker an app that the last one had. If that fails, the app's next turn tries again.
-    async fn reload(&mut self, mut process: Process, load: Load) -> Result<Process, Error> {
+    /// Gives the worker a version that has loaded in another one. If that fails, the app's next turn tries again.
+    async fn reload(&mut self, mut process: Process, load: Arc<Load>) -> Result<Process, Error> {
         let (app, begun) = (load.app.clone(), Instant::now());
         let (reply, loaded) = oneshot::channel();
         let ran = self.carry_out(&mut process, &mut VecDeque::from([Job::Load { load, reply }])).await;
@@ -301,8 +328,10 @@ impl Keeper {
                     };
                     if let Some(Job::Load { load, reply }) = jobs.pop_front() {
                         if loaded.is_ok() {
-                            process.loaded.insert(load.app.clone());
-                            self.apps.insert(load.app.clone(), load);
+                            process.loaded.insert(load.app.clone(), load.clone());
+                            if self.is_first {
+                                self.apps.send_modify(|apps| drop(apps.insert(load.app.clone(), load)));
+                            }
                         }
                         // The caller may be gone.
                         let _ = reply.send(Ok(loaded));
@@ -375,7 +404,7 @@ impl Keeper {
 
     /// See [`Penalties::add`].
     fn charge(&mut self, app: &AppName, room: Option<&RoomName>, time: (Duration, Duration)) {
-        if let Some(load) = self.apps.get(app) {
+        if let Some(load) = self.current(app) {
             self.penalties.add((app, load.version), room, time);
         }
     }

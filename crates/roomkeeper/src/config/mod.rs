@@ -13,6 +13,7 @@ mod tls;
 mod values;
 
 use std::net::{IpAddr, SocketAddr};
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -58,6 +59,7 @@ settings! {
         raft: Raft,
         disk: Disk,
         storage: Storage,
+        apps: Apps,
         backup: Backup,
         connections: Connections,
         gateway: GatewayConfig,
@@ -243,6 +245,13 @@ settings! {
         threads: usize => storage_threads,
     }
 
+    /// How this node runs apps.
+    Apps {
+        /// Maximum number of worker processes; values above 64 count as 64. 0: one for every two cores that the node may use, from
+        /// 1 to 8.
+        workers: usize,
+    }
+
     /// Scheduled backups.
     Backup {
         /// Folder or s3://BUCKET/PREFIX that this node backs the cluster up to; unset: it creates no backups. Nodes that share a place
@@ -329,6 +338,17 @@ impl Connections {
         };
         let shared = self.shared_addresses.iter().map(read).collect::<Result<_, _>>()?;
         Ok(AddressLimits { strangers_max: self.strangers_per_address, shared })
+    }
+}
+
+impl Apps {
+    /// By default, apps leave half of the cores to Raft and the connections.
+    pub(crate) fn worker_count(&self) -> NonZeroUsize {
+        let workers = match self.workers {
+            0 => std::thread::available_parallelism().map_or(1, |cores| (cores.get() / 2).min(8)),
+            workers => workers.min(64),
+        };
+        NonZeroUsize::new(workers).unwrap_or(NonZeroUsize::MIN)
     }
 }
 

@@ -137,6 +137,7 @@ impl Child {
         let shares = [
             ("ROOMKEEPER_STORAGE_MEMORY", budget.memory_bytes.to_string()),
             ("ROOMKEEPER_STORAGE_THREADS", budget.threads.to_string()),
+            ("ROOMKEEPER_APPS_WORKERS", "1".to_owned()),
         ];
         command.envs(shares.into_iter().filter(|(name, _)| std::env::var_os(name).is_none()));
         if let Some(folder) = &plan.certificates {

@@ -34,7 +34,9 @@ impl Rows for NewRoom {
 #[tokio::main]
 async fn figures() -> Result<()> {
     let program = Program::Process("/proc/self/exe".into(), Vec::new());
-    let options = Options { program, limits: AppLimits::default(), is_fresh: false, log: Arc::new(|_| {}) };
+    let workers = std::num::NonZeroUsize::MIN;
+    let options =
+        Options { program, workers, limits: AppLimits::default(), is_fresh: false, log: Arc::new(|_| {}) };
     let runner = Runner::start(options);
     let app: AppName = "clock".parse()?;
     let source = include_str!("../../../../examples/apps/clock.ts").to_owned();

@@ -15,7 +15,7 @@ pub(super) type Reply<T> = oneshot::Sender<Result<T, Error>>;
 
 pub(super) enum Job {
     Load {
-        load: Load,
+        load: Arc<Load>,
         reply: Reply<Result<About, String>>,
     },
     Run {
@@ -42,7 +42,7 @@ pub(super) fn suspect(publish: &Publish) -> u64 {
 impl Job {
     pub(super) fn task(&self) -> Task {
         match self {
-            Self::Load { load, .. } => Task::Load(load.clone()),
+            Self::Load { load, .. } => Task::Load(Load::clone(load)),
             Self::Run { run, done, one_by_one, .. } => {
                 let mut run = run.clone();
                 run.publishes.drain(..done.len());

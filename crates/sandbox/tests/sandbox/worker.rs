@@ -1,6 +1,7 @@
 //! What the node can rely on, whatever apps do to the worker.
 
 use std::io::Read;
+use std::num::NonZeroUsize;
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -363,6 +364,31 @@ async fn variables_are_gone_at_once_in_development() {
         let answers = [event("remember"), event("remember"), event("remember")].concat();
         let Answer::Ok(answers) = world.publish("counter:1", "ann", &answers).await else { panic!() };
         assert_eq!(answers[2], expected);
+    }
+}
+
+#[tokio::test]
+async fn rooms_share_several_workers_and_all_run_the_last_version_that_loaded() {
+    let mut world = World::with_workers(Program::Thread, false, NonZeroUsize::new(3).unwrap());
+    let source = |version: u64| {
+        format!(
+            "import {{ app }} from 'roomkeeper:app';
+             let events = 0;
+             export default app({{ on: {{ go: () => [{version}, ++events] }} }});"
+        )
+    };
+    for version in [1, 2] {
+        world.load("many", version, &source(version)).await.unwrap();
+        world.load("many", version + 10, "throw 1").await.unwrap_err();
+        let mut first_events = 0;
+        for room in (0..20).map(|number| format!("many:{number}")) {
+            let Answer::Ok(one) = world.publish(&room, "ann", &event("go")).await else { panic!() };
+            let events = one[0][1].as_u64().unwrap();
+            first_events += usize::from(events == 1);
+            let other = world.publish(&room, "ann", &event("go")).await;
+            assert_eq!(other, Answer::Ok(vec![json!([version, events + 1])]), "{room} keeps its worker");
+        }
+        assert_eq!(first_events, 3, "each worker counts for itself");
     }
 }
 

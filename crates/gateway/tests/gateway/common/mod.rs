@@ -195,7 +195,13 @@ pub(crate) fn open_access() -> Access {
 /// How nodes of these tests run apps: a thread is the worker, as the program that could be one is elsewhere.
 pub(crate) fn apps() -> Options {
     let log = Arc::new(|line: Line| println!("{line:?}"));
-    Options { program: Program::Thread, limits: AppLimits::default(), is_fresh: false, log }
+    Options {
+        program: Program::Thread,
+        workers: std::num::NonZeroUsize::MIN,
+        limits: AppLimits::default(),
+        is_fresh: false,
+        log,
+    }
 }
 
 /// One node that owns everything.

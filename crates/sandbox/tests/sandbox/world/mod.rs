@@ -1,6 +1,7 @@
 //! A node in memory: applies what apps do, at once, and hands out what they tell each other.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
@@ -65,11 +66,20 @@ impl World {
     }
 
     pub(crate) fn with(program: Program, is_fresh: bool) -> Self {
+        Self::with_workers(program, is_fresh, NonZeroUsize::MIN)
+    }
+
+    pub(crate) fn with_workers(program: Program, is_fresh: bool, workers: NonZeroUsize) -> Self {
         let log = Arc::new(Mutex::new(Vec::new()));
         let lines = log.clone();
         let log_line = Arc::new(move |line| lines.lock().unwrap().push(line));
-        let runner =
-            Runner::start(Options { program, limits: AppLimits::default(), is_fresh, log: log_line });
+        let runner = Runner::start(Options {
+            program,
+            workers,
+            limits: AppLimits::default(),
+            is_fresh,
+            log: log_line,
+        });
         Self { runner, rooms: BTreeMap::new(), log, ran_last: None, faulty: BTreeSet::new(), ids: 0 }
     }
 
