@@ -108,7 +108,7 @@ impl Multiplexer {
         drop(sender.send(work));
         let pipeline = Pipeline::with_relays(self.client.clone(), room.clone(), self.relays.clone());
         let (shared, exemption) = (Arc::<Shared>::default(), pipeline.exemption.clone());
-        let running = self.running.track_future(run_pipeline(pipeline, receiver, shared.clone()));
+        let running = self.running.track_future(run_pipeline(Box::new(pipeline), receiver, shared.clone()));
         self.client.rooms.spawn_for_client(running);
         self.rooms.insert(room, PipelineHandle { work: sender, shared, is_forbidden: false, exemption });
     }
@@ -155,7 +155,7 @@ impl Multiplexer {
 
 /// Runs a pipeline until its client is gone, or it is idle. If this node disconnects the client, queued commands are still
 /// served, for up to [`LAST_OUTCOMES`].
-async fn run_pipeline(mut pipeline: Pipeline, mut work: UnboundedReceiver<Work>, shared: Arc<Shared>) {
+async fn run_pipeline(mut pipeline: Box<Pipeline>, mut work: UnboundedReceiver<Work>, shared: Arc<Shared>) {
     let stop = pipeline.client.stop.clone();
     {
         let serving = serve_pipeline(&mut pipeline, &mut work, &shared);
@@ -178,9 +178,10 @@ async fn serve_pipeline(pipeline: &mut Pipeline, work: &mut UnboundedReceiver<Wo
         tokio::select! {
             next = work.recv() => match next {
                 Some(Work::Command(next)) => {
-                    let (command, responder) = *next;
-                    let leaves = matches!(command, Command::Leave(_) | Command::Unwatch(_));
-                    pipeline.handle(command, responder).await;
+                    let leaves = matches!(next.0, Command::Leave(_) | Command::Unwatch(_));
+                    // Boxed, because an idle pipeline's task is as large as its largest future.
+                    let handling = Box::pin(pipeline.handle(next.0, next.1));
+                    handling.await;
                     if leaves && end_if_idle(pipeline, work, shared) {
                         return;
                     }
@@ -205,7 +206,7 @@ async fn serve_pipeline(pipeline: &mut Pipeline, work: &mut UnboundedReceiver<Wo
         }
     }
     if pipeline.client.stop.is_cancelled() {
-        pipeline.settle().await;
+        Box::pin(pipeline.settle()).await;
     }
 }
 
