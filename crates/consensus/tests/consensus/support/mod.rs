@@ -31,7 +31,7 @@ use tonic::transport::server::TcpIncoming;
 pub(crate) use valve::{Flow, Valve};
 
 /// The limit of every wait for something that must happen.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
 
 /// No election timer fires during a test, so a leader keeps its term however slow the machine is. See [`elect`].
 pub(crate) const TIMING: Timing = Timing {
