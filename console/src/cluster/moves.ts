@@ -6,5 +6,7 @@ import { exactly } from "../ui/time.js";
 export function describeRelief(node: number, moves: readonly ShardMove[]): string | undefined {
   const own = moves.filter((move) => move.from === node).toSorted((a, b) => b.at - a.at);
   const [last] = own;
-  return last && `Gave up ${count(own.length, "shard")}. s${last.shard} went to n${last.to} on ${exactly(last.at)}, because ${last.reason}.`;
+  return (
+    last && `Gave up ${count(own.length, "shard")}. s${last.shard} went to n${last.to} on ${exactly(last.at)}, because ${last.reason}.`
+  );
 }
