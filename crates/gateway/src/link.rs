@@ -22,11 +22,11 @@ use hyper_util::service::TowerToHyperService;
 use roomkeeper_identity::Principal;
 use roomkeeper_net::Progress;
 use roomkeeper_protocol::{Codec, Error, ErrorCode, Frame};
+use roomkeeper_relay::Carrier;
 use roomkeeper_relay::link::frames::{self, BATCH_BYTES};
 use roomkeeper_relay::link::{LINK_WINDOW, Lane, PROTOCOL, silence};
-use roomkeeper_relay::{Carrier, Protobuf};
 use roomkeeper_rooms::limits::Peer;
-use roomkeeper_rooms::{Deliveries, Delivery, Ended, Received, Rooms, Scope, Setup, SharedPush};
+use roomkeeper_rooms::{Deliveries, Delivery, Ended, Received, Rooms, Scope, Setup};
 use tokio_util::sync::CancellationToken;
 
 use crate::edge::Edge;
@@ -172,16 +172,11 @@ async fn next_chunk(deliveries: Option<Box<Deliveries>>) -> Option<(Bytes, Optio
             Some(Delivery::Reply(id, result, _claim)) => {
                 frames::encode(Codec::Proto.encode_reply(id, &result).bytes(), &mut chunk);
             }
-            Some(Delivery::Push(push)) => frames::encode(in_protobuf(&push), &mut chunk),
+            Some(Delivery::Push(push)) => frames::encode(push.protobuf(), &mut chunk),
             Some(Delivery::Close(..)) => return Some((chunk.freeze(), None)),
             None if chunk.is_empty() => deliveries.ready().await,
             None => break,
         }
     }
     Some((chunk.freeze(), Some(deliveries)))
-}
-
-/// A push in protobuf. All connections share its bytes.
-pub(crate) fn in_protobuf(push: &SharedPush) -> &Bytes {
-    &push.encoded(|push| Protobuf(Codec::Proto.encode_push(push).into_bytes())).0
 }

@@ -11,7 +11,8 @@ use roomkeeper_protocol::{
 use roomkeeper_types::{ItemKind, RefusalCause, RoomName, ShardId};
 use tokio::time::{Instant, timeout_at};
 
-use crate::peers::{CAUSE_HEADER, Forwarded, Peers, Relayed, USER_HEADER, read, unanswered};
+use crate::outcome::{Relayed, unanswered};
+use crate::peers::{CAUSE_HEADER, Forwarded, Peers, USER_HEADER, read};
 
 /// The value of [`CAUSE_HEADER`] for [`RefusalCause::AppFailed`], the only cause that another node acts on.
 pub const APP_FAILED: &str = "app-failed";

@@ -9,14 +9,15 @@
 mod channel;
 mod commands;
 mod connect;
+mod exchange;
 pub mod link;
+mod outcome;
 mod peers;
 mod released;
 
-pub use channel::{Channel, Done, FRAME_MAX, Listener, Protobuf};
+pub use channel::Channel;
 pub use commands::{APP_FAILED, Failure};
-pub use connect::{Directory, PeerAddress};
-pub use peers::{
-    CAUSE_HEADER, Carrier, Forwarded, Misdirected, OwnerElsewhere, Peers, RELAY_HEADER, RelayError, Relayed,
-    ResponseBody, TIMEOUT_HEADER, USER_HEADER, socket_url,
-};
+pub use connect::{Directory, PeerAddress, RELAY_HEADER, socket_url};
+pub use exchange::{Done, FRAME_MAX, Listener, Protobuf};
+pub use outcome::{OwnerElsewhere, RelayError, Relayed, ResponseBody};
+pub use peers::{CAUSE_HEADER, Carrier, Forwarded, Misdirected, Peers, TIMEOUT_HEADER, USER_HEADER};

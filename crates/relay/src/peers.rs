@@ -1,31 +1,27 @@
 //! The client for all other nodes, and single requests to them.
 
-use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
-use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode};
-use http_body_util::combinators::UnsyncBoxBody;
+use http::{HeaderMap, HeaderName, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use roomkeeper_auth::Behalf;
 use roomkeeper_cluster::Owner;
-use roomkeeper_identity::{Access, Hop};
+use roomkeeper_identity::Access;
 use roomkeeper_net::Connections;
 use roomkeeper_protocol::Error;
 use roomkeeper_telemetry::TRACEPARENT_HEADER;
-use roomkeeper_tls::explain;
-use roomkeeper_types::{Epoch, NodeId, ShardId};
+use roomkeeper_types::NodeId;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout_at};
 use tokio_util::task::TaskTracker;
 
 use crate::connect::{Connector, Directory};
 use crate::link::{self, Links};
+use crate::outcome::{OwnerElsewhere, RelayError, Relayed, ResponseBody, unanswered, unsent};
 use crate::released::Pool;
 
-/// Marks a request as relayed, and says on whose behalf.
-pub const RELAY_HEADER: &str = "roomkeeper-relay";
 /// Names the user of an HTTP request where no tokens are required.
 pub const USER_HEADER: &str = "roomkeeper-user";
 /// The milliseconds that the relaying node still waits for the response.
@@ -46,8 +42,6 @@ const REQUEST_HEADERS: [HeaderName; 5] = [
 
 /// The client for all other nodes.
 pub struct Peers {
-    pub(crate) node: NodeId,
-    access: Arc<Access>,
     carrier: Box<dyn Fn() -> Carrier + Send + Sync>,
     pub(crate) connector: Connector,
     pub(crate) links: Links,
@@ -65,9 +59,6 @@ pub enum Carrier {
     Released,
 }
 
-/// The body of another node's response.
-pub type ResponseBody = UnsyncBoxBody<Bytes, io::Error>;
-
 /// A request to relay. Its body is in memory, so that it can be sent again to another owner.
 #[derive(Debug, Clone)]
 pub struct Forwarded {
@@ -83,23 +74,6 @@ pub struct Forwarded {
     pub behalf: Behalf,
 }
 
-/// Why another node did not serve a request.
-#[derive(Debug, thiserror::Error)]
-pub enum RelayError {
-    /// The node did not get the request.
-    #[error("cannot connect: {0}")]
-    Unsent(String),
-    /// The node may have carried out the request.
-    #[error("no answer: {0}")]
-    Unanswered(String),
-    /// The node does not own the room.
-    #[error("it does not own the room")]
-    Misdirected(OwnerElsewhere),
-}
-
-/// The result of relaying.
-pub type Relayed<T> = Result<T, RelayError>;
-
 /// The body of a `421`, which answers a relayed request for a room that the node does not own.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Misdirected {
@@ -107,20 +81,6 @@ pub struct Misdirected {
     pub error: Error,
     /// The owner, as far as the node knows.
     pub owner: OwnerElsewhere,
-}
-
-/// The node that owns a room instead.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OwnerElsewhere {
-    /// The shard that holds the room.
-    #[serde(default)]
-    pub shard: Option<ShardId>,
-    /// `None` during an election.
-    pub node: Option<NodeId>,
-    /// Its client URL.
-    pub url: Option<String>,
-    /// Its epoch, or the last known.
-    pub epoch: Epoch,
 }
 
 impl Peers {
@@ -134,28 +94,15 @@ impl Peers {
         connections: Connections,
         tasks: TaskTracker,
     ) -> Self {
-        let connector = Connector { directory, connections };
+        let connector = Connector { node, access, directory, connections };
         let pool = Pool::new(connector.clone());
-        Self { node, access, carrier: Box::new(carrier), connector, links: Links::default(), pool, tasks }
+        Self { carrier: Box::new(carrier), links: Links::new(connector.clone()), connector, pool, tasks }
     }
 
     /// The carrier for a new request or channel.
     #[must_use]
     pub fn carrier(&self) -> Carrier {
         (self.carrier)()
-    }
-
-    /// Signs a request, which is otherwise complete, as relayed by this node.
-    pub(crate) fn mark<B>(&self, to: NodeId, request: &mut Request<B>, behalf: &Behalf) {
-        let path = request.uri().path_and_query().map_or("/", |path| path.as_str());
-        let mark =
-            self.access.vouch(Hop { from: self.node, to }, &format!("{} {path}", request.method()), behalf);
-        // Base64url and dots are always a valid header. Without a signature the request counts as a client's.
-        let mark = mark.and_then(|mark| HeaderValue::from_str(&mark).ok());
-        let mut mark = mark.unwrap_or_else(|| self.node.0.into());
-        // Also keeps it out of a link's table of repeated headers.
-        mark.set_sensitive(true);
-        request.headers_mut().insert(RELAY_HEADER, mark);
     }
 
     /// Sends a request to another node. The response's body is streamed.
@@ -177,10 +124,10 @@ impl Peers {
         request.headers_mut().extend(passed);
         let left_ms = deadline.saturating_duration_since(Instant::now()).as_millis() + 1;
         request.headers_mut().insert(TIMEOUT_HEADER, u64::try_from(left_ms).unwrap_or(u64::MAX).into());
-        self.mark(to.node, &mut request, &forwarded.behalf);
+        self.connector.mark(to.node, &mut request, &forwarded.behalf);
         let calling = async {
             match self.carrier() {
-                Carrier::Link => link::call(self, to, request).await,
+                Carrier::Link => link::call(&self.links, to, request).await,
                 Carrier::Released => self.pool.call(to.node, request).await,
             }
         };
@@ -192,31 +139,6 @@ impl Peers {
         let Misdirected { owner, .. } = serde_json::from_slice(&body).map_err(unanswered)?;
         Err(RelayError::Misdirected(owner))
     }
-}
-
-pub(crate) fn unsent(why: impl ToString) -> RelayError {
-    RelayError::Unsent(why.to_string())
-}
-
-pub(crate) fn unanswered(why: impl ToString) -> RelayError {
-    RelayError::Unanswered(why.to_string())
-}
-
-/// The same address for a socket: `ws://` for `http://`, `wss://` for `https://`.
-#[must_use]
-pub fn socket_url(url: &str) -> String {
-    match url.strip_prefix("http") {
-        Some(rest) => format!("ws{rest}"),
-        None => url.to_owned(),
-    }
-}
-
-/// Why there is no connection to another node: the fault of its certificate, or the innermost error.
-pub(crate) fn reason(error: &(dyn std::error::Error + 'static)) -> String {
-    explain(error, "those that this node trusts (cluster.ca, tls.ca)").unwrap_or_else(|| {
-        let behind = std::iter::successors(Some(error), |error| error.source()).last();
-        behind.unwrap_or(error).to_string()
-    })
 }
 
 /// Reads a whole body of at most `limit` bytes.

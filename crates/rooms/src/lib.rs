@@ -40,15 +40,13 @@ mod visibility;
 pub use app_runtime::{AppRuntime, CurrentReader, FirstValue, NextValue, ViewId, Viewer, WatchGuard};
 pub use call::{Attempt, Call, CallError, Deadline};
 pub use config::{ConfigError, GatewayConfig, RateLimits, RoomDefaults};
-pub use connection::{
-    Connection, Ended, HEARTBEAT_MS, Received, Refusal, Scope, Setup, SingleCommand, with_own_waker,
-};
+pub use connection::{Connection, Ended, HEARTBEAT_MS, Received, Setup, SingleCommand, with_own_waker};
 pub use draining::Draining;
 pub use fanout::{ChangedRows, Hub, RowWatch, SharedPush, to_protocol};
 pub use import::{Import, Imported};
 pub use import_removals::GrantSource;
 pub use local::{Cursor, LocalRoom, Proven, RowsQuery, StepOutcome, VisibleRoom, Wanted, publish_of};
-pub use pipeline::{Claim, Client, Deliveries, Delivery};
+pub use pipeline::{Claim, Client, Deliveries, Delivery, Refusal, Scope};
 pub use roomkeeper_relay::Failure;
 pub use rooms::{Rooms, is_in_client_task};
 pub use router::spread;

@@ -17,7 +17,6 @@ use tokio_tungstenite::tungstenite::protocol::CloseFrame;
 use tokio_tungstenite::tungstenite::{Message, Utf8Bytes};
 
 use super::conn::{Conn, PingTimeouts};
-use crate::link::in_protobuf;
 
 /// The socket is flushed after this many bytes even if there is more to send.
 const FLUSH_BYTES: usize = 256 << 10;
@@ -193,7 +192,7 @@ fn together(pause: Duration, ping_interval: Duration) -> Duration {
 fn encode(push: &SharedPush, codec: Codec) -> Message {
     match codec {
         Codec::Json => push.encoded(|push| to_message(codec.encode_push(push))).clone(),
-        Codec::Proto => Message::Binary(in_protobuf(push).clone()),
+        Codec::Proto => Message::Binary(push.protobuf().clone()),
     }
 }
 

@@ -23,7 +23,8 @@ use roomkeeper_types::NodeId;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{CHECK_EVERY, LINK_PATH, LINK_WINDOW, Lane, PROTOCOL, is_lost, silence};
-use crate::peers::{Peers, RelayError, Relayed, reason, unsent};
+use crate::connect::Connector;
+use crate::outcome::{RelayError, Relayed, reason, unsent};
 
 /// A node of the cluster accepts a link at once or is not there.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -31,8 +32,10 @@ const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 const REDIAL_AFTER: Duration = Duration::from_millis(50);
 
 /// This node's links to other nodes.
-#[derive(Default)]
-pub(crate) struct Links(Mutex<HashMap<(NodeId, Lane), SharedLink>>);
+pub(crate) struct Links {
+    pub(super) connector: Connector,
+    links: Mutex<HashMap<(NodeId, Lane), SharedLink>>,
+}
 
 /// Locked while a caller dials, so that the others share its attempt.
 type SharedLink = Arc<tokio::sync::Mutex<Link>>;
@@ -51,13 +54,17 @@ enum Link {
     },
 }
 
-impl Peers {
+impl Links {
+    pub(crate) fn new(connector: Connector) -> Self {
+        Self { connector, links: Mutex::default() }
+    }
+
     /// A link to the node that is ready for a new stream.
     ///
     /// # Errors
     /// The node cannot be reached.
     pub(super) async fn link(&self, to: &Owner, lane: Lane) -> Relayed<SendRequest<Bytes>> {
-        let shared = self.links.0.lock().entry((to.node, lane)).or_default().clone();
+        let shared = self.links.lock().entry((to.node, lane)).or_default().clone();
         let mut link = shared.lock().await;
         match &*link {
             Link::Open { url, requests } if *url == to.url => match requests.clone().ready().await {
@@ -119,7 +126,7 @@ impl Peers {
             .header(CONNECTION, "upgrade")
             .header(UPGRADE, PROTOCOL);
         let mut request = request.body(Empty::<Bytes>::new()).map_err(|error| reason(&error))?;
-        self.mark(to, &mut request, &Behalf::Of(node_identity(self.node)));
+        self.connector.mark(to, &mut request, &Behalf::Of(node_identity(self.connector.node)));
         let handshake = http1::handshake(TokioIo::new(connection)).await;
         let (mut sender, connection) = handshake.map_err(|error| reason(&error))?;
         let upgrading = async {

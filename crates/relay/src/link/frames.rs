@@ -12,7 +12,7 @@ use std::task::{Poll, ready};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures::{Stream, StreamExt, stream};
 
-use crate::channel::FRAME_MAX;
+use crate::exchange::FRAME_MAX;
 
 /// Size from which a writer adds no further frame to a chunk.
 pub const BATCH_BYTES: usize = 16 << 10;

@@ -9,6 +9,7 @@ pub mod frames;
 mod liveness;
 mod streams;
 
+pub use crate::exchange::Lane;
 pub(crate) use dial::Links;
 pub use liveness::silence;
 pub(crate) use liveness::{CHECK_EVERY, is_lost};
@@ -23,23 +24,3 @@ pub const CHANNEL_PATH: &str = "/v1/channel";
 
 /// The window of a whole link: the largest that HTTP/2 allows, so that only the windows of its streams limit them.
 pub const LINK_WINDOW: u32 = (1 << 31) - 1;
-
-/// Which of the two links to a node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Lane {
-    /// The channels of clients, and single requests.
-    Clients,
-    /// The node's own channel for the messages of all rooms. Apart, so that replies never queue behind them in TCP.
-    Feeds,
-}
-
-impl Lane {
-    /// Bytes that a stream may have sent and its receiver not yet taken.
-    #[must_use]
-    pub const fn window(self) -> u32 {
-        match self {
-            Self::Clients => 128 << 10,
-            Self::Feeds => 4 << 20,
-        }
-    }
-}

@@ -20,22 +20,22 @@ use roomkeeper_sabotage::{self as sabotage, Bug};
 use tokio::time::timeout;
 
 use super::frames::{self, BATCH_BYTES};
-use super::{CHANNEL_PATH, Lane};
-use crate::channel::{Exchange, Listener, Queue};
-use crate::peers::{Peers, RelayError, Relayed, ResponseBody, unanswered, unsent};
+use super::{CHANNEL_PATH, Lane, Links};
+use crate::exchange::{Exchange, Listener, Queue};
+use crate::outcome::{RelayError, Relayed, ResponseBody, unanswered, unsent};
 
 /// How long the owner has to read the last commands of a channel that was dropped.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Sends a single request. Dropping the future, or the response's body, cancels it.
 pub(crate) async fn call(
-    peers: &Peers,
+    links: &Links,
     to: &Owner,
     request: Request<Bytes>,
 ) -> Relayed<Response<ResponseBody>> {
     let (head, body) = request.into_parts();
     let request = Request::from_parts(head, ());
-    let (response, mut sending) = begin(peers, to, Lane::Clients, request, body.is_empty()).await?;
+    let (response, mut sending) = begin(links, to, Lane::Clients, request, body.is_empty()).await?;
     if !body.is_empty()
         && let Err(error) = sending.send_data(body, true)
     {
@@ -52,7 +52,7 @@ pub(crate) async fn call(
 }
 
 async fn begin(
-    peers: &Peers,
+    links: &Links,
     to: &Owner,
     lane: Lane,
     mut request: Request<()>,
@@ -61,7 +61,7 @@ async fn begin(
     // A node without tokens checks this header.
     let host = request.uri().authority().and_then(|authority| HeaderValue::from_str(authority.as_str()).ok());
     request.headers_mut().extend(host.map(|host| (HOST, host)));
-    peers.link(to, lane).await?.send_request(request, is_complete).map_err(unsent)
+    links.link(to, lane).await?.send_request(request, is_complete).map_err(unsent)
 }
 
 /// The bytes of a stream. Taking them opens its window again.
@@ -83,11 +83,11 @@ pub(crate) struct ChannelStream {
 }
 
 impl ChannelStream {
-    pub(crate) async fn open(peers: &Peers, to: &Owner, behalf: &Behalf, lane: Lane) -> Relayed<Self> {
+    pub(crate) async fn open(links: &Links, to: &Owner, behalf: &Behalf, lane: Lane) -> Relayed<Self> {
         let request = Request::builder().method(Method::POST).uri(format!("{}{CHANNEL_PATH}", to.url));
         let mut request = request.body(()).map_err(unsent)?;
-        peers.mark(to.node, &mut request, behalf);
-        let (response, sending) = begin(peers, to, lane, request, false).await?;
+        links.connector.mark(to.node, &mut request, behalf);
+        let (response, sending) = begin(links, to, lane, request, false).await?;
         let response = response.await.map_err(unsent)?;
         match response.status() {
             StatusCode::OK => Ok(Self { sending, receiving: response.into_body() }),

@@ -18,7 +18,7 @@ use roomkeeper_types::NodeId;
 use tower_service::Service;
 
 use crate::connect::Connector;
-use crate::peers::{Relayed, ResponseBody, reason, unanswered, unsent};
+use crate::outcome::{Relayed, ResponseBody, reason, unanswered, unsent};
 
 /// A node of the cluster answers a connect at once or is not there.
 const TIMEOUT: Duration = Duration::from_secs(1);

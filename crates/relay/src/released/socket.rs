@@ -21,10 +21,10 @@ use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::{WebSocketStream, client_async_with_config, tungstenite};
 
-use crate::channel::{Exchange, FRAME_MAX, Listener, Queue};
-use crate::connect::Directory;
+use crate::connect::{Connector, Directory, socket_url};
+use crate::exchange::{Exchange, FRAME_MAX, Listener, Queue};
 use crate::link::{CHECK_EVERY, Lane, is_lost};
-use crate::peers::{Peers, Relayed, reason, socket_url, unsent};
+use crate::outcome::{Relayed, reason, unsent};
 
 /// How often this node shows the other one that it is alive, also while it does not read.
 const PONG_EVERY: Duration = Duration::from_secs(3);
@@ -48,16 +48,21 @@ pub(crate) enum Ended {
 }
 
 impl Socket {
-    pub(crate) async fn open(peers: &Peers, to: &Owner, behalf: &Behalf, lane: Lane) -> Relayed<Self> {
+    pub(crate) async fn open(
+        connector: &Connector,
+        to: &Owner,
+        behalf: &Behalf,
+        lane: Lane,
+    ) -> Relayed<Self> {
         let mut request = format!("{}/v1/ws", socket_url(&to.url)).into_client_request().map_err(unsent)?;
         let codec = HeaderValue::from_static(Codec::Proto.subprotocol());
         request.headers_mut().insert(SEC_WEBSOCKET_PROTOCOL, codec);
-        peers.mark(to.node, &mut request, behalf);
-        let connected = peers.connector.connect(to.node, request.uri()).await;
+        connector.mark(to.node, &mut request, behalf);
+        let connected = connector.connect(to.node, request.uri()).await;
         let stream = connected.map_err(|error| unsent(reason(&error)))?;
         match client_async_with_config(request, stream, Some(config(lane))).await {
             Ok((socket, _)) => {
-                let directory = peers.connector.directory.clone();
+                let directory = connector.directory.clone();
                 Ok(Self { socket: Box::new(socket), node: to.node, directory })
             }
             Err(tungstenite::Error::Http(response)) => {

@@ -13,7 +13,6 @@ mod single;
 mod target;
 mod welcome;
 
-use std::borrow::Cow;
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -22,13 +21,11 @@ use futures::future::BoxFuture;
 use roomkeeper_auth::Identity;
 use roomkeeper_identity::Principal;
 use roomkeeper_protocol::{CloseCode, Command, DecodeError, Error, Hello, OwnerHint, Push, Reply, Request};
-use roomkeeper_relay::Carrier;
 use roomkeeper_room::ATTRIBUTES_NEED_FORMAT_3;
 use roomkeeper_types::{RoomName, Token};
 
 use crate::limits::Peer;
-use crate::local::LocalRoom;
-use crate::pipeline::{Client, Deliveries, Flow, Multiplexer, Pipeline, Responder};
+use crate::pipeline::{Client, Deliveries, Flow, Multiplexer, Pipeline, Refusal, Responder, Scope};
 use crate::rooms::Rooms;
 use inbox::Inbox;
 use target::Target;
@@ -47,38 +44,12 @@ pub struct Setup {
     pub scope: Scope,
 }
 
-/// Which rooms a connection serves.
-pub enum Scope {
-    /// Any rooms.
-    Multiplexed,
-    /// One room. The connection ends when that room moves.
-    Bound {
-        /// The room.
-        room: RoomName,
-        /// Its state, if this node owns it.
-        here: Option<LocalRoom>,
-    },
-    /// Any rooms of this node, for another node that has applied its client's limits. Nothing is relayed any further.
-    Relay(Carrier),
-}
-
 /// A frame that a transport has decoded.
 pub struct Received {
     /// The command, or why the frame is not one.
     pub request: Result<Request, DecodeError>,
     /// The frame's size.
     pub bytes: usize,
-}
-
-/// Why a client is disconnected.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Refusal {
-    /// The reply, under the id 0.
-    pub error: Error,
-    /// The close code.
-    pub code: CloseCode,
-    /// The text beside that code.
-    pub reason: Cow<'static, str>,
 }
 
 /// Why a connection takes no more commands.

@@ -8,7 +8,7 @@ use std::collections::{HashSet, VecDeque};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use roomkeeper_protocol::{Data, Item, Push};
+use roomkeeper_protocol::{Codec, Data, Item, Push};
 use roomkeeper_relay::Protobuf;
 use roomkeeper_room::{Item as Stored, PayloadKind};
 use roomkeeper_types::{ItemKind, MessageId, Offset, RoomName};
@@ -59,6 +59,11 @@ impl SharedPush {
                 None => list = rest,
             }
         }
+    }
+
+    /// The push in protobuf. All connections share its bytes.
+    pub fn protobuf(&self) -> &Bytes {
+        &self.encoded(|push| Protobuf(Codec::Proto.encode_push(push).into_bytes())).0
     }
 
     /// Its approximate size in memory.

@@ -25,12 +25,12 @@ use tokio_util::sync::CancellationToken;
 
 use super::watches::{NewValue, Watches};
 use crate::app_runtime::{CurrentReader, ViewId};
-use crate::connection::{Refusal, Scope};
 use crate::errors;
 use crate::fanout::{Ready, SharedPush};
 use crate::limits::{
     Charge, Exceeded, Meter, Peer, PublishAllowance, QUEUED_PER_SOCKET, REPLY_BYTES, reply_size,
 };
+use crate::local::LocalRoom;
 use crate::metrics::{Asked, Limit};
 use crate::rooms::Rooms;
 use crate::subscription::{Grant, Subscription};
@@ -104,6 +104,32 @@ impl Claim {
             drop(units.split(surplus));
         }
     }
+}
+
+/// Which rooms a connection serves.
+pub enum Scope {
+    /// Any rooms.
+    Multiplexed,
+    /// One room. The connection ends when that room moves.
+    Bound {
+        /// The room.
+        room: RoomName,
+        /// Its state, if this node owns it.
+        here: Option<LocalRoom>,
+    },
+    /// Any rooms of this node, for another node that has applied its client's limits. Nothing is relayed any further.
+    Relay(Carrier),
+}
+
+/// Why a client is disconnected.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Refusal {
+    /// The reply, under the id 0.
+    pub error: Error,
+    /// The close code.
+    pub code: CloseCode,
+    /// The text beside that code.
+    pub reason: Cow<'static, str>,
 }
 
 /// One connected client, whatever its transport.

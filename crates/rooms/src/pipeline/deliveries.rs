@@ -14,9 +14,8 @@ use roomkeeper_types::RoomName;
 use tokio::sync::mpsc::{self, UnboundedReceiver};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::client::{Claim, Client, Outgoing};
+use super::client::{Claim, Client, Outgoing, Scope};
 use super::watches::Unwritten;
-use crate::connection::Scope;
 use crate::fanout::{SharedPush, SubscriptionId};
 use crate::limits::Peer;
 use crate::rooms::Rooms;

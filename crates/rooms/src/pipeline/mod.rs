@@ -43,7 +43,7 @@ use upstream::{LocalUpstream, Upstream};
 use window::{InFlight, Window};
 
 pub(crate) use client::units;
-pub use client::{Claim, Client};
+pub use client::{Claim, Client, Refusal, Scope};
 pub use deliveries::{Deliveries, Delivery};
 pub(crate) use multiplexer::Multiplexer;
 pub(crate) use window::Responder;
