@@ -263,11 +263,17 @@ impl Socket {
         })
     }
 
-    /// The same where the socket may end: what it ended with, if the server said so.
+    /// The same where the socket may end: what it ended with, if the server said so. `on_push` gets each push when it arrives, which may be
+    /// long before the reply.
     ///
     /// # Errors
     /// The close code; none where the connection broke, or there was no reply in time.
-    pub async fn ask(&mut self, command: &str, fields: Value) -> Result<Result<Value, Value>, Option<u16>> {
+    pub async fn ask(
+        &mut self,
+        command: &str,
+        fields: Value,
+        mut on_push: impl FnMut(Value),
+    ) -> Result<Result<Value, Value>, Option<u16>> {
         self.next_id += 1;
         let mut frame = Map::from_iter([("id".to_owned(), json!(self.next_id))]);
         frame.insert(command.to_owned(), fields);
@@ -281,7 +287,7 @@ impl Socket {
                     None => Err(frame["error"].take()),
                 });
             }
-            self.pushes.push_back(frame);
+            on_push(frame);
         }
     }
 
