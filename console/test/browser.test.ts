@@ -29,12 +29,13 @@ test("a chat goes on when the room's owner is killed, and says which node took o
 test("links follow the connection to another node", async () => {
   const ann = await open(`${url(1)}/?user=ann#/rooms/links-${Date.now()}`);
   const link = (name: string | RegExp) => () => ann.getByRole("link", { name, exact: true }).first().getAttribute("href");
-  const operatorPage = (node: 1 | 2) => `http://127.0.0.1:${Number(new URL(url(node)).port) + 2}/#/cluster`;
+  const operatorPage = (node: 1 | 2 | 3) => `http://127.0.0.1:${Number(new URL(url(node)).port) + 2}/#/cluster`;
   await expect.poll(link("Cluster")).toBe(operatorPage(1));
   killNode(url(1));
-  await ann.getByText("connected to n2").waitFor();
-  await expect.poll(link("Cluster")).toBe(operatorPage(2));
-  await expect.poll(link(/Open another window/)).toContain(`${url(2)}/?user=bob`);
+  // The SDK chooses among the survivors at random.
+  const survivor = (await ann.getByText(/connected to n[23]/).innerText()).includes("n2") ? 2 : 3;
+  await expect.poll(link("Cluster")).toBe(operatorPage(survivor));
+  await expect.poll(link(/Open another window/)).toContain(`${url(survivor)}/?user=bob`);
 });
 
 test("a JSON object is sent as an event, and the app's answer or refusal is shown", async () => {
