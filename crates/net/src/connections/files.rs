@@ -52,8 +52,8 @@ pub fn raise_file_limit() -> io::Result<u64> {
 }
 
 impl FileBudget {
-    /// Of `limit` files the databases get a quarter. Up to half of what nodes, operators and pending connections leave is for
-    /// `clients` connections, the rest for relays.
+    /// Of `limit` files the databases get an eighth, or up to a quarter of a small limit. Clients and relays share those that nodes,
+    /// operators and pending connections leave. Clients never take the slots for links, nor relays the last half that clients want.
     ///
     /// # Errors
     /// There are not enough.
@@ -62,20 +62,22 @@ impl FileBudget {
             return Err(TooFewFiles(limit));
         }
         let files = limit.min(FILES_MAX) as usize;
-        let tables = files / 4;
+        let tables = (files / 4).min(1_024).max(files / 8);
         let nodes = (files / 32).min(1_024);
+        let pending_clients = (files / 8).min(1_024).max(files / 16).min(4_096);
         let pending =
-            [(files / 8).min(4_096), (files / 16).min(256), (files / 32).min(64), (files / 32).min(64)];
+            [pending_clients, (files / 16).min(256), (files / 32).min(64), (files / 32).min(64)];
         let waiting: usize = pending.iter().map(|most| most + closing_max(*most)).sum();
         // Nodes have connections in both directions.
         let left = files - tables - OWN - 2 * nodes - waiting;
-        let clients = clients.min(left / 2);
+        let links = nodes;
+        let parties = [clients.min(left - links), left - clients.min(left / 2), nodes];
         let log_tables = tables / 4;
         Ok(Self {
             limit,
             log_tables: log_tables as u32,
             data_tables: (tables - log_tables) as u32,
-            connections: ConnectionLimits { parties: [clients, left - clients, nodes], pending, addresses },
+            connections: ConnectionLimits { parties, clients_and_relays: left, pending, addresses },
         })
     }
 }

@@ -64,6 +64,8 @@ impl Party {
 pub struct ConnectionLimits {
     /// For each [`Party`], in the order of [`Party::ALL`].
     pub parties: [usize; 3],
+    /// Clients and relays together. Only a mixed cluster needs many relays; otherwise clients can have their slots.
+    pub clients_and_relays: usize,
     /// Pending connections at each [`Port`], in the order of [`Port::ALL`].
     pub pending: [usize; 4],
     /// Limits on pending connections per source address.
@@ -75,7 +77,18 @@ impl ConnectionLimits {
     #[must_use]
     pub fn for_clients(clients: usize) -> Self {
         let addresses = AddressLimits::default();
-        Self { parties: [clients, 4 * clients.max(256), 1_024], pending: [1_024, 256, 64, 64], addresses }
+        let relays = 4 * clients.max(256);
+        Self { parties: [clients, relays, 1_024], clients_and_relays: clients + relays, pending: [1_024, 256, 64, 64], addresses }
+    }
+
+    /// The most connections of a party, while the parties have these open.
+    pub(super) fn most(&self, party: Party, open: [usize; 3]) -> usize {
+        let own = self.parties[party as usize];
+        match party {
+            Party::Client => own.min(self.clients_and_relays - open[Party::Relay as usize]),
+            Party::Relay => own.min(self.clients_and_relays - open[Party::Client as usize]),
+            Party::Node => own,
+        }
     }
 
     /// Whether many clients may share the address.

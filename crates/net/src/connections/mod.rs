@@ -119,7 +119,7 @@ impl Connections {
             kind: party.name(),
             port: None,
             open: state.parties[party as usize],
-            most: limits.parties[party as usize],
+            most: limits.most(party, state.parties),
             displaced: 0,
         });
         let pending = Port::ALL.into_iter().map(|port| {

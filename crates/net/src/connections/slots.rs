@@ -68,7 +68,7 @@ impl PendingSet {
 
 impl Shared {
     pub(super) fn take(&self, state: &mut State, party: Party) -> Result<(), NoSlot> {
-        let most = self.limits.parties[party as usize];
+        let most = self.limits.most(party, state.parties);
         if state.parties[party as usize] >= most {
             return Err(NoSlot { party, most });
         }

@@ -16,6 +16,7 @@ const NO_FILE: RawFd = -1;
 fn limits(pending: usize) -> ConnectionLimits {
     ConnectionLimits {
         parties: [2, 1, 1],
+        clients_and_relays: 3,
         pending: [pending; 4],
         addresses: AddressLimits { strangers_max: 3, shared: vec!["10.9.0.0/16".parse().unwrap()] },
     }
@@ -135,8 +136,8 @@ async fn write_fails_when_nothing_is_taken_for_too_long_and_not_before() {
 fn files_are_enough_for_all_that_may_be_open() {
     for limit in [512, 1_024, 4_096, 65_536, 1 << 20, u64::MAX] {
         let files = FileBudget::new(limit, 65_536, AddressLimits::default()).unwrap();
-        let ConnectionLimits { parties, pending, .. } = &files.connections;
-        let connections = parties.iter().chain(pending).sum::<usize>() + parties[Party::Node as usize];
+        let ConnectionLimits { parties, clients_and_relays, pending, .. } = &files.connections;
+        let connections = clients_and_relays + pending.iter().sum::<usize>() + 2 * parties[Party::Node as usize];
         let tables = (files.log_tables + files.data_tables) as usize;
         assert!((tables + connections) as u64 + 96 <= limit, "{files:?}");
         assert!(parties.iter().chain(pending).all(|slots| *slots >= 16), "{files:?}");
@@ -144,6 +145,23 @@ fn files_are_enough_for_all_that_may_be_open() {
     assert_eq!(FileBudget::new(256, 10, AddressLimits::default()), Err(TooFewFiles(256)));
     let many = FileBudget::new(1 << 20, 65_536, AddressLimits::default()).unwrap();
     assert_eq!(many.connections.parties[Party::Client as usize], 65_536);
+}
+
+#[test]
+fn clients_take_the_slots_that_relays_leave_except_those_for_links() {
+    let files = FileBudget::new(20_000, 65_536, AddressLimits::default()).unwrap();
+    let connections = Connections::new(files.connections);
+    let client = || {
+        let slot = connections.admit(Port::Client, Ipv4Addr::LOCALHOST.into(), NO_FILE);
+        slot.0.authenticated(Party::Client).ok().map(|()| slot)
+    };
+    let all_clients = || std::iter::from_fn(client).collect::<Vec<_>>();
+    let all_relays = || std::iter::from_fn(|| connections.relay().ok()).collect::<Vec<_>>();
+    let clients = all_clients();
+    assert_eq!([clients.len(), all_relays().len()], [13_073, 625]);
+    drop(clients);
+    let relays = all_relays();
+    assert_eq!([all_clients().len(), relays.len()], [6_849, 6_849]);
 }
 
 /// A listener with TLS, whose clients know its authority by the roots.
