@@ -22,6 +22,7 @@ use roomkeeper_net::{Connection, Progress};
 use roomkeeper_types::NodeId;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::stalls::Stalls;
 use super::{CHECK_EVERY, LINK_PATH, LINK_WINDOW, Lane, PROTOCOL, is_lost, silence};
 use crate::connect::Connector;
 use crate::outcome::{RelayError, Relayed, reason, unsent};
@@ -34,6 +35,7 @@ const REDIAL_AFTER: Duration = Duration::from_millis(50);
 /// This node's links to other nodes.
 pub(crate) struct Links {
     pub(super) connector: Connector,
+    pub(super) stalls: Arc<Stalls>,
     links: Mutex<HashMap<(NodeId, Lane), SharedLink>>,
 }
 
@@ -56,7 +58,7 @@ enum Link {
 
 impl Links {
     pub(crate) fn new(connector: Connector) -> Self {
-        Self { connector, links: Mutex::default() }
+        Self { connector, stalls: Arc::default(), links: Mutex::default() }
     }
 
     /// A link to the node that is ready for a new stream.

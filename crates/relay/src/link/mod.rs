@@ -7,6 +7,7 @@
 mod dial;
 pub mod frames;
 mod liveness;
+mod stalls;
 mod streams;
 
 pub use crate::exchange::Lane;

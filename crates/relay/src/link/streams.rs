@@ -3,6 +3,7 @@
 use std::future::poll_fn;
 use std::io;
 use std::pin::pin;
+use std::sync::Arc;
 use std::task::ready;
 use std::time::Duration;
 
@@ -20,6 +21,7 @@ use roomkeeper_sabotage::{self as sabotage, Bug};
 use tokio::time::timeout;
 
 use super::frames::{self, BATCH_BYTES};
+use super::stalls::Stalls;
 use super::{CHANNEL_PATH, Lane, Links};
 use crate::exchange::{Exchange, Listener, Queue};
 use crate::outcome::{RelayError, Relayed, ResponseBody, unanswered, unsent};
@@ -80,6 +82,7 @@ fn chunks(mut body: RecvStream) -> impl Stream<Item = io::Result<Bytes>> + Unpin
 pub(crate) struct ChannelStream {
     sending: SendStream<Bytes>,
     receiving: RecvStream,
+    stalls: Arc<Stalls>,
 }
 
 impl ChannelStream {
@@ -90,18 +93,18 @@ impl ChannelStream {
         let (response, sending) = begin(links, to, lane, request, false).await?;
         let response = response.await.map_err(unsent)?;
         match response.status() {
-            StatusCode::OK => Ok(Self { sending, receiving: response.into_body() }),
+            StatusCode::OK => Ok(Self { sending, receiving: response.into_body(), stalls: links.stalls.clone() }),
             status => Err(RelayError::Unsent(format!("the node refused the channel with {status}"))),
         }
     }
 
     /// Carries frames until either end closes the channel. Returning resets the stream, if it is still open.
     pub(crate) async fn run<L: Listener>(self, exchange: &Exchange<L>, queue: Queue) -> io::Result<()> {
-        let Self { sending, receiving } = self;
+        let Self { sending, receiving, stalls } = self;
         let mut reading = pin!(async {
             let mut frames = frames::decode(chunks(receiving));
             while let Some(frame) = frames.next().await {
-                exchange.receive(frame?).await;
+                stalls.wait(exchange.receive(frame?)).await?;
             }
             Ok(())
         });
