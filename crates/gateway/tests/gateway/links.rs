@@ -22,7 +22,9 @@ async fn joined(node: &Served, user: &str) -> Client {
 }
 
 async fn until_channels(owner: &Served, count: f64) {
+    let begun = Instant::now();
     while owner.scrape().value("connections{kind=\"channel\"}") != count {
+        assert!(begun.elapsed() < Duration::from_secs(60), "the owner does not get {count} channels");
         sleep(Duration::from_millis(50)).await;
     }
 }

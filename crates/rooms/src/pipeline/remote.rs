@@ -36,6 +36,11 @@ use crate::subscription::{Attendance, Credit, DeliveredFrom, Events, Source, Sub
 /// The longest `timeout_ms` that a publish may have.
 const TIMEOUT_MS_MAX: u64 = 60_000;
 
+/// Whether a relayed client gets everything over its own channel. The owner must serve a range, because the membership ends with it.
+pub(super) fn is_served_by_owner(join: &Join, is_linked: bool) -> bool {
+    join.isolation == Isolation::Uncommitted || (is_linked && matches!(join.from, From::Range(..)))
+}
+
 /// A client's upstream for a room that another node owns.
 pub(crate) struct RemoteUpstream {
     client: Arc<Client>,
@@ -119,8 +124,9 @@ impl RemoteUpstream {
         past: Option<DeliveredFrom>,
         responder: Responder,
     ) -> Result<Option<DeliveredFrom>, Responder> {
-        let whole = join.isolation == Isolation::Uncommitted;
-        let has_local_events = !whole && self.relay.channel.carrier() == Carrier::Link;
+        let is_linked = self.relay.channel.carrier() == Carrier::Link;
+        let whole = is_served_by_owner(&join, is_linked);
+        let has_local_events = !whole && is_linked;
         let (joined, outcome) = oneshot::channel();
         let (client, rooms, room) = (self.client.clone(), self.relay.rooms.clone(), self.room.clone());
         let done = move |reply: Result<Reply, Error>| {

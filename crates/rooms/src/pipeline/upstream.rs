@@ -9,7 +9,7 @@ use roomkeeper_room::read::RoomInfo;
 use roomkeeper_types::{Access, Action, Offset, RoomName};
 
 use super::client::{Client, Outgoing};
-use super::remote::RemoteUpstream;
+use super::remote::{RemoteUpstream, is_served_by_owner};
 use super::window::{InFlight, Responder};
 use crate::app_runtime::ViewId;
 use crate::call::Deadline;
@@ -217,7 +217,7 @@ enum Role {
 
 impl Role {
     fn of(client: &Client, join: &Join) -> Self {
-        if !client.is_relay || join.isolation == Isolation::Uncommitted {
+        if !client.is_relay || is_served_by_owner(join, client.is_linked) {
             return Self::Reader;
         }
         // A node joins for a client without credit, and for its mirror without a limit.
