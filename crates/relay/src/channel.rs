@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::channel::mpsc;
 use roomkeeper_auth::Behalf;
 use roomkeeper_cluster::Owner;
 use roomkeeper_protocol::{Command, Hello};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
@@ -43,7 +44,7 @@ impl Channel {
         hello: Hello,
         listener: Arc<L>,
     ) -> Relayed<Self> {
-        let (calls, queue) = mpsc::unbounded_channel();
+        let (calls, queue) = mpsc::unbounded();
         let permits = Arc::new(Semaphore::new(CALLS_MAX));
         let channel = Self { carrier, calls, permits, gone: CancellationToken::new() };
         channel.tell(Command::Hello(hello));
@@ -76,18 +77,18 @@ impl Channel {
     pub async fn call(&self, command: Command, done: Done) {
         // Never closed.
         let permit = self.permits.clone().acquire_owned().await.ok();
-        self.send(Call { command: Box::new(command), done, _permit: permit });
+        self.send(Call { command, done, _permit: permit });
     }
 
     /// Queues a command behind the earlier ones, and ignores its reply. There is no backpressure, so use it only for commands that an
     /// upstream sends once, such as its last `leave`: the number of rooms then bounds the queue.
     pub fn tell(&self, command: Command) {
-        self.send(Call { command: Box::new(command), done: Box::new(drop), _permit: None });
+        self.send(Call { command, done: Box::new(drop), _permit: None });
     }
 
     fn send(&self, call: Call) {
-        if let Err(mpsc::error::SendError(call)) = self.calls.send(call) {
-            (call.done)(Err(lost()));
+        if let Err(unsent) = self.calls.unbounded_send(call) {
+            (unsent.into_inner().done)(Err(lost()));
         }
     }
 

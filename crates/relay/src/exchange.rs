@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use bytes::Bytes;
+use futures::channel::mpsc;
 use parking_lot::Mutex;
 use roomkeeper_protocol::{
     Codec, Command, CommandId, CommandKind, Error, ErrorCode, Frame, Push, Reply, Request, ServerFrame,
 };
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -60,13 +61,13 @@ impl Lane {
 
 /// A command that waits to be written.
 pub(crate) struct Call {
-    /// Boxed, because even an empty queue has room for 32 calls.
-    pub(crate) command: Box<Command>,
+    pub(crate) command: Command,
     pub(crate) done: Done,
     /// Released when the command is written.
     pub(crate) _permit: Option<OwnedSemaphorePermit>,
 }
 
+/// Unlike Tokio's queue, it reserves no block of entries while it is empty.
 pub(crate) type Queue = mpsc::UnboundedReceiver<Call>;
 
 /// The owner, or the connection to it, is gone.
@@ -105,7 +106,7 @@ impl<L: Listener> Exchange<L> {
         if let Some(forgotten) = forgotten {
             (forgotten.done)(Err(lost()));
         }
-        Codec::Proto.encode_request(&Request { id, command: *command }).into_bytes()
+        Codec::Proto.encode_request(&Request { id, command }).into_bytes()
     }
 
     /// Whether the other node owes a reply.

@@ -35,6 +35,7 @@ pub mod limits;
 pub mod metrics;
 mod mirrors;
 mod router;
+mod tenures;
 mod visibility;
 
 pub use app_runtime::{AppRuntime, CurrentReader, FirstValue, NextValue, ViewId, Viewer, WatchGuard};

@@ -27,6 +27,7 @@ use crate::limits::{Admission, Limiter, PublishBudget};
 use crate::metrics::Metrics;
 use crate::mirrors::{Mirrors, Node};
 use crate::router::{Router, spread};
+use crate::tenures::Tenures;
 
 /// Imports that a node runs at once. Each buffers its longest possible line.
 pub(crate) const IMPORTS_MAX: usize = 8;
@@ -66,6 +67,7 @@ pub struct Rooms {
     pub hub: Arc<Hub>,
     /// Fan-out for the rooms of other nodes.
     pub(crate) mirrors: Mirrors,
+    pub(crate) tenures: Tenures,
     pub(crate) apps: Arc<dyn AppRuntime>,
     /// One permit for each running import.
     pub(crate) imports: Semaphore,
@@ -118,6 +120,7 @@ impl Rooms {
         });
         let audit = Audit::new(node, host.clock());
         Arc::new(Self {
+            tenures: Tenures::new(host.clone()),
             host,
             admission: Admission::new(&config, metrics.limited.clone()),
             publishes: PublishBudget::new(config.max_pipelined_publishes),

@@ -124,7 +124,7 @@ async fn write<L: Listener>(
     exchange: &Exchange<L>,
     mut queue: Queue,
 ) -> Result<(), h2::Error> {
-    while let Some(first) = queue.recv().await {
+    while let Some(first) = queue.next().await {
         sending.reserve_capacity(1);
         while sending.capacity() == 0 {
             poll_fn(|context| sending.poll_capacity(context)).await.ok_or(Reason::STREAM_CLOSED)??;

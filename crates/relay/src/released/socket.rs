@@ -108,7 +108,7 @@ impl<L: Listener> Task<'_, L> {
             }
             sink.flush().await?;
             tokio::select! {
-                call = queue.recv() => match call {
+                call = queue.next() => match call {
                     Some(call) => next = Some(call),
                     None => return Ok(sink.close().await?),
                 },

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use futures::channel::mpsc::UnboundedSender;
 use futures::future::OptionFuture;
 use parking_lot::{Mutex, MutexGuard};
 use roomkeeper_auth::{Action, Identity};
@@ -18,7 +19,6 @@ use roomkeeper_protocol::{
 };
 use roomkeeper_relay::Carrier;
 use roomkeeper_types::{RoomName, UserId};
-use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -46,7 +46,7 @@ const READ_UNITS: u32 = (REPLY_BYTES / UNIT_BYTES) as u32;
 /// Longest time between two checks whether a token has expired.
 const EXPIRY_CHECK_EVERY: Duration = Duration::from_secs(60);
 
-/// An entry of a client's queue. Kept small, as the queue allocates in blocks.
+/// An entry of a client's queue.
 pub(crate) enum Outgoing {
     /// The reply to a command. Its claim is released when it is written.
     Reply(CommandId, Box<Result<Reply, Error>>, Claim),
@@ -430,7 +430,7 @@ impl Client {
 
     /// Adds to the queue. No effect once the deliveries are dropped.
     pub(crate) fn send(&self, outgoing: Outgoing) {
-        drop(self.out.send(outgoing));
+        drop(self.out.unbounded_send(outgoing));
     }
 
     /// Queues a view's new value in place of an older one that is not delivered yet.

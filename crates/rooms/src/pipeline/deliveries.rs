@@ -8,10 +8,11 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::StreamExt;
+use futures::channel::mpsc::{self, UnboundedReceiver};
 use roomkeeper_identity::Principal;
 use roomkeeper_protocol::{CloseCode, CommandId, Error, OwnerHint, Push, Reply};
 use roomkeeper_types::RoomName;
-use tokio::sync::mpsc::{self, UnboundedReceiver};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::client::{Claim, Client, Outgoing, Scope};
@@ -61,7 +62,7 @@ impl Deliveries {
         peer: Option<Peer>,
         scope: &Scope,
     ) -> (Arc<Client>, Box<Self>) {
-        let (out, queue) = mpsc::unbounded_channel();
+        let (out, queue) = mpsc::unbounded();
         let client = Arc::new(Client::new(rooms, principal, peer, scope, out));
         let deliveries = Self {
             client: client.clone(),
@@ -83,7 +84,7 @@ impl Deliveries {
     pub async fn ready(&mut self) {
         tokio::select! {
             biased;
-            received = self.queue.recv(), if self.received.is_none() => self.received = received,
+            received = self.queue.next(), if self.received.is_none() => self.received = received,
             () = self.client.ready.notified() => {}
             () = sleep_until(self.suspended_until), if !self.suspended.is_empty() => {}
         }

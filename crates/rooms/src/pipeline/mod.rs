@@ -27,6 +27,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use roomkeeper_protocol::{CloseCode, Command, Error, OwnerHint, Publish, Push, RoomRef, Seen};
 use roomkeeper_types::{LifeId, RoomName};
 use tokio::time::{Instant, Sleep, timeout_at};
@@ -245,10 +246,8 @@ impl Pipeline {
         };
         let left = async {
             match self.leaving {
-                Some(at) => {
-                    tokio::time::sleep_until(at).await;
-                    self.window.idle().await;
-                }
+                // Boxed, because it is rare and every idle pipeline waits here.
+                Some(at) => Box::pin(tokio::time::sleep_until(at).then(|()| self.window.idle())).await,
                 None => pending().await,
             }
         };

@@ -5,10 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures::channel::mpsc::{self, TrySendError, UnboundedReceiver, UnboundedSender};
+use futures::{Stream, StreamExt};
 use parking_lot::Mutex;
 use roomkeeper_protocol::{Command, Error, ErrorCode, Heartbeat, Seen};
 use roomkeeper_types::RoomName;
-use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
+use tokio::task::coop::cooperative;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::task::TaskTracker;
 
@@ -55,11 +57,11 @@ impl PipelineHandle {
     /// Returns the command if the pipeline has ended.
     fn send(&self, command: Work) -> Result<(), Work> {
         let _gate = self.shared.gate.lock();
-        self.work.send(command).map_err(|unsent| unsent.0)
+        self.work.unbounded_send(command).map_err(TrySendError::into_inner)
     }
 }
 
-/// An entry of a pipeline's queue. Boxed, because even an empty queue has room for 32 of them.
+/// An entry of a pipeline's queue. Boxed, because even an empty queue has room for one. Tokio's has room for 32.
 enum Work {
     Command(Box<(Command, Responder)>),
     Beat(Box<Seen>),
@@ -103,9 +105,9 @@ impl Multiplexer {
             }
             return;
         }
-        let (sender, receiver) = mpsc::unbounded_channel();
+        let (sender, receiver) = mpsc::unbounded();
         // Cannot fail: the receiver is still here.
-        drop(sender.send(work));
+        drop(sender.unbounded_send(work));
         let pipeline = Pipeline::with_relays(self.client.clone(), room.clone(), self.relays.clone());
         let (shared, exemption) = (Arc::<Shared>::default(), pipeline.exemption.clone());
         let running = self.running.track_future(run_pipeline(Box::new(pipeline), receiver, shared.clone()));
@@ -120,10 +122,10 @@ impl Multiplexer {
             if !pipeline.is_forbidden && !self.client.may_receive(room) {
                 pipeline.is_forbidden = true;
                 // A pipeline that has ended is not joined.
-                drop(pipeline.work.send(Work::Forbidden));
+                drop(pipeline.work.unbounded_send(Work::Forbidden));
             }
             if pipeline.exemption.note_token(&self.client, room) {
-                drop(pipeline.work.send(Work::Recheck));
+                drop(pipeline.work.unbounded_send(Work::Recheck));
             }
         }
     }
@@ -136,7 +138,7 @@ impl Multiplexer {
                 && !pipeline.shared.has_beat.swap(true, Ordering::AcqRel)
             {
                 // A pipeline that has ended is not joined either.
-                drop(pipeline.work.send(Work::Beat(Box::new(seen))));
+                drop(pipeline.work.unbounded_send(Work::Beat(Box::new(seen))));
             }
         }
     }
@@ -162,7 +164,7 @@ async fn run_pipeline(mut pipeline: Box<Pipeline>, mut work: UnboundedReceiver<W
         tokio::pin!(serving);
         tokio::select! {
             () = &mut serving => {}
-            () = stop.cancelled() => drop(timeout(LAST_OUTCOMES, serving).await),
+            () = stop.cancelled() => drop(Box::pin(timeout(LAST_OUTCOMES, serving)).await),
         }
     }
     if stop.is_cancelled() {
@@ -176,7 +178,7 @@ async fn serve_pipeline(pipeline: &mut Pipeline, work: &mut UnboundedReceiver<Wo
         let may_end = !pipeline.is_subscribed();
         // Unbiased: a busy client must not hold up the timeout of an earlier publish.
         tokio::select! {
-            next = work.recv() => match next {
+            next = cooperative(work.next()) => match next {
                 Some(Work::Command(next)) => {
                     let leaves = matches!(next.0, Command::Leave(_) | Command::Unwatch(_));
                     // Boxed, because an idle pipeline's task is as large as its largest future.
@@ -198,7 +200,7 @@ async fn serve_pipeline(pipeline: &mut Pipeline, work: &mut UnboundedReceiver<Wo
             event = pipeline.watch() => {
                 pipeline.react(event).await;
             }
-            () = async { sleep(IDLE_MAX).await }, if may_end => {
+            () = async { Box::pin(sleep(IDLE_MAX)).await }, if may_end => {
                 if !pipeline.is_limited() && end_if_idle(pipeline, work, shared) {
                     return;
                 }
@@ -213,7 +215,8 @@ async fn serve_pipeline(pipeline: &mut Pipeline, work: &mut UnboundedReceiver<Wo
 /// Closes the queue if nothing is lost by that. Returns whether it did.
 fn end_if_idle(pipeline: &mut Pipeline, work: &mut UnboundedReceiver<Work>, shared: &Shared) -> bool {
     let _gate = shared.gate.lock();
-    let ends = work.is_empty() && pipeline.is_idle();
+    let (queued, _) = work.size_hint();
+    let ends = queued == 0 && pipeline.is_idle();
     if ends {
         pipeline.release();
         work.close();

@@ -2,16 +2,16 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use roomkeeper_auth::Behalf;
 use roomkeeper_identity::Hop;
 use roomkeeper_protocol::{Command, Hello, OwnerHint, Push, RoomRef, SignalPush, ViewPush};
 use roomkeeper_relay::link::Lane;
 use roomkeeper_relay::{Channel, Done, Listener, Protobuf, Relayed};
 use roomkeeper_types::{NodeId, RoomName};
-use tokio::sync::{OnceCell, Semaphore, watch};
+use tokio::sync::{Notify, OnceCell, Semaphore};
 
 use super::client::{Client, Outgoing};
 use super::remote::RemoteUpstream;
@@ -126,48 +126,81 @@ impl Relay {
 }
 
 /// What an owner says about a client's subscription.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) enum RelayState {
     /// Not subscribed. Pushes that still arrive belong to an earlier subscription.
+    #[default]
     Idle,
     /// Subscribed. `whole`: messages come over this channel too.
     Joined { whole: bool },
     /// The node does not own the room.
-    Moved(OwnerHint),
+    Moved(Box<OwnerHint>),
+}
+
+/// The state of one upstream. A `watch` channel would be six times as large.
+#[derive(Default)]
+pub(crate) struct RelayedRoom {
+    state: Mutex<RelayState>,
+    is_removed: AtomicBool,
+    changed: Notify,
+}
+
+impl RelayedRoom {
+    pub(crate) fn get(&self) -> MutexGuard<'_, RelayState> {
+        self.state.lock()
+    }
+
+    /// Resolves when the room has moved, or the channel no longer serves this upstream. For one caller at a time.
+    pub(crate) async fn lost(&self) {
+        while !self.is_removed.load(Ordering::Acquire) && !matches!(*self.get(), RelayState::Moved(_)) {
+            self.changed.notified().await;
+        }
+    }
+}
+
+/// Tells the upstream when it is dropped.
+struct Registration(Arc<RelayedRoom>);
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        self.0.is_removed.store(true, Ordering::Release);
+        self.0.changed.notify_one();
+    }
 }
 
 /// The rooms that have an upstream over the channel.
 pub(crate) struct RelayedRooms {
     client: Arc<Client>,
-    rooms: Mutex<HashMap<RoomName, watch::Sender<RelayState>>>,
+    rooms: Mutex<HashMap<RoomName, Registration>>,
     pushes: Arc<Semaphore>,
 }
 
 impl RelayedRooms {
     /// Adds a room's upstream, replacing an earlier one.
-    pub(crate) fn add(&self, room: &RoomName) -> watch::Receiver<RelayState> {
-        let (sender, receiver) = watch::channel(RelayState::Idle);
-        self.rooms.lock().insert(room.clone(), sender);
-        receiver
+    pub(crate) fn add(&self, room: &RoomName) -> Arc<RelayedRoom> {
+        let relayed = Arc::<RelayedRoom>::default();
+        self.rooms.lock().insert(room.clone(), Registration(relayed.clone()));
+        relayed
     }
 
     /// Tells the room's upstream, if there is one.
     pub(crate) fn set(&self, room: &RoomName, state: RelayState) {
-        if let Some(sender) = self.rooms.lock().get(room) {
-            sender.send_replace(state);
+        if let Some(Registration(relayed)) = self.rooms.lock().get(room) {
+            *relayed.get() = state;
+            relayed.changed.notify_one();
         }
     }
 
     /// Removes a room's upstream. Returns whether the client was subscribed through it.
     pub(crate) fn remove(&self, room: &RoomName) -> bool {
         let state = self.rooms.lock().remove(room);
-        state.is_some_and(|state| matches!(*state.borrow(), RelayState::Joined { .. }))
+        state.is_some_and(|state| matches!(*state.0.get(), RelayState::Joined { .. }))
     }
 
     /// Whether a push of the room is for the client; `messages`: it needs a `whole` subscription.
     fn takes(&self, room: &RoomName, messages: bool) -> bool {
         let takes = |state: &RelayState| matches!(state, RelayState::Joined { whole } if *whole || !messages);
-        self.rooms.lock().get(room).is_some_and(|state| takes(&state.borrow()))
+        self.rooms.lock().get(room).is_some_and(|state| takes(&state.0.get()))
     }
 }
 
@@ -186,7 +219,7 @@ impl Listener for RelayedRooms {
         let room = match &push {
             Push::Moved(hint) => {
                 self.client.rooms.router.learn_hint(hint);
-                return self.set(&hint.room, RelayState::Moved(hint.clone()));
+                return self.set(&hint.room, RelayState::Moved(Box::new(hint.clone())));
             }
             Push::Deleted { room, life } => {
                 // Others hear of it over the node's mirror, after the last message.
@@ -214,7 +247,7 @@ impl Listener for RelayedRooms {
     }
 
     fn end(&self) {
-        // Dropping the senders tells the upstreams.
+        // Dropping the registrations tells the upstreams.
         self.rooms.lock().clear();
     }
 }

@@ -9,7 +9,6 @@
 use std::future::pending;
 use std::sync::Arc;
 
-use futures::future::BoxFuture;
 use roomkeeper_auth::Identity;
 use roomkeeper_protocol::{
     Command, Error, ErrorCode, From, Heartbeat, Isolation, Join, JoinOk, OwnerHint, Publish, Reply, RoomRef,
@@ -17,11 +16,12 @@ use roomkeeper_protocol::{
 };
 use roomkeeper_relay::{Carrier, Done};
 use roomkeeper_types::{LifeId, NodeId, RoomName};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::oneshot;
 use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 
 use super::client::{Client, Outgoing};
-use super::relays::{Relay, RelayState};
+use super::relays::{Relay, RelayState, RelayedRoom};
 use super::watches::Attempt;
 use super::window::{InFlight, Responder};
 use crate::app_runtime::ViewId;
@@ -30,7 +30,6 @@ use crate::fanout::{MemberId, Newcomer, Waiter};
 use crate::host::{Owner, Tenure};
 
 use crate::mirrors::Followed;
-use crate::router::route_after;
 use crate::subscription::{Attendance, Credit, DeliveredFrom, Events, Source, Subscription};
 
 /// The longest `timeout_ms` that a publish may have.
@@ -47,13 +46,13 @@ pub(crate) struct RemoteUpstream {
     relay: Arc<Relay>,
     room: RoomName,
     owner: Owner,
-    state: watch::Receiver<RelayState>,
+    state: Arc<RelayedRoom>,
     /// The room's messages, while the client is subscribed.
     followed: Option<Arc<Followed>>,
     /// Whether the owner was last told that the client is present.
     here: bool,
-    /// Resolves when the room has a newer owner, as this one may have died silently.
-    overtaken: BoxFuture<'static, ()>,
+    /// Cancelled when the room has a newer owner, as this one may have died silently.
+    overtaken: CancellationToken,
     /// Known to be lost.
     is_over: bool,
 }
@@ -61,8 +60,7 @@ pub(crate) struct RemoteUpstream {
 impl RemoteUpstream {
     pub(crate) fn new(client: Arc<Client>, relay: Arc<Relay>, room: RoomName, owner: Owner) -> Self {
         let state = relay.rooms.add(&room);
-        let (host, tenure) = (client.rooms.host.clone(), owner.tenure());
-        let overtaken = Box::pin(async move { route_after(host.as_ref(), tenure.shard, tenure.epoch).await });
+        let overtaken = client.rooms.tenures.overtaken(owner.tenure());
         Self { client, relay, room, owner, state, followed: None, here: true, overtaken, is_over: false }
     }
 
@@ -85,7 +83,7 @@ impl RemoteUpstream {
     pub(crate) fn is_current(&self) -> bool {
         !self.is_over
             && !self.relay.is_gone()
-            && !matches!(*self.state.borrow(), RelayState::Moved(_))
+            && !matches!(*self.state.get(), RelayState::Moved(_))
             && self.followed.as_ref().is_none_or(|followed| !followed.is_lost())
     }
 
@@ -102,17 +100,17 @@ impl RemoteUpstream {
         };
         tokio::select! {
             // The owner says so, or its channel has ended.
-            _ = self.state.wait_for(|state| matches!(state, RelayState::Moved(_))) => {}
+            () = self.state.lost() => {}
             () = messages_lost => {}
-            () = &mut self.overtaken => {}
+            () = self.overtaken.cancelled() => {}
         }
         self.is_over = true;
     }
 
     /// What the former owner said about the new one.
     pub(crate) fn hint(&self) -> Option<OwnerHint> {
-        match &*self.state.borrow() {
-            RelayState::Moved(hint) if hint.node.is_some() => Some(hint.clone()),
+        match &*self.state.get() {
+            RelayState::Moved(hint) if hint.node.is_some() => Some((**hint).clone()),
             _ => None,
         }
     }
@@ -225,7 +223,7 @@ impl RemoteUpstream {
 
     /// Whether the owner sends the client's messages over the client's own channel.
     pub(crate) fn is_served_whole(&self) -> bool {
-        matches!(*self.state.borrow(), RelayState::Joined { whole: true })
+        matches!(*self.state.get(), RelayState::Joined { whole: true })
     }
 
     /// Passes on what the client has received to where its messages come from, and to the owner whether it is
