@@ -263,9 +263,14 @@ impl Cluster {
 
     /// Other settings for nodes that are started from now on, which may do without the secret.
     pub fn change_settings(&mut self, settings: &[(&str, &str)], has_secret: bool) {
-        self.settings =
-            settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        self.settings.clear();
+        self.add_settings(settings);
         self.has_secret = has_secret;
+    }
+
+    /// Further settings for nodes that are started from now on.
+    pub(crate) fn add_settings(&mut self, settings: &[(&str, &str)]) {
+        self.settings.extend(settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())));
     }
 
     /// A node's addresses.

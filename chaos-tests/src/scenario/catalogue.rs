@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Scenario, Step, chat, cuts, mix, overload, regions, slow_rebuild, upgrade};
+use super::{Scenario, Step, balancing, chat, cuts, mix, overload, regions, slow_rebuild, upgrade};
 use crate::check::counts::{OWNER_CHANGES, REBUILT_OWNERS, UNOWNED_MS_MAX};
 use crate::cluster::Timers;
 use crate::disk::DiskKind;
@@ -434,6 +434,18 @@ pub const SUITE: &[Scenario] = &[
         plan: background,
         steps: overload::steps,
         at_least: &[("kills", 1)],
+        at_most: &[],
+    },
+    Scenario {
+        name: "balancing",
+        about: "shards move away from an overloaded node, and nodes are killed right afterwards",
+        needs: &[],
+        nodes: 3,
+        disk: DiskKind::Folder,
+        timers: Timers::Production,
+        plan: through_outages,
+        steps: balancing::steps,
+        at_least: &[("moves_by_load", 2), ("kills", 4)],
         at_most: &[],
     },
     Scenario {

@@ -3,6 +3,7 @@
 //! [`catalogue`] has them by name; [`run`] runs one from the first node's start to the verdict; [`run::suite`] runs
 //! all of them, [`run::soak`] random mixes for as long as asked.
 
+mod balancing;
 pub mod catalogue;
 mod chat;
 mod cuts;
