@@ -7,8 +7,8 @@ use clap::Parser;
 use clap::builder::{PossibleValuesParser, RangedU64ValueParser};
 
 use crate::growth::Series;
-use crate::recovery::Trial;
 use crate::rows::{ROWS, Row};
+use crate::trials::Trial;
 
 /// Runs Roomkeeper, NATS JetStream and Redis in turns on this machine, and prints a Markdown table. docs/benchmarks.md has the method.
 #[derive(Debug, Parser)]
@@ -34,9 +34,12 @@ pub(crate) struct Args {
     /// Instead of the table, plot how Roomkeeper's cost grows with these, comma-separated
     #[arg(long, value_name = "SERIES,…", value_delimiter = ',', conflicts_with_all = ["rows", "against", "json", "hold"])]
     pub(crate) growth: Vec<Series>,
-    /// Instead of the table, measure how Roomkeeper recovers in these trials, comma-separated
+    /// Instead of the table, measure how Roomkeeper recovers and scales in these trials, comma-separated
     #[arg(long, value_name = "TRIAL,…", value_delimiter = ',', conflicts_with_all = ["rows", "against", "json", "hold", "growth"])]
-    pub(crate) recovery: Vec<Trial>,
+    pub(crate) trials: Vec<Trial>,
+    /// Run a part of a trial's crowd, which this JSON describes
+    #[arg(long, hide = true)]
+    pub(crate) members: Option<String>,
     /// The sizes for --growth, instead of each series' own
     #[arg(long, value_name = "N,…", value_delimiter = ',', requires = "growth", conflicts_with_all = ["rows", "against", "json", "hold"], value_parser = RangedU64ValueParser::<usize>::new().range(1..))]
     pub(crate) sizes: Vec<usize>,

@@ -41,6 +41,21 @@ pub(crate) enum Figure {
     DrainSeconds,
     P50BeforeMillis,
     OwnerChanges,
+    /// Sockets that the servers opened besides those of their clients.
+    AddedSockets,
+    /// Bytes that an owner sends to other nodes for a message or a signal, and their growth with ten times the members.
+    MessageBytes,
+    MessageGrowth,
+    SignalBytes,
+    SignalGrowth,
+    /// The time until all members have joined.
+    JoinSeconds,
+    /// The time until a message has reached all members.
+    DeliverySeconds,
+    /// The time from a kill until all members are back, and have a new message.
+    RejoinSeconds,
+    /// The load of the busiest node, divided by the mean.
+    PeakToMean,
     /// Messages that were sent and acknowledged, including the warm-up's.
     Messages,
     ServerCores,

@@ -56,6 +56,17 @@ pub(crate) fn resident_kib(pids: &[u32]) -> Result<f64> {
     pids.iter().map(|pid| read_kib(&format!("{pid}/status"), "VmRSS")).sum()
 }
 
+/// The open sockets of these processes.
+pub(crate) fn count_sockets(pids: &[u32]) -> Result<usize> {
+    let count = |pid| {
+        // A file may be closed meanwhile.
+        let files = std::fs::read_dir(format!("/proc/{pid}/fd"))?
+            .filter_map(|file| file.ok()?.path().read_link().ok());
+        Ok(files.filter(|file| file.to_string_lossy().starts_with("socket:")).count())
+    };
+    pids.iter().map(count).sum()
+}
+
 /// Processor, cores, memory and kernel.
 pub(crate) fn describe() -> Result<String> {
     let cores = std::thread::available_parallelism().map(NonZero::get)?;

@@ -2,7 +2,7 @@
 //!
 //! [`rows`] lists what is measured. [`turns`] alternates between the [`systems`], and each [`run`] starts new [`servers`] and puts
 //! a [`load`] on them, whose clients speak the protocols in [`wire`]. [`table`] presents the [`figures`]. [`growth`] measures Roomkeeper
-//! alone, at several sizes of a load, and [`recovery`] during a rebuild or an overload.
+//! alone, at several sizes of a load, and the [`trials`] its [`recovery`] and its [`scale`].
 
 mod args;
 mod figures;
@@ -12,10 +12,12 @@ mod machine;
 mod recovery;
 mod rows;
 mod run;
+mod scale;
 mod servers;
 mod systems;
 mod table;
 mod text;
+mod trials;
 mod turns;
 mod wire;
 

@@ -3,20 +3,17 @@
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, ensure};
-use clap::ValueEnum;
+use anyhow::{Context, Result, ensure};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::args::Args;
-use crate::figures::{Figure, Figures, Summary, percentile};
+use crate::figures::{Figure, Figures, percentile};
 use crate::load::{Access, Feed, Ids, Load, Pace, Running};
 use crate::machine::{CpuTimes, resident_kib};
 use crate::run::{Run, Settings, WARM_UP};
 use crate::servers::Servers;
 use crate::systems::{Cluster, Roomkeeper};
-use crate::table::format_figures;
 
-const CHAT: Load = Load {
+pub(crate) const CHAT: Load = Load {
     rooms: 250,
     publishers: 1_000,
     listeners: 0,
@@ -34,43 +31,12 @@ const IDLE_CORES: f64 = 0.15;
 const IDLE_WAIT_MAX: Duration = Duration::from_secs(600);
 const POLL: Duration = Duration::from_millis(100);
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Trial {
-    /// A new replica of a shard of 200 MB, under chat load
-    RebuildSmall,
-    /// The same with 2 GB
-    RebuildLarge,
-    /// Three times the load that the cluster can carry, for --duration
-    Overload,
-}
-
-/// Runs the trials in turns, and prints the medians of each.
-pub(crate) async fn measure(args: &Args, program: &Path, settings: &Settings) -> Result<()> {
-    let mut runs = vec![Vec::new(); args.recovery.len()];
-    for turn in 1..=args.turns {
-        for (&trial, runs) in args.recovery.iter().zip(&mut runs) {
-            let mut servers = Servers::new(&settings.data)?;
-            let figures = match trial {
-                Trial::RebuildSmall => rebuild(200_000_000, program, &mut servers, settings).await,
-                Trial::RebuildLarge => rebuild(2_000_000_000, program, &mut servers, settings).await,
-                Trial::Overload => overload(program, &mut servers, settings).await,
-            };
-            let figures = servers
-                .check_running()
-                .and(figures)
-                .map_err(|error| anyhow!("{error:#}{}", servers.log_tails()))?;
-            eprintln!("{trial:?}, turn {turn} of {}: {}", args.turns, format_figures(&figures));
-            runs.push(figures);
-        }
-    }
-    for (trial, runs) in args.recovery.iter().zip(&runs) {
-        let medians = runs[0].keys().filter_map(|&figure| Some((figure, Summary::of(runs, figure)?.median)));
-        println!("{trial:?}: {}", format_figures(&medians.collect::<Figures>()));
-    }
-    Ok(())
-}
-
-async fn rebuild(bytes: u64, program: &Path, servers: &mut Servers, settings: &Settings) -> Result<Figures> {
+pub(crate) async fn rebuild(
+    bytes: u64,
+    program: &Path,
+    servers: &mut Servers,
+    settings: &Settings,
+) -> Result<Figures> {
     let cluster = Roomkeeper::start_with(program, servers, "[cluster]\nshards = 1\n").await?;
     let mut run = Run { cluster, pids: servers.pids(), settings };
     let mut single =
@@ -122,7 +88,7 @@ async fn rebuild(bytes: u64, program: &Path, servers: &mut Servers, settings: &S
     run.finish(chat, "chat", figures).await
 }
 
-async fn overload(program: &Path, servers: &mut Servers, settings: &Settings) -> Result<Figures> {
+pub(crate) async fn overload(program: &Path, servers: &mut Servers, settings: &Settings) -> Result<Figures> {
     let run = Run::<Roomkeeper>::new(program, servers, settings).await?;
     let step_downs_before = servers.count_in_logs("kind=StepDown")?;
     let p50_before = run.median_latency_ms("before").await?;
@@ -191,6 +157,6 @@ async fn wait_until_idle(pids: &[u32]) -> Result<()> {
 }
 
 /// The resident memory of the largest of these processes.
-fn largest_mib(pids: &[u32]) -> Result<f64> {
+pub(crate) fn largest_mib(pids: &[u32]) -> Result<f64> {
     pids.iter().try_fold(0.0, |largest: f64, pid| Ok(largest.max(resident_kib(&[*pid])? / 1_024.0)))
 }

@@ -66,10 +66,15 @@ impl Servers {
         Ok(())
     }
 
-    /// Kills a server, and starts it again on its data.
-    pub(crate) fn restart(&mut self, index: usize) -> Result<()> {
+    pub(crate) fn kill(&mut self, index: usize) -> Result<()> {
         self.children[index].kill()?;
         self.children[index].wait()?;
+        Ok(())
+    }
+
+    /// Kills a server, and starts it again on its data.
+    pub(crate) fn restart(&mut self, index: usize) -> Result<()> {
+        self.kill(index)?;
         self.children[index] = self.commands[index].spawn()?;
         Ok(())
     }

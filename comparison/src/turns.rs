@@ -14,10 +14,13 @@ use crate::run::{Settings, run};
 use crate::systems::{Kind, System};
 use crate::table::{self, Outcome, Side};
 use crate::text::Text;
-use crate::{growth, machine, recovery};
+use crate::{growth, machine, scale, trials};
 
 /// Does what the command line asks. A failed run fails the comparison, but only after the table.
 pub(crate) async fn compare(args: &Args) -> Result<()> {
+    if let Some(plan) = &args.members {
+        return scale::run_members(serde_json::from_str(plan).context("--members")?).await;
+    }
     let rows = args.rows();
     let text = Arc::new(Text::read(&args.text)?);
     let settings =
@@ -26,8 +29,8 @@ pub(crate) async fn compare(args: &Args) -> Result<()> {
     if !args.growth.is_empty() {
         return growth::measure(args, &ours.program, &settings).await;
     }
-    if !args.recovery.is_empty() {
-        return recovery::measure(args, &ours.program, &settings).await;
+    if !args.trials.is_empty() {
+        return trials::measure(args, &ours.program, &settings).await;
     }
     if settings.is_held {
         let Row { name, scenario, .. } = rows[0];

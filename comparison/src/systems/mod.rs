@@ -12,7 +12,7 @@ use anyhow::{Context, Result, ensure};
 
 pub(crate) use jetstream::JetStream;
 pub(crate) use redis::Redis;
-pub(crate) use roomkeeper::Roomkeeper;
+pub(crate) use roomkeeper::{Roomkeeper, http, multiplexed_socket};
 
 use crate::load::Load;
 use crate::servers::Servers;

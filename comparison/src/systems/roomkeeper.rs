@@ -33,6 +33,8 @@ pub(crate) struct Roomkeeper {
     config: String,
     /// The first node's address for peers.
     seed: SocketAddr,
+    /// The admin addresses of the first three nodes.
+    admins: Vec<SocketAddr>,
     /// Each node's id and address for clients.
     nodes: Vec<(Value, SocketAddr)>,
 }
@@ -50,10 +52,7 @@ impl Cluster for Roomkeeper {
         let mut owners = Vec::new();
         // Further rooms are created by their first message.
         for room in 0..load.rooms.min(load.clients()) {
-            let created =
-                http(self.address(), "PUT", &format!("/v1/rooms/{group}.{room}?route=proxy")).await?;
-            let owner = self.nodes.iter().find(|(id, _)| *id == created["owner"]);
-            owners.push(owner.with_context(|| format!("the owner is unknown: {created}"))?.1);
+            owners.push(self.nodes[self.owner_of(&format!("{group}.{room}")).await?].1);
         }
         let endpoint = |role: Role| {
             let rooms = (role.room..load.rooms).step_by(load.clients());
@@ -95,6 +94,7 @@ impl Roomkeeper {
             program: program.to_owned(),
             config: [CONFIG, sections].concat(),
             seed: by_node[0][1],
+            admins: by_node.iter().map(|[.., admin]| *admin).collect(),
             nodes: Vec::new(),
         };
         for (index, addresses) in by_node.iter().enumerate() {
@@ -121,6 +121,27 @@ impl Roomkeeper {
             "serve --config config --data-dir node --zone z{index} --listen {client} --listen-peer {peer} --listen-admin {admin} {membership}"
         );
         servers.spawn(&self.program, &arguments.split(' ').collect::<Vec<_>>(), &self.config)
+    }
+
+    /// Each node's address for clients.
+    pub(crate) fn addresses(&self) -> Vec<SocketAddr> {
+        self.nodes.iter().map(|(_, address)| *address).collect()
+    }
+
+    /// The index of a room's owner. Creates the room if it is missing.
+    pub(crate) async fn owner_of(&self, room: &str) -> Result<usize> {
+        let room = http(self.address(), "PUT", &format!("/v1/rooms/{room}?route=proxy")).await?;
+        let owner = self.nodes.iter().position(|(id, _)| *id == room["owner"]);
+        owner.with_context(|| format!("the owner is unknown: {room}"))
+    }
+
+    /// The payload that a node has sent to its clients and over its links.
+    pub(crate) async fn sent_bytes(&self, index: usize) -> Result<f64> {
+        const METRIC: &str = "roomkeeper_gateway_sockets_sent_bytes_total";
+        let metrics = http_text(self.admins[index], "GET", "/metrics").await?;
+        let value =
+            metrics.lines().find_map(|line| line.strip_prefix(METRIC)?.rsplit(' ').next()?.parse().ok());
+        value.with_context(|| format!("the metric {METRIC} is missing"))
     }
 
     /// Adds a node, and waits until it has its replicas. Returns the share of the shards that it has replicas of.
@@ -213,7 +234,7 @@ fn room_socket(address: SocketAddr, room: &str, role: Role) -> Endpoint {
     Endpoint { address, upgrade: Some(upgrade), dialect: Box::new(Protobuf), greeting }
 }
 
-fn multiplexed_socket(address: SocketAddr, rooms: Vec<String>, role: Role) -> Endpoint {
+pub(crate) fn multiplexed_socket(address: SocketAddr, rooms: Vec<String>, role: Role) -> Endpoint {
     let upgrade =
         Upgrade { path: "/v1/ws".into(), subprotocol: Some(json::SUBPROTOCOL), opcode: Opcode::Text };
     let dialect = Json { rooms };
@@ -222,7 +243,11 @@ fn multiplexed_socket(address: SocketAddr, rooms: Vec<String>, role: Role) -> En
 }
 
 /// Makes a request without a body, and returns the JSON of a successful response.
-async fn http(address: SocketAddr, method: &str, path: &str) -> Result<Value> {
+pub(crate) async fn http(address: SocketAddr, method: &str, path: &str) -> Result<Value> {
+    serde_json::from_str(&http_text(address, method, path).await?).with_context(|| format!("{method} {path}"))
+}
+
+async fn http_text(address: SocketAddr, method: &str, path: &str) -> Result<String> {
     let exchange = async {
         let mut socket = TcpStream::connect(address).await?;
         // HTTP/1.0 rules out a chunked response.
@@ -233,7 +258,7 @@ async fn http(address: SocketAddr, method: &str, path: &str) -> Result<Value> {
         let (head, body) = response.split_once("\r\n\r\n").context("the response is incomplete")?;
         let status = head.split(' ').nth(1).unwrap_or_default();
         ensure!(status.starts_with('2'), "status {status}: {body}");
-        Ok(serde_json::from_str(body)?)
+        Ok(body.to_owned())
     };
     let response = timeout(HTTP_TIMEOUT, exchange).await.context("no response").flatten();
     response.with_context(|| format!("{method} http://{address}{path}"))

@@ -74,7 +74,7 @@ impl Connection {
 
     /// Sends a request and returns its reply. No publish or delivery may be under way.
     pub(crate) async fn request(&mut self, request: &[u8]) -> Result<Vec<u8>> {
-        enqueue(self.opcode, request, &mut self.output);
+        self.send(request);
         let mut reply = None;
         loop {
             self.flush().await?;
@@ -89,6 +89,11 @@ impl Connection {
                 return Ok(reply);
             }
         }
+    }
+
+    /// Queues a command until the next [`flush`](Self::flush).
+    pub(crate) fn send(&mut self, command: &[u8]) {
+        enqueue(self.opcode, command, &mut self.output);
     }
 
     /// Queues a publish until the next [`flush`](Self::flush).

@@ -331,7 +331,8 @@ async fn members_of_an_owner_that_comes_again_are_those_who_came_again() {
 async fn member_leaves_when_its_range_is_complete() {
     Way::each(async |way| {
         let (_cluster, owner, other) = two_nodes().await;
-        let (mut ann, _) = way.join((&owner, &other), "a", "ann", json!({ "from": { "range": [1, 1] } })).await;
+        let (mut ann, _) =
+            way.join((&owner, &other), "a", "ann", json!({ "from": { "range": [1, 1] } })).await;
         let mut bob = owner.client("/v1/ws?user=bob").await;
         assert_eq!(names(&members(&mut bob).await), set(["ann"]), "{way:?}");
         bob.publish(Some("a"), json!(1)).await;

@@ -65,8 +65,7 @@ impl FileBudget {
         let tables = (files / 4).min(1_024).max(files / 8);
         let nodes = (files / 32).min(1_024);
         let pending_clients = (files / 8).min(1_024).max(files / 16).min(4_096);
-        let pending =
-            [pending_clients, (files / 16).min(256), (files / 32).min(64), (files / 32).min(64)];
+        let pending = [pending_clients, (files / 16).min(256), (files / 32).min(64), (files / 32).min(64)];
         let waiting: usize = pending.iter().map(|most| most + closing_max(*most)).sum();
         // Nodes have connections in both directions.
         let left = files - tables - OWN - 2 * nodes - waiting;

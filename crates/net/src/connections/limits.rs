@@ -78,7 +78,12 @@ impl ConnectionLimits {
     pub fn for_clients(clients: usize) -> Self {
         let addresses = AddressLimits::default();
         let relays = 4 * clients.max(256);
-        Self { parties: [clients, relays, 1_024], clients_and_relays: clients + relays, pending: [1_024, 256, 64, 64], addresses }
+        Self {
+            parties: [clients, relays, 1_024],
+            clients_and_relays: clients + relays,
+            pending: [1_024, 256, 64, 64],
+            addresses,
+        }
     }
 
     /// The most connections of a party, while the parties have these open.

@@ -137,7 +137,8 @@ fn files_are_enough_for_all_that_may_be_open() {
     for limit in [512, 1_024, 4_096, 65_536, 1 << 20, u64::MAX] {
         let files = FileBudget::new(limit, 65_536, AddressLimits::default()).unwrap();
         let ConnectionLimits { parties, clients_and_relays, pending, .. } = &files.connections;
-        let connections = clients_and_relays + pending.iter().sum::<usize>() + 2 * parties[Party::Node as usize];
+        let connections =
+            clients_and_relays + pending.iter().sum::<usize>() + 2 * parties[Party::Node as usize];
         let tables = (files.log_tables + files.data_tables) as usize;
         assert!((tables + connections) as u64 + 96 <= limit, "{files:?}");
         assert!(parties.iter().chain(pending).all(|slots| *slots >= 16), "{files:?}");

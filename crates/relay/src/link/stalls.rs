@@ -53,7 +53,12 @@ mod tests {
             stalls.wait(sleep(wait)).await.is_ok()
         };
         let long = STALLED_AFTER * 10;
-        let outcomes = tokio::join!(survives(0, long), survives(2, long), survives(2, STALLED_AFTER / 2), survives(11, long));
+        let outcomes = tokio::join!(
+            survives(0, long),
+            survives(2, long),
+            survives(2, STALLED_AFTER / 2),
+            survives(11, long)
+        );
         assert_eq!(outcomes, (true, false, true, true));
     }
 }

@@ -93,7 +93,9 @@ impl ChannelStream {
         let (response, sending) = begin(links, to, lane, request, false).await?;
         let response = response.await.map_err(unsent)?;
         match response.status() {
-            StatusCode::OK => Ok(Self { sending, receiving: response.into_body(), stalls: links.stalls.clone() }),
+            StatusCode::OK => {
+                Ok(Self { sending, receiving: response.into_body(), stalls: links.stalls.clone() })
+            }
             status => Err(RelayError::Unsent(format!("the node refused the channel with {status}"))),
         }
     }
