@@ -6,6 +6,7 @@ mod console;
 mod founding;
 mod panics;
 mod reload;
+pub(crate) mod restore;
 mod starting;
 
 use std::io::Write;
@@ -35,9 +36,9 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use self::backups::RestoreArgs;
 use self::cluster_runtime::ClusterRuntime;
 use self::reload::Reloader;
+use self::restore::RestoreArgs;
 use self::starting::{answer_clients, await_relay_key};
 use crate::cli::{input, print};
 use crate::config::{
