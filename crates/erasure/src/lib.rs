@@ -41,8 +41,8 @@ pub use replay::replay;
 pub use routes::{ERASURES_PATH, EraseRequest, erasure_path, export_path};
 
 /// Starts this node's part, and returns the routes for the admin port.
-pub fn start(node: Node, rooms: Arc<Rooms>, stop: CancellationToken) -> axum::Router {
+pub fn start(node: Node, rooms: Arc<Rooms>, stop: CancellationToken) -> roomkeeper_admin::Routes {
     let exporter = export::Exporter::start(node.clone(), rooms.reads.clone(), stop.clone());
     tokio::spawn(stop.run_until_cancelled_owned(worker::run(node.clone(), rooms)));
-    routes::router(node, exporter)
+    routes::routes(node, exporter)
 }

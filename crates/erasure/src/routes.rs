@@ -7,11 +7,12 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post};
-use axum::{Extension, Json, Router};
+use axum::{Extension, Json};
+use roomkeeper_admin::Method::{Get, Post};
+use roomkeeper_admin::{Refused, Route, Routes};
 use roomkeeper_auth::{Revocation, Role, Subject};
-use roomkeeper_cluster::{Node, OperateError};
-use roomkeeper_types::{NameError, Timestamp, UserId};
+use roomkeeper_cluster::Node;
+use roomkeeper_types::{Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 
 use crate::export::Exporter;
@@ -19,7 +20,6 @@ use crate::record::{self, Erasure};
 
 /// `GET` lists all erasures, the oldest first.
 pub const ERASURES_PATH: &str = "/v1/erasures";
-/// Where clients need tokens, paths below `/v1/backup` need one even on loopback.
 const EXPORTS_PATH: &str = "/v1/backup/users";
 
 /// `POST` with an [`EraseRequest`] begins the user's [`Erasure`] unless it is running; `GET` returns it.
@@ -51,13 +51,25 @@ pub struct EraseRequest {
     pub revoke_for_ms: u64,
 }
 
-pub(crate) fn router(node: Node, exporter: Arc<Exporter>) -> Router {
-    let exports = Router::new().route(&format!("{EXPORTS_PATH}/~{{user}}"), post(export));
-    Router::new()
-        .route(ERASURES_PATH, get(list))
-        .route(&format!("{ERASURES_PATH}/~{{user}}"), get(show).post(erase))
-        .with_state(node.clone())
-        .merge(exports.with_state((node, exporter)))
+const LIST: Route = Route::new(Get, ERASURES_PATH, Role::Viewer, "All erasures, oldest first.");
+const SHOW: Route = Route::new(Get, "/v1/erasures/~{user}", Role::Viewer, "The user's latest erasure.");
+const ERASE: Route = Route::new(
+    Post,
+    "/v1/erasures/~{user}",
+    Role::Admin,
+    r#"Takes `{"revoke_for_ms": 86400000}`, and begins to erase the user."#,
+);
+const EXPORT: Route = Route::new(
+    Post,
+    "/v1/backup/users/~{user}",
+    Role::Admin,
+    "Streams everything that the user has stored, as JSON lines.",
+)
+.private();
+
+pub(crate) fn routes(node: Node, exporter: Arc<Exporter>) -> Routes {
+    let exports = Routes::default().route(EXPORT, export).with_state((node.clone(), exporter));
+    Routes::default().route(LIST, list).route(SHOW, show).route(ERASE, erase).with_state(node).merge(exports)
 }
 
 async fn list(State(node): State<Node>) -> Result<Json<Vec<Erasure>>, Refused> {
@@ -66,23 +78,23 @@ async fn list(State(node): State<Node>) -> Result<Json<Vec<Erasure>>, Refused> {
 }
 
 async fn show(State(node): State<Node>, Path(user): Path<String>) -> Result<Json<Erasure>, Refused> {
-    let erasure = record::get(&node, &user.parse()?)?;
+    let erasure = record::get(&node, &parse_user(&user)?)?;
     erasure
         .map(Json)
-        .ok_or_else(|| Refused(StatusCode::NOT_FOUND, format!("no erasure of {user} is recorded")))
+        .ok_or_else(|| Refused::new(StatusCode::NOT_FOUND, format!("no erasure of {user} is recorded")))
 }
 
 async fn erase(
     State(node): State<Node>,
-    (Extension(role), Extension(by)): (Extension<Role>, Extension<UserId>),
+    Extension(by): Extension<UserId>,
     Path(user): Path<String>,
     Json(EraseRequest { revoke_for_ms }): Json<EraseRequest>,
 ) -> Result<Json<Erasure>, Refused> {
-    check(&node, role)?;
-    let (user, at) = (user.parse::<UserId>()?, node.clock().now());
+    check_format(&node)?;
+    let (user, at) = (parse_user(&user)?, node.clock().now());
     if revoke_for_ms == 0 {
         let why = "revoke_for_ms is 0, but must exceed the lifetime of the user's tokens";
-        return Err(Refused(StatusCode::BAD_REQUEST, why.to_owned()));
+        return Err(Refused::bad_request(why));
     }
     // First, or the user could write behind the erasure. Tokens count in seconds, and those of this second are revoked too.
     let after = |ms: u64| Timestamp(at.millis().saturating_add(ms));
@@ -98,46 +110,21 @@ async fn erase(
 
 async fn export(
     State((node, exporter)): State<(Node, Arc<Exporter>)>,
-    Extension(role): Extension<Role>,
     Path(user): Path<String>,
 ) -> Result<Response, Refused> {
-    check(&node, role)?;
-    let lines = Body::from_stream(exporter.export(user.parse()?));
+    check_format(&node)?;
+    let lines = Body::from_stream(exporter.export(parse_user(&user)?));
     Ok(([(CONTENT_TYPE, "application/x-ndjson")], lines).into_response())
 }
 
-fn check(node: &Node, role: Role) -> Result<(), Refused> {
-    if role < Role::Admin {
-        let why = format!("this takes the role {}, and you have {role}", Role::Admin);
-        return Err(Refused(StatusCode::FORBIDDEN, why));
-    }
+fn check_format(node: &Node) -> Result<(), Refused> {
     if node.has_format_2() {
         let why = "exporting and erasing users need format 3: upgrade every node, then run `roomkeeper upgrade finish`";
-        return Err(Refused(StatusCode::CONFLICT, why.to_owned()));
+        return Err(Refused::conflict(why));
     }
     Ok(())
 }
 
-/// A response with `{"error": …}`.
-struct Refused(StatusCode, String);
-
-impl IntoResponse for Refused {
-    fn into_response(self) -> Response {
-        (self.0, Json(serde_json::json!({ "error": self.1 }))).into_response()
-    }
-}
-
-impl From<OperateError> for Refused {
-    fn from(error: OperateError) -> Self {
-        match error {
-            OperateError::Refused(_) => Self(StatusCode::CONFLICT, error.to_string()),
-            OperateError::Unavailable(_) => Self(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
-        }
-    }
-}
-
-impl From<NameError> for Refused {
-    fn from(error: NameError) -> Self {
-        Self(StatusCode::BAD_REQUEST, format!("user: {error}"))
-    }
+fn parse_user(text: &str) -> Result<UserId, Refused> {
+    text.parse().map_err(|error| Refused::bad_request(format!("user: {error}")))
 }

@@ -11,6 +11,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use http::header::{ALLOW, AUTHORIZATION, CONTENT_TYPE, LOCATION, RETRY_AFTER, WWW_AUTHENTICATE};
 use http::{HeaderName, Method, StatusCode, request};
+use roomkeeper_admin::Routes;
 use roomkeeper_protocol::{CommandKind, Error};
 use roomkeeper_relay::USER_HEADER;
 use roomkeeper_relay::link::{CHANNEL_PATH, LINK_PATH};
@@ -20,7 +21,7 @@ use roomkeeper_telemetry::{TRACEPARENT_HEADER, Trace};
 use tokio::time::Instant;
 use tower_http::cors::{AllowOrigin, CorsLayer};
 
-use crate::admin::{AdminPort, Parameters, check_operator};
+use crate::admin::guarded;
 use crate::edge::Edge;
 use crate::http::commands::Form;
 use crate::http::credentials::{Caller, find_key};
@@ -80,17 +81,8 @@ pub(crate) fn link(edge: Arc<Edge>) -> Router {
 }
 
 /// The admin port's paths, with those that the binary adds.
-pub(crate) fn admin(
-    edge: Arc<Edge>,
-    (added, parameters): (Router, Parameters),
-    is_on_loopback: bool,
-) -> Router {
-    let port = AdminPort { edge: edge.clone(), is_on_loopback, parameters };
-    Router::new()
-        .route("/v1/cluster", get(show::map))
-        .with_state(edge.clone())
-        .merge(added)
-        .layer(from_fn_with_state(port, check_operator))
+pub(crate) fn admin(edge: Arc<Edge>, added: Routes, is_on_loopback: bool) -> Router {
+    guarded(edge.clone(), added, is_on_loopback)
         .merge(sign_in_paths().with_state(edge.clone()))
         .merge(health(edge))
 }

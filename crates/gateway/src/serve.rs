@@ -16,6 +16,7 @@ use hyper::service::{Service, service_fn};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use prometheus_client::registry::Registry;
+use roomkeeper_admin::Routes;
 use roomkeeper_apps::{Arrivals, Executor, Outbox, Services, Sessions};
 use roomkeeper_cluster::Reads;
 use roomkeeper_cluster::Relayed;
@@ -32,7 +33,6 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use crate::admin::Parameters;
 use crate::edge::Edge;
 use crate::http::HeadTimer;
 use crate::metrics::{ConnectionKind, Metrics};
@@ -125,25 +125,20 @@ impl Gateway {
         self.edge.executor.register_metrics(registry);
     }
 
-    /// Serves operators until `shutdown`: the probes, `/v1/cluster` and what the binary adds. Off loopback
-    /// all but the first two need a token with a `cluster_role`. Added paths find the caller's
-    /// [`Role`](roomkeeper_auth::Role) as an extension of the request, at least `Operator` where something changes, and its
-    /// [`UserId`](roomkeeper_types::UserId) as another one.
-    /// Query parameters that `parameters` does not name are refused.
+    /// Serves operators until `shutdown`: the probes, `/v1/cluster` and what the binary adds.
     ///
     /// # Errors
     /// The listener cannot be used.
     pub fn serve_admin(
         &self,
         listener: TcpListener,
-        added: Router,
-        parameters: Parameters,
+        added: Routes,
         shutdown: CancellationToken,
     ) -> BoxFuture<'static, io::Result<()>> {
         let (edge, pages) = (self.edge.clone(), self.pages.for_operators.clone());
         Box::pin(async move {
             let is_on_loopback = listener.local_addr()?.ip().is_loopback();
-            let router = routes::admin(edge.clone(), (added, parameters), is_on_loopback).merge(pages);
+            let router = routes::admin(edge.clone(), added, is_on_loopback).merge(pages);
             accept_until(&edge, (listener, Port::Admin), None, router, shutdown).await;
             Ok(())
         })

@@ -5,18 +5,19 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use axum::Router;
 use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
 use nix::sys::resource::{Resource, getrlimit};
 use nix::unistd::{SysconfVar, sysconf};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, prometheus_text};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::{Registry, Unit};
+use roomkeeper_admin::Method::Get;
+use roomkeeper_admin::{Route, Routes};
+use roomkeeper_auth::Role;
 use roomkeeper_cluster::{Counts, Node, StageTimes};
 use roomkeeper_net::{Connections, Port, Usage};
 
@@ -32,8 +33,9 @@ pub fn registry(node: Node) -> Registry {
 }
 
 /// `GET /metrics`.
-pub fn router(registry: Registry) -> Router {
-    Router::new().route("/metrics", get(show)).with_state(Arc::new(registry))
+pub fn routes(registry: Registry) -> Routes {
+    let route = Route::new(Get, "/metrics", Role::Viewer, "This node's [metrics](metrics.md).");
+    Routes::default().route(route, show).with_state(Arc::new(registry))
 }
 
 async fn show(State(registry): State<Arc<Registry>>) -> Response {

@@ -354,15 +354,15 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
         .map(|it| tokio::spawn(it.run(node.clone(), backups.clone(), backup_metrics, asked.stop.clone())));
     let webhooks = roomkeeper_webhooks::start(node.clone(), rooms.clone(), &mut registry, stop.clone());
     let erasure = roomkeeper_erasure::start(node.clone(), rooms.clone(), stop.clone());
-    let figures = metrics::router(registry);
-    let for_operators = roomkeeper_gateway::admin::router(node.clone(), self::apps(false, |_| {}))
-        .merge(backups::router(backups))
+    let figures = metrics::routes(registry);
+    let for_operators = roomkeeper_gateway::admin::routes(node.clone(), self::apps(false, |_| {}))
+        .merge(backups::routes(backups))
         .merge(webhooks)
-        .merge(roomkeeper_services::router(node.clone()))
+        .merge(roomkeeper_services::routes(node.clone()))
         .merge(erasure)
         .merge(figures.clone())
-        .merge(monitor.router())
-        .merge(settings::router(node.clone()));
+        .merge(monitor.routes())
+        .merge(settings::routes(node.clone()));
     let (current, reconfigure_gateway) = ((config.clone(), origins), Box::new(gateway.reconfigurer()));
     let reloader = Reloader {
         args,
@@ -374,10 +374,9 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
         monitor,
     };
     tokio::spawn(stop.clone().run_until_cancelled_owned(reloader.run(hangup)));
-    let serving_admin =
-        gateway.serve_admin(admin, for_operators, roomkeeper_gateway::admin::parameters, stop.clone());
+    let serving_admin = gateway.serve_admin(admin, for_operators, stop.clone());
     let serving_monitoring =
-        monitoring.map(|listener| gateway.serve_monitoring(listener, figures, stop.clone()));
+        monitoring.map(|listener| gateway.serve_monitoring(listener, figures.into_unguarded(), stop.clone()));
     let drain = gateway.drain();
     let serving = gateway.serve(client, stop.clone());
     let serving = async {

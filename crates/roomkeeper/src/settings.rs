@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use axum::Json;
 use axum::extract::State;
-use axum::routing::get;
-use axum::{Json, Router};
 use clap::Args;
+use roomkeeper_admin::Method::Get;
+use roomkeeper_admin::{Route, Routes};
+use roomkeeper_auth::Role;
 use roomkeeper_cluster::{Description, Node};
 use roomkeeper_gateway::admin::parse_node;
 use roomkeeper_types::{ClusterId, NodeId};
@@ -51,8 +53,9 @@ pub(crate) fn describe(config: &Config, origins: &Origins) -> Result<Description
 }
 
 /// The admin route.
-pub(crate) fn router(node: Node) -> Router {
-    Router::new().route(ROUTE, get(report)).with_state(node)
+pub(crate) fn routes(node: Node) -> Routes {
+    let about = "For each of the `nodes`, its `settings` with `key`, `value` and `origin`, or an `error`. Secrets are hidden.";
+    Routes::default().route(Route::new(Get, ROUTE, Role::Viewer, about), report).with_state(node)
 }
 
 async fn report(State(node): State<Node>) -> Json<Report> {

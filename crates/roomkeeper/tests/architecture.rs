@@ -35,24 +35,25 @@ const MAY_USE: &[(&str, &str)] = &[
     ),
     // Its `ring` is the library of ciphers, which has the name of ours.
     ("backup", "types text ring room export storage consensus meta cluster"),
+    ("admin", "auth cluster"),
     ("identity", "types sabotage protocol auth cluster"),
     ("relay", "types sabotage telemetry protocol auth tls net cluster identity"),
     ("rooms", "types sabotage telemetry protocol auth room export tls net cluster identity relay"),
     ("apps", "types sabotage telemetry protocol auth room sandbox cluster identity rooms"),
     (
         "gateway",
-        "types telemetry protocol auth room export tls net sandbox cluster identity relay rooms apps",
+        "types telemetry protocol auth room export tls net sandbox cluster identity relay rooms apps admin",
     ),
-    ("monitoring", "types telemetry net cluster backup rooms"),
-    ("webhooks", "types text sabotage protocol auth ring room tls net meta cluster rooms"),
-    ("services", "types auth cluster apps webhooks"),
-    ("erasure", "types protocol auth room export meta cluster relay rooms"),
+    ("monitoring", "types telemetry auth net cluster backup rooms admin"),
+    ("webhooks", "types text sabotage protocol auth ring room tls net meta cluster rooms admin"),
+    ("services", "types auth cluster apps webhooks admin"),
+    ("erasure", "types protocol auth room export meta cluster relay rooms admin"),
     ("client", "types text protocol tls net"),
     ("bench", "text client"),
     ("cli", "types auth backup client bench text tls"),
     (
         "roomkeeper",
-        "types sabotage text protocol auth tls net sandbox cluster backup identity rooms gateway monitoring webhooks services erasure client bench cli",
+        "types sabotage text protocol auth tls net sandbox cluster backup admin identity rooms gateway monitoring webhooks services erasure client bench cli",
     ),
     ("chaos-tests", "types sabotage auth tls client bench"),
     ("comparison", "text"),
@@ -79,7 +80,7 @@ const ONLY: &[(&str, &[&str])] = &[
     ("http", &["gateway", "relay"]),
     ("h2", &["relay"]),
     // The binary adds the console and some admin routes.
-    ("axum", &["gateway", "monitoring", "webhooks", "services", "erasure", "roomkeeper"]),
+    ("axum", &["admin", "gateway", "monitoring", "webhooks", "services", "erasure", "roomkeeper"]),
 ];
 
 /// What the pure crates must not have: a runtime, files, sockets, randomness.

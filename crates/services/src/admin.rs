@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
+use axum::Json;
 use axum::extract::{Extension, Path, State};
 use axum::http::StatusCode;
-use axum::routing::{get, put};
-use axum::{Json, Router};
 use bytes::Bytes;
+use roomkeeper_admin::Method::{Delete, Get, Put};
+use roomkeeper_admin::{Note, Refused, Route, Routes};
 use roomkeeper_auth::Role;
 use roomkeeper_cluster::{Node, RecordTable};
 use roomkeeper_types::AppName;
-use roomkeeper_webhooks::Refused;
 use serde::{Deserialize, Serialize};
 
 use crate::definition::{Definition, ServiceName};
@@ -41,12 +41,18 @@ pub struct Listed {
     pub error: Option<String>,
 }
 
+const LIST: Route = Route::new(Get, PATH, Role::Viewer, "The services, without their credentials.");
+const ADD: Route = Route::new(
+    Put,
+    "/v1/services/{name}",
+    Role::Admin,
+    r#"Takes `{"url", "headers"?, "apps"?}`, and adds or replaces the service."#,
+);
+const REMOVE: Route = Route::new(Delete, "/v1/services/{name}", Role::Admin, "Removes the service.");
+
 /// The routes for the admin port.
-pub fn router(node: Node) -> Router {
-    Router::new()
-        .route(PATH, get(list))
-        .route(&format!("{PATH}/{{name}}"), put(add).delete(remove))
-        .with_state(node)
+pub fn routes(node: Node) -> Routes {
+    Routes::default().route(LIST, list).route(ADD, add).route(REMOVE, remove).with_state(node)
 }
 
 async fn list(State(node): State<Node>) -> Json<Listing> {
@@ -67,43 +73,35 @@ async fn list(State(node): State<Node>) -> Json<Listing> {
 /// Adds or replaces. Succeeds with a note for the audit log.
 async fn add(
     State(node): State<Node>,
-    Extension(role): Extension<Role>,
     Path(name): Path<String>,
     body: Bytes,
-) -> Result<(Extension<String>, StatusCode), Refused> {
-    check(role, &name)?;
+) -> Result<(Extension<Note>, StatusCode), Refused> {
+    check_name(&name)?;
     let definition: Definition = serde_json::from_slice(&body).map_err(|error| {
         // The parser quotes misplaced strings and unknown fields, which may be credentials.
         let why = error.to_string();
         let expected =
             r#"expected {"url": "https://…", "headers": {"Authorization": "…"}, "apps": ["chat"]}"#;
-        bad_request(if why.contains(['"', '`']) { expected } else { &why })
+        Refused::bad_request(if why.contains(['"', '`']) { expected } else { &why })
     })?;
-    definition.header_map().map_err(|why| bad_request(&why))?;
+    definition.header_map().map_err(Refused::bad_request)?;
     if definition.apps.as_ref().is_some_and(BTreeSet::is_empty) {
-        return Err(bad_request("apps: expected at least one app, or omit the field to allow all"));
+        return Err(Refused::bad_request("apps: expected at least one app, or omit the field to allow all"));
     }
     set(&node, &name, record_of(&node, &name), Some(definition.encode())).await?;
-    Ok((Extension(format!("to {}", definition.url)), StatusCode::NO_CONTENT))
+    Ok((Note::new(format!("to {}", definition.url)), StatusCode::NO_CONTENT))
 }
 
-async fn remove(
-    State(node): State<Node>,
-    Extension(role): Extension<Role>,
-    Path(name): Path<String>,
-) -> Result<StatusCode, Refused> {
-    check(role, &name)?;
-    let unknown = || conflict(format!("there is no service {name}: `roomkeeper service list` shows all"));
+async fn remove(State(node): State<Node>, Path(name): Path<String>) -> Result<StatusCode, Refused> {
+    check_name(&name)?;
+    let unknown =
+        || Refused::conflict(format!("there is no service {name}: `roomkeeper service list` shows all"));
     let present = record_of(&node, &name).ok_or_else(unknown)?;
     set(&node, &name, Some(present), None).await.map(|()| StatusCode::NO_CONTENT)
 }
 
-fn check(role: Role, name: &str) -> Result<(), Refused> {
-    if role < Role::Admin {
-        let why = format!("this takes the role {}, and you have {role}", Role::Admin);
-        return Err(Refused(StatusCode::FORBIDDEN, why));
-    }
-    name.parse::<ServiceName>().map(drop).map_err(bad_request)
+fn check_name(name: &str) -> Result<(), Refused> {
+    name.parse::<ServiceName>().map(drop).map_err(Refused::bad_request)
 }
 
 fn record_of(node: &Node, name: &str) -> Option<Bytes> {
@@ -114,13 +112,5 @@ async fn set(node: &Node, name: &str, present: Option<Bytes>, record: Option<Byt
     let is_set = node.set_record(RecordTable::Services, name.to_owned(), present, record).await?;
     is_set
         .then_some(())
-        .ok_or_else(|| conflict(format!("the service {name} has just been changed: try again")))
-}
-
-fn bad_request(why: &str) -> Refused {
-    Refused(StatusCode::BAD_REQUEST, why.to_owned())
-}
-
-fn conflict(why: String) -> Refused {
-    Refused(StatusCode::CONFLICT, why)
+        .ok_or_else(|| Refused::conflict(format!("the service {name} has just been changed: try again")))
 }

@@ -7,6 +7,6 @@ mod directory;
 
 mod definition;
 
-pub use admin::{Listed, Listing, PATH, router};
+pub use admin::{Listed, Listing, PATH, routes};
 pub use definition::{Definition, ServiceName};
 pub use directory::{Directory, HttpService, LazyClient};

@@ -3,17 +3,16 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use axum::Json;
 use axum::extract::{Extension, Path, State};
 use axum::http::StatusCode;
-use axum::response::{IntoResponse, Response};
-use axum::routing::{get, put};
-use axum::{Json, Router};
 use bytes::Bytes;
+use roomkeeper_admin::Method::{Delete, Get, Put};
+use roomkeeper_admin::{Note, Refused, Route, Routes};
 use roomkeeper_auth::{Role, RoomPattern};
-use roomkeeper_cluster::{Node, OperateError, RecordTable};
+use roomkeeper_cluster::{Node, RecordTable};
 use roomkeeper_types::{NodeId, Timestamp};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 use tokio::time::{sleep, timeout};
 
 use crate::progress::{Incident, Progress};
@@ -70,31 +69,19 @@ pub struct Listed {
     pub progress: Progress,
 }
 
-pub(crate) fn router(node: Node) -> Router {
-    Router::new()
-        .route(PATH, get(list))
-        .route(&format!("{PATH}/{{name}}"), put(add).delete(remove))
-        .with_state(node)
-}
+const LIST: Route =
+    Route::new(Get, PATH, Role::Viewer, "The webhooks with their lag and errors, without their credentials.");
+const ADD: Route = Route::new(
+    Put,
+    "/v1/webhooks/{name}",
+    Role::Admin,
+    r#"Takes `{"rooms": ["chat:*"], "url": "https://…", "secret": "whsec_…"}`, and optionally `replace`."#,
+);
+const REMOVE: Route =
+    Route::new(Delete, "/v1/webhooks/{name}", Role::Admin, "Removes the webhook, and drops its backlog.");
 
-/// A status and its reason, which also goes into the audit log.
-#[derive(Debug)]
-pub struct Refused(pub StatusCode, pub String);
-
-impl IntoResponse for Refused {
-    fn into_response(self) -> Response {
-        let body = Json(json!({ "error": self.1 }));
-        (self.0, Extension(self.1), body).into_response()
-    }
-}
-
-impl From<OperateError> for Refused {
-    fn from(error: OperateError) -> Self {
-        match error {
-            OperateError::Refused(why) => Self(StatusCode::CONFLICT, why),
-            OperateError::Unavailable(_) => Self(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
-        }
-    }
+pub(crate) fn routes(node: Node) -> Routes {
+    Routes::default().route(LIST, list).route(ADD, add).route(REMOVE, remove).with_state(node)
 }
 
 async fn list(State(node): State<Node>) -> Json<Listing> {
@@ -128,63 +115,53 @@ async fn list(State(node): State<Node>) -> Json<Listing> {
 /// Succeeds with a note for the audit log.
 async fn add(
     State(node): State<Node>,
-    Extension(role): Extension<Role>,
     Path(name): Path<String>,
     body: Bytes,
-) -> Result<(Extension<String>, StatusCode), Refused> {
-    let name = check(role, &name)?;
+) -> Result<(Extension<Note>, StatusCode), Refused> {
+    let name = check_name(&name)?;
     let AddWebhook { rooms, url, secret, replace } = serde_json::from_slice(&body).map_err(|error| {
         // The parser quotes a misplaced string, which may be the secret or the URL.
         let why = error.to_string();
         let expected = r#"expected {"rooms": ["chat:*"], "url": "https://…", "secret": "whsec_…"}"#;
-        bad_request(if why.contains('"') { expected } else { &why })
+        Refused::bad_request(if why.contains('"') { expected } else { &why })
     })?;
     if !(1..=PATTERNS_MAX).contains(&rooms.len()) {
-        return Err(bad_request(&format!("rooms: expected 1 to {PATTERNS_MAX} patterns")));
+        return Err(Refused::bad_request(format!("rooms: expected 1 to {PATTERNS_MAX} patterns")));
     }
     let note = format!("{} to {url}", rooms.iter().map(RoomPattern::as_str).collect::<Vec<_>>().join(","));
     let mut webhook = Webhook { id: rand::random(), since: node.clock().now(), rooms, url, secret };
     let present = record_of(&node, &name);
     if let Some(record) = &present {
-        let former =
-            Webhook::decode(record).map_err(|why| conflict(format!("{name}: {why}: remove it first")))?;
+        let former = Webhook::decode(record)
+            .map_err(|why| Refused::conflict(format!("{name}: {why}: remove it first")))?;
         (webhook.id, webhook.since) = (former.id, former.since);
         if webhook.rooms != former.rooms {
             let fix = "add a second webhook for further rooms, or remove this one first";
-            return Err(conflict(format!(
+            return Err(Refused::conflict(format!(
                 "the webhook {name} exists with other rooms, which cannot change: {fix}"
             )));
         }
         if webhook != former && !replace {
             let fix = "use another name, or --replace to change its URL and secret";
-            return Err(conflict(format!("the webhook {name} exists: {fix}")));
+            return Err(Refused::conflict(format!("the webhook {name} exists: {fix}")));
         }
     }
     set(&node, &name, present, Some(webhook.encode())).await?;
     // A node that runs the webhook sends every later item. One that does not answer in time goes by the items' times.
     let _ = timeout(START_TIMEOUT, started(&node, &name)).await;
-    Ok((Extension(note), StatusCode::NO_CONTENT))
+    Ok((Note::new(note), StatusCode::NO_CONTENT))
 }
 
-async fn remove(
-    State(node): State<Node>,
-    Extension(role): Extension<Role>,
-    Path(name): Path<String>,
-) -> Result<StatusCode, Refused> {
-    let name = check(role, &name)?;
-    let unknown = || conflict(format!("there is no webhook {name}: `roomkeeper webhook list` shows all"));
+async fn remove(State(node): State<Node>, Path(name): Path<String>) -> Result<StatusCode, Refused> {
+    let name = check_name(&name)?;
+    let unknown =
+        || Refused::conflict(format!("there is no webhook {name}: `roomkeeper webhook list` shows all"));
     let present = record_of(&node, &name).ok_or_else(unknown)?;
     set(&node, &name, Some(present), None).await.map(|()| StatusCode::NO_CONTENT)
 }
 
-fn check(role: Role, name: &str) -> Result<String, Refused> {
-    if role < Role::Admin {
-        return Err(Refused(
-            StatusCode::FORBIDDEN,
-            format!("this takes the role {}, and you have {role}", Role::Admin),
-        ));
-    }
-    name.parse::<WebhookName>().map(|name| name.to_string()).map_err(bad_request)
+fn check_name(name: &str) -> Result<String, Refused> {
+    name.parse::<WebhookName>().map(|name| name.to_string()).map_err(Refused::bad_request)
 }
 
 fn record_of(node: &Node, name: &str) -> Option<Bytes> {
@@ -195,7 +172,7 @@ async fn set(node: &Node, name: &str, present: Option<Bytes>, record: Option<Byt
     let is_set = node.set_record(RecordTable::Webhooks, name.to_owned(), present, record).await?;
     is_set
         .then_some(())
-        .ok_or_else(|| conflict(format!("the webhook {name} has just been changed: try again")))
+        .ok_or_else(|| Refused::conflict(format!("the webhook {name} has just been changed: try again")))
 }
 
 /// Returns when every node that answers runs the webhook.
@@ -213,12 +190,4 @@ async fn progress_of_all(node: &Node) -> Vec<(NodeId, Result<BTreeMap<String, Pr
     let parse = |json: Bytes| serde_json::from_slice(&json).map_err(|error| error.to_string());
     let answers = node.progress_of_all(RecordTable::Webhooks).await;
     answers.into_iter().map(|(node, answer)| (node, answer.and_then(parse))).collect()
-}
-
-fn bad_request(why: &str) -> Refused {
-    Refused(StatusCode::BAD_REQUEST, why.to_owned())
-}
-
-fn conflict(why: String) -> Refused {
-    Refused(StatusCode::CONFLICT, why)
 }

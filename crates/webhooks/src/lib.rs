@@ -30,7 +30,7 @@ use roomkeeper_cluster::Node;
 use roomkeeper_rooms::Rooms;
 use tokio_util::sync::CancellationToken;
 
-pub use admin::{AddWebhook, Listed, Listing, PATH, Refused};
+pub use admin::{AddWebhook, Listed, Listing, PATH};
 pub use dispatcher::{Dispatcher, Environment, Handle};
 pub use progress::{Failures, Incident, Progress};
 pub use transport::{Failure, HttpTransport, Request, Transport, describe, http_client, retry_after};
@@ -42,11 +42,11 @@ pub fn start(
     rooms: Arc<Rooms>,
     registry: &mut Registry,
     stop: CancellationToken,
-) -> axum::Router {
+) -> roomkeeper_admin::Routes {
     let running = supervisor::Running::default();
     registry
         .sub_registry_with_prefix("roomkeeper_webhook")
         .register_collector(Box::new(metrics::Metrics(running.clone())));
     tokio::spawn(stop.run_until_cancelled_owned(supervisor::run(node.clone(), rooms, running)));
-    admin::router(node)
+    admin::routes(node)
 }

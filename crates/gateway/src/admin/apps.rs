@@ -2,27 +2,56 @@
 
 use std::collections::BTreeMap;
 
+use axum::Json;
 use axum::extract::{Extension, Path, Query, State};
+use axum::handler::Handler;
 use axum::http::StatusCode;
-use axum::routing::{get, post, put};
-use axum::{Json, Router};
+use roomkeeper_admin::Method::{Delete, Get, Post, Put};
+use roomkeeper_admin::{Note, Refused, Route, Routes};
+use roomkeeper_auth::Role;
 use roomkeeper_cluster::{Deployment, Node, OperateError, Told};
 use roomkeeper_sandbox::{Options, Runner};
 use roomkeeper_types::{AppCode, AppLine, AppName, AppVersion, UserId};
 use serde::{Deserialize, Serialize};
 
-use super::{Note, Refused, after_each, not_operated, refused};
+use super::after_each;
 
-pub(super) fn router() -> Router<Node> {
-    Router::new()
-        .route("/v1/apps", get(list))
-        .route("/v1/apps/{app}", put(deploy).delete(remove))
-        .route("/v1/apps/{app}/rollback", post(roll_back))
-        .route("/v1/apps/{app}/reserve", post(reserve))
-        .route("/v1/cluster/logs", get(logs))
+const LIST: Route = Route::new(Get, "/v1/apps", Role::Viewer, "Each app's versions, oldest first.");
+const DEPLOY: Route = Route::new(
+    Put,
+    "/v1/apps/{app}",
+    Role::Operator,
+    r#"Takes `{"entry": "clock.ts", "files": {"clock.ts": "…"}}`, and returns `{"version": 3, "changed": true}`."#,
+);
+const REMOVE: Route =
+    Route::new(Delete, "/v1/apps/{app}", Role::Operator, "Removes the app. Its rooms stay.");
+const ROLL_BACK: Route = Route::new(
+    Post,
+    "/v1/apps/{app}/rollback",
+    Role::Operator,
+    "Deploys the code of that version, or of the previous one, again.",
+)
+.with_query(&["version"]);
+const RESERVE: Route = Route::new(
+    Post,
+    "/v1/apps/{app}/reserve",
+    Role::Operator,
+    r#"Makes new rooms refuse events until the first deploy. Returns `{"reserved": false}` if the app has a version."#,
+);
+const LOGS: Route =
+    Route::new(Get, "/v1/cluster/logs", Role::Viewer, "Every node's app logs. `after` is as for events.")
+        .with_query(&["after", "app"]);
+
+pub(super) fn routes(sandbox: Options) -> Routes<Node> {
+    Routes::default()
+        .route(LIST, list)
+        .route(DEPLOY, deploy.layer(Extension(sandbox)))
+        .route(REMOVE, remove)
+        .route(ROLL_BACK, roll_back)
+        .route(RESERVE, reserve)
+        .route(LOGS, logs)
 }
 
-/// `GET /v1/apps`: the versions of every app that one can go back to, oldest first. The last one runs.
 async fn list(State(node): State<Node>) -> Json<BTreeMap<AppName, Vec<Deployment>>> {
     Json(node.deployments())
 }
@@ -42,8 +71,7 @@ fn deployed(version: AppVersion, changed: bool) -> (Extension<Note>, Json<Deploy
     (Note::new(version), Json(Deployed { version, changed }))
 }
 
-/// `PUT /v1/apps/clock` with `{"entry": "clock.ts", "files": {"clock.ts": "…"}}`. 409 also if the app does not load. A first deploy
-/// that is refused reserves the name.
+/// 409 also if the app does not load. A first deploy that is refused reserves the name.
 async fn deploy(
     State(node): State<Node>,
     Extension(user): Extension<UserId>,
@@ -53,7 +81,7 @@ async fn deploy(
 ) -> Changed {
     let checked = Runner::start(sandbox).load(app.clone(), AppVersion::default(), code.clone()).await;
     let before = present(&node, &app);
-    let outcome = match checked.map_err(|error| refused(StatusCode::SERVICE_UNAVAILABLE, error))? {
+    let outcome = match checked.map_err(|error| Refused::new(StatusCode::SERVICE_UNAVAILABLE, error))? {
         Ok(_) => node.deploy(app.clone(), code, user.to_string()).await,
         Err(fault) => Err(OperateError::Refused(fault)),
     };
@@ -62,7 +90,7 @@ async fn deploy(
     {
         tracing::warn!(%app, %error, "the name of an app that was not deployed is not reserved");
     }
-    let version = outcome.map_err(not_operated)?;
+    let version = outcome?;
     Ok(deployed(version, before != Some(version)))
 }
 
@@ -72,13 +100,12 @@ struct Reserved {
     reserved: bool,
 }
 
-/// `POST /v1/apps/clock/reserve`: new rooms of an app that was never deployed refuse events until it is.
 async fn reserve(
     State(node): State<Node>,
     Extension(user): Extension<UserId>,
     Path(app): Path<AppName>,
 ) -> Result<Json<Reserved>, Refused> {
-    Ok(Json(Reserved { reserved: node.reserve_app(app, user.to_string()).await.map_err(not_operated)? }))
+    Ok(Json(Reserved { reserved: node.reserve_app(app, user.to_string()).await? }))
 }
 
 #[derive(Deserialize)]
@@ -86,8 +113,6 @@ struct To {
     version: Option<AppVersion>,
 }
 
-/// `POST /v1/apps/clock/rollback?version=2`: the app runs that version's code again, under a new number. Without `version`: the
-/// code before the present one.
 async fn roll_back(
     State(node): State<Node>,
     Extension(user): Extension<UserId>,
@@ -95,18 +120,17 @@ async fn roll_back(
     Query(To { version }): Query<To>,
 ) -> Changed {
     let before = present(&node, &app);
-    let version = node.roll_back(app, version, user.to_string()).await.map_err(not_operated)?;
+    let version = node.roll_back(app, version, user.to_string()).await?;
     Ok(deployed(version, before != Some(version)))
 }
 
-/// `DELETE /v1/apps/clock`: the app runs no more. Its rooms stay.
 async fn remove(
     State(node): State<Node>,
     Extension(user): Extension<UserId>,
     Path(app): Path<AppName>,
 ) -> Changed {
     let before = present(&node, &app);
-    let version = node.remove_app(app, user.to_string()).await.map_err(not_operated)?;
+    let version = node.remove_app(app, user.to_string()).await?;
     Ok(deployed(version, before.is_some() || version == AppVersion::default()))
 }
 
@@ -123,7 +147,6 @@ struct Lines {
     after: String,
 }
 
-/// `GET /v1/cluster/logs?app=clock&after=1:17,2:4`: what apps wrote to their console, and their faults, of every node.
 async fn logs(
     State(node): State<Node>,
     Query(Lines { app, after }): Query<Lines>,

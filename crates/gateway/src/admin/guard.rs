@@ -2,11 +2,14 @@
 
 use std::sync::Arc;
 
-use axum::extract::{Extension, MatchedPath, Request, State};
-use axum::middleware::Next;
-use axum::response::Response;
+use axum::extract::{MatchedPath, Request, State};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse, Response};
+use axum::{Json, Router};
 use http::header::ORIGIN;
 use http::request;
+use roomkeeper_admin::Method::Get;
+use roomkeeper_admin::{Continuation, Note, Route, Routes, require_role};
 use roomkeeper_auth::Role;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_rooms::audit::Act;
@@ -16,6 +19,7 @@ use crate::edge::Edge;
 use crate::http::credentials::{self, find_key, said};
 use crate::http::redirect::check_parameters;
 use crate::http::response::refused;
+use crate::http::show;
 use crate::origins::check_near;
 
 /// Header that requests to the admin port need if they change something. Browsers do not send it for pages of other
@@ -26,41 +30,34 @@ const ADMIN_HEADER: &str = "roomkeeper-admin";
 const PATHS_BEFORE_ADMIN_HEADER: [&str; 3] =
     ["/v1/nodes/{node}", "/v1/nodes/{node}/drain", "/v1/nodes/{node}/undrain"];
 
-/// Paths that begin so return every room and the cluster's keys. Where clients need tokens, they need one too, even on loopback.
-const BACKUP_PATHS: &str = "/v1/backup";
-
-/// A handler's remark for the audit log: what the request was about, or why it was refused. Crates that do not depend on this
-/// one attach a plain `String` to the response instead.
-#[derive(Debug, Clone)]
-pub struct Note(pub String);
-
-impl Note {
-    /// The remark as an extension of the response.
-    pub fn new(text: impl ToString) -> Extension<Self> {
-        Extension(Self(text.to_string()))
-    }
-}
-
-/// Marks the successful response to a request that only continues a recorded one, which keeps it out of the audit log.
-#[derive(Debug, Clone, Copy)]
-pub struct Continuation;
-
-/// Says which query parameters a path takes, as its router has it: `/v1/nodes/{node}`.
-pub type Parameters = fn(path: &str) -> &'static [&'static str];
+const MAP: Route = Route::new(
+    Get,
+    "/v1/cluster",
+    Role::Viewer,
+    "Nodes with `state` and `votes`; shards with `replicas` and `moving_to`; `moves` for load or disk space, with `shard`, `from`, `to`, `at` and `reason`.",
+);
+const ROUTES: Route = Route::new(Get, "/v1/routes", Role::Viewer, "The routes of this table.");
 
 /// The admin port.
 #[derive(Clone)]
-pub(crate) struct AdminPort {
-    pub(crate) edge: Arc<Edge>,
-    /// Only this machine can reach it, so its programs need no token, except for [`BACKUP_PATHS`].
-    pub(crate) is_on_loopback: bool,
-    /// Of the paths that the binary adds.
-    pub(crate) parameters: Parameters,
+struct AdminPort {
+    edge: Arc<Edge>,
+    /// Only this machine can reach it, so its programs need no token, except for private routes.
+    is_on_loopback: bool,
+    routes: Arc<[Route]>,
+}
+
+/// Serves routes to the callers that their declarations allow.
+pub(crate) fn guarded(edge: Arc<Edge>, added: Routes, is_on_loopback: bool) -> Router {
+    let all = Routes::default().route(MAP, show::map).with_state(edge.clone()).merge(added);
+    let declared = [all.declared(), &[ROUTES]].concat();
+    let port = AdminPort { edge, is_on_loopback, routes: declared.as_slice().into() };
+    all.route(ROUTES, Json(declared)).into_unguarded().layer(from_fn_with_state(port, check_operator))
 }
 
 /// Serves operators, and refuses unknown query parameters. Their [`Role`] and [`UserId`] are extensions of the request. What is to change
 /// something, and each refusal, is recorded.
-pub(crate) async fn check_operator(State(port): State<AdminPort>, request: Request, next: Next) -> Response {
+async fn check_operator(State(port): State<AdminPort>, request: Request, next: Next) -> Response {
     // In a task, because hyper drops this future when the operator disconnects, and the act may have happened by then.
     let serving = port.edge.rooms.clone().spawn_for_client(serve_operator(port, request, next));
     serving.await.unwrap_or_else(|_| refused(&Error::new(ErrorCode::Internal, "the request failed")))
@@ -69,9 +66,11 @@ pub(crate) async fn check_operator(State(port): State<AdminPort>, request: Reque
 async fn serve_operator(port: AdminPort, request: Request, next: Next) -> Response {
     let (mut parts, body) = request.into_parts();
     let path = parts.extensions.get::<MatchedPath>().map_or("", MatchedPath::as_str);
-    let known = (port.parameters)(path);
+    // `None`: the router answers 404 or 405.
+    let route = port.routes.iter().find(|route| route.serves(&parts.method, path));
+    let known = route.map_or(&[][..], |route| route.query);
     find_key(&port.edge.rooms.access, &parts.headers).await;
-    let operator = port.operator(&parts);
+    let operator = port.operator(&parts, route);
     let (role, user) = operator.clone().ok().unzip();
     let path = parts.uri.path_and_query().map_or_else(|| parts.uri.path(), |path| path.as_str());
     let (request, from) = (format!("{} {path}", parts.method), credentials::address(&parts));
@@ -87,14 +86,16 @@ async fn serve_operator(port: AdminPort, request: Request, next: Next) -> Respon
         Ok((role, user)) => {
             parts.extensions.insert(role);
             parts.extensions.insert(user);
-            next.run(Request::from_parts(parts, body)).await
+            match route.map_or(Ok(()), |route| require_role(role, route.role)) {
+                Ok(()) => next.run(Request::from_parts(parts, body)).await,
+                Err(refusal) => refusal.into_response(),
+            }
         }
         Err(error) => refused(&error),
     };
     let extensions = answer.extensions();
     let changes = changes && extensions.get::<Continuation>().is_none();
     let note = extensions.get::<Note>().map(|note| note.0.clone());
-    let note = note.or_else(|| extensions.get::<String>().cloned());
     let note = note.or_else(|| extensions.get::<Error>().map(|error| error.message.clone()));
     port.edge.rooms.audit.record(Act { status: answer.status().as_u16(), note, ..act }, changes);
     answer
@@ -104,6 +105,7 @@ async fn serve_operator(port: AdminPort, request: Request, next: Next) -> Respon
 type Operator = Result<(Role, UserId), Error>;
 
 impl AdminPort {
+    /// No viewer changes anything, whatever a route declares.
     fn admit(&self, parts: &request::Parts, operator: Operator) -> Operator {
         let needed = if parts.method.is_safe() { Role::Viewer } else { Role::Operator };
         let path = parts.extensions.get::<MatchedPath>().map_or("", MatchedPath::as_str);
@@ -121,10 +123,10 @@ impl AdminPort {
         Ok((role, user))
     }
 
-    fn operator(&self, parts: &request::Parts) -> Operator {
+    fn operator(&self, parts: &request::Parts, route: Option<&Route>) -> Operator {
         let text = "expected a token with a cluster_role, as `Authorization: Bearer …`, or a client certificate with a role";
         let is_private =
-            self.edge.rooms.access.is_token_needed() && parts.uri.path().starts_with(BACKUP_PATHS);
+            self.edge.rooms.access.is_token_needed() && route.is_some_and(|route| route.is_private);
         let near = if self.is_on_loopback && !is_private {
             // With keys, the advice to make one would mislead.
             check_near(&parts.headers, &[&self.edge.rooms.host.identity().client_url]).map_err(|error| {

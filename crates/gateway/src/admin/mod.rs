@@ -7,51 +7,87 @@ mod sizes;
 
 use std::collections::BTreeMap;
 
+use axum::Json;
 use axum::extract::{Extension, Path, Query, State};
 use axum::http::StatusCode;
-use axum::routing::{delete, get, post};
-use axum::{Json, Router};
+use roomkeeper_admin::Method::{Delete, Get, Post, Put};
+use roomkeeper_admin::{Note, Refused, Route, Routes, require_role};
 use roomkeeper_auth::Role;
 use roomkeeper_cluster::{LostShard, Node, OperateError, Operation, ProofKey, Recorded, Told, Upgrade};
 use roomkeeper_sandbox::Options;
 use roomkeeper_types::{NodeId, ReplicaId};
 use serde::{Deserialize, Serialize};
 
-pub(crate) use guard::{AdminPort, check_operator};
-pub use guard::{Continuation, Note, Parameters};
+pub(crate) use guard::guarded;
 pub use revocations::{Revoke, Revoked};
 
-/// The routes for [`Gateway::serve_admin`](crate::Gateway::serve_admin). An app is tried in a `sandbox` of its own before it is deployed.
-pub fn router(node: Node, sandbox: Options) -> Router {
-    Router::new()
-        .route("/v1/events", get(events))
-        .route("/v1/cluster/events", get(events_of_all))
-        .route("/v1/cluster/largest-rooms", get(sizes::largest_rooms))
-        .route("/v1/nodes/{node}/drain", post(drain))
-        .route("/v1/nodes/{node}/undrain", post(undrain))
-        .route("/v1/nodes/{node}", delete(remove))
-        .route("/v1/recovery", get(lost_shards).post(recover))
-        .route("/v1/upgrade", get(upgrade).post(finish_upgrade))
-        .route("/v1/session-key", post(rotate_session_key))
-        .route("/v1/proof-key", post(rotate_proof_key).put(enable_proofs))
-        .merge(apps::router().layer(Extension(sandbox)))
-        .merge(revocations::router())
-        .with_state(node)
-}
+const EVENTS: Route =
+    Route::new(Get, "/v1/events", Role::Viewer, "This node's events, after the one with this number.")
+        .with_query(&["after"]);
+const EVENTS_OF_ALL: Route = Route::new(
+    Get,
+    "/v1/cluster/events",
+    Role::Viewer,
+    "Every node's events. `after=1:17,2:4` skips those up to 17 of node 1 and 4 of node 2.",
+)
+.with_query(&["after"]);
+const DRAIN: Route =
+    Route::new(Post, "/v1/nodes/{node}/drain", Role::Operator, "Moves all replicas off the node.")
+        .with_query(&["force"]);
+const UNDRAIN: Route =
+    Route::new(Post, "/v1/nodes/{node}/undrain", Role::Operator, "Lets the node hold replicas again.");
+const REMOVE: Route = Route::new(Delete, "/v1/nodes/{node}", Role::Admin, "Removes the node for good.")
+    .with_query(&["force", "fewer_copies"]);
+const LOST_SHARDS: Route = Route::new(
+    Get,
+    "/v1/recovery",
+    Role::Viewer,
+    "The shards that have lost their majority, and their remaining copies.",
+);
+const RECOVER: Route = Route::new(
+    Post,
+    "/v1/recovery",
+    Role::Admin,
+    "Takes replica ids, such as `[17, 23]`, and continues their shards from these copies.",
+);
+const UPGRADE: Route =
+    Route::new(Get, "/v1/upgrade", Role::Viewer, "The cluster's format, and each node's version.");
+const FINISH_UPGRADE: Route = Route::new(Post, "/v1/upgrade", Role::Admin, "Switches to the newest format.");
+const ROTATE_SESSION_KEY: Route = Route::new(
+    Post,
+    "/v1/session-key",
+    Role::Operator,
+    "Rotates the key of sessions. `end_sessions=true` takes the role `admin`.",
+)
+.with_query(&["end_sessions"]);
+const ENABLE_PROOFS: Route =
+    Route::new(Put, "/v1/proof-key", Role::Admin, "Lets clients create rooms with proofs.");
+const ROTATE_PROOF_KEY: Route = Route::new(
+    Post,
+    "/v1/proof-key",
+    Role::Admin,
+    "Adds a key for checkpoints, and retires the one before the present key.",
+);
 
-/// The query parameters that a path takes.
-#[must_use]
-pub fn parameters(path: &str) -> &'static [&'static str] {
-    match path {
-        "/v1/events" | "/v1/cluster/events" => &["after"],
-        "/v1/cluster/largest-rooms" => &["from", "limit"],
-        "/v1/cluster/logs" => &["after", "app"],
-        "/v1/apps/{app}/rollback" => &["version"],
-        "/v1/nodes/{node}/drain" | "/v1/revocations" => &["force"],
-        "/v1/session-key" => &["end_sessions"],
-        "/v1/nodes/{node}" => &["force", "fewer_copies"],
-        _ => &[],
-    }
+/// The routes for [`Gateway::serve_admin`](crate::Gateway::serve_admin). An app is tried in a `sandbox` of its own before it is deployed.
+pub fn routes(node: Node, sandbox: Options) -> Routes {
+    Routes::default()
+        .route(EVENTS, events)
+        .route(EVENTS_OF_ALL, events_of_all)
+        .route(DRAIN, drain)
+        .route(UNDRAIN, undrain)
+        .route(REMOVE, remove)
+        .route(LOST_SHARDS, lost_shards)
+        .route(RECOVER, recover)
+        .route(UPGRADE, upgrade)
+        .route(FINISH_UPGRADE, finish_upgrade)
+        .route(ROTATE_SESSION_KEY, rotate_session_key)
+        .route(ENABLE_PROOFS, enable_proofs)
+        .route(ROTATE_PROOF_KEY, rotate_proof_key)
+        .merge(sizes::routes())
+        .merge(apps::routes(sandbox))
+        .merge(revocations::routes())
+        .with_state(node)
 }
 
 #[derive(Deserialize)]
@@ -61,7 +97,6 @@ struct After {
     after: u64,
 }
 
-/// `GET /v1/events?after=N`: what happened to ownership and replicas, as this node saw it.
 async fn events(State(node): State<Node>, Query(query): Query<After>) -> Json<Vec<Recorded>> {
     Json(node.events(query.after))
 }
@@ -73,8 +108,6 @@ struct AfterEach {
     after: String,
 }
 
-/// `GET /v1/cluster/events?after=1:17,2:4`: the same of every node. They are asked on their peer ports, so that admin
-/// listeners may stay on loopback.
 async fn events_of_all(
     State(node): State<Node>,
     Query(AfterEach { after }): Query<AfterEach>,
@@ -89,38 +122,15 @@ fn after_each(text: &str) -> Result<BTreeMap<NodeId, u64>, Refused> {
     };
     let after: Option<BTreeMap<NodeId, u64>> =
         text.split(',').filter(|text| !text.is_empty()).map(pair).collect();
-    after.ok_or_else(|| {
-        refused(StatusCode::BAD_REQUEST, "after: expected NODE:NUMBER,…, for example 1:17,2:4")
-    })
+    after.ok_or_else(|| Refused::bad_request("after: expected NODE:NUMBER,…, for example 1:17,2:4"))
 }
 
-/// What became of a request about a node.
+/// The body of a response to a change: `{}`.
 #[derive(Serialize)]
-struct Outcome {
-    /// Why it was not carried out, if it was not.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    error: Option<String>,
-}
+struct Outcome {}
 
 /// A change that was carried out, or why it was not.
 type Done = Result<Json<Outcome>, Refused>;
-
-/// With what is recorded of the request.
-type Refused = (StatusCode, Extension<Note>, Json<Outcome>);
-
-fn refused(status: StatusCode, error: impl ToString) -> Refused {
-    let error = error.to_string();
-    (status, Note::new(&error), Json(Outcome { error: Some(error) }))
-}
-
-/// 409: refused, with what to do instead; 503: the cluster did not answer.
-fn not_operated(error: OperateError) -> Refused {
-    let status = match error {
-        OperateError::Refused(_) => StatusCode::CONFLICT,
-        OperateError::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
-    };
-    refused(status, error)
-}
 
 /// Reads a node's number: `3`, or `n3` as it is printed.
 ///
@@ -150,7 +160,6 @@ struct Force {
     force: bool,
 }
 
-/// `POST /v1/nodes/{node}/drain?force=true`: the node is to hold nothing. The cluster map shows how far it is.
 async fn drain(
     State(here): State<Node>,
     Path(Named(node)): Path<Named>,
@@ -159,7 +168,6 @@ async fn drain(
     operate(&here, Operation::Drain { node, force }).await
 }
 
-/// `POST /v1/nodes/{node}/undrain`: it may hold shards again.
 async fn undrain(State(here): State<Node>, Path(Named(node)): Path<Named>) -> Done {
     operate(&here, Operation::Undrain(node)).await
 }
@@ -172,53 +180,33 @@ struct Removal {
     fewer_copies: bool,
 }
 
-/// `DELETE /v1/nodes/{node}?force=true&fewer_copies=true`: it never comes back.
 async fn remove(
     State(here): State<Node>,
-    Extension(role): Extension<Role>,
     Path(Named(node)): Path<Named>,
     Query(Removal { force, fewer_copies }): Query<Removal>,
 ) -> Done {
-    require_admin(role)?;
     operate(&here, Operation::Remove { node, force, fewer_copies }).await
 }
 
-/// What cannot be undone.
-fn require_admin(role: Role) -> Result<(), Refused> {
-    if role >= Role::Admin {
-        return Ok(());
-    }
-    let error = format!("this takes the role {}, and you have {role}", Role::Admin);
-    Err(refused(StatusCode::FORBIDDEN, error))
-}
-
-/// `GET /v1/recovery`: shards that have lost the majority of their voters, and the copies that are left.
 async fn lost_shards(State(here): State<Node>) -> Result<Json<Vec<LostShard>>, Refused> {
-    let unavailable = |error: OperateError| refused(StatusCode::SERVICE_UNAVAILABLE, error);
+    let unavailable = |error: OperateError| Refused::new(StatusCode::SERVICE_UNAVAILABLE, error);
     here.lost_shards().await.map(Json).map_err(unavailable)
 }
 
-/// `POST /v1/recovery` with `[17, 23]`: shards go on from the copies of these replicas. What only the lost voters had is
-/// gone.
 async fn recover(
     State(here): State<Node>,
-    Extension(role): Extension<Role>,
     Json(copies): Json<Vec<ReplicaId>>,
 ) -> Result<(Extension<Note>, Json<Outcome>), Refused> {
-    require_admin(role)?;
     let note = copies.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
     Ok((Note::new(note), operate(&here, Operation::Recover(copies)).await?))
 }
 
-/// `GET /v1/upgrade`: the cluster's format, and what each node runs.
 async fn upgrade(State(here): State<Node>) -> Result<Json<Upgrade>, Refused> {
-    here.upgrade().await.map(Json).map_err(not_operated)
+    here.upgrade().await.map(Json).map_err(Refused::from)
 }
 
-/// `POST /v1/upgrade`: the cluster switches to this node's newest format.
-async fn finish_upgrade(State(here): State<Node>, Extension(role): Extension<Role>) -> Done {
-    require_admin(role)?;
-    here.finish_upgrade().await.map(|()| Json(Outcome { error: None })).map_err(not_operated)
+async fn finish_upgrade(State(here): State<Node>) -> Done {
+    here.finish_upgrade().await.map(|()| Json(Outcome {})).map_err(Refused::from)
 }
 
 #[derive(Deserialize)]
@@ -227,32 +215,25 @@ struct SessionKeyQuery {
     end_sessions: bool,
 }
 
-/// `POST /v1/session-key?end_sessions=true`: the tokens of sessions get another key.
 async fn rotate_session_key(
     State(here): State<Node>,
     Extension(role): Extension<Role>,
     Query(SessionKeyQuery { end_sessions }): Query<SessionKeyQuery>,
 ) -> Done {
     if end_sessions {
-        require_admin(role)?;
+        require_role(role, Role::Admin)?;
     }
     operate(&here, Operation::RotateSessionKey { ends_sessions: end_sessions }).await
 }
 
-/// `PUT /v1/proof-key`: clients may create rooms with proofs.
-async fn enable_proofs(State(here): State<Node>, Extension(role): Extension<Role>) -> Done {
-    require_admin(role)?;
-    here.enable_proofs().await.map(|()| Json(Outcome { error: None })).map_err(not_operated)
+async fn enable_proofs(State(here): State<Node>) -> Done {
+    here.enable_proofs().await.map(|()| Json(Outcome {})).map_err(Refused::from)
 }
 
-/// `POST /v1/proof-key`: checkpoints of rooms with proofs get another key beside the present one.
-async fn rotate_proof_key(State(here): State<Node>, Extension(role): Extension<Role>) -> Done {
-    // The second time the key that everybody has signs no more.
-    require_admin(role)?;
+async fn rotate_proof_key(State(here): State<Node>) -> Done {
     operate(&here, Operation::NewProofKey { key: ProofKey(rand::random()), replaces: true }).await
 }
 
-/// 200: carried out; otherwise as [`not_operated`].
 async fn operate(here: &Node, operation: Operation) -> Done {
-    here.operate(operation).await.map(|()| Json(Outcome { error: None })).map_err(not_operated)
+    here.operate(operation).await.map(|()| Json(Outcome {})).map_err(Refused::from)
 }

@@ -1,21 +1,35 @@
 //! The paths of revoked tokens.
 
+use axum::Json;
 use axum::extract::{Extension, State};
-use axum::http::StatusCode;
-use axum::routing::get;
-use axum::{Json, Router};
-use roomkeeper_auth::{Revocation, Subject};
+use roomkeeper_admin::Method::{Delete, Get, Post};
+use roomkeeper_admin::{Note, Refused, Route, Routes};
+use roomkeeper_auth::{Revocation, Role, Subject};
 use roomkeeper_cluster::{Node, OperateError};
 use roomkeeper_types::{NodeId, Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 
-use super::{Note, Refused, not_operated, refused};
-
 /// How long a revocation is kept if the lifetime of tokens is unknown, in milliseconds: a year.
 const KEPT_MS: u64 = 365 * 24 * 3_600_000;
 
-pub(super) fn router() -> Router<Node> {
-    Router::new().route("/v1/revocations", get(list).post(revoke).delete(unrevoke))
+const LIST: Route = Route::new(
+    Get,
+    "/v1/revocations",
+    Role::Viewer,
+    "The revocations of tokens. `force` is ignored on this path.",
+)
+.with_query(&["force"]);
+const REVOKE: Route = Route::new(Post, "/v1/revocations", Role::Operator, r#"Takes `{"subject": {"user": "ann"}}`, or an `id` or `key` as subject, and optionally `issued_before` and `until` in Unix milliseconds. Returns the `unconfirmed` nodes."#).with_query(&["force"]);
+const UNREVOKE: Route = Route::new(
+    Delete,
+    "/v1/revocations",
+    Role::Operator,
+    r#"Takes a subject, such as `{"user": "ann"}`, whose tokens become valid again."#,
+)
+.with_query(&["force"]);
+
+pub(super) fn routes() -> Routes<Node> {
+    Routes::default().route(LIST, list).route(REVOKE, revoke).route(UNREVOKE, unrevoke)
 }
 
 /// Which tokens are to be revoked.
@@ -39,13 +53,10 @@ pub struct Revoked {
     pub unconfirmed: Vec<NodeId>,
 }
 
-/// `GET /v1/revocations`.
 async fn list(State(node): State<Node>) -> Json<Vec<Revocation>> {
     Json(node.revocations().borrow().iter().cloned().collect())
 }
 
-/// `POST /v1/revocations` with `{"subject": {"user": "ann"}, "issued_before": 1797791400000}`: these tokens are not valid
-/// any more. The parameter `force` is accepted and ignored.
 async fn revoke(
     State(node): State<Node>,
     Extension(user): Extension<UserId>,
@@ -54,14 +65,13 @@ async fn revoke(
     let at = node.clock().now();
     let until = until.unwrap_or(Timestamp(at.millis().saturating_add(KEPT_MS)));
     if until <= at {
-        return Err(refused(StatusCode::BAD_REQUEST, "until: expected a time that is still to come"));
+        return Err(Refused::bad_request("until: expected a time that is still to come"));
     }
     let note = Note::new(&subject);
     let revocation = Revocation { subject, issued_before, until, by: user.to_string(), at };
     told(note, node.revoke(revocation).await)
 }
 
-/// `DELETE /v1/revocations` with `{"user": "ann"}`: they are valid again, unless they have expired.
 async fn unrevoke(State(node): State<Node>, Json(subject): Json<Subject>) -> Changed {
     told(Note::new(&subject), node.unrevoke(subject).await)
 }
@@ -70,5 +80,5 @@ async fn unrevoke(State(node): State<Node>, Json(subject): Json<Subject>) -> Cha
 type Changed = Result<(Extension<Note>, Json<Revoked>), Refused>;
 
 fn told(note: Extension<Note>, changed: Result<Vec<NodeId>, OperateError>) -> Changed {
-    changed.map(|unconfirmed| (note, Json(Revoked { unconfirmed }))).map_err(not_operated)
+    changed.map(|unconfirmed| (note, Json(Revoked { unconfirmed }))).map_err(Refused::from)
 }

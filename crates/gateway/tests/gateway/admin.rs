@@ -5,12 +5,12 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use axum::extract::{Path, Query};
-use axum::routing::{get, post};
-use axum::{Extension, Json, Router};
+use axum::{Extension, Json};
 use http::{Method, StatusCode};
+use roomkeeper_admin::Method::{Delete, Get, Post, Put};
+use roomkeeper_admin::{Note, Route, Routes};
 use roomkeeper_auth::Role;
 use roomkeeper_gateway::Gateway;
-use roomkeeper_gateway::admin::Note;
 use roomkeeper_identity::Access;
 use roomkeeper_rooms::{Hub, is_in_client_task};
 use roomkeeper_types::NodeId;
@@ -25,6 +25,10 @@ use crate::common::{Cluster, Log, PATIENCE, Rest, apps, config, open_access, uui
 
 const CHANGE: (&str, &str) = ("roomkeeper-admin", "1");
 
+pub(crate) fn route(method: roomkeeper_admin::Method, path: &'static str) -> Route {
+    Route::new(method, path, Role::Viewer, "")
+}
+
 /// The admin port of a node, which listens on that address and answers a change with the caller's role.
 async fn admin_port(listen: &str, access: Access) -> Rest {
     let cluster = Cluster::new(1);
@@ -32,19 +36,17 @@ async fn admin_port(listen: &str, access: Access) -> Rest {
     let node = cluster.add_node("http://node1.example:7700".to_owned(), hub.clone());
     let listener = TcpListener::bind(listen).await.unwrap();
     let port = listener.local_addr().unwrap().port();
-    let change = post(async |Extension(role): Extension<Role>| role.to_string());
-    let change = change.put(async |Json(()): Json<()>| "done");
-    let events = get(async |Query(_): Query<HashMap<String, u64>>| "[]");
-    let drain = post(async |Path(_): Path<u32>| "done");
-    let added = Router::new()
-        .route("/v1/change", change)
-        .route("/v1/events", events)
-        .route("/v1/nodes/{node}/drain", drain);
+    let added = Routes::default()
+        .route(route(Post, "/v1/change"), async |Extension(role): Extension<Role>| role.to_string())
+        .route(route(Put, "/v1/change"), async |Json(()): Json<()>| "done")
+        .route(
+            route(Get, "/v1/events").with_query(&["after"]),
+            async |Query(_): Query<HashMap<String, u64>>| "[]",
+        )
+        .route(route(Post, "/v1/nodes/{node}/drain"), async |Path(_): Path<u32>| "done")
+        .route(Route::new(Get, "/v1/content", Role::Admin, "").private(), "text");
     let gateway = Gateway::new(node, hub, config(), access, apps());
-    fn parameters(path: &str) -> &'static [&'static str] {
-        if path == "/v1/events" { &["after"] } else { &[] }
-    }
-    tokio::spawn(gateway.serve_admin(listener, added, parameters, CancellationToken::new()));
+    tokio::spawn(gateway.serve_admin(listener, added, CancellationToken::new()));
     Rest::new(&format!("http://{}", SocketAddr::from(([127, 0, 0, 1], port))))
 }
 
@@ -79,6 +81,19 @@ async fn program_of_the_machine_may_do_everything_on_loopback() {
             assert_eq!(near.get(path).await.status, StatusCode::OK, "{host} {path}");
         }
         assert_eq!(near.with(CHANGE.0, CHANGE.1).post("/v1/change", json!({})).await.status, StatusCode::OK);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn private_route_takes_its_declared_role_even_on_loopback() {
+    for (role, status) in [(None, 401), (Some("operator"), 403), (Some("admin"), 200)] {
+        let mut port = admin_port("127.0.0.1:0", asking()).await;
+        if let Some(role) = role {
+            port = port.with("authorization", bearer(&token_with_role(Some(role))));
+        }
+        for method in [Method::GET, Method::HEAD] {
+            assert_eq!(port.send(method, "/v1/content", "").await.status, status, "{role:?}");
+        }
     }
 }
 
@@ -121,7 +136,7 @@ async fn every_refusal_is_an_error_in_json() {
 }
 
 /// A node that owns nothing yet, and the URLs of its client port and of its admin port, which has these routes too.
-async fn both_ports(added: Router) -> (Cluster, NodeId, [String; 2]) {
+async fn both_ports(added: Routes) -> (Cluster, NodeId, [String; 2]) {
     let cluster = Cluster::new(1);
     let hub = Hub::new();
     let clients = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -130,7 +145,7 @@ async fn both_ports(added: Router) -> (Cluster, NodeId, [String; 2]) {
     let node = cluster.add_node(urls[0].clone(), hub.clone());
     let id = node.id();
     let gateway = Gateway::new(node, hub, config(), open_access(), apps());
-    tokio::spawn(gateway.serve_admin(operators, added, |_| &["force"], CancellationToken::new()));
+    tokio::spawn(gateway.serve_admin(operators, added, CancellationToken::new()));
     tokio::spawn(gateway.serve(clients, CancellationToken::new()));
     (cluster, id, urls)
 }
@@ -152,8 +167,10 @@ async fn records(url: &str, count: usize) -> Vec<Value> {
 /// Also if the room's owner is away for a moment, or its answer is lost.
 #[tokio::test(start_paused = true)]
 async fn act_is_recorded_once_with_who_asked_and_what_came_of_it() {
-    let change = post(async || (StatusCode::CONFLICT, Note::new("no reason"), "no"));
-    let added = Router::new().route("/v1/change", change.delete(async || "done"));
+    let change = async || (StatusCode::CONFLICT, Note::new("no reason"), "no");
+    let added = Routes::default()
+        .route(route(Post, "/v1/change").with_query(&["force"]), change)
+        .route(route(Delete, "/v1/change").with_query(&["force"]), "done");
     let (cluster, id, [url, port]) = both_ports(added).await;
 
     let admin = Rest::new(&port).with("roomkeeper-user", "ann");
@@ -225,7 +242,8 @@ async fn act_is_finished_and_recorded_when_the_operator_disconnects() {
             may_end.cancelled().await;
         }
     };
-    let (cluster, id, [url, port]) = both_ports(Router::new().route("/v1/change", post(change))).await;
+    let (cluster, id, [url, port]) =
+        both_ports(Routes::default().route(route(Post, "/v1/change"), change)).await;
     cluster.set_owner_of_all(id);
     let mut operator = TcpStream::connect(port.strip_prefix("http://").unwrap()).await.unwrap();
     let request = "POST /v1/change HTTP/1.1\r\nhost: localhost\r\nroomkeeper-admin: 1\r\n\r\n";
@@ -240,8 +258,8 @@ async fn act_is_finished_and_recorded_when_the_operator_disconnects() {
 
 #[tokio::test(start_paused = true)]
 async fn handler_runs_in_a_task_whose_panic_does_not_stop_the_node() {
-    let asked = get(async || Json(is_in_client_task()));
-    let (_cluster, _, [_, port]) = both_ports(Router::new().route("/v1/task", asked)).await;
+    let asked = async || Json(is_in_client_task());
+    let (_cluster, _, [_, port]) = both_ports(Routes::default().route(route(Get, "/v1/task"), asked)).await;
     assert_eq!(Rest::new(&port).get("/v1/task").await.body, true);
     assert!(!is_in_client_task());
 }

@@ -110,8 +110,7 @@ async fn half_a_request_to_the_admin_port_does_not_stay() {
     let gateway = Gateway::new(node, hub, config, open_access(), apps());
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    let serving =
-        tokio::spawn(gateway.serve_admin(listener, axum::Router::new(), |_| &[], CancellationToken::new()));
+    let serving = tokio::spawn(gateway.serve_admin(listener, Default::default(), CancellationToken::new()));
     let mut client = TcpStream::connect(address).await.unwrap();
     client.write_all(b"GET /healthz HTTP/1.1\r\nho").await.unwrap();
     let mut rest = Vec::new();

@@ -7,12 +7,14 @@ use std::path::Path;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use axum::Json;
 use axum::extract::State;
-use axum::routing::get;
-use axum::{Json, Router};
 use bytes::Bytes;
 use futures::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
+use roomkeeper_admin::Method::Get;
+use roomkeeper_admin::{Route, Routes};
+use roomkeeper_auth::Role;
 use roomkeeper_backup::Metrics as BackupMetrics;
 use roomkeeper_cluster::{EventKind, Node, Reporter, StageTimes};
 use roomkeeper_rooms::Rooms;
@@ -65,9 +67,10 @@ impl Monitor {
     }
 
     /// The admin route.
-    pub fn router(self: &Arc<Self>) -> Router {
+    pub fn routes(self: &Arc<Self>) -> Routes {
+        let about = "For each of the `nodes`, the `report` that `doctor` evaluates, or an `error`. Each node syncs a small test file.";
         let examine = async |State(monitor): State<Arc<Self>>| Json(monitor.examine().await);
-        Router::new().route(ROUTE, get(examine)).with_state(self.clone())
+        Routes::default().route(Route::new(Get, ROUTE, Role::Viewer, about), examine).with_state(self.clone())
     }
 
     /// Sets [`Report::reload`].

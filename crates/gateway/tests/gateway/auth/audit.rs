@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use axum::Router;
-use axum::routing::post;
+use roomkeeper_admin::{Method, Routes};
 use roomkeeper_gateway::Gateway;
 use roomkeeper_rooms::Hub;
 use serde_json::{Value, json};
@@ -27,7 +26,7 @@ pub(super) async fn acts(url: &str, fields: &[&str]) -> Value {
 }
 
 /// Starts a node that asks for tokens, with this path on its loopback admin port. Returns the client and the admin URL.
-async fn node_with_admin_path(path: &str) -> (Cluster, String, String) {
+async fn node_with_admin_path(path: &'static str) -> (Cluster, String, String) {
     let (cluster, hub) = (Cluster::new(1), Hub::new());
     let clients = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let operators = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -36,19 +35,10 @@ async fn node_with_admin_path(path: &str) -> (Cluster, String, String) {
     let node = cluster.add_node(url.clone(), hub.clone());
     cluster.set_owner_of_all(node.id());
     let gateway = Gateway::new(node, hub, config(), asking(), apps());
-    let added = Router::new().route(path, post(async || "done"));
-    tokio::spawn(gateway.serve_admin(operators, added, |_| &[], CancellationToken::new()));
+    let added = Routes::default().route(crate::admin::route(Method::Post, path), "done");
+    tokio::spawn(gateway.serve_admin(operators, added, CancellationToken::new()));
     tokio::spawn(gateway.serve(clients, CancellationToken::new()));
     (cluster, url, port)
-}
-
-#[tokio::test(start_paused = true)]
-async fn backup_needs_a_token_also_on_loopback() {
-    let (_cluster, _, port) = node_with_admin_path("/v1/backup/step").await;
-    let local = || Rest::new(&port).with("roomkeeper-admin", "1");
-    assert_eq!(local().post("/v1/backup/step", json!({})).await.status, 401);
-    let admin = local().with("authorization", bearer(&token_with_role(Some("admin"))));
-    assert_eq!(admin.post("/v1/backup/step", json!({})).await.status, 200);
 }
 
 #[tokio::test(start_paused = true)]
