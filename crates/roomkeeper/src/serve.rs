@@ -132,6 +132,7 @@ pub(crate) fn config(command: ConfigCommand) -> Result<(), ServeError> {
             config.auth.load()?;
             config.encryption()?;
             config.collector()?;
+            config.proxy()?;
             config.check_log_levels()?;
             if let Some(file) = &config.backup.key_file {
                 roomkeeper_backup::Key::read(file)
@@ -244,6 +245,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     let description =
         settings::describe(&config, &origins).map_err(|error| ConfigError(format!("{error:#}")))?;
     let (schedule, collector) = (config.schedule()?, config.collector()?);
+    let outbound = roomkeeper_outbound::Client::new(config.proxy()?);
     let log = Log::start(config.log_filter()?, config.log.format == LogFormat::Json);
     if let Err(error) = config.check_log_levels() {
         // Earlier releases started with such a filter. It would hide a line in the log, and a closed terminal must not stop the node.
@@ -335,7 +337,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     let apps = apps(args.dev_apps.is_some(), move |line| app_log.push(line));
     let apps = roomkeeper_sandbox::Options { workers: config.apps.worker_count(), ..apps };
     let gateway = Gateway::new(node.clone(), hub, config.gateway.clone(), access, apps)
-        .with_services(Arc::new(roomkeeper_services::Directory::new(node.clone())))
+        .with_services(Arc::new(roomkeeper_services::Directory::new(node.clone(), outbound.clone())))
         .with_pages(for_clients.merge(console::sdk()).merge(pages_beside_apps), for_operators);
     let mut registry = metrics::registry(node.clone());
     gateway.register_metrics(&mut registry);
@@ -352,7 +354,8 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     let monitor = Monitor::start(node.clone(), rooms.clone(), backup_metrics.clone());
     let scheduled = schedule
         .map(|it| tokio::spawn(it.run(node.clone(), backups.clone(), backup_metrics, asked.stop.clone())));
-    let webhooks = roomkeeper_webhooks::start(node.clone(), rooms.clone(), &mut registry, stop.clone());
+    let webhooks =
+        roomkeeper_webhooks::start(node.clone(), rooms.clone(), outbound, &mut registry, stop.clone());
     let erasure = roomkeeper_erasure::start(node.clone(), rooms.clone(), stop.clone());
     let figures = metrics::routes(registry);
     let for_operators = roomkeeper_gateway::admin::routes(node.clone(), self::apps(false, |_| {}))

@@ -6,8 +6,8 @@ use std::str::FromStr;
 
 use bytes::Bytes;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
+use roomkeeper_outbound::Endpoint;
 use roomkeeper_types::AppName;
-use roomkeeper_webhooks::Endpoint;
 use serde::{Deserialize, Serialize};
 
 const VERSION: u8 = 1;

@@ -5,28 +5,26 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
-use reqwest::Client;
 use reqwest::header::CONTENT_TYPE;
 use roomkeeper_apps::{PostError, Response, Service, Services};
 use roomkeeper_cluster::{Node, RecordTable};
+use roomkeeper_outbound::retry::retry_after;
+use roomkeeper_outbound::{Client, describe};
 use roomkeeper_types::{AppName, MessageId};
-use roomkeeper_webhooks::{describe, http_client, retry_after};
-use tokio::sync::OnceCell;
-use tokio::task::spawn_blocking;
 
 use crate::definition::Definition;
 
 /// The cluster's services, as this node knows them.
 pub struct Directory {
     node: Node,
-    client: LazyClient,
+    client: Client,
 }
 
 impl Directory {
     /// Follows the node's records.
     #[must_use]
-    pub fn new(node: Node) -> Self {
-        Self { node, client: LazyClient::default() }
+    pub fn new(node: Node, client: Client) -> Self {
+        Self { node, client }
     }
 }
 
@@ -42,36 +40,23 @@ impl Services for Directory {
     }
 }
 
-/// An HTTP client that is built for the first request, because that reads the system's certificate authorities.
-#[derive(Debug, Clone, Default)]
-pub struct LazyClient(Arc<OnceCell<Client>>);
-
-impl LazyClient {
-    async fn get(&self) -> Result<&Client, String> {
-        let build = async || {
-            let built = spawn_blocking(http_client).await.map_err(|error| error.to_string())?;
-            built.map_err(|error| format!("there is no HTTP client: {error}"))
-        };
-        self.0.get_or_try_init(build).await
-    }
-}
-
 /// A service behind a URL.
 #[derive(Debug)]
 pub struct HttpService {
     /// Its URL and headers.
     pub definition: Definition,
     /// Shared by all services.
-    pub client: LazyClient,
+    pub client: Client,
 }
 
 impl Service for HttpService {
     fn post(&self, key: MessageId, json: Bytes) -> BoxFuture<'_, Result<Response, PostError>> {
         Box::pin(async move {
-            let client = self.client.get().await.map_err(PostError::Unsent)?;
-            let request = client
-                .post(self.definition.url.0.clone())
-                .header(CONTENT_TYPE, "application/json")
+            let request = self
+                .client
+                .post(&self.definition.url)
+                .await
+                .map_err(PostError::Unsent)?
                 .header("idempotency-key", key.to_string())
                 .headers(self.definition.header_map().map_err(PostError::Unsent)?)
                 .body(json);
@@ -82,7 +67,7 @@ impl Service for HttpService {
             let kind = response.headers().get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok());
             Ok(Response {
                 status: response.status().as_u16(),
-                retry_after: retry_after(&response),
+                retry_after: retry_after(response.headers()),
                 is_event_stream: kind
                     .is_some_and(|kind| kind.to_lowercase().starts_with("text/event-stream")),
                 body: response.bytes_stream().map_err(|error| describe(&error.without_url())).boxed(),

@@ -9,4 +9,4 @@ mod definition;
 
 pub use admin::{Listed, Listing, PATH, routes};
 pub use definition::{Definition, ServiceName};
-pub use directory::{Directory, HttpService, LazyClient};
+pub use directory::{Directory, HttpService};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::TryStreamExt;
 use roomkeeper_apps::{PostError, Response, Service};
-use roomkeeper_services::{Definition, HttpService, LazyClient};
+use roomkeeper_services::{Definition, HttpService};
 use roomkeeper_types::MessageId;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -21,7 +21,7 @@ fn definition(url: &str, headers: &Value) -> Definition {
 fn service(address: std::net::SocketAddr) -> HttpService {
     let url = format!("http://{address}/v1?key=hidden");
     let definition = definition(&url, &json!({ "Authorization": "Bearer hidden" }));
-    HttpService { definition, client: LazyClient::default() }
+    HttpService { definition, client: roomkeeper_outbound::Client::default() }
 }
 
 /// Posts to a server that sends `response` and closes. Also returns the request.

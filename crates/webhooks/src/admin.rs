@@ -11,13 +11,14 @@ use roomkeeper_admin::Method::{Delete, Get, Put};
 use roomkeeper_admin::{Note, Refused, Route, Routes};
 use roomkeeper_auth::{Role, RoomPattern};
 use roomkeeper_cluster::{Node, RecordTable};
+use roomkeeper_outbound::Endpoint;
 use roomkeeper_types::{NodeId, Timestamp};
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
 use crate::progress::{Incident, Progress};
 use crate::supervisor::records_of;
-use crate::webhook::{Endpoint, Secret, Webhook, WebhookName};
+use crate::webhook::{Secret, Webhook, WebhookName};
 
 /// The list of webhooks on the admin port. Each webhook is below it, by name.
 pub const PATH: &str = "/v1/webhooks";

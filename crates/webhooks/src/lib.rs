@@ -33,13 +33,15 @@ use tokio_util::sync::CancellationToken;
 pub use admin::{AddWebhook, Listed, Listing, PATH};
 pub use dispatcher::{Dispatcher, Environment, Handle};
 pub use progress::{Failures, Incident, Progress};
-pub use transport::{Failure, HttpTransport, Request, Transport, describe, http_client, retry_after};
-pub use webhook::{Endpoint, Secret, Webhook, WebhookName};
+pub use roomkeeper_outbound::Endpoint;
+pub use transport::{Failure, Request, Transport};
+pub use webhook::{Secret, Webhook, WebhookName};
 
 /// Starts this node's part, and returns the routes for the admin port.
 pub fn start(
     node: Node,
     rooms: Arc<Rooms>,
+    client: roomkeeper_outbound::Client,
     registry: &mut Registry,
     stop: CancellationToken,
 ) -> roomkeeper_admin::Routes {
@@ -47,6 +49,6 @@ pub fn start(
     registry
         .sub_registry_with_prefix("roomkeeper_webhook")
         .register_collector(Box::new(metrics::Metrics(running.clone())));
-    tokio::spawn(stop.run_until_cancelled_owned(supervisor::run(node.clone(), rooms, running)));
+    tokio::spawn(stop.run_until_cancelled_owned(supervisor::run(node.clone(), rooms, client, running)));
     admin::routes(node)
 }

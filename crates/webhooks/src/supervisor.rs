@@ -6,13 +6,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::RwLock;
 use roomkeeper_cluster::{Node, RecordTable, Records};
+use roomkeeper_outbound::Client;
 use roomkeeper_rooms::Rooms;
 use roomkeeper_rooms::host::Route;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::dispatcher::{Dispatcher, Environment, Handle};
 use crate::progress::Progress;
-use crate::transport::HttpTransport;
 use crate::webhook::Webhook;
 
 /// Most rooms in one webhook's backlog on one node. Each takes about 400 bytes.
@@ -35,7 +35,7 @@ pub(crate) fn records_of(records: &Records) -> BTreeMap<String, Bytes> {
 }
 
 /// Dropping it stops the dispatchers.
-pub(crate) async fn run(node: Node, rooms: Arc<Rooms>, running: Running) {
+pub(crate) async fn run(node: Node, rooms: Arc<Rooms>, client: Client, running: Running) {
     let shown = running.clone();
     node.serve_progress(RecordTable::Webhooks, move || {
         serde_json::to_vec(&shown.progress()).expect("strings and numbers are valid JSON").into()
@@ -44,10 +44,7 @@ pub(crate) async fn run(node: Node, rooms: Arc<Rooms>, running: Running) {
     if records.wait_for(|records| !records_of(records).is_empty()).await.is_err() {
         return;
     }
-    let environment = match environment(&rooms).await {
-        Ok(environment) => environment,
-        Err(error) => return tracing::error!(error, "webhooks are not sent: there is no HTTP client"),
-    };
+    let environment = environment(&rooms, client);
     let listening = running.clone();
     rooms.hub.listen_to_effects(Box::new(move |shard, effects| {
         for handle in listening.0.read().values() {
@@ -84,11 +81,9 @@ fn start(
     Some(AbortOnDropHandle::new(tokio::spawn(dispatcher.run())))
 }
 
-async fn environment(rooms: &Rooms) -> Result<Environment, String> {
-    let transport =
-        tokio::task::spawn_blocking(HttpTransport::new).await.map_err(|error| error.to_string())?;
+fn environment(rooms: &Rooms, client: Client) -> Environment {
     let host = rooms.host.clone();
-    Ok(Environment {
+    Environment {
         shards: host.shards(),
         clock: host.clock(),
         owned: Arc::new(move |shard| match host.route(shard) {
@@ -96,7 +91,7 @@ async fn environment(rooms: &Rooms) -> Result<Environment, String> {
             Route::Elsewhere(_) | Route::Electing(_) => None,
         }),
         reads: rooms.reads.clone(),
-        transport: Arc::new(transport.map_err(|error| error.to_string())?),
+        transport: Arc::new(client),
         rooms_max: ROOMS_MAX,
-    })
+    }
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use roomkeeper_outbound::retry::Backoff;
 use tokio::time::Instant;
 
 use crate::transport::Failure;
@@ -14,9 +15,7 @@ const RETRIES_MAX: usize = REQUESTS_MAX / 2;
 const DOWN_AFTER: u32 = 16;
 const PROBE_EVERY: Duration = Duration::from_millis(100);
 
-const BACKOFF_MIN: Duration = Duration::from_secs(1);
-const BACKOFF_MAX: Duration = Duration::from_secs(60);
-const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
+const BACKOFF: Backoff = Backoff { first: Duration::from_secs(1), max: Duration::from_secs(60) };
 
 /// Whether a room's last attempt failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -78,10 +77,8 @@ impl Throttle {
 
 /// The delay after a failure that follows `earlier` ones in the same room: doubling, with jitter, or what the receiver asks for.
 pub(crate) fn backoff(earlier: u32, failure: &Failure) -> Duration {
-    let doubled = BACKOFF_MIN.saturating_mul(2u32.saturating_pow(earlier)).min(BACKOFF_MAX);
-    let asked = match failure {
-        Failure::Status { retry_after: Some(asked), .. } => RETRY_AFTER_MAX.min(*asked),
-        _ => Duration::ZERO,
-    };
-    doubled.mul_f64(rand::random_range(0.5..=1.0)).max(asked)
+    match failure {
+        Failure::Status { retry_after, .. } => BACKOFF.delay(earlier, *retry_after),
+        Failure::Timeout | Failure::Network(_) | Failure::Storage(_) => BACKOFF.delay(earlier, None),
+    }
 }

@@ -7,15 +7,14 @@ use std::str::FromStr;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use reqwest::Url;
 use ring::hmac;
 use roomkeeper_auth::RoomPattern;
+use roomkeeper_outbound::Endpoint;
 use roomkeeper_types::{RoomName, Timestamp};
 use serde::{Deserialize, Serialize};
 
 const VERSION: u8 = 1;
 const NAME_LEN_MAX: usize = 64;
-const URL_LEN_MAX: usize = 2_048;
 const SECRET_PREFIX: &str = "whsec_";
 /// As the Standard Webhooks specification requires.
 const SECRET_BYTES: RangeInclusive<usize> = 24..=64;
@@ -89,51 +88,6 @@ impl FromStr for WebhookName {
 impl fmt::Display for WebhookName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
-    }
-}
-
-/// A receiver's URL. `Display` and `Debug` omit its user, password and query, which may be credentials.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
-pub struct Endpoint(pub Url);
-
-impl FromStr for Endpoint {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let is_http = |url: &Url| matches!(url.scheme(), "http" | "https");
-        let url = Url::parse(text).ok().filter(is_http);
-        let url = url.ok_or(
-            "expected a URL that starts with https:// or http://, such as https://example.com/hooks",
-        )?;
-        (url.as_str().len() <= URL_LEN_MAX).then_some(Self(url)).ok_or("a URL has at most 2048 characters")
-    }
-}
-
-impl TryFrom<String> for Endpoint {
-    type Error = &'static str;
-
-    fn try_from(text: String) -> Result<Self, Self::Error> {
-        text.parse()
-    }
-}
-
-impl From<Endpoint> for String {
-    fn from(endpoint: Endpoint) -> Self {
-        endpoint.0.into()
-    }
-}
-
-impl fmt::Display for Endpoint {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let query = if self.0.query().is_some() { "?…" } else { "" };
-        write!(f, "{}{}{query}", self.0.origin().ascii_serialization(), self.0.path())
-    }
-}
-
-impl fmt::Debug for Endpoint {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
     }
 }
 

@@ -356,3 +356,41 @@ async fn cluster_of_format_2_has_no_services_until_it_is_upgraded() {
     owner.next_call().await.answer(200, "");
     assert_eq!(results(&owner, 3).await[2]["ok"], true);
 }
+
+#[tokio::test(start_paused = true)]
+async fn conflict_is_retried_only_if_the_service_may_be_working_on_the_same_call() {
+    let (cluster, first, second) = with_bot().await;
+    sleep(Duration::from_secs(2)).await;
+    ask(&first, json!({ "type": "ask" })).await;
+    first.next_call().await.refuse_connection();
+    first.next_call().await.answer(409, "the name is taken");
+    assert_eq!(results(&first, 1).await[0]["status"], 409);
+
+    ask(&first, json!({ "type": "ask" })).await;
+    for status in [408, 409, 200] {
+        first.next_call().await.answer(status, "");
+    }
+    assert_eq!(results(&first, 2).await[1]["ok"], true);
+
+    ask(&first, json!({ "type": "ask" })).await;
+    let _running = first.next_call().await;
+    cluster.set_owner(cluster.shard_of(ROOM), Some(second.id()));
+    for status in [409, 200] {
+        second.next_call().await.answer(status, "");
+    }
+    assert_eq!(results(&second, 3).await[2]["ok"], true);
+}
+
+#[tokio::test(start_paused = true)]
+async fn delay_that_the_service_asks_for_does_not_count_against_the_retries() {
+    let (_cluster, owner, _other) = with_bot().await;
+    ask(&owner, json!({ "type": "ask" })).await;
+    owner.next_call().await.begin(429, false, Some(Duration::from_secs(90)));
+    owner.logged("is tried again").await;
+    advance(Duration::from_secs(89)).await;
+    assert!(!owner.has_call());
+    for status in [503, 200] {
+        owner.next_call().await.answer(status, "");
+    }
+    assert_eq!(results(&owner, 1).await[0]["ok"], true);
+}

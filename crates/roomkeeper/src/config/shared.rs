@@ -13,13 +13,14 @@ use super::{Config, KeySource};
 /// Sections and keys that should be equal on all nodes.
 const EQUAL: [&str; 6] = ["auth", "placement", "failover", "raft", "quotas", "gateway"];
 /// A new node starts with the same values, but they may differ with the machine.
-const INHERITED: [&str; 9] = [
+const INHERITED: [&str; 10] = [
     "console",
     "listen.plain",
     "disk",
     "connections",
     "log",
     "traces",
+    "outbound",
     "gateway.max_connections",
     "gateway.max_connections_per_user",
     "gateway.max_unread_bytes",

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use roomkeeper_webhooks::{Failure, HttpTransport, Request, Transport};
+use roomkeeper_webhooks::{Failure, Request, Transport};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
@@ -30,8 +30,8 @@ async fn post(head: &str, then: Then) -> Result<(), Failure> {
     };
     let request =
         Request { id: "msg_1".to_owned(), timestamp_s: 1, signature: "v1,".to_owned(), body: "{}".into() };
-    let transport = HttpTransport::new().unwrap();
-    tokio::join!(transport.post(&url, request), serve).0
+    let transport = roomkeeper_outbound::Client::default();
+    tokio::join!(Transport::post(&transport, &url, request), serve).0
 }
 
 #[tokio::test]

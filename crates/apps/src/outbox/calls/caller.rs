@@ -52,6 +52,8 @@ pub(super) struct Caller {
     pub(super) life: LifeId,
     /// The id of the call's row.
     pub(super) id: MessageId,
+    /// Whether the call may be older than this ownership.
+    pub(super) is_inherited: bool,
 }
 
 impl Caller {

@@ -4,21 +4,21 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt;
+use roomkeeper_outbound::retry::{Backoff, RETRY_AFTER_MAX, is_transient};
 use roomkeeper_types::AppName;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use super::super::{Outbox, RETRY};
+use super::super::Outbox;
 use super::caller::{Caller, Stored};
 use super::events::{Decoder, EventTooLarge, Part};
 use super::intent::{Ending, Intent, body_of, json_len};
 use super::service::{PostError, Response};
 use crate::metrics::CallOutcome;
 
-/// No attempt begins later than this after the first.
+/// No attempt begins later than this after the first, apart from the delays that the service asks for.
 const RETRY_FOR: Duration = Duration::from_secs(60);
-/// The longest pause between attempts, unless the service asks for more.
-const PAUSE_MAX: Duration = Duration::from_secs(16);
+const BACKOFF: Backoff = Backoff { first: Duration::from_millis(500), max: Duration::from_secs(16) };
 /// Longest wait for a whole response, for the next chunk of a stream, or for the room to take a delta.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Longest time and most bytes of a stream.
@@ -32,6 +32,8 @@ pub(super) struct Request<'a> {
     caller: &'a Caller,
     intent: &'a Intent,
     cancelled: &'a CancellationToken,
+    /// Whether the service may have received this call before, from this owner or a former one.
+    may_be_repeat: bool,
     /// The streamed text so far, and its bytes as JSON.
     text: String,
     text_bytes: usize,
@@ -42,7 +44,16 @@ pub(super) struct Request<'a> {
 
 impl<'a> Request<'a> {
     pub(super) fn new(caller: &'a Caller, intent: &'a Intent, cancelled: &'a CancellationToken) -> Self {
-        Self { caller, intent, cancelled, text: String::new(), text_bytes: 0, deltas: 0, stored_bytes: 0 }
+        Self {
+            caller,
+            intent,
+            cancelled,
+            may_be_repeat: caller.is_inherited,
+            text: String::new(),
+            text_bytes: 0,
+            deltas: 0,
+            stored_bytes: 0,
+        }
     }
 
     /// Returns how the call ended, and the text of its deltas.
@@ -53,23 +64,28 @@ impl<'a> Request<'a> {
 
     /// `Err` ends the call, as `Ok` does.
     async fn retry(&mut self, app: &AppName) -> Result<Ending, Ending> {
-        let (until, mut pause) = (Instant::now() + RETRY_FOR, RETRY);
+        let mut until = Instant::now() + RETRY_FOR;
+        let latest = until + RETRY_AFTER_MAX;
+        let mut failures = 0;
         loop {
             let (ending, retry_after) = self.attempt(app, until).await?;
-            let Some(wait) = retry_after.map(|asked| asked.max(pause)) else { return Ok(ending) };
-            if wait > until.saturating_duration_since(Instant::now()) {
+            let Some(asked) = retry_after.filter(|asked| *asked <= RETRY_AFTER_MAX) else {
+                return Ok(ending);
+            };
+            until = latest.min(until + asked);
+            let delay = BACKOFF.delay(failures, Some(asked));
+            if Instant::now() + delay > until {
                 return Ok(ending);
             }
-            if pause == RETRY {
+            if failures == 0 {
                 let (service, reason) = (&self.intent.service, ending.reason.unwrap_or_default());
                 self.caller.log(format!(
                     "call({service:?}) is tried again for up to {} s: {reason}",
                     RETRY_FOR.as_secs()
                 ));
             }
-            // With jitter, because the calls of many rooms fail together.
-            self.unless_cancelled(sleep(wait + pause.mul_f64(rand::random::<f64>() / 4.0))).await?;
-            pause = PAUSE_MAX.min(2 * pause);
+            failures += 1;
+            self.unless_cancelled(sleep(delay)).await?;
             if matches!(self.caller.stored().await, Stored::Ended) {
                 return Ok(Ending::new(CallOutcome::Cancelled));
             }
@@ -91,7 +107,10 @@ impl<'a> Request<'a> {
         }
         let (deadline, json) = (Instant::now() + RESPONSE_TIMEOUT, Bytes::from(request.get().to_owned()));
         let unreachable = |why| Ok((Ending::failed(CallOutcome::Unreachable, why), Some(Duration::ZERO)));
-        let response = match self.unless_cancelled(timeout_at(deadline, service.post(*id, json))).await? {
+        let posted = self.unless_cancelled(timeout_at(deadline, service.post(*id, json))).await?;
+        let is_repeat = self.may_be_repeat;
+        self.may_be_repeat |= !matches!(posted, Ok(Err(PostError::Unsent(_))));
+        let response = match posted {
             Ok(Ok(response)) => response,
             // The service may have begun to answer, so only the app may ask again.
             Ok(Err(PostError::Unanswered(why))) if *stream => return Err(interrupted(why)),
@@ -99,7 +118,10 @@ impl<'a> Request<'a> {
             Err(_) => return Err(timed_out("no response", RESPONSE_TIMEOUT)),
         };
         let (status, is_success) = (response.status, (200..300).contains(&response.status));
-        let retry_after = (status == 429 || status >= 500).then(|| response.retry_after.unwrap_or_default());
+        // A service answers 409 while it works on an earlier request with the same key (IETF draft on Idempotency-Key, "Error Scenarios").
+        let is_in_progress = status == 409 && (is_repeat || response.retry_after.is_some());
+        let retry_after =
+            (is_transient(status) || is_in_progress).then(|| response.retry_after.unwrap_or_default());
         let ending = if *stream && is_success && response.is_event_stream {
             let ended = self.read_stream(response).await;
             let stored = if self.stored_bytes < self.text.len() { self.store_delta().await } else { Ok(()) };

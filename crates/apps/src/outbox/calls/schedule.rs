@@ -29,6 +29,8 @@ const WINDOW_CALLS_MAX: u32 = 600;
 const WINDOW: Duration = Duration::from_secs(60);
 /// Longest chain of calls in which each result makes the next call. Same number in clients/app/src/calls.js.
 const DEPTH_MAX: u32 = 32;
+/// How far a former owner's clock may have been ahead.
+const CLOCK_MARGIN: Duration = Duration::from_secs(1);
 
 /// A row that a task works on.
 struct Task {
@@ -141,7 +143,17 @@ impl Schedule {
             return;
         }
         let (outbox, owned) = (outbox.clone(), owned.clone());
-        let caller = Caller { outbox, owned, room: tell.from, app: app.clone(), life: due.life, id: tell.id };
+        let age = Duration::from_millis(owned.now().millis().saturating_sub(due.time.millis()));
+        let is_inherited = age + CLOCK_MARGIN >= owned.begun().elapsed();
+        let caller = Caller {
+            outbox,
+            owned,
+            room: tell.from,
+            app: app.clone(),
+            life: due.life,
+            id: tell.id,
+            is_inherited,
+        };
         let (cancelled, has_ended) = (CancellationToken::new(), Arc::<AtomicBool>::default());
         let mut task = Task { app: app.clone(), call: None, has_ended: has_ended.clone() };
         let call = match order {
