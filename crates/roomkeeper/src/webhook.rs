@@ -1,5 +1,6 @@
-//! `roomkeeper webhook …`: adds, lists and removes webhooks (`docs/webhooks.md`).
+//! `roomkeeper webhook …`: manages webhooks (`docs/webhooks.md`).
 
+use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -7,11 +8,18 @@ use anyhow::{Result, anyhow};
 use clap::{Args, Subcommand};
 use reqwest::Method;
 use roomkeeper_auth::RoomPattern;
-use roomkeeper_webhooks::{AddWebhook, Endpoint, Incident, Listed, Listing, PATH, Secret, WebhookName};
+use roomkeeper_types::{Offset, RoomName};
+use roomkeeper_webhooks::{
+    AddWebhook, BatchLimits, Blocker, Endpoint, Incident, Listed, Listing, PATH, RotateSecret, Secret,
+    SkipItem, WebhookName,
+};
 
 use crate::cli::admin::{AdminArgs, AdminReply};
 use crate::cli::trouble::{FINE, NO};
 use crate::cli::{ConnectArgs, input, print};
+
+/// `list` names this many items that hold up a webhook; `--json` has more.
+const BLOCKERS_SHOWN: usize = 5;
 
 /// `roomkeeper webhook`.
 #[derive(Debug, Args)]
@@ -37,9 +45,15 @@ enum WebhookCommand {
         /// Sign with the whsec_ secret in this file instead of a new one
         #[arg(long, value_name = "FILE", value_parser = input::path())]
         secret_file: Option<PathBuf>,
-        /// Change the URL and secret of an existing webhook, and keep its undelivered messages
+        /// Change the URL, secret and batch size of an existing webhook, and keep its undelivered messages
         #[arg(long)]
         replace: bool,
+        /// Most items in a request [default: no limit]
+        #[arg(long, value_name = "N", value_parser = input::value::<NonZeroUsize>)]
+        batch_items: Option<NonZeroUsize>,
+        /// Approximate size of a request, up to 1MiB [default: 64KiB]
+        #[arg(long, value_name = "SIZE", value_parser = batch_bytes)]
+        batch_bytes: Option<NonZeroUsize>,
         #[command(flatten)]
         cluster: Cluster,
     },
@@ -48,6 +62,34 @@ enum WebhookCommand {
         /// Print one JSON object
         #[arg(long)]
         json: bool,
+        #[command(flatten)]
+        cluster: Cluster,
+    },
+    /// Print a new signing secret. Requests carry both signatures until the overlap ends
+    Rotate {
+        /// The webhook
+        #[arg(value_parser = input::value::<WebhookName>)]
+        name: WebhookName,
+        /// How long the former secret signs too
+        #[arg(long, value_name = "TIME", default_value = "24h", value_parser = input::value::<humantime::Duration>)]
+        overlap: humantime::Duration,
+        /// Use the whsec_ secret in this file instead of a new one
+        #[arg(long, value_name = "FILE", value_parser = input::path())]
+        secret_file: Option<PathBuf>,
+        #[command(flatten)]
+        cluster: Cluster,
+    },
+    /// Never send one item that the receiver refuses, so that its room continues
+    Skip {
+        /// The webhook
+        #[arg(value_parser = input::value::<WebhookName>)]
+        name: WebhookName,
+        /// The item's room, as `webhook list` shows it
+        #[arg(long)]
+        room: RoomName,
+        /// The item's offset
+        #[arg(long, value_parser = input::value::<u64>)]
+        offset: u64,
         #[command(flatten)]
         cluster: Cluster,
     },
@@ -78,16 +120,23 @@ pub(crate) async fn run(WebhookArgs { command }: WebhookArgs) -> Result<u8> {
             url,
             secret_file,
             replace,
+            batch_items,
+            batch_bytes,
             cluster: Cluster { admin, connect },
         } => {
             let secret = secret_file.as_deref().map_or_else(|| Ok(Secret::generate()), read_secret)?;
-            let add = AddWebhook { rooms, url, secret, replace };
+            let add = AddWebhook {
+                rooms,
+                url,
+                secret,
+                replace,
+                batch: BatchLimits { items: batch_items, bytes: batch_bytes },
+            };
             let reply = admin.ask_with(&connect, Method::PUT, &format!("{PATH}/{name}"), &add).await?;
             if reply == AdminReply::Done {
                 eprintln!("The webhook {name} now posts to {}", add.url);
                 if secret_file.is_none() {
-                    eprintln!("Give this signing secret to the receiver. It is not shown again:");
-                    println!("{}", String::from(add.secret));
+                    show_secret(add.secret);
                 }
             }
             reply
@@ -101,6 +150,33 @@ pub(crate) async fn run(WebhookArgs { command }: WebhookArgs) -> Result<u8> {
             }
             AdminReply::Done
         }
+        WebhookCommand::Rotate { name, overlap, secret_file, cluster: Cluster { admin, connect } } => {
+            let secret = secret_file.as_deref().map_or_else(|| Ok(Secret::generate()), read_secret)?;
+            let rotate =
+                RotateSecret { secret, overlap_ms: u64::try_from(overlap.as_millis()).unwrap_or(u64::MAX) };
+            let reply =
+                admin.ask_with(&connect, Method::POST, &format!("{PATH}/{name}/secret"), &rotate).await?;
+            if reply == AdminReply::Done {
+                eprintln!(
+                    "The webhook {name} signs with both secrets for {overlap}, and then only with the new one."
+                );
+                if secret_file.is_none() {
+                    show_secret(rotate.secret);
+                }
+            }
+            reply
+        }
+        WebhookCommand::Skip { name, room, offset, cluster: Cluster { admin, connect } } => {
+            let skip = SkipItem { room, offset: Offset(offset) };
+            let reply = admin.ask_with(&connect, Method::POST, &format!("{PATH}/{name}/skip"), &skip).await?;
+            if reply == AdminReply::Done {
+                println!(
+                    "The webhook {name} skips item {offset} of {}, and reports it as missed.",
+                    skip.room
+                );
+            }
+            reply
+        }
         WebhookCommand::Remove { name, cluster: Cluster { admin, connect } } => {
             let reply = admin.ask(&connect, Method::DELETE, &format!("{PATH}/{name}")).await?;
             if reply == AdminReply::Done {
@@ -112,6 +188,16 @@ pub(crate) async fn run(WebhookArgs { command }: WebhookArgs) -> Result<u8> {
     let AdminReply::Refused(why) = reply else { return Ok(FINE) };
     eprintln!("refused: {why}");
     Ok(NO)
+}
+
+fn batch_bytes(text: &str) -> Result<NonZeroUsize, String> {
+    let bytes = usize::try_from(input::size(text)?).ok().filter(|bytes| *bytes <= BatchLimits::BYTES_MAX);
+    bytes.and_then(NonZeroUsize::new).ok_or_else(|| "expected 1 byte to 1MiB".to_owned())
+}
+
+fn show_secret(secret: Secret) {
+    eprintln!("Give this signing secret to the receiver. It is not shown again:");
+    println!("{}", String::from(secret));
 }
 
 fn read_secret(file: &Path) -> Result<Secret> {
@@ -142,6 +228,9 @@ fn show(Listing { webhooks, unanswered, time }: &Listing) {
                 "{name}: {what} {} ago{place}: {message}",
                 span(time.millis().saturating_sub(then.millis()))
             );
+        }
+        for Blocker { room, offset, .. } in progress.blockers.iter().take(BLOCKERS_SHOWN) {
+            println!("{name}: {room} waits for the receiver to take item {}", offset.get());
         }
     }
     for (node, why) in unanswered {

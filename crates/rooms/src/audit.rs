@@ -92,14 +92,19 @@ pub struct LeftOut {
     pub acts: u64,
 }
 
+/// A room as records name it. A private room's name is left out: operators cannot list those either.
+#[must_use]
+pub fn room_label(room: &RoomName) -> String {
+    match room.as_str().split_once(':') {
+        Some((owner, _)) if room.user().is_some() => format!("{owner}:…"),
+        _ => room.to_string(),
+    }
+}
+
 impl Act {
-    /// A successful request about a room, written as its HTTP request also if it came over a socket. A private room's name is left out: operators
-    /// cannot list those either.
+    /// A successful request about a room, written as its HTTP request also if it came over a socket.
     pub(crate) fn on_room(method: &str, room: &RoomName, by: &Identity, from: Option<IpAddr>) -> Self {
-        let request = match room.as_str().split_once(':') {
-            Some((owner, _)) if room.user().is_some() => format!("{method} /v1/rooms/{owner}:…"),
-            _ => format!("{method} /v1/rooms/{room}"),
-        };
+        let request = format!("{method} /v1/rooms/{}", room_label(room));
         Self { request, user: Some(by.user().clone()), role: by.role(), from, status: 200, note: None }
     }
 

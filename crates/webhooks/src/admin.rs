@@ -7,18 +7,20 @@ use axum::Json;
 use axum::extract::{Extension, Path, State};
 use axum::http::StatusCode;
 use bytes::Bytes;
-use roomkeeper_admin::Method::{Delete, Get, Put};
+use roomkeeper_admin::Method::{Delete, Get, Post, Put};
 use roomkeeper_admin::{Note, Refused, Route, Routes};
 use roomkeeper_auth::{Role, RoomPattern};
 use roomkeeper_cluster::{Node, RecordTable};
 use roomkeeper_outbound::Endpoint;
-use roomkeeper_types::{NodeId, Timestamp};
+use roomkeeper_rooms::audit;
+use roomkeeper_types::{NodeId, Offset, RoomName, Timestamp};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
 use crate::progress::{Incident, Progress};
 use crate::supervisor::records_of;
-use crate::webhook::{Secret, Webhook, WebhookName};
+use crate::webhook::{BatchLimits, Secret, Webhook, WebhookName};
 
 /// The list of webhooks on the admin port. Each webhook is below it, by name.
 pub const PATH: &str = "/v1/webhooks";
@@ -41,6 +43,29 @@ pub struct AddWebhook {
     /// Whether an existing webhook gets this URL and secret, and keeps its position.
     #[serde(default)]
     pub replace: bool,
+    /// The size of its requests. An existing webhook keeps the limits that are not given.
+    #[serde(default, skip_serializing_if = "BatchLimits::is_unset")]
+    pub batch: BatchLimits,
+}
+
+/// The body of `POST /v1/webhooks/NAME/secret`.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RotateSecret {
+    /// The new secret.
+    pub secret: Secret,
+    /// How long the present one signs too.
+    pub overlap_ms: u64,
+}
+
+/// The body of `POST /v1/webhooks/NAME/skip`.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SkipItem {
+    /// The room.
+    pub room: RoomName,
+    /// The item that holds it up.
+    pub offset: Offset,
 }
 
 /// The response to `GET /v1/webhooks`.
@@ -65,6 +90,9 @@ pub struct Listed {
     pub url: String,
     /// When it was added.
     pub since: Timestamp,
+    /// The size of its requests.
+    #[serde(default)]
+    pub batch: BatchLimits,
     /// Summed over the nodes.
     #[serde(flatten)]
     pub progress: Progress,
@@ -76,13 +104,31 @@ const ADD: Route = Route::new(
     Put,
     "/v1/webhooks/{name}",
     Role::Admin,
-    r#"Takes `{"rooms": ["chat:*"], "url": "https://…", "secret": "whsec_…"}`, and optionally `replace`."#,
+    r#"Takes `{"rooms": ["chat:*"], "url": "https://…", "secret": "whsec_…"}`, and optionally `replace` and `"batch": {"items": 10, "bytes": 8000}`."#,
 );
 const REMOVE: Route =
     Route::new(Delete, "/v1/webhooks/{name}", Role::Admin, "Removes the webhook, and drops its backlog.");
+const ROTATE: Route = Route::new(
+    Post,
+    "/v1/webhooks/{name}/secret",
+    Role::Admin,
+    r#"Takes `{"secret": "whsec_…", "overlap_ms": 86400000}`. The former secret signs too during the overlap."#,
+);
+const SKIP: Route = Route::new(
+    Post,
+    "/v1/webhooks/{name}/skip",
+    Role::Admin,
+    r#"Takes `{"room": "chat:1", "offset": 7}`, one of the webhook's `blockers`, and never sends that item."#,
+);
 
 pub(crate) fn routes(node: Node) -> Routes {
-    Routes::default().route(LIST, list).route(ADD, add).route(REMOVE, remove).with_state(node)
+    Routes::default()
+        .route(LIST, list)
+        .route(ADD, add)
+        .route(REMOVE, remove)
+        .route(ROTATE, rotate)
+        .route(SKIP, skip)
+        .with_state(node)
 }
 
 async fn list(State(node): State<Node>) -> Json<Listing> {
@@ -92,7 +138,8 @@ async fn list(State(node): State<Node>) -> Json<Listing> {
     for (name, record) in records {
         let mut listed = Listed { name, ..Listed::default() };
         match Webhook::decode(&record) {
-            Ok(Webhook { since, rooms, url, .. }) => {
+            Ok(Webhook { since, rooms, url, batch, .. }) => {
+                listed.batch = batch;
                 (listed.since, listed.rooms, listed.url) = (since, rooms, url.to_string())
             }
             Err(why) => {
@@ -120,32 +167,40 @@ async fn add(
     body: Bytes,
 ) -> Result<(Extension<Note>, StatusCode), Refused> {
     let name = check_name(&name)?;
-    let AddWebhook { rooms, url, secret, replace } = serde_json::from_slice(&body).map_err(|error| {
-        // The parser quotes a misplaced string, which may be the secret or the URL.
-        let why = error.to_string();
-        let expected = r#"expected {"rooms": ["chat:*"], "url": "https://…", "secret": "whsec_…"}"#;
-        Refused::bad_request(if why.contains('"') { expected } else { &why })
-    })?;
+    let example = r#"{"rooms": ["chat:*"], "url": "https://…", "secret": "whsec_…"}"#;
+    let AddWebhook { rooms, url, secret, replace, batch } = parse(&body, example)?;
+    if batch.bytes.is_some_and(|bytes| bytes.get() > BatchLimits::BYTES_MAX) {
+        return Err(Refused::bad_request("a batch has at most 1 MiB"));
+    }
+    if !batch.is_unset() {
+        check_format(&node)?;
+    }
     if !(1..=PATTERNS_MAX).contains(&rooms.len()) {
         return Err(Refused::bad_request(format!("rooms: expected 1 to {PATTERNS_MAX} patterns")));
     }
     let note = format!("{} to {url}", rooms.iter().map(RoomPattern::as_str).collect::<Vec<_>>().join(","));
-    let mut webhook = Webhook { id: rand::random(), since: node.clock().now(), rooms, url, secret };
     let present = record_of(&node, &name);
-    if let Some(record) = &present {
-        let former = Webhook::decode(record)
-            .map_err(|why| Refused::conflict(format!("{name}: {why}: remove it first")))?;
-        (webhook.id, webhook.since) = (former.id, former.since);
-        if webhook.rooms != former.rooms {
-            let fix = "add a second webhook for further rooms, or remove this one first";
-            return Err(Refused::conflict(format!(
-                "the webhook {name} exists with other rooms, which cannot change: {fix}"
-            )));
-        }
-        if webhook != former && !replace {
-            let fix = "use another name, or --replace to change its URL and secret";
-            return Err(Refused::conflict(format!("the webhook {name} exists: {fix}")));
-        }
+    let mut webhook = match &present {
+        Some(record) => decode(&name, record)?,
+        None => Webhook::new(node.clock().now(), rooms.clone(), url.clone(), secret.clone()),
+    };
+    if webhook.rooms != rooms {
+        let fix = "add a second webhook for further rooms, or remove this one first";
+        return Err(Refused::conflict(format!(
+            "the webhook {name} exists with other rooms, which cannot change: {fix}"
+        )));
+    }
+    let former = webhook.clone();
+    if secret != former.secret {
+        webhook.former_secrets.clear();
+    }
+    webhook.url = url;
+    webhook.secret = secret;
+    webhook.batch =
+        BatchLimits { items: batch.items.or(former.batch.items), bytes: batch.bytes.or(former.batch.bytes) };
+    if present.is_some() && webhook != former && !replace {
+        let fix = "use another name, or --replace to change its URL and secret";
+        return Err(Refused::conflict(format!("the webhook {name} exists: {fix}")));
     }
     set(&node, &name, present, Some(webhook.encode())).await?;
     // A node that runs the webhook sends every later item. One that does not answer in time goes by the items' times.
@@ -154,11 +209,67 @@ async fn add(
 }
 
 async fn remove(State(node): State<Node>, Path(name): Path<String>) -> Result<StatusCode, Refused> {
-    let name = check_name(&name)?;
+    set(&node, &name, Some(existing(&node, &name)?), None).await.map(|()| StatusCode::NO_CONTENT)
+}
+
+async fn rotate(
+    State(node): State<Node>,
+    Path(name): Path<String>,
+    body: Bytes,
+) -> Result<StatusCode, Refused> {
+    let RotateSecret { secret, overlap_ms } =
+        parse(&body, r#"{"secret": "whsec_…", "overlap_ms": 86400000}"#)?;
+    check_format(&node)?;
+    let record = existing(&node, &name)?;
+    let mut webhook = decode(&name, &record)?;
+    webhook.rotate(secret, Timestamp(node.clock().now().millis().saturating_add(overlap_ms)));
+    set(&node, &name, Some(record), Some(webhook.encode())).await.map(|()| StatusCode::NO_CONTENT)
+}
+
+async fn skip(
+    State(node): State<Node>,
+    Path(name): Path<String>,
+    Json(SkipItem { room, offset }): Json<SkipItem>,
+) -> Result<(Extension<Note>, StatusCode), Refused> {
+    check_format(&node)?;
+    let record = existing(&node, &name)?;
+    let mut webhook = decode(&name, &record)?;
+    let nodes = progress_of_all(&node).await;
+    let mut blockers =
+        nodes.iter().filter_map(|(_, all)| all.as_ref().ok()?.get(&name)).flat_map(|it| &it.blockers);
+    let item = format!("item {} of {}", offset.get(), audit::room_label(&room));
+    let blocker = blockers.find(|it| it.room == room && it.offset == offset).ok_or_else(|| {
+        Refused::conflict(format!(
+            "{item} does not hold up {name}: `roomkeeper webhook list` shows the items that do"
+        ))
+    })?;
+    webhook.skip(blocker.life, offset);
+    set(&node, &name, Some(record), Some(webhook.encode())).await?;
+    Ok((Note::new(item), StatusCode::NO_CONTENT))
+}
+
+fn parse<T: DeserializeOwned>(body: &[u8], example: &str) -> Result<T, Refused> {
+    serde_json::from_slice(body).map_err(|error| {
+        // The parser quotes a misplaced string, which may be the secret or the URL.
+        let why = error.to_string();
+        Refused::bad_request(if why.contains('"') { format!("expected {example}") } else { why })
+    })
+}
+
+/// Earlier releases would ignore the newer fields of a record.
+fn check_format(node: &Node) -> Result<(), Refused> {
+    let why = "this needs format 4: upgrade every node, then run `roomkeeper upgrade finish`";
+    node.has_format_4().then_some(()).ok_or_else(|| Refused::conflict(why))
+}
+
+fn decode(name: &str, record: &[u8]) -> Result<Webhook, Refused> {
+    Webhook::decode(record).map_err(|why| Refused::conflict(format!("{name}: {why}: remove it first")))
+}
+
+fn existing(node: &Node, name: &str) -> Result<Bytes, Refused> {
     let unknown =
         || Refused::conflict(format!("there is no webhook {name}: `roomkeeper webhook list` shows all"));
-    let present = record_of(&node, &name).ok_or_else(unknown)?;
-    set(&node, &name, Some(present), None).await.map(|()| StatusCode::NO_CONTENT)
+    record_of(node, &check_name(name)?).ok_or_else(unknown)
 }
 
 fn check_name(name: &str) -> Result<String, Refused> {

@@ -13,9 +13,10 @@ use std::time::Duration;
 use roomkeeper_types::{LifeId, Offset, RoomName, ShardId, Timestamp};
 use tokio::time::Instant;
 
+use crate::batch_size::BatchSize;
 use crate::inbox::Notice;
 use crate::jobs::{Attempt, Attempted, Sent};
-use crate::progress::Progress;
+use crate::progress::{Blocker, Progress};
 use crate::rows::Position;
 use crate::throttle::{Lane, backoff};
 use crate::transport::Failure;
@@ -26,6 +27,9 @@ const LINGER: Duration = Duration::from_millis(10);
 const POSTPONE: Duration = Duration::from_millis(250);
 /// A position is saved this long after it changed. A new owner repeats what was delivered in that time.
 const SAVE_DELAY: Duration = Duration::from_secs(1);
+
+/// Most blockers that a node reports.
+const BLOCKERS_MAX: usize = 100;
 
 /// Names one stay of a room in the backlog. The results of jobs from an earlier stay are ignored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -62,6 +66,9 @@ struct Room {
     /// Missed offsets below this one are counted.
     counted: Offset,
     failures: u32,
+    batch_size: BatchSize,
+    /// The item that failed alone in the last attempt.
+    blocker: Option<Offset>,
 }
 
 impl Room {
@@ -138,6 +145,8 @@ impl Backlog {
             retry_end: None,
             counted: Offset::FIRST,
             failures: 0,
+            batch_size: BatchSize::default(),
+            blocker: None,
         };
         self.rooms.insert(life, room);
         self.unloaded.push_back(ticket);
@@ -179,26 +188,45 @@ impl Backlog {
         let room = find(&mut self.rooms, ticket)?;
         Some((
             ticket,
-            Attempt { room: room.name.clone(), life: ticket.life, next: room.next, end: room.retry_end },
+            Attempt {
+                room: room.name.clone(),
+                life: ticket.life,
+                next: room.next,
+                end: room.retry_end,
+                items_max: room.batch_size.items_max(),
+            },
         ))
     }
 
     pub(crate) fn attempted(&mut self, ticket: Ticket, attempted: Attempted, time: Timestamp) {
         let Some(room) = find(&mut self.rooms, ticket) else { return };
-        let Sent { missed, end, room_end, times, response } = match attempted {
+        let Sent { missed, is_skip, end, room_end, times, response } = match attempted {
             Attempted::Sent(sent) => sent,
             Attempted::Gone => return self.drop_deleted(ticket, time),
             Attempted::Postponed => return self.delay(ticket, POSTPONE),
             Attempted::Unreadable(failure) => return self.fail(ticket, &failure, time),
         };
         let count = room.miss(missed.end);
-        self.progress.record_missed(time, &room.name, count, "retention");
+        self.progress.record_missed(
+            time,
+            &room.name,
+            count,
+            if is_skip { "an operator" } else { "retention" },
+        );
         room.end = room.end.max(room_end);
+        let items = (end.get() - missed.end.get()) as usize;
+        room.blocker = (items == 1 && response.is_err()).then_some(missed.end);
         if let Err(failure) = response {
+            room.batch_size.failed(items);
+            if items > 1 {
+                // The next request is another one, so the delay does not grow yet.
+                room.failures = 0;
+            }
             (room.retry_end, room.oldest) = (Some(end), times.map_or(room.oldest, |(first, _)| first));
             return self.fail(ticket, &failure, time);
         }
-        self.progress.delivered += end.get() - missed.end.get();
+        room.batch_size.succeeded(items);
+        self.progress.delivered += items as u64;
         (room.next, room.retry_end, room.failures) = (end, None, 0);
         if end < room_end {
             room.oldest = times.map_or(room.oldest, |(_, last)| last);
@@ -271,6 +299,10 @@ impl Backlog {
         }
         (self.progress.lag_items, self.progress.failing_rooms) = (items, failing);
         self.progress.lag_ms = time.millis() - oldest.millis();
+        let blocker = |room: &Room| {
+            Some(Blocker { offset: room.blocker?, room: room.name.clone(), life: room.ticket.life })
+        };
+        self.progress.blockers = self.rooms.values().filter_map(blocker).take(BLOCKERS_MAX).collect();
         // Returns the memory of a backlog that has drained.
         self.rooms.shrink_to(2 * self.rooms.len());
     }

@@ -24,6 +24,7 @@ pub(crate) struct Attempt {
     pub(crate) next: Offset,
     /// Where the failed attempt before it ended.
     pub(crate) end: Option<Offset>,
+    pub(crate) items_max: usize,
 }
 
 /// What became of an [`Attempt`].
@@ -40,6 +41,8 @@ pub(crate) enum Attempted {
 #[derive(Debug)]
 pub(crate) struct Sent {
     pub(crate) missed: Range<Offset>,
+    /// Whether an operator skipped the first of them.
+    pub(crate) is_skip: bool,
     /// The offset behind the batch.
     pub(crate) end: Offset,
     pub(crate) room_end: Offset,
@@ -82,8 +85,12 @@ impl Jobs {
     }
 
     pub(crate) async fn attempt(self: Arc<Self>, owned: Owned, attempt: Attempt) -> Attempted {
-        let Attempt { room, life, next, end } = attempt;
-        let read = self.reads.read(&owned.view(), move |view| read_batch(view, life, next, end)).await;
+        let Attempt { room, life, next, end, items_max } = attempt;
+        let jobs = self.clone();
+        let read = self
+            .reads
+            .read(&owned.view(), move |view| read_batch(view, &jobs.webhook, life, next, end, items_max))
+            .await;
         let batch = match read {
             // A former owner may not have heard of a redaction.
             _ if !owned.is_current() => return Attempted::Postponed,
@@ -92,6 +99,7 @@ impl Jobs {
             Err(error) => return Attempted::Unreadable(unreadable(error)),
         };
         let (missed, end, room_end) = (batch.missed.clone(), batch.end(), batch.room_end);
+        let is_skip = self.webhook.next_skip(life, next) == Some(next);
         let times = batch.items.first().zip(batch.items.last()).map(|(first, last)| (first.time, last.time));
         let request = match request::build(&self.webhook, (&room, life), batch, owned.now()) {
             Ok(request) => request,
@@ -102,7 +110,7 @@ impl Jobs {
         tokio::select! {
             response = timeout(REQUEST_TIMEOUT, self.transport.post(&self.webhook.url, request)) => {
                 let response = response.unwrap_or(Err(Failure::Timeout));
-                Attempted::Sent(Sent { missed, end, room_end, times, response })
+                Attempted::Sent(Sent { missed, is_skip, end, room_end, times, response })
             }
             () = owned.lost() => Attempted::Postponed,
         }

@@ -17,6 +17,7 @@ mod inbox;
 mod jobs;
 mod throttle;
 
+mod batch_size;
 mod progress;
 mod request;
 mod rows;
@@ -30,12 +31,12 @@ use roomkeeper_cluster::Node;
 use roomkeeper_rooms::Rooms;
 use tokio_util::sync::CancellationToken;
 
-pub use admin::{AddWebhook, Listed, Listing, PATH};
+pub use admin::{AddWebhook, Listed, Listing, PATH, RotateSecret, SkipItem};
 pub use dispatcher::{Dispatcher, Environment, Handle};
-pub use progress::{Failures, Incident, Progress};
+pub use progress::{Blocker, Failures, Incident, Progress};
 pub use roomkeeper_outbound::Endpoint;
 pub use transport::{Failure, Request, Transport};
-pub use webhook::{Secret, Webhook, WebhookName};
+pub use webhook::{BatchLimits, Secret, Webhook, WebhookName};
 
 /// Starts this node's part, and returns the routes for the admin port.
 pub fn start(

@@ -44,7 +44,8 @@ impl Collector for Metrics {
                 .encode_family(&[*name])?
                 .encode_counter::<NoLabelSet, _, u64>(&progress.delivered, None)?;
         }
-        let help = "Items that retention or a room's deletion removed before a webhook delivered them";
+        let help =
+            "Items that retention, a skip or a room's deletion removed before a webhook delivered them";
         let mut family = encoder.encode_descriptor("missed_items", help, None, MetricType::Counter)?;
         for (name, progress) in &all {
             family.encode_family(&[*name])?.encode_counter::<NoLabelSet, _, u64>(&progress.missed, None)?;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use roomkeeper_types::{RoomName, Timestamp};
+use roomkeeper_types::{LifeId, Offset, RoomName, Timestamp};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -23,7 +23,7 @@ pub struct Progress {
     pub failing_rooms: u64,
     /// Items that the receiver has accepted.
     pub delivered: u64,
-    /// Items that retention or a room's deletion removed before they were delivered.
+    /// Items that retention, a skip or a room's deletion removed before they were delivered.
     pub missed: u64,
     /// Failed attempts.
     pub failures: Failures,
@@ -31,6 +31,19 @@ pub struct Progress {
     pub last_error: Option<Incident>,
     /// The latest loss of items.
     pub last_missed: Option<Incident>,
+    /// Up to 100 of each node.
+    pub blockers: Vec<Blocker>,
+}
+
+/// An item that failed in a request of its own, and holds up its room.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Blocker {
+    /// The room.
+    pub room: RoomName,
+    /// Its life.
+    pub life: LifeId,
+    /// The item.
+    pub offset: Offset,
 }
 
 /// Counts by the kind of [`Failure`].
@@ -89,6 +102,7 @@ impl Progress {
         self.failures.network += other.failures.network;
         self.failures.storage += other.failures.storage;
         self.last_error = latest(&self.last_error, &other.last_error);
+        self.blockers.extend_from_slice(&other.blockers);
         self.last_missed = latest(&self.last_missed, &other.last_missed);
     }
 }

@@ -71,10 +71,7 @@ pub(crate) fn build(
     let data = Data { room, life, missed, items: serde_json::from_slice::<History<'_>>(&history)?.items };
     let body = serde_json::to_vec(&Event { r#type: "room.items", timestamp, data })?;
     let timestamp_s = now.millis() / 1_000;
-    Ok(Request {
-        signature: webhook.secret.sign(&id, timestamp_s, &body),
-        id,
-        timestamp_s,
-        body: body.into(),
-    })
+    let signatures: Vec<_> =
+        webhook.secrets(now).map(|secret| secret.sign(&id, timestamp_s, &body)).collect();
+    Ok(Request { signature: signatures.join(" "), id, timestamp_s, body: body.into() })
 }

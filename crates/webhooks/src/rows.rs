@@ -3,6 +3,7 @@
 //! The position is the cursor `ID`, which holds the last delivered offset. A cursor cannot hold 0, so the cursor `ID.first` marks
 //! a room whose first item is still to be delivered. A room with neither starts at the first item since the webhook was added.
 
+use std::num::NonZeroUsize;
 use std::ops::Range;
 
 use roomkeeper_room::read::{self, NameRange, Names, RoomInfo};
@@ -30,7 +31,7 @@ pub(crate) struct Position {
 /// The content of one request.
 #[derive(Debug)]
 pub(crate) struct Batch {
-    /// Offsets that retention removed before they were delivered. The items follow at its end.
+    /// Offsets that retention removed or an operator skipped. The items follow at its end.
     pub(crate) missed: Range<Offset>,
     pub(crate) items: Vec<Item>,
     /// The room's next offset.
@@ -137,13 +138,21 @@ fn time_at<R: Rows>(rows: &R, room: &RoomInfo, offset: Offset) -> Result<Option<
 /// `None`: the room was deleted.
 pub(crate) fn read_batch<R: Rows>(
     rows: &R,
+    webhook: &Webhook,
     life: LifeId,
     next: Offset,
     end: Option<Offset>,
+    items_max: usize,
 ) -> Result<Option<Batch>, RowsError> {
     let Some(room) = read::life(rows, life)? else { return Ok(None) };
-    let from = next.max(room.first);
+    let mut from = next.max(room.first);
+    while from < room.next && webhook.next_skip(life, from) == Some(from) {
+        from = from.next();
+    }
     let end = end.filter(|end| *end >= from).unwrap_or(room.next);
-    let items = read::history(rows, life, from, Offset(end.get() - 1), usize::MAX, BATCH_BYTES)?;
+    let end = webhook.next_skip(life, from).map_or(end, |skipped| skipped.min(end));
+    let items_max = webhook.batch.items.map_or(items_max, |items| items_max.min(items.get()));
+    let bytes_max = webhook.batch.bytes.map_or(BATCH_BYTES, NonZeroUsize::get);
+    let items = read::history(rows, life, from, Offset(end.get() - 1), items_max, bytes_max)?;
     Ok(Some(Batch { missed: next..from, items, room_end: room.next }))
 }

@@ -1,6 +1,7 @@
 //! A webhook's definition, and its stored form.
 
 use std::fmt;
+use std::num::NonZeroUsize;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
@@ -10,11 +11,14 @@ use bytes::Bytes;
 use ring::hmac;
 use roomkeeper_auth::RoomPattern;
 use roomkeeper_outbound::Endpoint;
-use roomkeeper_types::{RoomName, Timestamp};
+use roomkeeper_types::{LifeId, Offset, RoomName, Timestamp};
 use serde::{Deserialize, Serialize};
 
 const VERSION: u8 = 1;
 const NAME_LEN_MAX: usize = 64;
+const FORMER_SECRETS_MAX: usize = 4;
+/// An older skip has long been passed by its room's cursor.
+const SKIPS_MAX: usize = 256;
 const SECRET_PREFIX: &str = "whsec_";
 /// As the Standard Webhooks specification requires.
 const SECRET_BYTES: RangeInclusive<usize> = 24..=64;
@@ -33,9 +37,81 @@ pub struct Webhook {
     pub url: Endpoint,
     /// Signs the requests.
     pub secret: Secret,
+    /// The size of its requests.
+    #[serde(default, skip_serializing_if = "BatchLimits::is_unset")]
+    pub batch: BatchLimits,
+    /// Secrets that sign too, each until its time. Newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) former_secrets: Vec<(Secret, Timestamp)>,
+    /// Items that are reported as missed instead of sent. Newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    skips: Vec<(LifeId, Offset)>,
+}
+
+/// The most that one request carries. It always has room for one item.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct BatchLimits {
+    /// `None`: any number.
+    pub items: Option<NonZeroUsize>,
+    /// Roughly the bytes of the items. `None`: 64 KiB.
+    pub bytes: Option<NonZeroUsize>,
+}
+
+impl BatchLimits {
+    /// The highest limit of bytes.
+    pub const BYTES_MAX: usize = 1 << 20;
+
+    pub(crate) fn is_unset(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 impl Webhook {
+    /// A new webhook.
+    #[must_use]
+    pub fn new(since: Timestamp, rooms: Vec<RoomPattern>, url: Endpoint, secret: Secret) -> Self {
+        Self {
+            id: rand::random(),
+            since,
+            rooms,
+            url,
+            secret,
+            batch: BatchLimits::default(),
+            former_secrets: Vec::new(),
+            skips: Vec::new(),
+        }
+    }
+
+    /// Signs with a new secret, and with the present one too until a time.
+    pub fn rotate(&mut self, secret: Secret, overlap_until: Timestamp) {
+        if secret != self.secret {
+            self.former_secrets.insert(0, (std::mem::replace(&mut self.secret, secret), overlap_until));
+            self.former_secrets.truncate(FORMER_SECRETS_MAX);
+        }
+    }
+
+    /// The secrets that sign at this time.
+    pub(crate) fn secrets(&self, now: Timestamp) -> impl Iterator<Item = &Secret> {
+        let former = self.former_secrets.iter().filter(move |(_, until)| now < *until);
+        std::iter::once(&self.secret).chain(former.map(|(secret, _)| secret))
+    }
+
+    /// Never sends this item again.
+    pub fn skip(&mut self, life: LifeId, offset: Offset) {
+        self.skips.insert(0, (life, offset));
+        self.skips.truncate(SKIPS_MAX);
+    }
+
+    /// The first skipped item from this offset on.
+    pub(crate) fn next_skip(&self, life: LifeId, from: Offset) -> Option<Offset> {
+        self.skips
+            .iter()
+            .filter(|(of, offset)| *of == life && *offset >= from)
+            .map(|(_, offset)| *offset)
+            .min()
+    }
+
     /// Whether the room's items are sent. Private rooms and the audit room need a pattern that starts with `~`.
     #[must_use]
     pub fn matches(&self, room: &RoomName) -> bool {

@@ -5,13 +5,7 @@ use roomkeeper_webhooks::{Endpoint, Secret, Webhook, WebhookName};
 
 fn webhook(pattern: &str) -> Webhook {
     let url = "https://ann:hidden@example.com:8443/hooks?token=hidden".parse().unwrap();
-    Webhook {
-        id: 1,
-        since: Timestamp(0),
-        rooms: vec![pattern.parse().unwrap()],
-        url,
-        secret: Secret::generate(),
-    }
+    Webhook::new(Timestamp(0), vec![pattern.parse().unwrap()], url, Secret::generate())
 }
 
 #[test]

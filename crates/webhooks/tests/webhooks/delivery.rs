@@ -102,11 +102,11 @@ async fn node_sends_only_while_it_owns_the_shard() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn retry_keeps_its_id_and_offsets_but_not_redacted_content() {
+async fn retry_of_one_item_keeps_its_id_but_not_redacted_content() {
     let node = Fixture::new();
     let _running = node.run(&node.webhook("*").await);
     node.receiver.answer(|_| status(503));
-    let ids = node.publish("a", 2);
+    let ids = node.publish("a", 1);
     pass(2).await;
     node.append(
         "a",
@@ -117,7 +117,7 @@ async fn retry_keeps_its_id_and_offsets_but_not_redacted_content() {
 
     let seen = node.receiver.seen();
     let [first, .., retry, last] = &seen[..] else { panic!("{seen:?}") };
-    assert_eq!((&retry.request.id, retry.offsets()), (&first.request.id, vec![1, 2]));
+    assert_eq!((&retry.request.id, retry.offsets()), (&first.request.id, vec![1]));
     assert!(retry.request.timestamp_s > first.request.timestamp_s && last.request.id != first.request.id);
     let item = &retry.data["items"][0];
     assert_eq!((item.get("data"), &item["redacted"]), (None, &json!(true)));
@@ -201,4 +201,21 @@ async fn webhook_added_again_does_not_inherit_the_backlog() {
     node.publish("a", 1);
     pass(1).await;
     assert_eq!(node.receiver.accepted("a"), [1, 3]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn former_secret_signs_too_until_the_overlap_ends() {
+    let node = Fixture::new();
+    let mut webhook = node.webhook("*").await;
+    let secrets = [roomkeeper_webhooks::Secret::generate(), webhook.secret.clone()];
+    webhook.rotate(secrets[0].clone(), roomkeeper_types::Timestamp(webhook.since.millis() + 5_000));
+    let _running = node.run(&webhook);
+    for signing in [&secrets[..], &secrets[..1]] {
+        node.publish("a", 1);
+        pass(6).await;
+        let request = node.receiver.seen().pop().unwrap().request;
+        let expected =
+            signing.iter().map(|secret| secret.sign(&request.id, request.timestamp_s, &request.body));
+        assert_eq!(request.signature, Vec::from_iter(expected).join(" "));
+    }
 }

@@ -51,7 +51,7 @@ impl Seen {
     }
 }
 
-type Rule = Box<dyn Fn(&str) -> Answer + Send>;
+type Rule = Box<dyn Fn(&Value) -> Answer + Send>;
 
 pub(crate) struct Receiver {
     rule: Mutex<Rule>,
@@ -61,7 +61,12 @@ pub(crate) struct Receiver {
 impl Receiver {
     /// Answers by the room's name from now on.
     pub(crate) fn answer(&self, rule: impl Fn(&str) -> Answer + Send + 'static) {
-        *self.rule.lock() = Box::new(rule);
+        *self.rule.lock() = Box::new(move |data| rule(data["room"].as_str().unwrap()));
+    }
+
+    /// Answers by the request's items from now on.
+    pub(crate) fn answer_items(&self, rule: impl Fn(&[Value]) -> Answer + Send + 'static) {
+        *self.rule.lock() = Box::new(move |data| rule(data["items"].as_array().unwrap()));
     }
 
     pub(crate) fn seen(&self) -> Vec<Seen> {
@@ -81,7 +86,7 @@ impl Receiver {
 impl Transport for Receiver {
     fn post<'a>(&'a self, _: &'a Endpoint, request: Request) -> BoxFuture<'a, Result<(), Failure>> {
         let data = serde_json::from_slice::<Value>(&request.body).unwrap()["data"].take();
-        let answer = self.rule.lock()(data["room"].as_str().unwrap());
+        let answer = self.rule.lock()(&data);
         self.seen.lock().push(Seen { at: Instant::now(), request, data, is_accepted: answer == OK });
         match answer {
             Some(answer) => Box::pin(std::future::ready(answer)),
@@ -216,13 +221,8 @@ impl Fixture {
     /// A webhook that is added a second after everything before it.
     pub(crate) async fn webhook(&self, pattern: &str) -> Webhook {
         pass(1).await;
-        Webhook {
-            id: rand::random(),
-            since: self.shard.clock.now(),
-            rooms: vec![pattern.parse().unwrap()],
-            url: "http://127.0.0.1/unused".parse().unwrap(),
-            secret: Secret::generate(),
-        }
+        let url = "http://127.0.0.1/unused".parse().unwrap();
+        Webhook::new(self.shard.clock.now(), vec![pattern.parse().unwrap()], url, Secret::generate())
     }
 
     pub(crate) fn run(&self, webhook: &Webhook) -> Running {

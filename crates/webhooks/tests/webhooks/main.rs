@@ -4,6 +4,7 @@
 
 mod fixture;
 
+mod batches;
 mod definition;
 mod delivery;
 mod failures;
