@@ -288,3 +288,19 @@ tests:
             exp_annotations:
               summary: "The webhook stuck missed items"
               description: Retention or a room's deletion removed them before they were delivered. `roomkeeper webhook list` names the last room.
+
+  - name: a job that keeps failing raises an alert, and one that recovers does not
+    interval: 1m
+    input_series:
+      - series: 'roomkeeper_job_failing_seconds{cluster="c",instance="a",kind="prune"}'
+        values: "0+60x20"
+      - series: 'roomkeeper_job_failing_seconds{cluster="c",instance="a",kind="scrub"}'
+        values: "0+60x10 0x10"
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: RoomkeeperJobFailing
+        exp_alerts:
+          - exp_labels: {severity: ticket, cluster: c, kind: prune}
+            exp_annotations:
+              summary: The job prune has been failing for 20m 0s
+              description: Run `roomkeeper doctor` for its error.

@@ -37,6 +37,13 @@ groups:
           summary: The newest backup is older than two intervals, or there is none
           description: The log of a node with backup.place says why backups fail.
 
+      - alert: RoomkeeperJobFailing
+        expr: max by (cluster, kind, name) (roomkeeper_job_failing_seconds) > 900
+        labels: {severity: ticket}
+        annotations:
+          summary: "The job {{ $labels.kind }} has been failing for {{ $value | humanizeDuration }}"
+          description: Run `roomkeeper doctor` for its error.
+
       - alert: RoomkeeperClockWrong
         expr: abs(roomkeeper_clock_ahead_seconds) > 10
         for: 1m

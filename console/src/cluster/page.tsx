@@ -6,6 +6,7 @@ import { health, type Health } from "./health.js";
 import { Nodes } from "./nodes.js";
 import { about, Ring } from "./ring.js";
 import { useCluster } from "./use-cluster.js";
+import { Jobs } from "./jobs.js";
 import { Webhooks } from "./webhooks.js";
 import { isBehindProxy } from "../nodes.js";
 import { adminOrigin } from "../operator-page.js";
@@ -96,6 +97,7 @@ export function ClusterPage({ access, address }: ClusterPageProps): ReactNode {
       <Nodes map={map} rates={rates} mayDrain={access === "operator"} />
       {access === "operator" ? (
         <>
+          <Jobs />
           <Webhooks />
           <Events />
         </>

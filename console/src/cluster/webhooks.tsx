@@ -6,7 +6,7 @@ import { count } from "../ui/numbers.js";
 import { Problem } from "../ui/problem.js";
 import { exactly } from "../ui/time.js";
 import { useAnswer } from "../use-answer.js";
-import "./webhooks.css";
+import "./status-list.css";
 
 const EVERY_MS = 5_000;
 
@@ -45,7 +45,7 @@ export function Webhooks(): ReactNode {
     return null;
   }
   return (
-    <section className="panel webhooks" aria-labelledby="webhooks">
+    <section className="panel status-list" aria-labelledby="webhooks">
       <h2 id="webhooks">Webhooks</h2>
       <Problem error={error} needs="a cluster role" />
       <ul>
@@ -72,7 +72,7 @@ function Entry({ name, rooms, url, delivered, missed, lag_items, lag_ms, failing
     <li>
       <p>
         <strong>{name}</strong>{" "}
-        <span className="webhooks-state" data-failing={failing_rooms > 0 || undefined}>
+        <span className="status-list-state" data-failing={failing_rooms > 0 || undefined}>
           {failing_rooms > 0 ? `failing in ${count(failing_rooms, "room")}` : "ok"}
         </span>
       </p>

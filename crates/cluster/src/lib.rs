@@ -57,7 +57,7 @@ pub use roomkeeper_planner::Load;
 pub use roomkeeper_protocol::admin::{NodeLoad, NodeVersion as Version, ReplicaEntry, ShardEntry};
 pub use roomkeeper_room::Quotas;
 pub use roomkeeper_storage::{ReplicaStore, StorageBudget, from_memory};
-pub use roomkeeper_telemetry::{Event, EventKind, Recorded, Told};
+pub use roomkeeper_telemetry::{Event, EventKind, Job, JobKind, JobRegistry, Recorded, Told};
 
 pub use admin::counts::{Counts, StageTimes};
 pub use admin::drain::Drained;

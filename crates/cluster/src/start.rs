@@ -233,6 +233,7 @@ async fn assemble(
         space,
         events,
         app_log: Arc::default(),
+        jobs: roomkeeper_telemetry::JobRegistry::default(),
         loads: Arc::new(Loads::default()),
         forwards: Forwards::default(),
         reads: Reads::default(),

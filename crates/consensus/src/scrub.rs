@@ -19,6 +19,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver;
 use roomkeeper_storage::{read_checked, write_checked};
+use roomkeeper_telemetry::Job;
 use roomkeeper_types::{ReplicaId, Timestamp};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -65,9 +66,12 @@ impl Consensus {
     pub fn scrub_every(
         &self,
         interval: Duration,
+        job: Job,
         now: impl Fn() -> Timestamp + Send + 'static,
     ) -> BoxFuture<'static, ()> {
         let consensus = self.clone();
+        // Lists the job before its first round.
+        job.clear_error();
         Box::pin(async move {
             let started = now();
             let mut progress = consensus.load_progress(started).await.unwrap_or_else(|error| {
@@ -79,9 +83,13 @@ impl Consensus {
                 let now_ms = now().millis();
                 // A clock that was set back must not postpone the round indefinitely.
                 let is_due = u128::from(now_ms.abs_diff(progress.began_ms)) >= interval.as_millis();
+                let has_work = is_due || progress.is_log_pending || !progress.pending.is_empty();
                 if let Err(error) = consensus.advance(&mut progress, is_due.then_some(now_ms)).await {
                     tracing::warn!(%error, "removed content may still be in this node's files, will retry");
+                    job.fail(error);
                     tokio::time::sleep(RETRY_PAUSE.min(interval)).await;
+                } else if has_work && progress.pending.is_empty() {
+                    job.succeed();
                 }
             }
         })

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use roomkeeper_auth::Identity;
-use roomkeeper_cluster::{Completion, Node, OperateError, Ownership, Route, SubmitError};
+use roomkeeper_cluster::{Completion, JobKind, Node, OperateError, Ownership, Route, SubmitError};
 use roomkeeper_export::removals::erased_event;
 use roomkeeper_protocol::ErrorCode;
 use roomkeeper_room::read;
@@ -31,6 +31,8 @@ const TELL_BYTES_MAX: usize = 1 << 20;
 /// Between two checks for work, while any erasure is running.
 const POLL: Duration = Duration::from_millis(250);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// After this long, a shard that waits for its outbox reports that, and lets the other shards go first.
+const OUTBOX_WAIT_MAX: Duration = Duration::from_secs(120);
 /// Attempts to tell an app that cannot run at the moment.
 const TELL_ATTEMPTS: u32 = 4;
 /// How long a revocation may take to reach all nodes.
@@ -55,25 +57,34 @@ enum Error {
     Name(#[from] NameError),
     #[error("a step had the unexpected outcome {0:?}")]
     Outcome(Box<Outcome>),
+    #[error("an app does not take the events for the user's private rooms: see `roomkeeper app logs`")]
+    Undelivered,
 }
 
 /// Works until the node stops.
 pub(crate) async fn run(node: Node, rooms: Arc<Rooms>) {
     let (mut records, mut running) = (node.records(), Vec::new());
     records.mark_changed();
+    let status = node.jobs().job(JobKind::Erasure, "");
     loop {
         if running.is_empty() || records.has_changed().unwrap_or(true) {
             if records.changed().await.is_err() {
                 return;
             }
             let current = records.borrow_and_update().clone();
-            running = record::all(&node, &current).unwrap_or_else(|error| {
-                tracing::error!(%error, "no erasure can continue on this node");
-                Vec::new()
-            });
+            running = match record::all(&node, &current) {
+                Ok(all) => all,
+                Err(error) => {
+                    tracing::error!(%error, "no erasure can continue on this node");
+                    status.fail(error);
+                    running.clear();
+                    continue;
+                }
+            };
             running.retain(|erasure| erasure.finished.is_none());
         }
         let mut is_idle = true;
+        let mut has_failed = false;
         for shard in node.shards().iter() {
             let Route::Owned(owned) = node.route(shard) else { continue };
             // A publish that was accepted before the revocation may wait this long for its room's owner.
@@ -84,8 +95,15 @@ pub(crate) async fn run(node: Node, rooms: Arc<Rooms>) {
             is_idle = false;
             if let Err(error) = (Worker { node: &node, rooms: &rooms, owned }).run(stage, jobs).await {
                 tracing::warn!(%shard, %error, "an erasure was interrupted in this shard, and will continue from its checkpoint");
+                status.fail(format_args!("{shard}: {error}"));
+                has_failed = true;
                 sleep(RETRY_PAUSE).await;
+            } else {
+                status.succeed_in_part();
             }
+        }
+        if !has_failed {
+            status.clear_error();
         }
         if is_idle && !running.is_empty() {
             sleep(POLL).await;
@@ -277,6 +295,7 @@ impl Worker<'_> {
     /// would create the rooms again.
     async fn wait_for_outbox(&self, jobs: &[Erasure]) -> Result<(), Error> {
         let (now, mut after) = (self.owned.now(), None::<Due>);
+        let began = Instant::now();
         loop {
             let (store, from) = (self.owned.read().await?, after.clone());
             let read = move || read::tells(&store, Timestamp(0)..=now, from.as_ref(), TELL_BYTES_MAX);
@@ -286,6 +305,9 @@ impl Worker<'_> {
             }
             for (due, tell) in tells {
                 if tell.via() != Via::Timer && jobs.iter().any(|job| tell.to.belongs_to(&job.user)) {
+                    if began.elapsed() > OUTBOX_WAIT_MAX {
+                        return Err(Error::Undelivered);
+                    }
                     sleep(POLL).await;
                     break;
                 }

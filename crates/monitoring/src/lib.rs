@@ -3,6 +3,7 @@
 //! Absent here: recording (the crate `telemetry`), and the command line.
 
 pub mod doctor;
+mod jobs;
 mod log;
 pub mod metrics;
 mod otlp;

@@ -21,9 +21,14 @@ use roomkeeper_auth::Role;
 use roomkeeper_cluster::{Counts, Node, StageTimes};
 use roomkeeper_net::{Connections, Port, Usage};
 
+use crate::jobs::OfJobs;
+
 /// The metrics of a node; the gateway's are to be added by itself.
 pub fn registry(node: Node) -> Registry {
     let mut registry = Registry::default();
+    registry
+        .sub_registry_with_prefix("roomkeeper_job")
+        .register_collector(Box::new(OfJobs(node.jobs().clone())));
     let connections = node.connections().clone();
     let source = move || (node.counts(), node.ready().is_ok());
     registry.sub_registry_with_prefix("roomkeeper").register_collector(Box::new(OfNode(source)));

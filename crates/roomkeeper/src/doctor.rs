@@ -95,6 +95,8 @@ fn show(examination: &Examination, findings: &[Finding]) {
         }
     }
     if !findings.iter().any(|finding| finding.is_problem) {
-        println!("\nNo problem found with nodes, disks, links, clocks, certificates, settings or backups.");
+        println!(
+            "\nNo problem found with nodes, disks, links, clocks, certificates, settings or background jobs."
+        );
     }
 }

@@ -25,7 +25,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("net", "tls"),
     ("sandbox", "types"),
     ("storage", "types sabotage telemetry room"),
-    ("consensus", "types sabotage tls net room storage"),
+    ("consensus", "types sabotage telemetry tls net room storage"),
     ("meta", "types auth room storage consensus"),
     ("detector", "types tls net consensus"),
     ("datadir", "types telemetry net storage consensus meta"),

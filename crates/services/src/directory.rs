@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
 use reqwest::header::CONTENT_TYPE;
 use roomkeeper_apps::{PostError, Response, Service, Services};
-use roomkeeper_cluster::{Node, RecordTable};
+use roomkeeper_cluster::{Job, JobKind, Node, RecordTable};
 use roomkeeper_outbound::retry::retry_after;
 use roomkeeper_outbound::{Client, describe};
 use roomkeeper_types::{AppName, MessageId};
@@ -37,6 +37,12 @@ impl Services for Directory {
             return Err(format!("the service's --apps do not include {app}"));
         }
         Ok(Arc::new(HttpService { definition, client: self.client.clone() }))
+    }
+
+    fn job(&self, name: &str) -> Job {
+        // An app can name any number of missing services.
+        let exists = self.node.records().borrow().contains_key(&(RecordTable::Services, name.to_owned()));
+        self.node.jobs().job(JobKind::Call, if exists { name } else { "" })
     }
 }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use parking_lot::Mutex;
-use roomkeeper_cluster::{Clock, Reads};
+use roomkeeper_cluster::{Clock, Job, Reads};
 use roomkeeper_room::Effect;
 use roomkeeper_room::read::Names;
 use roomkeeper_rooms::host::Owned;
@@ -22,7 +22,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 use crate::backlog::{Backlog, Ticket};
 use crate::inbox::{Inbox, Notice};
 use crate::jobs::{Attempted, Jobs};
-use crate::progress::{LogLimit, Progress};
+use crate::progress::{Incident, LogLimit, Progress};
 use crate::rows::{Cursors, Position};
 use crate::throttle::{Lane, Throttle};
 use crate::transport::{Failure, Transport};
@@ -33,6 +33,7 @@ const TICK: Duration = Duration::from_millis(250);
 /// Most positions saved per tick, which bounds the log entries that compete with publishes.
 const SAVES_MAX: usize = 500;
 const REPORT_EVERY: Duration = Duration::from_secs(1);
+const ERROR_STANDS_MS: u64 = 3_000;
 const SCAN_EVERY: Duration = Duration::from_secs(600);
 /// Positions that are read at the same time.
 const LOADS_MAX: usize = 16;
@@ -86,6 +87,7 @@ enum Done {
 /// One webhook on one node. Dropping it aborts its requests.
 pub struct Dispatcher {
     name: String,
+    status: Job,
     environment: Environment,
     handle: Arc<Handle>,
     shards: BTreeMap<ShardId, Owned>,
@@ -106,13 +108,14 @@ pub struct Dispatcher {
 impl Dispatcher {
     /// The handle takes note of appended items from now on, even before [`Dispatcher::run`].
     #[must_use]
-    pub fn new(name: String, webhook: Webhook, environment: Environment) -> (Self, Arc<Handle>) {
+    pub fn new(name: String, webhook: Webhook, environment: Environment, status: Job) -> (Self, Arc<Handle>) {
         let (reads, transport) = (environment.reads.clone(), environment.transport.clone());
         let jobs = Arc::new(Jobs { cursors: Cursors::of(&webhook), webhook, reads, transport });
         let handle =
             Arc::new(Handle { jobs, inbox: Inbox::new(environment.rooms_max), progress: Mutex::default() });
         let mut dispatcher = Self {
             name,
+            status,
             environment,
             handle: handle.clone(),
             shards: BTreeMap::new(),
@@ -322,6 +325,18 @@ impl Dispatcher {
             let (room, reason, missed_total) = (last.room.as_deref(), &last.message, progress.missed);
             tracing::warn!(webhook, room, reason, missed_total, "a webhook missed items");
         }
-        *self.handle.progress.lock() = progress.clone();
+        let before = std::mem::replace(&mut *self.handle.progress.lock(), progress.clone());
+        if progress.delivered > before.delivered {
+            self.status.succeed_in_part();
+        }
+        // Failed scans and saves belong to no failing room, but repeat every second or two.
+        let now = self.environment.clock.now();
+        let is_standing = |error: &&Incident| {
+            progress.failing_rooms > 0 || now.millis() < error.time.millis() + ERROR_STANDS_MS
+        };
+        match progress.last_error.as_ref().filter(is_standing) {
+            Some(error) => self.status.fail(&error.message),
+            None => self.status.clear_error(),
+        }
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::RwLock;
-use roomkeeper_cluster::{Node, RecordTable, Records};
+use roomkeeper_cluster::{Job, JobKind, Node, RecordTable, Records};
 use roomkeeper_outbound::Client;
 use roomkeeper_rooms::Rooms;
 use roomkeeper_rooms::host::Route;
@@ -51,15 +51,25 @@ pub(crate) async fn run(node: Node, rooms: Arc<Rooms>, client: Client, running: 
             handle.applied(shard, effects);
         }
     }));
+    let status = |name: &str| node.jobs().job(JobKind::Webhook, name);
     let mut tasks: BTreeMap<String, (Bytes, Option<AbortOnDropHandle<()>>)> = BTreeMap::new();
     loop {
         let wanted = records_of(&records.borrow_and_update());
-        tasks.retain(|name, (record, _)| wanted.get(name) == Some(record));
+        let outdated: Vec<_> =
+            tasks.extract_if(.., |name, (record, _)| wanted.get(name) != Some(record)).collect();
+        for (name, (_, task)) in outdated {
+            if let Some(task) = task {
+                task.abort();
+                // So that it reports nothing after the removal. A panic has stopped the node by now.
+                drop(task.await);
+            }
+            status(&name).remove();
+        }
         running.0.write().retain(|name, _| tasks.contains_key(name));
         for (name, record) in wanted {
-            tasks
-                .entry(name)
-                .or_insert_with_key(|name| (record.clone(), start(name, &record, &environment, &running)));
+            tasks.entry(name).or_insert_with_key(|name| {
+                (record.clone(), start(name, &record, &environment, &running, status(name)))
+            });
         }
         if records.changed().await.is_err() {
             return;
@@ -72,10 +82,14 @@ fn start(
     record: &[u8],
     environment: &Environment,
     running: &Running,
+    status: Job,
 ) -> Option<AbortOnDropHandle<()>> {
-    let unreadable = |error: &&str| tracing::error!(webhook = name, error, "a webhook is not sent");
+    let unreadable = |error: &&str| {
+        tracing::error!(webhook = name, error, "a webhook is not sent");
+        status.fail(error);
+    };
     let webhook = Webhook::decode(record).inspect_err(unreadable).ok()?;
-    let (dispatcher, handle) = Dispatcher::new(name.to_owned(), webhook, environment.clone());
+    let (dispatcher, handle) = Dispatcher::new(name.to_owned(), webhook, environment.clone(), status);
     // Before its first scan, so that no item falls between the two.
     running.0.write().insert(name.to_owned(), handle);
     Some(AbortOnDropHandle::new(tokio::spawn(dispatcher.run())))

@@ -29,7 +29,7 @@ use roomkeeper_detector::{Cause, Clock, PingThread, Pings};
 use roomkeeper_meta::{Identity, JoinNonce, Published, StoredIdentity};
 use roomkeeper_net::Connections;
 use roomkeeper_planner::Loads;
-use roomkeeper_telemetry::{Events, Recorded};
+use roomkeeper_telemetry::{Events, JobRegistry, Recorded};
 use roomkeeper_types::{Epoch, NodeId, RoomName, ShardCount, ShardId};
 use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinHandle;
@@ -100,6 +100,7 @@ pub(crate) struct Shared {
     pub(crate) write_path: Arc<WritePath>,
     pub(crate) events: Arc<Events>,
     pub(crate) app_log: Arc<AppLog>,
+    pub(crate) jobs: JobRegistry,
     pub(crate) loads: Arc<Loads>,
     pub(crate) forwards: Forwards,
     pub(crate) reads: Reads,
@@ -123,6 +124,12 @@ pub struct Node {
 }
 
 impl Node {
+    /// The statuses of this node's background jobs.
+    #[must_use]
+    pub fn jobs(&self) -> &JobRegistry {
+        &self.shared.jobs
+    }
+
     /// Who this node is.
     #[must_use]
     pub fn identity(&self) -> &Identity {

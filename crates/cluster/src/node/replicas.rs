@@ -38,7 +38,8 @@ const BOOTSTRAP_WAIT: Duration = Duration::from_secs(2);
 /// elsewhere, and its former replicas could be a majority of them.
 pub(crate) async fn open_shards(shared: Arc<Shared>) {
     let (clock, interval) = (shared.pings.clock().clone(), shared.tuning.disk_scrub_interval);
-    shared.tasks.spawn_loop(shared.consensus.scrub_every(interval, move || clock.now()));
+    let job = shared.jobs.job(roomkeeper_telemetry::JobKind::Scrub, "");
+    shared.tasks.spawn_loop(shared.consensus.scrub_every(interval, job, move || clock.now()));
     let mut states = shared.meta.states();
     let Some(at_start) = hear_leader(&shared).await else { return };
     loop {

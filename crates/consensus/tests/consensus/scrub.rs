@@ -17,7 +17,8 @@ const TEXT: &[u8] = b"Qx7-vK2_mZ9+aT4";
 /// Starts the node's rounds, with the clock at this many intervals.
 fn scrub_at(node: &TestNode, intervals: u64) -> JoinHandle<()> {
     let now = Timestamp(intervals * INTERVAL.as_secs() * 1_000);
-    tokio::spawn(node.consensus.scrub_every(INTERVAL, move || now))
+    let job = roomkeeper_telemetry::JobRegistry::default().job(roomkeeper_telemetry::JobKind::Scrub, "");
+    tokio::spawn(node.consensus.scrub_every(INTERVAL, job, move || now))
 }
 
 async fn stop(scrubbing: JoinHandle<()>) {

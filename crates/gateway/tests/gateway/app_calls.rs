@@ -120,10 +120,12 @@ async fn final_failure_returns_as_an_event_and_is_logged() {
         assert_eq!(failure().await, json!([false, "status", status, null]));
     }
     owner.logged("status 401: check the key").await;
+    assert_eq!(owner.jobs.statuses()[0].error.as_deref(), Some("status 407"));
 
     ask_bot().await;
     owner.next_call().await.answer(400, "too long");
     assert_eq!(failure().await, json!([false, "status", 400, "too long"]));
+    assert_eq!(owner.jobs.statuses()[0].error, None, "the service works");
 
     ask_bot().await;
     owner.next_call().await.begin(503, false, Some(Duration::MAX));

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use roomkeeper_telemetry::{JobKind, JobStatus};
 use roomkeeper_types::NodeId;
 use serde::Serialize;
 
@@ -48,6 +49,7 @@ pub enum Topic {
     Suspicions,
     Availability,
     Transfer,
+    Job,
 }
 
 /// Something that an operator should know.
@@ -107,6 +109,7 @@ pub fn diagnose(examination: &Examination) -> Vec<Finding> {
         findings.extend(report.reload.as_ref().map(reload));
     }
     findings.extend(backup(&all, all.len() == examination.nodes.len()));
+    findings.extend(jobs(&all));
     let others = examination.nodes.iter().map(|it| it.node).filter(|node| !explained.contains(node));
     findings.extend(others.filter_map(|node| suspicions(node, &all)));
     findings
@@ -350,6 +353,63 @@ fn backup(reports: &Reports, are_all: bool) -> Option<Finding> {
             Finding::problem(Topic::Backup, &[], age, "The first one is being created.").into_note()
         }),
     }
+}
+
+/// One finding for each job that fails, on however many nodes.
+fn jobs(reports: &Reports) -> Vec<Finding> {
+    let mut failing = BTreeMap::<_, Vec<(NodeId, &JobStatus)>>::new();
+    for (node, report) in reports {
+        for job in report.jobs.iter().filter(|job| job.error.is_some()) {
+            failing.entry((job.kind, &job.name)).or_default().push((*node, job));
+        }
+    }
+    failing.values().filter_map(|statuses| failing_job(statuses)).collect()
+}
+
+fn failing_job(statuses: &[(NodeId, &JobStatus)]) -> Option<Finding> {
+    let (_, job) = statuses.iter().max_by_key(|(_, job)| job.failing_for_s)?;
+    let (subject, advice) = match job.kind {
+        // `backup` reports it, with the age of the newest one.
+        JobKind::Backup => return None,
+        JobKind::Verify => (
+            "The check of backups",
+            "Check the storage. Later backups do not use the damaged file. `roomkeeper backup verify --all` names the earlier ones that do.",
+        ),
+        JobKind::Prune => (
+            "The prune of backups",
+            "Remove the cause. Until then, old backups and their erased content stay.",
+        ),
+        JobKind::Scrub => {
+            ("The scrub", "Remove the cause. Until then, deleted content stays in the node's files.")
+        }
+        JobKind::Erasure => (
+            "An erasure",
+            "Remove the cause, and it continues. `roomkeeper user erased` shows how far it is.",
+        ),
+        JobKind::Webhook => (
+            "The webhook",
+            "Repair the receiver. `roomkeeper webhook list` names the rooms and items that wait.",
+        ),
+        JobKind::Call if job.name.is_empty() => {
+            ("Calling a missing service", "`roomkeeper app logs` names the service.")
+        }
+        JobKind::Call => (
+            "Calling the service",
+            "Repair the service, or its URL and key. `roomkeeper app logs` has the failed calls.",
+        ),
+        JobKind::Other => ("A job", "The command line of the nodes' release knows more."),
+    };
+    let nodes: Vec<NodeId> = statuses.iter().map(|(node, _)| *node).collect();
+    let seconds = |seconds: u64| duration_text(seconds as f64 * 1_000.0);
+    let text = format!(
+        "{} has been failing on {} for {}: {}.{}",
+        [subject, &job.name].join(" ").trim_end(),
+        nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
+        seconds(job.failing_for_s),
+        job.error.as_ref()?,
+        job.success_age_s.map(|age| format!(" It last succeeded {} ago.", seconds(age))).unwrap_or_default(),
+    );
+    Some(Finding::problem(Topic::Job, &nodes, text, advice))
 }
 
 fn suspicions(node: NodeId, reports: &Reports) -> Option<Finding> {

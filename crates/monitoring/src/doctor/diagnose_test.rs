@@ -158,3 +158,20 @@ fn backup_is_old_only_if_no_node_knows_a_newer_one() {
     cluster.assert_only(Topic::Backup, &[], "No node schedules");
     assert!(!diagnose(&cluster.0)[0].is_problem);
 }
+
+#[test]
+fn job_that_fails_on_several_nodes_is_one_problem() {
+    let mut cluster = Cluster::new();
+    for (node, error) in [(1, Some("status 500")), (2, None), (3, Some("status 503"))] {
+        cluster.report(node).jobs.push(roomkeeper_telemetry::JobStatus {
+            kind: roomkeeper_telemetry::JobKind::Webhook,
+            name: "search".to_owned(),
+            success_age_s: Some(600),
+            error: error.map(str::to_owned),
+            failing_for_s: 60 * node as u64,
+        });
+    }
+    let text =
+        "The webhook search has been failing on n1, n3 for 3 min: status 503. It last succeeded 10 min ago.";
+    cluster.assert_only(Topic::Job, &[1, 3], text);
+}

@@ -116,6 +116,7 @@ impl Monitor {
         let expires = self.node.connections().encryption().expires();
         Report {
             stages: self.recent_stages(),
+            jobs: self.node.jobs().statuses(),
             disk_error: disk.as_ref().err().map(ToString::to_string),
             disk_test_ms: disk.ok().flatten().map(millis),
             pauses: counts.pauses.count,
@@ -125,7 +126,7 @@ impl Monitor {
             clock_ahead_ms: counts.clock_ahead_seconds * 1_000.0,
             certificate_left_s: expires
                 .map(|at| at.duration_since(SystemTime::now()).unwrap_or_default().as_secs()),
-            backup: self.backups.state(self.node.clock().now()),
+            backup: self.backups.state(&self.node),
             warnings: self.node.resource_warnings(),
             reload: self.reload.lock().clone(),
             suspected: self.suspected_lately(),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use roomkeeper_backup::ScheduleState;
 use roomkeeper_cluster::RoundTrip;
-use roomkeeper_telemetry::Times;
+use roomkeeper_telemetry::{JobStatus, Times};
 use roomkeeper_types::{ClusterId, NodeId};
 use serde::{Deserialize, Serialize};
 
@@ -63,6 +63,8 @@ pub enum Port {
 pub struct Report {
     /// The times of about the last minute.
     pub stages: Stages,
+    /// Its background jobs.
+    pub jobs: Vec<JobStatus>,
     /// The median time to write and sync a small file just now. `None`: the test failed or did not end.
     pub disk_test_ms: Option<f64>,
     /// Why the test failed.

@@ -19,12 +19,15 @@ async fn receiver_that_was_down_for_an_hour_gets_everything_in_order() {
     assert_eq!((progress.lag_items, progress.lag_ms.div_ceil(60_000), progress.failing_rooms), (600, 60, 1));
     assert_eq!(progress.last_error.unwrap().message, "cannot connect");
     assert!((60..130).contains(&progress.failures.network), "the backoff reaches 30 to 60 s");
+    let job = || node.jobs.statuses().remove(0);
+    assert_eq!((job().error.as_deref(), job().failing_for_s.div_ceil(60)), (Some("cannot connect"), 60));
 
     node.receiver.answer(|_| OK);
     pass(62).await;
     assert_eq!(node.receiver.accepted("a"), Vec::from_iter(1..=600));
     let progress = running.progress();
     assert_eq!((progress.lag_items, progress.lag_ms, progress.failing_rooms), (0, 0, 0));
+    assert!(job().error.is_none() && job().success_age_s.is_some());
 }
 
 #[tokio::test(start_paused = true)]

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use roomkeeper_cluster::{Clock, Reads};
+use roomkeeper_cluster::{Clock, JobKind, JobRegistry, Reads};
 use roomkeeper_room::{
     Applier, Batch, Command, MemRows, NewMessage, Outcome, Payload, PayloadKind, Publish, Quotas, RoomOptions,
 };
@@ -189,6 +189,7 @@ impl Running {
 pub(crate) struct Fixture {
     pub(crate) receiver: Arc<Receiver>,
     pub(crate) rooms_max: usize,
+    pub(crate) jobs: JobRegistry,
     shard: Arc<Shard>,
     owner: Arc<Mutex<Option<Arc<Owner>>>>,
 }
@@ -198,6 +199,7 @@ impl Fixture {
         let fixture = Self {
             receiver: Arc::new(Receiver { rule: Mutex::new(Box::new(|_| OK)), seen: Mutex::default() }),
             rooms_max: 10_000,
+            jobs: JobRegistry::default(),
             shard: Arc::new(Shard {
                 clock: Clock::steady(Timestamp(1_800_000_000_000)),
                 log: Mutex::default(),
@@ -235,7 +237,12 @@ impl Fixture {
             transport: self.receiver.clone(),
             rooms_max: self.rooms_max,
         };
-        let (dispatcher, handle) = Dispatcher::new("test".to_owned(), webhook.clone(), environment);
+        let (dispatcher, handle) = Dispatcher::new(
+            "test".to_owned(),
+            webhook.clone(),
+            environment,
+            self.jobs.job(JobKind::Webhook, "test"),
+        );
         self.shard.log.lock().handles.push(handle.clone());
         Running { handle, _task: AbortOnDropHandle::new(tokio::spawn(dispatcher.run())) }
     }

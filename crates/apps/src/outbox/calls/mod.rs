@@ -17,6 +17,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use roomkeeper_outbound::retry::is_transient;
 use roomkeeper_room::row::TellRow;
 use roomkeeper_types::{AppName, ReservedName};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -58,6 +59,27 @@ impl Calls {
         // Another node may have added it a moment ago.
         sleep(RETRY).await;
         services.find(app, name).map_err(not_configured)
+    }
+
+    /// Tells operators how an attempt ended. A service that refuses one request for its content works.
+    fn report(&self, service: &str, ending: &Ending) {
+        let has_failed = match ending.outcome {
+            CallOutcome::Cancelled => return,
+            CallOutcome::Ok | CallOutcome::TooLarge => false,
+            CallOutcome::Status => ending
+                .status
+                .is_some_and(|status| is_transient(status) || matches!(status, 300..=399 | 401 | 403..=407)),
+            CallOutcome::Unreachable
+            | CallOutcome::NotConfigured
+            | CallOutcome::TooManyCalls
+            | CallOutcome::Timeout
+            | CallOutcome::Interrupted => true,
+        };
+        let Some(job) = self.services.as_ref().map(|services| services.job(service)) else { return };
+        match has_failed {
+            true => job.fail(ending.reason.as_deref().unwrap_or_default()),
+            false => job.succeed(),
+        }
     }
 
     async fn slot(&self, service: &str, until: Instant) -> Result<OwnedSemaphorePermit, Ending> {

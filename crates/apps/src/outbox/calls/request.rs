@@ -68,7 +68,9 @@ impl<'a> Request<'a> {
         let latest = until + RETRY_AFTER_MAX;
         let mut failures = 0;
         loop {
-            let (ending, retry_after) = self.attempt(app, until).await?;
+            let (ending, retry_after) =
+                self.attempt(app, until).await.unwrap_or_else(|ending| (ending, None));
+            self.caller.outbox.calls.report(&self.intent.service, &ending);
             let Some(asked) = retry_after.filter(|asked| *asked <= RETRY_AFTER_MAX) else {
                 return Ok(ending);
             };

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
+use roomkeeper_telemetry::Job;
 use roomkeeper_types::{AppName, MessageId};
 
 /// The services that operators have added. Errors go to the app's log, so they must not contain credentials.
@@ -15,6 +16,9 @@ pub trait Services: Send + Sync + 'static {
     /// # Errors
     /// There is none, or the app may not call it.
     fn find(&self, app: &AppName, name: &str) -> Result<Arc<dyn Service>, String>;
+
+    /// Takes the reports on calls to a service of this name, whether or not it exists.
+    fn job(&self, name: &str) -> Job;
 }
 
 /// One service.

@@ -47,6 +47,7 @@ pub(crate) struct Served {
     registry: Registry,
     /// What apps have logged here.
     app_log: watch::Receiver<Vec<Line>>,
+    pub(crate) jobs: roomkeeper_telemetry::JobRegistry,
     /// The requests of its apps' calls.
     calls: Mutex<mpsc::UnboundedReceiver<Posted>>,
     stop: DropGuard,
@@ -81,6 +82,7 @@ impl Served {
         config: GatewayConfig,
         access: Access,
     ) -> Self {
+        let jobs = roomkeeper_telemetry::JobRegistry::default();
         let (lines, app_log) = watch::channel(Vec::new());
         let log = Arc::new(move |line: Line| {
             println!("{line:?}");
@@ -88,7 +90,7 @@ impl Served {
         });
         let (posted, calls) = mpsc::unbounded();
         let gateway = Gateway::new(node.clone(), hub, config, access, Options { log, ..apps() })
-            .with_services(Arc::new(services::FakeServices(posted)));
+            .with_services(Arc::new(services::FakeServices(posted, jobs.clone())));
         let stop = CancellationToken::new();
         let (drain, rooms) = (gateway.drain(), gateway.rooms());
         let mut registry = Registry::default();
@@ -101,6 +103,7 @@ impl Served {
             rooms,
             registry,
             app_log,
+            jobs,
             calls: calls.into(),
             stop: stop.drop_guard(),
             task,

@@ -8,12 +8,13 @@ use futures::StreamExt;
 use futures::channel::{mpsc, oneshot};
 use futures::future::BoxFuture;
 use roomkeeper_apps::{PostError, Response, Service, Services};
+use roomkeeper_telemetry::{Job, JobKind, JobRegistry};
 use roomkeeper_types::{AppName, MessageId};
 use serde_json::Value;
 
 /// Has every service except `missing`.
 #[derive(Clone)]
-pub(super) struct FakeServices(pub(super) mpsc::UnboundedSender<Posted>);
+pub(super) struct FakeServices(pub(super) mpsc::UnboundedSender<Posted>, pub(super) JobRegistry);
 
 /// A request that waits for its response.
 pub(crate) struct Posted {
@@ -26,6 +27,10 @@ pub(crate) struct Posted {
 pub(crate) struct Body(mpsc::UnboundedSender<Result<Bytes, String>>);
 
 impl Services for FakeServices {
+    fn job(&self, name: &str) -> Job {
+        self.1.job(JobKind::Call, name)
+    }
+
     fn find(&self, _: &AppName, name: &str) -> Result<Arc<dyn Service>, String> {
         if name == "missing" {
             Err("there is no such service".to_owned())

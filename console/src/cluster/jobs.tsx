@@ -1,0 +1,75 @@
+import type { ReactNode } from "react";
+
+import { ask, COMMAND_MS } from "../api.js";
+import { home } from "../home.js";
+import { count } from "../ui/numbers.js";
+import { Problem } from "../ui/problem.js";
+import { useAnswer } from "../use-answer.js";
+import "./status-list.css";
+
+/** Each request makes every node test its disk. */
+const EVERY_MS = 15_000;
+
+interface JobStatus {
+  readonly kind: string;
+  readonly name: string;
+  readonly success_age_s: number | null;
+  readonly error: string | null;
+  readonly failing_for_s: number;
+}
+
+/** A part of the response to `GET /v1/cluster/doctor`. Nodes of earlier releases report no jobs. */
+interface Examination {
+  readonly nodes: readonly { readonly node: number; readonly report?: { readonly jobs?: readonly JobStatus[] } }[];
+}
+
+type NodeStatus = JobStatus & { readonly node: number; readonly title: string };
+
+const examine = () => ask<Examination>(`${home()}/v1/cluster/doctor`, {}, COMMAND_MS);
+
+/** The background jobs of all nodes, for operators. */
+export function Jobs(): ReactNode {
+  const { value, error } = useAnswer(examine, EVERY_MS);
+  const nodes = value?.nodes ?? [];
+  const statuses = nodes.flatMap(({ node, report }) => (report?.jobs ?? []).map((job) => ({ ...job, node, title: `${job.kind} ${job.name}` })));
+  const titles = [...new Set(statuses.map(({ title }) => title))].sort();
+  const silent = nodes.filter(({ report }) => report?.jobs === undefined).map(({ node }) => `n${node}`);
+  return (
+    <section className="panel status-list" aria-labelledby="jobs">
+      <h2 id="jobs">Background jobs</h2>
+      <Problem error={error} needs="a cluster role" />
+      <ul>
+        {titles.map((title) => (
+          <Entry key={title} title={title} statuses={statuses.filter((status) => status.title === title)} />
+        ))}
+      </ul>
+      {silent.length > 0 && <p className="hint">No report from {silent.join(", ")}.</p>}
+    </section>
+  );
+}
+
+function Entry({ title, statuses }: { readonly title: string; readonly statuses: readonly NodeStatus[] }): ReactNode {
+  const failing = statuses.filter(({ error }) => error !== null);
+  const ages = statuses.flatMap(({ success_age_s }) => success_age_s ?? []);
+  return (
+    <li>
+      <p>
+        <strong>{title}</strong>{" "}
+        <span className="status-list-state" data-failing={failing.length > 0 || undefined}>
+          {failing.length > 0 ? "failing" : "ok"}
+        </span>
+      </p>
+      {ages.length > 0 && <p className="hint">Last success {span(Math.min(...ages))} ago</p>}
+      {failing.map(({ node, failing_for_s, error }) => (
+        <p key={node} className="hint">
+          On n{node}, for {span(failing_for_s)}: {error}
+        </p>
+      ))}
+    </li>
+  );
+}
+
+function span(seconds: number): string {
+  if (seconds < 120) return count(seconds, "second");
+  return seconds < 7_200 ? count(Math.floor(seconds / 60), "minute") : count(Math.floor(seconds / 3_600), "hour");
+}
