@@ -1,4 +1,5 @@
 //! Creates a backup: takes a cut, stores the chunks that the previous backup lacks, and writes the manifest last.
+//! Every byte that the backup needs is read back from the place, whether it is new or shared.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,6 +11,7 @@ use object_store::ObjectMeta;
 use parking_lot::Mutex;
 use roomkeeper_consensus::FIRST_MACHINE_KEY;
 use roomkeeper_meta::NEWEST_FORMAT;
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::chunk::{self, Hash};
@@ -28,6 +30,21 @@ const PACK_BYTES: usize = 8 << 20;
 /// How often nodes are told to keep their views.
 const TOUCH_EVERY: Duration = Duration::from_secs(60);
 
+/// An outage must not keep a failed backup from ending.
+const UNDO_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Which packs of the cluster's previous backup a new one uses.
+#[derive(Debug, Clone, Copy)]
+pub enum Sharing {
+    /// None.
+    Nothing,
+    /// Those that are intact and mostly in use.
+    Unchanged {
+        /// A pack of this age is replaced if it has any unused chunk, which may hold erased content.
+        repack_after: Duration,
+    },
+}
+
 /// A backup that was just created.
 #[derive(Debug)]
 pub struct Created {
@@ -35,22 +52,24 @@ pub struct Created {
     pub id: BackupId,
     /// Its manifest.
     pub manifest: Manifest,
+    /// The previous backup, if it is damaged, with the first damage. The new one has its own copy of those rows.
+    pub damaged: Option<(BackupId, Error)>,
 }
 
 impl Repository {
-    /// Backs up a cluster. Unless it `is_full`, the backup shares unchanged chunks with the cluster's previous one.
+    /// Backs up a cluster.
     ///
     /// # Errors
     /// Earlier backups are unchanged, and this one does not exist, unless the storage wrote its manifest and reported a failure.
     pub async fn create(
         &self,
         source: &dyn Source,
-        is_full: bool,
+        sharing: Sharing,
         on_progress: OnProgress<'_>,
         stop: &CancellationToken,
     ) -> Result<Created, Error> {
         let lock = Lock::take(self).await?;
-        let created = self.create_locked(&lock, source, is_full, on_progress, stop).await;
+        let created = self.create_locked(&lock, source, sharing, on_progress, stop).await;
         lock.release().await;
         created
     }
@@ -59,7 +78,7 @@ impl Repository {
         &self,
         lock: &Lock<'_>,
         source: &dyn Source,
-        is_full: bool,
+        sharing: Sharing,
         on_progress: OnProgress<'_>,
         stop: &CancellationToken,
     ) -> Result<Created, Error> {
@@ -69,13 +88,22 @@ impl Repository {
         };
         let (listed, stored, cut) = lock.during(stop, prepare).await?;
         let id = BackupId::after(listed.last().map(|newest| newest.id), cut.time);
-        let mut earlier = listed.into_iter().rev().filter_map(|listed| listed.manifest.ok());
-        let previous = earlier.find(|manifest| manifest.cluster == cut.cluster).filter(|_| !is_full);
+        let mut earlier =
+            listed.into_iter().rev().filter_map(|listed| Some((listed.id, listed.manifest.ok()?)));
+        let (previous, repack_after) = match sharing {
+            Sharing::Nothing => (None, Duration::ZERO),
+            Sharing::Unchanged { repack_after } => {
+                (earlier.find(|(_, manifest)| manifest.cluster == cut.cluster), repack_after)
+            }
+        };
+        let (previous_id, previous) = previous.unzip();
         let attempt = Attempt {
             repository: self,
             source,
             cut: &cut,
             stored,
+            repack_after,
+            damage: Mutex::default(),
             prefix: format!("{id}-{:08x}-", rand::random::<u32>()),
             added_bytes: AtomicU64::new(0),
             progress: Mutex::new(Progress { total: cut.views.len(), ..Progress::default() }),
@@ -94,10 +122,15 @@ impl Repository {
             never = touching => never,
         };
         notify(source, cut.id, &nodes, Step::End).await;
-        match copied.and_then(|manifest| lock.check().map(|()| manifest)) {
-            Ok(manifest) => self.commit(lock, id, manifest).await,
+        match copied {
+            Ok(manifest) => {
+                self.commit(lock, id, &manifest).await?;
+                Ok(Created { id, manifest, damaged: previous_id.zip(attempt.damage.into_inner()) })
+            }
             Err(error) => {
-                if let Err(error) = attempt.undo().await {
+                if let Err(error) =
+                    timeout(UNDO_TIMEOUT, attempt.undo()).await.unwrap_or(Err(Error::Interrupted))
+                {
                     tracing::warn!(%error, "the packs of a failed backup stay until the next prune");
                 }
                 Err(error)
@@ -106,14 +139,33 @@ impl Repository {
     }
 
     /// Writes the manifest, which makes the backup visible. Not interruptible, so that the outcome is known.
-    async fn commit(&self, lock: &Lock<'_>, id: BackupId, manifest: Manifest) -> Result<Created, Error> {
-        lock.during(&CancellationToken::new(), self.put_manifest(id, &manifest)).await?;
-        if let Err(lost) = lock.check() {
-            // A prune may have taken the lock, and deleted the packs.
+    async fn commit(&self, lock: &Lock<'_>, id: BackupId, manifest: &Manifest) -> Result<(), Error> {
+        let mut may_be_written = false;
+        let committing = async {
+            loop {
+                // While the lock had lapsed, another backup may have taken the id, and a prune may have deleted packs.
+                let term = lock.held().await;
+                if !may_be_written && self.ids().await?.contains(&id) {
+                    return Err(lock.lost());
+                }
+                let stored = self.objects_in(PACKS).await?;
+                for part in manifest.parts() {
+                    self.complete_index(part, &stored).await?;
+                }
+                if lock.check_term(term).is_ok() {
+                    may_be_written = true;
+                    self.put_manifest(id, manifest).await?;
+                }
+                if lock.check_term(term).is_ok() {
+                    return Ok(());
+                }
+            }
+        };
+        let committed = lock.during(&CancellationToken::new(), committing).await;
+        if committed.is_err() && may_be_written {
             self.delete(&path(BACKUPS, &id.to_string())).await?;
-            return Err(lost);
         }
-        Ok(Created { id, manifest })
+        committed
     }
 }
 
@@ -124,6 +176,9 @@ struct Attempt<'a> {
     cut: &'a Cut,
     /// The packs that were there before.
     stored: HashMap<String, ObjectMeta>,
+    repack_after: Duration,
+    /// The first damage that was found in the previous backup.
+    damage: Mutex<Option<Error>>,
     /// Begins the name of every object of this attempt.
     prefix: String,
     added_bytes: AtomicU64,
@@ -163,13 +218,13 @@ impl Attempt<'_> {
             Some(part) => match self.repository.index(part).await {
                 Ok(index) => (Some(part), index),
                 Err(error @ Error::Damaged { .. }) => {
-                    tracing::warn!(%error, %group, "the previous backup is damaged: copying all rows");
+                    self.note_damage(error);
                     (None, Index::default())
                 }
                 Err(error) => return Err(error),
             },
         };
-        let reusable = self.reusable(&old);
+        let reusable = self.reusable(&old).await?;
         let ask = async |step| {
             Request { node, cut: self.cut.id, step }.send(self.source).await.map_err(Error::Cluster)
         };
@@ -220,22 +275,34 @@ impl Attempt<'_> {
         Ok(Part { at, bytes, index, hash })
     }
 
-    /// The chunks of the previous backup that need not be stored again. Those in a pack that is mostly unused are stored again, so that a
-    /// prune can delete the pack.
-    fn reusable<'i>(&self, old: &'i Index) -> HashMap<Hash, &'i Chunk> {
-        let mut used = vec![0; old.packs.len()];
-        old.chunks.iter().for_each(|chunk| used[chunk.pack] += chunk.len);
-        let is_reusable = |(pack, used): (&Pack, u64)| {
-            used * 2 >= pack.bytes
-                && self.stored.get(&pack.name).is_some_and(|object| object.size == pack.bytes)
-        };
-        let packs: Vec<bool> = old.packs.iter().zip(used).map(is_reusable).collect();
-        old.chunks.iter().filter(|chunk| packs[chunk.pack]).map(|chunk| (chunk.hash, chunk)).collect()
+    /// The chunks of the previous backup that need not be stored again. Storing the others again lets a prune delete their packs.
+    async fn reusable<'i>(&self, old: &'i Index) -> Result<HashMap<Hash, &'i Chunk>, Error> {
+        let mut by_pack = vec![Vec::new(); old.packs.len()];
+        old.chunks.iter().for_each(|chunk| by_pack[chunk.pack].push(chunk));
+        let mut reusable = HashMap::new();
+        for (pack, chunks) in old.packs.iter().zip(by_pack) {
+            let used: u64 = chunks.iter().map(|chunk| chunk.len).sum();
+            let is_young =
+                BackupId::of_object(&pack.name).is_some_and(|id| id.age(self.cut.time) < self.repack_after);
+            let is_wanted = used == pack.bytes || (is_young && used * 2 >= pack.bytes);
+            match self.repository.verify_pack(pack, &chunks, &self.stored).await {
+                Ok(()) if is_wanted => reusable.extend(chunks.into_iter().map(|chunk| (chunk.hash, chunk))),
+                Ok(()) => {}
+                Err(error @ Error::Damaged { .. }) => self.note_damage(error),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(reusable)
+    }
+
+    fn note_damage(&self, error: Error) {
+        tracing::warn!(%error, "the previous backup is damaged: copying those rows again");
+        self.damage.lock().get_or_insert(error);
     }
 
     async fn put(&self, name: &str, bytes: Vec<u8>) -> Result<(), Error> {
         self.added_bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
-        self.repository.put(&path(PACKS, name), bytes.into()).await
+        self.repository.put_verified(&path(PACKS, name), bytes.into()).await
     }
 
     fn advance(&self, done: usize, bytes: u64) {

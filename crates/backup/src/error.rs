@@ -20,6 +20,14 @@ pub enum Error {
         /// The storage's words.
         reason: String,
     },
+    /// S3 is down or overloaded, or its address is wrong.
+    #[error("{place} is unavailable: {reason}")]
+    Unavailable {
+        /// The place.
+        place: String,
+        /// The words of the server or the system.
+        reason: String,
+    },
     /// Stored bytes are missing or have changed.
     #[error("{object} is damaged: {reason}")]
     Damaged {

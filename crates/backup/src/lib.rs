@@ -25,7 +25,7 @@ mod error;
 mod priority;
 mod protocol;
 
-pub use create::Created;
+pub use create::{Created, Sharing};
 pub use error::Error;
 pub use node::Service;
 pub use protocol::{Cut, Source};
@@ -34,4 +34,6 @@ pub use restore::{Eraser, NewCluster};
 pub use schedule::{Metrics, Schedule, ScheduleState};
 #[cfg(feature = "fuzzing")]
 pub use store::fuzzing;
-pub use store::{BackupId, Key, Listed, Manifest, OnProgress, Place, Progress, Repository};
+pub use store::{
+    BackupId, Credentials, Key, Listed, Manifest, OnOutage, OnProgress, Place, Progress, Repository,
+};

@@ -1,12 +1,14 @@
 //! Deletes backups, and then the packs that no backup needs.
 
 use std::collections::{HashMap, HashSet};
+use std::io;
 use std::num::NonZeroUsize;
+use std::path::Path;
 
 use futures::{TryStreamExt, stream};
 use tokio_util::sync::CancellationToken;
 
-use crate::error::Error;
+use crate::error::{Error, blocking};
 use crate::store::{BACKUPS, BackupId, Listed, Lock, PACKS, Repository, path};
 
 const DELETES_AT_ONCE: usize = 8;
@@ -44,13 +46,32 @@ impl Repository {
     }
 
     pub(crate) async fn prune_locked(&self, lock: &Lock<'_>, selection: &Selection) -> Result<Pruned, Error> {
+        let term = lock.held().await;
+        tokio::select! {
+            biased;
+            // A deletion that waits for an outage must not be sent after the lock has lapsed.
+            Err(lost) = lock.lapse(term) => Err(lost),
+            pruned = self.prune_in_term(lock, term, selection) => pruned,
+        }
+    }
+
+    async fn prune_in_term(
+        &self,
+        lock: &Lock<'_>,
+        term: u32,
+        selection: &Selection,
+    ) -> Result<Pruned, Error> {
+        let mut freed_bytes = self.delete_unfinished().await?;
         let (stored, listed) = (self.objects_in(PACKS).await?, self.list().await?);
         if let Some(id) = selection.delete.iter().find(|id| listed.iter().all(|listed| listed.id != **id)) {
             return Err(self.unknown(*id));
         }
         let (mut deleted, mut needed, mut kept) = (Vec::new(), HashSet::new(), HashMap::<_, usize>::new());
         for Listed { id, manifest } in listed.into_iter().rev() {
-            if selection.delete.contains(&id) {
+            // A damaged manifest names no cluster, and cannot be restored.
+            let is_replaced = manifest.is_err()
+                && selection.keep.is_some_and(|keep| kept.values().any(|newer| *newer >= keep.get()));
+            if is_replaced || selection.delete.contains(&id) {
                 deleted.push(id);
                 continue;
             }
@@ -72,10 +93,10 @@ impl Repository {
 
         deleted.reverse();
         for id in &deleted {
-            lock.check()?;
+            lock.check_term(term)?;
             self.delete(&path(BACKUPS, &id.to_string())).await?;
         }
-        let (mut unused, mut freed_bytes) = (Vec::new(), 0);
+        let mut unused = Vec::new();
         for (name, object) in stored {
             if is_ours(&name) && !needed.contains(&name) {
                 freed_bytes += object.size;
@@ -83,18 +104,48 @@ impl Repository {
             }
         }
         let delete = |path| async move {
-            lock.check()?;
+            lock.check_term(term)?;
             self.delete(&path).await
         };
         stream::iter(unused).try_for_each_concurrent(DELETES_AT_ONCE, delete).await?;
         Ok(Pruned { deleted, kept: kept.values().sum(), freed_bytes })
     }
+
+    /// Returns the bytes that were freed.
+    async fn delete_unfinished(&self) -> Result<u64, Error> {
+        let Some(folder) = self.folder.clone() else { return Ok(0) };
+        let object = format!("unfinished files in {}", self.name());
+        blocking(move || {
+            let freed: io::Result<u64> =
+                [PACKS, BACKUPS].iter().map(|name| delete_staged(&folder.join(name))).sum();
+            freed.map_err(|error| Error::Storage { action: "delete", object, reason: error.to_string() })
+        })
+        .await
+    }
+}
+
+/// Deletes the files that a killed process was writing. `object_store` names them `NAME#1`, and neither lists nor deletes them.
+fn delete_staged(folder: &Path) -> io::Result<u64> {
+    if !folder.try_exists()? {
+        return Ok(0);
+    }
+    let mut freed_bytes = 0;
+    for entry in folder.read_dir()? {
+        let entry = entry?;
+        if let Some((name, number)) = entry.file_name().to_string_lossy().rsplit_once('#')
+            && BackupId::of_object(name).is_some()
+            && number.parse::<u32>().is_ok()
+        {
+            freed_bytes += entry.metadata()?.len();
+            std::fs::remove_file(entry.path())?;
+        }
+    }
+    Ok(freed_bytes)
 }
 
 /// Whether a backup wrote the object. The place may be a folder that has other files.
 fn is_ours(name: &str) -> bool {
-    name.get(..BackupId::LEN).is_some_and(|id| id.parse::<BackupId>().is_ok())
-        && (name.ends_with(".pack") || name.ends_with(".index"))
+    BackupId::of_object(name).is_some() && (name.ends_with(".pack") || name.ends_with(".index"))
 }
 
 fn blocks_prune(id: BackupId, error: Error) -> Error {

@@ -4,21 +4,20 @@ use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Registry, Unit};
-use roomkeeper_cluster::Node;
+use roomkeeper_cluster::{Job, JobKind, Node};
 use roomkeeper_types::Timestamp;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use crate::create::Created;
+use crate::create::{Created, Sharing};
 use crate::error::{Error, blocking};
 use crate::node::Service;
 use crate::prune::Selection;
-use crate::store::{Lock, Repository};
+use crate::store::{BackupId, Lock, Repository};
 
 /// Longest pause after a failure, or between two looks at the place.
 const PAUSE_MAX: Duration = Duration::from_secs(10 * 60);
@@ -32,7 +31,6 @@ pub struct Metrics {
     newest: Gauge,
     interval: Gauge,
     failures: Counter,
-    last_error: Arc<Mutex<Option<String>>>,
 }
 
 /// How a node's schedule is doing.
@@ -49,12 +47,13 @@ pub struct ScheduleState {
 impl Metrics {
     /// `None`: the node has no schedule.
     #[must_use]
-    pub fn state(&self, now: Timestamp) -> Option<ScheduleState> {
+    pub fn state(&self, node: &Node) -> Option<ScheduleState> {
+        let job = node.jobs().statuses().into_iter().find(|job| job.kind == JobKind::Backup);
         let (newest, every) = (self.newest.get(), self.interval.get());
         (every > 0).then(|| ScheduleState {
             every_s: every.unsigned_abs(),
-            age_s: (newest > 0).then(|| seconds(now).abs_diff(newest)),
-            error: self.last_error.lock().clone(),
+            age_s: (newest > 0).then(|| seconds(node.clock().now()).abs_diff(newest)),
+            error: job.and_then(|job| job.error),
         })
     }
 
@@ -87,81 +86,146 @@ impl Schedule {
     /// Runs until `stop`.
     pub async fn run(self, node: Node, service: Arc<Service>, metrics: Metrics, stop: CancellationToken) {
         metrics.interval.set(self.every.as_secs() as i64);
+        let every = self.every;
+        let mut runner = Runner {
+            schedule: self,
+            node,
+            service,
+            metrics,
+            stop: stop.clone(),
+            is_prune_due: true,
+            damaged: None,
+        };
         let mut backoff = PAUSE_MIN;
         loop {
-            let pause = match self.step(&node, &service, &metrics, &stop).await {
+            let pause = match runner.step().await {
                 Ok(until_due) => {
                     backoff = PAUSE_MIN;
-                    *metrics.last_error.lock() = None;
                     until_due
                 }
-                Err(Error::Interrupted) => return,
-                Err(error) => {
+                Err((_, Error::Interrupted)) => return,
+                Err((kind, error)) => {
                     if !matches!(error, Error::Locked(_)) {
-                        metrics.failures.inc();
-                        *metrics.last_error.lock() = Some(error.to_string());
+                        runner.metrics.failures.inc();
+                        runner.job(kind).fail(&error);
                         tracing::error!(%error, "a scheduled backup or prune failed");
                     }
                     let next = (backoff * 2).min(PAUSE_MAX);
                     std::mem::replace(&mut backoff, next)
                 }
             };
-            if stop.run_until_cancelled(sleep(pause.min(self.every).min(PAUSE_MAX))).await.is_none() {
+            if stop.run_until_cancelled(sleep(pause.min(every).min(PAUSE_MAX))).await.is_none() {
                 return;
             }
         }
     }
+}
 
-    /// Creates a backup if one is due. Returns how long to wait.
-    async fn step(
-        &self,
-        node: &Node,
-        service: &Service,
-        metrics: &Metrics,
-        stop: &CancellationToken,
-    ) -> Result<Duration, Error> {
-        if node.ready().is_err() {
-            return Ok(READY_POLL);
-        }
-        let open = self.open.clone();
-        let repository =
-            &stop.run_until_cancelled(blocking(move || open())).await.ok_or(Error::Interrupted)??;
-        let looking = stop.run_until_cancelled(self.until_due(repository, node, metrics));
-        let until_due = looking.await.ok_or(Error::Interrupted)??;
-        if !until_due.is_zero() {
-            return Ok(until_due);
-        }
-        let lock = stop.run_until_cancelled(Lock::take(repository)).await.ok_or(Error::Interrupted)??;
-        let done = async {
-            // Another node may have just finished one.
-            if lock.during(stop, self.until_due(repository, node, metrics)).await?.is_zero() {
-                let Created { id, manifest } = repository.create_locked(&lock, service, false, &|_| {}, stop).await?;
-                tracing::info!(%id, bytes = manifest.bytes(), added_bytes = manifest.added_bytes, "created a backup");
-                metrics.newest.set(seconds(manifest.time));
-                let selection = Selection { keep: Some(self.keep), delete: Vec::new() };
-                lock.during(stop, repository.prune_locked(&lock, &selection)).await?;
-            }
-            Ok(Duration::ZERO)
-        }
-        .await;
-        lock.release().await;
-        done
+/// A running schedule.
+struct Runner {
+    schedule: Schedule,
+    node: Node,
+    service: Arc<Service>,
+    metrics: Metrics,
+    stop: CancellationToken,
+    /// From a backup until a prune succeeds. Also at the start, as the node may have been killed in either.
+    is_prune_due: bool,
+    /// The newest backup in which this node found damage.
+    damaged: Option<(BackupId, Error)>,
+}
+
+impl Runner {
+    fn job(&self, kind: JobKind) -> Job {
+        self.node.jobs().job(kind, "")
     }
 
-    async fn until_due(
-        &self,
-        repository: &Repository,
-        node: &Node,
-        metrics: &Metrics,
-    ) -> Result<Duration, Error> {
+    /// Creates a backup and prunes, as far as they are due. Returns how long to wait, or the job that failed.
+    async fn step(&mut self) -> Result<Duration, (JobKind, Error)> {
+        if self.node.ready().is_err() {
+            return Ok(READY_POLL);
+        }
+        let of_backup = |error| (JobKind::Backup, error);
+        let repository = self.unless_stopped(self.open()).await.map_err(of_backup)?;
+        let until_due = self.unless_stopped(self.inspect(&repository)).await.map_err(of_backup)?;
+        if !until_due.is_zero() && !self.is_prune_due {
+            return Ok(until_due);
+        }
+        let waiting = if until_due.is_zero() { JobKind::Backup } else { JobKind::Prune };
+        let lock = self.unless_stopped(Lock::take(&repository)).await.map_err(|error| (waiting, error))?;
+        let created = self.create_if_due(&repository, &lock).await.map_err(of_backup);
+        // Even after a failure, because the leftovers of a killed backup may have filled the disk.
+        let pruned = self.prune_if_due(&repository, &lock).await.map_err(|error| (JobKind::Prune, error));
+        lock.release().await;
+        created.and(pruned).map(|()| Duration::ZERO)
+    }
+
+    async fn open(&self) -> Result<Repository, Error> {
+        let open = self.schedule.open.clone();
+        let repository = blocking(move || open()).await?;
+        let job = self.job(JobKind::Backup);
+        let place = repository.name().to_owned();
+        Ok(repository.on_outage(Arc::new(move |cause| match cause {
+            Some(cause) => {
+                tracing::warn!(place, cause, "backups wait for their place");
+                job.fail(format_args!("{place} is unavailable: {cause}"));
+            }
+            None => job.clear_error(),
+        })))
+    }
+
+    async fn create_if_due(&mut self, repository: &Repository, lock: &Lock<'_>) -> Result<(), Error> {
+        // Another node may have just finished one.
+        if !lock.during(&self.stop, self.inspect(repository)).await?.is_zero() {
+            return Ok(());
+        }
+        self.is_prune_due = true;
+        let keep = u32::try_from(self.schedule.keep.get()).unwrap_or(u32::MAX);
+        let sharing = Sharing::Unchanged { repack_after: self.schedule.every.saturating_mul(keep) };
+        let Created { id, manifest, damaged } =
+            repository.create_locked(lock, &*self.service, sharing, &|_| {}, &self.stop).await?;
+        tracing::info!(%id, bytes = manifest.bytes(), added_bytes = manifest.added_bytes, "created a backup");
+        self.metrics.newest.set(seconds(manifest.time));
+        self.job(JobKind::Backup).succeed();
+        self.job(JobKind::Verify).succeed_in_part();
+        self.damaged = damaged.or(self.damaged.take());
+        Ok(())
+    }
+
+    async fn prune_if_due(&mut self, repository: &Repository, lock: &Lock<'_>) -> Result<(), Error> {
+        if self.is_prune_due {
+            let selection = Selection { keep: Some(self.schedule.keep), delete: Vec::new() };
+            lock.during(&self.stop, repository.prune_locked(lock, &selection)).await?;
+            self.is_prune_due = false;
+            self.job(JobKind::Prune).succeed();
+        }
+        Ok(())
+    }
+
+    /// Reports what the place holds. Returns the time until the next backup is due.
+    async fn inspect(&self, repository: &Repository) -> Result<Duration, Error> {
         let listed = repository.list().await?;
+        let found = self.damaged.as_ref().filter(|(id, _)| listed.iter().any(|listed| listed.id == *id));
+        let unreadable = || listed.iter().find_map(|listed| listed.manifest.as_ref().err());
+        match found.map(|(_, error)| error).or_else(unreadable) {
+            Some(error) => self.job(JobKind::Verify).fail(error),
+            None => self.job(JobKind::Verify).clear_error(),
+        }
         let mut manifests = listed.into_iter().rev().filter_map(|listed| listed.manifest.ok());
-        let newest = manifests.find(|manifest| manifest.cluster == node.identity().cluster).map(|it| it.time);
-        metrics.newest.set(newest.map_or(0, seconds));
+        let newest =
+            manifests.find(|manifest| manifest.cluster == self.node.identity().cluster).map(|it| it.time);
+        self.metrics.newest.set(newest.map_or(0, seconds));
         // A backup from the future, after a clock was wrong, must not hold up the next ones.
-        let age =
-            newest.map(|time| Duration::from_millis(node.clock().now().millis().abs_diff(time.millis())));
-        Ok(age.map_or(Duration::ZERO, |age| self.every.saturating_sub(age)))
+        let age = newest
+            .map(|time| Duration::from_millis(self.node.clock().now().millis().abs_diff(time.millis())));
+        let until_due = age.map_or(Duration::ZERO, |age| self.schedule.every.saturating_sub(age));
+        if !until_due.is_zero() {
+            self.job(JobKind::Backup).clear_error();
+        }
+        Ok(until_due)
+    }
+
+    async fn unless_stopped<T>(&self, work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+        self.stop.run_until_cancelled(work).await.unwrap_or(Err(Error::Interrupted))
     }
 }
 

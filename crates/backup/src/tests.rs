@@ -22,13 +22,19 @@ use tokio_util::sync::CancellationToken;
 
 use crate::protocol::{Answer, Group, Step, Viewed, decode_request, encode};
 use crate::store::Lock;
-use crate::{Created, Cut, Error, Key, Manifest, Place, Repository, Selection, Source, chunk};
+use crate::{
+    Created, Credentials, Cut, Error, Key, Manifest, Place, Repository, Selection, Sharing, Source, chunk,
+};
+
+const DAY: Duration = Duration::from_secs(86_400);
+const SHARING: Sharing = Sharing::Unchanged { repack_after: DAY };
 
 type Hook = Box<dyn Fn(usize) -> Result<(), String> + Send + Sync>;
 
 /// One shard, and an empty meta.
 struct Fake {
     cluster: ClusterId,
+    time: Timestamp,
     rows: MemRows,
     page: Mutex<Vec<Bytes>>,
     scans: AtomicUsize,
@@ -41,7 +47,15 @@ impl Fake {
     fn with(rooms: u64, messages: u64) -> Self {
         let (rows, page, scans, fetched_bytes) = Default::default();
         let before_scan = Box::new(|_| Ok(()));
-        let mut fake = Self { cluster: ClusterId::generate(), rows, page, scans, fetched_bytes, before_scan };
+        let mut fake = Self {
+            cluster: ClusterId::generate(),
+            time: Timestamp(1_800_000_000_000),
+            rows,
+            page,
+            scans,
+            fetched_bytes,
+            before_scan,
+        };
         fake.publish(rooms, 0..messages);
         fake
     }
@@ -83,7 +97,7 @@ impl Source for Fake {
     fn cut(&self) -> BoxFuture<'_, Result<Cut, String>> {
         let view = |group| Viewed { group, node: NodeId(1), at: LogPosition::default() };
         let views = vec![view(Group::Shard(ShardId(0))), view(Group::Meta)];
-        let time = Timestamp(1_800_000_000_000);
+        let time = self.time;
         Box::pin(async move { Ok(Cut { id: 1, cluster: self.cluster, format: NEWEST_FORMAT, time, views }) })
     }
 
@@ -95,11 +109,11 @@ impl Source for Fake {
 fn open(dir: &TempDir, key: Option<u8>) -> Repository {
     let place = Place::Folder(dir.path().to_owned());
     place.prepare().unwrap();
-    place.open(key.map(|key| Key([key; 32])), reqwest::Client::builder()).unwrap()
+    place.open(key.map(|key| Key([key; 32])), Credentials::Keys, reqwest::Client::builder()).unwrap()
 }
 
 async fn create(repository: &Repository, fake: &Fake) -> Result<Created, Error> {
-    repository.create(fake, false, &|_| {}, &CancellationToken::new()).await
+    repository.create(fake, SHARING, &|_| {}, &CancellationToken::new()).await
 }
 
 async fn prune(repository: &Repository, keep: usize) -> Result<usize, Error> {
@@ -197,7 +211,7 @@ async fn place_takes_only_the_key_of_its_backups_and_shows_no_row_without_it() {
     let fake = Fake::with(1, 1);
     let row = &fake.rows.iter().next().unwrap().1[100..132];
     for (key, other, words) in
-        [(Some(1), None, "--key-file"), (Some(1), Some(2), "another key"), (None, Some(1), "not encrypted")]
+        [(Some(1), None, "key_file"), (Some(1), Some(2), "another key"), (None, Some(1), "not encrypted")]
     {
         let dir = TempDir::new().unwrap();
         create(&open(&dir, key), &fake).await.unwrap();
@@ -220,7 +234,7 @@ async fn place_takes_only_the_key_of_its_backups_and_shows_no_row_without_it() {
 async fn backup_of_a_newer_release_is_neither_read_nor_pruned() {
     let dir = TempDir::new().unwrap();
     let repository = open(&dir, None);
-    let Created { id, manifest } = create(&repository, &Fake::with(1, 1)).await.unwrap();
+    let Created { id, manifest, .. } = create(&repository, &Fake::with(1, 1)).await.unwrap();
     let is_refused = async || {
         matches!(
             (verify_newest(&repository).await, prune(&repository, 1).await),
@@ -256,7 +270,7 @@ async fn backup_that_fails_or_is_interrupted_halfway_leaves_nothing() {
         }
         Ok(())
     });
-    assert!(matches!(repository.create(&fake, false, &|_| {}, &stop).await, Err(Error::Interrupted)));
+    assert!(matches!(repository.create(&fake, SHARING, &|_| {}, &stop).await, Err(Error::Interrupted)));
     assert_eq!(files(&dir), before);
 }
 
@@ -300,11 +314,12 @@ async fn prune_spares_other_clusters_other_files_and_the_last_whole_backup() {
     fs::write(dir.path().join("packs/notes.pack"), "mine").unwrap();
     let before = files(&dir);
     fs::write(dir.path().join("packs/2026-01-01T00-00-00Z-killed-s0-0.pack"), "left").unwrap();
+    fs::write(dir.path().join("packs/2026-01-01T00-00-00Z-killed-s0-1.pack#1"), "unfinished").unwrap();
     assert_eq!(prune(&repository, 1).await.unwrap(), 0);
     assert_eq!(files(&dir), before);
 
     fake.publish(1, 10..20);
-    let Created { id, manifest } = create(&repository, &fake).await.unwrap();
+    let Created { id, manifest, .. } = create(&repository, &fake).await.unwrap();
     fs::remove_file(dir.path().join("packs").join(&manifest.shards[0].index)).unwrap();
     let error = prune(&repository, 1).await.unwrap_err().to_string();
     assert!(error.contains(&format!("--delete {id}")), "{error}");
@@ -377,4 +392,69 @@ async fn one_room_is_read_as_its_export_from_a_small_part_of_the_backup() {
     assert_eq!(export().await.unwrap(), expected.concat());
     index.chunks.iter().filter(|chunk| chunk.len < 1 << 10).for_each(damage);
     assert!(matches!(export().await, Err(Error::Damaged { .. })));
+}
+
+#[tokio::test]
+async fn damage_in_any_file_is_not_inherited_and_leaves_with_a_prune() {
+    let fake = Fake::with(1, 100);
+    // The manifest, both indexes and the pack.
+    for victim in 0..4 {
+        let dir = TempDir::new().unwrap();
+        let repository = open(&dir, None);
+        let first = create(&repository, &fake).await.unwrap();
+        let file = &files(&dir)[victim];
+        let mut bytes = fs::read(file).unwrap();
+        let middle = bytes.len() / 2;
+        bytes[middle] ^= 1;
+        fs::write(file, bytes).unwrap();
+        let second = create(&repository, &fake).await.unwrap();
+        assert_eq!(second.damaged.map(|(id, _)| id), (victim > 0).then_some(first.id));
+        assert_eq!(prune(&repository, 1).await.unwrap(), 1);
+        verify_newest(&repository).await.unwrap();
+        assert!(!file.exists());
+    }
+}
+
+#[tokio::test]
+async fn removed_row_leaves_a_pack_that_is_still_in_use_once_that_is_old() {
+    let dir = TempDir::new().unwrap();
+    let repository = open(&dir, None);
+    let mut fake = Fake::with(1, 500);
+    create(&repository, &fake).await.unwrap();
+    let (key, text) =
+        fake.rows.iter().next().map(|(key, row)| (key.to_vec(), row[100..132].to_vec())).unwrap();
+    fake.rows.apply_writes(&[Write::Put(key.into(), "redacted".into())]);
+    let mut step = async |pause: Duration| {
+        fake.time = Timestamp(fake.time.millis() + pause.as_millis() as u64);
+        let added = create(&repository, &fake).await.unwrap().manifest.added_bytes;
+        prune(&repository, 1).await.unwrap();
+        let has_text =
+            files(&dir).iter().any(|file| fs::read(file).unwrap().windows(32).any(|it| it == text));
+        (has_text, added > 0)
+    };
+    assert_eq!(step(DAY / 3).await, (true, true));
+    assert_eq!(step(DAY / 3).await, (true, false));
+    assert_eq!(step(DAY / 3).await, (false, true));
+    assert_eq!(step(DAY * 9).await, (false, false), "packs without unused chunks stay");
+}
+
+#[tokio::test]
+async fn backup_outlasts_its_lock_unless_a_prune_deleted_its_packs_meanwhile() {
+    for is_pruned in [false, true] {
+        let dir = TempDir::new().unwrap();
+        let repository = open(&dir, None);
+        let lock = Lock::take(&repository).await.unwrap();
+        let lapse = |progress: crate::Progress| {
+            if progress.done == progress.total {
+                lock.expire();
+                let pack =
+                    files(&dir).into_iter().find(|file| file.extension().is_some_and(|it| it == "pack"));
+                pack.filter(|_| is_pruned).map(fs::remove_file).transpose().unwrap();
+            }
+        };
+        let created = repository
+            .create_locked(&lock, &Fake::with(1, 10), SHARING, &lapse, &CancellationToken::new())
+            .await;
+        assert_eq!((created.is_err(), repository.ids().await.unwrap().is_empty()), (is_pruned, is_pruned));
+    }
 }

@@ -1,9 +1,10 @@
 //! What `roomkeeper backup` and a node share about backups.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use indicatif::{HumanBytes, ProgressBar, ProgressFinish, ProgressStyle};
-use roomkeeper_backup::{Error, Key, Place, Progress, Repository};
+use roomkeeper_backup::{Credentials, Error, Key, Place, Progress, Repository};
 use roomkeeper_tls::Roots;
 
 use crate::{http, input};
@@ -22,12 +23,24 @@ pub fn place(text: &str) -> Result<Place, String> {
 }
 
 /// Opens a place. S3's certificate is checked against the system's CAs.
-pub fn open(place: &Place, key_file: Option<&Path>, may_create: bool) -> Result<Repository, Error> {
+pub fn open(
+    place: &Place,
+    key_file: Option<&Path>,
+    credentials: Credentials,
+    may_create: bool,
+) -> Result<Repository, Error> {
     let key = key_file.map(Key::read).transpose()?;
     if may_create {
         place.prepare()?;
     }
-    place.open(key, http(&Roots::default()))
+    let name = place.to_string();
+    let report = move |cause: Option<&str>| match cause {
+        Some(cause) => {
+            eprintln!("warning: {name} is unavailable, and is tried again for up to 15 minutes: {cause}")
+        }
+        None => eprintln!("{name} answers again."),
+    };
+    Ok(place.open(key, credentials, http(&Roots::default()))?.on_outage(Arc::new(report)))
 }
 
 /// A progress bar on standard error, if that is a terminal. It vanishes when it is dropped.

@@ -107,6 +107,7 @@ impl ServeError {
             Self::Config(_) | Self::Files(_) | Self::Start(StartError::ClientUrl(_)) => 3,
             Self::Port { .. } => 4,
             Self::Start(error) if error.may_pass() => 6,
+            Self::Restore(BackupError::Unavailable { .. }) => 6,
             Self::Start(_) | Self::Restore(_) => 5,
             Self::Failed(_) => 6,
             Self::System(..) => 1,

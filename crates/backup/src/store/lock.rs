@@ -1,21 +1,26 @@
 //! Lets one backup or prune at a time change a place.
 //!
 //! A process writes its own lock, and then lists all locks. Of two that start together, at least one sees the other. The age of a lock is
-//! measured by the storage's clock alone. A holder that has not renewed its lock stops well before others may ignore it.
+//! measured by the storage's clock alone. A holder that has not renewed its lock counts it as lapsed well before others may ignore it.
+//! A prune then stops. A backup takes the lock again, and checks that its files are still there.
 
+use std::convert::Infallible;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use object_store::path::Path;
 use parking_lot::Mutex;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::{LOCKS, Repository, path};
 use crate::error::Error;
 
 const RENEW_EVERY: Duration = Duration::from_secs(15);
-/// A holder stops this long after it began its last successful renewal.
+const CHECK_EVERY: Duration = Duration::from_secs(1);
+/// An outage must not keep a process from ending.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
+/// A lock lapses this long after its holder began its last successful renewal.
 const VALID_FOR: Duration = Duration::from_secs(90);
 /// Others remove a lock of this age.
 const EXPIRED_SECONDS: i64 = 120;
@@ -26,8 +31,14 @@ const BACKOFF_MS: std::ops::Range<u64> = 50..400;
 pub(crate) struct Lock<'r> {
     repository: &'r Repository,
     path: Path,
+    lease: Mutex<Lease>,
+}
+
+struct Lease {
     /// Not an `Instant`, which stands still while the machine is suspended.
-    renewed: Mutex<SystemTime>,
+    renewed: SystemTime,
+    /// How often the lock was taken.
+    term: u32,
 }
 
 impl<'r> Lock<'r> {
@@ -37,9 +48,9 @@ impl<'r> Lock<'r> {
                 sleep(Duration::from_millis(rand::random_range(BACKOFF_MS))).await;
             }
             let name = format!("{:032x}.lock", rand::random::<u128>());
-            let lock = Self { repository, path: path(LOCKS, &name), renewed: Mutex::new(SystemTime::now()) };
-            repository.put(&lock.path, Bytes::new()).await?;
-            match lock.is_alone(&name).await {
+            let lease = Mutex::new(Lease { renewed: SystemTime::UNIX_EPOCH, term: 0 });
+            let lock = Self { repository, path: path(LOCKS, &name), lease };
+            match lock.renew().await {
                 Ok(true) => return Ok(lock),
                 other => {
                     lock.release().await;
@@ -50,7 +61,27 @@ impl<'r> Lock<'r> {
         Err(Error::Locked(repository.name.clone()))
     }
 
-    async fn is_alone(&self, name: &str) -> Result<bool, Error> {
+    /// Extends the lock, or takes it again if it has lapsed. `false`: another process has it.
+    async fn renew(&self) -> Result<bool, Error> {
+        loop {
+            let begun = SystemTime::now();
+            self.repository.put(&self.path, Bytes::new()).await?;
+            if self.check().is_err() {
+                if !self.is_alone().await? {
+                    return Ok(false);
+                }
+                self.lease.lock().term += 1;
+            }
+            self.lease.lock().renewed = begun;
+            // These requests may have waited for an outage.
+            if self.check().is_ok() {
+                return Ok(true);
+            }
+        }
+    }
+
+    async fn is_alone(&self) -> Result<bool, Error> {
+        let name = self.path.filename().unwrap_or_default();
         let mut locks = self.repository.objects_in(LOCKS).await?;
         let Some(own) = locks.remove(name) else { return Ok(false) };
         for (_, other) in locks.iter().filter(|(name, _)| name.len() == 37 && name.ends_with(".lock")) {
@@ -62,15 +93,43 @@ impl<'r> Lock<'r> {
         Ok(true)
     }
 
-    /// Call this before each step that would do harm without the lock.
-    pub(crate) fn check(&self) -> Result<(), Error> {
-        match self.renewed.lock().elapsed().unwrap_or_default() < VALID_FOR {
-            true => Ok(()),
-            false => Err(Error::LockLost(self.repository.name.clone())),
+    /// Returns the term. If two calls return the same, no other process had the lock between them.
+    pub(crate) fn check(&self) -> Result<u32, Error> {
+        let lease = self.lease.lock();
+        match lease.renewed.elapsed().unwrap_or_default() < VALID_FOR {
+            true => Ok(lease.term),
+            false => Err(self.lost()),
         }
     }
 
-    /// Renews the lock during `work`, which is dropped if the lock is lost or `stop` is cancelled.
+    /// Call this before each step that would do harm if the lock had lapsed since `term`.
+    pub(crate) fn check_term(&self, term: u32) -> Result<(), Error> {
+        if self.check()? == term { Ok(()) } else { Err(self.lost()) }
+    }
+
+    /// Waits for [`Lock::during`] to take a lapsed lock again. Returns the term.
+    pub(crate) async fn held(&self) -> u32 {
+        loop {
+            match self.check() {
+                Ok(term) => return term,
+                Err(_) => sleep(CHECK_EVERY).await,
+            }
+        }
+    }
+
+    /// Fails when the term is over.
+    pub(crate) async fn lapse(&self, term: u32) -> Result<Infallible, Error> {
+        loop {
+            self.check_term(term)?;
+            sleep(CHECK_EVERY).await;
+        }
+    }
+
+    pub(crate) fn lost(&self) -> Error {
+        Error::LockLost(self.repository.name.clone())
+    }
+
+    /// Renews the lock during `work`, which is dropped if another process has taken the lock or `stop` is cancelled.
     pub(crate) async fn during<T>(
         &self,
         stop: &CancellationToken,
@@ -78,12 +137,11 @@ impl<'r> Lock<'r> {
     ) -> Result<T, Error> {
         let renewing = async {
             loop {
-                sleep(RENEW_EVERY).await;
-                let begun = SystemTime::now();
-                self.check()?;
-                self.repository.put(&self.path, Bytes::new()).await?;
-                self.check()?;
-                *self.renewed.lock() = begun;
+                let age = self.lease.lock().renewed.elapsed().unwrap_or_default();
+                sleep(RENEW_EVERY.saturating_sub(age)).await;
+                if !self.renew().await? {
+                    return Err(self.lost());
+                }
             }
         };
         tokio::select! {
@@ -95,9 +153,15 @@ impl<'r> Lock<'r> {
     }
 
     pub(crate) async fn release(self) {
-        if let Err(error) = self.repository.delete(&self.path).await {
+        let deleted = timeout(RELEASE_TIMEOUT, self.repository.delete(&self.path)).await;
+        if let Err(error) = deleted.unwrap_or(Err(Error::Interrupted)) {
             tracing::warn!(%error, "a backup's lock stays until it expires");
         }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn expire(&self) {
+        self.lease.lock().renewed -= VALID_FOR;
     }
 }
 
@@ -110,11 +174,19 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn holder_that_was_frozen_stops_instead_of_renewing() {
+    async fn lapsed_lock_is_taken_again_in_a_new_term_unless_another_process_has_it() {
         let repository = Repository::new(Arc::new(InMemory::new()), "memory".to_owned(), None);
+        let stop = CancellationToken::new();
         let lock = Lock::take(&repository).await.unwrap();
-        *lock.renewed.lock() -= VALID_FOR;
-        let held = lock.during(&CancellationToken::new(), std::future::pending::<Result<(), Error>>()).await;
-        assert!(matches!(held, Err(Error::LockLost(_))));
+        let term = lock.check().unwrap();
+        lock.expire();
+        let held = async || lock.during(&stop, async { Ok(lock.held().await) }).await;
+        assert_eq!(held().await.unwrap(), term + 1);
+        assert!(lock.lapse(term).await.is_err());
+
+        lock.expire();
+        repository.delete(&lock.path).await.unwrap();
+        let _other = Lock::take(&repository).await.unwrap();
+        assert!(matches!(held().await, Err(Error::LockLost(_))));
     }
 }

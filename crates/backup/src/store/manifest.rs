@@ -34,7 +34,17 @@ pub struct BackupId {
 
 impl BackupId {
     /// Characters of an id.
-    pub(crate) const LEN: usize = 20;
+    const LEN: usize = 20;
+
+    /// The backup that wrote an object, whose name begins with the id.
+    pub(crate) fn of_object(name: &str) -> Option<Self> {
+        name.get(..Self::LEN)?.parse().ok()
+    }
+
+    /// An id from the future, after a clock was wrong, counts as old too.
+    pub(crate) fn age(self, now: Timestamp) -> Duration {
+        Duration::from_secs(self.seconds.abs_diff(now.millis() / 1_000))
+    }
 
     pub(crate) fn after(newest: Option<Self>, time: Timestamp) -> Self {
         Self { seconds: (time.millis() / 1_000).max(newest.map_or(0, |newest| newest.seconds + 1)) }
@@ -158,7 +168,7 @@ impl Repository {
         let mut bytes =
             [MAGIC, &[VERSION], &Key::id(self.key.as_ref()), &self.seal(&path).close(&text)].concat();
         bytes.extend(hash(&bytes));
-        self.put(&path, bytes.into()).await
+        self.put_verified(&path, bytes.into()).await
     }
 
     pub(super) async fn manifest(&self, id: BackupId) -> Result<Manifest, Error> {
@@ -175,7 +185,7 @@ impl Repository {
         if *key != Key::id(self.key.as_ref()) {
             let reason = match self.key {
                 None => {
-                    "is encrypted: name its key with --key-file, or with backup.key_file in a node's settings"
+                    "is encrypted: name its key with ROOMKEEPER_BACKUP_KEY_FILE, or with backup.key_file in a node's settings"
                 }
                 // Otherwise anyone who can write to the place could plant a backup.
                 Some(_) if *key == Key::id(None) => {

@@ -10,13 +10,18 @@
 pub mod fuzzing;
 mod lock;
 mod manifest;
+mod outage;
 mod place;
 mod read;
 mod s3;
+#[cfg(test)]
+mod s3_test;
 mod seal;
 
 use std::collections::HashMap;
+use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use futures::TryStreamExt;
@@ -26,8 +31,11 @@ use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
 pub(crate) use self::lock::Lock;
 pub use self::manifest::{BackupId, Manifest};
 pub(crate) use self::manifest::{Chunk, Index, Pack, Part};
+pub use self::outage::OnOutage;
+use self::outage::{Outages, Unavailable};
 pub use self::place::Place;
 pub use self::read::Listed;
+pub use self::s3::Credentials;
 pub use self::seal::Key;
 pub(crate) use self::seal::Seal;
 use crate::error::Error;
@@ -57,6 +65,13 @@ pub struct Repository {
     /// The place, for messages.
     name: String,
     key: Option<Key>,
+    /// Set unless the place is a bucket.
+    pub(crate) folder: Option<PathBuf>,
+    /// Writes the same objects, with checksums.
+    with_checksums: Arc<dyn ObjectStore>,
+    needs_checksums: Arc<AtomicBool>,
+    keeps_versions: Arc<AtomicBool>,
+    outages: Arc<Outages>,
 }
 
 pub(crate) fn path(folder: &str, name: &str) -> Path {
@@ -65,7 +80,28 @@ pub(crate) fn path(folder: &str, name: &str) -> Path {
 
 impl Repository {
     pub(crate) fn new(objects: Arc<dyn ObjectStore>, name: String, key: Option<Key>) -> Self {
-        Self { objects, name, key }
+        Self {
+            with_checksums: objects.clone(),
+            objects,
+            name,
+            key,
+            folder: None,
+            needs_checksums: Arc::default(),
+            keeps_versions: Arc::default(),
+            outages: Arc::default(),
+        }
+    }
+
+    /// Reports the outages that requests wait for.
+    #[must_use]
+    pub fn on_outage(self, observer: OnOutage) -> Self {
+        Self { outages: Arc::new(Outages::new(observer)), ..self }
+    }
+
+    /// Whether a write has shown that the bucket keeps deleted objects as versions.
+    #[must_use]
+    pub fn keeps_versions(&self) -> bool {
+        self.keeps_versions.load(Ordering::Relaxed)
     }
 
     /// The place, as people write it.
@@ -83,7 +119,10 @@ impl Repository {
     }
 
     fn failed(&self, action: &'static str, path: &Path, error: &object_store::Error) -> Error {
-        Error::Storage { action, object: self.show(path), reason: s3::reason(error) }
+        match Unavailable::cause_of(error) {
+            Some(cause) => Error::Unavailable { place: self.name.clone(), reason: cause.to_string() },
+            None => Error::Storage { action, object: self.show(path), reason: s3::reason(error) },
+        }
     }
 
     fn unread(&self, path: &Path, error: &object_store::Error) -> Error {
@@ -95,20 +134,39 @@ impl Repository {
 
     /// Stores an object durably, as a whole or not at all.
     pub(crate) async fn put(&self, path: &Path, bytes: Bytes) -> Result<(), Error> {
-        self.objects
-            .put(path, bytes.into())
-            .await
-            .map(drop)
-            .map_err(|error| self.failed("write", path, &error))
+        loop {
+            let has_checksum = self.needs_checksums.load(Ordering::Relaxed);
+            let objects = if has_checksum { &self.with_checksums } else { &self.objects };
+            match self.outages.retry(|| objects.put(path, bytes.clone().into())).await {
+                Ok(stored) => {
+                    self.keeps_versions
+                        .store(stored.version.is_some_and(|id| id != "null"), Ordering::Relaxed);
+                    return Ok(());
+                }
+                Err(error) if !has_checksum && s3::demands_checksum(&error) => {
+                    self.needs_checksums.store(true, Ordering::Relaxed)
+                }
+                Err(error) => return Err(self.failed("write", path, &error)),
+            }
+        }
+    }
+
+    /// Stores an object, and reads it back.
+    pub(crate) async fn put_verified(&self, path: &Path, bytes: Bytes) -> Result<(), Error> {
+        self.put(path, bytes.clone()).await?;
+        if self.get(path).await? != bytes {
+            return Err(Error::damaged(self.show(path), "it differs from what was just written"));
+        }
+        Ok(())
     }
 
     async fn get(&self, path: &Path) -> Result<Bytes, Error> {
-        let get = async { self.objects.get(path).await?.bytes().await };
-        get.await.map_err(|error| self.unread(path, &error))
+        let get = || async { self.objects.get(path).await?.bytes().await };
+        self.outages.retry(get).await.map_err(|error| self.unread(path, &error))
     }
 
     pub(crate) async fn delete(&self, path: &Path) -> Result<(), Error> {
-        match self.objects.delete(path).await {
+        match self.outages.retry(|| self.objects.delete(path)).await {
             Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
             Err(error) => Err(self.failed("delete", path, &error)),
         }
@@ -117,7 +175,7 @@ impl Repository {
     /// The objects directly in a folder, by name.
     pub(crate) async fn objects_in(&self, folder: &str) -> Result<HashMap<String, ObjectMeta>, Error> {
         let prefix = Path::from(folder);
-        let listed = self.objects.list(Some(&prefix)).try_collect::<Vec<_>>().await;
+        let listed = self.outages.retry(|| self.objects.list(Some(&prefix)).try_collect::<Vec<_>>()).await;
         let named = |object: ObjectMeta| {
             let name = object.location.filename()?.to_owned();
             (object.location == path(folder, &name)).then_some((name, object))

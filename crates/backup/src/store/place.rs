@@ -8,11 +8,12 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use object_store::ObjectStore;
+use object_store::aws::{AmazonS3Builder, Checksum};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
 
-use super::{BACKUPS, Key, LOCKS, PACKS, Repository, s3};
+use super::{BACKUPS, Credentials, Key, LOCKS, PACKS, Repository, s3};
 use crate::error::Error;
 
 /// Where backups are kept.
@@ -72,25 +73,45 @@ impl Place {
         [BACKUPS, PACKS, LOCKS].iter().try_for_each(create).map_err(|error| self.failed("create", error))
     }
 
-    /// Opens the place. S3 is reached with `http`, and with the credentials in the environment.
+    /// Opens the place. S3 is reached with `http`.
     ///
     /// # Errors
     /// The folder is missing, or the environment lacks something.
-    pub fn open(&self, key: Option<Key>, http: reqwest::ClientBuilder) -> Result<Repository, Error> {
-        let objects: Arc<dyn ObjectStore> = match self {
+    pub fn open(
+        &self,
+        key: Option<Key>,
+        credentials: Credentials,
+        http: reqwest::ClientBuilder,
+    ) -> Result<Repository, Error> {
+        self.open_in(|name| std::env::var(name).ok(), key, credentials, http)
+    }
+
+    pub(super) fn open_in(
+        &self,
+        environment: impl Fn(&str) -> Option<String>,
+        key: Option<Key>,
+        credentials: Credentials,
+        http: reqwest::ClientBuilder,
+    ) -> Result<Repository, Error> {
+        match self {
             Self::Folder(folder) => {
                 folder.read_dir().map_err(|error| self.failed("open", error))?;
                 let files =
                     LocalFileSystem::new_with_prefix(folder).map_err(|error| self.failed("open", error))?;
-                Arc::new(files.with_fsync(true))
+                let repository = Repository::new(Arc::new(files.with_fsync(true)), self.to_string(), key);
+                Ok(Repository { folder: Some(folder.clone()), ..repository })
             }
             Self::S3 { bucket, prefix } => {
-                let bucket = s3::open(bucket, http, |name| std::env::var(name).ok())
-                    .map_err(|why| Error::Input(format!("{self}: {why}")))?;
-                Arc::new(PrefixStore::new(bucket, prefix.clone()))
+                let invalid = |why: String| Error::Input(format!("{self}: {why}"));
+                let bucket = s3::configure(bucket, credentials, http, environment).map_err(invalid)?;
+                let build = |bucket: AmazonS3Builder| -> Result<Arc<dyn ObjectStore>, Error> {
+                    let bucket = bucket.build().map_err(|error| invalid(error.to_string()))?;
+                    Ok(Arc::new(PrefixStore::new(bucket, prefix.clone())))
+                };
+                let with_checksums = build(bucket.clone().with_checksum_algorithm(Checksum::SHA256))?;
+                Ok(Repository { with_checksums, ..Repository::new(build(bucket)?, self.to_string(), key) })
             }
-        };
-        Ok(Repository::new(objects, self.to_string(), key))
+        }
     }
 
     fn failed(&self, action: &'static str, error: impl fmt::Display) -> Error {

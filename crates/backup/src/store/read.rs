@@ -8,7 +8,9 @@ use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
 use object_store::{ObjectMeta, ObjectStoreExt};
 
-use super::{BACKUPS, BackupId, Chunk, Index, Manifest, OnProgress, PACKS, Part, Progress, Repository, path};
+use super::{
+    BACKUPS, BackupId, Chunk, Index, Manifest, OnProgress, PACKS, Pack, Part, Progress, Repository, path,
+};
 use crate::chunk;
 use crate::error::{Error, blocking};
 
@@ -133,15 +135,32 @@ impl Repository {
         stored: &HashMap<String, ObjectMeta>,
     ) -> Result<Index, Error> {
         let index = self.index(part).await?;
-        for pack in &index.packs {
-            let reason = match stored.get(&pack.name) {
-                Some(object) if object.size == pack.bytes => continue,
-                Some(object) => format!("it has {} bytes instead of {}", object.size, pack.bytes),
-                None => "it is missing".to_owned(),
-            };
-            return Err(Error::damaged(self.show(&path(PACKS, &pack.name)), reason));
-        }
+        index.packs.iter().try_for_each(|pack| self.check_size(pack, stored))?;
         Ok(index)
+    }
+
+    /// Reads and checks these chunks of one pack.
+    pub(crate) async fn verify_pack(
+        &self,
+        pack: &Pack,
+        chunks: &[&Chunk],
+        stored: &HashMap<String, ObjectMeta>,
+    ) -> Result<(), Error> {
+        self.check_size(pack, stored)?;
+        let chunks = chunks.iter().map(|chunk| Chunk { pack: 0, ..**chunk }).collect();
+        let index = Index { packs: vec![pack.clone()], chunks };
+        let mut reads = self.chunks(&index);
+        while reads.try_next().await?.is_some() {}
+        Ok(())
+    }
+
+    fn check_size(&self, pack: &Pack, stored: &HashMap<String, ObjectMeta>) -> Result<(), Error> {
+        let reason = match stored.get(&pack.name) {
+            Some(object) if object.size == pack.bytes => return Ok(()),
+            Some(object) => format!("it has {} bytes instead of {}", object.size, pack.bytes),
+            None => "it is missing".to_owned(),
+        };
+        Err(Error::damaged(self.show(&path(PACKS, &pack.name)), reason))
     }
 
     /// The checked chunks of an index, in order, several at a time.
@@ -174,7 +193,8 @@ impl Repository {
     async fn read(&self, pack: &str, start: u64, run: &[Chunk]) -> Result<Vec<Bytes>, Error> {
         let (path, run) = (path(PACKS, pack), run.to_vec());
         let range = start..start + run.iter().map(|chunk| chunk.len).sum::<u64>();
-        let bytes = self.objects.get_range(&path, range).await.map_err(|error| self.unread(&path, &error))?;
+        let read = self.outages.retry(|| self.objects.get_range(&path, range.clone())).await;
+        let bytes = read.map_err(|error| self.unread(&path, &error))?;
         let (seal, object) = (self.seal(&path), self.show(&path));
         let open = move |chunk: &Chunk| {
             let at = (chunk.offset - start) as usize;

@@ -2,28 +2,57 @@
 //! for a single request, so there are no multipart uploads to clean up.
 
 use std::error::Error as _;
+use std::str::FromStr;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use http_body_util::BodyExt;
-use object_store::aws::{AmazonS3, AmazonS3Builder};
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Setting};
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
 };
 use object_store::{ClientOptions, RetryConfig};
 use reqwest::Url;
+use serde::de::IntoDeserializer;
+use serde::{Deserialize, Serialize};
+
+use super::outage::Unavailable;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// For one request, which carries up to a pack.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
-const RETRIES_MAX: usize = 6;
+/// Quick retries of one request or page, before it counts as an outage.
+const RETRIES_MAX: usize = 2;
+const RETRY_FOR: Duration = Duration::from_secs(5);
 
-/// Opens a bucket with the usual variables. Credentials must be given: no metadata service is asked for them.
-pub(super) fn open(
+/// Where the credentials for S3 come from. No source is tried unless the operator has chosen it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Credentials {
+    /// Access keys in the environment.
+    #[default]
+    Keys,
+    /// A role that STS grants for the token in a file.
+    WebIdentity,
+    /// The role of the container or the machine, from its metadata service.
+    Instance,
+}
+
+impl FromStr for Credentials {
+    type Err = serde::de::value::Error;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        Self::deserialize(text.into_deserializer())
+    }
+}
+
+/// Configures a bucket from the usual variables.
+pub(super) fn configure(
     bucket: &str,
+    credentials: Credentials,
     http: reqwest::ClientBuilder,
     environment: impl Fn(&str) -> Option<String>,
-) -> Result<AmazonS3, String> {
+) -> Result<AmazonS3Builder, String> {
     let variable = |name: &str| {
         let value = environment(name)?;
         Some(roomkeeper_text::trim(&value).to_owned()).filter(|value| !value.is_empty())
@@ -35,20 +64,69 @@ pub(super) fn open(
         }
         value => Ok(value),
     };
-    let Some((id, secret)) = word("AWS_ACCESS_KEY_ID")?.zip(variable("AWS_SECRET_ACCESS_KEY")) else {
-        return Err("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY".to_owned());
+    let url = |name: &str| {
+        let parse = |text: String| {
+            let url = Url::parse(&text).ok().filter(|url| ["http", "https"].contains(&url.scheme()));
+            let url = url.ok_or_else(|| {
+                format!("{name}: \"{text}\" is not a URL, for example https://s3.example:9000")
+            })?;
+            Ok::<_, String>(url.as_str().trim_end_matches('/').to_owned())
+        };
+        variable(name).map(parse).transpose()
+    };
+    let settings = match credentials {
+        Credentials::Keys => {
+            let keys = word("AWS_ACCESS_KEY_ID")?.zip(variable("AWS_SECRET_ACCESS_KEY"));
+            let (id, secret) = keys.ok_or("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or choose a role with ROOMKEEPER_BACKUP_CREDENTIALS")?;
+            vec![
+                (Setting::AccessKeyId, Some(id)),
+                (Setting::SecretAccessKey, Some(secret)),
+                (Setting::Token, word("AWS_SESSION_TOKEN")?),
+            ]
+        }
+        Credentials::WebIdentity => {
+            let identity = variable("AWS_WEB_IDENTITY_TOKEN_FILE").zip(word("AWS_ROLE_ARN")?);
+            let (file, role) = identity.ok_or("set AWS_WEB_IDENTITY_TOKEN_FILE and AWS_ROLE_ARN")?;
+            vec![
+                (Setting::WebIdentityTokenFile, Some(file)),
+                (Setting::RoleArn, Some(role)),
+                (Setting::RoleSessionName, word("AWS_ROLE_SESSION_NAME")?),
+                (Setting::StsEndpoint, url("AWS_ENDPOINT_URL_STS")?.or(url("AWS_ENDPOINT_URL")?)),
+            ]
+        }
+        Credentials::Instance => {
+            let container = url("AWS_CONTAINER_CREDENTIALS_FULL_URI")?;
+            let token_file = variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE");
+            if container.is_some() && token_file.is_none() {
+                // Otherwise the machine's role would be used instead.
+                return Err(
+                    "AWS_CONTAINER_CREDENTIALS_FULL_URI needs AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"
+                        .to_owned(),
+                );
+            }
+            vec![
+                (Setting::ContainerCredentialsRelativeUri, word("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI")?),
+                (Setting::ContainerCredentialsFullUri, container),
+                (Setting::ContainerAuthorizationTokenFile, token_file),
+                (Setting::MetadataEndpoint, url("AWS_EC2_METADATA_SERVICE_ENDPOINT")?),
+            ]
+        }
     };
     let http = http.connect_timeout(CONNECT_TIMEOUT).timeout(REQUEST_TIMEOUT);
     let http = http.redirect(reqwest::redirect::Policy::none()).build().map_err(|error| error.to_string())?;
     let mut builder = AmazonS3Builder::new()
         .with_bucket_name(bucket)
-        .with_access_key_id(id)
-        .with_secret_access_key(secret)
         .with_http_connector(Transport(http))
         .with_disable_bulk_delete(true)
-        .with_retry(RetryConfig { max_retries: RETRIES_MAX, ..RetryConfig::default() });
-    if let Some(token) = word("AWS_SESSION_TOKEN")? {
-        builder = builder.with_token(token);
+        .with_retry(RetryConfig {
+            max_retries: RETRIES_MAX,
+            retry_timeout: RETRY_FOR,
+            ..RetryConfig::default()
+        });
+    for (setting, value) in settings {
+        if let Some(value) = value {
+            builder = builder.with_config(setting, value);
+        }
     }
     if let Some(region) = variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION")) {
         if !region.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c)) {
@@ -56,23 +134,29 @@ pub(super) fn open(
         }
         builder = builder.with_region(region);
     }
-    if let Some(endpoint) = variable("AWS_ENDPOINT_URL_S3").or_else(|| variable("AWS_ENDPOINT_URL")) {
-        let url = Url::parse(&endpoint).ok().filter(|url| ["http", "https"].contains(&url.scheme()));
-        let wrong =
-            || format!("AWS_ENDPOINT_URL: \"{endpoint}\" is not a URL, for example https://s3.example:9000");
-        builder = builder.with_endpoint(url.ok_or_else(wrong)?);
+    if let Some(endpoint) =
+        url("AWS_ENDPOINT_URL_S3").transpose().or_else(|| url("AWS_ENDPOINT_URL").transpose())
+    {
+        builder = builder.with_endpoint(endpoint?);
     }
-    builder.build().map_err(|error| error.to_string())
+    Ok(builder)
 }
 
 /// The words of the server or the system in an error, without the XML and the request around them.
 pub(super) fn reason(error: &object_store::Error) -> String {
     let text = error.to_string();
-    let within = |tag: &str| Some(text.split_once(&format!("<{tag}>"))?.1.split_once('<')?.0);
-    match within("Code").zip(within("Message")) {
-        Some((code, message)) => format!("{code}: {message}"),
-        None => error.source().map_or(text.clone(), ToString::to_string),
-    }
+    servers_words(&text).unwrap_or_else(|| error.source().map_or(text, ToString::to_string))
+}
+
+fn servers_words(xml: &str) -> Option<String> {
+    let within = |tag: &str| Some(xml.split_once(&format!("<{tag}>"))?.1.split_once('<')?.0);
+    Some(format!("{}: {}", within("Code")?, within("Message")?))
+}
+
+/// Whether a write was refused for lack of a checksum, as under Object Lock. Other providers refuse writes that have one.
+pub(super) fn demands_checksum(error: &object_store::Error) -> bool {
+    let text = error.to_string().to_lowercase();
+    text.contains("content-md5") || text.contains("x-amz-checksum")
 }
 
 #[derive(Debug, Clone)]
@@ -93,7 +177,18 @@ impl HttpService for Transport {
         let request = self.0.request(head.method, head.uri.to_string()).headers(head.headers).body(body);
         let answer = request.send().await.map_err(classify)?;
         let (status, headers) = (answer.status(), answer.headers().clone());
-        let mut response = HttpResponse::new(answer.bytes().await.map_err(classify)?.into());
+        let body = answer.bytes().await.map_err(classify)?;
+        if !status.is_success() {
+            let words =
+                servers_words(&String::from_utf8_lossy(&body)).unwrap_or_else(|| format!("status {status}"));
+            // 501 and 507 will not pass. S3 reports a stalled upload as 400.
+            if matches!(status.as_u16(), 408 | 429 | 500 | 502..=504 | 520..)
+                || words.starts_with("RequestTimeout:")
+            {
+                return Err(HttpError::new(HttpErrorKind::Request, Unavailable::Busy(words)));
+            }
+        }
+        let mut response = HttpResponse::new(body.into());
         (*response.status_mut(), *response.headers_mut()) = (status, headers);
         Ok(response)
     }
@@ -101,67 +196,17 @@ impl HttpService for Transport {
 
 /// Keeps the innermost cause, such as "connection refused".
 fn classify(error: reqwest::Error) -> HttpError {
+    // The URL of a request to STS contains the token.
+    let error = error.without_url();
     let kind = match &error {
-        error if error.is_builder() => HttpErrorKind::Unknown,
+        _ if error.is_builder() => return HttpError::new(HttpErrorKind::Unknown, error),
         error if error.is_connect() => HttpErrorKind::Connect,
         error if error.is_timeout() => HttpErrorKind::Timeout,
         _ => HttpErrorKind::Interrupted,
     };
     let cause = std::iter::successors(error.source(), |cause| (*cause).source()).last();
-    HttpError::new_boxed(kind, cause.map_or_else(|| error.to_string(), ToString::to_string).into())
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
-    use tokio::net::TcpListener;
-
-    use super::*;
-    use crate::store::Repository;
-
-    fn response(status: u16, body: &str) -> String {
-        format!("HTTP/1.1 {status} -\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}", body.len())
-    }
-
-    fn page(name: &str, more: &str) -> String {
-        let object =
-            format!("<Key>packs/{name}</Key><Size>1</Size><LastModified>2026-01-01T00:00:00Z</LastModified>");
-        response(200, &format!("<ListBucketResult><Contents>{object}</Contents>{more}</ListBucketResult>"))
-    }
-
-    #[tokio::test]
-    async fn list_is_paged_and_retried_and_a_refusal_is_told_in_the_servers_words() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let endpoint = format!("http://{}", listener.local_addr().unwrap());
-        let last = page("b", "");
-        let responses = [
-            response(503, "<Error><Code>SlowDown</Code></Error>"),
-            page("a", "<NextContinuationToken>more</NextContinuationToken>"),
-            last[..last.len() - 9].to_owned(),
-            last,
-            response(403, "<Error><Code>AccessDenied</Code><Message>not yours</Message></Error>"),
-        ];
-        tokio::spawn(async move {
-            for response in responses {
-                let mut lines = BufReader::new(listener.accept().await.unwrap().0).lines();
-                while !lines.next_line().await.unwrap().unwrap().is_empty() {}
-                lines.get_mut().write_all(response.as_bytes()).await.unwrap();
-            }
-        });
-        let environment = |name: &str| match name {
-            "AWS_ACCESS_KEY_ID" | "AWS_SECRET_ACCESS_KEY" => Some("test\r\n".to_owned()),
-            "AWS_ENDPOINT_URL" => Some(endpoint.clone()),
-            _ => None,
-        };
-        let tls = roomkeeper_tls::Roots::anybody().client_config();
-        let http = reqwest::Client::builder().no_proxy().tls_backend_preconfigured(tls);
-        let repository =
-            Repository::new(Arc::new(open("b", http, environment).unwrap()), "s3://b".to_owned(), None);
-        let listed = repository.objects_in("packs").await.unwrap();
-        assert!(listed.len() == 2 && listed.contains_key("a") && listed.contains_key("b"));
-        let refused = repository.objects_in("packs").await.unwrap_err();
-        assert_eq!(refused.to_string(), "cannot list s3://b/packs: AccessDenied: not yours");
-    }
+    HttpError::new(
+        kind,
+        Unavailable::Unreachable(cause.map_or_else(|| error.to_string(), ToString::to_string)),
+    )
 }

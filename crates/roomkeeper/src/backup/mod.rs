@@ -10,7 +10,9 @@ use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
 use futures::TryStreamExt;
 use indicatif::HumanBytes;
-use roomkeeper_backup::{BackupId, Created, Error, Listed, Manifest, Place, Pruned, Repository, Selection};
+use roomkeeper_backup::{
+    BackupId, Created, Credentials, Error, Listed, Manifest, Place, Pruned, Repository, Selection, Sharing,
+};
 use roomkeeper_client::protocol::ErrorCode;
 use roomkeeper_client::types::RoomName;
 use serde_json::json;
@@ -26,6 +28,9 @@ use crate::room::transfer::{Grants, upload};
 
 /// A removal during the restore of a room can make it start over.
 const RESTORE_ATTEMPTS: u32 = 5;
+
+/// As in the default schedule.
+const REPACK_AFTER: Duration = Duration::from_secs(7 * 24 * 3_600);
 
 /// `roomkeeper backup`.
 #[derive(Debug, Subcommand)]
@@ -84,6 +89,9 @@ pub(crate) struct PlaceArgs {
     /// File with the key that encrypts the backups, from `openssl rand -hex 32`
     #[arg(long, env = "ROOMKEEPER_BACKUP_KEY_FILE", value_name = "FILE", value_parser = input::path())]
     key_file: Option<PathBuf>,
+    /// Source of the credentials for S3: keys, web-identity or instance
+    #[arg(long, env = "ROOMKEEPER_BACKUP_CREDENTIALS", value_name = "SOURCE", default_value = "keys", value_parser = input::value::<Credentials>)]
+    s3_credentials: Credentials,
 }
 
 #[derive(Debug, Args)]
@@ -111,7 +119,7 @@ pub(crate) struct RestoreArgs {
 
 impl PlaceArgs {
     fn open(&self) -> Result<Repository, Error> {
-        open(&self.place, self.key_file.as_deref(), false)
+        open(&self.place, self.key_file.as_deref(), self.s3_credentials, false)
     }
 }
 
@@ -123,11 +131,18 @@ fn count(text: &str) -> Result<NonZeroUsize, &'static str> {
 pub(crate) async fn run(command: BackupCommand) -> Result<u8> {
     match command {
         BackupCommand::Create { place, full, connect, admin } => {
-            let repository = open(&place.place, place.key_file.as_deref(), true)?;
+            let repository = open(&place.place, place.key_file.as_deref(), place.s3_credentials, true)?;
             let (source, bar, stop) = (Remote::new(*connect, admin), Bar::default(), stop_on_signal()?);
-            let Created { id, manifest } =
-                repository.create(&source, full, &|at| bar.show(at), &stop).await?;
+            let sharing =
+                if full { Sharing::Nothing } else { Sharing::Unchanged { repack_after: REPACK_AFTER } };
+            let Created { id, manifest, damaged } =
+                repository.create(&source, sharing, &|at| bar.show(at), &stop).await?;
             drop(bar);
+            if let Some((previous, error)) = damaged {
+                eprintln!(
+                    "warning: backup {previous} cannot be restored, so its damaged rows were copied again: {error}"
+                );
+            }
             let (bytes, added) = (HumanBytes(manifest.bytes()), HumanBytes(manifest.added_bytes));
             println!("Created backup {id} in {}: {bytes} of data, {added} newly stored.", place.place);
             Ok(FINE)
@@ -137,14 +152,20 @@ pub(crate) async fn run(command: BackupCommand) -> Result<u8> {
         BackupCommand::Restore(args) => restore(*args).await,
         BackupCommand::Prune { place, keep, delete } => {
             let selection = Selection { keep, delete };
+            let repository = place.open()?;
             let Pruned { deleted, kept, freed_bytes } =
-                place.open()?.prune(&selection, &stop_on_signal()?).await?;
+                repository.prune(&selection, &stop_on_signal()?).await?;
             deleted.iter().for_each(|id| println!("Deleted backup {id}."));
             println!(
                 "Kept {kept} of {} backups, and freed {}.",
                 kept + deleted.len(),
                 HumanBytes(freed_bytes)
             );
+            if repository.keeps_versions() {
+                eprintln!(
+                    "note: the bucket keeps deleted files as versions, until a lifecycle rule expires them"
+                );
+            }
             Ok(FINE)
         }
     }
@@ -263,7 +284,7 @@ async fn verify(repository: &Repository, id: Option<BackupId>, all: bool) -> Res
         }
     }
     if code == NO {
-        println!("Later backups may share the damage: create the next one with --full.");
+        println!("Other backups may share the damage. The next one that is created will not.");
     }
     Ok(code)
 }

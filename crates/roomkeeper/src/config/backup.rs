@@ -11,16 +11,18 @@ use super::{Config, ConfigError};
 use crate::cli::backups::{open, place};
 
 impl Config {
-    /// The schedule of backups, if there is one. Checks the key and the environment, but does not touch the place.
+    /// The schedule of backups, if there is one. Checks only the key: a machine that has just joined may lack the credentials, and must
+    /// still start.
     pub(crate) fn schedule(&self) -> Result<Option<Schedule>, ConfigError> {
         let Some((place, keep)) = self.validate_backup()? else { return Ok(None) };
         let key_file = self.backup.key_file.clone();
-        let checked = match place {
-            Place::Folder(_) => key_file.as_deref().map(Key::read).transpose().map(drop),
-            Place::S3 { .. } => open(&place, key_file.as_deref(), false).map(drop),
-        };
-        checked.map_err(|error| ConfigError(format!("backup: {error}")))?;
-        let open = Arc::new(move || open(&place, key_file.as_deref(), true));
+        key_file
+            .as_deref()
+            .map(Key::read)
+            .transpose()
+            .map_err(|error| ConfigError(format!("backup: {error}")))?;
+        let credentials = self.backup.credentials;
+        let open = Arc::new(move || open(&place, key_file.as_deref(), credentials, true));
         Ok(Some(Schedule { open, every: self.backup.every.into(), keep }))
     }
 

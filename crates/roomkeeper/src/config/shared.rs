@@ -13,13 +13,14 @@ use super::{Config, KeySource};
 /// Sections and keys that should be equal on all nodes.
 const EQUAL: [&str; 6] = ["auth", "placement", "failover", "raft", "quotas", "gateway"];
 /// A new node starts with the same values, but they may differ with the machine.
-const INHERITED: [&str; 10] = [
+const INHERITED: [&str; 11] = [
     "console",
     "listen.plain",
     "disk",
     "connections",
     "log",
     "traces",
+    "backup",
     "outbound",
     "gateway.max_connections",
     "gateway.max_connections_per_user",
@@ -35,7 +36,7 @@ pub(crate) fn should_be_equal(path: &str) -> bool {
     is_among(path, &EQUAL) && !is_among(path, &INHERITED)
 }
 
-/// A node's shared settings that differ from the defaults, with the files that `auth` names.
+/// A node's shared settings that differ from the defaults, with the files that `auth` and `backup` name.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Shared {
     /// Each `file:` source is an index into `files`.
@@ -48,6 +49,9 @@ impl Shared {
     pub(crate) fn of(config: &Config) -> Result<Self> {
         let (own, defaults) = (Table::try_from(config)?, Table::try_from(Config::default())?);
         let (mut settings, mut files) = (pick(&own, &defaults)?, Vec::new());
+        if config.backup.place.is_none() {
+            settings.remove("backup");
+        }
         replace_files(&mut settings, |path| {
             files.push(KeySource::File(path.into()).read().map_err(anyhow::Error::msg)?);
             Ok((files.len() - 1).to_string())
@@ -77,8 +81,12 @@ fn pick(all: &Table, defaults: &Table) -> Result<Table> {
     Ok(picked)
 }
 
-/// Replaces the path of each key and secret in the `auth` section.
+/// Replaces the path of each key and secret in the sections `auth` and `backup`.
 fn replace_files(settings: &mut Table, mut replace: impl FnMut(&str) -> Result<String>) -> Result<()> {
+    let backup = settings.get_mut("backup").and_then(Value::as_table_mut);
+    if let Some(Value::String(path)) = backup.and_then(|backup| backup.get_mut("key_file")) {
+        *path = replace(path)?;
+    }
     let auth = settings.get_mut("auth").and_then(Value::as_table_mut).into_iter().flatten();
     let entries = auth.filter_map(|(_, value)| value.as_array_mut()).flatten();
     let sources = entries.flat_map(|entry| match entry {
@@ -112,6 +120,8 @@ mod tests {
             ("auth.keys", format!("main EdDSA {}, old HS256 env:OLD", file("public"))),
             ("auth.providers", format!("[{{ {provider}, client_secret = '{}' }}]", file("secret"))),
             ("gateway.room_defaults.retain", "1h".to_owned()),
+            ("backup.place", "s3://bucket".to_owned()),
+            ("backup.key_file", file("backup").replace("file:", "")),
             ("zone", "a".to_owned()),
             ("cluster.secret", "canary".to_owned()),
         ];
@@ -123,6 +133,8 @@ mod tests {
         let keys: Vec<String> = config.auth.keys.into_iter().map(String::from).collect();
         assert_eq!(keys, ["main EdDSA file:/new/public", "old HS256 env:OLD"]);
         assert_eq!(config.auth.providers[0].client_secret.as_deref(), Some("file:/new/secret"));
+        assert_eq!(config.backup.place.as_deref(), Some("s3://bucket"));
+        assert_eq!(config.backup.key_file, Some("/new/backup".into()));
         assert_eq!(config.gateway.room_defaults.retain.unwrap().as_secs(), 3600);
     }
 }
