@@ -157,7 +157,7 @@ fn init(args: &InitArgs) -> Result<()> {
 
 /// Reads a PEM file.
 pub(crate) fn read(path: &Path) -> Result<String> {
-    let text = std::fs::read(path).and_then(|bytes| roomkeeper_text::decode_pem(&bytes));
+    let text = roomkeeper_text::read_bytes(path).and_then(|bytes| roomkeeper_text::decode_pem(&bytes));
     text.with_context(|| format!("cannot read {}", path.display()))
 }
 

@@ -5,9 +5,11 @@
 
 mod lines;
 
-use std::io;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 
+use lines::LINE_MAX;
 pub use lines::{Line, Lines};
 
 const BYTE_ORDER_MARK: char = '\u{feff}';
@@ -17,7 +19,22 @@ const BYTE_ORDER_MARK: char = '\u{feff}';
 /// # Errors
 /// The file cannot be read, or is neither UTF-8 nor UTF-16. The error names the line, but not the file.
 pub fn read(path: &Path) -> io::Result<String> {
-    decode(&std::fs::read(path)?)
+    decode_lines(BufReader::new(File::open(path)?))
+}
+
+/// Reads a small file, such as a key or a certificate, byte for byte.
+///
+/// # Errors
+/// The file cannot be read, or is larger than the longest line.
+pub fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
+    let mut file = File::open(path)?.take(LINE_MAX + 1);
+    let mut bytes = Vec::new();
+    file.read_to_end(&mut bytes)?;
+    if file.limit() == 0 {
+        let fault = format!("it is larger than {} MiB", LINE_MAX >> 20);
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, fault));
+    }
+    Ok(bytes)
 }
 
 /// As [`read`], for the content of a file.
@@ -25,7 +42,11 @@ pub fn read(path: &Path) -> io::Result<String> {
 /// # Errors
 /// It is neither UTF-8 nor UTF-16.
 pub fn decode(bytes: &[u8]) -> io::Result<String> {
-    Lines::new(bytes).map(|line| Ok(line?.into_text()? + "\n")).collect()
+    decode_lines(bytes)
+}
+
+fn decode_lines(input: impl BufRead) -> io::Result<String> {
+    Lines::new(input).map(|line| Ok(line?.into_text()? + "\n")).collect()
 }
 
 /// Reads a file that may hold a secret. UTF-8 is returned byte for byte, because any change would make it another secret.
@@ -33,7 +54,7 @@ pub fn decode(bytes: &[u8]) -> io::Result<String> {
 /// # Errors
 /// As [`read`].
 pub fn read_secret(path: &Path) -> io::Result<String> {
-    match String::from_utf8(std::fs::read(path)?) {
+    match String::from_utf8(read_bytes(path)?) {
         Ok(text) if !text.contains("-\0-\0-\0-\0-\0B\0E\0G\0I\0N\0") => Ok(text),
         // PEM in UTF-16 without a byte order mark is valid UTF-8 too.
         Ok(pem) => decode(pem.as_bytes()),

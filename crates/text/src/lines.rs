@@ -6,6 +6,8 @@ use std::io::{self, BufRead, Read};
 const UTF8_MARK: &[u8] = b"\xef\xbb\xbf";
 /// Blank lines are held back until text follows them. A longer run of them counts as content.
 const BLANK_LINES_MAX: usize = 1_000;
+/// Longest line, in bytes. The largest message has 4 MiB, before escapes and UTF-16.
+pub(crate) const LINE_MAX: u64 = 32 << 20;
 
 /// A line without its end.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -102,7 +104,8 @@ impl<R: BufRead> Lines<R> {
     /// Reads up to the next line feed or the end of the input, in UTF-8.
     fn read_to_line_feed(&mut self) -> io::Result<Vec<u8>> {
         let mut bytes = Vec::new();
-        self.input.read_until(b'\n', &mut bytes)?;
+        let mut input = self.input.by_ref().take(LINE_MAX + 1);
+        input.read_until(b'\n', &mut bytes)?;
         let encoding = self.encoding.map_or_else(|| Encoding::detect(&bytes), Ok)?;
         self.encoding = Some(encoding);
         // In UTF-16 the byte 0x0a may be half of any character.
@@ -111,12 +114,16 @@ impl<R: BufRead> Lines<R> {
             let read = match bytes.len().is_multiple_of(2) {
                 _ if encoding == Encoding::Utf8 => break,
                 true if bytes.is_empty() || bytes.ends_with(line_feed) => break,
-                true => self.input.read_until(b'\n', &mut bytes)?,
-                false => self.input.by_ref().take(1).read_to_end(&mut bytes)?,
+                true => input.read_until(b'\n', &mut bytes)?,
+                false => input.by_ref().take(1).read_to_end(&mut bytes)?,
             };
             if read == 0 {
                 break;
             }
+        }
+        if input.limit() == 0 {
+            let fault = format!("line {} is longer than {} MiB", self.count + 1, LINE_MAX >> 20);
+            return Err(io::Error::new(io::ErrorKind::FileTooLarge, fault));
         }
         encoding.to_utf8(bytes).ok_or_else(|| invalid(self.count + 1, "is damaged UTF-16"))
     }

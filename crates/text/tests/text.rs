@@ -66,3 +66,15 @@ fn line_is_returned_before_more_input_arrives() {
 fn value_loses_only_what_is_around_it() {
     assert_eq!(trim("\u{feff} a b\u{a0}\r\n"), "a b");
 }
+
+#[test]
+fn endless_line_is_refused_by_every_reader() {
+    for start in [b"first\n".to_vec(), utf16("first\n", u16::to_le_bytes)] {
+        let mut lines = Lines::new(BufReader::new(start.as_slice().chain(io::repeat(b'a'))));
+        assert_eq!(lines.nth(1).unwrap().unwrap_err().to_string(), "line 2 is longer than 32 MiB");
+        assert!(lines.next().is_none());
+    }
+    for read in [roomkeeper_text::read, roomkeeper_text::read_secret] {
+        assert_eq!(read(std::path::Path::new("/dev/zero")).unwrap_err().kind(), io::ErrorKind::FileTooLarge);
+    }
+}

@@ -11,7 +11,7 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap};
-use std::io::Cursor;
+use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
@@ -53,14 +53,20 @@ impl LogFile {
     /// # Errors
     /// The file cannot be read, has no lines, or has one that is too long for a message.
     pub(super) fn read(path: &Path, room: RoomName) -> Result<Self> {
-        let bytes = std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
-        Self::new(bytes, room).with_context(|| format!("cannot play {}", path.display()))
+        let file = std::fs::File::open(path).with_context(|| format!("cannot read {}", path.display()))?;
+        Self::from_input(BufReader::new(file), room)
+            .with_context(|| format!("cannot play {}", path.display()))
+    }
+
+    #[cfg(test)]
+    pub(super) fn new(saved: Vec<u8>, room: RoomName) -> Result<Self> {
+        Self::from_input(saved.as_slice(), room)
     }
 
     /// Splits a log into its lines. A last line without a line feed is one too.
-    pub(super) fn new(saved: Vec<u8>, room: RoomName) -> Result<Self> {
-        let mut bytes = Vec::with_capacity(saved.len());
-        for line in roomkeeper_text::Lines::new(Cursor::new(saved)) {
+    fn from_input(input: impl BufRead, room: RoomName) -> Result<Self> {
+        let mut bytes = Vec::new();
+        for line in roomkeeper_text::Lines::new(input) {
             bytes.extend(line?.bytes);
             bytes.push(b'\n');
         }
