@@ -4,6 +4,7 @@
 //! dropped at the start of every line, because `cat` joins files that have one.
 
 mod lines;
+mod size;
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
@@ -11,6 +12,7 @@ use std::path::Path;
 
 use lines::LINE_MAX;
 pub use lines::{Line, Lines};
+pub use size::parse_size;
 
 const BYTE_ORDER_MARK: char = '\u{feff}';
 

@@ -4,7 +4,7 @@
 
 use std::io::{self, BufReader, Read};
 
-use roomkeeper_text::{Lines, decode, decode_pem, trim};
+use roomkeeper_text::{Lines, decode, decode_pem, parse_size, trim};
 
 /// In UTF-16, `Ċ` and `ਊ` contain the byte of a line feed, and `ਊĀ` and `Āਊ` even both of its bytes.
 const CLEAN: &str = "[a] Zoë Ċ ਊĀਊ 🦀\n\n  indented \nlast\n";
@@ -76,5 +76,17 @@ fn endless_line_is_refused_by_every_reader() {
     }
     for read in [roomkeeper_text::read, roomkeeper_text::read_secret] {
         assert_eq!(read(std::path::Path::new("/dev/zero")).unwrap_err().kind(), io::ErrorKind::FileTooLarge);
+    }
+}
+
+#[test]
+fn sizes_have_decimal_or_binary_units() {
+    for (text, bytes) in
+        [("0", 0), ("7 B", 7), ("10MB", 10_000_000), ("1.1kb", 1_100), ("1.5 GiB", 3 << 29), ("2Mi", 2 << 20)]
+    {
+        assert_eq!(parse_size(text), Ok(bytes), "{text}");
+    }
+    for text in ["", "MB", "-1", "1.5", "1,5MB", "1.2.3MB", "1e3", "0.0001kB", "10 apples", "99999999TiB"] {
+        assert!(parse_size(text).is_err(), "{text}");
     }
 }

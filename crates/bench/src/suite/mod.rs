@@ -138,8 +138,15 @@ impl CommonArgs {
 #[derive(Debug, Clone, Copy, Args, Serialize)]
 struct SizeArgs {
     /// Bytes of each message's data
-    #[arg(long, default_value_t = 128, value_parser = clap::value_parser!(u32).range(SIZE_MIN as i64..=65_536))]
+    #[arg(long, default_value_t = 128, value_parser = message_size)]
     size: u32,
+}
+
+fn message_size(text: &str) -> Result<u32, String> {
+    match u32::try_from(roomkeeper_text::parse_size(text)?) {
+        Ok(size) if (SIZE_MIN..=65_536).contains(&(size as usize)) => Ok(size),
+        _ => Err(format!("expected {SIZE_MIN} bytes to 64KiB")),
+    }
 }
 
 impl SizeArgs {

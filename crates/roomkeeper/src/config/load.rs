@@ -23,6 +23,15 @@ const OF_OTHERS: [&str; 9] = [
     "ROOMKEEPER_CACHE",
 ];
 
+/// Settings that take a size, but whose types belong to other crates and read only numbers.
+const SIZES: [&str; 5] = [
+    "gateway.max_unread_bytes",
+    "gateway.room_defaults.retain_bytes",
+    "gateway.limits.max_frame",
+    "gateway.limits.max_message",
+    "gateway.rates.bytes_per_connection",
+];
+
 /// Settings from flags, `path` and text, as the environment would give them.
 pub(crate) type Overrides = Vec<(&'static str, String)>;
 
@@ -101,8 +110,23 @@ fn resolve_paths(table: &mut Table) -> Result<(), ConfigError> {
     Ok(())
 }
 
+/// Replaces the text of each of [`SIZES`] by its number of bytes.
+fn resolve_sizes(table: &mut Table) -> Result<(), ConfigError> {
+    for path in SIZES {
+        if let Some(Value::String(text)) = get(table, path) {
+            let wrong = |why: String| ConfigError(format!("{path}: {why}"));
+            let bytes = roomkeeper_text::parse_size(text).map_err(wrong)?;
+            let bytes = i64::try_from(bytes).map_err(|_| wrong(format!("{text} is too large")))?;
+            set(table, path, Value::Integer(bytes))?;
+        }
+    }
+    Ok(())
+}
+
 impl Config {
-    fn deserialize_table(table: Table) -> Result<Self, ConfigError> {
+    /// The configuration that these settings make.
+    pub(crate) fn deserialize_table(mut table: Table) -> Result<Self, ConfigError> {
+        resolve_sizes(&mut table)?;
         table.try_into().map_err(|error| ConfigError(without_values(error)))
     }
 }
@@ -133,8 +157,14 @@ fn read(path: &Path) -> Result<Table, ConfigError> {
         let hint = error.span().map(|span| look_alike(&text, span.start)).unwrap_or_default();
         ConfigError(format!("{}{place}: {}{hint}", path.display(), without_values(error)))
     };
-    toml::from_str::<Config>(&text).map_err(at)?;
-    let table = text.parse().map_err(at)?;
+    let table: Table = text.parse().map_err(at)?;
+    if SIZES.iter().any(|size| get(&table, size).is_some_and(Value::is_str)) {
+        // Units must be resolved first, so these errors name the key but no line.
+        Config::deserialize_table(table.clone())
+            .map_err(|error| ConfigError(format!("{}: {error}", path.display())))?;
+    } else {
+        toml::from_str::<Config>(&text).map_err(at)?;
+    }
     // What a section's own type lets pass (the protocol's limits ignore what they do not know).
     match unknown("", &table) {
         Some(path_of_key) => Err(ConfigError(format!("{}: unknown key {path_of_key}", path.display()))),
@@ -199,6 +229,7 @@ fn value(path: &str, kind: Kind, text: &str) -> Result<Value, &'static str> {
     let text = if kind == Kind::Path || path == "cluster.secret" { text } else { input::bare(text) };
     match kind {
         Kind::Text | Kind::Path => Ok(Value::String(text.to_owned())),
+        Kind::Number if SIZES.contains(&path) => Ok(Value::String(text.to_owned())),
         Kind::Number => text.parse().map(Value::Integer).map_err(|_| "expected a whole number"),
         Kind::Switch => {
             text.to_ascii_lowercase().parse().map(Value::Boolean).map_err(|_| "expected true or false")
@@ -311,7 +342,7 @@ mod tests {
             ("ROOMKEEPER_CLUSTER_BOOTSTRAP", "maybe", "true or false"),
             ("ROOMKEEPER_LISTEN_CLIENT", "nowhere", "an IP address"),
             ("ROOMKEEPER_GATEWAY_HOLD", "soon", "hold"),
-            ("ROOMKEEPER_DISK_RESERVE", "64MB", "'64MB' is not a size"),
+            ("ROOMKEEPER_DISK_RESERVE", "64XB", "'64XB' is not a size"),
         ];
         for (name, text, expected) in bad {
             let error = load(None, environment(&[(name, text)]), Vec::new()).unwrap_err().to_string();
@@ -478,5 +509,19 @@ mod tests {
         assert!(raft.contains("raft.shard_*"), "{raft}");
         let port = refused(&[("listen.admin", "127.0.0.1:0")]);
         assert!(port.contains("listen.admin"), "{port}");
+    }
+
+    #[test]
+    fn every_setting_in_bytes_takes_a_unit_or_a_number() {
+        let named = KEYS.iter().map(|key| key.path.as_str()).filter(|path| path.contains("bytes"));
+        for path in named.chain(SIZES).chain(["disk.reserve", "storage.memory"]) {
+            let expected = load(None, [], vec![(path, "2000000".to_owned())]).unwrap();
+            assert_eq!(load(None, [], vec![(path, "2MB".to_owned())]).unwrap(), expected, "{path}");
+            for value in ["'2MB'", "2000000"] {
+                let mut file = tempfile::NamedTempFile::new().unwrap();
+                write!(file, "{path} = {value}").unwrap();
+                assert_eq!(load(Some(file.path()), [], Vec::new()).unwrap(), expected, "{path}");
+            }
+        }
     }
 }

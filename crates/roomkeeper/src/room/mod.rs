@@ -140,8 +140,8 @@ struct OptionArgs {
     /// Keep only the newest N messages
     #[arg(long, value_name = "N")]
     retain_messages: Option<u64>,
-    /// Keep only the newest messages, up to this many bytes of data
-    #[arg(long, value_name = "BYTES")]
+    /// Keep only the newest messages, up to this much data, such as 10MB
+    #[arg(long, value_name = "SIZE", value_parser = roomkeeper_text::parse_size)]
     retain_bytes: Option<u64>,
     /// Refuse new users once this many users are members
     #[arg(long, value_name = "N")]

@@ -31,8 +31,8 @@ struct LimitArgs {
     /// Keep only the newest N messages, or none for no limit
     #[arg(long, value_name = "N")]
     retain_messages: Option<Limit<NonZeroU64>>,
-    /// Keep only the newest messages, up to this many bytes of data, or none for no limit
-    #[arg(long, value_name = "BYTES")]
+    /// Keep only the newest messages, up to this much data, such as 10MB, or none for no limit
+    #[arg(long, value_name = "SIZE", value_parser = size_limit)]
     retain_bytes: Option<Limit<NonZeroU64>>,
     /// Refuse new users once this many users are members, or none for no limit
     #[arg(long, value_name = "N")]
@@ -54,6 +54,15 @@ impl<T: FromStr<Err: Display>> FromStr for Limit<T> {
             .map(|limit| Self(Some(limit)))
             .map_err(|error| format!("{error}; `none` removes the limit"))
     }
+}
+
+fn size_limit(text: &str) -> Result<Limit<NonZeroU64>, String> {
+    if text == "none" {
+        return Ok(Limit(None));
+    }
+    let bytes = NonZeroU64::new(roomkeeper_text::parse_size(text)?)
+        .ok_or("expected more than zero bytes; `none` removes the limit")?;
+    Ok(Limit(Some(bytes)))
 }
 
 pub(super) async fn set(client: &Client, SetArgs { room, limits }: SetArgs, json: bool) -> Result<()> {

@@ -235,7 +235,7 @@ impl Machine {
     }
 
     fn check(&self, settings: Table) -> Result<()> {
-        settings.try_into::<Config>()?.validate()?;
+        Config::deserialize_table(settings)?.validate()?;
         Ok(())
     }
 
