@@ -75,7 +75,8 @@ pub(crate) async fn run(ServiceArgs { command }: ServiceArgs) -> Result<u8> {
         ServiceCommand::Add { name, to, header_file, apps, replace, cluster } => {
             let headers = header_file.as_deref().map(read_headers).transpose()?.unwrap_or_default();
             let done = format!(
-                "The service {name} now posts to {to}\nHeaders: {}. Apps that may call it: {}.",
+                "The service {name} now posts to {}\nHeaders: {}. Apps that may call it: {}.",
+                print::harmless(&to),
                 list_or("none", headers.keys().map(String::as_str)),
                 list_or("all", apps.iter().map(AppName::as_str))
             );
@@ -100,7 +101,7 @@ pub(crate) async fn run(ServiceArgs { command }: ServiceArgs) -> Result<u8> {
         eprintln!("refused: {why}");
         return Ok(NO);
     }
-    println!("{done}");
+    print::lines(&done);
     Ok(FINE)
 }
 

@@ -72,8 +72,14 @@ pub(super) async fn list(client: &Client, prefix: Option<String>, limit: usize, 
         listed += page.rooms.len();
         for GrantedRoom { summary: RoomSummary { room, .. }, actions, unread, last, .. } in page.rooms {
             if json {
-                let last = last.as_ref().map(item_json);
-                println!("{}", json!({ "room": room, "actions": actions, "unread": unread, "last": last }));
+                let last = last.as_ref().map_or_else(|| "null".to_owned(), item_json);
+                println!(
+                    r#"{{"actions":{},"last":{},"room":{},"unread":{}}}"#,
+                    json!(actions),
+                    last,
+                    json!(room),
+                    json!(unread)
+                );
             } else {
                 let last = last.map_or(String::new(), |last| format!("<{}> {:.60}", last.from, text(&last)));
                 let unread = unread.map_or("-".to_owned(), print::number);

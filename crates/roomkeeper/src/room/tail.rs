@@ -87,7 +87,7 @@ pub(super) async fn tail(client: &Client, args: TailArgs, json: bool) -> Result<
             continue;
         };
         for item in items.iter().take(usize::try_from(left).unwrap_or(usize::MAX)) {
-            print(if json { item_json(item).to_string() } else { item_line(item) })?;
+            print(if json { item_json(item) } else { item_line(item) })?;
             if args.consumer.is_some() {
                 subscription.commit(item.offset).await?;
             }
@@ -138,7 +138,7 @@ fn data_text(data: &Data) -> String {
 }
 
 /// As in the protocol, only messages have `data`; that of an edit is `content`.
-pub(super) fn item_json(item: &LogItem) -> Value {
+pub(super) fn item_json(item: &LogItem) -> String {
     let mut object = json!({
         "offset": item.offset, "epoch": item.epoch, "id": item.id, "from": item.from, "time": item.time,
     });
@@ -152,16 +152,24 @@ pub(super) fn item_json(item: &LogItem) -> Value {
         ("actions", json!((kind == ItemKind::Grant).then_some(attributes.actions))),
     ];
     optional.into_iter().filter(|(_, value)| !value.is_null()).for_each(|(key, value)| object[key] = value);
-    put_data(&mut object, if kind == ItemKind::Message { "data" } else { "content" }, &item.data);
-    object
+    with_data(object, if kind == ItemKind::Message { "data" } else { "content" }, &item.data)
 }
 
-fn put_data(object: &mut Value, key: &str, data: &Data) {
+/// The JSON text of a non-empty object, with the data as one more field.
+fn with_data(mut object: Value, key: &str, data: &Data) -> String {
     match data {
-        Data::Json(json) => object[key] = serde_json::from_slice(json).unwrap_or(Value::Null),
+        Data::Json(json) => match serde_json::from_slice(json) {
+            Ok(value) => object[key] = value,
+            // Valid JSON that `Value` cannot hold, such as half a surrogate pair, 1e999 or deep nesting, is printed as stored.
+            Err(_) => {
+                let stored = String::from_utf8_lossy(json).replace(['\r', '\n'], " ");
+                return object.to_string().replacen('{', &format!(r#"{{"{key}":{stored},"#), 1);
+            }
+        },
         Data::Binary(bytes) => object[format!("{key}_text")] = String::from_utf8_lossy(bytes).into(),
         Data::Withheld => {}
     }
+    object.to_string()
 }
 
 /// What happened besides messages, in words.
@@ -207,13 +215,16 @@ fn event_json(event: &Event) -> Option<String> {
             "joined": members_json(joined), "left": members_json(left), "count": count, "settled": settled,
         }}),
         Event::Signal { from, data } => {
-            let mut signal = json!({ "from": from });
-            put_data(&mut signal, "data", data);
-            json!({ "signal": signal })
+            let signal = with_data(json!({ "from": from }), "data", data);
+            return Some(format!(r#"{{"signal":{signal}}}"#));
         }
         Event::Held { items, expires } => {
-            let items: Vec<Value> = items.iter().map(|item| item_json(&item.clone().into())).collect();
-            json!({"held": { "items": items, "expires": expires }})
+            let items: Vec<String> = items.iter().map(|item| item_json(&item.clone().into())).collect();
+            return Some(format!(
+                r#"{{"held":{{"expires":{},"items":[{}]}}}}"#,
+                json!(expires),
+                items.join(",")
+            ));
         }
         Event::RolledBack(ids) => json!({"rolled_back": { "ids": ids }}),
         Event::Moved(hint) => json!({"moved": { "node": hint.node, "epoch": hint.epoch }}),
@@ -306,5 +317,14 @@ mod tests {
         let signal = Event::Signal { from: "ann".parse().unwrap(), data: Data::json_string("typing") };
         assert_eq!(event_lines(&signal), ["signal of ann: typing"]);
         assert_eq!(event_json(&signal).unwrap(), r#"{"signal":{"data":"typing","from":"ann"}}"#);
+    }
+
+    #[test]
+    fn data_that_cannot_be_parsed_is_printed_as_stored_on_one_line() {
+        let deep = format!("{}{}", "[".repeat(200), "]".repeat(200));
+        for stored in [r#""\ud83d""#, "[1e999,\n1]", deep.as_str()] {
+            let printed = with_data(json!({ "offset": 1 }), "data", &Data::json(stored.to_owned()).unwrap());
+            assert_eq!(printed, format!(r#"{{"data":{},"offset":1}}"#, stored.replace('\n', " ")));
+        }
     }
 }

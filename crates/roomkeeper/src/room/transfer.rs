@@ -1,6 +1,7 @@
 //! `roomkeeper room export` and `import`. The nodes write and read the format.
 
 use std::io::{self, IsTerminal};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 
@@ -11,6 +12,7 @@ use futures::{Stream, TryStreamExt, stream};
 use roomkeeper_client::protocol::ErrorCode;
 use roomkeeper_client::types::RoomName;
 use roomkeeper_client::{Client, Error, GrantSource, Imported};
+use serde_json::Value;
 use tokio::fs::File;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
@@ -18,6 +20,10 @@ use crate::cli::{input, print};
 
 /// Bytes that are read from a file at a time.
 const READ_BYTES: usize = 256 << 10;
+/// As milliseconds these times end in 1973; as seconds they begin there.
+const TIMES_IN_SECONDS: Range<u64> = 100_000_000..100_000_000_000;
+/// Lines of each piece of an import whose times are checked.
+const SAMPLED_LINES: usize = 8;
 
 /// Flags of `room export`.
 #[derive(Debug, Args)]
@@ -114,7 +120,17 @@ pub(super) async fn import(
     };
     let pieces = stream::try_unfold(source, async |mut source| {
         let mut piece = BytesMut::with_capacity(READ_BYTES);
-        Ok((source.read_buf(&mut piece).await? > 0).then(|| (piece.freeze(), source)))
+        anyhow::Ok((source.read_buf(&mut piece).await? > 0).then(|| (piece.freeze(), source)))
+    });
+    let mut has_warned = false;
+    let pieces = pieces.inspect_ok(move |piece: &Bytes| {
+        if !has_warned && has_times_in_seconds(piece) {
+            has_warned = true;
+            eprintln!(
+                "warning: the input's times look like seconds, but are read as milliseconds, which dates them to 1970. Multiply them \
+                 by 1000, and import again with --replace"
+            );
+        }
     });
     let imported = upload(client, &room, pieces, replace, grants)
         .await
@@ -124,6 +140,15 @@ pub(super) async fn import(
     }
     println!("Imported {} into {room}.", print::count(imported.messages, "message"));
     Ok(())
+}
+
+/// Samples a piece of an export. It may begin or end inside a line, and the node reports bad lines, so unreadable ones are skipped.
+fn has_times_in_seconds(piece: &[u8]) -> bool {
+    let lines = roomkeeper_text::Lines::new(piece).take(SAMPLED_LINES);
+    let records = lines.filter_map(|line| serde_json::from_slice::<Value>(&line.ok()?.bytes).ok());
+    let mut times = records
+        .filter_map(|record| record["message"]["time"].as_u64().or(record["export"]["created"].as_u64()));
+    times.any(|time| TIMES_IN_SECONDS.contains(&time))
 }
 
 /// Imports an export. If reading it fails, that is the error, and not the broken request.
@@ -158,4 +183,16 @@ pub(crate) async fn upload(
         }
         (Err(_), error) => error.into(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_in_seconds_are_noticed_outside_of_the_data() {
+        assert!(has_times_in_seconds(br#"{"export":{"created":1798444853}}"#));
+        assert!(has_times_in_seconds(b"cut}}\n{\"message\":{\"time\":1798444853}}\n{\"mess"));
+        assert!(!has_times_in_seconds(br#"{"message":{"time":1798444853874,"data":{"time":1798444853}}}"#));
+    }
 }

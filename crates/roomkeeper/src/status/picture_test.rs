@@ -363,3 +363,11 @@ fn moved_shard_is_healthy_and_shows_its_newest_move() {
     assert_eq!(picture.shards[0].moved, Some(moved(9)));
     assert!(picture.is_healthy());
 }
+
+#[test]
+fn restored_node_that_waits_for_the_others_says_so() {
+    let mut waiting = view(1, map(ALL, None, 0, UNKNOWN));
+    waiting.ready = Err("1 of 3 nodes have joined".to_owned());
+    let summary = crate::status::summary(&Picture::of(&[waiting]));
+    assert!(summary.contains("1 of 3 nodes have joined") && !summary.contains("peer ports"), "{summary}");
+}

@@ -288,11 +288,17 @@ fn first_step(picture: &Picture) -> Option<String> {
         Problem::NoMajority(silent) => !silent.iter().all(is_node),
         _ => false,
     };
+    // A restored cluster has shards while it waits for its initial nodes.
+    let awaits_nodes = picture
+        .nodes
+        .iter()
+        .filter_map(|node| node.reason.as_ref())
+        .any(|reason| reason.contains("nodes have joined"));
     Some(if !silent.is_empty() {
         format!(
             "First start {silent} again. Only if too many never come back: `roomkeeper recover {recover}` continues without them"
         )
-    } else if picture.shards.is_empty() {
+    } else if picture.shards.is_empty() || awaits_nodes {
         let says = picture
             .nodes
             .iter()

@@ -130,7 +130,7 @@ fn next_steps(key: &Path, for_nodes: &Path, algorithm: Algorithm) -> String {
         "1. Start each node with the key, for example\n\
          \x20      ROOMKEEPER_AUTH_KEYS='main {algorithm} file:{for_nodes}' roomkeeper dev\n\
          \x20  or in its configuration file: auth.keys = [\"main {algorithm} file:{for_nodes}\"]\n\
-         \x20  Nodes on several machines also share a cluster.secret (`openssl rand -hex 32`).\n\
+         \x20  For several machines, `roomkeeper init` creates all keys and certificates instead.\n\
          2. Make a token, which the command line takes from the environment:\n\
          \x20      export ROOMKEEPER_TOKEN=$(roomkeeper token create --key '{key}' --kid main --sub ann --rooms '*' --actions all \
          --ttl 1h)\n\
