@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use opentelemetry::trace::{SpanContext, SpanId, SpanKind, Status, TraceFlags, TraceId, TraceState};
-use opentelemetry::{InstrumentationScope, KeyValue};
+use opentelemetry::{InstrumentationScope, Key, KeyValue};
 use opentelemetry_otlp::{ExporterBuildError, SpanExporter, WithExportConfig, WithHttpConfig};
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::trace::{SpanData, SpanExporter as _};
@@ -43,7 +43,7 @@ pub async fn export_traces(
     (cluster, node): (ClusterId, NodeId),
 ) {
     let attributes = [
-        KeyValue::new("service.name", "roomkeeper"),
+        KeyValue::new("service.name", service_name(&Resource::builder().build())),
         KeyValue::new("service.instance.id", node.to_string()),
         KeyValue::new("roomkeeper.cluster", cluster.to_string()),
     ];
@@ -61,6 +61,14 @@ pub async fn export_traces(
         if was_failing || !is_full {
             sleep(BATCH_PAUSE).await;
         }
+    }
+}
+
+/// The name that the SDK found in `OTEL_SERVICE_NAME` or `OTEL_RESOURCE_ATTRIBUTES`, or else ours.
+fn service_name(detected: &Resource) -> String {
+    match detected.get(&Key::new("service.name")) {
+        Some(name) if !name.as_str().starts_with("unknown_service") => name.to_string(),
+        _ => "roomkeeper".to_owned(),
     }
 }
 
@@ -152,5 +160,12 @@ mod tests {
         assert_eq!((&commit.trace_id[..], &publish.parent_span_id[..]), (&[7; 16][..], &[9; 8][..]));
         assert_eq!(commit.parent_span_id, publish.span_id);
         assert_eq!(queue.end_time_unix_nano, commit.start_time_unix_nano);
+    }
+
+    #[test]
+    fn operators_service_name_wins_over_ours() {
+        for (detected, name) in [("chat-staging", "chat-staging"), ("unknown_service:exe", "roomkeeper")] {
+            assert_eq!(service_name(&Resource::builder_empty().with_service_name(detected).build()), name);
+        }
     }
 }
