@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::process::parent_id;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
@@ -23,6 +23,7 @@ use tokio::task::unconstrained;
 use tokio::time::{Instant, timeout};
 use tokio_util::codec::{Framed, LengthDelimitedCodec};
 
+use crate::container::ContainerMemory;
 use crate::link::{Link, decode, encode};
 use crate::protocol::{FRAME_MAX, FromWorker, Load, ToWorker};
 use crate::sandbox::MEMORY_MAX;
@@ -38,6 +39,8 @@ const SILENCE_MAX: Duration = Duration::from_secs(10);
 const START_MAX: Duration = Duration::from_secs(5);
 /// How often a worker looks whether its node is still there.
 const ORPHAN_CHECK: Duration = Duration::from_secs(1);
+/// How often it checks its [`ContainerMemory`].
+const MEMORY_CHECK: Duration = Duration::from_millis(20);
 /// How exactly the worker's time on a processor is known.
 const STEP: Duration = Duration::from_millis(10);
 
@@ -62,20 +65,22 @@ pub fn run_worker() -> io::Result<()> {
     setrlimit(Resource::RLIMIT_CORE, 0, 0)?;
     // Where memory is short, the kernel ends the worker and not the node.
     std::fs::write("/proc/self/oom_score_adj", "1000")?;
+    let mut memory = ContainerMemory::open(Path::new("/sys/fs/cgroup"))?;
+    let pause = if memory.is_some() { MEMORY_CHECK } else { ORPHAN_CHECK };
     // An app that broke out of QuickJS could open neither files nor connections.
     setrlimit(Resource::RLIMIT_NOFILE, 0, 0)?;
     let (result, ended) = mpsc::channel();
     // Nobody waits for the result when the node is gone.
     thread::Builder::new().stack_size(STACK).spawn(move || drop(result.send(serve(link))))?;
     loop {
-        match ended.recv_timeout(ORPHAN_CHECK) {
+        match ended.recv_timeout(pause) {
             // The node ended while the worker wrote.
             Ok(Err(error)) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(()),
             Ok(result) => return result,
             Err(RecvTimeoutError::Disconnected) => return Err(io::Error::other("the worker panicked")),
             // An app's code that never comes back would outlive the node.
             Err(RecvTimeoutError::Timeout) if parent_id() != node => return Ok(()),
-            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Timeout) => memory.as_mut().map_or(Ok(()), ContainerMemory::check)?,
         }
     }
 }
