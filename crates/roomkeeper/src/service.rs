@@ -76,7 +76,7 @@ pub(crate) async fn run(ServiceArgs { command }: ServiceArgs) -> Result<u8> {
             let headers = header_file.as_deref().map(read_headers).transpose()?.unwrap_or_default();
             let done = format!(
                 "The service {name} now posts to {}\nHeaders: {}. Apps that may call it: {}.",
-                print::harmless(&to),
+                print::harmless(&to.to_string()),
                 list_or("none", headers.keys().map(String::as_str)),
                 list_or("all", apps.iter().map(AppName::as_str))
             );

@@ -33,16 +33,30 @@ pub(crate) struct Files {
     typescript: Rc<TypeScript>,
     /// Why an import failed last; exceptions hold only 255 bytes.
     failure: Rc<RefCell<Option<String>>>,
+    /// Unsupported syntax in the files that were imported.
+    unsupported: Rc<RefCell<Vec<String>>>,
 }
 
 impl Files {
     pub(crate) fn new(code: AppCode, typescript: Rc<TypeScript>) -> Result<Self, String> {
         let origins = Rc::new(Origins::of(&code)?);
-        Ok(Self { code: Rc::new(code), origins, scripts: Rc::default(), typescript, failure: Rc::default() })
+        Ok(Self {
+            code: Rc::new(code),
+            origins,
+            scripts: Rc::default(),
+            typescript,
+            failure: Rc::default(),
+            unsupported: Rc::default(),
+        })
     }
 
     pub(crate) fn take_failure(&self) -> Option<String> {
         self.failure.take()
+    }
+
+    /// Fails if a file that was imported has syntax that would not run as written.
+    pub(crate) fn check_syntax(&self) -> Result<(), String> {
+        self.unsupported.borrow().first().cloned().map_or(Ok(()), Err)
     }
 
     /// A file as JavaScript.
@@ -52,7 +66,11 @@ impl Files {
         }
         let source = self.code.files.get(path).ok_or_else(|| format!("the app has no file {path}"))?;
         let script = match path.rsplit_once('.') {
-            Some((_, "ts")) => self.typescript.strip(path, source)?,
+            Some((_, "ts")) => {
+                let stripped = self.typescript.strip(path, source)?;
+                self.unsupported.borrow_mut().extend(stripped.unsupported);
+                stripped.script
+            }
             Some((_, "json")) => format!("export default {source}"),
             _ => source.clone(),
         };

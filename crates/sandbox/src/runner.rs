@@ -129,6 +129,7 @@ impl Runner {
     }
 
     /// Gives the workers an app, in place of an older version. The inner error is for the app's author; then the older version stays.
+    /// Version 0 is the trial before a deploy, which also refuses unsupported TypeScript.
     ///
     /// # Errors
     /// The worker is not available.

@@ -14,7 +14,7 @@ use roomkeeper_types::{
 };
 use serde_json::json;
 
-use crate::files::Files;
+use crate::files::{Files, needs_bundle};
 use crate::link::Link;
 use crate::numbers::first_inexact;
 use crate::protocol::{
@@ -118,7 +118,12 @@ impl Worker {
         let is_large = files.origins.is_bundle() && files.script(&files.code.entry)?.len() > FRESH_BUNDLE_MAX;
         let is_fresh = is_fresh && !is_large;
         self.stand_in(&app, None, limits);
-        Sandbox::load(&files, &self.turn, FIRST_LOAD_MAX)?;
+        let first = Sandbox::load(&files, &self.turn, FIRST_LOAD_MAX).map(drop);
+        // Deployed versions must keep loading, and a bundler compiles the TypeScript itself.
+        if version == AppVersion::default() && !first.as_ref().is_err_and(|why| needs_bundle(why)) {
+            files.check_syntax()?;
+        }
+        first?;
         let (sandbox, about) = Sandbox::load(&files, &self.turn, LOAD_MAX)?;
         self.sandboxes.put(app.clone(), sandbox);
         self.apps.insert(app, App { version, files, about: about.clone(), limits, is_fresh });

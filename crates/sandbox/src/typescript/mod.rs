@@ -5,7 +5,7 @@
 
 use std::cell::OnceCell;
 
-use rquickjs::{Context, Function, Module, Persistent, Runtime};
+use rquickjs::{Context, Function, Module, Object, Persistent, Runtime};
 
 /// Most memory for one file, in bytes.
 const MEMORY_MAX: usize = 256 << 20;
@@ -13,6 +13,14 @@ const MEMORY_MAX: usize = 256 << 20;
 /// Loads Sucrase when the first file needs it.
 #[derive(Default)]
 pub(crate) struct TypeScript(OnceCell<Sucrase>);
+
+/// A file without its types.
+#[derive(Debug)]
+pub(crate) struct Stripped {
+    pub(crate) script: String,
+    /// The first syntax that the script lacks or gets wrong, with file and line.
+    pub(crate) unsupported: Option<String>,
+}
 
 struct Sucrase {
     // Dropped first: it belongs to the runtime.
@@ -22,7 +30,7 @@ struct Sucrase {
 
 impl TypeScript {
     /// The JavaScript of a TypeScript file. An error names the file and the line.
-    pub(crate) fn strip(&self, path: &str, source: &str) -> Result<String, String> {
+    pub(crate) fn strip(&self, path: &str, source: &str) -> Result<Stripped, String> {
         let sucrase = match self.0.get() {
             Some(sucrase) => sucrase,
             None => {
@@ -32,7 +40,14 @@ impl TypeScript {
         };
         sucrase.context.with(|ctx| {
             let strip = sucrase.strip.clone().restore(&ctx).map_err(|error| error.to_string())?;
-            strip.call((source,)).map_err(|error| {
+            let stripped = strip.call::<_, Object>((source,)).and_then(|result| {
+                let unsupported: Option<String> = result.get("unsupported")?;
+                Ok(Stripped {
+                    script: result.get("script")?,
+                    unsupported: unsupported.map(|why| format!("{path}:{why}")),
+                })
+            });
+            stripped.map_err(|error| {
                 let thrown = ctx.catch();
                 let message = thrown.as_object().and_then(|thrown| thrown.get::<_, String>("message").ok());
                 // "Unexpected token (3:14)"
@@ -70,7 +85,7 @@ mod tests {
     fn types_go_and_lines_stay() {
         let source = "import { type A, B } from './b';\ntype T = {\n  a: string;\n};\n\
                       export const f = <X,>(a: X, b?: T): a is X => a! as X;\nenum E { One }\n";
-        let script = TypeScript::default().strip("a.ts", source).unwrap();
+        let script = TypeScript::default().strip("a.ts", source).unwrap().script;
         assert_eq!(script.lines().count(), source.lines().count(), "{script}");
         assert!(script.lines().nth(4).unwrap().starts_with("export const f = "), "{script}");
         assert!(!script.contains("string"), "{script}");
@@ -82,5 +97,49 @@ mod tests {
         let error = typescript.strip("a.ts", "let a = 1;\nlet b: = 2;\n").unwrap_err();
         assert_eq!(error, "a.ts:2:8: SyntaxError: Unexpected token");
         assert!(typescript.strip("a.ts", "let a: number = 1;").is_ok());
+    }
+
+    #[test]
+    fn syntax_that_the_script_gets_wrong_is_reported() {
+        let typescript = TypeScript::default();
+        for source in [
+            "namespace A { export const b = 1; }",
+            "export namespace A.B { export function f() {} }",
+            "module A { export class B {} }",
+            "namespace A { export namespace B { export enum C { D } } }",
+            "namespace A { type T = `${1}`; console.log(1); }",
+            "declare const enum A { B }",
+            "declare namespace A { const enum B { C } }",
+            "export = 1;",
+            "@sealed class A {}",
+            "export import a = B.c;",
+            "enum A { B } { enum A { C } }",
+            "function f() { return <number>\n1; }",
+        ] {
+            let unsupported = typescript.strip("a.ts", source).unwrap().unsupported;
+            assert!(unsupported.is_some_and(|why| why.starts_with("a.ts:1:")), "{source}");
+        }
+    }
+
+    #[test]
+    fn other_syntax_keeps_its_meaning() {
+        let typescript = TypeScript::default();
+        let runtime = Runtime::new().unwrap();
+        for source in [
+            "namespace A { export type B = 1; export interface C { d: 1 } namespace E {} } 3",
+            "declare namespace A { namespace B { const c: 1; } } declare global { namespace D { let e: 1; } } 3",
+            "type A = { module: { a: 1 }; namespace: { b: 1 } }; const namespace = 3; namespace",
+            "enum A { B = 1, C } const enum D { E = A.C + 1 } D.E",
+            "(() => { enum A { B = 3 } return A.B; })()",
+            "class A { constructor(public b: number) {} } class C extends A { constructor(readonly d = 2) { super(1); } } new C().b + new C().d",
+            "abstract class A { abstract b: 1; declare c: 1; d(): 3; d() { return 3; } } new (class extends A {})().d()",
+            "const a = { b: 3 }; import c = a.b; c satisfies number",
+            "let a = 1\ntype B = 1\n;[a] = [3]\na",
+        ] {
+            let Stripped { script, unsupported } = typescript.strip("a.ts", source).unwrap();
+            assert_eq!(unsupported, None, "{source}");
+            let value = Context::full(&runtime).unwrap().with(|ctx| ctx.eval::<i32, _>(script).ok());
+            assert_eq!(value, Some(3), "{source}");
+        }
     }
 }

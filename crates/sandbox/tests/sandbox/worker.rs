@@ -530,3 +530,28 @@ async fn app_that_does_not_load_in_the_next_worker_is_tried_again_and_refuses_no
         assert_eq!(answer(&outcomes[0]), 1);
     }
 }
+
+#[tokio::test]
+async fn syntax_works_or_is_refused_at_the_deploy_and_deployed_versions_still_load() {
+    let world = World::new(process());
+    let source = |top: &str| {
+        format!(
+            "import {{ app }} from 'roomkeeper:app';\n{top}\nexport default app({{ on: {{ go() {{}} }} }});"
+        )
+    };
+    let namespace = source("namespace Rules { export const max = 3; }");
+    let refusal = world.load("quiz", 0, &namespace).await.unwrap_err();
+    assert!(refusal.starts_with("quiz.ts:2:1: a namespace with values"), "{refusal}");
+    world.load("quiz", 1, &namespace).await.unwrap();
+    let with_package = world.load("bundled", 0, &format!("import 'zod'; {namespace}")).await.unwrap_err();
+    assert!(roomkeeper_sandbox::needs_bundle(&with_package), "{with_package}");
+    assert!(world.load("required", 0, &source("import a = require('a'); const b = () => a;")).await.is_err());
+    // These reach the engine as they are.
+    for top in [
+        "class A { accessor b = 3; } if (new A().b !== 3) throw new Error('miscompiled');",
+        "let a = 0; { using b = { [Symbol.dispose]() { a = 3; } }; } if (a !== 3) throw new Error('miscompiled');",
+    ] {
+        let loaded = world.load("newer", 0, &source(top)).await;
+        assert!(!loaded.is_err_and(|why| why.contains("miscompiled")), "{top}");
+    }
+}
