@@ -185,3 +185,31 @@ fn completions_and_man_pages_cover_the_visible_commands() {
     assert!(page("roomkeeper-room-publish.1").unwrap().contains("ROOMKEEPER_URL"));
     assert!(page("roomkeeper.1").is_ok() && page("roomkeeper-man-pages.1").is_err());
 }
+
+#[test]
+fn failed_restore_leaves_no_permission_to_found_a_cluster_and_can_be_repeated() {
+    let machine = Machine::new();
+    for _ in 0..2 {
+        let (code, said) = machine.run("roomkeeper init $HOST --restore nowhere");
+        assert!(code == 2 && said.contains("nothing was restored"), "{said}");
+        assert!(!machine.path("etc/data/bootstrap").exists());
+    }
+    machine.refuses("roomkeeper init $HOST --restore nowhere --port 7800", "another address");
+
+    let machine = Machine::new();
+    machine.init("");
+    let (code, said) =
+        machine.run("roomkeeper serve --config etc/roomkeeper.toml --bootstrap --restore nowhere");
+    assert!(code == 5 && !machine.path("etc/data/bootstrap").exists(), "{said}");
+}
+
+#[test]
+fn first_peer_founds_no_empty_cluster_after_a_failed_restore() {
+    let machine = Machine::new();
+    fs::create_dir(machine.path("keys")).unwrap();
+    let init = "roomkeeper init $HOST --peers $HOST --keys keys";
+    machine.refuses(&format!("{init} --restore nowhere"), "needs --serve");
+    let (code, said) = machine.run(&format!("{init} --serve --restore nowhere"));
+    assert!(code == 5 && machine.path("etc/data/unfinished-restore").exists(), "{said}");
+    assert_eq!(machine.run(&format!("{init} --serve")).0, 5);
+}

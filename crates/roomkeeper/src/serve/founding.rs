@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 use std::path::Path;
 
-use roomkeeper_cluster::{BOOTSTRAP_FILE, NodeConfig, Start, has_identity};
+use roomkeeper_cluster::{BOOTSTRAP_FILE, NodeConfig, Start, StartError, has_identity};
 
 use super::ServeError;
 use crate::config::Config;
@@ -14,18 +14,21 @@ pub(super) async fn decide(config: &Config, node: &mut NodeConfig) -> Result<(),
     if has_identity(&node.data_dir) {
         return Ok(());
     }
-    let is_first = config.cluster.initial_peers.first() == Some(&node.advertise.peer);
     let founds = match node.start {
         Start::Existing => node.data_dir.join(BOOTSTRAP_FILE).exists(),
-        Start::Join { .. } if is_first && config.cluster.join.is_empty() => {
-            node.are_all_seeds_empty().await?
-        }
-        _ => false,
+        _ => is_founding_peer(config, node).await?,
     };
     if founds {
         node.start = config.bootstrap()?;
     }
     Ok(())
+}
+
+/// Whether the node is the first of `cluster.initial_peers`, and the others have no data.
+pub(super) async fn is_founding_peer(config: &Config, node: &NodeConfig) -> Result<bool, StartError> {
+    let is_first = config.cluster.initial_peers.first() == Some(&node.advertise.peer);
+    let uses_peers = !config.cluster.bootstrap && config.cluster.join.is_empty();
+    Ok(is_first && uses_peers && node.are_all_seeds_empty().await?)
 }
 
 /// Deletes the file of `roomkeeper init`, once the node has an identity.

@@ -1,42 +1,71 @@
 //! The restore of a backup before a node's first start.
 
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+
 use clap::Args;
 use roomkeeper_backup::{BackupId, Error, NewCluster, Place};
-use roomkeeper_cluster::{NodeConfig, RestoreDir};
+use roomkeeper_cluster::{NodeConfig, RestoreDir, StartError, has_identity};
+use roomkeeper_datadir::{BOOTSTRAP_FILE, LOCK, LOST_AND_FOUND, UNFINISHED_RESTORE};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
+use super::founding::is_founding_peer;
 use crate::cli::backups::{Bar, open, place};
 use crate::cli::input;
 use crate::config::{Config, ConfigError};
 
+/// What the operator must do after a restore.
+pub(crate) const UNDONE: &str = "redactions and revoked grants after this backup are undone, and so are erasures after the newest \
+                                 backup: repeat them before you let clients in, erasures with `roomkeeper user erase`";
+
 /// The flags of a restore.
 #[derive(Debug, Args)]
-pub(super) struct RestoreArgs {
-    /// With --bootstrap and an empty data directory: create the cluster from the newest backup in this folder or s3://BUCKET/PREFIX.
-    /// The setting backup.key_file names its key
+pub(crate) struct RestoreArgs {
+    /// Found the cluster from the newest backup in this folder or s3://BUCKET/PREFIX. Needs an empty data directory, and with `serve`
+    /// also --bootstrap or cluster.initial_peers
     #[arg(long, value_name = "PLACE", value_parser = place)]
     restore: Option<Place>,
     /// With --restore: use this backup instead of the newest
     #[arg(long, value_name = "ID", requires = "restore", value_parser = input::value::<BackupId>)]
     backup: Option<BackupId>,
+    /// With --restore: the file with the key of an encrypted backup [default: the setting backup.key_file]
+    #[arg(long, value_name = "FILE", requires = "restore", value_parser = input::path())]
+    key_file: Option<PathBuf>,
 }
 
 impl RestoreArgs {
-    pub(super) fn is_given(&self) -> bool {
+    pub(crate) fn is_given(&self) -> bool {
         self.restore.is_some()
     }
 
+    /// The same flags, for another process.
+    pub(crate) fn flags(&self) -> Vec<OsString> {
+        let values = [
+            ("--restore", self.restore.as_ref().map(|place| OsString::from(place.to_string()))),
+            ("--backup", self.backup.map(|id| OsString::from(id.to_string()))),
+            ("--key-file", self.key_file.clone().map(OsString::from)),
+        ];
+        values
+            .into_iter()
+            .filter_map(|(flag, value)| Some([OsString::from(flag), value?]))
+            .flatten()
+            .collect()
+    }
+
     pub(super) fn validate(&self, config: &Config) -> Result<(), ConfigError> {
-        if self.restore.is_some() && !config.cluster.bootstrap {
+        let uses_peers = !config.cluster.initial_peers.is_empty() && config.cluster.join.is_empty();
+        if self.restore.is_some() && !config.cluster.bootstrap && !uses_peers {
             let why = "--restore creates a new cluster, so it needs --bootstrap. The other nodes only join that cluster";
             return Err(ConfigError(why.to_owned()));
         }
         Ok(())
     }
 
-    /// Restores the backup, unless the data directory is the result of these same flags.
-    pub(super) async fn run(
+    /// Restores the backup, if this node founds the cluster. After a failure, a start without these flags founds no empty one.
+    pub(crate) async fn run(
         &self,
         config: &Config,
         node: &NodeConfig,
@@ -44,6 +73,39 @@ impl RestoreArgs {
         stop: &CancellationToken,
     ) -> Result<(), Error> {
         let Some(place) = &self.restore else { return Ok(()) };
+        if !config.cluster.bootstrap {
+            let founds = async {
+                Ok::<_, StartError>(!holds_node(&node.data_dir) && is_founding_peer(config, node).await?)
+            };
+            if !stop.run_until_cancelled(founds).await.ok_or(Error::Interrupted)?? {
+                tracing::info!(
+                    "--restore is ignored: only the first peer restores, and only if no peer has data"
+                );
+                return Ok(());
+            }
+        }
+        let forbid = || {
+            forbid_founding(config)
+                .map_err(|source| StartError::DataDir { path: node.data_dir.clone(), source })
+        };
+        forbid()?;
+        let restored = self.restore_from(place, config, node, peers, stop).await;
+        if restored.is_err() {
+            // A failed restore empties the directory.
+            forbid()?;
+        }
+        restored
+    }
+
+    /// Restores the backup, unless the data directory is the result of these same flags.
+    async fn restore_from(
+        &self,
+        place: &Place,
+        config: &Config,
+        node: &NodeConfig,
+        peers: &TcpListener,
+        stop: &CancellationToken,
+    ) -> Result<(), Error> {
         if let Some(restored) = RestoreDir::restored_from(&node.data_dir)
             && let Some((id, from)) = restored.trim_end().split_once(' ')
             && from == place.to_string()
@@ -55,7 +117,8 @@ impl RestoreArgs {
             );
             return Ok(());
         }
-        let repository = open(place, config.backup.key_file.as_deref(), false)?;
+        let key_file = self.key_file.as_deref().or(config.backup.key_file.as_deref());
+        let repository = open(place, key_file, false)?;
         let begin = async {
             let (id, manifest) = repository.choose_to_restore(self.backup).await?;
             Ok::<_, Error>((id, manifest, node.begin_restore(peers, format!("{id} {place}\n")).await?))
@@ -72,10 +135,34 @@ impl RestoreArgs {
         repository.restore(id, &manifest, new, &|at| bar.show(at), stop).await?;
         drop(bar);
         tracing::info!(backup = %id, "restored");
-        tracing::warn!(
-            "redactions and revoked grants after this backup are undone, and so are erasures after the newest backup: repeat \
-             them before you let clients in, erasures with `roomkeeper user erase`"
-        );
+        tracing::warn!("{UNDONE}");
         Ok(())
     }
+}
+
+/// Whether a node can start on this data directory.
+pub(crate) fn holds_node(data_dir: &Path) -> bool {
+    has_identity(data_dir) && !data_dir.join(UNFINISHED_RESTORE).exists()
+}
+
+/// Closes both ways in which a plain start [founds](super::founding) a cluster.
+fn forbid_founding(config: &Config) -> io::Result<()> {
+    let dir = &config.data_dir;
+    if dir.join(BOOTSTRAP_FILE).exists() {
+        fs::remove_file(dir.join(BOOTSTRAP_FILE))?;
+        File::open(dir)?.sync_all()?;
+    }
+    if config.cluster.initial_peers.is_empty() {
+        return Ok(());
+    }
+    fs::create_dir_all(dir)?;
+    for entry in fs::read_dir(dir)? {
+        let name = entry?.file_name();
+        if name != LOCK && name != LOST_AND_FOUND {
+            // The marker would let a restore discard this.
+            return Ok(());
+        }
+    }
+    File::create(dir.join(UNFINISHED_RESTORE))?;
+    File::open(dir)?.sync_all()
 }

@@ -106,6 +106,11 @@ impl Folder {
         self.dir.join(name)
     }
 
+    /// The configuration of the node that was set up here.
+    pub(super) fn config(&self) -> Result<Config> {
+        DirArg { dir: self.dir.clone() }.config()
+    }
+
     /// The name of who runs the node, if that is somebody else.
     pub(super) fn user(&self) -> Option<&str> {
         self.user.as_ref().map(|user| user.name.as_str())

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use roomkeeper_cluster::{BOOTSTRAP_FILE, JoinLine};
 use roomkeeper_types::ShardCount;
@@ -14,8 +14,10 @@ use super::join::{command, lifetime, terms};
 use super::keys::Keys;
 use super::machine::{Machine, MachineArgs, address, host, peer};
 use super::profile;
+use super::restore::restore;
 use crate::cli::input;
-use crate::config::{load, set};
+use crate::config::{Config, load, set};
+use crate::serve::restore::{RestoreArgs, holds_node};
 
 /// The first line has this many uses beyond the initial nodes, for mistakes and early replacements.
 const SPARE_USES: u8 = 3;
@@ -49,34 +51,34 @@ pub(crate) struct InitArgs {
     #[arg(long, value_name = "HOST[:PORT],…", value_delimiter = ',', value_parser = peer, requires = "keys")]
     peers: Vec<(String, u16)>,
     #[command(flatten)]
+    restore: RestoreArgs,
+    #[command(flatten)]
     machine: MachineArgs,
 }
 
 /// Runs it. Exit code 1: the files are written, but the node did not start.
 pub(crate) async fn init(args: InitArgs) -> Result<u8> {
-    let machine = args.machine.machine(args.machine.open_folder()?, args.host.clone(), None)?;
+    let folder = args.machine.open_folder()?;
+    // A restore keeps the set-up of the former cluster, or of its own failed attempt.
+    let keeps_setup = args.restore.is_given() && args.peers.is_empty() && folder.path(CONFIG).exists();
+    let former = keeps_setup.then(|| folder.config()).transpose()?;
+    let machine = args.machine.machine(folder, args.host.clone(), former.as_ref())?;
     if let Some(keys) = args.keys.as_deref().filter(|_| !args.peers.is_empty()) {
+        ensure!(args.machine.start.serve || !args.restore.is_given(), "--restore with --peers needs --serve");
         set_up_peer(&args, &machine, keys).await?;
-        return args.machine.start.run(&machine).await;
+        return args.machine.start.run(&machine, &args.restore.flags()).await;
     }
-    if let Some(file) = machine.folder.earlier_file() {
-        bail!(
-            "{} exists, so this machine is set up already; nothing was changed. `roomkeeper invite` prints a join line, and \
-             `roomkeeper join` brings back a node that lost its data. For a new cluster, move that folder and the data away first",
-            file.display()
-        );
+    let usual_nodes = former.as_ref().map_or(3, |former| former.cluster.initial_nodes.max(1));
+    let nodes = args.nodes.unwrap_or(u8::try_from(usual_nodes)?);
+    let keys = match &former {
+        Some(former) => reuse_setup(&args, &machine, former)?,
+        None => set_up_first(&args, &machine, nodes).await?,
+    };
+    if args.restore.is_given() {
+        let mut config = machine.folder.config()?;
+        config.cluster.initial_nodes = nodes.into();
+        restore(&args.restore, config).await?;
     }
-    machine.check_unused().await?;
-    let keys = args.keys.as_deref().map_or_else(Keys::generate, Keys::read_folder)?;
-    let nodes = args.nodes.unwrap_or(3);
-    let mut settings = machine.new_settings()?;
-    set_size(&mut settings, nodes.into(), args.expected_nodes)?;
-    machine.folder.create_for_node(&machine.data_dir)?;
-    let marker = machine.data_dir.join(BOOTSTRAP_FILE);
-    let marker = marker.to_str().context("--data-dir is not UTF-8")?.to_owned();
-    let files = [vec![(marker, String::new(), Access::NodeOwns)], keys.files()].concat();
-    machine.write(files, issue(&keys, &machine)?, settings)?;
-    profile::remember(&machine.folder, profile::store(&machine.folder)?);
 
     let uses = args.uses.unwrap_or((nodes - 1).saturating_add(SPARE_USES));
     let line = JoinLine::new(machine.peer_address(), uses, SystemTime::now() + args.within, &keys.authority);
@@ -94,9 +96,56 @@ pub(crate) async fn init(args: InitArgs) -> Result<u8> {
     if args.machine.start.serve {
         invite();
     }
-    let started = args.machine.start.run(&machine).await;
+    let started = args.machine.start.run(&machine, &[]).await;
     invite();
     started
+}
+
+/// Writes a new set-up. Unless a restore follows, its first start may found a cluster.
+async fn set_up_first(args: &InitArgs, machine: &Machine, nodes: u8) -> Result<Keys> {
+    if let Some(file) = machine.folder.earlier_file() {
+        bail!(
+            "{} exists, so this machine is set up already; nothing was changed. `roomkeeper invite` prints a join line, and \
+             `roomkeeper join` brings back a node that lost its data. For a new cluster, move that folder and the data away first",
+            file.display()
+        );
+    }
+    machine.check_unused().await?;
+    let keys = args.keys.as_deref().map_or_else(Keys::generate, Keys::read_folder)?;
+    let mut settings = machine.new_settings()?;
+    set_size(&mut settings, nodes.into(), args.expected_nodes)?;
+    machine.folder.create_for_node(&machine.data_dir)?;
+    let marker = machine.data_dir.join(BOOTSTRAP_FILE);
+    let marker = marker.to_str().context("--data-dir is not UTF-8")?.to_owned();
+    let mut files = keys.files();
+    if !args.restore.is_given() {
+        files.insert(0, (marker, String::new(), Access::NodeOwns));
+    }
+    machine.write(files, issue(&keys, machine)?, settings)?;
+    profile::remember(&machine.folder, profile::store(&machine.folder)?);
+    Ok(keys)
+}
+
+/// Checks that an earlier set-up fits the flags, and has no node.
+fn reuse_setup(args: &InitArgs, machine: &Machine, former: &Config) -> Result<Keys> {
+    let dir = machine.folder.dir();
+    ensure!(
+        !holds_node(&former.data_dir),
+        "this machine is a node already; nothing was changed. To restore, stop it and empty {}",
+        former.data_dir.display()
+    );
+    let keys = Keys::read_folder(dir)?;
+    let given = args.keys.as_deref().map(Keys::read_folder).transpose()?;
+    let has_same_keys = given.is_none_or(|given| given.tokens.public_pem == keys.tokens.public_pem);
+    let has_same_address = former.advertise.peer == Some(machine.peer_address());
+    ensure!(
+        has_same_keys && has_same_address && former.data_dir == machine.data_dir,
+        "the set-up in {} has other keys, another address or another data directory; nothing was changed. Move that folder away first",
+        dir.display()
+    );
+    machine.folder.create_for_node(&machine.data_dir)?;
+    println!("Keeping the set-up in {}.", dir.display());
+    Ok(keys)
 }
 
 /// Sets the initial nodes, and enough shards that the expected nodes can share the load.

@@ -181,7 +181,7 @@ fn earlier_setup(folder: &Folder, line: &JoinLine) -> Result<Option<(String, Con
     if !folder.path(CONFIG).exists() {
         return Ok(None);
     }
-    let config = DirArg { dir: folder.dir().to_owned() }.config()?;
+    let config = folder.config()?;
     Ok(Some((input::read(&folder.path(CONFIG))?, config)))
 }
 
@@ -259,7 +259,7 @@ pub(crate) async fn join(args: JoinArgs) -> Result<u8> {
     set(&mut settings, "cluster.join", seeds.into())?;
     machine.write(files, Issued { certificate: welcome.certificate, key }, settings)?;
     profile::remember(folder, profile::store(folder)?);
-    args.machine.start.run(&machine).await
+    args.machine.start.run(&machine, &[]).await
 }
 
 #[cfg(test)]

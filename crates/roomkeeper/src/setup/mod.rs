@@ -8,6 +8,7 @@ mod join;
 mod keys;
 mod machine;
 mod profile;
+mod restore;
 mod service;
 
 pub(crate) use init::{InitArgs, init};

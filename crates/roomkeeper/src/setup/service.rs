@@ -1,5 +1,6 @@
 //! Starts the node that was just set up: through systemd, in this process, or not at all.
 
+use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::time::Duration;
@@ -32,12 +33,13 @@ pub(super) struct StartArgs {
 
 impl StartArgs {
     /// Does not return after `--serve`. Exit code 1: the service did not become a member of the cluster.
-    pub(super) async fn run(&self, machine: &Machine) -> Result<u8> {
+    pub(super) async fn run(&self, machine: &Machine, serve_flags: &[OsString]) -> Result<u8> {
         let config = machine.folder.path(CONFIG);
         if self.serve {
             let error = std::process::Command::new(std::env::current_exe()?)
                 .args(["serve", "--config"])
                 .arg(config)
+                .args(serve_flags)
                 .exec();
             return Err(error).context("cannot run `roomkeeper serve`");
         }

@@ -1,0 +1,53 @@
+//! `init --restore` on a machine. The caller restores, and not the service, which may lack access to the backups.
+
+use std::os::unix::fs::{MetadataExt, lchown};
+use std::path::Path;
+use std::{fs, io};
+
+use anyhow::{Context, Result};
+use nix::unistd::Uid;
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+
+use crate::config::Config;
+use crate::serve::restore::{RestoreArgs, UNDONE};
+
+/// Restores the backup into the existing data directory of a node that is set up. Its owner gets the files.
+pub(super) async fn restore(args: &RestoreArgs, mut config: Config) -> Result<()> {
+    config.cluster.bootstrap = true;
+    config.cluster.join.clear();
+    // Nothing serves clients yet.
+    config.advertise.check_client = false;
+    let mut node = config.validate()?;
+    node.encryption = config.encryption()?;
+    let address = config.listen.peer;
+    let peers = TcpListener::bind(address)
+        .await
+        .with_context(|| format!("cannot listen on {address}: stop the node first"))?;
+    roomkeeper_net::raise_file_limit().context("cannot raise the limit of open files")?;
+    let dir = &config.data_dir;
+    let owner = fs::metadata(dir).with_context(|| format!("cannot read {}", dir.display()))?;
+
+    eprintln!("Restoring into {} …", dir.display());
+    let restored = args.run(&config, &node, &peers, &CancellationToken::new()).await;
+    if Uid::effective().is_root() && owner.uid() != 0 {
+        give_contents(dir, &owner)
+            .with_context(|| format!("cannot give {} to the node's user", dir.display()))?;
+    }
+    restored.context("nothing was restored, and `init --restore` can be repeated")?;
+    println!("The backup is restored.");
+    eprintln!("warning: {UNDONE}");
+    Ok(())
+}
+
+/// Follows no links.
+fn give_contents(dir: &Path, owner: &fs::Metadata) -> io::Result<()> {
+    for entry in fs::read_dir(dir)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            give_contents(&entry.path(), owner)?;
+        }
+        lchown(entry.path(), Some(owner.uid()), Some(owner.gid()))?;
+    }
+    Ok(())
+}
