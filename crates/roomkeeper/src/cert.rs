@@ -1,5 +1,8 @@
 //! `roomkeeper cert …`: a small certificate authority in a folder. Only `join` asks a cluster.
 
+use std::fs::OpenOptions;
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -10,7 +13,6 @@ use roomkeeper_cluster::{Enrolled, Invitation, accept_invitation};
 use roomkeeper_tls::{Authority, Issued, Person, check_replaceable, names_in, replace_files};
 
 use crate::cli::input;
-use crate::token::write_new;
 
 /// `roomkeeper cert`.
 #[derive(Debug, Subcommand)]
@@ -289,4 +291,11 @@ async fn join(args: JoinArgs) -> Result<()> {
         names.join(", ")
     );
     Ok(())
+}
+
+/// A key that is there already is not lost.
+pub(crate) fn write_new(path: &Path, text: &str, mode: u32) -> Result<()> {
+    let file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path);
+    let mut file = file.with_context(|| format!("cannot make {}", path.display()))?;
+    file.write_all(text.as_bytes()).with_context(|| format!("cannot write {}", path.display()))
 }

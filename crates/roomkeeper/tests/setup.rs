@@ -213,3 +213,42 @@ fn first_peer_founds_no_empty_cluster_after_a_failed_restore() {
     assert!(code == 5 && machine.path("etc/data/unfinished-restore").exists(), "{said}");
     assert_eq!(machine.run(&format!("{init} --serve")).0, 5);
 }
+
+#[test]
+fn nodes_rotate_to_the_same_token_key_and_accept_the_former_until_it_is_retired() {
+    let machine = Machine::new();
+    machine.init("");
+    machine.init("--dir other --keys etc");
+    let token_in =
+        |profile: String| profile.parse::<toml::Table>().unwrap()["token"].as_str().unwrap().to_owned();
+    let stored = || token_in(fs::read_to_string(machine.path("other/profile.toml")).unwrap());
+    let is_accepted = |token: &str| {
+        machine.run(&format!("roomkeeper token explain --config other/roomkeeper.toml {token}")).0 == 0
+    };
+    let former = stored();
+    machine.refuses("roomkeeper token retire-key main", "is the only key");
+
+    assert!(machine.succeeds("roomkeeper token rotate-key").contains("rotate-key main-2"));
+    let new = token_in(machine.succeeds("roomkeeper profile create 2>/dev/null"));
+    assert!(!is_accepted(&new));
+    for _ in 0..2 {
+        machine.succeeds("roomkeeper token rotate-key main-2 --dir other");
+    }
+    assert!(is_accepted(&former) && is_accepted(&new));
+    machine.succeeds("roomkeeper token retire-key main --dir other");
+    assert!(!is_accepted(&former) && is_accepted(&new) && is_accepted(&stored()));
+
+    machine.init("--dir restored --keys etc --token-keys main-2");
+    let key = |name: &str| fs::read(machine.path(name)).unwrap();
+    assert_eq!(key("restored/token-2.key"), key("etc/token-2.key"));
+    assert_ne!(key("etc/token.key"), key("etc/token-2.key"));
+}
+
+#[test]
+fn profile_follows_a_token_key_with_another_id() {
+    let machine = Machine::new();
+    machine.init("");
+    machine.succeeds(
+        "export ROOMKEEPER_AUTH_KEYS='second EdDSA file:etc/token.key.pub'; roomkeeper profile create",
+    );
+}

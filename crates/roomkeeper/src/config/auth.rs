@@ -20,7 +20,7 @@ use crate::provider::fetch;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub(crate) struct KeySpec {
-    id: KeyId,
+    pub(crate) id: KeyId,
     algorithm: Algorithm,
     source: KeySource,
 }

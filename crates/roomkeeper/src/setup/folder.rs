@@ -2,7 +2,7 @@
 
 use std::fs::{self, DirBuilder, Permissions};
 use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::{DirBuilderExt, PermissionsExt, chown, fchown};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, chown, fchown};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
@@ -96,6 +96,15 @@ impl Folder {
         let lock = check_writable(&dir, "--dir").and_then(|()| Ok(fs::File::open(&dir)?))?;
         lock.try_lock().with_context(|| format!("another process is setting up {}", dir.display()))?;
         Ok(Self { dir, user, _lock: lock })
+    }
+
+    /// Opens a finished set-up, whose node runs as the owner of its certificates.
+    pub(super) fn reopen(dir: &Path) -> Result<Self> {
+        let certificates = dir.join(CERTIFICATES);
+        let metadata =
+            fs::metadata(&certificates).with_context(|| format!("cannot read {}", certificates.display()))?;
+        let user = User::from_uid(Uid::from_raw(metadata.uid()))?;
+        Self::open(dir, user.as_ref().map(|user| user.name.as_str()), true)
     }
 
     pub(super) fn dir(&self) -> &Path {

@@ -11,7 +11,7 @@ use toml::Table;
 
 use super::folder::{Access, CA_CERTIFICATE, CA_KEY, CONFIG};
 use super::join::{command, lifetime, terms};
-use super::keys::Keys;
+use super::keys::{Generation, Keys};
 use super::machine::{Machine, MachineArgs, address, host, peer};
 use super::profile;
 use super::restore::restore;
@@ -46,6 +46,9 @@ pub(crate) struct InitArgs {
     /// Use the authority in this folder (ca.crt and ca.key) instead of creating one
     #[arg(long, value_name = "DIR", value_parser = input::path())]
     keys: Option<PathBuf>,
+    /// The token keys to accept, such as main,main-2. They are derived from the authority's key, and profiles use the last one
+    #[arg(long, default_value = "main", value_name = "ID,…", value_delimiter = ',', value_parser = input::value::<Generation>)]
+    token_keys: Vec<Generation>,
     /// For containers: the initial nodes, which all run this command at every start and need no join line. The first one
     /// founds the cluster if none of them has data
     #[arg(long, value_name = "HOST[:PORT],…", value_delimiter = ',', value_parser = peer, requires = "keys")]
@@ -112,12 +115,12 @@ async fn set_up_first(args: &InitArgs, machine: &Machine, nodes: u8) -> Result<K
     }
     machine.check_unused().await?;
     let keys = args.keys.as_deref().map_or_else(Keys::generate, Keys::read_folder)?;
-    let mut settings = machine.new_settings()?;
+    let mut settings = machine.new_settings(&args.token_keys)?;
     set_size(&mut settings, nodes.into(), args.expected_nodes)?;
     machine.folder.create_for_node(&machine.data_dir)?;
     let marker = machine.data_dir.join(BOOTSTRAP_FILE);
     let marker = marker.to_str().context("--data-dir is not UTF-8")?.to_owned();
-    let mut files = keys.files();
+    let mut files = keys.files(&args.token_keys)?;
     if !args.restore.is_given() {
         files.insert(0, (marker, String::new(), Access::NodeOwns));
     }
@@ -185,11 +188,11 @@ async fn set_up_peer(args: &InitArgs, machine: &Machine, keys: &Path) -> Result<
             );
         }
     }
-    let mut settings = machine.new_settings()?;
+    let mut settings = machine.new_settings(&args.token_keys)?;
     let nodes = args.nodes.map_or(u32::try_from(peers.len())?, u32::from);
     set_size(&mut settings, nodes, args.expected_nodes)?;
     set(&mut settings, "cluster.initial_peers", peers.into())?;
     folder.create_for_node(&machine.data_dir)?;
-    machine.write(keys.files(), issue(&keys, machine)?, settings)?;
+    machine.write(keys.files(&args.token_keys)?, issue(&keys, machine)?, settings)?;
     profile::store(folder).map(drop)
 }

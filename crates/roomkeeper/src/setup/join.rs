@@ -1,5 +1,6 @@
 //! `roomkeeper invite` prints or withdraws a join line, and `roomkeeper join` sets a machine up with it.
 
+use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::{Duration, SystemTime};
 
@@ -10,10 +11,9 @@ use roomkeeper_tls::Issued;
 use toml::Table;
 
 use super::folder::{
-    Access, CA_CERTIFICATE, CA_KEY, CONFIG, DirArg, Folder, NODE_CERTIFICATE, TOKEN_PUBLIC_KEY,
-    check_writable,
+    Access, CA_CERTIFICATE, CA_KEY, CONFIG, DirArg, Folder, NODE_CERTIFICATE, check_writable,
 };
-use super::keys::Keys;
+use super::keys::{Generation, Keys};
 use super::machine::{DEFAULT_PORT, MachineArgs, address, check_no_node, host, peer};
 use super::profile;
 use crate::cli::{input, print};
@@ -225,7 +225,7 @@ pub(crate) async fn join(args: JoinArgs) -> Result<u8> {
         error => error.into(),
     })?;
     let keys = Keys::of(Issued { certificate: welcome.authorities, key: welcome.authority_key })?;
-    let mut files = keys.files();
+    let mut files = keys.files(&[Generation::FIRST])?;
     let mut settings: Table = match earlier_text {
         Some(text) => {
             // The operator's settings and token keys stay, but the file loses its comments.
@@ -236,16 +236,26 @@ pub(crate) async fn join(args: JoinArgs) -> Result<u8> {
         None => {
             let shared: Shared =
                 toml::from_str(&welcome.shared).ok().context("the node sent unreadable settings")?;
+            let mut derived = BTreeMap::new();
+            for generation in Generation::all() {
+                let public = keys.token_key(generation)?.public_pem.trim().to_owned();
+                derived.insert(public, generation);
+            }
+            let mut accepted = Vec::new();
             let mut number = 0;
             let mut settings = shared.unpack(|text| {
-                if text.trim() == keys.tokens.public_pem.trim() {
-                    return folder.path(TOKEN_PUBLIC_KEY);
+                if let Some(&generation) = derived.get(text.trim()) {
+                    accepted.push(generation);
+                    return folder.path(&generation.public_file());
                 }
                 number += 1;
                 let name = format!("auth-{number}.key");
                 files.push((name.clone(), text.to_owned(), Access::NodeReads));
                 folder.path(&name)
             })?;
+            for generation in accepted.into_iter().filter(|&generation| generation != Generation::FIRST) {
+                files.extend(keys.token_files(generation)?);
+            }
             machine.set_files(&mut settings)?;
             settings
         }

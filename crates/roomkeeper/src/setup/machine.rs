@@ -12,9 +12,8 @@ use toml::{Table, Value};
 
 use super::folder::{
     Access, CA_CERTIFICATE, CA_KEY, CONFIG, DirArg, File, Folder, NODE_CERTIFICATE, NODE_KEY,
-    TOKEN_PUBLIC_KEY,
 };
-use super::keys::TOKEN_KEY_ID;
+use super::keys::Generation;
 use super::service::StartArgs;
 use crate::cli::input;
 use crate::cli::profile::SETUP_DIR;
@@ -23,7 +22,7 @@ use crate::serve::load_with_environment;
 
 pub(super) const DEFAULT_PORT: u16 = 7700;
 const DEFAULT_DATA_DIR: &str = "/var/lib/roomkeeper";
-const HEADING: &str = "# This node's settings. `roomkeeper config default` explains all of them. SIGHUP reloads limits, keys and log.filter; others need a restart.";
+pub(super) const HEADING: &str = "# This node's settings. `roomkeeper config default` explains all of them. SIGHUP reloads limits, keys and log.filter; others need a restart.";
 
 /// Flags of both `init` and `join`.
 #[derive(Debug, Args)]
@@ -137,7 +136,7 @@ impl MachineArgs {
         let machine = Machine { folder, data_dir, host, port, listen, aliases, zone };
         // Before anything is written or a join line is used.
         load_with_environment(None, Vec::new())?;
-        machine.check(machine.new_settings()?)?;
+        machine.check(machine.new_settings(&[Generation::FIRST])?)?;
         Ok(machine)
     }
 
@@ -192,10 +191,10 @@ impl Machine {
     }
 
     /// The settings of a node that shares nothing with others but its keys.
-    pub(super) fn new_settings(&self) -> Result<Table> {
+    pub(super) fn new_settings(&self, token_keys: &[Generation]) -> Result<Table> {
         let mut settings = Table::new();
-        let key = format!("{TOKEN_KEY_ID} EdDSA file:{}", self.folder.path(TOKEN_PUBLIC_KEY).display());
-        set(&mut settings, "auth.keys", vec![key].into())?;
+        let keys: Vec<String> = token_keys.iter().map(|key| key.entry(&self.folder)).collect();
+        set(&mut settings, "auth.keys", keys.into())?;
         self.set_files(&mut settings)?;
         self.set_addresses(&mut settings)?;
         self.set_place(&mut settings)?;

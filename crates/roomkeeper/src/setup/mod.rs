@@ -9,8 +9,10 @@ mod keys;
 mod machine;
 mod profile;
 mod restore;
+mod rotate;
 mod service;
 
 pub(crate) use init::{InitArgs, init};
 pub(crate) use join::{InviteArgs, JoinArgs, invite, join};
 pub(crate) use profile::{ProfileCommand, profile};
+pub(crate) use rotate::{RetireArgs, RotateArgs, retire_key, rotate_key};

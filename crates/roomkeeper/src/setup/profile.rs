@@ -6,14 +6,14 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, Subcommand};
 use nix::unistd::{Uid, User};
-use roomkeeper_auth::{Actions, Claims, Role, Scope, SigningKey};
+use roomkeeper_auth::{Actions, Claims, KeyId, Role, Scope, SigningKey};
 use roomkeeper_types::{Timestamp, UserId};
 
 use super::folder::{Access, DirArg, Folder, TOKEN_KEY};
-use super::keys::TOKEN_KEY_ID;
+use super::keys::Generation;
 use crate::cli::profile::{FILE, Profile, user_file};
 use crate::cli::{input, print};
 use crate::config::Config;
@@ -88,11 +88,9 @@ fn without_token(config: &Config) -> Result<Profile> {
     Ok(Profile { urls: vec![url], token: None, authority })
 }
 
-/// Signs a token, and checks that the node would accept it.
+/// Signs a token with the last of `auth.keys` whose private key is here.
 fn token(config: &Config, args: &CreateArgs) -> Result<String> {
     ensure!(args.ttl >= Duration::from_secs(1), "--ttl: expected at least 1s");
-    let path = args.place.dir.join(TOKEN_KEY);
-    let key = SigningKey::read(&input::read(&path)?).with_context(|| path.display().to_string())?;
     let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
     let all_rooms = Scope { rooms: "*".parse()?, actions: Actions::ALL };
     let claims = Claims {
@@ -106,13 +104,24 @@ fn token(config: &Config, args: &CreateArgs) -> Result<String> {
         scopes: (args.role == Role::Admin).then_some(all_rooms).into_iter().collect(),
         cluster_role: Some(args.role),
     };
-    let id = TOKEN_KEY_ID.parse()?;
-    let token = key.sign(&id, &claims)?;
-    let verifier =
-        config.auth.with_only(&id).load()?.with_context(|| format!("auth.keys has no key {id}"))?;
-    let verified = verifier.verify(&token, Timestamp(now * 1_000));
-    verified
-        .with_context(|| format!("auth.keys does not have {} as the key {TOKEN_KEY_ID}", path.display()))?;
+    let mut failures = Vec::new();
+    for key in config.auth.keys.iter().rev() {
+        match sign(config, &args.place.dir, &key.id, &claims, Timestamp(now * 1_000)) {
+            Ok(token) => return Ok(token),
+            Err(error) => failures.push(format!("; {}: {error:#}", key.id)),
+        }
+    }
+    bail!("this machine has no private key for auth.keys{}", failures.concat())
+}
+
+/// Signs as the key `id`, and checks that the node would accept the token. A key that the operator made is expected in `token.key`.
+fn sign(config: &Config, dir: &Path, id: &KeyId, claims: &Claims, now: Timestamp) -> Result<String> {
+    let derived = id.as_str().parse::<Generation>().ok().map(|it| dir.join(it.private_file()));
+    let path = derived.filter(|path| path.exists()).unwrap_or_else(|| dir.join(TOKEN_KEY));
+    let key = SigningKey::read(&input::read(&path)?).with_context(|| path.display().to_string())?;
+    let token = key.sign(id, claims)?;
+    let verifier = config.auth.with_only(id).load()?.with_context(|| format!("auth.keys has no key {id}"))?;
+    verifier.verify(&token, now).with_context(|| format!("{} is another key", path.display()))?;
     Ok(token)
 }
 
@@ -121,7 +130,7 @@ pub(super) fn store(folder: &Folder) -> Result<Profile> {
     let (place, ttl) = (DirArg { dir: folder.dir().to_owned() }, humantime::parse_duration(DEFAULT_TTL)?);
     let config = place.config()?;
     let mut profile = without_token(&config)?;
-    // The cluster may have changed to another token key since it was founded.
+    // The cluster may use only token keys that its operator made.
     match token(&config, &CreateArgs { sub: DEFAULT_USER.parse()?, role: Role::Admin, ttl, place }) {
         Ok(token) => profile.token = Some(token),
         Err(error) => eprintln!("warning: commands on this machine need ROOMKEEPER_TOKEN, because {error:#}"),

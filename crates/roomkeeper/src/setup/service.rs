@@ -61,6 +61,16 @@ impl StartArgs {
     }
 }
 
+/// Makes a running node read its configuration again, or says how.
+pub(super) async fn reload(config: &Path) -> Result<()> {
+    if is_served_by_unit(config).await {
+        systemctl(&["try-reload-or-restart", UNIT]).await?;
+    } else {
+        println!("Send SIGHUP to this machine's node to apply the change.");
+    }
+    Ok(())
+}
+
 fn quoted(path: &Path) -> String {
     let text = path.display().to_string();
     let is_plain = text.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c));

@@ -4,9 +4,6 @@ mod explain;
 mod inspect;
 mod revoke;
 
-use std::fs::OpenOptions;
-use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -20,9 +17,11 @@ use roomkeeper_client::types::{Timestamp, UserId};
 use self::explain::ExplainArgs;
 use self::inspect::{InspectArgs, inspect};
 use self::revoke::{RevocationsArgs, RevokeArgs, UnrevokeArgs};
+use crate::cert::write_new;
 use crate::cli::trouble::FINE;
 use crate::cli::{input, print};
 use crate::config::KeySource;
+use crate::setup::{RetireArgs, RotateArgs, retire_key, rotate_key};
 
 /// `roomkeeper token`.
 #[derive(Debug, Args)]
@@ -41,6 +40,10 @@ enum TokenCommand {
     Explain(ExplainArgs),
     /// Create a key for signing tokens
     Key(KeyArgs),
+    /// On each node: add the next token key; tokens of earlier keys stay valid
+    RotateKey(RotateArgs),
+    /// On each node: stop accepting the tokens of an earlier key
+    RetireKey(RetireArgs),
     /// Revoke tokens before they expire, and close the sockets that use them
     Revoke(Box<RevokeArgs>),
     /// List the revocations
@@ -56,6 +59,8 @@ pub(crate) async fn run(args: TokenArgs) -> Result<u8> {
         TokenCommand::Inspect(args) => inspect(args),
         TokenCommand::Explain(args) => explain::run(args).await,
         TokenCommand::Key(args) => make_keys(&args).map(|()| FINE),
+        TokenCommand::RotateKey(args) => rotate_key(args).await.map(|()| FINE),
+        TokenCommand::RetireKey(args) => retire_key(args).await.map(|()| FINE),
         TokenCommand::Revoke(args) => revoke::revoke(*args).await,
         TokenCommand::Revocations(args) => revoke::list(args).await,
         TokenCommand::Unrevoke(args) => revoke::unrevoke(args).await,
@@ -143,13 +148,6 @@ fn public_path(path: &Path) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(".pub");
     name.into()
-}
-
-/// A key that is there already is not lost.
-pub(crate) fn write_new(path: &Path, text: &str, mode: u32) -> Result<()> {
-    let file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path);
-    let mut file = file.with_context(|| format!("cannot make {}", path.display()))?;
-    file.write_all(text.as_bytes()).with_context(|| format!("cannot write {}", path.display()))
 }
 
 /// Flags of `token create`.
