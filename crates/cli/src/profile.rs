@@ -132,18 +132,24 @@ impl Profile {
         }
     }
 
-    /// Stores the URLs of the cluster's current nodes, so that commands still work when the first ones are gone. A profile that names
-    /// only a load balancer stays as it is.
-    pub fn follow(&self, path: &Path, map: &ClusterMap) {
+    /// The same with the URLs of the cluster's current nodes. A profile that names only a load balancer stays as it is.
+    #[must_use]
+    pub fn with_nodes(&self, map: &ClusterMap) -> Self {
         let urls = map.nodes.iter().map(|node| trimmed(&node.url)).filter(|url| url.starts_with("https://"));
         let mut urls: Vec<String> = urls.collect();
         urls.sort();
         urls.dedup();
-        if urls != self.urls && self.urls.iter().any(|own| urls.contains(&trimmed(own))) {
-            // A read-only profile remains usable.
-            if let Err(error) = (Self { urls, ..self.clone() }).write(path) {
-                tracing::debug!(%error, "the profile keeps its former URLs");
-            }
+        let names_node = self.urls.iter().any(|own| urls.contains(&trimmed(own)));
+        if names_node { Self { urls, ..self.clone() } } else { self.clone() }
+    }
+
+    /// Stores those URLs, so that commands still work when the first nodes are gone. A read-only profile remains usable.
+    pub fn follow(&self, path: &Path, map: &ClusterMap) {
+        let current = self.with_nodes(map);
+        if current != *self
+            && let Err(error) = current.write(path)
+        {
+            tracing::debug!(%error, "the profile keeps its former URLs");
         }
     }
 

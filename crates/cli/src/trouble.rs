@@ -74,6 +74,10 @@ fn explain(error: &anyhow::Error) -> String {
 
 fn next_step(error: &Error) -> Option<&'static str> {
     match error {
+        Error::Unreachable { url, .. } if url.starts_with("https://") => Some(
+            "Is that node running? If it is down, run this command on another node, or add that one's URL to --url or to `urls` in \
+             your profile.",
+        ),
         Error::Unreachable { .. } => Some(
             "Is the cluster running? `roomkeeper dev` starts one here; --url or ROOMKEEPER_URL names another. On a node, \
              sudo uses its profile.",
@@ -134,5 +138,12 @@ mod tests {
         assert_eq!(code(&anyhow::Error::new(Error::Server(no)).context("reading")), NO);
         assert_eq!(code(&anyhow::Error::new(refused())), NO_ANSWER);
         assert_eq!(code(&anyhow::anyhow!("no such file")), NO_ANSWER);
+    }
+
+    #[test]
+    fn unreachable_node_of_an_installed_cluster_points_to_the_others() {
+        let reason = std::io::Error::from(std::io::ErrorKind::ConnectionRefused);
+        let error = Error::Unreachable { url: "https://a.test:7700".into(), reason: reason.into() };
+        assert!(next_step(&error).unwrap().contains("another node"));
     }
 }

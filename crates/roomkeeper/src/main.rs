@@ -185,7 +185,7 @@ async fn run(command: Command) -> ExitCode {
         Command::Init(args) => setup::init(args).await,
         Command::Join(args) => setup::join(args).await,
         Command::Invite(args) => setup::invite(args).await.map(|()| FINE),
-        Command::Profile(command) => setup::profile(command).map(|()| FINE),
+        Command::Profile(command) => setup::profile(command).await.map(|()| FINE),
         Command::Completions { shell } => manual::completions(shell, Cli::command()).map(|()| FINE),
         Command::ManPages { dir } => manual::man_pages(&dir, Cli::command()).map(|()| FINE),
         Command::Dev(args) => dev::run(args).await.map(|()| FINE),

@@ -252,3 +252,12 @@ fn profile_follows_a_token_key_with_another_id() {
         "export ROOMKEEPER_AUTH_KEYS='second EdDSA file:etc/token.key.pub'; roomkeeper profile create",
     );
 }
+
+#[test]
+fn unused_profile_names_the_known_peers() {
+    let machine = Machine::new();
+    fs::create_dir(machine.path("keys")).unwrap();
+    machine.succeeds("roomkeeper init $HOST --peers $HOST,$HOST:7711 --keys keys");
+    let profile = fs::read_to_string(machine.path("etc/profile.toml")).unwrap();
+    assert!(profile.contains(&format!("https://{}:7710", machine.host)), "{profile}");
+}

@@ -10,12 +10,13 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, Subcommand};
 use nix::unistd::{Uid, User};
 use roomkeeper_auth::{Actions, Claims, KeyId, Role, Scope, SigningKey};
-use roomkeeper_types::{Timestamp, UserId};
+use roomkeeper_types::{Timestamp, Token, UserId};
 
 use super::folder::{Access, DirArg, Folder, TOKEN_KEY};
 use super::keys::Generation;
+use super::machine::{address, peer};
 use crate::cli::profile::{FILE, Profile, user_file};
-use crate::cli::{input, print};
+use crate::cli::{ConnectArgs, input, print};
 use crate::config::Config;
 
 const DEFAULT_USER: &str = "operator";
@@ -54,12 +55,13 @@ pub(crate) struct CreateArgs {
 }
 
 /// Runs it.
-pub(crate) fn profile(command: ProfileCommand) -> Result<()> {
+pub(crate) async fn profile(command: ProfileCommand) -> Result<()> {
     match command {
         ProfileCommand::Create(args) => {
             let config = args.place.config()?;
             let token = Some(token(&config, &args)?);
-            print::lines(&Profile { token, ..without_token(&config)? }.text()?);
+            let profile = Profile { token, ..without_token(&config)? };
+            print::lines(&with_current_nodes(profile, &args.place.dir).await?.text()?);
             Ok(())
         }
         ProfileCommand::Delete => {
@@ -73,6 +75,29 @@ pub(crate) fn profile(command: ProfileCommand) -> Result<()> {
             Profile::parse(&text, file.as_deref().unwrap_or(Path::new("standard input")))?.import()
         }
     }
+}
+
+/// Asks the cluster for its nodes, so that the profile's first use does not depend on this one.
+async fn with_current_nodes(profile: Profile, origin: &Path) -> Result<Profile> {
+    let connect = ConnectArgs {
+        urls: profile.urls.clone(),
+        token: profile.token.clone().map(Token::from),
+        ca: profile.roots(origin)?,
+        ..ConnectArgs::nowhere()
+    };
+    match connect.map().await {
+        Ok(map) => Ok(profile.with_nodes(&map)),
+        Err(error) => {
+            eprintln!("warning: the profile may not name all nodes: {error}");
+            Ok(profile)
+        }
+    }
+}
+
+/// The client URL that `init` and `join` give the node with this peer address.
+fn usual_url(peer_address: &str) -> Option<String> {
+    let (host, port) = peer(peer_address).ok()?;
+    Some(format!("https://{}", address(&host, port.checked_sub(1)?)))
 }
 
 fn read_standard_input() -> Result<String> {
@@ -130,6 +155,13 @@ pub(super) fn store(folder: &Folder) -> Result<Profile> {
     let (place, ttl) = (DirArg { dir: folder.dir().to_owned() }, humantime::parse_duration(DEFAULT_TTL)?);
     let config = place.config()?;
     let mut profile = without_token(&config)?;
+    // Until its first use, which stores the cluster's own list.
+    for url in config.cluster.join.iter().chain(&config.cluster.initial_peers).filter_map(|it| usual_url(it))
+    {
+        if !profile.urls.contains(&url) {
+            profile.urls.push(url);
+        }
+    }
     // The cluster may use only token keys that its operator made.
     match token(&config, &CreateArgs { sub: DEFAULT_USER.parse()?, role: Role::Admin, ttl, place }) {
         Ok(token) => profile.token = Some(token),
