@@ -5,14 +5,16 @@ name: roomkeeper
 x-node: &node
   image: roomkeeper:0.1.0
   pull_policy: never
-  entrypoint:
-    - roomkeeper
-    - init
-    # node1 creates the cluster's authority in this shared volume.
-    - --keys=/var/lib/roomkeeper-keys
-    - --peers=node1,node2,node3
-    - --alias=localhost,127.0.0.1
-    - --serve
+  # node1 creates the cluster's authority in the shared volume of --keys. If no node has data, it restores from RESTORE.
+  entrypoint: >-
+    roomkeeper init
+    --keys=/var/lib/roomkeeper-keys
+    --peers=node1,node2,node3
+    --alias=localhost,127.0.0.1
+    ${TOKEN_KEYS:+"--token-keys=${TOKEN_KEYS}"}
+    ${RESTORE:+"--restore=${RESTORE}"}
+    ${RESTORE_BACKUP:+"--backup=${RESTORE_BACKUP}"}
+    --serve
   restart: unless-stopped
   stop_grace_period: 60s
   read_only: true

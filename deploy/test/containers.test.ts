@@ -1,5 +1,5 @@
 /** The image, with the commands, variables and volumes that Compose and Helm render. No container engine or Kubernetes takes part. */
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, test } from "vitest";
 
@@ -17,6 +17,11 @@ beforeAll(async () => {
 
 test("the image does not run as root", () => {
   expect(image.config.User).toMatch(/^[1-9]\d*:[1-9]\d*$/);
+});
+
+test("the image has the name that Docker's containerd store looks for", () => {
+  const [{ annotations }] = JSON.parse(readFileSync(join(folder, "image/index.json"), "utf8")).manifests;
+  expect(annotations["io.containerd.image.name"]).toBe(`docker.io/library/${image.tag}`);
 });
 
 interface ComposeService {
@@ -56,8 +61,17 @@ test("the Compose file runs a cluster that survives a restart", async () => {
   await expectMessage(second, "hello from Compose");
 });
 
-test("the chart runs a cluster, which its first pod rejoins after losing its volume", async () => {
-  const objects = await render("spread.replicasByZone=true");
+test("the Compose file takes a restore and token keys from variables", async () => {
+  const variables = ["RESTORE=/my backups", "RESTORE_BACKUP=id", "TOKEN_KEYS=main,main-2"];
+  const file = join(repository, "deploy/compose.yaml");
+  const { services } = JSON.parse(await run("env", ...variables, "docker-compose", "--file", file, "config", "--format", "json"));
+  expect(services.node1.entrypoint.slice(-4)).toEqual(["--token-keys=main,main-2", "--restore=/my backups", "--backup=id", "--serve"]);
+});
+
+/** Renders the chart, and plays the kubelet for it in a new network. Each pod's volumes are in a subfolder of `root`. */
+async function install(...values: string[]) {
+  const root = mkdtempSync(join(folder, "pods-"));
+  const objects = await render(...values);
   const { metadata, spec } = objects.find(({ kind }) => kind === "StatefulSet");
   const { securityContext, volumes, containers } = spec.template.spec;
   const [container] = containers;
@@ -72,9 +86,10 @@ test("the chart runs a cluster, which its first pod rejoins after losing its vol
 
   /** As the kubelet prepares it: owned by root, and open to the pod's group. */
   async function createVolume(pod: string, name: string): Promise<string> {
-    const path = join(folder, pod, name);
+    const path = join(root, pod, name);
     await run("install", "-d", "-m", "2775", "-g", String(securityContext.fsGroup), path);
     const volume = volumes.find((volume: { name: string }) => volume.name === name);
+    if (volume?.hostPath) return volume.hostPath.path;
     if (volume === undefined) mkdirSync(join(path, "lost+found"), { recursive: true, mode: 0o700 });
     for (const { key, path: file } of volume?.secret?.items ?? []) {
       const secret = objects.find(({ kind, metadata }) => kind === "Secret" && metadata.name === volume.secret.secretName);
@@ -119,6 +134,11 @@ test("the chart runs a cluster, which its first pod rejoins after losing its vol
     }
   }
 
+  return { root, names, network, startPod, passProbes };
+}
+
+test("the chart runs a cluster, which its first pod rejoins after losing its volume", async () => {
+  const { root, names, network, startPod, passProbes } = await install("spread.replicasByZone=true");
   const pods = await Promise.all(names.map(startPod));
   const [first, second] = pods as [Container, Container];
   const [firstName, secondName] = names as [string, string];
@@ -126,22 +146,67 @@ test("the chart runs a cluster, which its first pod rejoins after losing its vol
   await expectHealthy(first, 3);
   await publish(first, "hello from the chart");
   await expectAppRuns(first);
-  await expectConsole(network, "https://chat-roomkeeper.apps.svc:7700", join(folder, firstName, "authority/ca.crt"));
+  await expectConsole(network, "https://chat-roomkeeper.apps.svc:7700", join(root, firstName, "authority/ca.crt"));
 
   // A new pod keeps only the claimed volume.
   await second.stop();
-  await run("rm", "-r", join(folder, secondName, "setup"));
+  await run("rm", "-r", join(root, secondName, "setup"));
   const restarted = await startPod(secondName);
   await passProbes(restarted);
   await expectHealthy(restarted, 3);
 
   await first.stop();
-  await run("rm", "-r", join(folder, firstName));
+  await run("rm", "-r", join(root, firstName));
   const emptied = await startPod(firstName);
   await passProbes(emptied);
   await expectMessage(emptied, "hello from the chart");
   await emptied.roomkeeper("node", "remove", "1", "--force");
   await expectHealthy(emptied, 3);
+});
+
+test("the chart restores a chosen, encrypted backup once, and a pod that then loses its volume joins", async () => {
+  const shared = join(folder, "backups");
+  await run("install", "-d", "-m", "777", shared);
+  writeFileSync(join(shared, "key"), "5a".repeat(32));
+  const place = "/mnt/backups/chat";
+  const values = [
+    `extraVolumes[0].name=backups,extraVolumes[0].hostPath.path=${shared}`,
+    "extraVolumeMounts[0].name=backups,extraVolumeMounts[0].mountPath=/mnt/backups",
+    "settings.ROOMKEEPER_BACKUP_KEY_FILE=/mnt/backups/key",
+  ];
+  const former = await install(...values, "replicas=1");
+  const source = await former.startPod(former.names[0]!);
+  await former.passProbes(source);
+  await publish(source, "in the chosen backup");
+  await source.roomkeeper("backup", "create", place);
+  const [id] = /\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ/.exec(await source.roomkeeper("backup", "list", place))!;
+  await publish(source, "in a later backup");
+  await source.roomkeeper("backup", "create", place);
+  await source.stop();
+
+  const restore = [`restore.place=${place}`, `restore.backup=${id}`, "authority.tokenKeys={main-2}"];
+  const { root, names, startPod, passProbes } = await install(...values, ...restore);
+  const [first, second] = (await Promise.all(names.map(startPod))) as [Container, Container];
+  await passProbes(first);
+  await expectHealthy(second, 3);
+  await publish(second, "after the restore");
+
+  await first.stop();
+  await run("rm", "-r", join(root, names[0]!));
+  const emptied = await startPod(names[0]!);
+  await passProbes(emptied);
+  const messages = await emptied.roomkeeper("room", "tail", "lobby", "--from", "beginning", "--count", "2");
+  expect(messages).toMatch(/in the chosen backup.*after the restore/s);
+});
+
+test("the chart renders as a subchart, for IPv6, with a service account and a pause before stopping", async () => {
+  const objects = await render("enabled=true", "ipv6=true", "serviceAccountName=backups", "preStopSeconds=20");
+  const pod = objects.find(({ kind }) => kind === "StatefulSet").spec.template.spec;
+  expect(pod).toMatchObject({ serviceAccountName: "backups", terminationGracePeriodSeconds: 80 });
+  const [{ args, env, lifecycle }] = pod.containers;
+  expect(args).toContain("--listen=::");
+  expect(env).toContainEqual({ name: "ROOMKEEPER_LISTEN_METRICS", value: "[::]:7703" });
+  expect(lifecycle.preStop.exec.command).toEqual(["sleep", "20"]);
 });
 
 test("the chart uses an existing authority instead of creating one", async () => {
@@ -152,6 +217,7 @@ test("the chart uses an existing authority instead of creating one", async () =>
 
 test.each([
   ["image.repository=", "image.repository: name the registry path"],
+  ["restore.backup=id", "restore.place"],
   ["replica=5", "replica"],
   ["settings.retain=1h", "retain"],
 ])("the chart refuses %s", async (value, cause) => {

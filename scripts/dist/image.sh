@@ -22,12 +22,16 @@ buildah build --quiet --isolation chroot --pull-never --timestamp "$SOURCE_DATE_
     --file deploy/Dockerfile --tag "$tag" deploy >/dev/null
 buildah push --quiet "$tag" "oci:$work/image:$tag"
 
-# Docker's classic image store ignores the OCI index and reads this file.
+# Docker's classic image store reads manifest.json. Its containerd store reads the index, and finds only fully qualified names.
 python3 - "$work/image" "$tag" <<'PYTHON'
 import json, os, sys
 os.chdir(sys.argv[1])
 path = lambda blob: "blobs/" + blob["digest"].replace(":", "/")
-manifest = json.load(open(path(json.load(open("index.json"))["manifests"][0])))
+index = json.load(open("index.json"))
+index["manifests"][0]["annotations"]["io.containerd.image.name"] = "docker.io/library/" + sys.argv[2]
+with open("index.json", "w") as file:
+    json.dump(index, file)
+manifest = json.load(open(path(index["manifests"][0])))
 with open("manifest.json", "w") as file:
     json.dump([{"Config": path(manifest["config"]), "RepoTags": [sys.argv[2]], "Layers": list(map(path, manifest["layers"]))}], file)
 PYTHON

@@ -22,6 +22,22 @@ authority:
   existingSecret: ""
   # More names for the nodes' certificates, such as that of a load balancer.
   extraNames: []
+  # The token keys that nodes accept. To rotate, add main-2, and later remove main: docs/install.md.
+  tokenKeys: [main]
+
+# Founds the cluster from a backup, if no pod has data.
+restore:
+  # s3://BUCKET/PREFIX, or a folder from extraVolumeMounts. The setting ROOMKEEPER_BACKUP_KEY_FILE names its key.
+  place: ""
+  # The backup's id. Empty: the newest.
+  backup: ""
+
+# An existing service account for the nodes, such as one with a role for S3 (ROOMKEEPER_BACKUP_CREDENTIALS: "web-identity").
+serviceAccountName: ""
+# Listens on IPv6 too. Required where the pods' first address is IPv6.
+ipv6: false
+# How long a terminating pod keeps serving, so that ingresses stop sending it clients first.
+preStopSeconds: 5
 
 # Settings as environment variables, with quoted values: docs/reference/settings.md. For example:
 #   ROOMKEEPER_GATEWAY_ROOM_DEFAULTS_RETAIN: "30d"
@@ -43,7 +59,7 @@ service:
   port: 7700
   annotations: {}
 
-# A CPU limit throttles a node, and its peers then take over its rooms.
+# A CPU limit throttles a node, and its peers then take over its rooms. Near a memory limit, app workers end so that the node survives.
 resources:
   requests:
     cpu: 500m

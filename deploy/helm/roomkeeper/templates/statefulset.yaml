@@ -1,7 +1,9 @@
 {{- $name := include "roomkeeper.name" . }}
 {{- $service := printf "%s.%s" $name .Release.Namespace }}
 {{- $aliases := list $name $service (printf "%s.svc" $service) (printf "%s.svc.%s" $service .Values.clusterDomain) "localhost" "127.0.0.1" }}
-{{- $defaults := dict "ROOMKEEPER_SETUP_DIR" "/run/roomkeeper/node" "ROOMKEEPER_LISTEN_METRICS" "0.0.0.0:7703" "ROOMKEEPER_LISTEN_PLAIN" "metrics" }}
+{{- $restore := .Values.restore | default dict }}
+{{- $metrics := empty .Values.ipv6 | ternary "0.0.0.0:7703" "[::]:7703" }}
+{{- $defaults := dict "ROOMKEEPER_SETUP_DIR" "/run/roomkeeper/node" "ROOMKEEPER_LISTEN_METRICS" $metrics "ROOMKEEPER_LISTEN_PLAIN" "metrics" }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -26,9 +28,12 @@ spec:
       labels: {{- include "roomkeeper.labels" . | nindent 8 }}
       annotations: {{- toYaml .Values.podAnnotations | nindent 8 }}
     spec:
+      {{- with .Values.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: {{ add 60 (int .Values.preStopSeconds) }}
       imagePullSecrets: {{- toYaml .Values.imagePullSecrets | nindent 8 }}
       nodeSelector: {{- toYaml .Values.nodeSelector | nindent 8 }}
       tolerations: {{- toYaml .Values.tolerations | nindent 8 }}
@@ -67,7 +72,25 @@ spec:
             - --alias={{ concat $aliases .Values.authority.extraNames | join "," }}
             # A subfolder, because the volume's root belongs to root and may hold lost+found.
             - --data-dir=/var/lib/roomkeeper/data
+            {{- if .Values.ipv6 }}
+            - "--listen=::"
+            {{- end }}
+            {{- $tokenKeys := join "," .Values.authority.tokenKeys | default "main" }}
+            {{- if ne $tokenKeys "main" }}
+            - --token-keys={{ $tokenKeys }}
+            {{- end }}
+            {{- if or $restore.place $restore.backup }}
+            - {{ required "restore.place: name the place of restore.backup" $restore.place | printf "--restore=%s" | quote }}
+            {{- end }}
+            {{- with $restore.backup }}
+            - {{ printf "--backup=%s" . | quote }}
+            {{- end }}
             - --serve
+          {{- with .Values.preStopSeconds }}
+          lifecycle:
+            preStop:
+              exec: { command: [sleep, {{ quote . }}] }
+          {{- end }}
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
@@ -95,10 +118,10 @@ spec:
             - { name: metrics, containerPort: 7703 }
           startupProbe:
             {{- if .Values.unguardedRollout }}
-            # Allows ten minutes for finding the peers and opening the data.
+            # Allows ten minutes for finding the peers and opening the data, and any time for a restore.
             httpGet: { path: /healthz, port: metrics }
             periodSeconds: 2
-            failureThreshold: 300
+            failureThreshold: {{ empty $restore.place | ternary 300 1000000000 }}
             {{- else }}
             exec:
               command: [bash, -c, {{ .Files.Get "files/rollout.sh" | quote }}, rollout.sh, started]
