@@ -79,16 +79,18 @@ test("the tarball runs a cluster that another node restores after all disks are 
   const [first, machine, third] = await installCluster("Other Linux systems");
   expect(await machine.shell("systemctl is-active roomkeeper")).toBe("active\n");
 
-  await machine.shell("roomkeeper backup create /srv/backups && chown -R roomkeeper /srv/backups");
+  await machine.shell("roomkeeper backup create /srv/backups");
+  for (const each of [first, machine, third]) await each.shell("roomkeeper token rotate-key main-2");
   for (const each of [first, machine, third]) await each.shell("systemctl stop roomkeeper && find /var/lib/roomkeeper -mindepth 1 -delete");
-  const restore = documented("After `init`", "backup").trim().replace("/mnt/backups", "/srv/backups");
-  const asService = restore.replace("sudo -u roomkeeper", "setpriv --reuid=roomkeeper --regid=roomkeeper --clear-groups");
-  await machine.shell(`${asService} 2>/tmp/log & until grep -q ' serving ' /tmp/log; do kill -0 $!; sleep 0.2; done; kill $!; wait $!`);
-  await machine.shell("systemctl start roomkeeper");
-  const [line = "no line to paste"] = /sudo roomkeeper join \S+/.exec(await machine.shell("roomkeeper invite --uses 2")) ?? [];
-  for (const each of [first, third]) await each.shell(line);
+  const restore = documented("After `init`", "backup").replace("/mnt/backups", "/srv/backups").replace("HOST", "node2");
+  const [line = "no line to paste"] = /sudo roomkeeper join \S+/.exec(await machine.shell(restore)) ?? [];
+  await first.shell(line);
+  // As a new machine, whose profile has the rotated key. The first machine's profile has the former one.
+  await third.shell(`find /etc/roomkeeper -mindepth 1 -delete && ${line} --host node3 --listen $(getent hosts node3 | cut -d' ' -f1)`);
   await expectHealthy(first, 3);
   await expectMessage(third, MESSAGE);
+  for (const each of [first, machine, third]) await each.shell("roomkeeper token retire-key main");
+  await expectHealthy(third, 3);
 
   const share = "/usr/local/share";
   expect(await machine.shell(`. ${share}/bash-completion/completions/roomkeeper; complete -p roomkeeper`)).toContain("-F _roomkeeper");

@@ -140,9 +140,12 @@ fn reuse_setup(args: &InitArgs, machine: &Machine, former: &Config) -> Result<Ke
     let keys = Keys::read_folder(dir)?;
     let given = args.keys.as_deref().map(Keys::read_folder).transpose()?;
     let has_same_keys = given.is_none_or(|given| given.tokens.public_pem == keys.tokens.public_pem);
+    let former_ids = former.auth.keys.iter().map(|key| key.id.as_str());
+    let has_same_token_keys =
+        args.token_keys == [Generation::FIRST] || former_ids.eq(args.token_keys.iter().map(|key| key.id()));
     let has_same_address = former.advertise.peer == Some(machine.peer_address());
     ensure!(
-        has_same_keys && has_same_address && former.data_dir == machine.data_dir,
+        has_same_keys && has_same_token_keys && has_same_address && former.data_dir == machine.data_dir,
         "the set-up in {} has other keys, another address or another data directory; nothing was changed. Move that folder away first",
         dir.display()
     );
