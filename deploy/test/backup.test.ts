@@ -1,6 +1,6 @@
 /** The tarball's binary backs up to SeaweedFS, a real S3 server that checks signatures, and restores from it. */
 import { randomBytes } from "node:crypto";
-import { writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 
@@ -8,9 +8,12 @@ import { artifact, DIST, Program, quote, run, scratchFolder } from "./support/di
 import { Network } from "./support/network.js";
 
 const PLACE = "s3://backups/chat";
-const folder = scratchFolder();
+const BUCKET = "http://127.0.0.1:8333/backups";
+const scratch = scratchFolder();
 
-test("encrypted backups in SeaweedFS are pruned, verified and restored, and wrong credentials are refused", async () => {
+/** A network with an empty bucket, until the test ends. */
+async function withBucket() {
+  const folder = mkdtempSync(join(scratch, "test-"));
   const network = await Network.create(folder, []);
   await run("tar", "-xzf", join(DIST, artifact(/\.tar\.gz$/)), "-C", folder, "--strip-components=1");
   const identities = [{ name: "test", credentials: [{ accessKey: "id", secretKey: "secret" }], actions: ["Admin"] }];
@@ -28,10 +31,15 @@ test("encrypted backups in SeaweedFS are pruned, verified and restored, and wron
   };
 
   start("weed", "server", "-dir=.", "-ip=127.0.0.1", "-s3", "-s3.config=s3.json", "-master.volumeSizeLimitMB=64", "-volume.max=32");
-  const put = ["curl", "-sSf", "--noproxy", "*", "--aws-sigv4", "aws:amz:us-east-1:s3", "--user", "id:secret", "-X", "PUT"];
+  const curl = ["curl", "-sSf", "--noproxy", "*", "--aws-sigv4", "aws:amz:us-east-1:s3", "--user", "id:secret"];
   const unsigned = ["-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD"];
-  await expect.poll(() => run(...inside, ...put, ...unsigned, "http://127.0.0.1:8333/backups")).toBe("");
+  const s3 = (...args: string[]) => run(...inside, ...curl, ...unsigned, ...args);
+  await expect.poll(() => s3("-X", "PUT", BUCKET)).toBe("");
+  return { folder, network, inside, roomkeeper, start, s3 };
+}
 
+test("encrypted backups in SeaweedFS are pruned, verified and restored, and wrong credentials are refused", async () => {
+  const { network, inside, roomkeeper, start } = await withBucket();
   const first = start("bin/roomkeeper", "serve", "--bootstrap", "--data-dir=first");
   await expect.poll(() => network.get("http://127.0.0.1:7700/readyz")).toBeDefined();
   for (const message of ["in the first backup", "in the second backup"]) {
@@ -46,4 +54,71 @@ test("encrypted backups in SeaweedFS are pruned, verified and restored, and wron
 
   start("bin/roomkeeper", "serve", "--bootstrap", "--data-dir=second", "--restore", PLACE);
   await expect.poll(() => network.get("http://127.0.0.1:7700/v1/rooms/lobby/messages")).toMatch(/first backup.*second backup/s);
+});
+
+test("twenty scheduled backups outlast flipped bits, outages and killed nodes, which doctor names, and the last restores whole", async () => {
+  const { folder, network, inside, roomkeeper, start, s3 } = await withBucket();
+  const schedule = [`ROOMKEEPER_BACKUP_PLACE=${PLACE}`, "ROOMKEEPER_BACKUP_EVERY=3s", "ROOMKEEPER_BACKUP_KEEP=3", "ROOMKEEPER_CLUSTER_SHARDS=4"];
+  const serve = (k: number) => {
+    const ports = ["listen", "listen-peer", "listen-admin"].map((flag, at) => `--${flag}=127.0.0.1:77${k}${at}`);
+    const membership = k === 0 ? ["--bootstrap", "--initial-nodes=3"] : ["--join=127.0.0.1:7701"];
+    return start(...schedule, "sh", "-c", 'echo process $$ && exec "$@"', "-", "bin/roomkeeper", "serve", `--data-dir=n${k}`, ...ports, ...membership);
+  };
+  const nodes = [0, 1, 2].map(serve);
+  await expect.poll(() => network.get("http://127.0.0.1:7700/readyz")).toBeDefined();
+
+  const acked: string[] = [];
+  let isLoaded = true;
+  const publishing = (async () => {
+    while (isLoaded) {
+      const lines = Array.from({ length: 20 }, () => randomBytes(50).toString("hex"));
+      writeFileSync(join(folder, "lines"), lines.join("\n"));
+      await run(...inside, "sh", "-c", "bin/roomkeeper room publish lobby <lines");
+      acked.push(...lines);
+    }
+  })();
+  const keys = async () => [...(await s3(BUCKET)).matchAll(/<Key>([^<]+)</g)].map(([, key = ""]) => key);
+  const manifests = async () => (await keys()).filter((key) => key.startsWith("chat/backups/")).sort();
+  const nextBackups = async (count: number) => {
+    for (let done = 0; done < count; done++) {
+      const newest = (await manifests()).at(-1);
+      await expect.poll(async () => (await manifests()).at(-1)).not.toBe(newest);
+    }
+  };
+  const flipBit = async (key: string) => {
+    await s3("-o", "object", `${BUCKET}/${key}`);
+    const bytes = readFileSync(join(folder, "object"));
+    bytes.writeUInt8(bytes.readUInt8(bytes.length >> 1) ^ 1, bytes.length >> 1);
+    writeFileSync(join(folder, "object"), bytes);
+    await s3("-T", "object", `${BUCKET}/${key}`);
+  };
+  // A problem makes it exit with 1.
+  const doctor = () => roomkeeper("doctor").catch((error: Error) => error.message);
+  const endsAfter = async (trouble: RegExp, repair: () => unknown) => {
+    await expect.poll(doctor).toMatch(trouble);
+    await repair();
+    await nextBackups(3);
+    await expect.poll(doctor).not.toMatch(trouble);
+  };
+
+  await nextBackups(2);
+  for (const [k, victim] of [[1, /packs\/.*\.pack$/], [2, /backups\//]] as const) {
+    const newest = (await manifests()).at(-1)?.split("/").at(-1) ?? "";
+    for (const key of await keys()) if (key.includes(newest) && victim.test(key)) await flipBit(key);
+    await endsAfter(/check of backups has been failing.* is damaged/, () => {});
+
+    await run(...network.enter, "nft", "table ip outage { chain c { type filter hook input priority 0; tcp dport 8333 reject with tcp reset; }; }");
+    await endsAfter(/s3:\/\/backups\/chat is unavailable/, () => run(...network.enter, "nft", "delete table ip outage"));
+
+    process.kill(Number(await nodes[k]?.says(/process (\d+)\n/)), "SIGKILL");
+    await endsAfter(/n\d is not running/, () => nodes.push(serve(k)));
+  }
+  isLoaded = false;
+  await publishing;
+  await nextBackups(2);
+  await Promise.all(nodes.map((node) => node.stop()));
+
+  start("bin/roomkeeper", "serve", "--bootstrap", "--data-dir=restored", "--restore", PLACE);
+  await expect.poll(() => roomkeeper("room", "export", "lobby", "lobby.jsonl")).toBeDefined();
+  expect(readFileSync(join(folder, "lobby.jsonl"), "utf8").match(/\b[0-9a-f]{100}\b/g)).toEqual(acked);
 });
