@@ -94,7 +94,7 @@ impl Roomkeeper {
             program: program.to_owned(),
             config: [CONFIG, sections].concat(),
             seed: by_node[0][1],
-            admins: by_node.iter().map(|[.., admin]| *admin).collect(),
+            admins: by_node.iter().map(|[_, _, admin]| *admin).collect(),
             nodes: Vec::new(),
         };
         for (index, addresses) in by_node.iter().enumerate() {

@@ -211,7 +211,7 @@ async fn place_takes_only_the_key_of_its_backups_and_shows_no_row_without_it() {
     let fake = Fake::with(1, 1);
     let row = &fake.rows.iter().next().unwrap().1[100..132];
     for (key, other, words) in
-        [(Some(1), None, "key_file"), (Some(1), Some(2), "another key"), (None, Some(1), "not encrypted")]
+        [(Some(1), None, "--key-file"), (Some(1), Some(2), "another key"), (None, Some(1), "not encrypted")]
     {
         let dir = TempDir::new().unwrap();
         create(&open(&dir, key), &fake).await.unwrap();

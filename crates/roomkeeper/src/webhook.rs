@@ -191,7 +191,9 @@ pub(crate) async fn run(WebhookArgs { command }: WebhookArgs) -> Result<u8> {
 }
 
 fn batch_bytes(text: &str) -> Result<NonZeroUsize, String> {
-    let bytes = usize::try_from(input::size(text)?).ok().filter(|bytes| *bytes <= BatchLimits::BYTES_MAX);
+    let bytes = usize::try_from(roomkeeper_text::parse_size(text)?)
+        .ok()
+        .filter(|bytes| *bytes <= BatchLimits::BYTES_MAX);
     bytes.and_then(NonZeroUsize::new).ok_or_else(|| "expected 1 byte to 1MiB".to_owned())
 }
 

@@ -54,7 +54,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("cli", "types auth backup client bench text tls"),
     (
         "roomkeeper",
-        "types sabotage text protocol auth tls net sandbox cluster backup admin outbound identity rooms gateway monitoring webhooks services erasure client bench cli",
+        "types sabotage text protocol auth tls net sandbox datadir cluster backup admin outbound identity rooms gateway monitoring webhooks services erasure client bench cli",
     ),
     ("chaos-tests", "types sabotage auth tls client bench"),
     ("comparison", "text"),

@@ -185,7 +185,7 @@ impl Repository {
         if *key != Key::id(self.key.as_ref()) {
             let reason = match self.key {
                 None => {
-                    "is encrypted: name its key with ROOMKEEPER_BACKUP_KEY_FILE, or with backup.key_file in a node's settings"
+                    "is encrypted: name its key with --key-file, or with backup.key_file in a node's settings"
                 }
                 // Otherwise anyone who can write to the place could plant a backup.
                 Some(_) if *key == Key::id(None) => {

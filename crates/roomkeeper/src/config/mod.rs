@@ -6,6 +6,7 @@ mod backup;
 mod load;
 mod monitoring;
 mod origin;
+mod outbound;
 mod reload;
 mod settings;
 mod shared;
@@ -61,6 +62,7 @@ settings! {
         storage: Storage,
         apps: Apps,
         backup: Backup,
+        outbound: Outbound,
         connections: Connections,
         gateway: GatewayConfig,
         quotas: Quotas,
@@ -264,6 +266,16 @@ settings! {
         /// File with the key that encrypts scheduled backups and decrypts a restored one, from `openssl rand -hex 32`; unset: no
         /// encryption.
         key_file: Option<PathBuf>,
+        /// Source of the credentials for S3: keys (in the environment), web-identity or instance.
+        credentials: roomkeeper_backup::Credentials,
+    }
+
+    /// The requests of webhooks and calls.
+    Outbound {
+        /// URL of an HTTP proxy for webhooks and calls, with a user and password if it needs them; unset: they connect directly.
+        proxy: Option<String>,
+        /// Domains, addresses and networks that are reached without the proxy.
+        no_proxy: Vec<String>,
     }
 
     /// Limits on unauthenticated connections, across all ports.

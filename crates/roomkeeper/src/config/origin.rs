@@ -37,8 +37,9 @@ impl Config {
     pub(crate) fn show(&self, origins: &Origins) -> Result<Vec<Shown>, toml::ser::Error> {
         let table = Table::try_from(self)?;
         let show = |key: &str| {
-            let hide =
-                |value: &Value| if key.ends_with("secret") { "(hidden)".into() } else { value.clone() };
+            // A URL may have a password.
+            let is_secret = key.ends_with("secret") || key == "outbound.proxy";
+            let hide = |value: &Value| if is_secret { "(hidden)".into() } else { value.clone() };
             let origin = origins.get(key).copied().unwrap_or_default();
             Shown { key: key.to_owned(), value: get(&table, key).map(hide), origin }
         };

@@ -118,7 +118,7 @@ impl RestoreArgs {
             return Ok(());
         }
         let key_file = self.key_file.as_deref().or(config.backup.key_file.as_deref());
-        let repository = open(place, key_file, false)?;
+        let repository = open(place, key_file, config.backup.credentials, false)?;
         let begin = async {
             let (id, manifest) = repository.choose_to_restore(self.backup).await?;
             Ok::<_, Error>((id, manifest, node.begin_restore(peers, format!("{id} {place}\n")).await?))

@@ -267,6 +267,11 @@ pub(crate) async fn join(args: JoinArgs) -> Result<u8> {
     let seeds: Vec<String> =
         welcome.peers.into_iter().filter(|peer| *peer != machine.peer_address()).collect();
     set(&mut settings, "cluster.join", seeds.into())?;
+    if let Some(place) = settings.get("backup").and_then(|backup| backup.get("place")) {
+        eprintln!(
+            "note: this node schedules backups to {place} too. Give its service access to that place; `roomkeeper doctor` checks it."
+        );
+    }
     machine.write(files, Issued { certificate: welcome.certificate, key }, settings)?;
     profile::remember(folder, profile::store(folder)?);
     args.machine.start.run(&machine, &[]).await
