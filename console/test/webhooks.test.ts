@@ -27,7 +27,10 @@ test("operators see a failing webhook with its error, and then its recovery", as
   const panel = page.getByRole("region", { name: "Webhooks" });
   await panel.getByText("failing in 1 room").waitFor();
   await panel.getByText(/Last error .* in mail\.orders: .*503/).waitFor();
-  await page.getByRole("region", { name: "Background jobs" }).getByText(/status 503/).waitFor();
+  await page
+    .getByRole("region", { name: "Background jobs" })
+    .getByText(/status 503/)
+    .waitFor();
   await panel.scrollIntoViewIfNeeded();
   await picture(page, "webhooks");
   status = 200;

@@ -58,11 +58,27 @@ test("encrypted backups in SeaweedFS are pruned, verified and restored, and wron
 
 test("twenty scheduled backups outlast flipped bits, outages and killed nodes, which doctor names, and the last restores whole", async () => {
   const { folder, network, inside, roomkeeper, start, s3 } = await withBucket();
-  const schedule = [`ROOMKEEPER_BACKUP_PLACE=${PLACE}`, "ROOMKEEPER_BACKUP_EVERY=3s", "ROOMKEEPER_BACKUP_KEEP=3", "ROOMKEEPER_CLUSTER_SHARDS=4"];
+  const schedule = [
+    `ROOMKEEPER_BACKUP_PLACE=${PLACE}`,
+    "ROOMKEEPER_BACKUP_EVERY=3s",
+    "ROOMKEEPER_BACKUP_KEEP=3",
+    "ROOMKEEPER_CLUSTER_SHARDS=4",
+  ];
   const serve = (k: number) => {
     const ports = ["listen", "listen-peer", "listen-admin"].map((flag, at) => `--${flag}=127.0.0.1:77${k}${at}`);
     const membership = k === 0 ? ["--bootstrap", "--initial-nodes=3"] : ["--join=127.0.0.1:7701"];
-    return start(...schedule, "sh", "-c", 'echo process $$ && exec "$@"', "-", "bin/roomkeeper", "serve", `--data-dir=n${k}`, ...ports, ...membership);
+    return start(
+      ...schedule,
+      "sh",
+      "-c",
+      'echo process $$ && exec "$@"',
+      "-",
+      "bin/roomkeeper",
+      "serve",
+      `--data-dir=n${k}`,
+      ...ports,
+      ...membership,
+    );
   };
   const nodes = [0, 1, 2].map(serve);
   await expect.poll(() => network.get("http://127.0.0.1:7700/readyz")).toBeDefined();
@@ -102,12 +118,19 @@ test("twenty scheduled backups outlast flipped bits, outages and killed nodes, w
   };
 
   await nextBackups(2);
-  for (const [k, victim] of [[1, /packs\/.*\.pack$/], [2, /backups\//]] as const) {
+  for (const [k, victim] of [
+    [1, /packs\/.*\.pack$/],
+    [2, /backups\//],
+  ] as const) {
     const newest = (await manifests()).at(-1)?.split("/").at(-1) ?? "";
     for (const key of await keys()) if (key.includes(newest) && victim.test(key)) await flipBit(key);
     await endsAfter(/check of backups has been failing.* is damaged/, () => {});
 
-    await run(...network.enter, "nft", "table ip outage { chain c { type filter hook input priority 0; tcp dport 8333 reject with tcp reset; }; }");
+    await run(
+      ...network.enter,
+      "nft",
+      "table ip outage { chain c { type filter hook input priority 0; tcp dport 8333 reject with tcp reset; }; }",
+    );
     await endsAfter(/s3:\/\/backups\/chat is unavailable/, () => run(...network.enter, "nft", "delete table ip outage"));
 
     process.kill(Number(await nodes[k]?.says(/process (\d+)\n/)), "SIGKILL");

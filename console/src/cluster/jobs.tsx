@@ -31,7 +31,9 @@ const examine = () => ask<Examination>(`${home()}/v1/cluster/doctor`, {}, COMMAN
 export function Jobs(): ReactNode {
   const { value, error } = useAnswer(examine, EVERY_MS);
   const nodes = value?.nodes ?? [];
-  const statuses = nodes.flatMap(({ node, report }) => (report?.jobs ?? []).map((job) => ({ ...job, node, title: `${job.kind} ${job.name}` })));
+  const statuses = nodes.flatMap(({ node, report }) =>
+    (report?.jobs ?? []).map((job) => ({ ...job, node, title: `${job.kind} ${job.name}` })),
+  );
   const titles = [...new Set(statuses.map(({ title }) => title))].sort();
   const silent = nodes.filter(({ report }) => report?.jobs === undefined).map(({ node }) => `n${node}`);
   return (

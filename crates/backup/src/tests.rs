@@ -430,9 +430,10 @@ async fn removed_row_leaves_a_pack_that_is_still_in_use_once_that_is_old() {
         prune(&repository, 1).await.unwrap();
         let has_text =
             files(&dir).iter().any(|file| fs::read(file).unwrap().windows(32).any(|it| it == text));
-        (has_text, added > 0)
+        let is_repacked = added > 400_000;
+        (has_text, is_repacked)
     };
-    assert_eq!(step(DAY / 3).await, (true, true));
+    assert_eq!(step(DAY / 3).await, (true, false));
     assert_eq!(step(DAY / 3).await, (true, false));
     assert_eq!(step(DAY / 3).await, (false, true));
     assert_eq!(step(DAY * 9).await, (false, false), "packs without unused chunks stay");

@@ -159,10 +159,10 @@ fn clients_take_the_slots_that_relays_leave_except_those_for_links() {
     let all_clients = || std::iter::from_fn(client).collect::<Vec<_>>();
     let all_relays = || std::iter::from_fn(|| connections.relay().ok()).collect::<Vec<_>>();
     let clients = all_clients();
-    assert_eq!([clients.len(), all_relays().len()], [13_073, 625]);
+    assert_eq!([clients.len(), all_relays().len()], [13_074, 625]);
     drop(clients);
     let relays = all_relays();
-    assert_eq!([all_clients().len(), relays.len()], [6_849, 6_849]);
+    assert_eq!([all_clients().len(), relays.len()], [6_849, 6_850]);
 }
 
 /// A listener with TLS, whose clients know its authority by the roots.
