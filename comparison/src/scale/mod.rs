@@ -58,7 +58,7 @@ pub(crate) async fn clients(program: &Path, servers: &mut Servers) -> Result<Fig
 pub(crate) async fn link_bytes(program: &Path, servers: &mut Servers) -> Result<Figures> {
     const EVENTS: usize = 20;
     let cluster = Roomkeeper::start(program, servers).await?;
-    let owner = cluster.owner_of(ROOM).await?;
+    let owner = cluster.create_room(ROOM).await?;
     // The owner has no clients, so all that it sends goes to other nodes.
     let mut others = cluster.addresses();
     others.remove(owner);
@@ -151,7 +151,7 @@ pub(crate) async fn hot_node(program: &Path, servers: &mut Servers, settings: &S
     let nodes = run.cluster.addresses();
     let mut rooms = Vec::new();
     for room in (0..600).map(|number| format!("hot.{number}")) {
-        if run.cluster.owner_of(&room).await? == 0 {
+        if run.cluster.create_room(&room).await? == 0 {
             rooms.push(room);
         }
     }

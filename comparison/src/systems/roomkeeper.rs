@@ -52,7 +52,7 @@ impl Cluster for Roomkeeper {
         let mut owners = Vec::new();
         // Further rooms are created by their first message.
         for room in 0..load.rooms.min(load.clients()) {
-            owners.push(self.nodes[self.owner_of(&format!("{group}.{room}")).await?].1);
+            owners.push(self.nodes[self.create_room(&format!("{group}.{room}")).await?].1);
         }
         let endpoint = |role: Role| {
             let rooms = (role.room..load.rooms).step_by(load.clients());
@@ -128,9 +128,17 @@ impl Roomkeeper {
         self.nodes.iter().map(|(_, address)| *address).collect()
     }
 
-    /// The index of a room's owner. Creates the room if it is missing.
+    /// Creates a room, and returns the index of its owner.
+    pub(crate) async fn create_room(&self, room: &str) -> Result<usize> {
+        self.ask_for_owner("PUT", room).await
+    }
+
     pub(crate) async fn owner_of(&self, room: &str) -> Result<usize> {
-        let room = http(self.address(), "PUT", &format!("/v1/rooms/{room}?route=proxy")).await?;
+        self.ask_for_owner("GET", room).await
+    }
+
+    async fn ask_for_owner(&self, method: &str, room: &str) -> Result<usize> {
+        let room = http(self.address(), method, &format!("/v1/rooms/{room}?route=proxy")).await?;
         let owner = self.nodes.iter().position(|(id, _)| *id == room["owner"]);
         owner.with_context(|| format!("the owner is unknown: {room}"))
     }
