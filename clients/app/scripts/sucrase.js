@@ -7,7 +7,17 @@ import { parse } from "sucrase/dist/esm/parser/index.js";
 import { TokenType as tt } from "sucrase/dist/esm/parser/tokenizer/types.js";
 import TokenProcessor from "sucrase/dist/esm/TokenProcessor.js";
 import RootTransformer from "sucrase/dist/esm/transformers/RootTransformer.js";
+import TypeScriptTransformer from "sucrase/dist/esm/transformers/TypeScriptTransformer.js";
 import getTSImportedNames from "sucrase/dist/esm/util/getTSImportedNames.js";
+
+/** Sucrase maps every computed member of an enum back to its name. TypeScript does so only for numbers. */
+TypeScriptTransformer.prototype.processExplicitValueEnumMember = function (enumName, key, variable) {
+  const member = `${enumName}[${key}]`;
+  const end = this.tokens.currentToken().rhsEndIndex;
+  this.tokens.appendCode(variable === null ? member : `const ${variable} = ${member}`);
+  while (this.tokens.currentIndex() < end) this.rootTransformer.processToken();
+  this.tokens.appendCode(`; if (typeof ${member} !== "string") ${enumName}[${member}] = ${key};`);
+};
 
 /** Returns the `script`, and the first syntax that it gets wrong as `unsupported`: "LINE:COLUMN: why". */
 export function strip(code) {
@@ -40,6 +50,7 @@ function findUnsupported(code, tokens, scopes) {
   };
   // Index of the end of the last namespace that was judged as a whole.
   let judged = -1;
+  const enums = new Set();
   for (let at = 0; at < tokens.length - 1; at++) {
     const { type, isType } = tokens[at];
     const word = text(at);
@@ -55,6 +66,9 @@ function findUnsupported(code, tokens, scopes) {
       // Sucrase declares it with `var`, which leaves a block.
       const contains = (scope, index) => scope.startTokenIndex <= index && index < scope.endTokenIndex;
       const scope = scopes.find((scope) => contains(scope, at));
+      const declaration = `${scope.startTokenIndex} ${text(at + 1)}`;
+      if (enums.has(declaration)) return refuse(at, "a second declaration of an enum", "merge the two");
+      enums.add(declaration);
       if (!scope.isFunctionScope && tokens.some((_, index) => !contains(scope, index) && text(index) === text(at + 1))) {
         return refuse(at, "an enum in a block whose name is also used outside", "rename it");
       }
