@@ -153,7 +153,7 @@ fn blocks_prune(id: BackupId, error: Error) -> Error {
     Error::damaged(
         object,
         format!(
-            "{reason}. Nothing was deleted: remove that backup with `roomkeeper backup prune --delete {id}`"
+            "{reason}. Nothing was deleted: remove that backup with `roomkeeper backup prune PLACE --delete {id}`"
         ),
     )
 }

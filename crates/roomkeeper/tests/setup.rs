@@ -193,6 +193,7 @@ fn failed_restore_leaves_no_permission_to_found_a_cluster_and_can_be_repeated() 
         let (code, said) = machine.run("roomkeeper init $HOST --restore nowhere");
         assert!(code == 2 && said.contains("nothing was restored"), "{said}");
         assert!(!machine.path("etc/data/bootstrap").exists());
+        assert!(machine.path("etc/data/unfinished-restore").exists());
     }
     machine.refuses("roomkeeper init $HOST --restore nowhere --port 7800", "another address");
 

@@ -152,9 +152,11 @@ fn forbid_founding(config: &Config) -> io::Result<()> {
         fs::remove_file(dir.join(BOOTSTRAP_FILE))?;
         File::open(dir)?.sync_all()?;
     }
-    if config.cluster.initial_peers.is_empty() {
-        return Ok(());
-    }
+    if config.cluster.initial_peers.is_empty() { Ok(()) } else { mark_unfinished(dir) }
+}
+
+/// Makes every start on an empty data directory fail until a restore has succeeded.
+pub(crate) fn mark_unfinished(dir: &Path) -> io::Result<()> {
     fs::create_dir_all(dir)?;
     for entry in fs::read_dir(dir)? {
         let name = entry?.file_name();

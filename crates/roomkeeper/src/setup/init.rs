@@ -115,6 +115,13 @@ async fn set_up_first(args: &InitArgs, machine: &Machine, nodes: u8) -> Result<K
     }
     machine.check_unused().await?;
     let keys = args.keys.as_deref().map_or_else(Keys::generate, Keys::read_folder)?;
+    if args.restore.is_given() && args.keys.is_none() {
+        eprintln!("warning: without --keys, the former cluster's tokens and profiles stop working");
+    } else if args.restore.is_given() && args.token_keys == [Generation::FIRST] {
+        eprintln!(
+            "warning: only the token key main is accepted, even if you had retired it. After a rotation, pass --token-keys"
+        );
+    }
     let mut settings = machine.new_settings(&args.token_keys)?;
     set_size(&mut settings, nodes.into(), args.expected_nodes)?;
     machine.folder.create_for_node(&machine.data_dir)?;

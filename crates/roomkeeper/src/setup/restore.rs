@@ -10,7 +10,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
-use crate::serve::restore::{RestoreArgs, UNDONE};
+use crate::serve::restore::{RestoreArgs, UNDONE, mark_unfinished};
 
 /// Restores the backup into the existing data directory of a node that is set up. Its owner gets the files.
 pub(super) async fn restore(args: &RestoreArgs, mut config: Config) -> Result<()> {
@@ -30,6 +30,11 @@ pub(super) async fn restore(args: &RestoreArgs, mut config: Config) -> Result<()
 
     eprintln!("Restoring into {} …", dir.display());
     let restored = args.run(&config, &node, &peers, &CancellationToken::new()).await;
+    if restored.is_err() {
+        // Otherwise the service would try to join its former cluster, and leave files that stop the next restore.
+        mark_unfinished(dir)
+            .with_context(|| format!("the restore failed, and {} cannot be written", dir.display()))?;
+    }
     if Uid::effective().is_root() && owner.uid() != 0 {
         give_contents(dir, &owner)
             .with_context(|| format!("cannot give {} to the node's user", dir.display()))?;
@@ -37,6 +42,11 @@ pub(super) async fn restore(args: &RestoreArgs, mut config: Config) -> Result<()
     restored.context("nothing was restored, and `init --restore` can be repeated")?;
     println!("The backup is restored.");
     eprintln!("warning: {UNDONE}");
+    if config.backup.place.is_none() {
+        eprintln!(
+            "warning: this node schedules no backups: a backup has no settings, so add yours before other machines join"
+        );
+    }
     Ok(())
 }
 
