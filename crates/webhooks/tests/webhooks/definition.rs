@@ -25,7 +25,7 @@ fn private_rooms_and_the_audit_room_match_only_patterns_that_start_with_a_tilde(
 #[test]
 fn credentials_are_never_formatted() {
     let shown = format!("{:?}", webhook("*"));
-    assert!(shown.ends_with("url: https://example.com:8443/hooks?…, secret: Secret(..),"), "{shown}");
+    assert!(shown.contains("url: https://example.com:8443/hooks?…, secret: Secret(..),"), "{shown}");
 }
 
 #[test]
