@@ -47,9 +47,8 @@ pub(crate) async fn measure(args: &Args, program: &Path, settings: &Settings) ->
                 Trial::LargeRoom => scale::large_room(program, &mut servers).await,
                 Trial::HotNode => scale::hot_node(program, &mut servers, settings).await,
             };
-            let figures = servers
-                .check_running()
-                .and(figures)
+            let figures = figures
+                .and_then(|figures| servers.check_running().map(|()| figures))
                 .map_err(|error| anyhow!("{error:#}{}", servers.log_tails()))?;
             eprintln!("{trial:?}, turn {turn} of {}: {}", args.turns, format_figures(&figures));
             runs.push(figures);

@@ -97,7 +97,9 @@ pub(crate) async fn link_bytes(program: &Path, servers: &mut Servers) -> Result<
 
 pub(crate) async fn large_room(program: &Path, servers: &mut Servers) -> Result<Figures> {
     const MEMBERS: usize = 50_000;
-    let mut cluster = Roomkeeper::start(program, servers).await?;
+    // By default, the pings alone would keep two cores busy.
+    let mut cluster =
+        Roomkeeper::start_with(program, servers, "[gateway]\nping_interval = \"30s\"\n").await?;
     cluster.add_node(servers).await?;
     cluster.add_node(servers).await?;
     let nodes = cluster.addresses();
