@@ -42,7 +42,9 @@ pub const fn scenario_for(bug: Bug) -> &'static str {
         Bug::AckBeforeWrite | Bug::VoteNotKept | Bug::ShortLogVotes => "blackouts",
         Bug::AckBeforeFsync => "dark",
         Bug::DedupeNotInSnapshot => "long-absence",
-        Bug::ZombieKeepsAcking | Bug::StaleRead => "zombies",
+        Bug::ZombieKeepsAcking => "zombies",
+        // An owner that wakes hears of its successor before it answers a new read.
+        Bug::StaleRead => "partitions",
         Bug::ReplicaIdReused => "lost-log",
         Bug::RelayIgnoresRevocation
         | Bug::SignalAfterRevocation
