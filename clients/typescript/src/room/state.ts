@@ -179,7 +179,9 @@ export class RoomState<T> {
     copy.cache(fresh);
     // A new grant may show earlier messages, and the content of their edits. The join's reply tells.
     const { since = 1 } = copy.meta;
-    if (since > 1 && fresh.some(({ kind, user, offset }) => kind === "grant" && user === host.account.user && offset > since))
+    // A restored grant has no item, so the next one may have the offset `since`.
+    const known = Math.min(since + 1, copy.log.counted?.next ?? since);
+    if (since > 1 && fresh.some(({ kind, user, offset }) => kind === "grant" && user === host.account.user && offset >= known))
       subscription.join();
     subscription.catchUp();
   }
