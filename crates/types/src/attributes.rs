@@ -1,6 +1,8 @@
 //! What an item of a room's log is, apart from its content.
 
-use crate::{Actions, MessageId, Offset, UserId};
+use serde::{Deserialize, Serialize};
+
+use crate::{Actions, MessageId, Offset, UserId, Via};
 
 /// What an item does. `docs/protocol.md` describes each kind.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
@@ -49,6 +51,46 @@ impl ItemKind {
     }
 }
 
+/// An item's place in a stream, which is one message that grows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum StreamStep {
+    /// The message itself.
+    Open,
+    /// A part of the message `ref`.
+    Part,
+    /// Its last part.
+    End,
+}
+
+impl StreamStep {
+    /// Every step. Its index plus one is its number on disk and in protobuf.
+    pub const ALL: [Self; 3] = [Self::Open, Self::Part, Self::End];
+
+    /// The name on the wire.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Open => "open",
+            Self::Part => "part",
+            Self::End => "end",
+        }
+    }
+}
+
+/// How people see an item. `docs/reading.md` has the rules.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ItemRole {
+    /// They do not.
+    Hidden,
+    /// As a message, which may reply to another.
+    Message,
+    /// As a reaction to the message `ref`.
+    Reaction,
+    /// As a part of the message `ref`.
+    Part,
+}
+
 /// The optional fields of an item. The default describes a plain message.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -65,7 +107,9 @@ pub struct Attributes {
     pub user: Option<UserId>,
     /// The actions of a grant.
     pub actions: Actions,
-    /// Only between nodes, and never stored: the offset of an edit's message, or the start of a grant.
+    /// Its place in a stream.
+    pub stream: Option<StreamStep>,
+    /// Only between nodes, and never stored: the offset of an edit's or a part's message, or the start of a grant.
     pub anchor: Option<Offset>,
 }
 
@@ -88,7 +132,53 @@ impl Attributes {
         Self { kind, user: Some(user), actions, ..Self::default() }
     }
 
-    /// Whether the item counts as unread.
+    /// The same message as a step of a stream. A part becomes quiet, so that older clients count the stream once.
+    #[must_use]
+    pub fn in_stream(mut self, step: Option<StreamStep>) -> Self {
+        self.stream = step;
+        self.is_quiet |= self.is_part();
+        self
+    }
+
+    /// Whether it continues or ends a stream.
+    #[must_use]
+    pub fn is_part(&self) -> bool {
+        matches!(self.stream, Some(StreamStep::Part | StreamStep::End))
+    }
+
+    /// The message whose content this edit or part carries. The item is hidden and redacted together with that message.
+    #[must_use]
+    pub fn content_of(&self) -> Option<MessageId> {
+        self.reference.filter(|_| self.kind == ItemKind::Edit || self.is_part())
+    }
+
+    /// How people see an item with these attributes.
+    #[must_use]
+    pub fn role(&self, via: Via, has_data: bool) -> ItemRole {
+        let is_private = !has_data && !self.is_redacted;
+        if self.is_part() {
+            ItemRole::Part
+        } else if self.kind != ItemKind::Message || is_private || via == Via::Timer {
+            ItemRole::Hidden
+        } else if !self.is_quiet || self.stream.is_some() {
+            ItemRole::Message
+        } else if self.reference.is_some() {
+            ItemRole::Reaction
+        } else if via == Via::Client {
+            ItemRole::Message
+        } else {
+            ItemRole::Hidden
+        }
+    }
+
+    /// Whether summaries count the item as unread for users other than its sender.
+    #[must_use]
+    pub fn is_unread(&self, via: Via, has_data: bool) -> bool {
+        let is_answer = self.stream.is_some() && via != Via::Client;
+        self.role(via, has_data) == ItemRole::Message && !self.is_redacted && (!self.is_quiet || is_answer)
+    }
+
+    /// Whether `join` and `rooms` count the item as unread.
     #[must_use]
     pub fn is_counted(&self) -> bool {
         self.kind == ItemKind::Message && !self.is_quiet

@@ -12,6 +12,7 @@ pub mod json;
 mod lineage;
 mod name;
 mod options;
+mod page;
 mod position;
 mod reserved;
 mod text;
@@ -24,11 +25,12 @@ pub use app::{
     AppCode, AppLimitError, AppLimits, AppLine, AppName, AppNameError, AppRelease, AppVersion, Apps, Handled,
     RefusalCause, RemovedApps, RowWrite, Tell, Via,
 };
-pub use attributes::{Attributes, ItemKind};
+pub use attributes::{Attributes, ItemKind, ItemRole, StreamStep};
 pub use ids::{ClusterId, LifeId, MessageId, NodeId, ParseIdError, ReplicaId, ShardCount, ShardId};
 pub use lineage::{Ancestor, LINEAGE_MAX, Life};
 pub use name::{ConsumerId, NameError, RoomName, UserId};
 pub use options::OptionsChange;
+pub use page::{Direction, Only, Progress, Start};
 pub use position::{Epoch, LogIndex, LogPosition, Offset, Timestamp};
 pub use reserved::ReservedName;
 pub use token::Token;
