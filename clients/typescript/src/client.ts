@@ -5,18 +5,20 @@ import { Connection } from "./connection.js";
 import { Delivery } from "./delivery.js";
 import { RoomkeeperError } from "./errors.js";
 import { Expiry } from "./expiry.js";
+import { Inbox } from "./inbox/inbox.js";
 import { indexedDbStorage } from "./indexeddb.js";
 import { KnownRooms } from "./known.js";
-import { GrantedList, listRooms } from "./listing.js";
+import { listRooms } from "./listing.js";
 import { memoryStorage } from "./memory.js";
 import { Notices } from "./notices.js";
 import { SocketPool } from "./pool.js";
 import { Queue } from "./queue.js";
 import { RoomState } from "./room/state.js";
+import { Summaries, SUMMARY_VIEW } from "./summaries.js";
 import { Tabs } from "./tabs.js";
 import type { News } from "./tabs.js";
 import { within } from "./time.js";
-import type { Client, ClientOptions, Json, Room, RoomOptions, Storage } from "./types.js";
+import type { Client, ClientOptions, RoomOptions, Storage } from "./types.js";
 import { uuid } from "./uuid.js";
 import { Vault } from "./vault.js";
 import { isNoGrant, isUnknown, READER } from "./wire.js";
@@ -47,7 +49,8 @@ class ClientState {
   readonly #queue: Queue;
   readonly #delivery: Delivery;
   readonly #notices: Notices;
-  readonly #granted: GrantedList;
+  readonly #inbox: Inbox;
+  readonly #summaries: Summaries;
   readonly #pool: SocketPool;
   readonly #discards = new Map<string, (done: boolean) => void>();
   #device: Promise<string> | undefined;
@@ -84,7 +87,10 @@ class ClientState {
       token: (token) => this.#isEnded || this.#account.token(token),
       noToken: (why) => this.#isEnded || this.#account.noToken(why),
       greeted: (user, token) => this.#account.greeted(user, token),
-      renewed: () => this.#rooms.forEach((room) => room.renewed()),
+      renewed: () => {
+        for (const room of this.#rooms.values()) room.renewed();
+        this.#summaries.resume();
+      },
       revoked: () => this.#forgetHistory(),
       // Ends the promises of `drained`.
       failed: () => this.#queue.store.changed(),
@@ -121,8 +127,8 @@ class ClientState {
       room: (name) => this.#room(name),
       loaded: () => this.#loaded().map((room) => room.name),
       isOpen: (name) => this.#isOpen(name),
+      advanced: () => void this.#inbox.update(),
       changed: () => {
-        void this.#granted.refresh();
         for (const room of this.#rooms.values()) room.subscription.regranted();
       },
       verify: (room, isNamed) => this.#verify(room, isNamed),
@@ -130,14 +136,30 @@ class ClientState {
     this.#closed = new ClosedRooms(this.#account, this.#connection, this.#vault, options.keepExpired ?? false, {
       cache: (name) => this.#cache(name),
       isOpen: (name) => this.#isOpen(name),
+      summary: (name) => this.#summaries.current(name),
       redacted: (name, ids) => this.#redact(name, ids),
       unload: (name) => this.#rooms.get(name)?.copy.unload(),
       forget: (name) => this.#forget(name),
       continueIn: (name, current) => this.#rooms.get(name)?.subscription.continueIn(current) === true,
       noGrant: (name) => this.#suspect(name),
     });
-    const loaded = (name: string) => this.#rooms.get(name);
-    this.#granted = new GrantedList(this.#account, this.#connection, this.#vault, this.#notices, this.#known, this.#expiry, loaded);
+    this.#summaries = new Summaries(this.#connection, {
+      value: (name, summary, isWhole) => {
+        this.#rooms.get(name)?.summary(summary);
+        if (isWhole) this.#inbox.summary(name, summary);
+      },
+      failed: (name, error) => this.#inbox.summaryFailed(name, error),
+    });
+    this.#inbox = new Inbox({
+      account: this.#account,
+      connection: this.#connection,
+      vault: this.#vault,
+      notices: this.#notices,
+      known: this.#known,
+      expiry: this.#expiry,
+      summaries: this.#summaries,
+      loaded: (name) => this.#rooms.get(name),
+    });
     this.#pool = new SocketPool(options, this.#connection, device);
     this.api = this.#makeApi();
     this.#listen(true);
@@ -155,14 +177,14 @@ class ClientState {
       connection: this.#connection.state,
       outbox: this.#delivery.api,
       // An app's types exist only at compile time.
-      room: ((name: string, options?: RoomOptions<unknown>) => this.#room(name, options)) as Client["room"],
+      room: ((name: string, options?: RoomOptions<unknown>) => this.#room(name, options).api) as Client["room"],
       rooms: async (query = {}) => {
         this.#flushMarks();
         const page = await listRooms(this.#connection, query);
         void this.#known.addPrivate(page.rooms.filter((room) => room.actions).map((room) => room.name));
         return page;
       },
-      grantedRooms: this.#granted.api,
+      grantedRooms: this.#inbox.api,
       createRoom: async (name, { access = "token", ...others } = {}) => {
         // A typo must not make a private room an open one.
         if (Object.keys(others).length > 0)
@@ -185,10 +207,10 @@ class ClientState {
     };
   }
 
-  #room<T = Json>(name: string, options: RoomOptions<T> = {}): Room<T> {
-    let room = this.#rooms.get(name) as RoomState<T> | undefined;
+  #room(name: string, options: RoomOptions<unknown> = {}): RoomState<unknown> {
+    let room = this.#rooms.get(name);
     if (!room) {
-      room = new RoomState<T>(name, options, {
+      room = new RoomState(name, {
         account: this.#account,
         connection: this.#connection,
         queue: this.#queue,
@@ -199,17 +221,19 @@ class ClientState {
         expiry: this.#expiry,
         notices: this.#notices,
         pool: this.#pool,
-        summarize: () => this.#granted.update(this.#rooms.get(name)!),
-        outdated: () => this.#granted.outdated(name),
+        summaries: this.#summaries,
+        summarize: () => this.#inbox.roomChanged(name),
+        outdated: () => this.#inbox.outdated(name),
         forget: () => this.#forget(name),
         redacted: (ids) => this.#redact(name, ids),
         revoked: (error) => this.#revoked(name, error),
         verify: () => this.#suspect(name),
         read: (offset, life) => this.#tabs.tell({ read: [name, offset, life] }),
       });
-      this.#rooms.set(name, room as RoomState<unknown>);
+      this.#rooms.set(name, room);
     }
-    return room.api;
+    room.configure(options);
+    return room;
   }
 
   #cache(name: string): RoomCache {
@@ -220,9 +244,9 @@ class ClientState {
 
   /** Removes the content of these messages and of their edits from memory and from this device. */
   #redact(name: string, ids: ReadonlySet<string>): void {
-    this.#rooms.get(name)?.copy.redact(ids);
+    this.#rooms.get(name)?.redact(ids);
     this.#delivery.redact(name, ids);
-    this.#granted.redact(name, ids);
+    this.#inbox.redact(name, ids);
     if (this.#account.user !== undefined) this.#cache(name).scrub(ids);
   }
 
@@ -231,7 +255,7 @@ class ClientState {
     const room = this.#rooms.get(name);
     if (room) room.subscription.revoked(error);
     else void this.#cache(name).end();
-    this.#granted.remove(name);
+    this.#inbox.revoked(name);
   }
 
   /** This client has created a room. What the device knows of that name belongs to a deleted one. */
@@ -291,7 +315,7 @@ class ClientState {
     if (user === this.#shownFor) return;
     this.#shownFor = user;
     for (const room of this.#rooms.values()) room.reset();
-    this.#granted.reset();
+    this.#inbox.reset();
     this.#notices.follow();
   }
 
@@ -305,13 +329,15 @@ class ClientState {
     this.#notices.check();
     this.#closed.online();
     this.#expiry.setClock(Date.now() - this.#connection.now());
-    void this.#granted.refresh();
+    this.#summaries.resume();
+    void this.#inbox.update();
   }
 
   #offline(): void {
     this.#tabs.yield();
     for (const room of this.#rooms.values()) room.offline();
-    this.#granted.offline();
+    this.#summaries.offline();
+    this.#inbox.offline();
     this.#closed.offline();
     this.#delivery.interrupted();
   }
@@ -373,6 +399,8 @@ class ClientState {
     if (presence) this.#rooms.get(presence.room)?.presence(presence);
     if (signal) this.#rooms.get(signal.room)?.signal(signal);
     if (view) this.#rooms.get(view.room)?.view(view);
+    if (view?.view === SUMMARY_VIEW) this.#summaries.push(view);
+    if (moved) this.#summaries.moved(moved.room, moved.retry_after_ms);
     if (deleted) this.#rooms.get(deleted.room)?.subscription.lifeEnded(deleted.life);
     if (moved) this.#rooms.get(moved.room)?.moved(moved.retry_after_ms);
   }
@@ -451,7 +479,7 @@ class ClientState {
       .rewrite((all) => this.#account.cached(all).map((key) => [key, undefined]))
       .then(() => {
         for (const room of this.#rooms.values()) room.reset();
-        this.#granted.reset();
+        this.#inbox.reset();
       });
   }
 

@@ -7,7 +7,7 @@ import { type Continuation, continuationOf, currentOf, toRestore } from "./linea
 import { isRemoval, type Row, redactedIds } from "./rows.js";
 import { atLeast, background } from "./time.js";
 import type { Vault } from "./vault.js";
-import { isGone, isNoGrant, type Life, READER, ServerError } from "./wire.js";
+import { isGone, isNoGrant, type Life, READER, ServerError, type Summary } from "./wire.js";
 
 /** Open rooms go first after connecting. */
 const FIRST_ROUND_MS = 2_000;
@@ -21,6 +21,8 @@ export interface ClosedRoomsHost {
   cache: (name: string) => RoomCache;
   /** Whether something subscribes to a room. */
   isOpen: (name: string) => boolean;
+  /** A room's summary, if the inbox keeps it current. */
+  summary: (name: string) => Summary | undefined;
   /** These messages were redacted or erased. */
   redacted: (name: string, ids: ReadonlySet<string>) => void;
   /** Memory may hold content that the device has removed. */
@@ -80,12 +82,15 @@ export class ClosedRooms {
     const cache = this.host.cache(room);
     const { meta, rows = [] } = (await cache.load()) ?? {};
     if (isOver() || meta?.life === undefined) return;
-    if (meta.isReadUnsent)
+    const watched = this.host.summary(room);
+    const summary = watched?.life === meta.life ? watched : undefined;
+    if (meta.isReadUnsent && meta.read > (summary?.committed ?? 0))
       this.connection.request("commit", { room, life: meta.life, consumer: READER, offset: meta.read }).catch(() => {
         // The next round tries again.
       });
     if (!rows[0]) return;
     const start = (rows.findLast((row) => !row.acked)?.offset ?? rows[0].offset - 1) + 1;
+    if (summary?.head === start && (this.keepsExpired || summary.first <= rows[0].offset)) return;
     try {
       for (let offset = start; offset < start + KEPT; ) {
         const { items, next } = await this.connection.request("history", { room, life: meta.life, from: { offset } });

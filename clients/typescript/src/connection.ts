@@ -534,7 +534,7 @@ function offline(message: string): RoomkeeperError {
 }
 
 export function unsupported(feature: Feature): RoomkeeperError {
-  const what = feature === "grants" ? "grants" : "edits, redactions, `ref` and `unread`";
+  const what = { grants: "grants", edits: "edits, redactions, `ref` and `unread`", pages: "pages and streams" }[feature];
   return new RoomkeeperError("client_protocol", `the server does not support ${what}: upgrade it`, false);
 }
 

@@ -2,7 +2,7 @@
 import { closed, unsupported } from "./connection.js";
 import type { Connection } from "./connection.js";
 import { RoomkeeperError } from "./errors.js";
-import { isExtended } from "./group.js";
+import { isExtended, isPart, isStreamed } from "./group.js";
 import type { Group } from "./group.js";
 import type { KnownRooms } from "./known.js";
 import { continuationOf, currentOf } from "./lineage.js";
@@ -87,10 +87,11 @@ export class Delivery {
     return group.messages.map((message) => message.id);
   }
 
-  /** Refuses the edits of redacted messages, and removes their content. */
+  /** Refuses the edits and parts of redacted messages, and removes their content. */
   redact(room: string, ids: ReadonlySet<string>): void {
-    const edits = this.queue.referring(room, ids).filter((group) => group.action === "edit" && group.ended?.code !== "gone");
-    if (edits.length > 0) void this.#end(edits, "refused", new RoomkeeperError("gone", "the message was redacted", false));
+    const isDone = ({ ended, messages }: Group) => ended?.code === "gone" && messages[0]!.data === null;
+    const groups = this.queue.referring(room, ids).filter((group) => (group.action === "edit" || isPart(group)) && !isDone(group));
+    if (groups.length > 0) void this.#end(groups.map(emptied), "refused", new RoomkeeperError("gone", "the message was redacted", false));
   }
 
   /** The answer of the room's app to a message that was just queued. */
@@ -184,7 +185,7 @@ export class Delivery {
       if (groups.some((group) => group.tried !== undefined || this.queue.isSending(group))) return false;
     }
     const ids = new Set(groups.flatMap((group) => group.messages.map((message) => message.id)));
-    const changes = this.queue.referring(groups[0]!.room, ids).filter((group) => group.action && isIdle(group));
+    const changes = this.queue.referring(groups[0]!.room, ids).filter((group) => (group.action || isPart(group)) && isIdle(group));
     await this.queue.remove([...groups, ...changes]);
     return true;
   }
@@ -261,8 +262,9 @@ export class Delivery {
     while (this.#canSend()) {
       let batch = this.#nextBatch(room);
       if (batch.length === 0) return;
-      if (!this.connection.has("edits") && batch.some(isExtended)) {
-        await this.#end(batch.some((group) => group.together) ? batch : batch.filter(isExtended), "refused", unsupported("edits"));
+      const [feature, needsIt] = this.connection.has("edits") ? (["pages", isStreamed] as const) : (["edits", isExtended] as const);
+      if (!this.connection.has(feature) && batch.some(needsIt)) {
+        await this.#end(batch.some((group) => group.together) ? batch : batch.filter(needsIt), "refused", unsupported(feature));
         continue;
       }
       const { tried } = batch[0]!;
@@ -341,7 +343,8 @@ export class Delivery {
           const between = places.filter((at) => !groups[at]!.together);
           // What belongs together is parted only if some of it was stored before.
           const seams = between.length === 0 && error.code === "conflict" ? places : between;
-          const half = OF_ALL.includes(error.code) ? undefined : seams[seams.length >> 1];
+          const isOfAll = OF_ALL.includes(error.code) && !(error.code === "not_found" && error.items.length > 0);
+          const half = isOfAll ? undefined : seams[seams.length >> 1];
           if (half === undefined) return this.#end(groups, "refused", error);
           await this.#publish(room, groups.slice(0, half));
           // The second half must not overtake a first one that waits for a restored room.
@@ -420,10 +423,14 @@ export class Delivery {
 
   async #end(groups: readonly Group[], state: "refused" | "uncertain", { code, message, retry, items }: RoomkeeperError): Promise<void> {
     const ended = { state, code, message, retry, items };
-    const isRedacted = (group: Group) => group.action === "edit" && code === "gone";
-    const emptied = (group: Group) => ({ ...group, messages: group.messages.map((message) => ({ ...message, data: null })) });
+    // `redact` may have emptied a part while it was in flight.
+    const isRedacted = (group: Group) => code === "gone" && (group.action === "edit" || this.queue.get(group.id)?.ended?.code === "gone");
     await this.queue.save(groups.map((group) => ({ ...(isRedacted(group) ? emptied(group) : group), ended })));
   }
+}
+
+function emptied(group: Group): Group {
+  return { ...group, messages: group.messages.map((message) => ({ ...message, data: null })) };
 }
 
 /** Whether no attempt to send a group is open. */

@@ -53,7 +53,17 @@ export interface Ended {
 
 /** Whether a group needs a server with the feature `edits`. */
 export function isExtended({ messages }: Group): boolean {
-  return messages.some(({ ref, unread }) => ref !== undefined || unread !== undefined);
+  return messages.some(({ ref, unread, stream }) => (ref ?? unread ?? stream) !== undefined);
+}
+
+/** Whether a group needs a server with the feature `pages`. */
+export function isStreamed({ messages }: Group): boolean {
+  return messages.some(({ stream }) => stream !== undefined);
+}
+
+/** Whether a group only continues a stream. */
+export function isPart({ messages }: Group): boolean {
+  return messages.every(({ stream }) => stream === "part" || stream === "end");
 }
 
 /** Older clients read only `o/`. They would publish an edit as a message, or drop `ref` and `unread` on a retry. */

@@ -1,5 +1,6 @@
 /** The items of a room that are in memory, with their edits and redactions applied, and the gaps between them. */
-import { gap, isCounted, isRemoval, redactedIds, scrub, toAccessChange, toItem } from "./rows.js";
+import { isCounted } from "./roles.js";
+import { gap, isListed, isRemoval, redactedIds, scrub, toAccessChange, toItem, withEdit } from "./rows.js";
 import type { Reader, Row } from "./rows.js";
 import type { AccessChange, Gap, Item } from "./types.js";
 
@@ -16,6 +17,8 @@ interface Cell<T> {
   readonly change: AccessChange | undefined;
   /** Whether it counts as unread until the read position has passed it. */
   readonly isOthers: boolean;
+  /** A running total of `isOthers` up to this cell. The difference of two counts a range without a scan. */
+  total: number;
 }
 
 export class Log<T> {
@@ -23,8 +26,8 @@ export class Log<T> {
   #cells: Cell<T>[] = [];
   /** The oldest offset that the server keeps, as far as known. */
   first = 1;
-  /** How many messages the server counted between the read position and `next`, at the last join. */
-  counted: { readonly unread: number; readonly next: number } | undefined;
+  /** How many messages the server counted between the read position and `next`: exactly in a summary, or else at the last join. */
+  counted: { readonly unread: number; readonly next: number; readonly isExact?: true } | undefined;
   /** The newest row that `expire` has dropped. */
   expired: Pick<Row, "offset" | "time"> | undefined;
 
@@ -40,13 +43,28 @@ export class Log<T> {
 
   /** The row at this offset; `undefined` if it is not in memory. */
   at(offset: number): Row | undefined {
-    return offset > (this.last ?? 0) ? undefined : this.#cells.findLast((cell) => cell.offset === offset)?.row;
+    return this.rows(offset, offset)[0];
   }
 
-  /** The newest message that counts as unread, without `parse`. */
-  newest(): Item | undefined {
-    const cell = this.#cells.findLast(({ row }) => isCounted(row));
-    return cell && toItem(cell.row, cell.edit, { ...this.reader, parse: (data) => data });
+  /** The rows from `first` to `last`, both inclusive. */
+  rows(first = 0, last = Number.POSITIVE_INFINITY): Row[] {
+    return this.#cells.slice(this.#indexOf(first), this.#indexOf(last + 1)).map((cell) => cell.row);
+  }
+
+  findLast(matches: (row: Row) => boolean): Row | undefined {
+    return this.#cells.findLast(({ row }) => matches(row))?.row;
+  }
+
+  /** The message that a listing has as `last`, with its latest content. */
+  newest(): Row | undefined {
+    const cell = this.#cells.findLast(({ row }) => isListed(row));
+    return cell?.edit ? withEdit(cell.row, cell.edit) : cell?.row;
+  }
+
+  /** The reader's `parse` has changed. */
+  parseAgain(): void {
+    this.#cells = this.#cells.map(({ row, edit }) => this.#cell(row, edit));
+    this.#sum(0);
   }
 
   accessChanges(): AccessChange[] {
@@ -66,6 +84,7 @@ export class Log<T> {
       const edit = edits.get(cell.row.id);
       return rows[at] === cell.row && edit === cell.edit ? cell : this.#cell(rows[at]!, edit);
     });
+    this.#sum(0);
   }
 
   /** The offset after which to join: the last one, or the one before the newest gap if that is at most `missingMax` back. */
@@ -86,6 +105,7 @@ export class Log<T> {
   truncate(from: number): Row[] {
     const lost = this.#cells.filter((cell) => cell.offset >= from).map((cell) => cell.row);
     this.#cells.length -= lost.length;
+    this.counted = undefined;
     if (this.#cells.length === 0) this.clear();
     this.fold(new Set());
     return lost;
@@ -110,8 +130,9 @@ export class Log<T> {
     const fresh = known ? items.filter((item) => !known.has(item.offset)) : [...items];
     if (fresh.length === 0) return fresh;
     this.#cells.push(...fresh.map((item) => this.#cell(item, undefined)));
+    this.#sum(this.#cells.length - fresh.length);
     if (!isBehind) this.#cells.sort((a, b) => a.offset - b.offset);
-    else if (this.#cells.length > CELLS_MAX) this.#cells.splice(0, this.#cells.length - CELLS_MAX / 2);
+    else if (this.#cells.length > CELLS_MAX) this.#shrink();
     // Edits and redactions follow their targets, so none concerns a message at the end.
     if (isBehind && !fresh.some((row) => row.kind === "edit" || isRemoval(row))) return fresh;
     const redacted = this.redacted();
@@ -121,7 +142,8 @@ export class Log<T> {
 
   /** First and last offset of the newest gap that the server can fill, including the one before the first message. */
   missing(): [number, number] | undefined {
-    for (let at = this.#cells.length - 1; at >= 0; at--) {
+    const isDense = this.last === (this.start ?? Number.NaN) + this.#cells.length - 1;
+    for (let at = isDense ? 0 : this.#cells.length - 1; at >= 0; at--) {
       const before = Math.max(this.#cells[at - 1]?.offset ?? 0, this.first - 1);
       const here = this.#cells[at]!.offset;
       if (here <= this.first) return undefined;
@@ -132,15 +154,12 @@ export class Log<T> {
 
   /** Number of other users' messages after an offset. Messages that are not loaded count as theirs. */
   othersAfter(offset: number): number {
-    let count = 0;
-    for (let at = this.#cells.length - 1; at >= 0 && this.#cells[at]!.offset > offset; at--) {
-      if (this.#cells[at]!.isOthers) count++;
-    }
+    const count = this.#othersFrom(Math.max(offset + 1, this.first));
     const { start = 0, counted } = this;
     const unloaded = Math.max(0, start - 1 - Math.max(offset, this.first - 1));
     if (unloaded === 0 || !counted || counted.next < start) return count + unloaded;
     // Not every offset is a message.
-    const loaded = this.#cells.filter((cell) => cell.offset < counted.next && isCounted(cell.row)).length;
+    const loaded = counted.isExact ? count - this.#othersFrom(counted.next) : this.rows(0, counted.next - 1).filter(isListed).length;
     return count + Math.min(unloaded, Math.max(0, counted.unread - loaded));
   }
 
@@ -165,10 +184,43 @@ export class Log<T> {
     return items;
   }
 
+  /** The position of the first cell at or after an offset. */
+  #indexOf(offset: number): number {
+    let [low, high] = [0, this.#cells.length];
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (this.#cells[middle]!.offset < offset) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  #othersFrom(offset: number): number {
+    const cell = this.#cells[this.#indexOf(offset)];
+    return cell ? this.#cells.at(-1)!.total - cell.total + Number(cell.isOthers) : 0;
+  }
+
+  /** Computes the totals from a position on. */
+  #sum(start: number): void {
+    let total = this.#cells[start - 1]?.total ?? 0;
+    for (const cell of this.#cells.slice(start)) {
+      total += Number(cell.isOthers);
+      cell.total = total;
+    }
+  }
+
+  /** Drops the older half, and keeps the count of its unread messages. */
+  #shrink(): void {
+    const { counted } = this;
+    if (counted?.isExact && counted.next <= this.last!)
+      this.counted = { ...counted, unread: counted.unread + this.#othersFrom(counted.next), next: this.last! + 1 };
+    this.#cells.splice(0, this.#cells.length - CELLS_MAX / 2);
+  }
+
   #cell(row: Row, edit: Row | undefined): Cell<T> {
     const item = row.kind === undefined ? toItem(row, edit, this.reader) : undefined;
-    const isOthers = isCounted(row) && !this.reader.isOwn(row.from) && (item?.kind === "message" || isPrivate(item));
-    return { offset: row.offset, row, edit, item, change: toAccessChange(row), isOthers };
+    const isOthers = isCounted(row) && !this.reader.isOwn(row.from);
+    return { offset: row.offset, row, edit, item, change: toAccessChange(row), isOthers, total: 0 };
   }
 }
 

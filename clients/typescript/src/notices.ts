@@ -2,7 +2,8 @@
 import type { Account } from "./account.js";
 import type { Connection } from "./connection.js";
 import { RoomkeeperError } from "./errors.js";
-import type { Room, Unsubscribe } from "./types.js";
+import type { RoomState } from "./room/state.js";
+import type { Unsubscribe } from "./types.js";
 import type { Vault } from "./vault.js";
 import { isUnknown } from "./wire.js";
 
@@ -10,6 +11,12 @@ import { isUnknown } from "./wire.js";
 const READ_MAX = 20;
 
 type Notice = { readonly type?: string; readonly room?: string };
+
+/** A place in the user's notices: `next` is the offset after the last one. */
+export interface NoticePosition {
+  readonly life: string;
+  readonly next: number;
+}
 
 /** What the device remembers of its last check. */
 interface Checked {
@@ -20,20 +27,22 @@ interface Checked {
 }
 
 export interface NoticesHost {
-  room: (name: string) => Room;
+  room: (name: string) => RoomState<unknown>;
   /** Names of the rooms in memory. */
   loaded: () => string[];
   /** Whether something subscribes to a room. */
   isOpen: (name: string) => boolean;
   /** The user's grants may have changed. */
   changed: () => void;
+  /** There is another `position`, or the join has failed. */
+  advanced: () => void;
   /** Deletes the copy of a room if the server says that the user has no grant. `isNamed`: a notice has said so too. */
   verify: (room: string, isNamed: boolean) => Promise<void>;
 }
 
 export class Notices {
   #uses = 0;
-  #joined: { readonly room: Room; readonly stop: Unsubscribe } | undefined;
+  #joined: { readonly room: RoomState<unknown>; readonly stop: Unsubscribe } | undefined;
   /** The offset after the last notice that was handled, by user. */
   readonly #next = new Map<string, number | undefined>();
   #checking = Promise.resolve();
@@ -45,6 +54,31 @@ export class Notices {
     private readonly vault: Vault,
     private readonly host: NoticesHost,
   ) {}
+
+  /** The end of the notices, while they are live. */
+  get position(): NoticePosition | undefined {
+    const { subscription, copy } = this.#joined?.room ?? {};
+    const life = copy?.meta.life;
+    return copy && life !== undefined && subscription?.isLive ? { life, next: (copy.log.last ?? copy.log.first - 1) + 1 } : undefined;
+  }
+
+  /** Whether the join has neither succeeded nor failed yet. */
+  get isJoining(): boolean {
+    return !this.position && !this.#joined?.room.subscription.error;
+  }
+
+  /** For each room that the notices from a position on name, whether the user has a grant. `undefined` if some notices are missing. */
+  since({ life, next }: NoticePosition): Map<string, boolean> | undefined {
+    const { position } = this;
+    const rows = this.#joined?.room.copy.log.rows(next) ?? [];
+    if (position?.life !== life || rows.length !== position.next - next || rows.some(({ redacted }) => redacted)) return undefined;
+    const rooms = new Map<string, boolean>();
+    for (const { via, data } of rows) {
+      const { type, room } = (data ?? {}) as Notice;
+      if (via === "room" && room !== undefined && (type === "granted" || type === "revoked")) rooms.set(room, type === "granted");
+    }
+    return rooms;
+  }
 
   /** Counts the reasons to hear of notices at once. Without one, they are read only after connecting. */
   use(used: boolean): void {
@@ -62,8 +96,12 @@ export class Notices {
     if (name === undefined) return;
     const room = this.host.room(name);
     let heard: string | undefined;
+    let reported: string | undefined;
     const look = () => {
-      const { status, items } = room.getSnapshot();
+      const state = JSON.stringify([this.position, this.isJoining]);
+      if (state !== reported && !this.isJoining) this.host.advanced();
+      reported = state;
+      const { status, items } = room.api.getSnapshot();
       const newest = items.at(-1)?.id ?? "";
       // Notices are dropped while their room is missing.
       if (status === "loading") heard = undefined;
@@ -72,13 +110,13 @@ export class Notices {
       this.host.changed();
       this.check();
     };
-    this.#joined = { room, stop: room.subscribe(look) };
+    this.#joined = { room, stop: room.api.subscribe(look) };
     queueMicrotask(look);
   }
 
   /** Joins again if the room of the notices was missing or deleted. */
   retry(): void {
-    this.#joined?.room.rejoin();
+    this.#joined?.room.api.rejoin();
   }
 
   /** Deletes the copies of the rooms that the user has lost, if they are not open. */

@@ -1,4 +1,5 @@
 /** A room's items as the client keeps them, and what redactions and erasures do to them. */
+import { roleOf } from "./roles.js";
 import type { AccessChange, Gap, Item, Json, Message } from "./types.js";
 import type { Item as WireItem } from "./wire.js";
 
@@ -23,8 +24,8 @@ export function isRemoval({ kind, redacted }: Row): boolean {
   return kind === "redaction" || kind === "erasure" || redacted === true;
 }
 
-/** Whether the server counts a row as unread. The client leaves out own and redacted messages too. */
-export function isCounted({ kind, unread }: Row): boolean {
+/** Whether a join or a listing counts a row as unread. Summaries and the client count fewer. */
+export function isListed({ kind, unread }: Row): boolean {
   return kind === undefined && unread !== false;
 }
 
@@ -40,17 +41,31 @@ export function redactedIds(rows: readonly Row[]): Set<string> {
   return ids;
 }
 
-/** Removes the content of a message with one of these ids, or of its edit. Returns any other row itself. */
+/** Removes the content of a message with one of these ids, or of its edit or part. Returns any other row itself. */
 export function scrub(row: Row, ids: ReadonlySet<string>): Row {
-  const isHit = row.kind === "edit" ? ids.has(row.id) || ids.has(row.ref ?? "") : row.kind === undefined && ids.has(row.id);
+  const isHit =
+    row.kind === "edit" || roleOf(row) === "part" ? ids.has(row.id) || ids.has(row.ref ?? "") : row.kind === undefined && ids.has(row.id);
   if (!isHit || row.redacted) return row;
   const { data, data_b64, content, content_b64, ...rest } = row;
   return { ...rest, redacted: true, whole: true };
 }
 
+/** Gives a message the content of an edit, and keeps its other fields. */
+export function withEdit(message: Row, { content, content_b64, time }: Row): Row {
+  if (message.redacted) return message;
+  const { data, data_b64, ...rest } = message;
+  return {
+    ...rest,
+    edited: time,
+    ...(content !== undefined && { data: content }),
+    ...(content_b64 !== undefined && { data_b64: content_b64 }),
+  };
+}
+
 /** Presents a message with the content of its latest edit. */
 export function toItem<T>(row: Row, edit: Row | undefined, { parse, isOwn }: Reader<T>): Item<T> {
-  const { offset, id, from, time, ref, unread } = row;
+  const { offset, id, from, time, ref, unread, via, stream } = row;
+  const edited = edit?.time ?? row.edited;
   const own = isOwn(from);
   const unreadable = gap("unreadable", offset, offset);
   if (row.redacted) return { ...unreadable, id, redacted: { from, own, time } };
@@ -59,7 +74,14 @@ export function toItem<T>(row: Row, edit: Row | undefined, { parse, isOwn }: Rea
   if (data === undefined) return { ...unreadable, private: true };
   try {
     const message: Message<T> = { kind: "message", id, state: "stored", data: parse(data), from, own, time, offset };
-    return { ...message, ...(ref !== undefined && { ref }), ...(unread === false && { unread }), ...(edit && { edited: edit.time }) };
+    return {
+      ...message,
+      ...(ref !== undefined && { ref }),
+      ...(unread === false && { unread }),
+      ...(via !== undefined && { via }),
+      ...(stream && { stream }),
+      ...(edited !== undefined && { edited }),
+    };
   } catch {
     return unreadable;
   }

@@ -1,6 +1,7 @@
 /** The public interface of `@roomkeeper/client`. */
 import type { AppAnswer, AppEvent, AppView, AppViewArgs, AppViewValue, TypedApp, TypedRoomName } from "./app.js";
 import type { RoomkeeperError } from "./errors.js";
+import type { Relations, RoomWindow, StreamWriter, WindowOptions } from "./window/types.js";
 
 /** Any value that JSON can hold. */
 export type Json = null | boolean | number | string | readonly Json[] | { readonly [key: string]: Json | undefined };
@@ -117,6 +118,10 @@ export interface Message<T = Json> {
   readonly ref?: string;
   /** Set if it does not count as unread. */
   readonly unread?: false;
+  /** Set if an app sent it: `room` or `timer`. */
+  readonly via?: string;
+  /** Set if it opens a stream, or is a part of the stream `ref`. */
+  readonly stream?: "open" | "part" | "end";
   /** Time of the latest edit. */
   readonly edited?: number;
   /** The user's newest edit or redaction of it that is in the outbox. A `refused` or `uncertain` one has been rolled back. */
@@ -268,6 +273,8 @@ export interface RoomSnapshot<T = Json> {
   readonly loadingOlder: boolean;
   /** Number of other users' messages after the read position, which all devices of this user share. */
   readonly unread: number;
+  /** The read position: the offset of the last item that was marked as read, or 0. The client always sets it. */
+  readonly read?: number;
   /** Number of the node that owns the room. It changes when that node fails or hands the room over. */
   readonly owner?: number;
 }
@@ -311,7 +318,7 @@ export interface ViewSnapshot<V = Json> {
   readonly error?: RoomkeeperError;
 }
 
-/** Settings of {@link Client.room}. Only the first call for a room uses them. */
+/** Settings of {@link Client.room}. For each one, the first call that sets it counts, even if the room is already open. */
 export interface RoomOptions<T> {
   /**
    * Validates the content of received messages and determines the type of `data`, for example zod's `schema.parse`. If it
@@ -356,6 +363,13 @@ export interface Room<T = Json> extends Readable<RoomSnapshot<T>> {
    * not.
    */
   readonly ask: Send<T, Promise<Json>>;
+  /** Sends a message that grows, such as a model's answer. Windows show it as one message with `parts`. Otherwise like `send`. */
+  readonly stream: (data: T, options?: SendOptions) => StreamWriter;
+  /**
+   * Returns messages as people see them, with their replies counted and their reactions and parts attached: the newest ones, those around
+   * a message or a time, or a thread. Equal options return the same object while it is in use.
+   */
+  readonly window: (options?: WindowOptions) => RoomWindow<T>;
   /**
    * Replaces the content of the message `id`, which may still be unsent. The list shows the edit immediately, and the outbox delivers it
    * like a message. If the server refuses it, the former content returns and the message's `change` says why. Returns the edit's id.
@@ -392,6 +406,8 @@ export interface Room<T = Json> extends Readable<RoomSnapshot<T>> {
   readonly follow: () => AsyncGenerator<Item<T>, never, void>;
   /** Marks all messages in the list as read. `unread` drops at once; the user's other devices may learn of it some seconds later. */
   readonly markRead: () => void;
+  /** Marks the messages up to this offset as read, like `markRead`. The read position never moves back. */
+  readonly markReadUpTo: (offset: number) => void;
   /** Joins again after `deleted` or `failed`, and asks again for the views. It creates a deleted room again only if that was open. */
   readonly rejoin: () => void;
   /** The members. Subscribing to the list does not make this user a member; `enter` does. */
@@ -473,7 +489,9 @@ export interface RoomInfo {
   /** The user's grant, in a granted room. */
   readonly actions?: readonly Action[];
   /** The newest message that counts as unread, if the list was asked for it. A gap if it was redacted or cannot be read. */
-  readonly last?: Item;
+  readonly last?: Item & Partial<Pick<Relations, "parts" | "progress">>;
+  /** The time of `last`. Unlike `last`, the device stores it. */
+  readonly lastTime?: number;
 }
 
 /** The rooms in which the user has a grant. */
@@ -492,8 +510,8 @@ export interface GrantedRoomsSnapshot {
 }
 
 /**
- * While something subscribes, rooms appear and disappear at once. `unread` and `last` are current for the rooms that this client has
- * joined, and at most 30 s old for the others.
+ * While something subscribes, the server pushes new and lost rooms, `unread` and `last`. A cluster without the feature `pages` is asked
+ * every 30 s instead. `members` and `owner` are those of the last listing.
  */
 export interface GrantedRooms extends Readable<GrantedRoomsSnapshot> {
   /** Lists the rooms again now. A failure appears in the snapshot. */

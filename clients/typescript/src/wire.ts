@@ -6,6 +6,9 @@ import type { Action, Grant, GrantOptions, Json, Member } from "./types.js";
 /** The consumer whose cursor is the user's read position. All devices of a user share it. */
 export const READER = "read";
 
+/** The most items or messages that one read may ask for. */
+export const LIMIT_MAX = 1_000;
+
 export interface Item {
   offset: number;
   id: string;
@@ -21,6 +24,9 @@ export interface Item {
   ref?: string;
   unread?: boolean;
   redacted?: boolean;
+  stream?: "open" | "part" | "end";
+  /** In pages and summaries: the time of the edit whose content is in `data`. */
+  edited?: number;
   /** Of an edit. */
   content?: Json;
   content_b64?: string;
@@ -29,16 +35,54 @@ export interface Item {
   actions?: Action[];
 }
 
+/** A message in its latest state. */
+export interface Current extends Item {
+  replies?: number;
+  reactions?: number;
+  latest_reactions?: Item[];
+  parts?: Json[];
+  progress?: "streaming" | "ended" | "abandoned";
+}
+
+export interface PageQuery {
+  from: "latest" | { id: string } | { time: number } | { offset: number };
+  direction: "forward" | "backward" | "around";
+  limit: number;
+  ref?: string;
+  only?: "roots" | undefined;
+}
+
+/** The reply to `history` with `current`. It reflects all items below `head`. */
+export interface Page {
+  items: Current[];
+  previous?: number;
+  next: number;
+  head: number;
+}
+
+/** A room's line in the user's inbox. It reflects the items from `first` to below `head`. */
+export interface Summary {
+  life: string;
+  first: number;
+  head: number;
+  committed: number;
+  unread: number;
+  last?: Current;
+  actions?: Action[];
+  retain_ms?: number;
+}
+
 /** A message of a publish, an edit or a redaction. */
 export interface NewMessage {
   readonly id: string;
   readonly data: Json;
   readonly ref?: string;
   readonly unread?: false;
+  readonly stream?: "open" | "part" | "end";
 }
 
 /** What `hello` lists if the server has it. An older server would ignore some of the fields. */
-export type Feature = "grants" | "edits";
+export type Feature = "grants" | "edits" | "pages";
 
 export interface HelloOk {
   node: number;
@@ -117,14 +161,14 @@ export interface Commands {
   revoke: [Target & { user?: string }, unknown];
   grants: [Target & { after?: string; limit?: number }, { grants: Grant[]; next?: string }];
   signal: [Target & { data: Json }, unknown];
-  history: [Target & { from: From; limit?: number }, { items: Item[]; next: number }];
+  history: [Target & ({ from: From; limit?: number } | (PageQuery & { current: true })), { items: Item[]; next: number }];
   commit: [Target & { consumer: string; offset: number }, { committed: number }];
   heartbeat: [{ rooms: Record<string, { here: boolean; upto?: number; seen?: string[] }> }, unknown];
   confirm: [{ room: string; ids: string[] }, { offsets: number[] }];
   rollback: [{ room: string; ids: string[] }, unknown];
   rooms: [
-    { prefix?: string; after?: string; limit?: number; granted?: boolean; consumer?: string; last?: boolean },
-    { rooms: RoomEntry[]; next?: string },
+    { prefix?: string; after?: string; limit?: number; granted?: boolean; consumer?: string; last?: boolean; partial?: boolean },
+    { rooms: RoomEntry[]; next?: string; incomplete?: boolean },
   ];
   delete: [{ room: string }, unknown];
   watch: [ViewRef & Target, { value: Json }];

@@ -3,31 +3,60 @@ import { ENDED, KEPT, type Meta } from "../cache.js";
 import type { Group } from "../group.js";
 import { type Continuation, toRestore } from "../lineage.js";
 import { Log } from "../log.js";
+import { tailOf } from "../roles.js";
 import { isRemoval, type Reader, type Row, scrub, toItem } from "../rows.js";
-import type { Entry, Item, Restore } from "../types.js";
-import type { JoinOk } from "../wire.js";
+import type { Entry, Item, Message, Restore } from "../types.js";
+import type { Undelivered } from "../window/unsent.js";
+import type { JoinOk, Summary } from "../wire.js";
 import type { RoomHost } from "./host.js";
+
+const PAGE = 50;
 
 export class RoomCopy<T> {
   readonly log: Log<T>;
   /** Own messages and edits that the server has stored, but not delivered to this subscription yet. */
   readonly acked = new Map<string, { readonly row: Row; readonly item: Item<T> | undefined }>();
   meta: Meta = { read: 0 };
+  /** Number of messages to load at a time. */
+  page = PAGE;
   restored: Restore | undefined;
   /** Counts how often the log was discarded, for example for another user. What was read before is ignored. */
   resets = 0;
   /** Whether the log may lack an edit or a redaction of its messages. */
   isIncomplete = false;
+  /** The offset of the next new item at the last join. */
+  joinedAt = 0;
   #loading: Promise<void> | undefined;
 
   constructor(
     private readonly name: string,
-    reader: Reader<T>,
-    readonly page: number,
+    readonly reader: Reader<T>,
     private readonly host: RoomHost,
     private readonly changed: () => void,
   ) {
     this.log = new Log(reader);
+  }
+
+  get unread(): number {
+    return this.log.othersAfter(this.meta.read);
+  }
+
+  /** What the user has written, and the subscription has not delivered. */
+  undelivered(): Undelivered<T> {
+    const unsent = this.host.queue.unsent(this.name);
+    const acked = [...this.acked.values()];
+    const items = [...acked.flatMap(({ item }) => item ?? []), ...(unsent.filter(({ action }) => !action) as Message[] as Message<T>[])];
+    return { items, acked: acked.map(({ row }) => row), unsent };
+  }
+
+  /** Takes what has changed since the join: the read position of the user's other devices, and what was trimmed. */
+  summary({ life, first, head, committed, unread }: Summary): void {
+    const { log, meta } = this;
+    if (life !== meta.life) return;
+    log.first = Math.max(first, (log.expired?.offset ?? 0) + 1);
+    log.counted = { unread, next: head, isExact: true };
+    if (committed > meta.read) this.save({ read: committed, isReadUnsent: undefined });
+    this.changed();
   }
 
   /** Loads what this device has of the room, unless that was done. */
@@ -92,7 +121,8 @@ export class RoomCopy<T> {
     // These were stored in an earlier room of this name.
     if (meta.life === undefined) for (const [id, { row }] of this.acked) if (row.offset >= ok.next) this.acked.delete(id);
     log.first = Math.max(ok.first, (log.expired?.offset ?? 0) + 1);
-    log.counted = ok.unread === undefined ? undefined : { unread: ok.unread, next: ok.next };
+    this.joinedAt = ok.next;
+    if (!log.counted?.isExact) log.counted = ok.unread === undefined ? undefined : { unread: ok.unread, next: ok.next };
     const facts = { life: ok.life, current: ok.current, since: ok.since, retainMs: ok.retain_ms, isOpen: ok.current?.access === "token" };
     this.meta = { ...meta, read: Math.max(meta.read, ok.committed ?? 0) };
     if (JSON.stringify({ ...meta, ...facts }) !== JSON.stringify(meta)) this.save(facts);
@@ -213,6 +243,7 @@ export class RoomCopy<T> {
     this.isIncomplete = !isComplete;
     // Not in the log, so that the next join begins before them.
     for (const row of rows) if (row.acked) this.#ack(row);
-    this.add(rows.filter((row) => !row.acked).slice(-this.page));
+    const delivered = rows.filter((row) => !row.acked);
+    this.add(delivered.slice(tailOf(delivered, this.page).start));
   }
 }

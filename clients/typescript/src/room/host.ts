@@ -8,6 +8,7 @@ import type { KnownRooms } from "../known.js";
 import type { Notices } from "../notices.js";
 import type { SocketPool } from "../pool.js";
 import type { Queue } from "../queue.js";
+import type { Summaries } from "../summaries.js";
 import type { Vault } from "../vault.js";
 
 /** The parts of the client that a room uses. */
@@ -22,7 +23,8 @@ export interface RoomHost {
   expiry: Expiry;
   notices: Notices;
   pool: SocketPool;
-  /** `summary` may have changed. */
+  summaries: Summaries;
+  /** The unread count or the last message may have changed. */
   summarize: () => void;
   /** The room was deleted or restored, so lists are outdated. */
   outdated: () => void;

@@ -3,22 +3,24 @@ import { RoomConsumer } from "../consumer.js";
 import { toChange, toMessages } from "../drafts.js";
 import type { Group } from "../group.js";
 import { toJson } from "../json.js";
-import type { Summary } from "../listing.js";
+import { noticesOf } from "../notices.js";
 import { withChanges } from "../pending.js";
 import { People } from "../people.js";
+import type { Draft } from "../queue.js";
 import type { Reader, Row } from "../rows.js";
 import { guard, Store } from "../store.js";
-import type { Entry, Json, Message, Room, RoomOptions, RoomSnapshot, SendOptions, Signal, Unsubscribe } from "../types.js";
+import type { Entry, Json, Room, RoomOptions, RoomSnapshot, SendOptions, Signal, Unsubscribe } from "../types.js";
 import { View } from "../view.js";
-import type { Presence, ViewPush } from "../wire.js";
+import { Windows } from "../window/windows.js";
+import type { Presence, Summary, ViewPush } from "../wire.js";
 import { commands } from "./commands.js";
 import { RoomCopy } from "./copy.js";
 import { follow } from "./follow.js";
+import { History } from "./history.js";
 import type { RoomHost } from "./host.js";
 import { OlderPages } from "./older.js";
+import { openStream } from "./stream.js";
 import { Subscription } from "./subscription.js";
-
-const PAGE = 50;
 
 export class RoomState<T> {
   readonly api: Room<T>;
@@ -30,18 +32,24 @@ export class RoomState<T> {
   /** By name and arguments. */
   readonly #views = new Map<string, View>();
   readonly #signalListeners = new Set<(signal: Signal) => void>();
-  readonly #together: boolean;
+  readonly #windows: Windows<T>;
+  #options: RoomOptions<T> = {};
+  /** Number of subscribed stores that show messages: the room's own, and its windows. */
+  #readers = 0;
+  /** While the room watches its summary: the copy's `resets` when it began. */
+  #watchedAt: number | undefined;
   #entered = 0;
 
   constructor(
     readonly name: string,
-    options: RoomOptions<T>,
     private readonly host: RoomHost,
   ) {
-    this.#together = options.together ?? false;
-    const reader: Reader<T> = { parse: options.parse ?? ((data) => data as T), isOwn: (user) => user === host.account.user };
+    const reader: Reader<T> = {
+      parse: (data) => (this.#options.parse ? this.#options.parse(data) : (data as T)),
+      isOwn: (user) => user === host.account.user,
+    };
     const changed = () => this.changed();
-    const copy = new RoomCopy(name, reader, options.page ?? PAGE, host, changed);
+    const copy = new RoomCopy(name, reader, host, changed);
     const subscription = new Subscription(name, copy, host, {
       presence: () => ({ isShown: this.#people.isUsed, isMember: this.#entered > 0 }),
       changed,
@@ -53,11 +61,15 @@ export class RoomState<T> {
     });
     this.copy = copy;
     this.subscription = subscription;
-    this.#older = new OlderPages(name, copy, host, changed);
-    this.#store = new Store(
-      () => this.#snapshot(),
-      (used) => subscription.use(used),
-    );
+    const history = new History(name, host, () => copy.meta.life);
+    const use = (used: boolean) => {
+      this.#readers += used ? 1 : -1;
+      subscription.use(used);
+      if (used) this.changed();
+    };
+    this.#older = new OlderPages(copy, history, host, changed);
+    this.#store = new Store(() => this.#snapshot(), use);
+    this.#windows = new Windows({ name, host, copy, subscription, history, older: this.#older, use, changed });
     this.#people = new People((used) => {
       subscription.use(used);
       this.#joinAgain();
@@ -70,15 +82,24 @@ export class RoomState<T> {
       send: (data: T, options?: SendOptions) => this.#send([data], options)[0]!,
       sendAll: (data: readonly T[], options?: SendOptions) => this.#send(data, options),
       ask: async (data: T, options?: SendOptions) => this.host.delivery.answer(this.#send([data], options)[0]!),
+      stream: (data, options) => openStream(data, options, host.queue, (messages) => this.#queue(messages)),
+      window: (options) => this.#windows.get(options),
       edit: (id, data) => host.delivery.send(name, { ...toChange("edit", id, data), life: subscription.life })[0]!,
       redact: (id) => host.delivery.send(name, { ...toChange("redact", id, null), life: subscription.life })[0]!,
       consume: (consumer, options = {}) => new RoomConsumer(name, consumer, options, reader, host.connection, host.pool, host.known).api,
       loadOlder: () => this.#older.load(),
       follow: () => follow(this.#store, copy, subscription),
       markRead: () => this.markRead(copy.log.last ?? 0),
+      markReadUpTo: (offset) => {
+        if (!Number.isSafeInteger(offset)) throw new TypeError(`offset: ${offset} is not an integer; pass the offset of a stored message`);
+        // The server refuses a position beyond the end. A page may be ahead of the log.
+        const shown = [...this.#windows.active].map((window) => window.end - 1);
+        this.markRead(Math.min(offset, Math.max(copy.log.last ?? 0, ...shown)));
+      },
       rejoin: () => {
         subscription.hasRejoined = true;
         subscription.rejoin();
+        for (const window of this.#windows.active) window.retry();
         this.#watchAgain();
       },
       presence: { subscribe: this.#people.store.subscribe, getSnapshot: this.#people.store.getSnapshot },
@@ -88,11 +109,19 @@ export class RoomState<T> {
     };
   }
 
-  get summary(): Summary | undefined {
-    const { log, meta } = this.copy;
-    return this.subscription.status === "live"
-      ? { unread: log.othersAfter(meta.read), last: log.newest(), retainMs: meta.retainMs }
-      : undefined;
+  /** Takes the options that no earlier call has set. */
+  configure({ parse, page, together }: RoomOptions<T>): void {
+    const former = this.#options;
+    this.#options = {
+      ...(parse && { parse }),
+      ...(page !== undefined && { page }),
+      ...(together !== undefined && { together }),
+      ...former,
+    };
+    this.copy.page = this.#options.page ?? this.copy.page;
+    const hasNewParse = this.#options.parse !== former.parse;
+    if (hasNewParse) for (const part of [this.copy.log, ...this.#windows.active]) part.parseAgain();
+    if (hasNewParse || this.#options.page !== former.page) this.changed();
   }
 
   /** This room's part of a heartbeat. */
@@ -102,7 +131,20 @@ export class RoomState<T> {
   }
 
   changed(): void {
+    // Before the listeners, which must not see a live room with half a page.
+    queueMicrotask(() => this.#serveReaders());
     this.#store.changed();
+    for (const window of this.#windows.active) window.changed();
+  }
+
+  summary(summary: Summary): void {
+    if (this.subscription.isJoined) this.copy.summary(summary);
+  }
+
+  /** Removes the content of these messages, with their edits and parts, from memory. */
+  redact(ids: ReadonlySet<string>): void {
+    for (const window of this.#windows.active) window.redact(ids);
+    this.copy.redact(ids);
   }
 
   /** The client is connected. */
@@ -180,7 +222,7 @@ export class RoomState<T> {
     // A new grant may show earlier messages, and the content of their edits. The join's reply tells.
     const { since = 1 } = copy.meta;
     // A restored grant has no item, so the next one may have the offset `since`.
-    const known = Math.min(since + 1, copy.log.counted?.next ?? since);
+    const known = Math.min(since + 1, copy.joinedAt);
     if (since > 1 && fresh.some(({ kind, user, offset }) => kind === "grant" && user === host.account.user && offset >= known))
       subscription.join();
     subscription.catchUp();
@@ -211,11 +253,27 @@ export class RoomState<T> {
     if (offset <= copy.meta.read) return;
     copy.meta = { ...copy.meta, read: offset };
     this.changed();
+    if (isOwn) {
+      this.host.read(offset, copy.meta.life);
+      copy.save({ isReadUnsent: true });
+      this.subscription.marks.commit();
+    }
     this.host.summarize();
-    if (!isOwn) return;
-    this.host.read(offset, copy.meta.life);
-    copy.save({ isReadUnsent: true });
-    this.subscription.marks.commit();
+  }
+
+  /** A room that is shown needs a full first page and its summary. The watch lasts as long as the subscription. */
+  #serveReaders(): void {
+    const { name, subscription, copy, host } = this;
+    if (!subscription.isJoined) {
+      this.#watchedAt = undefined;
+      host.summaries.unwatch(name, "room");
+    } else if (name !== noticesOf(host.account.user ?? "")) {
+      if (this.#watchedAt !== copy.resets && (this.#readers > 0 || host.summaries.current(name))) {
+        this.#watchedAt = copy.resets;
+        host.summaries.watch(name, "room");
+      }
+      if (this.#readers > 0 && subscription.isLive && copy.log.start !== undefined) void this.#older.fill();
+    }
   }
 
   #view(view: string, args: Json | undefined): View {
@@ -231,9 +289,11 @@ export class RoomState<T> {
 
   #send(data: readonly T[], options: SendOptions | undefined): readonly string[] {
     const messages = toMessages(data, options);
-    return messages.length === 0
-      ? []
-      : this.host.delivery.send(this.name, { messages, life: this.subscription.life, together: this.#together });
+    return messages.length === 0 ? [] : this.#queue(messages);
+  }
+
+  #queue(messages: Draft["messages"]): readonly string[] {
+    return this.host.delivery.send(this.name, { messages, life: this.subscription.life, together: this.#options.together ?? false });
   }
 
   #enter(): Unsubscribe {
@@ -267,25 +327,20 @@ export class RoomState<T> {
   #snapshot(): RoomSnapshot<T> {
     const { log, meta, restored } = this.copy;
     const { status, error, owner, isRevoked } = this.subscription;
-    const unsent = this.host.queue.unsent(this.name);
-    const acked = [...this.copy.acked.values()];
-    const own = [...acked.flatMap(({ item }) => item ?? []), ...(unsent.filter(({ action }) => !action) as Message[] as Message<T>[])];
-    const items = withChanges(
-      [...log.items(), ...own],
-      acked.map(({ row }) => row),
-      unsent,
-    );
+    const own = this.copy.undelivered();
+    const items = withChanges([...log.items(), ...own.items], own.acked, own.unsent);
     const accessChanges = log.accessChanges();
     return {
-      status,
+      status: status === "live" && this.#older.isFilling ? (items.length > 0 ? "stale" : "loading") : status,
       items,
       messages: items.filter((item) => item.kind === "message"),
       ...(accessChanges.length > 0 && { accessChanges }),
       ...(isRevoked && { revoked: true }),
       ...(restored && { restored }),
-      hasOlder: !this.#older.isExhausted && log.missing() !== undefined,
+      hasOlder: this.#older.hasMore,
       loadingOlder: this.#older.isLoading,
-      unread: log.othersAfter(meta.read),
+      unread: this.copy.unread,
+      read: meta.read,
       ...(error && { error }),
       ...(owner !== undefined && { owner }),
     };

@@ -67,6 +67,11 @@ export class Subscription<T> {
     return this.#uses > 0;
   }
 
+  /** Unlike the status, this is false while the room changes its owner. */
+  get isLive(): boolean {
+    return this.isJoined && this.status === "live";
+  }
+
   /** The life that joins and new messages name. */
   get life(): Life | undefined {
     const { life, current } = this.copy.meta;
@@ -125,6 +130,7 @@ export class Subscription<T> {
     // The answer to a join may have arrived in the same packet, and is handled after this. Its subscription has ended too.
     const wasJoined = this.isJoined || this.#joining !== undefined;
     if (wasJoined) this.#interrupt();
+    this.subscriber.changed();
     const join = this.#joins;
     await pause(Math.random() * retryAfterMs);
     this.subscriber.watchAgain();

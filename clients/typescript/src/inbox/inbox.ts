@@ -1,0 +1,334 @@
+/**
+ * The user's granted rooms. One listing and the notices after it give their names, and summaries keep their lines current. A cluster without
+ * summaries is listed again and again.
+ */
+import type { Account } from "../account.js";
+import type { Connection } from "../connection.js";
+import { RoomkeeperError } from "../errors.js";
+import type { Expiry } from "../expiry.js";
+import type { KnownRooms } from "../known.js";
+import { listGranted, toLast } from "../listing.js";
+import type { NoticePosition, Notices } from "../notices.js";
+import type { Retry } from "../retry.js";
+import type { RoomState } from "../room/state.js";
+import { Store } from "../store.js";
+import type { Summaries } from "../summaries.js";
+import { background, LEAVE_MS } from "../time.js";
+import type { GrantedRooms, GrantedRoomsSnapshot, RoomInfo } from "../types.js";
+import type { Vault } from "../vault.js";
+import { isGone, isNoGrant, type Summary } from "../wire.js";
+import { Lines } from "./lines.js";
+import { SavedValue } from "./saved.js";
+
+/** Pause between listings without summaries or notices, and after a refusal. */
+const POLL_MS = 30_000;
+/** An older listing is not trusted: no notice tells that a token shows other rooms. */
+const LISTING_MS_MAX = 24 * 3_600_000;
+
+/** The names reflect a complete listing at the time `listed`, and the notices before this position. */
+interface Checkpoint extends NoticePosition {
+  readonly listed: number;
+}
+
+export interface InboxHost {
+  account: Account;
+  connection: Connection;
+  vault: Vault;
+  notices: Notices;
+  known: KnownRooms;
+  expiry: Expiry;
+  summaries: Summaries;
+  /** Returns a room if it is in memory. */
+  loaded: (name: string) => RoomState<unknown> | undefined;
+}
+
+export class Inbox {
+  readonly api: GrantedRooms;
+  readonly #store: Store<GrantedRoomsSnapshot>;
+  readonly #lines: Lines;
+  readonly #saved: SavedValue<Partial<Checkpoint> & { readonly names: readonly string[] }>;
+  /** A room has no line while its summary is refused. */
+  readonly #names = new Set<string>();
+  /** The rooms whose watch has not been answered, each with its entry in the listing. */
+  readonly #awaited = new Map<string, RoomInfo | undefined>();
+  #checkpoint: Checkpoint | undefined;
+  #status: GrantedRoomsSnapshot["status"] = "idle";
+  #error: RoomkeeperError | undefined;
+  #isUsed = false;
+  #isLoaded = false;
+  /** Whether the names have been brought up to date on this connection. */
+  #hasNames = false;
+  #isListingDue = false;
+  /** Paces the listings while they are incomplete. */
+  #retry: Retry | undefined;
+  #pause: Promise<void> | undefined;
+  /** Counts the stops. What was read before one is ignored. */
+  #stops = 0;
+  /** The last update, and the one that has not begun. */
+  #last = Promise.resolve();
+  #next: Promise<void> | undefined;
+  #pollTimer: ReturnType<typeof setTimeout> | undefined;
+  #leaveTimer: ReturnType<typeof setTimeout> | undefined;
+
+  constructor(private readonly host: InboxHost) {
+    this.#store = new Store(
+      () => ({ status: this.#status, rooms: this.#lines.all(), ...(this.#error && { error: this.#error }) }),
+      (used) => this.#use(used),
+    );
+    this.#lines = new Lines(new SavedValue("rooms", host.account, host.vault), host.expiry, () => this.#store.changed());
+    this.#saved = new SavedValue("names", host.account, host.vault);
+    this.api = { subscribe: this.#store.subscribe, getSnapshot: this.#store.getSnapshot, refresh: () => this.#refresh() };
+  }
+
+  /** Brings the names up to date, if something subscribes. Calls during an update share the next one. */
+  update(): Promise<void> {
+    if (!this.#next) {
+      this.#last = this.#last.then(() => {
+        this.#next = undefined;
+        return this.#update();
+      });
+      this.#next = this.#last;
+    }
+    return this.#next;
+  }
+
+  offline(): void {
+    clearTimeout(this.#pollTimer);
+    this.#hasNames = false;
+    this.#retry = undefined;
+    for (const name of this.#names) this.#awaited.set(name, undefined);
+    this.#lines.flush();
+    if (this.#status === "live") this.#show("stale");
+  }
+
+  /** The user has changed or signed out. */
+  reset(): void {
+    this.#stop();
+    this.#lines.clear();
+    this.#show(this.#isUsed ? "loading" : "idle");
+    void this.update();
+  }
+
+  /** The user cannot read this room any more. */
+  revoked(name: string): void {
+    // Its watch tells, in order with a new grant.
+    if ((this.#hasSummaries && this.#names.has(name)) || !this.#lines.get(name)) return;
+    this.#lines.delete(name);
+    void this.update();
+  }
+
+  /** Removes a last message that was redacted. */
+  redact(name: string, ids: ReadonlySet<string>): void {
+    const last = this.#lines.get(name)?.last;
+    if (last?.kind !== "message" || !ids.has(last.id)) return;
+    this.#lines.dropLast(name);
+    if (!this.#hasSummaries) void this.update();
+  }
+
+  /** The room was deleted or restored. */
+  outdated(name: string): void {
+    this.#lines.dropLast(name);
+    if (!this.#hasSummaries) void this.update();
+    else if (this.#names.has(name)) this.host.summaries.watch(name, "inbox");
+  }
+
+  /** A room in memory has new items or another read position. */
+  roomChanged(name: string): void {
+    const line = this.#lines.get(name);
+    if (line) this.#setLine(line);
+  }
+
+  summary(name: string, { first, head, unread, last, actions, retain_ms: retainMs }: Summary): void {
+    const { members, owner } = this.#awaited.get(name) ?? this.#lines.get(name) ?? {};
+    // Without a grant, this is an open room of the same name, or the token is exempt.
+    if (!actions) this.#lines.delete(name);
+    else
+      this.#setLine({
+        name,
+        messages: head - first,
+        unread,
+        ...(members !== undefined && { members }),
+        ...(owner !== undefined && { owner }),
+        ...(retainMs !== undefined && { retainMs }),
+        actions,
+        ...toLast(last, this.host.account.user),
+      });
+    this.#answered(name);
+  }
+
+  /** A room without an owner keeps its line, and so does one that the user may list but not subscribe to. */
+  summaryFailed(name: string, error: RoomkeeperError): void {
+    if (!this.#names.has(name)) return;
+    const listed = this.#awaited.get(name);
+    const line = listed ?? this.#lines.get(name);
+    if (isGone(error) || (isNoGrant(error) && line?.actions?.includes("subscribe"))) this.#lines.delete(name);
+    else if (listed) this.#setLine(listed);
+    else if (!error.retry) this.#lines.dropLast(name);
+    this.#answered(name);
+  }
+
+  get #hasSummaries(): boolean {
+    return this.host.connection.has("pages");
+  }
+
+  /** Shows a line, with what its room knows sooner than the server. */
+  #setLine(line: RoomInfo): void {
+    const room = this.host.loaded(line.name);
+    if (room?.subscription.status !== "live") {
+      const hasMarked = room?.subscription.status === "stale" && room.copy.meta.isReadUnsent;
+      this.#lines.set(hasMarked ? { ...line, unread: room.copy.unread } : line);
+    } else if (this.#hasSummaries) this.#lines.set({ ...line, unread: room.copy.unread });
+    else {
+      const { unread, log, meta } = room.copy;
+      const { retainMs, ...rest } = line;
+      const last = log.newest();
+      const retention = meta.retainMs !== undefined && { retainMs: meta.retainMs };
+      this.#lines.set({ ...rest, unread, ...toLast(last, this.host.account.user), ...retention });
+      // A listing counts own and redacted messages too, which would show as unread once the room is left.
+      if (unread === 0 && last) room.markRead(last.offset);
+    }
+  }
+
+  #use(used: boolean): void {
+    clearTimeout(this.#leaveTimer);
+    this.#isUsed = used;
+    this.host.notices.use(used);
+    if (!used) this.#leaveTimer = background(() => this.#stop(), LEAVE_MS);
+    this.#show(!used ? "idle" : this.#lines.all().length > 0 ? "stale" : "loading");
+    void this.update();
+  }
+
+  /** Ends the watches. The next update starts from the device's names. */
+  #stop(): void {
+    clearTimeout(this.#pollTimer);
+    for (const name of this.#names) this.host.summaries.unwatch(name, "inbox");
+    this.#stops++;
+    this.#names.clear();
+    this.#awaited.clear();
+    this.#checkpoint = this.#retry = undefined;
+    this.#isLoaded = this.#hasNames = false;
+  }
+
+  /** Resolves when the lines reflect the new listing. */
+  async #refresh(): Promise<void> {
+    this.#isListingDue = true;
+    await this.update();
+    await this.host.summaries.answered();
+  }
+
+  async #update(): Promise<void> {
+    const { connection, notices, known } = this.host;
+    const stops = this.#stops;
+    const isOver = () => stops !== this.#stops || !this.#isUsed;
+    if (!this.#isLoaded && !isOver()) await this.#load(isOver);
+    // A listing from before the notices were joined could miss a change.
+    if (isOver() || !connection.isOnline || (this.#hasSummaries && notices.isJoining && !this.#isListingDue)) return;
+    try {
+      if (this.#isListingDue || !this.#hasSummaries || !this.#catchUp()) await this.#list(isOver);
+      if (isOver() || !connection.isOnline) return;
+      void known.addPrivate([...this.#names]);
+      this.#saved.write({ ...this.#checkpoint, names: [...this.#names] });
+      this.#hasNames = true;
+      this.#answered();
+    } catch (error) {
+      if (!(error instanceof RoomkeeperError)) throw error;
+      if (isOver() || !connection.isOnline) return;
+      this.#hasNames = false;
+      this.#show("failed", error);
+    }
+    clearTimeout(this.#pollTimer);
+    if (this.#hasSummaries && this.#hasNames && notices.position) return;
+    this.#pollTimer = background(() => {
+      notices.retry();
+      void this.#refresh();
+    }, POLL_MS);
+  }
+
+  async #load(isOver: () => boolean): Promise<void> {
+    const [saved, hasLines] = await Promise.all([this.#saved.read(), this.#status === "loading" && this.#lines.load(isOver)]);
+    if (isOver()) return;
+    this.#isLoaded = true;
+    const { names, life, next, listed } = saved ?? {};
+    const isIntact = Array.isArray(names);
+    if (isIntact && life && next && listed) this.#checkpoint = { life, next, listed };
+    for (const name of new Set([...(isIntact ? names : []), ...this.#lines.all().map(({ name }) => name)])) this.#add(name);
+    void this.host.known.addPrivate([...this.#names]);
+    if (hasLines) this.#show("stale");
+  }
+
+  /** Applies the notices since the checkpoint. Returns false if only a listing can tell the names. */
+  #catchUp(): boolean {
+    const { notices, connection } = this.host;
+    const checkpoint = this.#checkpoint;
+    if (!checkpoint || connection.now() - checkpoint.listed > LISTING_MS_MAX) return false;
+    // The room of the notices has no owner. They are read when it is back.
+    if (!notices.position) return true;
+    const missed = notices.since(checkpoint);
+    if (!missed) return false;
+    for (const [name, isGranted] of missed) {
+      if (isGranted) this.#add(name);
+      else this.#remove(name);
+    }
+    this.#checkpoint = { ...checkpoint, ...notices.position };
+    return true;
+  }
+
+  async #list(isOver: () => boolean): Promise<void> {
+    const { connection, notices, summaries } = this.host;
+    const { position } = notices;
+    this.#isListingDue = false;
+    this.#checkpoint = undefined;
+    const { rooms, isComplete } = await listGranted(connection);
+    if (isOver()) return;
+    const listed = new Set(rooms.map(({ name }) => name));
+    if (isComplete) for (const name of this.#names) if (!listed.has(name)) this.#remove(name);
+    for (const room of rooms) {
+      const summary = summaries.current(room.name);
+      const isWatched = summary !== undefined || this.#awaited.has(room.name);
+      if (!isWatched) this.#add(room.name);
+      this.#awaited.set(room.name, room);
+      if (summary) this.summary(room.name, summary);
+      else if (!this.#hasSummaries) this.#setLine(room);
+    }
+    if (!this.#hasSummaries) this.#awaited.clear();
+    this.#lines.save();
+    if (isComplete) {
+      this.#checkpoint = position && { ...position, listed: connection.now() };
+      this.#retry = undefined;
+    } else this.#listAgain();
+  }
+
+  /** Repeats an incomplete listing after a pause. */
+  #listAgain(): void {
+    this.#retry ??= this.host.connection.retrying({ kind: "list" });
+    this.#pause ??= this.#retry.wait(undefined).then(() => {
+      this.#pause = undefined;
+      void this.update();
+    });
+  }
+
+  #add(name: string): void {
+    this.#names.add(name);
+    this.#awaited.set(name, undefined);
+    this.host.summaries.watch(name, "inbox");
+  }
+
+  #remove(name: string): void {
+    this.#names.delete(name);
+    this.#awaited.delete(name);
+    this.#lines.delete(name);
+    this.host.summaries.unwatch(name, "inbox");
+  }
+
+  /** The inbox is live once it has the names, and an answer for each. */
+  #answered(name = ""): void {
+    this.#awaited.delete(name);
+    if (this.#isUsed && this.#hasNames && this.#awaited.size === 0 && this.#status !== "live") this.#show("live");
+  }
+
+  #show(status: GrantedRoomsSnapshot["status"], error?: RoomkeeperError): void {
+    this.#status = status;
+    this.#error = error;
+    this.#store.changed();
+  }
+}

@@ -1,0 +1,24 @@
+import type { Account } from "../account.js";
+import type { Vault } from "../vault.js";
+
+/** One value in the current user's cache. It may be missing or damaged. */
+export class SavedValue<T> {
+  constructor(
+    private readonly name: string,
+    private readonly account: Account,
+    private readonly vault: Vault,
+  ) {}
+
+  async read(): Promise<T | undefined> {
+    if (!(await this.account.read()) || this.account.user === undefined) return undefined;
+    return (await this.vault.list(this.#key))?.[0]?.[1] as T | undefined;
+  }
+
+  write(value: T): void {
+    if (this.account.user !== undefined) this.vault.cache([[this.#key, value]]);
+  }
+
+  get #key(): string {
+    return `m/${this.account.keyOf("")}/${this.name}`;
+  }
+}

@@ -1,0 +1,37 @@
+/** What an item is to people. docs/reading.md has the table. */
+import type { Item } from "./wire.js";
+
+export type Role = "message" | "part" | "reaction" | "hidden";
+
+type Traits = { readonly [Key in "kind" | "stream" | "via" | "ref" | "unread" | "redacted" | "data_b64"]?: Item[Key] | undefined } & {
+  readonly data?: unknown;
+};
+
+export function roleOf({ kind, stream, via, ref, unread, redacted, data, data_b64 }: Traits): Role {
+  if (kind !== undefined) return "hidden";
+  if (stream === "part" || stream === "end") return "part";
+  if (via === "timer" || (data === undefined && data_b64 === undefined && !redacted)) return "hidden";
+  if (stream === "open" || unread !== false) return "message";
+  if (ref !== undefined) return "reaction";
+  return via === undefined ? "message" : "hidden";
+}
+
+/** Whether an item is unread for other users until their read position has passed it. */
+export function isCounted(item: Traits): boolean {
+  return roleOf(item) === "message" && !item.redacted && (item.unread !== false || item.via !== undefined);
+}
+
+/** The shortest end of `items` with `page` messages and whole streams, or else all of them. `cutStreams` are the ids that it lacks. */
+export function tailOf(items: readonly Item[], page: number): { start: number; messages: number; cutStreams: string[] } {
+  const cut = new Set<string>();
+  let messages = 0;
+  let start = items.length;
+  while (start > 0 && (messages < page || cut.size > 0)) {
+    const item = items[--start]!;
+    const role = roleOf(item);
+    if (role === "message") messages++;
+    if (role === "part" && item.data !== undefined) cut.add(item.ref!);
+    cut.delete(item.id);
+  }
+  return { start, messages, cutStreams: [...cut] };
+}

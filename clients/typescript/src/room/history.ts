@@ -1,0 +1,48 @@
+/** Reads a room's history, with retries. Each read returns `undefined` once the connection is lost or `isOver` is true. */
+import { RoomkeeperError } from "../errors.js";
+import { type Commands, isNoGrant, type Page, type PageQuery } from "../wire.js";
+import type { RoomHost } from "./host.js";
+
+type Reply = Commands["history"][1];
+
+export class History {
+  constructor(
+    private readonly room: string,
+    private readonly host: RoomHost,
+    private readonly life: () => string | undefined,
+  ) {}
+
+  /** Reads the items from `first` to `last`, both inclusive. The reply may end earlier. */
+  range(first: number, last: number, isOver: () => boolean): Promise<Reply | undefined> {
+    return this.#read({ room: this.room, from: { range: [first, last] }, limit: last - first + 1 }, isOver);
+  }
+
+  page(query: PageQuery, isOver: () => boolean): Promise<Page | undefined> {
+    return this.#read({ room: this.room, ...query, current: true }, isOver) as Promise<Page | undefined>;
+  }
+
+  /** Reads a page of one message. Also returns `undefined` if the user cannot read that message. */
+  message(id: string, isOver: () => boolean): Promise<Page | undefined> {
+    return this.page({ from: { id }, direction: "forward", limit: 1 }, isOver).catch((error: RoomkeeperError) => {
+      if (error.code !== "not_found") throw error;
+      return undefined;
+    });
+  }
+
+  async #read(fields: Commands["history"][0], isOver: () => boolean): Promise<Reply | undefined> {
+    const { connection } = this.host;
+    const retry = connection.retrying({ kind: "read", room: this.room, isOver });
+    while (connection.isOnline && !isOver()) {
+      try {
+        const reply = await retry.track(connection.request("history", { ...fields, life: this.life() }));
+        return isOver() ? undefined : reply;
+      } catch (error) {
+        if (isOver()) break;
+        if (isNoGrant(error)) this.host.verify();
+        if (!(error instanceof RoomkeeperError) || !error.retry) throw error;
+        await retry.wait(error);
+      }
+    }
+    return undefined;
+  }
+}

@@ -1,0 +1,36 @@
+import { toMessages } from "../drafts.js";
+import { RoomkeeperError } from "../errors.js";
+import { type Draft, errorOf, type Queue } from "../queue.js";
+import type { Json, SendOptions } from "../types.js";
+import type { StreamWriter } from "../window/types.js";
+
+/** Queues the first item of a stream with `send`, and returns the writer of its parts. */
+export function openStream(
+  first: unknown,
+  options: SendOptions | undefined,
+  queue: Queue,
+  send: (messages: Draft["messages"]) => readonly string[],
+): StreamWriter {
+  const id = send([{ ...toMessages([first], options)[0]!, stream: "open" }])[0]!;
+  let { user } = queue;
+  let unsent = [id];
+  let isEnded = false;
+  const write = (data: Json, stream: "part" | "end") => {
+    user ??= queue.user;
+    if (isEnded) throw new RoomkeeperError("gone", "the stream has ended", false);
+    if (user !== queue.user) throw new RoomkeeperError("forbidden", "another user has signed in since the stream was opened", false);
+    unsent.push(...send([{ ...toMessages([data])[0]!, ref: id, stream }]));
+    isEnded = stream === "end";
+  };
+  return {
+    id,
+    append: (data) => {
+      unsent = unsent.filter((item) => queue.get(item));
+      // Further parts would follow a hole, or pile up in the outbox.
+      const refusal = unsent.map((item) => queue.get(item)?.ended).find(Boolean);
+      if (refusal) throw errorOf(refusal);
+      write(data, "part");
+    },
+    end: (data) => write(data, "end"),
+  };
+}

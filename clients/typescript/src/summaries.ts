@@ -1,0 +1,158 @@
+/** Watches the summaries of rooms: one watch per room, shared by the inbox and the joined room. */
+import type { Connection } from "./connection.js";
+import { RoomkeeperError } from "./errors.js";
+import { atLeast, background } from "./time.js";
+import { isGone, READER, ServerError, type Summary, type ViewPush, type ViewRef } from "./wire.js";
+
+export const SUMMARY_VIEW = "~cluster:summary";
+/** Pauses before looking again for a missing room, which a restore may be replacing. After the last, only a notice or a reconnect does. */
+const MISSING_MS = [1_000, 4_000, 15_000, 60_000];
+
+/** The inbox needs the whole summary. A joined room needs no push for new items. */
+type Watcher = "inbox" | "room";
+
+interface Watch {
+  readonly room: string;
+  readonly watchers: Set<Watcher>;
+  /** What the server was last asked for on this connection. Each new watch is another object. */
+  ref?: ViewRef | undefined;
+  /** Set while the server keeps it current. */
+  value?: Summary | undefined;
+  /** The last request. */
+  reply?: Promise<unknown>;
+  timer?: ReturnType<typeof setTimeout>;
+}
+
+export interface SummariesHost {
+  /** @param isWhole whether it is the inbox's kind */
+  value: (room: string, summary: Summary, isWhole: boolean) => void;
+  /** Also called for errors that are retried. */
+  failed: (room: string, error: RoomkeeperError) => void;
+}
+
+export class Summaries {
+  readonly #watches = new Map<string, Watch>();
+
+  constructor(
+    private readonly connection: Connection,
+    private readonly host: SummariesHost,
+  ) {}
+
+  /** A room's summary, if the server pushes all its changes. */
+  current(room: string): Summary | undefined {
+    const watch = this.#watches.get(room);
+    return watch?.watchers.has("inbox") ? watch.value : undefined;
+  }
+
+  /** Resolves when the requests in flight have succeeded or failed. */
+  async answered(): Promise<void> {
+    await Promise.allSettled([...this.#watches.values()].map(({ reply }) => reply));
+  }
+
+  /** Adds a watcher, or gets a current value for one that was added before. */
+  watch(room: string, watcher: Watcher): void {
+    const watch: Watch = this.#watches.get(room) ?? { room, watchers: new Set() };
+    const isShared = watcher === "room" && watch.watchers.has("inbox") && watch.ref !== undefined;
+    this.#watches.set(room, watch);
+    watch.watchers.add(watcher);
+    if (!isShared) void this.#start(watch);
+    else if (watch.value) this.host.value(room, watch.value, true);
+  }
+
+  unwatch(room: string, watcher: Watcher): void {
+    const watch = this.#watches.get(room);
+    if (!watch?.watchers.delete(watcher) || watch.watchers.has("inbox")) return;
+    if (watch.watchers.size > 0) void this.#start(watch);
+    else {
+      this.#sendUnwatch(watch);
+      this.#end(watch);
+      this.#watches.delete(room);
+    }
+  }
+
+  /** Starts the inbox's watches that are not running: after connecting, or with a new token. A room watches after its join. */
+  resume(): void {
+    for (const watch of this.#watches.values()) if (watch.watchers.has("inbox") && !watch.ref) void this.#start(watch);
+  }
+
+  offline(): void {
+    for (const watch of this.#watches.values()) this.#end(watch);
+  }
+
+  /** The server has ended a room's watch. */
+  moved(room: string, retryAfterMs = 0): void {
+    const watch = this.#watches.get(room);
+    if (!watch) return;
+    this.#end(watch);
+    if (watch.watchers.has("inbox")) watch.timer = background(() => void this.#start(watch), Math.random() * retryAfterMs);
+  }
+
+  push({ room, args, value, error }: ViewPush): void {
+    const watch = this.#watches.get(room);
+    if (!watch?.ref || JSON.stringify(args) !== JSON.stringify(watch.ref.args)) return;
+    if (!error) {
+      this.#take(watch, value);
+      return;
+    }
+    const cause = new ServerError(error);
+    watch.value = undefined;
+    if (cause.retry || isGone(cause)) void this.#start(watch, 0, cause);
+    this.host.failed(room, cause);
+  }
+
+  /**
+   * Watches, and repeats that until it is answered.
+   * @param misses how often the room was missing
+   * @param cause an error to back off from first
+   */
+  async #start(watch: Watch, misses = 0, cause?: RoomkeeperError): Promise<void> {
+    const { connection } = this;
+    const { room } = watch;
+    if (!connection.isOnline || !connection.has("pages")) return;
+    // The consumer is the default. Naming it keeps this watch apart from one that the application starts.
+    const ref = { room, view: SUMMARY_VIEW, args: { consumer: READER, joined: !watch.watchers.has("inbox") } };
+    if (JSON.stringify(ref) !== JSON.stringify(watch.ref)) this.#sendUnwatch(watch);
+    this.#end(watch);
+    watch.ref = ref;
+    const isOver = () => watch.ref !== ref;
+    const retry = connection.retrying({ kind: "read", room, isOver });
+    if (cause) await retry.wait(cause);
+    while (!isOver()) {
+      try {
+        // Taken at once: the next push may arrive before a promise goes on.
+        watch.reply = connection.request("watch", ref, ({ value }) => isOver() || this.#take(watch, value)).then(() => undefined);
+        await retry.track(watch.reply);
+        return;
+      } catch (error) {
+        if (!(error instanceof RoomkeeperError)) throw error;
+        if (isOver()) return;
+        if (!error.retry) {
+          // The watch that pushed the error is still registered.
+          if (cause) this.#sendUnwatch(watch);
+          this.#end(watch);
+          const ms = isGone(error) ? MISSING_MS[misses] : undefined;
+          if (ms !== undefined) watch.timer = background(() => void this.#start(watch, misses + 1), atLeast(ms));
+        }
+        this.host.failed(room, error);
+        if (error.retry) await retry.wait(error);
+      }
+    }
+  }
+
+  #take(watch: Watch, value: unknown): void {
+    watch.value = value as Summary;
+    this.host.value(watch.room, watch.value, watch.watchers.has("inbox"));
+  }
+
+  #end(watch: Watch): void {
+    clearTimeout(watch.timer);
+    watch.ref = watch.value = undefined;
+  }
+
+  #sendUnwatch({ ref }: Watch): void {
+    if (!ref) return;
+    this.connection.request("unwatch", ref).catch(() => {
+      // The server ends the watch with the connection.
+    });
+  }
+}

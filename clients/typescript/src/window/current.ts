@@ -1,0 +1,65 @@
+/** A message in its latest state: what later items do to it, and how applications see it. */
+import { roleOf } from "../roles.js";
+import { type Reader, type Row, scrub, toItem, withEdit } from "../rows.js";
+import type { Current } from "../wire.js";
+import type { WindowItem } from "./types.js";
+
+/** As many as a page has. */
+const REACTIONS_MAX = 100;
+
+/** The state of a message that nothing refers to yet. */
+export function toCurrent(row: Row): Current {
+  return row.stream === "open" && !row.redacted ? { ...row, progress: "streaming" } : row;
+}
+
+/** Applies a reply, a reaction or a part, or an edit of the message or of one of its reactions. */
+export function withItem(message: Current, row: Row): Current {
+  const { replies = 0, reactions = 0, latest_reactions = [], parts = [] } = message;
+  const role = roleOf(row);
+  if (role === "part" && message.progress) {
+    const progress = row.stream === "end" ? "ended" : "streaming";
+    return { ...message, progress, parts: row.data === undefined ? parts : [...parts, row.data] };
+  }
+  if (row.redacted) return message;
+  if (role === "message") return { ...message, replies: replies + 1 };
+  if (role === "reaction")
+    return { ...message, reactions: reactions + 1, latest_reactions: [...latest_reactions, row].slice(-REACTIONS_MAX) };
+  if (row.kind !== "edit") return message;
+  if (row.ref === message.id) return withEdit(message, row);
+  return {
+    ...message,
+    latest_reactions: latest_reactions.map((reaction) => (reaction.id === row.ref ? withEdit(reaction, row) : reaction)),
+  };
+}
+
+/** Removes the message's content and its reactions, where `isRemoved` selects them. Returns an unaffected message itself. */
+export function without(message: Current, isRemoved: (row: Row) => boolean): Current {
+  const { reactions = 0, latest_reactions = [] } = message;
+  const kept = latest_reactions.filter((reaction) => !isRemoved(reaction));
+  const removed = latest_reactions.length - kept.length;
+  const reduced = removed > 0 ? { ...message, reactions: reactions - removed, latest_reactions: kept } : message;
+  if (message.redacted || !isRemoved(message)) return reduced;
+  const { parts, progress, edited, ...rest } = reduced;
+  return scrub(rest, new Set([message.id]));
+}
+
+/** Whether it has more reactions than it lists. */
+export function hasUnlistedReactions({ reactions = 0, latest_reactions = [] }: Current): boolean {
+  return reactions > latest_reactions.length;
+}
+
+/** Whether two states of one message look alike. */
+export function isSame(a: Current, b: Current): boolean {
+  return JSON.stringify(visibleFields(a)) === JSON.stringify(visibleFields(b));
+}
+
+function visibleFields(message: Current): unknown {
+  const { id, data, redacted, edited, replies = 0, reactions = 0, latest_reactions = [], parts = [], progress } = message;
+  return [id, { data }, redacted, edited, replies, reactions, latest_reactions.map(visibleFields), parts, progress];
+}
+
+export function present<T>(message: Current, reader: Reader<T>): WindowItem<T> {
+  const { id, replies = 0, reactions = 0, latest_reactions = [], parts = [], progress } = message;
+  const latestReactions = latest_reactions.map((row) => toItem(row, undefined, reader)).filter((item) => item.kind === "message");
+  return { ...toItem(message, undefined, reader), id, replies, reactions, latestReactions, parts, ...(progress && { progress }) };
+}

@@ -1,0 +1,343 @@
+/** A live window: decides when to read which page. Until it has one, and wherever it can get none, it shows the room's copy. */
+import { unsupported } from "../connection.js";
+import { RoomkeeperError } from "../errors.js";
+import type { RoomCopy } from "../room/copy.js";
+import type { History } from "../room/history.js";
+import type { RoomHost } from "../room/host.js";
+import type { OlderPages } from "../room/older.js";
+import type { Subscription } from "../room/subscription.js";
+import { Store } from "../store.js";
+import { background, LEAVE_MS, pause } from "../time.js";
+import { type Current, LIMIT_MAX, type Page, type PageQuery } from "../wire.js";
+import { MessageRange } from "./range.js";
+import type { RoomWindow, WindowOptions, WindowSnapshot } from "./types.js";
+import { UnsentOverlay } from "./unsent.js";
+
+/** A load follows at most this many short or empty pages. */
+const PAGES_MAX = 10;
+/** A redaction makes all members read again. They spread over a millisecond per member, up to this time. */
+const SPREAD_MS_MAX = 5_000;
+
+type Direction = "backward" | "forward";
+
+/** The parts of a room that its windows use. */
+export interface WindowRoom<T> {
+  readonly name: string;
+  readonly host: RoomHost;
+  readonly copy: RoomCopy<T>;
+  readonly subscription: Subscription<T>;
+  readonly history: History;
+  readonly older: OlderPages<T>;
+  /** Counts the room's readers. */
+  readonly use: (used: boolean) => void;
+  readonly changed: () => void;
+}
+
+export class LiveWindow<T> {
+  readonly api: RoomWindow<T>;
+  readonly #store: Store<WindowSnapshot<T>>;
+  readonly #overlay = new UnsentOverlay<T>();
+  #range: MessageRange<T> | undefined;
+  /** Whether the range came from the server. */
+  #isPaged = false;
+  /** Whether the first load is complete. */
+  #isLoaded = false;
+  /** The state of the copy at the last look. */
+  #seen: { readonly resets: number; readonly first: number; readonly start: number | undefined } | undefined;
+  /** Where the reader was, for a window that has to load again: the offset of the last page, and the number of messages. */
+  #focus: number | undefined;
+  #size = 0;
+  /** Counts how often the messages were discarded. Earlier reads are ignored. */
+  #generation = 0;
+  #error: RoomkeeperError | undefined;
+  /** The tasks that are running or waiting. They run one at a time. */
+  readonly #tasks = new Map<Direction | "update", Promise<void>>();
+  #leaveTimer: ReturnType<typeof setTimeout> | undefined;
+  #streamTimer: ReturnType<typeof setTimeout> | undefined;
+
+  /** @param active the windows that the room tells of its changes */
+  constructor(
+    private readonly options: WindowOptions,
+    private readonly room: WindowRoom<T>,
+    private readonly active: Set<LiveWindow<T>>,
+  ) {
+    this.#store = new Store(
+      () => this.#snapshot(),
+      (used) => this.#use(used),
+    );
+    const { subscribe, getSnapshot } = this.#store;
+    const load = (direction: Direction) => this.#run(direction, () => this.#loadMore(direction));
+    this.api = { subscribe, getSnapshot, loadOlder: () => load("backward"), loadNewer: () => load("forward") };
+  }
+
+  /** The offset after its messages. */
+  get end(): number {
+    return this.#range?.next ?? 0;
+  }
+
+  /** The room may be in the middle of a change, so the window looks at it afterwards. */
+  changed(): void {
+    this.#store.changed();
+    queueMicrotask(() => {
+      this.#follow();
+      if (this.#canRead && !this.#error && (!this.#isLoaded || this.#range?.nextOutdated(1)))
+        void this.#run("update", () => this.#update());
+    });
+  }
+
+  redact(ids: ReadonlySet<string>): void {
+    this.#follow();
+    this.#range?.redact(({ id }) => ids.has(id));
+  }
+
+  parseAgain(): void {
+    this.#range?.parseAgain();
+  }
+
+  /** Tries again after a refusal. */
+  retry(): void {
+    this.#error = undefined;
+    this.changed();
+  }
+
+  get #page(): number {
+    return this.options.page ?? this.room.copy.page;
+  }
+
+  /** False in a cluster without pages, and for a user without the action `history`. */
+  get #hasPages(): boolean {
+    return this.room.host.connection.has("pages") && this.#error?.code !== "forbidden";
+  }
+
+  get #canRead(): boolean {
+    const { subscription, host } = this.room;
+    const isStartUnsent = host.queue.get(this.options.around ?? "") !== undefined;
+    return this.active.has(this) && this.#hasPages && host.connection.isOnline && subscription.isLive && !isStartUnsent;
+  }
+
+  #use(used: boolean): void {
+    clearTimeout(this.#leaveTimer);
+    this.room.use(used);
+    if (used) {
+      this.active.add(this);
+      this.retry();
+      return;
+    }
+    this.#leaveTimer = background(() => {
+      this.active.delete(this);
+      this.#discard({ keepsPlace: false });
+      this.#store.changed();
+    }, LEAVE_MS);
+  }
+
+  #discard({ keepsPlace }: { keepsPlace: boolean }): void {
+    if (!keepsPlace) {
+      this.#focus = undefined;
+      this.#size = 0;
+    }
+    clearTimeout(this.#streamTimer);
+    this.#generation++;
+    this.#range = this.#error = undefined;
+    this.#isPaged = this.#isLoaded = false;
+  }
+
+  /** Brings the messages up to date with the copy. */
+  #follow(): void {
+    if (!this.active.has(this)) return;
+    const { copy, subscription } = this.room;
+    const { resets, log, meta } = copy;
+    const seen = this.#seen;
+    this.#seen = { resets, first: log.first, start: log.start };
+    // The first rows would all be appended, instead of one page of them.
+    if (!this.#isPaged && seen?.start === undefined) this.#range = undefined;
+    if (resets !== seen?.resets || log.first < seen.first || this.#range?.follow() === false)
+      this.#discard({ keepsPlace: meta.life !== undefined });
+    if (!subscription.isLive) this.#error = undefined;
+    if (!this.#isPaged && (!this.#range || log.start !== seen?.start || this.#range.nextOutdated(1))) this.#showCopy();
+    if (this.#range) this.#age(this.#range);
+  }
+
+  /** Applies retention and the time limit of streams, now and when the next one is due. */
+  #age(range: MessageRange<T>): void {
+    const { name, copy, host, subscription, changed } = this.room;
+    const { retainMs } = copy.meta;
+    range.trim(copy.log.first, (time) => host.expiry.hasExpired(time, retainMs));
+    if (range.oldest) host.expiry.schedule(`windows/${name}`, range.oldest.time, retainMs, changed);
+    clearTimeout(this.#streamTimer);
+    // Offline, a silent stream may well be growing.
+    if (!subscription.isLive) return;
+    const now = host.connection.now();
+    const due = range.abandon(now);
+    if (Number.isFinite(due)) this.#streamTimer = background(() => this.changed(), due - now);
+  }
+
+  /** Shows the copy's messages, unless the window starts before them. */
+  #showCopy(): void {
+    const { log, meta, reader } = this.room.copy;
+    const { around, time, unread } = this.options;
+    const range = new MessageRange(this.options, log, reader);
+    range.addLog();
+    const isStart = (message: Current) => {
+      if (around !== undefined) return message.id === around;
+      return time === undefined ? unread === true && message.offset > meta.read : message.time >= time;
+    };
+    const start = range.findIndex(isStart);
+    const isOutside = around === undefined ? time !== undefined && start === 0 && log.missing() : !log.findLast(isStart);
+    const fromStart = start < 0 ? 0 : range.items.length - start + (this.#page >> 1);
+    range.keepNewest(Math.max(this.#page, this.#size, fromStart, this.#range?.items.length ?? 0));
+    if (this.#range) range.inherit(this.#range);
+    this.#range = isOutside ? undefined : range;
+  }
+
+  /** Runs a task after the others. Calls for a task that has not ended share it. */
+  #run(name: Direction | "update", task: () => Promise<void>): Promise<void> {
+    let running = this.#tasks.get(name);
+    if (!running) {
+      running = Promise.allSettled(this.#tasks.values())
+        .then(task)
+        .finally(() => {
+          this.#tasks.delete(name);
+          this.changed();
+        });
+      this.#tasks.set(name, running);
+      if (name !== "update") this.#store.changed();
+    }
+    return running;
+  }
+
+  async #update(): Promise<void> {
+    try {
+      await (this.#isLoaded ? this.#refresh() : this.#loadFirst());
+    } catch (error) {
+      if (!(error instanceof RoomkeeperError)) throw error;
+      this.#discard({ keepsPlace: true });
+      this.#error = error;
+    }
+  }
+
+  async #loadFirst(): Promise<void> {
+    const { log, reader } = this.room.copy;
+    const isOver = this.#begin();
+    const from = this.#start();
+    const limit = Math.min(Math.max(this.#page, this.#size), LIMIT_MAX);
+    const direction = from === "latest" ? "backward" : "around";
+    const [page, root] = await Promise.all([this.#read({ from, direction, limit }, isOver), this.#readRoot(isOver)]);
+    if (!page || isOver()) return;
+    const range = new MessageRange(this.options, log, reader);
+    range.addPage(page, "first");
+    range.setRoot(root);
+    if (this.#range) range.inherit(this.#range);
+    this.#range = range;
+    this.#isPaged = true;
+    this.changed();
+    await this.#extend(range, "forward", limit - range.items.length, isOver);
+    await this.#extend(range, "backward", limit - range.items.length, isOver);
+    this.#isLoaded = !isOver();
+  }
+
+  #start(): PageQuery["from"] {
+    const { around, time, unread } = this.options;
+    const { copy } = this.room;
+    if (this.#focus !== undefined) return Number.isFinite(this.#focus) ? { offset: this.#focus } : "latest";
+    if (around !== undefined) return { id: around };
+    if (time !== undefined) return { time: Math.max(0, Math.floor(time)) };
+    return unread && copy.unread > 0 ? { offset: copy.meta.read + 1 } : "latest";
+  }
+
+  /** Reads messages again whose counts or parts a removal may have changed. */
+  async #refresh(): Promise<void> {
+    const isOver = this.#begin();
+    await pause(Math.random() * Math.min(this.room.subscription.marks.members, SPREAD_MS_MAX));
+    const outdated = this.#range?.nextOutdated(LIMIT_MAX);
+    if (outdated === "root") {
+      const page = await this.#readRoot(isOver);
+      if (!isOver()) this.#range?.setRoot(page);
+    } else if (outdated) {
+      const { offset, limit } = outdated;
+      const page = await this.#read({ from: { offset }, direction: "forward", limit }, isOver);
+      if (page) this.#range?.refresh(offset, page);
+    }
+  }
+
+  async #loadMore(direction: Direction): Promise<void> {
+    await this.room.subscription.joined();
+    const isOver = this.#begin();
+    const range = this.#range;
+    if (!range) return;
+    if (this.#isPaged) {
+      const offset = direction === "backward" ? range.previous : range.next;
+      await this.#extend(range, direction, this.#page, isOver);
+      if (isOver()) return;
+      this.#focus = range.isAtEnd ? Number.POSITIVE_INFINITY : (offset ?? this.#focus);
+      this.#size = range.items.length;
+    } else if (direction === "backward") {
+      this.#size = range.items.length + this.#page;
+      if (range.previous === undefined) await this.room.older.load();
+      if (this.#range) this.#showCopy();
+    }
+  }
+
+  async #extend(range: MessageRange<T>, direction: Direction, count: number, isOver: () => boolean): Promise<void> {
+    for (let pages = 0, limit = count; limit > 0 && pages < PAGES_MAX; pages++) {
+      const edge = () => (direction === "backward" ? range.previous : range.isAtEnd ? undefined : range.next);
+      const offset = edge();
+      const page = offset === undefined ? undefined : await this.#read({ from: { offset }, direction, limit }, isOver);
+      // The range may have dropped messages at that end meanwhile.
+      if (!page || offset !== edge()) return;
+      range.addPage(page, direction);
+      limit -= page.items.length;
+      this.changed();
+    }
+  }
+
+  /** Returns a function that tells whether reads that begin now have become useless. */
+  #begin(): () => boolean {
+    this.#follow();
+    const { copy, host } = this.room;
+    const [generation, resets] = [this.#generation, copy.resets];
+    return () => generation !== this.#generation || resets !== copy.resets || !host.connection.isOnline;
+  }
+
+  #read(query: PageQuery, isOver: () => boolean): Promise<Page | undefined> {
+    const { ref, only } = this.options;
+    return this.room.history.page({ ...query, ...(ref === undefined ? { only } : { ref }) }, isOver);
+  }
+
+  async #readRoot(isOver: () => boolean): Promise<Page | undefined> {
+    const { ref } = this.options;
+    return ref === undefined ? undefined : this.room.history.message(ref, isOver);
+  }
+
+  #status(hasItems: boolean): Pick<WindowSnapshot, "status" | "error"> {
+    const { status, error } = this.room.subscription;
+    const waiting = hasItems ? "stale" : "loading";
+    if (!this.active.has(this)) return { status: "idle" };
+    if (status !== "live") return { status: status === "stale" && !this.#isLoaded ? waiting : status, ...(error && { error }) };
+    if (this.#isLoaded) return { status };
+    if (!this.#hasPages) return this.#range ? { status } : { status: "failed", error: this.#error ?? unsupported("pages") };
+    // The subscription finds out what has become of a recreated room.
+    return this.#error && this.#error.code !== "recreated" ? { status: "failed", error: this.#error } : { status: waiting };
+  }
+
+  #snapshot(): WindowSnapshot<T> {
+    this.#follow();
+    const { copy, subscription, older } = this.room;
+    const { ref } = this.options;
+    const range = this.#range;
+    const lists = range ? this.#overlay.apply(range, ref, copy.undelivered()) : { items: [], messages: [] };
+    // No reply is older than its thread's root.
+    const copyHasOlder = range !== undefined && !this.#isPaged && !range.get(ref) && older.hasMore;
+    return {
+      ...lists,
+      ...this.#status(lists.items.length > 0),
+      ...(subscription.isRevoked && { revoked: true }),
+      ...(copy.restored && { restored: copy.restored }),
+      hasOlder: range?.previous !== undefined || copyHasOlder,
+      hasNewer: range?.isAtEnd === false,
+      loadingOlder: this.#tasks.has("backward"),
+      loadingNewer: this.#tasks.has("forward"),
+      unread: this.active.has(this) ? copy.unread : 0,
+      read: this.active.has(this) ? copy.meta.read : 0,
+    };
+  }
+}
