@@ -68,7 +68,7 @@ fn entries(db: &Db, replica: ReplicaId, kept_from: Option<u64>) -> Result<(Range
         expected = Some(found.end);
         Ok(ControlFlow::Continue(()))
     })?;
-    if sabotage::is(Bug::ShortLogVotes) && found.end - found.start > 100 {
+    if sabotage::is(Bug::ShortLogVotes) && found.end - found.start > 12 {
         found.end -= 10;
     }
     Ok((found, sizes))
