@@ -96,6 +96,8 @@ impl Part {
             Table::Id
             | Table::Sender
             | Table::Edits
+            | Table::RelationCounts
+            | Table::Related
             | Table::Uncounted
             | Table::Slot
             | Table::Granted

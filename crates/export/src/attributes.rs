@@ -1,7 +1,7 @@
 //! The attributes of items and the actions of grants, as an export writes them.
 
 use roomkeeper_room::Payload;
-use roomkeeper_types::{Action, Actions, Attributes, ItemKind, MessageId, UserId};
+use roomkeeper_types::{Action, Actions, Attributes, ItemKind, MessageId, StreamStep, UserId};
 use serde::{Deserialize, Serialize};
 
 #[derive(Serialize, Deserialize)]
@@ -13,6 +13,8 @@ pub(crate) struct AttributeFields {
     reference: Option<MessageId>,
     #[serde(skip_serializing_if = "Option::is_none")]
     unread: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    stream: Option<StreamStep>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     redacted: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -29,6 +31,7 @@ impl AttributeFields {
             kind: (it.kind != ItemKind::Message).then(|| it.kind.name().to_owned()),
             reference: it.reference,
             unread: it.is_quiet.then_some(false),
+            stream: it.stream,
             redacted: it.is_redacted,
             actions: names(it.actions),
             user: it.user,
@@ -41,6 +44,7 @@ impl AttributeFields {
         let mut attributes = Attributes::of_message(fields.reference, fields.unread == Some(false));
         attributes.kind = fields.kind.as_deref().map_or(ItemKind::Message, ItemKind::from_name);
         (attributes.is_redacted, attributes.user) = (fields.redacted, fields.user);
+        attributes.stream = fields.stream;
         attributes.actions = actions(&fields.actions)?;
         let payload = Payload::with(&attributes, content);
         payload.check().map_err(|reason| format!("attributes: {reason}"))?;

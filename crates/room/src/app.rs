@@ -10,7 +10,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use roomkeeper_sabotage::{self as sabotage, Bug};
-use roomkeeper_types::{Access, AppLimitError, Offset, RoomName, RowWrite, UserId, Via};
+use roomkeeper_types::{
+    Access, AppLimitError, Attributes, Offset, ReservedName, RoomName, RowWrite, UserId, Via,
+};
 
 use crate::apply::{Applier, Stop};
 use crate::grants::{GRANTS_MAX, Granter, NOT_GRANTED};
@@ -58,13 +60,27 @@ impl<R: Rows> Applier<'_, R> {
             }
         }
         let (room, run) = self.overlay.open_or_create(slot, (&name, &from, via), options, stamp);
+        let mut emptied = 0;
+        for (new, digest) in messages.iter_mut().zip(&mut self.scratch.digests).filter(|_| via != Via::Client)
+        {
+            if room.ends_redacted_answer(run, new)? {
+                new.payload = new.payload.without_content(true);
+                *digest = Digest::of_redacted((&from, via));
+                emptied += 1;
+            }
+            // Nobody wrote timers and results. They keep their digest, so a repetition across the upgrade is still a duplicate.
+            let is_automatic = via == Via::Timer || ReservedName::includes(from.as_str());
+            if run.has_format_4 && is_automatic && new.payload.kind != PayloadKind::Extended {
+                new.payload = Payload::with(&Attributes::of_message(None, true), new.payload.clone());
+            }
+        }
         let seen = Stamp { time: ran.time.min(stamp.time), ..stamp };
         let answer = |place: usize| ran.handled[place].answer.clone();
         let items = room.append(run, (&from, via), messages, &self.scratch.digests, seen, answer)?;
         room.tell(run, &name, &ran, (&items[..], stamp));
         let sent = room.send(run, &name, &ran, seen)?;
         let keys = room.change(&ran, change);
-        let redacted = room.redact_targets(run, &items, stamp.time)?;
+        let redacted = room.redact_targets(run, &items, stamp.time)?.or(room.redacted(emptied));
         let granted = room.change_grants(run, &ran, stamp)?;
         let trimmed = room.retain(run, items.len() + sent.len() + ran.grants.len(), stamp.time)?;
 

@@ -23,6 +23,7 @@ use crate::overlay::{Overlay, Place, Run, Slot, Stamp};
 use crate::restore::salt;
 use crate::row::{RoomApp, RoomRow};
 use crate::staging::Stagings;
+use crate::streams::check_parts;
 use crate::{
     Batch, Command, Create, Delete, Forward, HoldId, NewMessage, Publish, RoomOptions, Rows, RowsError, Write,
 };
@@ -94,7 +95,7 @@ impl<'r, R: Rows> Applier<'r, R> {
     /// The decisions of a command fall in this order, and the first that refuses ends it: it is well formed;
     /// its room's name belongs to this shard, or was placed here; the room exists (or is created); it is the
     /// life that was named; the ids are known (all with the same sender and content: answered as stored or held,
-    /// whatever `expect` says); the sender's grant; the targets of edits and redactions; `expect`; the room's app has handled the messages, upon what the room is now; the app's
+    /// whatever `expect` says); the sender's grant; the targets of edits, redactions and parts; `expect`; the room's app has handled the messages, upon what the room is now; the app's
     /// limits; the user's quotas.
     ///
     /// Invariants:
@@ -110,7 +111,7 @@ impl<'r, R: Rows> Applier<'r, R> {
     /// - Rows are read by `get` only: at most two per room of the run, one per level of its tree if it has proofs, one
     ///   per message and per cursor, one per message trimmed and per author of those, one per publish that an app handled and per row that it writes, one per user who has
     ///   a hold or cursor made or ended or a room created or deleted, of a sweep three more per due, of an
-    ///   import two per record, up to three per grant that is checked or changed, and a few per message and edit that is redacted.
+    ///   import two per record, up to three per grant that is checked or changed, and a few per reply, reaction or part, and per item that is redacted.
     ///
     /// # Errors
     /// The rows could not be read. The run must be dropped as a whole, its outcomes and effects too.
@@ -174,7 +175,8 @@ impl<'r, R: Rows> Applier<'r, R> {
             Command::Hold(hold) => self.hold(stamp, hold, effects),
             Command::Confirm(hold) => self.confirm(stamp, &hold, effects),
             Command::Rollback(hold) => self.roll_back(stamp.time, &hold, effects),
-            Command::Commit(commit) => self.commit(stamp.time, commit),
+            Command::Commit(commit) => self.commit(stamp.time, commit, effects),
+            Command::Index(life) => self.extend_index(life),
             Command::Forward(forward) => self.forward(stamp, &forward),
             Command::Sweep(dues) => self.sweep(stamp.time, &dues, effects).map_err(Stop::Failed),
         }
@@ -276,6 +278,7 @@ impl<'r, R: Rows> Applier<'r, R> {
                 (Offset::FIRST, options)
             }
         };
+        check_parts(self.overlay.open(slot), &publish, stamp.time)?;
         if let Some(expected) = publish.expect.filter(|expected| *expected != next) {
             return Err(Refusal::Expected { expected, next }.into());
         }

@@ -25,6 +25,7 @@
 //!           20 │ room │ see `access_codec.rs`                                               grant
 //!           21 │ room │ see `access_codec.rs`                                               erase
 //!           22 │ as 19                                                                      publish, refused by the app
+//!           23 │ life                                                                        index
 //!
 //! quotas                rooms, cursors, holds u32 each │ held bytes, ids u64 each
 //! messages, ids, dues   count u32, and as many
@@ -74,6 +75,7 @@ const PUBLISH_WITH_GRANTS: u8 = 19;
 const GRANT: u8 = 20;
 const ERASE: u8 = 21;
 const PUBLISH_REFUSED: u8 = 22;
+const INDEX: u8 = 23;
 
 const DUE_HOLD: u8 = 1;
 const DUE_ID: u8 = 2;
@@ -180,6 +182,7 @@ impl Command {
                 life(commit.life) + names + 8 + 1
             }
             Self::Forward(_) => 4,
+            Self::Index(_) => LifeId::LEN,
             Self::Sweep(dues) => 4 + dues.iter().map(due_len).sum::<usize>(),
         };
         1 + room + rest
@@ -261,6 +264,7 @@ impl Command {
                 out.put_flag(commit.reset);
             }
             Self::Forward(forward) => out.put_u32(forward.to.0),
+            Self::Index(life) => out.put_life(*life),
             Self::Sweep(dues) => {
                 out.put_u32(dues.len() as u32);
                 dues.iter().for_each(|due| put_due(out, due));
@@ -291,6 +295,7 @@ impl Command {
             Self::Commit(_) => COMMIT,
             Self::Forward(_) => FORWARD,
             Self::Sweep(_) => SWEEP,
+            Self::Index(_) => INDEX,
         }
     }
 }
@@ -424,6 +429,7 @@ pub(crate) fn read_numbered(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -
         }
         FORWARD => Ok(Command::Forward(Forward { room: entry.room()?, to: ShardId(entry.u32()?) })),
         SWEEP => Ok(Command::Sweep(entry.list(DUE_MIN, read_due)?)),
+        INDEX => Ok(Command::Index(entry.life()?)),
         _ => Err("unknown command number"),
     }
 }

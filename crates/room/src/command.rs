@@ -52,10 +52,12 @@ pub enum Command {
     Forward(Forward),
     /// Carry out what is due. What is not due, or no more, is passed over, so that it may be proposed twice.
     Sweep(Vec<Due>),
+    /// Extend a room's index of replies and reactions to older items, by one step. Needs format 4.
+    Index(LifeId),
 }
 
 impl Command {
-    /// The room it is about; a sweep is about none.
+    /// The room that it names.
     #[must_use]
     pub fn room(&self) -> Option<&RoomName> {
         match self {
@@ -70,7 +72,7 @@ impl Command {
             Self::Confirm(hold) | Self::Rollback(hold) => Some(&hold.room),
             Self::Commit(commit) => Some(&commit.room),
             Self::Forward(forward) => Some(&forward.room),
-            Self::Sweep(_) => None,
+            Self::Sweep(_) | Self::Index(_) => None,
         }
     }
 }

@@ -7,7 +7,7 @@ use crate::open::OpenRoom;
 use crate::overlay::Run;
 use crate::retention::after;
 use crate::row::{CursorRow, ShareRow};
-use crate::{Commit, CursorId, Due, DueKind, Outcome, QuotaError, Refusal, Rows, RowsError, keys};
+use crate::{Commit, CursorId, Due, DueKind, Effect, Outcome, QuotaError, Refusal, Rows, RowsError, keys};
 
 /// A cursor that was not moved for so long, 180 days, is removed if there are messages behind it: its consumer was given
 /// up. One that has everything stays, however quiet its room is.
@@ -16,7 +16,12 @@ pub const CURSOR_IDLE_MS: u64 = 180 * 24 * 60 * 60 * 1000;
 impl<R: Rows> Applier<'_, R> {
     /// Moves a cursor forward, or to where it is reset. A consumer without one starts at the cursor of format 1, if its name
     /// has one. A reset to 0 then stores 0, since removing the cursor would bring the old one back.
-    pub(crate) fn commit(&mut self, now: Timestamp, commit: Commit) -> Result<Outcome, Stop> {
+    pub(crate) fn commit(
+        &mut self,
+        now: Timestamp,
+        commit: Commit,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Outcome, Stop> {
         let slot = self.enter(&commit.room, false)?;
         let (room, run) = self.overlay.open(slot).ok_or(Refusal::NotFound)?;
         check_life(commit.life, room.life)?;
@@ -27,7 +32,8 @@ impl<R: Rows> Applier<'_, R> {
         }
         let reads = offset == Offset(0);
         let start = room.format_1_cursor(run, &id.consumer)?;
-        let offset = match room.cursor(run, &id)? {
+        let former = room.cursor(run, &id)?;
+        let offset = match former {
             Some(cursor) if reset && reads && start.is_none() => {
                 room.remove_cursor(run, &id, cursor)?;
                 offset
@@ -47,6 +53,9 @@ impl<R: Rows> Applier<'_, R> {
                 }
             },
         };
+        if run.has_format_4 && offset != former.map(|cursor| cursor.offset).or(start).unwrap_or_default() {
+            effects.push(Effect::CursorMoved { room: commit.room, user: id.user });
+        }
         Ok(Outcome::Committed { life, offset })
     }
 }

@@ -20,7 +20,7 @@ use crate::{Effect, Item, NewMessage, Refusal, Rows, RowsError, Sender, Target, 
 /// Most edits of one message: a redaction rewrites them all. Replicas agree on it: never change it.
 pub const EDITS_MAX: usize = 100;
 
-/// What the targets of one command may cost its shard: their bytes, and [`EDIT_COST`] for each of their edits. The first target is
+/// What the targets of one command may cost its shard: their bytes, and [`EDIT_COST`] for each of their edits and redacted parts. The first target is
 /// always allowed. Replicas agree on both: never change them.
 const TARGETS_COST_MAX: usize = 4 << 20;
 const EDIT_COST: usize = 4 << 10;
@@ -95,6 +95,9 @@ impl OpenRoom {
         let is_edit = kind == ItemKind::Edit;
         let edits = self.edits(run, target)?.len();
         *cost += edits * EDIT_COST;
+        if !is_edit {
+            *cost += self.relation_counts(run, target)?.parts as usize * EDIT_COST;
+        }
         let may_change = |author: Option<(&UserId, Via)>| match editor {
             Editor::Manager(_) if !is_edit => true,
             Editor::Author(sender) | Editor::Manager(sender) => Some(sender) == author,
@@ -109,7 +112,9 @@ impl OpenRoom {
                 let attributes = item.payload.attributes().unwrap_or_default();
                 *cost += item.payload.bytes.len();
                 match check_author(&item.from, item.via) {
-                    _ if attributes.kind != ItemKind::Message => Err(TargetError::NotMessage),
+                    _ if attributes.kind != ItemKind::Message || (is_edit && attributes.is_part()) => {
+                        Err(TargetError::NotMessage)
+                    }
                     Ok(()) if is_edit && attributes.is_redacted => Err(TargetError::Redacted),
                     Ok(()) if is_edit && edits >= EDITS_MAX => Err(TargetError::TooManyEdits),
                     checked => checked,
@@ -126,7 +131,7 @@ impl OpenRoom {
         })
     }
 
-    fn target<R: Rows>(&self, run: &mut Run<'_, R>, id: MessageId) -> Result<Target, RowsError> {
+    pub(crate) fn target<R: Rows>(&self, run: &mut Run<'_, R>, id: MessageId) -> Result<Target, RowsError> {
         Target::find(run.rows, &self.log, self.row.first, id, |key| run.get(key))
     }
 
@@ -150,7 +155,7 @@ impl OpenRoom {
         Ok(self.redacted(count))
     }
 
-    /// Removes the content of a message and of its edits, or of one edit. Returns how many items lost their content.
+    /// Removes the content of a message with its edits and parts, or of one of those. Returns how many items lost their content.
     pub(crate) fn redact<R: Rows>(&mut self, run: &mut Run<'_, R>, id: MessageId) -> Result<u64, RowsError> {
         let kept = self.offset_of(run, id)?.filter(|offset| *offset >= self.row.first);
         let edits = if sabotage::is(Bug::EditNotRedacted) { Vec::new() } else { self.edits(run, id)? };
@@ -158,7 +163,7 @@ impl OpenRoom {
             self.put_edits(run, id, &[]);
         }
         let mut count = 0;
-        for offset in kept.into_iter().chain(edits) {
+        for offset in kept.into_iter().chain(edits).chain(self.parts(run, id)?) {
             let item = self.log.item(run.rows, offset)?;
             let attributes = item.payload.attributes().unwrap_or_default();
             if !item.has_content() {
@@ -166,6 +171,10 @@ impl OpenRoom {
             }
             if Some(offset) == kept {
                 self.unlist_edit(run, offset, &attributes)?;
+            }
+            // A part stays in its stream's chain.
+            if !attributes.is_part() {
+                self.unrelate(run, &item)?;
             }
             self.log.redact(&mut run.writes, &mut self.row, item);
             (self.changed, count) = (true, count + 1);
@@ -197,8 +206,19 @@ impl OpenRoom {
 
     /// Adds items that were just appended to the indexes.
     pub(crate) fn index<R: Rows>(&mut self, run: &mut Run<'_, R>, items: &[Item]) -> Result<(), RowsError> {
+        if let Some(first) = items.first().filter(|_| run.has_format_4) {
+            self.begin_index(first.offset);
+        }
         for item in items {
-            let Some(attributes) = item.payload.attributes().filter(|it| !it.is_counted()) else { continue };
+            let Some(attributes) = item.payload.attributes() else { continue };
+            // A new owner may not have heard of format 4 yet, and extending the index backward cannot chain parts.
+            if attributes.stream.is_some() {
+                self.begin_index(item.offset);
+            }
+            self.relate(run, item)?;
+            if attributes.is_counted() {
+                continue;
+            }
             self.row.tallies.uncounted += 1;
             self.row.tallies.admin_items += u64::from(attributes.user.is_some());
             let number = [&[V1], &self.row.tallies.uncounted.to_be_bytes()[..]].concat();
@@ -238,9 +258,14 @@ impl OpenRoom {
         Ok(())
     }
 
-    /// Whether a message has edits with content. Its id must stay known for so long, or another message could take them over.
-    pub(crate) fn has_edits<R: Rows>(&self, run: &mut Run<'_, R>, id: MessageId) -> Result<bool, RowsError> {
-        Ok(self.row.tallies.uncounted > 0 && !self.edits(run, id)?.is_empty())
+    /// Whether a message has edits with content, or parts. Its id must stay known for so long, or another message could take them over.
+    pub(crate) fn has_edits_or_parts<R: Rows>(
+        &self,
+        run: &mut Run<'_, R>,
+        id: MessageId,
+    ) -> Result<bool, RowsError> {
+        let has_edits = self.row.tallies.uncounted > 0 && !self.edits(run, id)?.is_empty();
+        Ok(has_edits || self.relation_counts(run, id)?.parts > 0)
     }
 
     fn offset_of<R: Rows>(&self, run: &Run<'_, R>, id: MessageId) -> Result<Option<Offset>, RowsError> {

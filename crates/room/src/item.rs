@@ -1,8 +1,10 @@
 //! A message as readers see it.
 
-use roomkeeper_types::{Epoch, ItemKind, MessageId, Offset, Timestamp, UserId, Via};
+use roomkeeper_types::{
+    Attributes, Epoch, ItemKind, ItemRole, MessageId, Offset, Progress, StreamStep, Timestamp, UserId, Via,
+};
 
-use crate::Payload;
+use crate::{Payload, PayloadKind};
 
 /// A stored or held message.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,6 +30,9 @@ pub struct Item {
 /// Approximate bytes of an item in memory and in a reply, without its data and its sender's name.
 pub const ITEM_OVERHEAD: usize = 160;
 
+/// A stream that gets no part for this long is abandoned. Replicas agree on it: never change it.
+const STREAM_SILENCE_MS: u64 = 15 * 60 * 1000;
+
 impl Item {
     /// Whether it is a message or an edit, and not redacted.
     #[must_use]
@@ -35,6 +40,39 @@ impl Item {
         self.payload
             .attributes()
             .is_none_or(|it| !it.is_redacted && matches!(it.kind, ItemKind::Message | ItemKind::Edit))
+    }
+
+    /// Its attributes, which are the default ones for a plain message.
+    #[must_use]
+    pub fn attributes(&self) -> Attributes {
+        self.payload.attributes().map(|boxed| *boxed).unwrap_or_default()
+    }
+
+    /// How people see it.
+    #[must_use]
+    pub fn role(&self) -> ItemRole {
+        self.attributes().role(self.via, self.has_data())
+    }
+
+    /// Whether summaries count it as unread for users other than its sender.
+    #[must_use]
+    pub fn is_unread(&self) -> bool {
+        self.attributes().is_unread(self.via, self.has_data())
+    }
+
+    /// The progress of a stream whose newest item this is.
+    pub(crate) fn progress(&self, now: Timestamp) -> Progress {
+        if self.attributes().stream == Some(StreamStep::End) {
+            Progress::Ended
+        } else if now.millis().saturating_sub(self.time.millis()) >= STREAM_SILENCE_MS {
+            Progress::Abandoned
+        } else {
+            Progress::Streaming
+        }
+    }
+
+    fn has_data(&self) -> bool {
+        self.payload.split().1.kind != PayloadKind::Withheld
     }
 
     /// Approximate bytes of the item in memory and in a reply.

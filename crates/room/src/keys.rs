@@ -30,6 +30,8 @@
 //! tombstone 1a │ tombstone id (16)                                                       see `tombstones.rs`
 //! lineage   1c │ life (16)                                                               see `lineage.rs`
 //! private   1d │ BLAKE3 of a room's name (16)                                            version, BLAKE3 of its creator (16)
+//! counts    1e │ life (16)                 │ message id (16)                           → RelationCounts
+//! related   1f │ life (16)                 │ message id (16) │ relation u8 │ offset u64    see `relations.rs`
 //!
 //! kinds and rests of dues      1 │ hold: index u64, ordinal u32     2 │ message id (16)     3 │ nothing
 //!                              4 │ consumer, 00 (nothing is done)   5 │ user, 00 │ consumer, 00
@@ -123,6 +125,22 @@ pub(crate) fn granted(user: &UserId, room: &str) -> Vec<u8> {
 
 pub(crate) fn edits(life: LifeId, target: MessageId) -> Vec<u8> {
     under(Table::Edits, life, &target.0)
+}
+
+pub(crate) fn relation_counts(life: LifeId, target: MessageId) -> Vec<u8> {
+    under(Table::RelationCounts, life, &target.0)
+}
+
+/// How an item relates to the message that its `ref` names. The numbers are stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Relation {
+    Reply = 1,
+    Reaction = 2,
+    Part = 3,
+}
+
+pub(crate) fn related(life: LifeId, target: MessageId, relation: Relation, offset: Offset) -> Vec<u8> {
+    under(Table::Related, life, &[&target.0[..], &[relation as u8], &offset.get().to_be_bytes()].concat())
 }
 
 pub(crate) fn uncounted(life: LifeId, offset: Offset) -> Vec<u8> {

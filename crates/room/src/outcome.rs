@@ -233,7 +233,7 @@ pub enum Refusal {
     Malformed(&'static str),
 }
 
-/// Why a message cannot be edited or redacted.
+/// Why a message cannot be edited, redacted or continued.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum TargetError {
     /// The room has no message with this id (not found).
@@ -257,6 +257,15 @@ pub enum TargetError {
     /// It has [`EDITS_MAX`] edits (too large).
     #[error("was edited {EDITS_MAX} times, which is the most: send a new message")]
     TooManyEdits,
+    /// It is unknown, trimmed, no stream or another sender's. One error for all, as a grant may hide it (not found).
+    #[error("is not a stream that you have opened in this room")]
+    NoStream,
+    /// The stream takes no more parts (gone).
+    #[error("is a stream that has ended, was redacted, or was abandoned: open a new one")]
+    StreamOver,
+    /// The stream has reached its bounds (too large).
+    #[error("is a stream that would exceed 4,096 parts or 1 MiB: end it, and open a new one")]
+    StreamFull,
 }
 
 impl Refusal {
@@ -323,8 +332,17 @@ pub enum Effect {
         /// Its life.
         life: LifeId,
     },
+    /// A commit has moved a cursor. Only from format 4 on.
+    CursorMoved {
+        /// The room.
+        room: RoomName,
+        /// The cursor's user.
+        user: UserId,
+    },
     /// The option `retain_ms` has changed.
     RetentionChanged {
+        /// The room.
+        room: RoomName,
         /// The room's life.
         life: LifeId,
     },

@@ -1,19 +1,20 @@
 //! Payloads that carry attributes beside their content: replies, edits, redactions, and changes of grants.
 //!
 //! ```text
-//! kind u8 │ u8: 1 quiet + 2 redacted │ ref? (16) │ user? │ actions u8 │ the content's kind u8 │ content …
+//! kind u8 │ u8: 1 quiet + 2 redacted + 4 × step of a stream │ ref? (16) │ user? │ actions u8 │ the content's kind u8 │ content …
 //! ```
 //!
 //! Entries, rows, holds and hashes treat these bytes as they treat any payload, so a plain message pays nothing for them.
 
 use bytes::BufMut;
-use roomkeeper_types::{Attributes, ItemKind};
+use roomkeeper_types::{Attributes, ItemKind, StreamStep};
 
 use crate::wire::{Reader, Reason, WriteExt};
 use crate::{Payload, PayloadKind};
 
 const QUIET: u8 = 1;
 const REDACTED: u8 = 2;
+const STEP: u8 = 4;
 
 impl Payload {
     /// A payload with these attributes. `content` has none of its own.
@@ -26,7 +27,10 @@ impl Payload {
         // `check` refuses a kind that is not stored.
         let kind = ItemKind::STORED.iter().position(|kind| *kind == attributes.kind);
         out.put_u8(kind.map_or(u8::MAX, |kind| kind as u8));
-        out.put_u8(u8::from(attributes.is_quiet) * QUIET + u8::from(attributes.is_redacted) * REDACTED);
+        let step = attributes.stream.map_or(0, |step| step as u8 + 1);
+        out.put_u8(
+            u8::from(attributes.is_quiet) * QUIET + u8::from(attributes.is_redacted) * REDACTED + step * STEP,
+        );
         out.put_option(attributes.reference, |out, id| out.put_slice(&id.0));
         out.put_option(attributes.user.as_ref(), |out, user| out.put_name(user.as_str()));
         out.put_u8(attributes.actions.bits());
@@ -77,6 +81,9 @@ impl Payload {
         read.kind = *ItemKind::STORED.get(usize::from(parts.u8()?)).ok_or("the item's kind is unknown")?;
         let flags = parts.u8()?;
         (read.is_quiet, read.is_redacted) = (flags & QUIET != 0, flags & REDACTED != 0);
+        if let Some(step) = usize::from(flags / STEP).checked_sub(1) {
+            read.stream = Some(*StreamStep::ALL.get(step).ok_or("the item's flags are unknown")?);
+        }
         (read.reference, read.user) = (parts.option(Reader::message_id)?, parts.option(Reader::user)?);
         read.actions = parts.actions()?;
         let content = Self { kind: parts.kind()?, bytes: self.bytes.slice_ref(parts.bytes(parts.left())?) };
@@ -89,7 +96,8 @@ impl Payload {
             _ => read.user.is_some() && read.reference.is_none() && !has_content,
         };
         let is_valid = fits_kind
-            && flags <= QUIET | REDACTED
+            && (read.stream.is_none() || read.kind == ItemKind::Message)
+            && (!read.is_part() || (read.reference.is_some() && content.kind != PayloadKind::Binary))
             && content.kind != PayloadKind::Extended
             && !(read.is_redacted && has_content)
             && (read.kind == ItemKind::Grant) != read.actions.is_empty();

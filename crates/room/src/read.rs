@@ -1,19 +1,25 @@
 //! Reading rooms from a view of the rows.
 
+mod current;
 mod grants;
 mod items;
+mod page;
+mod tail;
 
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 use roomkeeper_types::{Life, LifeId, MessageId, Offset, RoomName, ShardId, Timestamp, Via};
 
+pub use current::CurrentMessage;
 pub use grants::{grant, granted_names, grants};
 pub use items::{digest, last_message, message, offset_of, uncounted, unread};
+pub use page::{Page, PageError, PageQuery, page};
+pub use tail::Tail;
 
 use crate::lineage::LineageRow;
 use crate::message_log::MessageLog;
-use crate::row::{self, CursorRow, HoldRow, NameRow, RoomApp, RoomRow, TellRow};
+use crate::row::{self, CursorRow, HoldRow, NameRow, RelationIndex, RoomApp, RoomRow, TellRow};
 use crate::scan::{Budget, Order, collect, scan_while};
 use crate::{CursorId, Due, HoldId, Item, RoomHash, RoomOptions, Rows, RowsError, Table, keys};
 
@@ -45,6 +51,8 @@ pub struct RoomInfo {
     pub uncounted: u64,
     /// Grants, revocations and erasures among those. Each change of a grant adds one.
     pub admin_items: u64,
+    /// Its index of replies, reactions and parts.
+    pub relations: RelationIndex,
 }
 
 /// Messages that are neither confirmed nor dropped.
@@ -452,6 +460,7 @@ fn info(life: LifeId, row: RoomRow) -> RoomInfo {
         app: row.app,
         uncounted: row.tallies.uncounted,
         admin_items: row.tallies.admin_items,
+        relations: row.relations.unwrap_or(RelationIndex { from: row.next, items: 0, parts: 0 }),
     }
 }
 

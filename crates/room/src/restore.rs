@@ -106,6 +106,8 @@ impl RestoreTag {
             | Table::Grant
             | Table::Slot
             | Table::Edits
+            | Table::RelationCounts
+            | Table::Related
             | Table::Uncounted
             | Table::Sender
             | Table::Author

@@ -29,7 +29,7 @@ impl<R: Rows> Applier<'_, R> {
         check_life(*life, room.life)?;
         let options = &mut room.row.options;
         if change.retain_ms.is_some_and(|ms| ms != options.retain_ms) {
-            effects.push(Effect::RetentionChanged { life: room.life });
+            effects.push(Effect::RetentionChanged { room: room.row.name.clone(), life: room.life });
         }
         options.retain_ms = change.retain_ms.unwrap_or(options.retain_ms);
         options.retain_messages = change.retain_messages.unwrap_or(options.retain_messages);
@@ -120,7 +120,11 @@ impl OpenRoom {
         // Messages before this offset were stored by that time.
         let mut stored = (self.row.first, Timestamp(0));
         while trimmed < limit && self.row.first < self.row.next {
-            let too_much = self.keeps_too_much();
+            // Parts follow their message, so the oldest item is a part only if that message is gone.
+            let is_left_over = trimmed > 0
+                && self.row.parts() > 0
+                && self.log.item(run.rows, self.row.first)?.attributes().is_part();
+            let too_much = is_left_over || self.keeps_too_much();
             if !too_much && !by_age {
                 break;
             }
@@ -141,6 +145,7 @@ impl OpenRoom {
             let attributes = oldest.payload.attributes();
             if let Some(attributes) = &attributes {
                 self.unindex(run, offset, attributes)?;
+                self.unrelate(run, &oldest)?;
             }
             self.remember_sender(run, &oldest, attributes.as_deref())?;
             let time = if run.has_format_4 {
@@ -180,12 +185,13 @@ impl OpenRoom {
         Ok((right, self.log.item(run.rows, right)?.time))
     }
 
-    /// Whether there are more messages or bytes than the options allow. The newest message is never too much.
+    /// Whether there are more messages or bytes than the options allow. A stream is one message, and the newest is never too much.
     pub(crate) fn keeps_too_much(&self) -> bool {
         let (row, options) = (&self.row, &self.row.options);
         let is_above = |kept: u64, limit: Option<u64>| limit.is_some_and(|limit| kept > limit);
-        row.messages > 1
-            && (is_above(row.messages, options.retain_messages) || is_above(row.bytes, options.retain_bytes))
+        let messages = row.messages.saturating_sub(row.parts());
+        messages > 1
+            && (is_above(messages, options.retain_messages) || is_above(row.bytes, options.retain_bytes))
     }
 
     /// From when on a message of that time is too old.

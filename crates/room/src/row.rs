@@ -5,6 +5,7 @@
 mod app;
 mod grant;
 mod hold;
+mod relations;
 mod room;
 mod share;
 
@@ -15,6 +16,8 @@ pub use app::{RoomApp, TellRow, decode_app_row, encode_app_row};
 pub use grant::{GrantRow, SlotRow};
 pub use hold::HoldRow;
 pub(crate) use hold::data_bytes;
+pub(crate) use relations::RelationCounts;
+pub use relations::RelationIndex;
 pub use room::{NameRow, RoomRow, Tallies};
 pub use share::{CountRow, ShareRow};
 
@@ -26,6 +29,7 @@ pub(crate) const V1: u8 = 1;
 pub(crate) const V2: u8 = 2;
 pub(crate) const V3: u8 = 3;
 pub(crate) const V4: u8 = 4;
+pub(crate) const V5: u8 = 5;
 
 /// Where a consumer is.
 ///

@@ -149,6 +149,9 @@ impl Staging {
         check_times(hold.messages.iter().filter_map(|new| new.sent).chain([hold.time, hold.expires]))?;
         require(!self.room.is_granted(), "a room with grants has no holds")?;
         require(kind_of(&hold.messages)? == ItemKind::Message, "only messages can be held")?;
+        let is_streamed =
+            |new: &crate::NewMessage| new.payload.attributes().is_some_and(|it| it.stream.is_some());
+        require(!hold.messages.iter().any(is_streamed), "streams cannot be held")?;
         let mut ids: Vec<_> = hold.messages.iter().map(|new| new.id).collect();
         ids.sort_unstable();
         require(ids.windows(2).all(|pair| pair[0] != pair[1]), "two of its messages have the same id")?;

@@ -93,7 +93,7 @@ fn carry_out<R: Rows>(
                 IdState::Held(_) => false,
                 IdState::Dropped => true,
             });
-            if forgotten && room.has_edits(run, *id)? {
+            if forgotten && room.has_edits_or_parts(run, *id)? {
                 run.put_due(Due { time: after(now, DEDUPE_MIN_MS), ..due.clone() });
             } else if forgotten {
                 room.forget(run, *id)?;

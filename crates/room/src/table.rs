@@ -77,6 +77,10 @@ tables! {
     Lineage = 0x1c,
     /// The hashed names of deleted rooms that had grants.
     PrivateName = 0x1d,
+    /// Life and message id → how many replies, reactions and parts it has.
+    RelationCounts = 0x1e,
+    /// Life, message id, relation and offset, for each reply, reaction and part.
+    Related = 0x1f,
 }
 
 /// How a room's rows leave a table when the room is deleted.
@@ -133,6 +137,8 @@ impl Table {
             | Self::Share
             | Self::App
             | Self::Edits
+            | Self::RelationCounts
+            | Self::Related
             | Self::Uncounted
             | Self::Sender
             | Self::Author => Deletion::Range,
@@ -149,6 +155,7 @@ impl Table {
             Self::App => room.app.is_none(),
             Self::Tree => !room.options.proofs,
             Self::Edits | Self::Uncounted => room.tallies.uncounted == 0,
+            Self::RelationCounts | Self::Related => room.relations.is_none_or(|index| index.items == 0),
             Self::Sender | Self::Author => room.first == Offset::FIRST,
             _ => false,
         }

@@ -64,7 +64,7 @@ pub enum StreamStep {
 }
 
 impl StreamStep {
-    /// Every step. Its index plus one is its number on disk and in protobuf.
+    /// Every step. Its index plus one is its number on disk.
     pub const ALL: [Self; 3] = [Self::Open, Self::Part, Self::End];
 
     /// The name on the wire.

@@ -257,7 +257,7 @@ impl Filter {
                 None => self.reused.extend(self.index_of(&item.from)),
             }
         }
-        let message = attributes.reference.filter(|_| attributes.kind == ItemKind::Edit).unwrap_or(item.id);
+        let message = attributes.content_of().unwrap_or(item.id);
         let is_announced = self.is_erased(item) || self.emptied.contains_key(&message);
         let is_redacted = self.redactions.contains(&item.id) || self.redactions.contains(&message);
         if !item.has_content() || !(is_announced || is_redacted) {

@@ -113,27 +113,46 @@ impl MessageLog {
         limit: usize,
         max_bytes: usize,
     ) -> Result<Vec<Item>, RowsError> {
-        let (from, to) = (keys::message(life, offsets.start), keys::message(life, offsets.end));
-        let (mut items, mut budget) = (Vec::new(), Budget::of(max_bytes));
-        let (mut next, mut is_full) = (offsets.start, false);
-        scan_while(rows, (&from, &to), Order::Forward, |key, value| {
-            let expected = keys::message(life, next);
+        let mut items = Vec::new();
+        let mut budget = Budget::of(max_bytes);
+        Self::scan(rows, life, offsets, Order::Forward, |item| {
+            let fits = budget.takes(item.size());
+            items.extend(fits.then_some(item));
+            fits && items.len() < limit
+        })?;
+        Ok(items)
+    }
+
+    /// Visits stored messages while `visit` returns true. The range must lie within the room's `first..next`; a gap is an error.
+    pub(crate) fn scan<R: Rows>(
+        rows: &R,
+        life: LifeId,
+        offsets: Range<Offset>,
+        order: Order,
+        mut visit: impl FnMut(Item) -> bool,
+    ) -> Result<(), RowsError> {
+        if offsets.is_empty() {
+            return Ok(());
+        }
+        let mut left = offsets.start.get()..offsets.end.get();
+        let mut goes_on = true;
+        let range = (&keys::message(life, offsets.start)[..], &keys::message(life, offsets.end)[..]);
+        scan_while(rows, range, order, |key, value| {
+            let offset = match order {
+                Order::Forward => left.next(),
+                Order::Backward => left.next_back(),
+            };
+            let offset = offset.map(Offset).ok_or_else(|| RowsError::corrupt(key, "its key is no offset"))?;
+            let expected = keys::message(life, offset);
             if key != expected {
                 return Err(RowsError::missing(&expected));
             }
-            let item = Item::decode(key, next, &Bytes::copy_from_slice(value))?;
-            let fits = budget.takes(item.size());
-            if fits {
-                items.push(item);
-                next = next.next();
-            }
-            is_full = !fits || items.len() >= limit;
-            Ok(!is_full)
+            goes_on = visit(Item::decode(key, offset, &Bytes::copy_from_slice(value))?);
+            Ok(goes_on)
         })?;
-        if is_full || next == offsets.end {
-            Ok(items)
-        } else {
-            Err(RowsError::missing(&keys::message(life, next)))
+        match left.next().filter(|_| goes_on) {
+            Some(offset) => Err(RowsError::missing(&keys::message(life, Offset(offset)))),
+            None => Ok(()),
         }
     }
 

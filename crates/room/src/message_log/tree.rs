@@ -63,12 +63,13 @@ pub fn leaf(room: &RoomName, life: LifeId, item: &Item) -> Vec<u8> {
 }
 
 fn attribute_fields(attributes: &Attributes) -> String {
-    let Attributes { kind, reference, is_quiet, user, actions, .. } = attributes;
+    let Attributes { kind, reference, is_quiet, stream, user, actions, .. } = attributes;
     let names: Vec<_> = actions.iter().map(|action| format!(r#""{action}""#)).collect();
     let fields = [
         (*kind != ItemKind::Message).then(|| format!(r#","kind":"{}""#, kind.name())),
         reference.map(|id| format!(r#","ref":"{id}""#)),
         is_quiet.then(|| r#","unread":false"#.to_owned()),
+        stream.map(|step| format!(r#","stream":"{}""#, step.name())),
         user.as_ref().map(|user| format!(r#","user":"{}""#, escaped(user))),
         (!names.is_empty()).then(|| format!(r#","actions":[{}]"#, names.join(","))),
     ];

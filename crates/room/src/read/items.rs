@@ -1,6 +1,6 @@
 //! Reading single messages, and counting unread ones.
 
-use roomkeeper_types::{Attributes, LifeId, MessageId, Offset};
+use roomkeeper_types::{Attributes, LifeId, MessageId, Offset, Timestamp};
 
 use super::{RoomInfo, history};
 use crate::hash::Digest;
@@ -101,12 +101,23 @@ pub fn last_message<R: Rows>(rows: &R, room: &RoomInfo) -> Result<Option<Item>, 
     let Some(mut last) = item(rows, room.life, newest)?.filter(|_| newest >= room.first) else {
         return Ok(None);
     };
-    let key = keys::edits(room.life, last.id);
-    if let Some(value) = rows.get(&key)?
-        && let Some(offset) = decode_edits(&key, &value)?.pop()
-        && let Some(edit) = item(rows, room.life, offset)?
-    {
-        last.payload = Payload::with(&last.payload.attributes().unwrap_or_default(), edit.payload.split().1);
-    }
+    apply_latest_edit(rows, room, &mut last)?;
     Ok(Some(last))
+}
+
+/// Gives a message the content of its latest edit, and returns the time of that edit.
+pub(super) fn apply_latest_edit<R: Rows>(
+    rows: &R,
+    room: &RoomInfo,
+    message: &mut Item,
+) -> Result<Option<Timestamp>, RowsError> {
+    if room.uncounted == 0 {
+        return Ok(None);
+    }
+    let key = keys::edits(room.life, message.id);
+    let Some(value) = rows.get(&key)? else { return Ok(None) };
+    let Some(offset) = decode_edits(&key, &value)?.pop() else { return Ok(None) };
+    let edit = MessageLog::new(room.life).item(rows, offset)?;
+    message.payload = Payload::with(&message.attributes(), edit.payload.split().1);
+    Ok(Some(edit.time))
 }

@@ -133,6 +133,7 @@ impl RoomRow {
                 options,
                 age_due,
                 app,
+                relations: None,
                 tallies: Tallies::default(),
             };
             if version == V2 && read.is_plain() { Err("non-canonical encoding of a room") } else { Ok(read) }

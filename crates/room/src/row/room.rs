@@ -3,7 +3,7 @@
 use bytes::{BufMut, Bytes};
 use roomkeeper_types::{AppVersion, LifeId, Offset, RoomName, ShardId, Timestamp, UserId};
 
-use super::{RoomApp, V1, V2, V3, V4, read, read_v1};
+use super::{RelationIndex, RoomApp, V1, V2, V3, V4, V5, read, read_v1};
 use crate::wire::{Reader, Reason, WriteExt};
 use crate::{Item, RoomHash, RoomOptions, RowsError};
 
@@ -69,9 +69,10 @@ impl NameRow {
 /// version u8 = 3 │ as version 2 │ app: len u8, text │ its version u64 │ its bytes u64
 /// version u8 = 4 │ as version 2 │ app: 0, or 1 and as in version 3 │ grants u32 │ managers u32 │ uncounted u64
 ///                │ admin items u64
+/// version u8 = 5 │ as version 4 │ relations: from u64, items u64, parts u64
 /// ```
 ///
-/// Version 1 has the default options and no `age_due`, versions 1 and 2 have no app, only version 4 has tallies, and such rows are written so. A room
+/// Version 1 has the default options and no `age_due`, versions 1 and 2 have no app, versions 1 to 3 have no tallies, and such rows are written so. A room
 /// without a creator has the length 0 there, or the layout in `released/` while that holds all of it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RoomRow {
@@ -101,6 +102,8 @@ pub struct RoomRow {
     pub app: Option<RoomApp>,
     /// Counts of its grants and items.
     pub tallies: Tallies,
+    /// `None` until format 4 first appends to the room or reads a page of it.
+    pub relations: Option<RelationIndex>,
 }
 
 /// Counts that are zero in a room of plain messages without grants.
@@ -134,6 +137,7 @@ impl RoomRow {
             age_due: None,
             app: None,
             tallies: Tallies::default(),
+            relations: None,
         }
     }
 
@@ -141,6 +145,11 @@ impl RoomRow {
     pub(crate) fn may_trim(&self) -> bool {
         let options = &self.options;
         options.retain_ms.is_some() || options.retain_messages.is_some() || options.retain_bytes.is_some()
+    }
+
+    /// The retained parts of streams.
+    pub(crate) fn parts(&self) -> u64 {
+        self.relations.map_or(0, |index| index.parts)
     }
 
     /// Counts and hashes `item`, whose offset is `next`.
@@ -162,13 +171,14 @@ impl RoomRow {
     /// The row's value.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let has_tallies = self.tallies != Tallies::default();
+        let has_tallies = self.tallies != Tallies::default() || self.relations.is_some();
         if !has_tallies && let Some(value) = self.encode_format_1() {
             return value;
         }
         let creator = self.creator.as_ref().map_or("", UserId::as_str);
         let mut out = Vec::with_capacity(130 + self.name.as_str().len() + creator.len());
         out.put_u8(match self.app {
+            _ if self.relations.is_some() => V5,
             _ if has_tallies => V4,
             None if self.is_plain() => V1,
             None => V2,
@@ -201,6 +211,11 @@ impl RoomRow {
             out.put_u64(self.tallies.uncounted);
             out.put_u64(self.tallies.admin_items);
         }
+        if let Some(RelationIndex { from, items, parts }) = self.relations {
+            out.put_u64(from.get());
+            out.put_u64(items);
+            out.put_u64(parts);
+        }
         out.into()
     }
 
@@ -217,7 +232,7 @@ impl RoomRow {
         if Self::has_format_1_layout(value) {
             return Self::decode_format_1(key, value);
         }
-        read(key, value, V4, |version, row| {
+        read(key, value, V5, |version, row| {
             let (created, first, next) = (row.time()?, row.offset()?, row.offset()?);
             if first < Offset::FIRST || first > next {
                 return Err("its offsets are out of order");
@@ -239,21 +254,26 @@ impl RoomRow {
                 age_due,
                 app,
                 tallies: Tallies::default(),
+                relations: None,
             };
             if version >= V2 {
                 (read.options, read.age_due) = (row.options()?, row.option(Reader::time)?);
             }
-            if version == V3 || (version == V4 && row.flag()?) {
+            if version == V3 || (version >= V4 && row.flag()?) {
                 let (name, version) = (row.app()?, AppVersion(row.u64()?));
                 read.app = Some(RoomApp { name, version, bytes: row.u64()? });
             }
-            if version == V4 {
+            if version >= V4 {
                 read.tallies = Tallies {
                     grants: row.u32()?,
                     managers: row.u32()?,
                     uncounted: row.u64()?,
                     admin_items: row.u64()?,
                 };
+            }
+            if version == V5 {
+                read.relations =
+                    Some(RelationIndex { from: row.offset()?, items: row.u64()?, parts: row.u64()? });
             }
             let fits_older =
                 (version == V2 && read.is_plain()) || (version == V4 && read.tallies == Tallies::default());

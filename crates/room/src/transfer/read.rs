@@ -192,6 +192,8 @@ fn rank(table: Table) -> Option<u8> {
         | Table::Slot
         | Table::Granted
         | Table::Edits
+        | Table::RelationCounts
+        | Table::Related
         | Table::Uncounted => None,
         // These belong to the shard.
         Table::Stamp | Table::Staging | Table::Refusal | Table::Tombstone | Table::PrivateName => None,

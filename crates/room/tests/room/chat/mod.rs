@@ -3,21 +3,33 @@
 mod edits;
 mod grants;
 mod lives;
+mod pages;
 mod random;
 mod removals;
+mod streams;
 
 use roomkeeper_room::garbage::{KeyRange, removed_ranges};
-use roomkeeper_room::read::{self, NameRange, RoomInfo};
+use roomkeeper_room::read::{self, NameRange, Page, PageError, PageQuery, RoomInfo};
 use roomkeeper_room::{
     Applier, Batch, Command, Create, Delete, Effect, Erase, Grant, GrantChange, Item, MemRows, NewMessage,
     Outcome, Payload, PayloadKind, Publish, Quotas, Refusal, RoomOptions, Write,
 };
 use roomkeeper_types::{
-    Access, Actions, Attributes, Epoch, ItemKind, LifeId, LogIndex, LogPosition, MessageId, Offset, RoomName,
-    ShardCount, ShardId, Since, Timestamp, UserId, Via,
+    Access, Actions, Attributes, Direction, Epoch, ItemKind, LifeId, LogIndex, LogPosition, MessageId,
+    Offset, RoomName, ShardCount, ShardId, Since, Start, StreamStep, Timestamp, UserId, Via,
 };
 
 const EVER: std::ops::RangeInclusive<Timestamp> = Timestamp(0)..=Timestamp(u64::MAX);
+
+const ALL: PageQuery = PageQuery {
+    from: Start::Beginning,
+    direction: Direction::Forward,
+    thread: None,
+    only: None,
+    limit: 1_000,
+    max_bytes: 1 << 20,
+    now: Timestamp(0),
+};
 
 #[derive(Default, Clone)]
 struct Shard {
@@ -113,6 +125,17 @@ impl Shard {
             .unwrap()
     }
 
+    /// Extends the index as a room's owner does.
+    fn page(&mut self, query: PageQuery) -> Page {
+        loop {
+            let query = PageQuery { now: Timestamp(self.index), ..query };
+            match read::page(&self.rows, &self.info(), &query).unwrap() {
+                Err(PageError::NotIndexed) => self.ok(Command::Index(self.info().life)),
+                page => return page.unwrap(),
+            };
+        }
+    }
+
     fn grant_of(&self, name: &str) -> Option<(Actions, u64)> {
         let grant = read::grant(&self.rows, self.info().life, &user(name)).unwrap();
         grant.map(|grant| (grant.actions, grant.since.get()))
@@ -196,6 +219,30 @@ fn say(from: &str, number: u32, text: &str) -> Command {
 
 fn react(from: &str, number: u32, target: u32) -> Command {
     publish(from, number, Payload::with(&Attributes::of_message(Some(id(target)), true), json("+1")))
+}
+
+fn reply(from: &str, number: u32, target: u32) -> Command {
+    publish(from, number, Payload::with(&Attributes::of_message(Some(id(target)), false), json("re")))
+}
+
+fn open(from: &str, number: u32) -> Command {
+    publish(from, number, Payload::with(&Attributes::default().in_stream(Some(StreamStep::Open)), json("")))
+}
+
+fn part(from: &str, number: u32, target: u32, step: StreamStep, text: &str) -> Command {
+    let attributes = Attributes::of_message(Some(id(target)), true).in_stream(Some(step));
+    publish(from, number, Payload::with(&attributes, json(text)))
+}
+
+/// One publish with the messages of all these.
+fn together(commands: impl IntoIterator<Item = Command>) -> Command {
+    let mut publishes = commands.into_iter().map(|command| match command {
+        Command::Publish(publish) => publish,
+        other => panic!("{other:?}"),
+    });
+    let mut first = publishes.next().unwrap();
+    first.messages.extend(publishes.flat_map(|publish| publish.messages));
+    Command::Publish(first)
 }
 
 fn edit(from: &str, number: u32, target: u32, text: &str) -> Command {

@@ -205,6 +205,11 @@ pub(crate) fn any_room_row() -> impl Strategy<Value = RoomRow> {
         let (first, next) = (Offset(first), Offset(first + kept));
         let hash = RoomHash(hash);
         RoomRow {
+            relations: (bytes % 3 == 0).then_some(roomkeeper_room::row::RelationIndex {
+                from: first,
+                items: messages,
+                parts: bytes,
+            }),
             name,
             creator,
             created,

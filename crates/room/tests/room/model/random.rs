@@ -386,6 +386,7 @@ pub(crate) fn ids(command: &Command) -> usize {
         Command::Create(_)
         | Command::Delete(_)
         | Command::SetOptions(_)
+        | Command::Index(_)
         | Command::Import(_)
         | Command::Grant(_)
         | Command::Erase(_)

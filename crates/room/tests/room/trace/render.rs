@@ -80,6 +80,7 @@ pub(crate) fn effect(effect: &Effect) -> String {
         Effect::Trimmed { room, life, first } => format!("  trimmed {room} {life}, first {first}\n"),
         Effect::AccessChanged { .. }
         | Effect::RetentionChanged { .. }
+        | Effect::CursorMoved { .. }
         | Effect::Redacted { .. }
         | Effect::Imported { .. }
         | Effect::Noticed => format!("  {effect:?}\n"),

@@ -99,6 +99,7 @@ impl Model {
                 effects.push(Effect::Deleted { room: delete.room.clone(), life });
                 Ok(Outcome::Deleted { life })
             }
+            Command::Index(_) => unreachable!("`chat/pages.rs` tests it"),
             Command::SetOptions(set) => {
                 self.existing(&set.room, set.life)?;
                 Ok(self.rooms.get_mut(&set.room).unwrap().set_options(

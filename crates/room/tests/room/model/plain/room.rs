@@ -312,7 +312,7 @@ impl Room {
             ..before
         };
         if self.options.retain_ms != before.retain_ms {
-            effects.push(Effect::RetentionChanged { life: self.life });
+            effects.push(Effect::RetentionChanged { room: self.name.clone(), life: self.life });
         }
         dues.retain(|due| (due.life, &due.what) != (self.life, &DueKind::Age));
         let mut trims = Vec::new();

@@ -1,0 +1,153 @@
+//! Reads one message in its latest state: with its edit, its counts, its reactions and its parts.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use roomkeeper_types::{LifeId, MessageId, Offset, Progress, Timestamp};
+
+use super::RoomInfo;
+use super::items::apply_latest_edit;
+use crate::keys::{self, Relation};
+use crate::message_log::MessageLog;
+use crate::row::RelationCounts;
+use crate::scan::{Budget, Order, collect};
+use crate::{Item, PARTS_MAX, PayloadKind, Rows, RowsError, STREAM_BYTES_MAX};
+
+/// Bytes of the reactions that accompany a message, or of the parts in a preview.
+const EXCERPT_BYTES: usize = 64 << 10;
+const REACTIONS_MAX: usize = 100;
+const PREVIEW_PARTS: usize = 32;
+/// What reading a part costs a page besides its data, in bytes.
+const PART_OVERHEAD: usize = 32;
+
+/// A message in its latest state.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CurrentMessage {
+    /// The message, with the content of its latest edit.
+    pub item: Item,
+    /// The time of that edit.
+    pub edited: Option<Timestamp>,
+    /// Its replies that are not redacted.
+    pub replies: u64,
+    /// Its reactions that are not redacted.
+    pub reactions: u64,
+    /// The newest of those, oldest first.
+    pub latest_reactions: Vec<Item>,
+    /// The JSON of a stream's parts.
+    pub parts: Vec<Bytes>,
+    /// `None` unless it is a stream with content.
+    pub progress: Option<Progress>,
+    /// Approximate bytes that were read for it.
+    pub(super) cost: usize,
+}
+
+/// How much of a message is read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Detail {
+    /// No replies and reactions, and the first parts.
+    Preview,
+    /// The room's index must cover the message.
+    Whole,
+}
+
+impl CurrentMessage {
+    pub(super) fn read<R: Rows>(
+        rows: &R,
+        room: &RoomInfo,
+        mut item: Item,
+        detail: Detail,
+        now: Timestamp,
+    ) -> Result<Self, RowsError> {
+        let edited = apply_latest_edit(rows, room, &mut item)?;
+        let key = keys::relation_counts(room.life, item.id);
+        let counts =
+            RelationCounts::decode(&key, if room.relations.items > 0 { rows.get(&key)? } else { None })?;
+        let attributes = item.attributes();
+        let mut message = Self {
+            cost: item.size(),
+            item,
+            edited,
+            replies: 0,
+            reactions: 0,
+            latest_reactions: Vec::new(),
+            parts: Vec::new(),
+            progress: None,
+        };
+        if detail == Detail::Whole {
+            message.replies = counts.replies;
+            message.reactions = counts.reactions;
+        }
+        if message.reactions > 0 {
+            message.read_reactions(rows, room)?;
+        }
+        if attributes.stream.is_some() && !attributes.is_redacted {
+            let newest = MessageLog::new(room.life).item(rows, counts.last_part.max(message.item.offset))?;
+            message.progress = Some(newest.progress(now));
+            message.read_parts(rows, room, detail)?;
+        }
+        Ok(message)
+    }
+
+    fn read_reactions<R: Rows>(&mut self, rows: &R, room: &RoomInfo) -> Result<(), RowsError> {
+        let reactions = Related { life: room.life, target: self.item.id, relation: Relation::Reaction };
+        let log = MessageLog::new(room.life);
+        let mut budget = Budget::of(EXCERPT_BYTES);
+        for offset in reactions.offsets(rows, room.first..room.next, Order::Backward, REACTIONS_MAX)? {
+            let mut reaction = log.item(rows, offset)?;
+            apply_latest_edit(rows, room, &mut reaction)?;
+            self.cost += reaction.size();
+            if !budget.takes(reaction.size()) {
+                break;
+            }
+            self.latest_reactions.push(reaction);
+        }
+        self.latest_reactions.reverse();
+        Ok(())
+    }
+
+    fn read_parts<R: Rows>(&mut self, rows: &R, room: &RoomInfo, detail: Detail) -> Result<(), RowsError> {
+        let (limit, max_bytes) = match detail {
+            Detail::Preview => (PREVIEW_PARTS, EXCERPT_BYTES),
+            // The end may exceed both bounds of a stream.
+            Detail::Whole => (PARTS_MAX + 1, STREAM_BYTES_MAX),
+        };
+        let parts = Related { life: room.life, target: self.item.id, relation: Relation::Part };
+        let log = MessageLog::new(room.life);
+        let mut bytes = 0;
+        for offset in parts.offsets(rows, self.item.offset..room.next, Order::Forward, limit)? {
+            let (_, content) = log.item(rows, offset)?.payload.split();
+            bytes += content.bytes.len();
+            self.cost += content.bytes.len() + PART_OVERHEAD;
+            self.parts.extend((content.kind == PayloadKind::Json).then_some(content.bytes));
+            if bytes > max_bytes {
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The items that have one relation to one message.
+pub(super) struct Related {
+    pub(super) life: LifeId,
+    pub(super) target: MessageId,
+    pub(super) relation: Relation,
+}
+
+impl Related {
+    /// At most `limit` of their offsets within a range.
+    pub(super) fn offsets<R: Rows>(
+        &self,
+        rows: &R,
+        within: Range<Offset>,
+        order: Order,
+        limit: usize,
+    ) -> Result<Vec<Offset>, RowsError> {
+        let key = |offset| keys::related(self.life, self.target, self.relation, offset);
+        let limit = if within.is_empty() { 0 } else { limit };
+        collect(rows, (key(within.start), key(within.end)), order, limit, |key, _| {
+            let offset = key.last_chunk().ok_or_else(|| RowsError::corrupt(key, "it is too short"))?;
+            Ok(Some(Offset(u64::from_be_bytes(*offset))))
+        })
+    }
+}

@@ -1,0 +1,135 @@
+//! Counts unread messages for many users, while reading each of a room's newest items once.
+//!
+//! A stored count would have to know each message's author and follow redactions, which every publish would pay for.
+
+use std::collections::{HashMap, VecDeque};
+use std::ops::Range;
+
+use roomkeeper_types::{LifeId, Offset, Timestamp, UserId, Via};
+
+use super::RoomInfo;
+use super::current::{CurrentMessage, Detail};
+use super::items::unread;
+use crate::message_log::MessageLog;
+use crate::scan::Order;
+use crate::{Item, Rows, RowsError};
+
+/// How far back a tail reaches.
+const ITEMS_MAX: u64 = 10_000;
+const BYTES_MAX: usize = 16 << 20;
+
+/// Which of a room's newest items are [unread](Item::is_unread), and whose they are. It reaches only as far back as its users
+/// need. Replace it after a redaction, and after an error.
+#[derive(Debug, Default)]
+pub struct Tail {
+    life: Option<LifeId>,
+    covered: Range<Offset>,
+    /// It may not reach below this offset.
+    floor: Offset,
+    bytes_read_backward: usize,
+    messages: VecDeque<Offset>,
+    by_author: HashMap<UserId, VecDeque<Offset>>,
+}
+
+impl Tail {
+    /// Catches up with the room. Call it before the other methods, with their rows and the room's true `first`.
+    ///
+    /// # Errors
+    /// The rows could not be read.
+    pub fn advance<R: Rows>(&mut self, rows: &R, room: &RoomInfo) -> Result<(), RowsError> {
+        let floor = room.first.max(Offset(room.next.get().saturating_sub(ITEMS_MAX)));
+        if self.life == Some(room.life) && self.covered.end >= floor {
+            let mut bytes = 0;
+            MessageLog::scan(rows, room.life, self.covered.end..room.next, Order::Forward, |item| {
+                self.covered.end = item.offset.next();
+                bytes += item.size();
+                if item.is_unread() {
+                    self.add(item, VecDeque::push_back);
+                }
+                bytes < BYTES_MAX
+            })?;
+        }
+        if self.life != Some(room.life) || self.covered.end != room.next {
+            *self = Self { life: Some(room.life), covered: room.next..room.next, ..Self::default() };
+        }
+        self.floor = floor;
+        self.covered.start = self.covered.start.max(floor);
+        if self.messages.front().is_some_and(|oldest| *oldest < floor) {
+            let trim = |offsets: &mut VecDeque<Offset>| drop(offsets.drain(..count_below(offsets, floor)));
+            trim(&mut self.messages);
+            self.by_author.values_mut().for_each(trim);
+            self.by_author.retain(|_, offsets| !offsets.is_empty());
+        }
+        Ok(())
+    }
+
+    /// The user's unread messages above `committed`, from `room.first` on. Those before the tail are counted as `join` counts them.
+    ///
+    /// # Errors
+    /// The rows could not be read.
+    pub fn unread<R: Rows>(
+        &mut self,
+        rows: &R,
+        room: &RoomInfo,
+        user: &UserId,
+        committed: Offset,
+    ) -> Result<u64, RowsError> {
+        let from = room.first.max(committed.next());
+        self.reach_back(rows, room.life, |tail| tail.covered.start <= from)?;
+        let count = |offsets: &VecDeque<Offset>| (offsets.len() - count_below(offsets, from)) as u64;
+        let covered = count(&self.messages) - self.by_author.get(user).map_or(0, count);
+        if self.covered.start <= from {
+            return Ok(covered);
+        }
+        let before = Offset(self.covered.start.get() - 1);
+        Ok(covered + unread(rows, room, committed)?.saturating_sub(unread(rows, room, before)?))
+    }
+
+    /// A preview of the newest message that is unread for users other than its sender.
+    ///
+    /// # Errors
+    /// The rows could not be read.
+    pub fn last<R: Rows>(
+        &mut self,
+        rows: &R,
+        room: &RoomInfo,
+        now: Timestamp,
+    ) -> Result<Option<CurrentMessage>, RowsError> {
+        self.reach_back(rows, room.life, |tail| !tail.messages.is_empty())?;
+        let Some(offset) = self.messages.back() else { return Ok(None) };
+        let item = MessageLog::new(room.life).item(rows, *offset)?;
+        CurrentMessage::read(rows, room, item, Detail::Preview, now).map(Some)
+    }
+
+    fn reach_back<R: Rows>(
+        &mut self,
+        rows: &R,
+        life: LifeId,
+        is_enough: impl Fn(&Self) -> bool,
+    ) -> Result<(), RowsError> {
+        let goes_on = |tail: &Self| !is_enough(tail) && tail.bytes_read_backward < BYTES_MAX;
+        if !goes_on(self) {
+            return Ok(());
+        }
+        MessageLog::scan(rows, life, self.floor..self.covered.start, Order::Backward, |item| {
+            self.covered.start = item.offset;
+            self.bytes_read_backward += item.size();
+            if item.is_unread() {
+                self.add(item, VecDeque::push_front);
+            }
+            goes_on(self)
+        })
+    }
+
+    fn add(&mut self, item: Item, push: fn(&mut VecDeque<Offset>, Offset)) {
+        push(&mut self.messages, item.offset);
+        // A room may have the name of a user.
+        if item.via == Via::Client {
+            push(self.by_author.entry(item.from).or_default(), item.offset);
+        }
+    }
+}
+
+fn count_below(offsets: &VecDeque<Offset>, end: Offset) -> usize {
+    offsets.partition_point(|offset| *offset < end)
+}

@@ -1,0 +1,82 @@
+//! A stream is one message, which only its sender continues.
+
+use roomkeeper_room::{PARTS_MAX, STREAM_BYTES_MAX, TargetError};
+use roomkeeper_types::Progress;
+use roomkeeper_types::StreamStep::{End, Part};
+
+use super::*;
+
+/// Ann's stream 1 has one part.
+fn streaming(retain_messages: Option<u64>) -> Shard {
+    let options = RoomOptions { retain_messages, ..RoomOptions::default() };
+    let mut shard = Shard { has_format_4: true, ..Shard::with(options) };
+    shard.ok(together([open("ann", 1), part("ann", 2, 1, Part, "secret")]));
+    shard
+}
+
+#[track_caller]
+fn error(shard: &mut Shard, command: Command) -> TargetError {
+    let Refusal::Target { error, .. } = shard.refusal(command) else { panic!("another refusal") };
+    error
+}
+
+#[test]
+fn only_its_sender_continues_a_stream_and_only_until_its_end() {
+    let mut shard = streaming(None);
+    shard.ok(say("ann", 3, "plain"));
+    for (from, target) in [("bob", 1), ("backend", 1), ("ann", 2), ("ann", 3), ("ann", 99)] {
+        assert_eq!(error(&mut shard, part(from, 4, target, Part, "x")), TargetError::NoStream);
+    }
+    assert_eq!(error(&mut shard, edit("ann", 4, 2, "x")), TargetError::NotMessage);
+    let (end, late) = (part("ann", 4, 1, End, "end"), part("ann", 5, 1, Part, "late"));
+    assert_eq!(error(&mut shard, together([end.clone(), late.clone()])), TargetError::StreamOver);
+    assert_eq!(shard.page(ALL).messages[0].progress, Some(Progress::Streaming));
+    shard.ok(end.clone());
+    assert!(matches!(shard.ok(end), Outcome::Published { duplicates, .. } if duplicates == [true]));
+    assert_eq!(error(&mut shard, late), TargetError::StreamOver);
+    assert_eq!(shard.page(ALL).messages[0].progress, Some(Progress::Ended));
+}
+
+#[test]
+fn silent_stream_is_abandoned() {
+    let mut shard = streaming(None);
+    shard.index += 15 * 60 * 1000;
+    assert_eq!(shard.page(ALL).messages[0].progress, Some(Progress::Abandoned));
+    assert_eq!(error(&mut shard, part("ann", 3, 1, End, "x")), TargetError::StreamOver);
+}
+
+#[test]
+fn full_stream_takes_only_its_end_and_is_read_whole() {
+    let mut shard = streaming(None);
+    let large = "x".repeat(STREAM_BYTES_MAX);
+    assert_eq!(error(&mut shard, part("ann", 3, 1, Part, &large)), TargetError::StreamFull);
+    shard.ok(together((3..).take(PARTS_MAX - 1).map(|number| part("ann", number, 1, Part, "x"))));
+    assert_eq!(error(&mut shard, part("ann", 9_000, 1, Part, "x")), TargetError::StreamFull);
+    shard.ok(part("ann", 9_000, 1, End, "x"));
+    assert_eq!(shard.page(PageQuery { max_bytes: 1, ..ALL }).messages[0].parts.len(), PARTS_MAX + 1);
+}
+
+#[test]
+fn retention_counts_a_stream_once_and_trims_its_parts_with_it() {
+    let mut shard = streaming(Some(2));
+    shard.ok(part("ann", 3, 1, End, "x"));
+    shard.ok(say("bob", 4, "second"));
+    assert_eq!(shard.info().first, Offset(1));
+    shard.ok(say("bob", 5, "third"));
+    assert_eq!((shard.info().first, shard.info().relations.items), (Offset(4), 0));
+}
+
+#[test]
+fn redaction_removes_all_parts_even_of_a_trimmed_stream() {
+    for retain_messages in [None, Some(4)] {
+        let mut shard = streaming(retain_messages);
+        shard.ok(together((3..6).map(|number| say("bob", number, "between"))));
+        shard.ok(part("ann", 6, 1, Part, "secret"));
+        shard.ok(say("bob", 7, "trims the beginning"));
+        assert!(shard.stores("secret"));
+        shard.ok(redact("ann", 8, 1));
+        assert!(shard.info().first < Offset(6) && !shard.stores("secret"));
+        assert!(!shard.unscrubbed().any(|(_, value)| value.ends_with(b"secret\"")));
+        error(&mut shard, part("ann", 9, 1, Part, "more"));
+    }
+}
