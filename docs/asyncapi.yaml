@@ -73,6 +73,7 @@ components:
         kind: {description: "Absent in a message. `edit`, `redaction`, `grant`, `revocation` or `erasure`; skip items of other kinds.", type: string}
         ref: {description: "The message that it replies to, edits or redacts.", $ref: "#/components/schemas/Uuid"}
         unread: {description: "`false` if the message does not count as unread.", type: boolean}
+        stream: {description: "Its place in a stream. A part or end names the opening message in `ref`.", enum: [open, part, end]}
         redacted: {description: The content of this message or edit was removed., type: boolean}
         content: {description: "An edit's new content: any JSON value."}
         content_b64: {type: string}
@@ -110,6 +111,7 @@ components:
         sent: {$ref: "#/components/schemas/Time"}
         ref: {description: "The message that it replies to, edits or redacts.", $ref: "#/components/schemas/Uuid"}
         unread: {description: Whether a message counts as unread., type: boolean, default: true}
+        stream: {description: "Its place in a stream. A part or end names the opening message in `ref`.", enum: [open, part, end]}
     Start:
       oneOf:
         - enum: [latest, beginning, committed]
@@ -137,6 +139,7 @@ components:
         life: {$ref: "#/components/schemas/life"}
         signal: {$ref: "#/components/schemas/signal"}
         history: {$ref: "#/components/schemas/history"}
+        page: {$ref: "#/components/schemas/page"}
         commit: {$ref: "#/components/schemas/commit"}
         credit: {$ref: "#/components/schemas/credit"}
         heartbeat: {$ref: "#/components/schemas/heartbeat"}
@@ -174,6 +177,7 @@ components:
         - {"id": 25, "grants": {"room": "staff", "limit": 10}}
         - {"id": 26, "rooms": {"granted": true, "consumer": "laptop", "last": true}}
         - {"id": 27, "revoke": {"room": "staff", "user": "bob"}}
+        - {"id": 29, "page": {"room": "talk", "from": {"time": 0}, "direction": "around"}}
         - {"id": 28, "life": {"room": "talk"}}
         - {"id": 15, "leave": {"room": "talk"}}
         - {"id": 16, "delete": {"room": "talk"}}
@@ -287,6 +291,29 @@ components:
         from: {$ref: "#/components/schemas/Start"}
         limit: {$ref: "#/components/schemas/Offset"}
         isolation: {$ref: "#/components/schemas/Isolation"}
+    page:
+      description: "Reads messages in their latest state: see reading.md. `history` with `current` and these fields means the same."
+      type: object
+      additionalProperties: false
+      properties:
+        room: {$ref: "#/components/schemas/RoomName"}
+        life: {$ref: "#/components/schemas/Life"}
+        from:
+          oneOf:
+            - {enum: [beginning, latest]}
+            - type: object
+              minProperties: 1
+              maxProperties: 1
+              additionalProperties: false
+              properties:
+                id: {$ref: "#/components/schemas/Uuid"}
+                time: {$ref: "#/components/schemas/Time"}
+                offset: {$ref: "#/components/schemas/Offset"}
+                last: {$ref: "#/components/schemas/Offset"}
+        direction: {enum: [forward, backward, around]}
+        limit: {$ref: "#/components/schemas/Offset"}
+        ref: {$ref: "#/components/schemas/Uuid"}
+        only: {enum: [roots, reactions]}
     commit:
       type: object
       required: [consumer, offset]
@@ -330,6 +357,7 @@ components:
         granted: {type: boolean}
         consumer: {type: string}
         last: {type: boolean}
+        partial: {description: "Leaves out shards without an owner, and then answers `incomplete`.", type: boolean}
     rollback:
       type: object
       required: [ids]
@@ -504,6 +532,26 @@ components:
         items: {}
         next: {$ref: "#/components/schemas/Offset"}
         more_held: {type: boolean}
+    ok_page:
+      type: object
+      required: [items, next, head, life]
+      properties:
+        items:
+          type: array
+          items:
+            type: object
+            properties:
+              <<: *item
+              edited: {$ref: "#/components/schemas/Time"}
+              replies: {type: integer, minimum: 1}
+              reactions: {type: integer, minimum: 1}
+              latest_reactions: {description: Items., type: array, items: {type: object}}
+              parts: {description: The data of a stream's parts., type: array, items: {}}
+              progress: {enum: [streaming, ended, abandoned]}
+        previous: {$ref: "#/components/schemas/Offset"}
+        next: {$ref: "#/components/schemas/Offset"}
+        head: {$ref: "#/components/schemas/Offset"}
+        life: {$ref: "#/components/schemas/Life"}
     ok_commit:
       type: object
       required: [committed]

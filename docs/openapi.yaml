@@ -32,6 +32,7 @@ paths:
         - {name: after, in: query, description: Only names after this one., schema: {type: string, maxLength: 128}}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
         - {name: page, in: query, description: Adds this many of each room's first messages., schema: {type: integer, minimum: 0, maximum: 100}}
+        - {name: partial, in: query, description: "Leaves out shards without an owner, and then answers `incomplete`.", schema: {type: boolean, default: false}}
         - {name: granted, in: query, description: Only rooms where the user has a grant., schema: {type: boolean, default: false}}
         - {name: consumer, in: query, description: Adds each room's `unread` for this consumer., schema: {$ref: "#/components/schemas/Consumer"}}
         - {name: last, in: query, description: Adds each room's `last` message., schema: {type: boolean, default: false}}
@@ -45,6 +46,7 @@ paths:
                 required: [rooms]
                 properties:
                   rooms: {type: array, items: {$ref: "#/components/schemas/RoomSummary"}}
+                  incomplete: {description: A partial list has left out some shards., type: boolean}
                   next: {type: string, maxLength: 128}
         default: {$ref: "#/components/responses/Refused"}
   /v1/rooms/{room}:
@@ -218,13 +220,19 @@ paths:
           schema:
             oneOf:
               - {type: integer, minimum: 1, maximum: 9007199254740991}
-              - {type: string, enum: [beginning]}
+              - {type: string, enum: [beginning, latest]}
         - {name: to, in: query, description: The last offset; needs `from`., schema: {type: integer, minimum: 1, maximum: 9007199254740991}}
         - {name: last, in: query, description: "The newest messages, this many. Not together with `from` or `to`.", schema: {type: integer, minimum: 1, maximum: 9007199254740991}}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+        - {name: current, in: query, description: "Reads a page of messages in their latest state: see reading.md. `latest`, `direction` and `only` need it.", schema: {type: boolean, default: false}}
+        - {name: id, in: query, description: Starts a page at this message., schema: {$ref: "#/components/schemas/Uuid"}}
+        - {name: time, in: query, description: Starts a page at this time., schema: {$ref: "#/components/schemas/Time"}}
+        - {name: ref, in: query, description: Reads a page of this message's thread., schema: {$ref: "#/components/schemas/Uuid"}}
+        - {name: direction, in: query, schema: {type: string, enum: [forward, backward, around]}}
+        - {name: only, in: query, schema: {type: string, enum: [roots, reactions]}}
       responses:
         "200":
-          description: Messages in offset order, without gaps. `next` is the `from` of the next page.
+          description: Messages in offset order. `next` is the `from` of the next page.
           content:
             application/json:
               schema:
@@ -233,6 +241,9 @@ paths:
                 properties:
                   items: {type: array, items: {$ref: "#/components/schemas/Item"}}
                   next: {$ref: "#/components/schemas/Offset"}
+                  previous: {description: Where to read backward from., $ref: "#/components/schemas/Offset"}
+                  head: {description: A page reflects all items below this offset., $ref: "#/components/schemas/Offset"}
+                  life: {type: string}
         "307": {$ref: "#/components/responses/Elsewhere"}
         default: {$ref: "#/components/responses/Refused"}
     post:
@@ -912,11 +923,18 @@ components:
         kind: {description: "Absent in a message. `edit`, `redaction`, `grant`, `revocation` or `erasure`; skip items of other kinds.", type: string}
         ref: {description: "The message that it replies to, edits or redacts.", $ref: "#/components/schemas/Uuid"}
         unread: {description: "`false` if the message does not count as unread.", type: boolean}
+        stream: {description: "Its place in a stream. A part or end names the opening message in `ref`.", enum: [open, part, end]}
         redacted: {description: The content of this message or edit was removed., type: boolean}
         content: {description: "An edit's new content: any JSON value."}
         content_b64: {type: string}
         user: {description: "The user of a grant, revocation or erasure.", type: string}
         actions: {$ref: "#/components/schemas/Actions"}
+        edited: {description: "This and the following fields are only in pages.", $ref: "#/components/schemas/Time"}
+        replies: {type: integer, minimum: 1}
+        reactions: {type: integer, minimum: 1}
+        latest_reactions: {description: Items., type: array, items: {type: object}}
+        parts: {description: The data of a stream's parts., type: array, items: {}}
+        progress: {enum: [streaming, ended, abandoned]}
     Proof: {description: Hashes in base64., type: array, items: {type: string, minLength: 44, maxLength: 44}}
     Member:
       type: object
@@ -998,6 +1016,7 @@ components:
               sent: {$ref: "#/components/schemas/Time"}
               ref: {description: The message that it replies or reacts to. Not checked., $ref: "#/components/schemas/Uuid"}
               unread: {description: Whether it counts as unread., type: boolean, default: true}
+              stream: {description: "Its place in a stream. A part or end names the opening message in `ref`.", enum: [open, part, end]}
         expect: {$ref: "#/components/schemas/Offset"}
         hold_ms: {type: integer, minimum: 1, maximum: 86400000}
         timeout_ms: {description: The server accepts 1 or more, but a time below 500 mostly ends in `timeout`., type: integer, minimum: 500, maximum: 60000}

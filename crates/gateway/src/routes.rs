@@ -197,7 +197,7 @@ fn parameters(method: &Method, path: &str) -> &'static [&'static str] {
         (&Method::GET, "/v1/cluster") => &["node"],
         // `shards` is sent by other nodes.
         (&Method::GET, ROOMS) => {
-            &["prefix", "after", "limit", "page", "granted", "consumer", "last", "shards"]
+            &["prefix", "after", "limit", "page", "granted", "consumer", "last", "partial", "shards"]
         }
         (&Method::GET, ROOM) => &["life", "replica", "node"],
         (&Method::GET, ROWS) => &["table", "after", "limit", "life"],

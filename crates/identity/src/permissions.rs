@@ -19,7 +19,7 @@ pub fn required_actions(kind: CommandKind) -> &'static [Action] {
         CommandKind::Publish | CommandKind::Signal | CommandKind::Confirm | CommandKind::Rollback => {
             &[Action::Publish]
         }
-        CommandKind::History => &[Action::History],
+        CommandKind::History | CommandKind::Page => &[Action::History],
         CommandKind::Presence => &[Action::Presence],
         CommandKind::Create => &[Action::Create],
         CommandKind::Delete => &[Action::Delete],

@@ -63,6 +63,7 @@ kinds! {
     Revoke = "revoke",
     Grants = "grants",
     Life = "life",
+    Page = "page",
 }
 
 impl Command {
@@ -92,6 +93,7 @@ impl Command {
             Self::Revoke(_) => CommandKind::Revoke,
             Self::Grants(_) => CommandKind::Grants,
             Self::Life(_) => CommandKind::Life,
+            Self::Page(_) => CommandKind::Page,
         }
     }
 
@@ -121,6 +123,7 @@ impl Command {
             Self::Grant(grant) => &grant.room,
             Self::Revoke(revoke) => &revoke.room,
             Self::Grants(grants) => &grants.room,
+            Self::Page(page) => &page.room,
             Self::Leave(room) | Self::Delete(room) | Self::Life(room) => room,
             Self::Create(create) => return create.room.as_ref(),
             Self::Hello(_) | Self::Heartbeat(_) | Self::Rooms(_) => return None,
@@ -144,6 +147,7 @@ impl Command {
             Self::Grant(grant) => Some(&mut grant.room),
             Self::Revoke(revoke) => Some(&mut revoke.room),
             Self::Grants(grants) => Some(&mut grants.room),
+            Self::Page(page) => Some(&mut page.room),
             Self::Leave(room) | Self::Delete(room) | Self::Life(room) => Some(room),
             Self::Hello(_) | Self::Heartbeat(_) | Self::Rooms(_) | Self::Create(_) => None,
         }
@@ -176,6 +180,7 @@ impl Reply {
             Self::Revoke(_) => CommandKind::Revoke,
             Self::Grants(_) => CommandKind::Grants,
             Self::Life(_) => CommandKind::Life,
+            Self::Page(_) => CommandKind::Page,
         }
     }
 }

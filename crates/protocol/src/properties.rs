@@ -2,7 +2,7 @@
 
 use roomkeeper_types::Access;
 
-use crate::Command;
+use crate::{Command, SUMMARY_VIEW};
 
 /// How a server treats a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -15,6 +15,8 @@ pub struct Properties {
     pub messages: usize,
     /// Whether an owner of format 2 would ignore a part of it.
     pub needs_format_3: bool,
+    /// The same for an owner of format 3.
+    pub needs_format_4: bool,
 }
 
 /// What running a command does.
@@ -41,7 +43,7 @@ pub enum ReplySize {
 
 impl Properties {
     const fn of(effect: Effect) -> Self {
-        Self { effect, reply: ReplySize::Short, messages: 0, needs_format_3: false }
+        Self { effect, reply: ReplySize::Short, messages: 0, needs_format_3: false, needs_format_4: false }
     }
 
     /// Whether the next owner may run the command although a former one may have run it.
@@ -61,7 +63,10 @@ impl Command {
         let once = Properties::of(Effect::AtMostOnce);
         match self {
             Self::Join(_) | Self::Life(_) => read,
-            Self::Watch(_) => Properties { reply: ReplySize::Varying, ..read },
+            Self::Watch(watch) => {
+                Properties { reply: ReplySize::Varying, needs_format_4: watch.view == SUMMARY_VIEW, ..read }
+            }
+            Self::Page(_) => Properties { needs_format_4: true, ..page },
             Self::History(_) | Self::Presence(_) => page,
             Self::Grants(_) => Properties { needs_format_3: true, ..page },
             Self::Rooms(rooms) => {
@@ -70,6 +75,7 @@ impl Command {
             Self::Publish(publish) => Properties {
                 messages: publish.messages.len(),
                 needs_format_3: publish.messages.iter().any(|message| message.attributes.is_some()),
+                needs_format_4: publish.messages.iter().any(|message| message.stream().is_some()),
                 ..idempotent
             },
             // A reset might undo a commit that came in between.

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::validate::{check_commit, check_create, check_grant, check_hold, check_publish, check_signal};
 use crate::{
     Command, CommandKind, Commit, Create, Error, Grant, HoldRef, Limits, OwnerHint, Publish, Reply, Revoke,
-    RoomOptions, RoomSummary, Signal, codec,
+    RoomOptions, RoomSummary, Signal, Summary, SummaryArgs, codec,
 };
 
 /// Reads and checks the body of a publish. Message data are slices of the body, not copies.
@@ -150,6 +150,22 @@ pub fn encode_error_json(error: &Error) -> Bytes {
 #[must_use]
 pub fn encode_room_json(summary: &RoomSummary) -> Bytes {
     codec::encode_summary(summary)
+}
+
+/// The value of a room's summary view.
+#[must_use]
+pub fn encode_summary_json(summary: &Summary) -> Bytes {
+    codec::write(0, summary)
+}
+
+/// Reads the `args` of a room's summary view.
+///
+/// # Errors
+/// `bad_request` that names the field.
+pub fn decode_summary_args_json(args: Option<&Bytes>) -> Result<SummaryArgs, Error> {
+    let read = args.map(codec::decode_body).transpose();
+    read.map(Option::unwrap_or_default)
+        .map_err(|error| Error::bad_request(format!("args: {}", error.message.trim_start_matches("body: "))))
 }
 
 /// The body of a redirect: `{"owner", "url", "epoch", "shard"?}`.

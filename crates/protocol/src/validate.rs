@@ -4,12 +4,12 @@
 use std::collections::HashSet;
 use std::hash::Hash;
 
-use roomkeeper_types::{Actions, ItemKind, Offset, RoomName, Token};
+use roomkeeper_types::{Actions, ItemKind, Offset, RoomName, StreamStep, Token};
 
 use crate::data::check_readable;
 use crate::{
     Command, Commit, Create, Credit, Data, Error, From, Grant, Heartbeat, Hello, History, HoldRef, Join,
-    Limits, NewMessage, Presence, Publish, RefusedItem, Rooms, Signal, SizeLimit, Watch,
+    Limits, NewMessage, Only, Page, Presence, Publish, RefusedItem, Rooms, Signal, SizeLimit, Start, Watch,
 };
 
 /// Largest number that a client may send or be sent: JSON numbers are exact below 2^53.
@@ -47,6 +47,7 @@ pub fn validate(command: &Command, limits: &Limits) -> Result<(), Error> {
         Command::Publish(publish) => check_publish(publish, limits),
         Command::Signal(signal) => check_signal(signal, limits),
         Command::History(history) => check_history(history),
+        Command::Page(page) => check_page(page),
         Command::Commit(commit) => check_commit(commit),
         Command::Credit(credit) => check_credit(credit),
         Command::Heartbeat(heartbeat) => check_heartbeat(heartbeat),
@@ -86,6 +87,21 @@ fn check_history(history: &History) -> Result<(), Error> {
     }
     check_from(history.from)?;
     range("limit", history.limit.map(u64::from), 1, LIMIT_MAX)
+}
+
+fn check_page(page: &Page) -> Result<(), Error> {
+    match page.from {
+        Start::Offset(offset) => range("from.offset", Some(offset.0), 1, NUMBER_MAX)?,
+        Start::Time(time) => range("from.time", Some(time.millis()), 0, NUMBER_MAX)?,
+        Start::Beginning | Start::Latest | Start::Id(_) => {}
+    }
+    match (page.only, page.thread) {
+        (Some(Only::Roots), Some(_)) => {
+            Err(Error::bad_request("only: a thread has no roots; leave out ref or only"))
+        }
+        (Some(Only::Reactions), None) => Err(Error::bad_request("ref: required when only is \"reactions\"")),
+        _ => range("limit", page.limit.map(u64::from), 1, LIMIT_MAX),
+    }
 }
 
 fn check_rooms(rooms: &Rooms) -> Result<(), Error> {
@@ -176,6 +192,9 @@ pub(crate) fn check_publish(publish: &Publish, limits: &Limits) -> Result<(), Er
     if publish.hold_ms.is_some() && kind != ItemKind::Message {
         return Err(Error::bad_request("hold_ms: not allowed, because edits and redactions cannot be held"));
     }
+    if publish.hold_ms.is_some() && publish.messages.iter().any(|message| message.stream().is_some()) {
+        return Err(Error::bad_request("hold_ms: not allowed, because streams cannot be held"));
+    }
     range("timeout_ms", publish.timeout_ms, 1, TIMEOUT_MS_MAX)?;
     let mut refused: Option<Error> = None;
     for (index, message) in publish.messages.iter().enumerate() {
@@ -198,7 +217,7 @@ fn check_message(message: &NewMessage, kind: ItemKind, limits: &Limits) -> Resul
         return Err(Error::bad_request("kind: expected the same for all messages of one command"));
     }
     match kind {
-        ItemKind::Message => check_data(&message.data, limits)?,
+        ItemKind::Message => check_part(message).and_then(|()| check_data(&message.data, limits))?,
         ItemKind::Edit => check_target(message).and_then(|()| check_data(&message.data, limits))?,
         ItemKind::Redaction if message.data == Data::Withheld => check_target(message)?,
         ItemKind::Redaction => {
@@ -207,6 +226,16 @@ fn check_message(message: &NewMessage, kind: ItemKind, limits: &Limits) -> Resul
         _ => return Err(Error::bad_request("kind: expected a message, an edit or a redaction")),
     }
     range("sent", message.sent.map(|sent| sent.millis()), 0, NUMBER_MAX)
+}
+
+fn check_part(message: &NewMessage) -> Result<(), Error> {
+    match (message.stream(), message.reference(), &message.data) {
+        (None | Some(StreamStep::Open), ..) | (_, Some(_), Data::Json(_)) => Ok(()),
+        (_, None, _) => {
+            Err(Error::bad_request("ref: expected the id of the message that opened the stream, got nothing"))
+        }
+        (_, Some(_), _) => Err(Error::bad_request("data: a part of a stream must be JSON")),
+    }
 }
 
 fn check_target(change: &NewMessage) -> Result<(), Error> {

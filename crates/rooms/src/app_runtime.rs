@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicBool;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use roomkeeper_protocol::{Error, Push, ViewPush, Watch};
+use roomkeeper_protocol::{Error, Push, SUMMARY_VIEW, ViewPush, Watch};
 use roomkeeper_room::Command;
 use roomkeeper_types::{Access, AppName, RoomName};
 use tokio::time::Instant;
@@ -80,6 +80,11 @@ impl ViewId {
         // Copied, because a slice would keep the client's whole request in memory.
         let args = watch.args.as_deref().map(Bytes::copy_from_slice);
         Arc::new(Self { room: room.clone(), view: watch.view.clone(), args })
+    }
+
+    /// Whether it is the room's summary, and no view of its app.
+    pub(crate) fn is_summary(&self) -> bool {
+        self.view == SUMMARY_VIEW
     }
 
     /// The push that carries a new value.

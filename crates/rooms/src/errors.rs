@@ -42,14 +42,14 @@ fn refused_as_a_whole(refusal: &Refusal) -> Error {
         Refusal::NotSender | Refusal::NoGrant(_) => Error::new(ErrorCode::Forbidden, text),
         Refusal::LastManager(_) => Error::new(ErrorCode::Conflict, text),
         Refusal::Target { error, .. } => match error {
-            TargetError::Unknown => Error::new(ErrorCode::NotFound, text),
+            TargetError::Unknown | TargetError::NoStream => Error::new(ErrorCode::NotFound, text),
             TargetError::Trimmed { first } => {
                 Error { first: Some(first.get()), ..Error::new(ErrorCode::Trimmed, text) }
             }
-            TargetError::Redacted => Error::new(ErrorCode::Gone, text),
+            TargetError::Redacted | TargetError::StreamOver => Error::new(ErrorCode::Gone, text),
             TargetError::NotAuthor => Error::new(ErrorCode::Forbidden, text),
             TargetError::NotMessage => Error::bad_request(text),
-            TargetError::TooManyEdits => Error::new(ErrorCode::TooLarge, text),
+            TargetError::TooManyEdits | TargetError::StreamFull => Error::new(ErrorCode::TooLarge, text),
         },
         Refusal::Quota(_) => Error::new(ErrorCode::RateLimited, text),
         Refusal::Invalid { .. } => Error::new(ErrorCode::Invalid, text),
@@ -107,6 +107,13 @@ pub fn no_grant(action: Action) -> Error {
 /// The app is not deployed.
 pub fn no_app(app: &AppName) -> Error {
     Error::new(ErrorCode::NotFound, format!("app {app} is not deployed here: check its name"))
+}
+
+/// The cluster may still have nodes that know no pages, streams and summaries.
+pub(crate) fn needs_format_4() -> Error {
+    Error::bad_request(
+        "pages, streams and summaries need format 4: an operator has to run `roomkeeper upgrade finish`",
+    )
 }
 
 /// The room was deleted since the client joined it; another one may have its name by now.

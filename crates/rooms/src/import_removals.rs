@@ -126,6 +126,11 @@ impl<'a> Removals<'a> {
                     }
                 }
                 Some(Record::Author(_) | Record::Sender(..)) if !self.import.rooms.host.has_format_4() => {}
+                Some(Record::Message(item))
+                    if !self.import.rooms.host.has_format_4() && item.attributes().stream.is_some() =>
+                {
+                    return Err(crate::errors::needs_format_4());
+                }
                 record => left.extend(record.map(|record| (line, record))),
             }
         }

@@ -35,6 +35,7 @@ pub mod limits;
 pub mod metrics;
 mod mirrors;
 mod router;
+mod summaries;
 mod tenures;
 mod visibility;
 

@@ -27,6 +27,7 @@ use crate::limits::{Admission, Limiter, PublishBudget};
 use crate::metrics::Metrics;
 use crate::mirrors::{Mirrors, Node};
 use crate::router::{Router, spread};
+use crate::summaries::Summaries;
 use crate::tenures::Tenures;
 
 /// Imports that a node runs at once. Each buffers its longest possible line.
@@ -67,6 +68,7 @@ pub struct Rooms {
     pub hub: Arc<Hub>,
     /// Fan-out for the rooms of other nodes.
     pub(crate) mirrors: Mirrors,
+    pub(crate) summaries: Arc<Summaries>,
     pub(crate) tenures: Tenures,
     pub(crate) apps: Arc<dyn AppRuntime>,
     /// One permit for each running import.
@@ -120,6 +122,7 @@ impl Rooms {
         });
         let audit = Audit::new(node, host.clock());
         Arc::new(Self {
+            summaries: Summaries::new(&hub, reads.clone()),
             tenures: Tenures::new(host.clone()),
             host,
             admission: Admission::new(&config, metrics.limited.clone()),

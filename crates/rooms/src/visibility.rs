@@ -102,7 +102,7 @@ impl Visibility {
     }
 }
 
-/// The start of a grant. Earlier messages are hidden, and so are their edits.
+/// The start of a grant. Earlier messages are hidden, and so are their edits and parts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Horizon(pub(crate) Offset);
 
@@ -110,9 +110,9 @@ impl Horizon {
     /// Hides nothing.
     pub(crate) const NONE: Self = Self(Offset::FIRST);
 
-    /// Whether the item edits a hidden message. An unknown message counts as hidden.
+    /// Whether the item edits or continues a hidden message. An unknown message counts as hidden.
     pub(crate) fn hides(self, item: &Item, anchors: &Anchors) -> bool {
-        item.kind() == ItemKind::Edit && anchors.of(item).unwrap_or(Offset::FIRST) < self.0
+        item.content_of().is_some() && anchors.of(item).unwrap_or(Offset::FIRST) < self.0
     }
 
     /// Withholds the content of hidden edits. The items stay, because clients rely on dense offsets.
@@ -123,23 +123,21 @@ impl Horizon {
     }
 }
 
-/// For each edit among some items, the offset of its message; for each grant, the start that its user has now.
+/// For each edit or part among some items, the offset of its message; for each grant, the start that its user has now.
 ///
 /// Only the owner can read them. It attaches them to the items that it sends to a relaying node, which decides for its own clients.
 #[derive(Debug, Default)]
 pub(crate) struct Anchors(BTreeMap<Offset, Offset>);
 
 impl Anchors {
-    /// One get for each edit and grant.
+    /// One get for each edit, part and grant.
     pub(crate) fn read<R: Rows>(rows: &R, life: LifeId, items: &[Item]) -> Result<Self, RowsError> {
         let mut anchors = BTreeMap::new();
         for item in items {
             let Some(attributes) = &item.attributes else { continue };
-            let anchor = match (attributes.kind, attributes.reference, &attributes.user) {
+            let anchor = match (attributes.kind, attributes.content_of(), &attributes.user) {
                 // A later message may have reused a forgotten id.
-                (ItemKind::Edit, Some(id), _) => {
-                    read::offset_of(rows, life, id)?.filter(|at| *at < item.offset)
-                }
+                (_, Some(id), _) => read::offset_of(rows, life, id)?.filter(|at| *at < item.offset),
                 (ItemKind::Grant, _, Some(user)) => read::grant(rows, life, user)?.map(|grant| grant.since),
                 _ => None,
             };

@@ -10,15 +10,16 @@ use bytes::Bytes;
 use http::{Method, StatusCode, Uri};
 use roomkeeper_identity::required_actions;
 use roomkeeper_protocol::{
-    Command, CommandKind, Error, From, Grants, History, Isolation, Limits, Placement, Presence, RoomRef,
-    Watch, decode_commit_json, decode_create_json, decode_edit_json, decode_grant_json, decode_hold_json,
-    decode_publish_json, decode_redact_json, decode_revoke_json, decode_signal_json, encode_reply_json,
+    Command, CommandKind, Error, Grants, Limits, Placement, Presence, RoomRef, Watch, decode_commit_json,
+    decode_create_json, decode_edit_json, decode_grant_json, decode_hold_json, decode_publish_json,
+    decode_redact_json, decode_revoke_json, decode_signal_json, encode_reply_json,
 };
 use roomkeeper_rooms::SingleCommand;
-use roomkeeper_types::{LifeId, Offset, RoomName, UserId};
+use roomkeeper_types::{LifeId, RoomName, UserId};
 use serde::Deserialize;
 
 use super::forward::HttpCall;
+use super::history;
 use super::request::{RoomRequest, life, param, query};
 use super::response::{Rejection, json_bytes};
 use crate::edge::Edge;
@@ -110,10 +111,10 @@ fn forms(kind: CommandKind) -> &'static [Form] {
             forms![Form::new(Method::DELETE, "/v1/rooms/{room}", |_| Ok(Command::Delete(RoomRef::default())))]
         }
         CommandKind::History => {
-            forms![Form::get("/v1/rooms/{room}/messages", &["from", "to", "last", "limit", "life"], |it| {
-                read_history(it.uri).map(Command::History)
-            })]
+            forms![Form::get("/v1/rooms/{room}/messages", history::PARAMETERS, |it| history::read(it.uri))]
         }
+        // It shares that form.
+        CommandKind::Page => &[],
         CommandKind::Presence => {
             forms![Form::get("/v1/rooms/{room}/presence", &["after", "life"], read_presence)]
         }
@@ -220,56 +221,4 @@ fn read_watch(request: &Encoded<'_>) -> Result<Command, Error> {
     let ViewQuery { args } = query(request.uri)?;
     let view = request.view.to_owned();
     Ok(Command::Watch(Watch { room: RoomRef::default(), view, args: args.map(Bytes::from) }))
-}
-
-fn read_history(uri: &Uri) -> Result<History, Error> {
-    #[derive(Deserialize)]
-    struct HistoryQuery {
-        from: Option<String>,
-        to: Option<u64>,
-        last: Option<u64>,
-        limit: Option<u32>,
-    }
-    let HistoryQuery { from, to, last, limit } = query(uri)?;
-    let from = match from.as_deref() {
-        None | Some("beginning") => None,
-        Some(text) => {
-            let expected = || Error::bad_request("from: expected an offset, or beginning");
-            Some(Offset(text.parse().map_err(|_| expected())?))
-        }
-    };
-    let from = match (from, to, last) {
-        (None, None, None) => From::Beginning,
-        (None, None, Some(count)) => From::Last(count),
-        (Some(from), None, None) => From::Offset(from),
-        (Some(from), Some(to), None) => From::Range(from, Offset(to)),
-        (_, _, Some(_)) => return Err(Error::bad_request("last: expected without from and to")),
-        (None, Some(_), None) => {
-            return Err(Error::bad_request("from: expected an offset, as there is a to"));
-        }
-    };
-    Ok(History { room: RoomRef::default(), from, limit, isolation: Isolation::Committed })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn history_query_of_every_form_is_read() {
-        let from = |query: &str| {
-            let uri = format!("/v1/rooms/a/messages?{query}").parse().unwrap();
-            read_history(&uri).map(|history| history.from)
-        };
-        assert_eq!(from(""), Ok(From::Beginning));
-        assert_eq!(from("from=beginning&limit=3"), Ok(From::Beginning));
-        assert_eq!(from("from=7"), Ok(From::Offset(Offset(7))));
-        assert_eq!(from("from=7&to=9"), Ok(From::Range(Offset(7), Offset(9))));
-        assert_eq!(from("last=7"), Ok(From::Last(7)));
-        let wrong =
-            ["last=7&from=1", "last=7&to=1", "last=x", "from=-1", "from=x", "to=9", "to=x", "limit=x"];
-        for wrong in wrong {
-            assert!(from(wrong).is_err(), "{wrong}");
-        }
-    }
 }

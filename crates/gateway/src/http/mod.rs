@@ -3,6 +3,7 @@
 pub(crate) mod commands;
 pub(crate) mod credentials;
 mod forward;
+mod history;
 mod keep_alive;
 pub(crate) mod manage;
 pub(crate) mod proofs;

@@ -339,6 +339,8 @@ struct ListQuery {
     consumer: Option<ConsumerId>,
     #[serde(default)]
     last: bool,
+    #[serde(default)]
+    partial: bool,
     /// From another node: only these, which this node must own.
     shards: Option<String>,
 }
@@ -352,9 +354,9 @@ pub(crate) async fn list(
     let caller = Caller::of(&edge.rooms, &parts);
     let ask = ask(&parts, &caller)?;
     let identity = credentials::of_request(&edge.rooms.access, &parts, &caller)?;
-    let ListQuery { prefix, after, limit, page, granted, consumer, last, shards: numbers } =
+    let ListQuery { prefix, after, limit, page, granted, consumer, last, partial, shards: numbers } =
         query(&parts.uri)?;
-    let rooms = Rooms { prefix, after, limit, page, granted, consumer, last };
+    let rooms = Rooms { prefix, after, limit, page, granted, consumer, last, partial };
     let accepted = SingleCommand::accept(&edge.rooms, identity.clone(), Command::Rooms(rooms.clone()), None)?;
     let respond =
         |listed| json_bytes(StatusCode::OK, accepted.hold_reply(encode_reply_json(&Reply::Rooms(listed))));

@@ -68,6 +68,9 @@ fn example(kind: CommandKind) -> Option<Example> {
         CommandKind::Signal => {
             Example { fields: json!({ "data": 1 }), http: post("/signal"), is_message: true, ..plain }
         }
+        CommandKind::Page => {
+            Example { http: get("/messages?current=true"), shows: Some(("/head", json!(2))), ..plain }
+        }
         CommandKind::History => Example {
             fields: json!({ "from": "beginning" }),
             http: get("/messages"),
@@ -130,7 +133,8 @@ impl Caller {
             Self::Http(rest) => {
                 let (method, path) = example.http.clone().unwrap();
                 let body = if method == Method::POST { example.fields.to_string() } else { String::new() };
-                let answer = rest.send(method, &format!("/v1/rooms/a{path}?route=proxy"), &body).await;
+                let and = if path.contains('?') { '&' } else { '?' };
+                let answer = rest.send(method, &format!("/v1/rooms/a{path}{and}route=proxy"), &body).await;
                 if answer.status.is_success() { Ok(answer.body) } else { Err(answer.code().to_owned()) }
             }
         }
@@ -146,6 +150,10 @@ async fn each(
     for (kind, example) in CommandKind::ALL.iter().filter_map(|kind| Some((*kind, example(*kind)?))) {
         for transport in transports() {
             if example.http.is_none() && !matches!(transport.kind, Kind::Socket(_)) {
+                continue;
+            }
+            // `grants/reading.rs` shows the refusal.
+            if kind == CommandKind::Page && transport.is_mixed {
                 continue;
             }
             let cluster = Cluster::new(4);

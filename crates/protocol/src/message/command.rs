@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use roomkeeper_types::{
-    Access, AppName, Attributes, ConsumerId, ItemKind, LifeId, MessageId, Offset, RoomName, Timestamp, Token,
-    UserId,
+    Access, AppName, Attributes, ConsumerId, ItemKind, LifeId, MessageId, Offset, RoomName, StreamStep,
+    Timestamp, Token, UserId,
 };
 use serde::{Deserialize, Serialize};
 
-use super::{Data, Grant, Grants, Revoke};
+use super::{Data, Grant, Grants, Page, Revoke};
 use crate::codec::fields;
 
 /// All commands. On a room socket `room` may be left out of each (`None`).
@@ -58,6 +58,8 @@ pub enum Command {
     Grants(Grants),
     /// Describe the life that has a room's name now.
     Life(RoomRef),
+    /// Read messages in their latest state.
+    Page(Page),
 }
 
 /// Names a room, and which life of it the sender means.
@@ -160,7 +162,7 @@ pub struct NewMessage {
     pub data: Data,
     /// When the client says it was written, in its own clock.
     pub sent: Option<Timestamp>,
-    /// Its kind, `ref` and `unread`; `None` for a plain message. Only servers set the other attributes.
+    /// Its kind, `ref`, `unread` and `stream`; `None` for a plain message. Only servers set the other attributes.
     #[serde(skip)]
     pub attributes: Option<Box<Attributes>>,
 }
@@ -176,6 +178,12 @@ impl NewMessage {
     #[must_use]
     pub fn reference(&self) -> Option<MessageId> {
         self.attributes.as_ref()?.reference
+    }
+
+    /// Its place in a stream.
+    #[must_use]
+    pub fn stream(&self) -> Option<StreamStep> {
+        self.attributes.as_ref()?.stream
     }
 
     /// Whether it says `"unread": false`.
@@ -356,6 +364,9 @@ pub struct Rooms {
     /// Include each room's newest message that counts as unread.
     #[serde(default, deserialize_with = "fields::or_default", skip_serializing_if = "fields::is_default")]
     pub last: bool,
+    /// Leave out the shards that have no owner, instead of failing.
+    #[serde(default, deserialize_with = "fields::or_default", skip_serializing_if = "fields::is_default")]
+    pub partial: bool,
 }
 
 /// Create a room.

@@ -2,6 +2,7 @@
 
 mod command;
 mod grants;
+mod page;
 mod push;
 mod reply;
 
@@ -14,6 +15,7 @@ use crate::codec::fields;
 
 pub use command::*;
 pub use grants::*;
+pub use page::*;
 pub use push::*;
 pub use reply::*;
 
@@ -99,6 +101,12 @@ impl Item {
     #[must_use]
     pub fn kind(&self) -> ItemKind {
         self.attributes.as_ref().map_or(ItemKind::Message, |attributes| attributes.kind)
+    }
+
+    /// See [`Attributes::content_of`].
+    #[must_use]
+    pub fn content_of(&self) -> Option<MessageId> {
+        self.attributes.as_ref()?.content_of()
     }
 }
 

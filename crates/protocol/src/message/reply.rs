@@ -6,7 +6,7 @@ use roomkeeper_types::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{GrantOk, GrantsOk, Item, Member};
+use super::{GrantOk, GrantsOk, Item, Member, PageOk};
 use crate::codec::fields;
 
 /// What a command returns when it succeeded.
@@ -42,6 +42,7 @@ pub enum Reply {
     Revoke(GrantOk),
     Grants(GrantsOk),
     Life(Life),
+    Page(PageOk),
 }
 
 /// The server and its limits.
@@ -204,6 +205,9 @@ pub struct RoomsOk {
     /// Name to list on after; `None` at the end.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next: Option<RoomName>,
+    /// Whether a partial list has left out some shards.
+    #[serde(default, skip_serializing_if = "fields::is_default")]
+    pub incomplete: bool,
 }
 
 /// One room of a list.

@@ -10,6 +10,7 @@ mod golden_json;
 mod grants;
 mod heartbeats;
 mod never_panics;
+mod pages;
 mod readable_data;
 mod round_trip;
 mod tolerance;

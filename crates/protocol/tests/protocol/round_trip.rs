@@ -73,6 +73,7 @@ fn command_with_every_field_returns() {
         isolation: Isolation::Uncommitted,
     }));
     request_returns(Command::Rooms(Rooms {
+        partial: true,
         prefix: text("gen"),
         after: text("general"),
         limit: Some(1),

@@ -78,7 +78,7 @@ impl Rooms {
     /// Whether a client may send this command. `bound` is the room of a command that names none. Does not tell whether the room exists.
     ///
     /// # Errors
-    /// `forbidden`; `bad_request` if an owner of format 2 may be in the cluster, and would ignore a part of the command.
+    /// `forbidden`; `bad_request` if an owner of an earlier format may be in the cluster, and would ignore a part of the command.
     pub(crate) fn authorise(
         &self,
         identity: &Identity,
@@ -86,10 +86,14 @@ impl Rooms {
         bound: Option<&RoomName>,
     ) -> Result<(), Error> {
         roomkeeper_identity::check(identity, command, bound)?;
-        match command.properties().needs_format_3 && self.host.has_format_2() {
-            true => Err(Error::bad_request(ATTRIBUTES_NEED_FORMAT_3)),
-            false => Ok(()),
+        let properties = command.properties();
+        if properties.needs_format_4 && !self.host.has_format_4() {
+            return Err(crate::errors::needs_format_4());
         }
+        if properties.needs_format_3 && self.host.has_format_2() {
+            return Err(Error::bad_request(ATTRIBUTES_NEED_FORMAT_3));
+        }
+        Ok(())
     }
 }
 

@@ -13,8 +13,8 @@ pub(super) fn welcome(client: &Client, hello: &Hello) -> HelloOk {
     let rooms = &client.rooms;
     let principal = client.principal();
     let user = principal.identity().user().clone();
-    // Until format 4, a room's owner may not know the command `life`.
-    let lineage = rooms.host.has_format_4().then_some("lineage");
+    // Until format 4, a room's owner may not know these.
+    let newer = ["lineage", "pages"].into_iter().filter(|_| rooms.host.has_format_4());
     HelloOk {
         node: rooms.host.identity().node,
         cluster: rooms.host.identity().cluster,
@@ -24,11 +24,7 @@ pub(super) fn welcome(client: &Client, hello: &Hello) -> HelloOk {
         time: rooms.access.now(),
         heartbeat_ms: HEARTBEAT_MS,
         limits: if client.is_relay { rooms.config().limits } else { client.limits() },
-        features: ["apps", "views", "grants", "edits"]
-            .into_iter()
-            .chain(lineage)
-            .map(str::to_owned)
-            .collect(),
+        features: ["apps", "views", "grants", "edits"].into_iter().chain(newer).map(str::to_owned).collect(),
         expires: principal.identity().expires(),
     }
 }

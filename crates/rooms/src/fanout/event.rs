@@ -8,9 +8,9 @@ use std::collections::{HashSet, VecDeque};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use roomkeeper_protocol::{Codec, Data, Item, Push};
+use roomkeeper_protocol::{Codec, CurrentMessage, Data, Item, Push, Relations};
 use roomkeeper_relay::Protobuf;
-use roomkeeper_room::{Item as Stored, PayloadKind};
+use roomkeeper_room::{Item as Stored, PayloadKind, read};
 use roomkeeper_types::{ItemKind, MessageId, Offset, RoomName};
 use tokio::sync::OnceCell;
 
@@ -159,7 +159,8 @@ impl Batch {
         let has = |kinds: [ItemKind; 2]| items.iter().any(|item| kinds.contains(&item.kind()));
         let changes_grants = has([ItemKind::Grant, ItemKind::Revocation]);
         let removes_content = has([ItemKind::Redaction, ItemKind::Erasure]);
-        let anchors = has([ItemKind::Edit, ItemKind::Grant]).then(Arc::default);
+        let has_anchor = |item: &Item| item.kind() == ItemKind::Grant || item.content_of().is_some();
+        let anchors = items.iter().any(has_anchor).then(Arc::default);
         Some(Self { push, first, last, changes_grants, removes_content, anchors })
     }
 
@@ -243,8 +244,7 @@ impl Removals {
     /// Whether the batch has such content.
     pub(crate) fn affect(&self, batch: &Batch) -> bool {
         batch.items().iter().filter(|item| item.data != Data::Withheld).any(|item| {
-            let edited =
-                item.attributes.as_ref().filter(|it| it.kind == ItemKind::Edit).and_then(|it| it.reference);
+            let edited = item.content_of();
             self.has_erasure || self.targets.contains(&edited.unwrap_or(item.id))
         })
     }
@@ -272,4 +272,13 @@ pub fn to_protocol(item: Stored) -> Item {
         via: item.via,
         attributes,
     }
+}
+
+/// A message in its latest state, as clients get it.
+pub(crate) fn current_to_protocol(message: read::CurrentMessage) -> CurrentMessage {
+    let read::CurrentMessage { item, edited, replies, reactions, latest_reactions, parts, progress, .. } =
+        message;
+    let latest_reactions = latest_reactions.into_iter().map(to_protocol).collect();
+    let relations = Relations { edited, replies, reactions, latest_reactions, parts, progress };
+    CurrentMessage { item: to_protocol(item), relations }
 }

@@ -41,7 +41,7 @@ use crate::metrics::FanOut;
 use feed::{Audiences, Feed};
 use wakes::Passes;
 
-pub(crate) use event::{Batch, EventNumber, Found};
+pub(crate) use event::{Batch, EventNumber, Found, current_to_protocol};
 pub use event::{SharedPush, to_protocol};
 pub(crate) use feed::{EventKind, Step};
 pub(crate) use grants::{GrantWatch, changes as grant_changes};
@@ -283,7 +283,7 @@ impl Observer for Hub {
                     self.note_rows(&room, (!keys.is_empty()).then_some(&keys))
                 }
                 Effect::AccessChanged { room, .. } => self.note_rows(&room, None),
-                Effect::RetentionChanged { life } => {
+                Effect::RetentionChanged { life, .. } => {
                     if let Some(feed) = self.feed(life) {
                         feed.change_retention();
                         self.mark_dirty(&feed);
@@ -293,6 +293,7 @@ impl Observer for Hub {
                 Effect::Trimmed { .. }
                 | Effect::Redacted { .. }
                 | Effect::Imported { .. }
+                | Effect::CursorMoved { .. }
                 | Effect::Noticed => {}
             }
         }

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use roomkeeper_protocol::{Item, Member, Reply, RoomSummary};
+use roomkeeper_protocol::{CurrentMessage, Item, Member, Reply, RoomSummary};
 use roomkeeper_room::ITEM_OVERHEAD;
 use roomkeeper_types::UserId;
 
@@ -129,6 +129,7 @@ impl Drop for Charge {
 pub(crate) fn reply_size(reply: &Reply) -> usize {
     match reply {
         Reply::History(history) => history.items.iter().map(item_size).sum(),
+        Reply::Page(page) => page.items.iter().map(message_size).sum(),
         Reply::Rooms(rooms) => rooms.rooms.iter().map(room_size).sum(),
         Reply::Presence(presence) => presence.members.iter().map(member_size).sum(),
         Reply::Grants(page) => {
@@ -156,6 +157,11 @@ pub(crate) fn reply_size(reply: &Reply) -> usize {
 
 pub(crate) fn item_size(item: &Item) -> usize {
     ITEM_OVERHEAD + item.from.as_str().len() + item.data.bytes().len()
+}
+
+fn message_size(CurrentMessage { item, relations }: &CurrentMessage) -> usize {
+    let items: usize = relations.latest_reactions.iter().chain([item]).map(item_size).sum();
+    items + relations.parts.iter().map(Bytes::len).sum::<usize>()
 }
 
 pub(crate) fn room_size(room: &RoomSummary) -> usize {

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
-use futures::future::{join, join_all, try_join_all};
+use futures::FutureExt;
+use futures::future::{join_all, try_join_all};
 use roomkeeper_auth::Identity;
 use roomkeeper_protocol::{Error, ErrorCode, Reply, RoomSummary, Rooms as ListRooms, RoomsOk};
 use roomkeeper_relay::RelayError;
@@ -11,7 +13,7 @@ use roomkeeper_room::read::{NameRange, Names, RoomInfo};
 use roomkeeper_room::row::GrantRow;
 use roomkeeper_room::{CursorId, RowsError, read};
 use roomkeeper_types::{Access, Action, LifeId, NodeId, Offset, RoomName, ShardId};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::current_view;
 use super::read::counting;
@@ -28,6 +30,9 @@ const LIMIT_DEFAULT: u32 = 100;
 /// Most names that a list examines in each shard, visible to its reader or not. Then it ends and says where to
 /// continue.
 const LOOKS_MAX: usize = 2_000;
+
+/// How long a partial list waits for each node.
+const PARTIAL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A list shows the rooms in which its reader has one of these actions.
 const LISTING: &[Action] = &[Action::Subscribe, Action::History];
@@ -203,7 +208,7 @@ fn merge(pages: Vec<Page>, limit: Option<u32>) -> RoomsOk {
         rooms.truncate(count);
         next = rooms.last().map(|room| room.room.clone());
     }
-    RoomsOk { rooms, next }
+    RoomsOk { rooms, next, incomplete: false }
 }
 
 /// Who owns which shards.
@@ -211,23 +216,42 @@ fn merge(pages: Vec<Page>, limit: Option<u32>) -> RoomsOk {
 struct Split {
     here: Vec<Owned>,
     there: BTreeMap<NodeId, (Owner, Vec<ShardId>)>,
+    /// One of the shards that have no owner.
+    electing: Option<ShardId>,
 }
 
 impl Rooms {
     /// The rooms of all shards that the reader may see, by name.
     ///
     /// # Errors
-    /// `unavailable`: a shard has no owner, or the owner did not answer in time. A list must not silently leave out rooms.
+    /// `unavailable`: a shard has no owner, or the owner did not answer in time. A partial list says so instead.
     /// `rate_limited`: too many lists are in progress.
     pub async fn list(self: &Arc<Self>, reader: &Identity, ask: &ListRooms) -> Result<RoomsOk, Error> {
         let _slot = self.admission.list().await?;
-        let split = split(self, Instant::now() + self.config().hold).await?;
-        let here = own_rooms(self, reader, &split.here, ask);
-        let there = split.there.values().map(|(owner, shards)| ask_owner(self, reader, owner, shards, ask));
-        let (here, there) = join(here, try_join_all(there)).await;
-        let mut pages = there?;
-        pages.push(here?);
-        Ok(merge(pages, ask.limit))
+        let hold = if ask.partial { Duration::ZERO } else { self.config().hold };
+        let split = split(self, Instant::now() + hold).await;
+        let here = own_rooms(self, reader, &split.here, ask).boxed();
+        let there =
+            split.there.values().map(|(owner, shards)| ask_owner(self, reader, owner, shards, ask).boxed());
+        let sources: Vec<_> = there.chain([here]).collect();
+        if !ask.partial {
+            if let Some(shard) = split.electing {
+                let text = format!("shard {} has no owner at the moment; try again", shard.0);
+                return Err(Error::new(ErrorCode::Unavailable, text));
+            }
+            return Ok(merge(try_join_all(sources).await?, ask.limit));
+        }
+        let mut pages = Vec::new();
+        let mut incomplete = split.electing.is_some();
+        let sources: Vec<_> = sources.into_iter().map(|source| timeout(PARTIAL_TIMEOUT, source)).collect();
+        for answer in join_all(sources).await {
+            match answer {
+                Ok(Ok(page)) => pages.push(page),
+                Ok(Err(error)) if !error.retry => return Err(error),
+                Ok(Err(_)) | Err(_) => incomplete = true,
+            }
+        }
+        Ok(RoomsOk { incomplete, ..merge(pages, ask.limit) })
     }
 
     /// The same for some shards of this node, which another node asks for.
@@ -244,7 +268,7 @@ impl Rooms {
     }
 }
 
-async fn split(rooms: &Rooms, deadline: Instant) -> Result<Split, Error> {
+async fn split(rooms: &Rooms, deadline: Instant) -> Split {
     let shards: Vec<ShardId> = rooms.host.shards().iter().collect();
     let routes = join_all(shards.iter().map(|shard| rooms.host.wait_route(*shard, None, deadline))).await;
     let mut split = Split::default();
@@ -254,13 +278,10 @@ async fn split(rooms: &Rooms, deadline: Instant) -> Result<Split, Error> {
             Route::Elsewhere(owner) => {
                 split.there.entry(owner.node).or_insert_with(|| (owner, Vec::new())).1.push(shard);
             }
-            Route::Electing(_) => {
-                let text = format!("shard {} has no owner at the moment; try again", shard.0);
-                return Err(Error::new(ErrorCode::Unavailable, text));
-            }
+            Route::Electing(_) => split.electing = Some(shard),
         }
     }
-    Ok(split)
+    split
 }
 
 async fn ask_owner(

@@ -3,6 +3,7 @@
 mod app_rows;
 mod grants;
 mod list;
+mod page;
 mod proofs;
 mod read;
 mod transfer;
@@ -204,6 +205,7 @@ impl LocalRoom {
             Command::Presence(presence) => Reply::Presence(self.presence(identity, &presence).await?),
             Command::Signal(signal) => self.signal(identity, signal).await.map(|()| Reply::Signal)?,
             Command::History(history) => Reply::History(self.history(identity, &history).await?),
+            Command::Page(page) => Reply::Page(self.page(identity, &page).await?),
             Command::Watch(watch) => Reply::Watch(self.view(identity, &watch).await?),
             Command::Create(create) => Reply::Create(self.create(user, &create.options, create.app).await?),
             Command::Delete(room) => {

@@ -22,7 +22,7 @@ use crate::limits::{REPLY_BYTES, item_size};
 use crate::visibility::{Anchors, Reader};
 
 /// Items of a history that names no limit.
-const LIMIT_DEFAULT: u32 = 100;
+pub(super) const LIMIT_DEFAULT: u32 = 100;
 /// Most items of a history.
 const LIMIT_MAX: u32 = 1_000;
 
@@ -120,14 +120,18 @@ impl LocalRoom {
 }
 
 impl LocalRoom {
-    /// A view of the room's app as it is now, including everything acked before the call.
+    /// A view of the room as it is now, including everything acked before the call.
     ///
     /// # Errors
     /// `not_found`, `recreated`; `invalid`: the app refused or failed; `bad_request` without an app; `unavailable`, …
     pub(crate) async fn view(&self, identity: &Identity, watch: &Watch) -> Result<WatchOk, Error> {
         self.info(watch.room.life).await?;
         let view = ViewId::new(&self.name, watch);
-        let value = self.rooms.apps.view(&self.owned, &view, &Reader::new(identity, &self.name)).await?;
+        let reader = Reader::new(identity, &self.name);
+        let value = match view.is_summary() {
+            true => self.rooms.summaries.read_once(&self.owned, view, reader).await?,
+            false => self.rooms.apps.view(&self.owned, &view, &reader).await?,
+        };
         // This node may have been paused since it read.
         if !self.owned.is_current() {
             return Err(errors::no_owner());

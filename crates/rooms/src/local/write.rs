@@ -298,8 +298,12 @@ impl LocalRoom {
                 // `validate` allows it only in a redaction.
                 Data::Withheld => Payload::withheld(),
             };
-            let payload = match &message.attributes {
-                Some(attributes) => Payload::with(attributes, content),
+            let payload = match message.attributes {
+                Some(mut attributes) => {
+                    // So `join` and older clients count a worker's stream once.
+                    attributes.is_quiet |= attributes.is_part() && identity.via() == Via::Client;
+                    Payload::with(&attributes, content)
+                }
                 None => content,
             };
             NewEntry { id: message.id, sent: message.sent, payload }

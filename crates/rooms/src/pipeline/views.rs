@@ -1,4 +1,4 @@
-//! Watching views of a room's app. Each client watches at the room's owner itself, as for presence: a view may depend on who watches. When
+//! Watching views of a room: its summary, and those of its app. Each client watches at the room's owner itself, as for presence: a view may depend on who watches. When
 //! the room moves the client is told so, and watches again.
 
 use std::sync::Arc;
@@ -22,6 +22,7 @@ impl Pipeline {
     pub(super) async fn begin_view(&mut self, watch: Watch, responder: Responder) -> Unanswered {
         let view = ViewId::new(&self.room, &watch);
         let most = match self.client.is_measured_here() {
+            true if view.is_summary() => self.client.rooms.config().max_rooms_per_socket,
             true => self.client.rooms.config().max_watches_per_socket,
             // The relaying node limits its clients itself.
             false => usize::MAX,
@@ -66,7 +67,7 @@ impl Pipeline {
 }
 
 impl LocalUpstream {
-    /// Shows a view of this room to a client from now on. Creates the room as a join does. Returns the responder unanswered if the
+    /// Shows a view of this room to a client from now on. An app's view creates the room as a join does. Returns the responder unanswered if the
     /// ownership is over, so that the next owner can be asked.
     async fn begin_view(
         &mut self,
@@ -76,7 +77,11 @@ impl LocalUpstream {
         responder: Responder,
     ) -> Option<Responder> {
         let room = self.room.clone();
-        if let Err(error) = room.open(&client.identity(), life).await {
+        let found = match view.is_summary() {
+            true => room.info(life).await,
+            false => room.open(&client.identity(), life).await,
+        };
+        if let Err(error) = found {
             if self.has_moved(&error, true).await {
                 return Some(responder);
             }
@@ -110,7 +115,11 @@ impl LocalUpstream {
         let reader = client.current_reader(room.name.clone());
         let viewer = Viewer { reader, first: Box::new(first), show: Arc::new(show) };
         let most = room.rooms.config().max_watches_per_room;
-        match room.rooms.apps.clone().watch(&room.owned, view.clone(), viewer, most) {
+        let watching = match view.is_summary() {
+            true => Some(room.rooms.summaries.watch(&room.owned, view.clone(), viewer)),
+            false => room.rooms.apps.clone().watch(&room.owned, view.clone(), viewer, most),
+        };
+        match watching {
             Some(watching) => client.watches.hold(view, watching),
             None => room.rooms.metrics.limited(Limit::RoomWatches),
         }

@@ -21,6 +21,8 @@ pub(crate) struct Watches(Mutex<State>);
 #[derive(Default)]
 struct State {
     views: HashMap<Arc<ViewId>, Watch>,
+    /// How many of them are summaries.
+    summaries: usize,
     /// Of all that is unwritten.
     bytes: usize,
     /// Counts the calls of [`Watches::begin`].
@@ -58,11 +60,15 @@ pub(crate) enum Unwritten {
 }
 
 impl Watches {
-    /// Adds a view, unless it is there. `None`: there are `most` others.
+    /// Adds a view, unless it is there. `None`: there are `most` others. Summaries are counted apart from the views of apps.
     pub(crate) fn begin(&self, view: &Arc<ViewId>, most: usize) -> Option<Attempt> {
-        let State { views, attempts, .. } = &mut *self.0.lock();
-        if views.len() >= most && !views.contains_key(view) {
-            return None;
+        let State { views, summaries, attempts, .. } = &mut *self.0.lock();
+        if !views.contains_key(view) {
+            let others = if view.is_summary() { *summaries } else { views.len() - *summaries };
+            if others >= most {
+                return None;
+            }
+            *summaries += usize::from(view.is_summary());
         }
         *attempts += 1;
         views.entry(view.clone()).or_default().attempt = Attempt(*attempts);
@@ -142,6 +148,7 @@ impl Watches {
 impl State {
     fn remove(&mut self, view: &ViewId) -> Option<Watch> {
         let watch = self.views.remove(view)?;
+        self.summaries -= usize::from(view.is_summary());
         self.bytes -= watch.unwritten.as_ref().map_or(0, |value| value.event.bytes());
         Some(watch)
     }

@@ -4,8 +4,10 @@ mod access;
 mod hidden_edits;
 mod lists;
 mod presence;
+mod reading;
 mod revocation;
 mod since;
+mod summaries;
 
 use std::time::Duration;
 

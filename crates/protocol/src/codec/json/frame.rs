@@ -19,6 +19,7 @@ use super::data::sharing;
 use super::explain::explain;
 use super::inline::{Key, Known, Object, ObjectSeed, once};
 use super::numbers::with_integers;
+use super::page::HistoryOrPage;
 use super::{read_error, read_reply};
 use crate::codec::{DecodeError, ID_EXPECTED, excerpt};
 use crate::command::{EDIT, REDACT};
@@ -166,6 +167,7 @@ fn read_command<'de, A: MapAccess<'de>>(name: &str, map: &mut A) -> Result<Optio
     let kind = match name {
         EDIT => ItemKind::Edit,
         REDACT => ItemKind::Redaction,
+        "history" => return map.next_value().map(|Object(HistoryOrPage(command))| Some(command)),
         _ => return variant(name, map),
     };
     let Object::<Changes>(changes) = map.next_value()?;

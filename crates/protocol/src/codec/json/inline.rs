@@ -11,7 +11,7 @@ use std::marker::PhantomData;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use roomkeeper_types::{Actions, Attributes, ItemKind, LifeId, MessageId, RoomName, UserId};
+use roomkeeper_types::{Actions, Attributes, ItemKind, LifeId, MessageId, RoomName, StreamStep, UserId};
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{
     Deserialize, DeserializeSeed, Deserializer, Error, IntoDeserializer, MapAccess, Unexpected, Visitor,
@@ -82,6 +82,7 @@ struct Extension {
     kind: Option<Option<String>>,
     reference: Option<Option<MessageId>>,
     unread: Option<Option<bool>>,
+    stream: Option<Option<StreamStep>>,
     redacted: Option<Option<bool>>,
     user: Option<Option<UserId>>,
     actions: Option<Option<Actions>>,
@@ -94,6 +95,7 @@ impl Extension {
             Attributes::of_message(self.reference.flatten(), self.unread.flatten() == Some(false));
         attributes.kind = self.kind.flatten().map_or(ItemKind::Message, |name| ItemKind::from_name(&name));
         attributes.is_redacted = self.redacted.flatten().unwrap_or_default();
+        attributes.stream = self.stream.flatten();
         attributes.user = self.user.flatten();
         attributes.actions = self.actions.flatten().unwrap_or_default();
         attributes.boxed()
@@ -105,7 +107,7 @@ pub(crate) trait Inline: Sized {
     /// Whether the fields `room` and `data` are parts.
     const WITH_ROOM: bool = false;
     const WITH_DATA: bool = false;
-    /// Whether `ref` and `unread` are parts.
+    /// Whether `ref`, `unread` and `stream` are parts.
     const WITH_REF: bool = false;
     /// Whether it is an item: it may lack data, and the attributes that only servers set are parts.
     const IS_ITEM: bool = false;
@@ -273,6 +275,7 @@ impl<'de, A: MapAccess<'de>, T: Inline> MapAccess<'de> for Rest<A, T> {
                 }
                 "ref" if T::WITH_REF => once(&mut parts.extension().reference, "ref", map)?,
                 "unread" if T::WITH_REF => once(&mut parts.extension().unread, "unread", map)?,
+                "stream" if T::WITH_REF => once(&mut parts.extension().stream, "stream", map)?,
                 "kind" if T::IS_ITEM => once(&mut parts.extension().kind, "kind", map)?,
                 "redacted" if T::IS_ITEM => once(&mut parts.extension().redacted, "redacted", map)?,
                 "user" if T::IS_ITEM => once(&mut parts.extension().user, "user", map)?,

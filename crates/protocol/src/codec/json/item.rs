@@ -35,6 +35,7 @@ impl Serialize for NewMessage {
         map.serialize_entry("id", &self.id)?;
         write_unless_default(&mut map, "ref", &self.reference())?;
         write_unless_default(&mut map, "unread", &self.is_quiet().then_some(false))?;
+        write_unless_default(&mut map, "stream", &self.stream())?;
         write_data(&mut map, DATA, &self.data)?;
         write_unless_default(&mut map, "sent", &self.sent)?;
         map.end()
@@ -47,6 +48,7 @@ fn write_attributes<M: SerializeMap>(map: &mut M, attributes: &Attributes) -> Re
     }
     write_unless_default(map, "ref", &attributes.reference)?;
     write_unless_default(map, "unread", &attributes.is_quiet.then_some(false))?;
+    write_unless_default(map, "stream", &attributes.stream)?;
     write_unless_default(map, "redacted", &attributes.is_redacted)?;
     write_unless_default(map, "user", &attributes.user)?;
     write_unless_default(map, "actions", &attributes.actions)

@@ -14,6 +14,7 @@ mod frame;
 mod inline;
 mod item;
 mod numbers;
+mod page;
 
 use std::io;
 
@@ -199,6 +200,7 @@ fn read_reply(kind: CommandKind, text: &str) -> Result<Reply, Error> {
         CommandKind::Revoke => read(text).map(Reply::Revoke),
         CommandKind::Grants => read(text).map(Reply::Grants),
         CommandKind::Life => read(text).map(Reply::Life),
+        CommandKind::Page => read(text).map(Reply::Page),
     };
     reply.map_err(|error| Error::bad_request(format!("{}: {error}", kind.name())))
 }

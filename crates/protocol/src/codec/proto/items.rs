@@ -64,6 +64,7 @@ impl Convert for Item {
             form.kind = attributes.kind.write();
             form.r#ref = attributes.reference.write();
             form.unread = attributes.is_quiet.then_some(false);
+            form.stream = attributes.stream.write();
             form.redacted = attributes.is_redacted;
             form.anchor = attributes.anchor.write();
             form.user = attributes.user.write();
@@ -79,6 +80,7 @@ impl Convert for Item {
         let mut attributes = Attributes::of_message(read("ref", form.r#ref)?, form.unread == Some(false));
         attributes.kind = read("kind", form.kind)?;
         attributes.is_redacted = form.redacted;
+        attributes.stream = read("stream", form.stream)?;
         attributes.anchor = read("anchor", form.anchor)?;
         attributes.user = read("user", form.user)?;
         attributes.actions = read::<Option<Actions>>("actions", form.actions)?.unwrap_or_default();
@@ -150,20 +152,18 @@ impl Convert for NewMessage {
             sent: self.sent.write(),
             r#ref: self.reference().write(),
             unread: self.is_quiet().then_some(false),
+            stream: self.stream().write(),
         }
     }
 
     fn read(form: pb::NewMessage) -> Result<Self, Wrong> {
+        let mut attributes = Attributes::of_message(read("ref", form.r#ref)?, form.unread == Some(false));
+        attributes.stream = read("stream", form.stream)?;
         Ok(Self {
             id: read("id", form.id)?,
             data: read("data", form.data)?,
             sent: read("sent", form.sent)?,
-            attributes: match (form.r#ref, form.unread) {
-                (None, None) => None,
-                (target, unread) => {
-                    Attributes::of_message(read("ref", target)?, unread == Some(false)).boxed()
-                }
-            },
+            attributes: attributes.boxed(),
         })
     }
 }

@@ -8,8 +8,8 @@ use crate::codec::{beat_key, read_beat_room, understood};
 use crate::{
     Commit, CommitOk, Create, CreateOk, Credit, Error, ErrorCode, From, GrantOk, Grants, GrantsOk, Heartbeat,
     Hello, HelloOk, History, HistoryOk, HoldOk, HoldRef, Isolation, Join, JoinOk, Limits, Member, OwnerHint,
-    Placement, Presence, PresenceOk, PresencePush, Publish, PublishOk, RefusedItem, Revoke, RoomOptions,
-    RoomRef, RoomSummary, Rooms, RoomsOk, Seen, Signal, ViewPush, Watch, WatchOk,
+    Page, PageOk, Placement, Presence, PresenceOk, PresencePush, Publish, PublishOk, RefusedItem, Revoke,
+    RoomOptions, RoomRef, RoomSummary, Rooms, RoomsOk, Seen, Signal, ViewPush, Watch, WatchOk,
 };
 
 /// Types whose message has the same fields.
@@ -49,7 +49,7 @@ macro_rules! commands {
 }
 
 messages! {
-    Rooms { prefix, after, limit, page, granted, consumer, last }
+    Rooms { prefix, after, limit, page, granted, consumer, last, partial }
     Create { room, options, placement, app }
     JoinOk { room, owner, epoch, life, first, next, from, since, actions, current, retain_ms, members, committed, unread }
     Ancestor { life, next }
@@ -58,7 +58,8 @@ messages! {
     CommitOk { committed }
     PresenceOk { members, next }
     HoldOk { offsets }
-    RoomsOk { rooms, next }
+    RoomsOk { rooms, next, incomplete }
+    PageOk { items, previous, next, head, life }
     RoomSummary { room, life, owner, messages, first, next, members, items, actions, unread, last, retain_ms }
     CreateOk { owner, epoch, life }
     Limits { max_frame, max_message, max_batch }
@@ -76,6 +77,7 @@ commands! {
     Publish = Publish { messages, expect, hold_ms, timeout_ms }
     Signal = Signal { data }
     History = History { from, limit, isolation }
+    Page = Page { from, direction, limit, thread, only }
     Commit = Commit { consumer, offset, reset, user }
     Presence = Presence { after }
     Credit = Credit { more }

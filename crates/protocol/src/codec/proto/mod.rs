@@ -6,6 +6,7 @@ mod convert;
 mod grants;
 mod items;
 mod messages;
+mod page;
 
 use bytes::Bytes;
 use prost::Message;
@@ -57,6 +58,7 @@ pub(super) fn encode_request(request: &Request) -> Bytes {
         Command::Revoke(revoke) => WireCommand::Revoke(revoke.write()),
         Command::Grants(grants) => WireCommand::Grants(grants.write()),
         Command::Life(room) => WireCommand::Life(room.write()),
+        Command::Page(page) => WireCommand::Page(page.write()),
     };
     pb::ClientFrame { id: request.id, command: Some(command) }.encode_to_vec().into()
 }
@@ -108,6 +110,7 @@ fn read_command(command: Option<WireCommand>, frame: &Bytes) -> Result<Command, 
         WireCommand::Revoke(revoke) => Command::Revoke(Convert::read(revoke)?),
         WireCommand::Grants(grants) => Command::Grants(Convert::read(grants)?),
         WireCommand::Life(room) => Command::Life(Convert::read(room)?),
+        WireCommand::Page(page) => Command::Page(Convert::read(page)?),
     })
 }
 
@@ -155,6 +158,7 @@ pub(super) fn encode_reply(id: CommandId, reply: &Result<Reply, Error>) -> Bytes
         Ok(Reply::Revoke(revoke)) => Outcome::Revoke(revoke.write()),
         Ok(Reply::Grants(grants)) => Outcome::Grants(grants.write()),
         Ok(Reply::Life(life)) => Outcome::Life(life.write()),
+        Ok(Reply::Page(page)) => Outcome::Page(page.write()),
         Err(error) => Outcome::Error(error.write()),
     };
     encode(Frame::Reply(pb::Reply { id, outcome: Some(outcome) }))
@@ -288,6 +292,7 @@ fn read_reply(
         Outcome::Unwatch(_) => Reply::Unwatch,
         Outcome::Grant(grant) => Reply::Grant(Convert::read(grant)?),
         Outcome::Revoke(revoke) => Reply::Revoke(Convert::read(revoke)?),
+        Outcome::Page(page) => Reply::Page(Convert::read(page)?),
         Outcome::Grants(grants) => Reply::Grants(Convert::read(grants)?),
         Outcome::Life(life) => Reply::Life(Convert::read(life)?),
     };

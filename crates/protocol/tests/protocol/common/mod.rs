@@ -160,6 +160,7 @@ pub(crate) fn small_replies() -> Vec<Reply> {
         Reply::Grant(GrantOk { offset: Offset(4) }),
         Reply::Revoke(GrantOk { offset: Offset(0) }),
         Reply::Grants(grants_ok()),
+        Reply::Page(crate::pages::page_ok()),
         Reply::Life(Life {
             life: life(),
             created: Timestamp(5),
@@ -262,6 +263,7 @@ pub(crate) fn small_commands() -> Vec<Command> {
             since: Some(Since::Now),
         }),
         Command::Revoke(Revoke { room: room_ref(), user: Some(user("bob")) }),
+        Command::Page(crate::pages::page()),
         Command::Grants(Grants { room: room_ref(), after: Some(user("ann")), limit: Some(1_000) }),
         Command::Life(room_ref()),
     ]
@@ -293,7 +295,7 @@ pub(crate) fn rooms_ok() -> RoomsOk {
         items: Vec::new(),
         ..full.clone()
     };
-    RoomsOk { rooms: vec![full, bare], next: Some(room("~ann:notes")) }
+    RoomsOk { rooms: vec![full, bare], next: Some(room("~ann:notes")), incomplete: false }
 }
 
 /// A list with the fields that `granted`, `consumer` and `last` add.
@@ -301,7 +303,7 @@ pub(crate) fn granted_rooms_ok() -> RoomsOk {
     let bare = rooms_ok().rooms.remove(1);
     let last = Some(item(4, json("{ }")));
     let summary = RoomSummary { actions: Some(Actions::MEMBER), unread: Some(0), last, ..bare };
-    RoomsOk { rooms: vec![summary], next: None }
+    RoomsOk { rooms: vec![summary], next: None, incomplete: false }
 }
 
 pub(crate) fn create_ok() -> CreateOk {

@@ -1,0 +1,121 @@
+//! A room's summary follows its log, and the user's cursor and grant.
+
+use serde_json::{Value, json};
+
+use super::{QUIET, assert_no_grant, column, create, create_team, grant, rest, revoke, socket};
+use crate::common::{Client, one_node_with, two_nodes, uuid};
+
+fn summary(room: &str, args: Value) -> Value {
+    json!({ "room": room, "view": "~cluster:summary", "args": args })
+}
+
+/// The last push before the socket falls silent.
+async fn settled(client: &mut Client) -> Value {
+    let mut push = client.push().await.unwrap();
+    while !client.is_quiet_for(QUIET).await {
+        push = client.push().await.unwrap();
+    }
+    push["view"].take()
+}
+
+async fn line(client: &mut Client) -> Value {
+    let value = settled(client).await["value"].take();
+    json!([value["unread"], value["last"]["data"]])
+}
+
+#[tokio::test(start_paused = true)]
+async fn inbox_follows_messages_removals_other_devices_and_the_grant() {
+    let (_cluster, first, second) = two_nodes().await;
+    for node in [&first, &second] {
+        let mut ann = create_team(&first).await;
+        ann.publish(Some("team"), json!("before the grant")).await;
+        let (mut desk, mut phone) = (socket(node, "bob").await, socket(&first, "bob").await);
+        assert_no_grant(&desk.call("watch", summary("team", json!({}))).await.unwrap_err(), "stranger");
+        ann.ok("grant", json!({ "room": "team", "user": "bob", "since": "now" })).await;
+        let value = desk.ok("watch", summary("team", json!({}))).await["value"].take();
+        assert_eq!((&value["unread"], value.get("last")), (&json!(0), None));
+        assert_eq!(rest(node, "bob").get("/v1/rooms/team/views/~cluster:summary").await.body["value"], value);
+
+        let read = ann.publish(Some("team"), json!("one")).await;
+        phone.publish(Some("team"), json!("own")).await;
+        assert_eq!(line(&mut desk).await, json!([1, "own"]));
+        let id = uuid();
+        for (command, message, expected) in [
+            ("publish", json!({ "id": id, "data": "tow" }), json!([2, "tow"])),
+            ("edit", json!({ "id": uuid(), "ref": id, "data": "two" }), json!([2, "two"])),
+            ("redact", json!({ "id": uuid(), "ref": id }), json!([1, "own"])),
+        ] {
+            ann.ok(command, json!({ "room": "team", "messages": [message] })).await;
+            assert_eq!(line(&mut desk).await, expected);
+        }
+        phone.ok("commit", json!({ "room": "team", "consumer": "read", "offset": read })).await;
+        assert_eq!(line(&mut desk).await, json!([0, "own"]));
+
+        revoke(&mut ann, "bob").await;
+        assert_no_grant(&settled(&mut desk).await["error"], "revoked");
+        ann.publish(Some("team"), json!("without bob")).await;
+        assert!(desk.is_quiet_for(QUIET).await);
+        grant(&mut ann, "bob").await;
+        assert_eq!(line(&mut desk).await, json!([1, "without bob"]));
+        ann.ok("delete", json!({ "room": "team" })).await;
+        assert_eq!(settled(&mut desk).await["error"]["code"], "not_found");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn joined_client_hears_of_its_cursor_and_of_a_move_but_not_of_messages() {
+    let (cluster, first, second) = two_nodes().await;
+    let mut ann = create_team(&first).await;
+    grant(&mut ann, "bob").await;
+    let mut desk = socket(&first, "bob").await;
+    desk.ok("watch", summary("team", json!({ "joined": true }))).await;
+    let commit =
+        json!({ "room": "team", "consumer": "read", "offset": ann.publish(Some("team"), json!(1)).await });
+    ann.publish(Some("team"), json!(2)).await;
+    ann.ok("commit", commit.clone()).await;
+    assert!(desk.is_quiet_for(QUIET).await);
+    socket(&second, "bob").await.ok("commit", commit).await;
+    assert_eq!(line(&mut desk).await, json!([1, null]));
+
+    cluster.set_owner(cluster.shard_of("team"), Some(second.id()));
+    assert_eq!(desk.push().await.unwrap()["moved"]["room"], "team");
+    assert_eq!(desk.ok("watch", summary("team", json!({}))).await["value"]["unread"], 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn summaries_have_their_own_limit_reach_every_watcher_and_create_no_room() {
+    let (_cluster, node) = one_node_with(|config| config.max_rooms_per_socket = 300).await;
+    let mut ann = create_team(&node).await;
+    for _ in 0..2 {
+        assert_eq!(ann.code("watch", summary("missing", json!({}))).await, "not_found");
+    }
+    assert_eq!(ann.code("watch", summary("team", json!({ "joined": 1 }))).await, "bad_request");
+    for number in 0..300 {
+        ann.ok("watch", summary("team", json!({ "consumer": number.to_string() }))).await;
+    }
+    assert_eq!(ann.code("watch", summary("team", json!({}))).await, "rate_limited");
+    ann.publish(Some("team"), json!("news")).await;
+    for _ in 0..300 {
+        assert_eq!(ann.push().await.unwrap()["view"]["value"]["last"]["data"], "news");
+    }
+    assert!(ann.is_quiet_for(QUIET).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn partial_list_leaves_out_a_shard_without_an_owner() {
+    let (cluster, first, second) = two_nodes().await;
+    let mut ann = create_team(&first).await;
+    let on_other_shard = |name: &String| cluster.shard_of(name) != cluster.shard_of("team");
+    let far = &(0..).map(|n| format!("b{n}")).find(on_other_shard).unwrap();
+    create(&mut ann, far).await;
+    for (owner, rooms, incomplete) in
+        [(None, json!(["team"]), json!(true)), (Some(second.id()), json!([far, "team"]), Value::Null)]
+    {
+        cluster.set_owner(cluster.shard_of(far), owner);
+        let list = rest(&second, "ann").get("/v1/rooms?granted=true&partial=true").await.body;
+        assert_eq!(
+            (column(list["rooms"].as_array().unwrap(), "room"), &list["incomplete"]),
+            (rooms, &incomplete)
+        );
+    }
+}

@@ -1,0 +1,137 @@
+//! Pages of messages and summaries: a room as people see it. `docs/reading.md` describes both.
+
+use bytes::Bytes;
+use roomkeeper_types::{Actions, ConsumerId, LifeId, MessageId, Offset, Timestamp};
+pub use roomkeeper_types::{Direction, Only, Progress, Start};
+use serde::{Deserialize, Serialize};
+
+use super::{Item, RoomRef};
+use crate::codec::fields;
+
+/// The view that every room has. It takes [`SummaryArgs`], and its value is a [`Summary`].
+pub const SUMMARY_VIEW: &str = "~cluster:summary";
+
+/// Read messages in their latest state. JSON also spells it as `history` with `"current": true`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+pub struct Page {
+    /// The room.
+    #[serde(flatten)]
+    pub room: RoomRef,
+    /// Where to start, inclusive.
+    pub from: Start,
+    /// `None`: backward from the latest message, and forward from any other start.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub direction: Option<Direction>,
+    /// At most this many messages, up to 1,000; `None`: 100.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub limit: Option<u32>,
+    /// Read the thread of this message.
+    #[serde(rename = "ref", skip_serializing_if = "Option::is_none")]
+    pub thread: Option<MessageId>,
+    /// Narrows or changes the selection.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub only: Option<Only>,
+}
+
+impl Page {
+    /// The limit of a page of the last `count` messages.
+    #[must_use]
+    pub fn limit_of_last(count: u64, limit: Option<u32>) -> u32 {
+        u32::try_from(count).unwrap_or(u32::MAX).min(limit.unwrap_or(1_000))
+    }
+}
+
+/// A page of messages. It may be short or empty although more messages follow.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PageOk {
+    /// Oldest first.
+    pub items: Vec<CurrentMessage>,
+    /// Where to read backward from; `None` at the beginning.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub previous: Option<Offset>,
+    /// Where to read forward from; `head` at the end.
+    pub next: Offset,
+    /// The page reflects all items below this offset.
+    pub head: Offset,
+    /// The room's life.
+    pub life: LifeId,
+}
+
+/// A message in its latest state.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct CurrentMessage {
+    /// The message, with the data of its latest edit.
+    #[serde(flatten)]
+    pub item: Item,
+    /// What later items have added.
+    #[serde(flatten)]
+    pub relations: Relations,
+}
+
+/// What later items have added to a message.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Relations {
+    /// The time of the latest edit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub edited: Option<Timestamp>,
+    /// The number of replies.
+    #[serde(skip_serializing_if = "fields::is_default")]
+    pub replies: u64,
+    /// The number of reactions.
+    #[serde(skip_serializing_if = "fields::is_default")]
+    pub reactions: u64,
+    /// The newest reactions, oldest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub latest_reactions: Vec<Item>,
+    /// The parts of a stream, each the text of a JSON value.
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "fields::texts")]
+    pub parts: Vec<Bytes>,
+    /// How far a stream has come.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub progress: Option<Progress>,
+}
+
+/// The arguments of [`SUMMARY_VIEW`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SummaryArgs {
+    /// Whose cursor marks messages as read; `None`: `read`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub consumer: Option<ConsumerId>,
+    /// The client receives the room's items, so it needs neither `last` nor a push for new items.
+    #[serde(deserialize_with = "fields::or_default", skip_serializing_if = "fields::is_default")]
+    pub joined: bool,
+}
+
+impl SummaryArgs {
+    /// The consumer whose cursor is meant.
+    #[must_use]
+    pub fn consumer(&self) -> ConsumerId {
+        self.consumer.clone().unwrap_or_else(|| "read".parse().expect("it is a valid name"))
+    }
+}
+
+/// A room's line in one user's inbox. Write it with [`encode_summary_json`](crate::encode_summary_json).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Summary {
+    /// The room's life.
+    pub life: LifeId,
+    /// The first offset that the user may read.
+    pub first: Offset,
+    /// The summary reflects all items below this offset.
+    pub head: Offset,
+    /// The user's cursor, or 0.
+    pub committed: Offset,
+    /// Other users' messages after the cursor.
+    pub unread: u64,
+    /// The newest message that would be unread for another user.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last: Option<CurrentMessage>,
+    /// The user's grant.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub actions: Option<Actions>,
+    /// The room's option.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retain_ms: Option<u64>,
+}
