@@ -1,10 +1,10 @@
-import type { Client } from "@roomkeeper/client";
+import { type Client, createClient, memoryStorage } from "@roomkeeper/client";
 import { act, StrictMode, type ReactNode } from "react";
 import { createRoot, hydrateRoot } from "react-dom/client";
 import { renderToString } from "react-dom/server";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 
-import { RoomkeeperProvider, useConnection, useEnter, useGrantedRooms, useGrants, useMessages, usePresence, useUnsent, useView } from "../src/index.js";
+import { RoomkeeperProvider, useConnection, useEnter, useGrantedRooms, useGrants, useMessages, usePresence, useUnsent, useView, useWindow } from "../src/index.js";
 import { FakeClient } from "./fake-client.js";
 
 let fake: FakeClient;
@@ -41,6 +41,28 @@ function Chat({ room }: { room: string }): ReactNode {
     </button>
   );
 }
+
+test("a window follows its options, and shows what is sent", async () => {
+  const client = createClient({ url: "http://127.0.0.1:9", user: "ann", connect: false, storage: memoryStorage() });
+  const ref = client.room("a").send("question");
+  function Thread({ id }: { id?: string }): ReactNode {
+    const { messages, send } = useWindow("a", { ref: id, parse: (data) => String(data) });
+    return (
+      <button type="button" onClick={() => send("reply", { ref })}>
+        {messages.map(({ data }) => data).join()}
+      </button>
+    );
+  }
+  const root = createRoot(page);
+  const show = (thread: ReactNode) => act(async () => root.render(<App client={client}>{thread}</App>));
+  await show(<Thread />);
+  await act(async () => page.querySelector("button")?.click());
+  expect(page.textContent).toBe("question,reply");
+  await show(<Thread id={ref} />);
+  expect(page.textContent).toBe("reply");
+  await show(null);
+  await client.close();
+});
 
 test("shows what is there, and each change", async () => {
   const root = createRoot(page);

@@ -52,7 +52,7 @@ export interface PageQuery {
   only?: "roots" | undefined;
 }
 
-/** The reply to `history` with `current`. It reflects all items below `head`. */
+/** Messages, oldest first. A page reflects all items below `head`. */
 export interface Page {
   items: Current[];
   previous?: number;
@@ -161,7 +161,8 @@ export interface Commands {
   revoke: [Target & { user?: string }, unknown];
   grants: [Target & { after?: string; limit?: number }, { grants: Grant[]; next?: string }];
   signal: [Target & { data: Json }, unknown];
-  history: [Target & ({ from: From; limit?: number } | (PageQuery & { current: true })), { items: Item[]; next: number }];
+  history: [Target & { from: From; limit?: number }, { items: Item[]; next: number }];
+  page: [Target & PageQuery, Page];
   commit: [Target & { consumer: string; offset: number }, { committed: number }];
   heartbeat: [{ rooms: Record<string, { here: boolean; upto?: number; seen?: string[] }> }, unknown];
   confirm: [{ room: string; ids: string[] }, { offsets: number[] }];

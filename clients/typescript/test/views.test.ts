@@ -68,14 +68,14 @@ it("a view that was refused at first is shown when the app allows it", async () 
   await expect.poll(() => page.getSnapshot()).toEqual({ status: "live", value: true });
 });
 
-it("private inputs are a gap and count as unread, and the sender's device does not keep their content", async () => {
+it("private inputs are a gap and not unread, and the sender's device does not keep their content", async () => {
   const name = `club:${newRoom()}`;
   const storage = memoryStorage();
   const [ann, bob] = [connect("ann", { storage }), connect("bob")];
   for (const client of [ann, bob]) client.room(name).subscribe(() => {});
   for (const user of ["secret 1", "secret 2"]) await ann.room(name).ask({ type: "invite", user });
   const items = [{ kind: "gap", first: 1, last: 2, reason: "unreadable", private: true }];
-  await expect.poll(() => bob.room(name).getSnapshot()).toMatchObject({ items, unread: 2 });
+  await expect.poll(() => bob.room(name).getSnapshot()).toMatchObject({ items, unread: 0 });
   await expect.poll(() => ann.room(name).getSnapshot()).toMatchObject({ items, unread: 0 });
   await ann.close();
   expect(JSON.stringify(await storage.read("", "\uffff"))).not.toContain("secret");

@@ -3,7 +3,7 @@ import { RoomkeeperError } from "../errors.js";
 import { type Commands, isNoGrant, type Page, type PageQuery } from "../wire.js";
 import type { RoomHost } from "./host.js";
 
-type Reply = Commands["history"][1];
+type Reply<C extends keyof Commands> = Promise<Commands[C][1] | undefined>;
 
 export class History {
   constructor(
@@ -13,12 +13,12 @@ export class History {
   ) {}
 
   /** Reads the items from `first` to `last`, both inclusive. The reply may end earlier. */
-  range(first: number, last: number, isOver: () => boolean): Promise<Reply | undefined> {
-    return this.#read({ room: this.room, from: { range: [first, last] }, limit: last - first + 1 }, isOver);
+  range(first: number, last: number, isOver: () => boolean): Reply<"history"> {
+    return this.#read("history", { room: this.room, from: { range: [first, last] }, limit: last - first + 1 }, isOver);
   }
 
   page(query: PageQuery, isOver: () => boolean): Promise<Page | undefined> {
-    return this.#read({ room: this.room, ...query, current: true }, isOver) as Promise<Page | undefined>;
+    return this.#read("page", { room: this.room, ...query }, isOver);
   }
 
   /** Reads a page of one message. Also returns `undefined` if the user cannot read that message. */
@@ -29,12 +29,12 @@ export class History {
     });
   }
 
-  async #read(fields: Commands["history"][0], isOver: () => boolean): Promise<Reply | undefined> {
+  async #read<C extends "history" | "page">(command: C, fields: Commands[C][0], isOver: () => boolean): Reply<C> {
     const { connection } = this.host;
     const retry = connection.retrying({ kind: "read", room: this.room, isOver });
     while (connection.isOnline && !isOver()) {
       try {
-        const reply = await retry.track(connection.request("history", { ...fields, life: this.life() }));
+        const reply = await retry.track(connection.request(command, { ...fields, life: this.life() }));
         return isOver() ? undefined : reply;
       } catch (error) {
         if (isOver()) break;

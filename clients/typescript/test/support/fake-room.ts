@@ -47,6 +47,8 @@ export class FakeRoom {
   readonly commands: string[] = [];
   /** Runs before each command. It may throw a {@link Refusal}. */
   intercept: (command: string, fields: Fields) => void = () => {};
+  /** Replaces the usual reply, unless it returns `undefined`. */
+  respond: (command: string, fields: Fields) => object | undefined = () => undefined;
   /** Delays the replies to `history`, which are computed at once. */
   historyMs = 0;
   readonly WebSocket: WebSocketConstructor;
@@ -122,7 +124,11 @@ export class FakeRoom {
 
   /** Pushes presence to all sockets. */
   announce(presence: Omit<Presence, "room">): void {
-    for (const session of this.#sessions) session.send({ presence: { room: "a", ...presence } });
+    this.broadcast({ presence: { room: "a", ...presence } });
+  }
+
+  broadcast(frame: object): void {
+    for (const session of this.#sessions) session.send(frame);
   }
 
   closeSockets(code: number, reason: string): void {
@@ -173,6 +179,8 @@ export class FakeRoom {
   #run(command: string, fields: Fields, session: Session): object {
     this.commands.push(command);
     this.intercept(command, fields);
+    const scripted = this.respond(command, fields);
+    if (scripted) return scripted;
     const next = this.items.length + 1;
     if (command === "hello") {
       session.user = fields.user!;

@@ -1,0 +1,107 @@
+/** The requests of the inbox, with a paused clock and scripted replies. */
+import { beforeEach, expect, it, vi } from "vitest";
+import type { Client } from "../src/index.js";
+import { close, connect, page, pass, server } from "./support/fake-device.js";
+import { Refusal } from "./support/fake-room.js";
+
+const NOTICES = "~ann:grants";
+let granted: string[];
+let ownerless: Set<string>;
+let notices: { life: string; first: number; items: object[] };
+
+beforeEach(() => {
+  granted = ["a", "b"];
+  ownerless = new Set();
+  notices = { life: "1", first: 1, items: [] };
+  server.features.push("pages");
+  server.respond = (command, { room = "", life }) => {
+    const actions = ["subscribe"];
+    if (ownerless.has(room)) throw new Refusal("unavailable", "no owner", true);
+    if (command === "watch") return { value: { life: "1-1-1", first: 1, head: server.items.length + 1, committed: 0, unread: 1, actions } };
+    if (command === "rooms") {
+      const rooms = granted.filter((name) => !ownerless.has(name)).map((name) => ({ room: name, unread: 9, actions }));
+      return { rooms, incomplete: ownerless.size > 0 };
+    }
+    if (room !== NOTICES || command !== "join") return undefined;
+    if (life !== undefined && life !== notices.life) throw new Refusal("not_found");
+    const { first, items } = notices;
+    setTimeout(() => server.broadcast({ messages: { room, items: items.slice(first - 1) } }));
+    return { life: notices.life, first, from: first, next: items.length + 1 };
+  };
+});
+
+function change(type: "granted" | "revoked", room: string): void {
+  granted = type === "granted" ? [...granted, room] : granted.filter((name) => name !== room);
+  const offset = notices.items.length + 1;
+  notices.items.push({ offset, id: `n${offset}`, via: "room", data: { type, room } });
+}
+
+async function open(): Promise<Client> {
+  const client = connect();
+  client.grantedRooms.subscribe(() => {});
+  await pass();
+  return client;
+}
+
+const names = (client: Client) => client.grantedRooms.getSnapshot().rooms.map(({ name }) => name);
+const count = (command: string) => server.commands.filter((other) => other === command).length;
+
+it("sends only heartbeats while idle, also for a room that the device has cached", async () => {
+  server.say("hello");
+  await close((await page()).client);
+  const client = await open();
+  expect(client.grantedRooms.getSnapshot()).toMatchObject({ status: "live", rooms: [{ unread: 1 }, { unread: 1 }] });
+  server.commands.length = 0;
+  await vi.advanceTimersByTimeAsync(10 * 60_000);
+  expect([...new Set(server.commands)]).toEqual(["heartbeat"]);
+});
+
+it.each([
+  ["with all notices", 0, () => {}],
+  ["after a missed notice", 1, () => Object.assign(notices, { first: 2 })],
+  ["with another life of the notices", 1, () => Object.assign(notices, { life: "2" })],
+  ["a day later", 1, () => vi.setSystemTime(Date.now() + 25 * 3_600_000)],
+])("a reload %s lists %i times", async (_, listings, meanwhile) => {
+  await close(await open());
+  change("granted", "c");
+  change("revoked", "a");
+  meanwhile();
+  server.commands.length = 0;
+  expect([names(await open()), count("rooms")]).toEqual([["b", "c"], listings]);
+});
+
+it("a shard without an owner hides no other room, even if it has the notices", async () => {
+  ownerless = new Set(["a", NOTICES]);
+  const client = await open();
+  expect(names(client)).toEqual(["b"]);
+  ownerless.clear();
+  await vi.advanceTimersByTimeAsync(10_000);
+  expect(names(client)).toEqual(["a", "b"]);
+});
+
+it("keeps its lines during an outage, and its watches back off together", async () => {
+  granted = Array.from({ length: 40 }, (_, n) => `room${n}`);
+  const client = await open();
+  ownerless = new Set(granted);
+  for (const room of granted) server.broadcast({ moved: { room } });
+  server.commands.length = 0;
+  await vi.advanceTimersByTimeAsync(20_000);
+  expect(names(client)).toHaveLength(40);
+  expect(count("watch")).toBeGreaterThan(40);
+  expect(count("watch")).toBeLessThan(3 * 40);
+});
+
+it("a joined room shares the inbox's watch", async () => {
+  (await open()).room("a").subscribe(() => {});
+  await pass();
+  expect(count("watch")).toBe(2);
+});
+
+it("polls a cluster without pages", async () => {
+  server.features.pop();
+  const client = await open();
+  granted = ["b"];
+  await vi.advanceTimersByTimeAsync(30_000);
+  expect(client.grantedRooms.getSnapshot()).toMatchObject({ status: "live", rooms: [{ name: "b", unread: 9 }] });
+  expect(count("watch")).toBe(0);
+});

@@ -1,0 +1,152 @@
+/** Windows, streams and options with a paused clock. The fake room has no pages, unless a test supplies them. */
+import { expect, it, vi } from "vitest";
+import type { Room, RoomWindow, WindowOptions } from "../src/index.js";
+import { close, connect, disk, filler, page, pass, server, shown, unsent } from "./support/fake-device.js";
+import { Refusal } from "./support/fake-room.js";
+
+const texts = (window: RoomWindow) => window.getSnapshot().messages.map(({ data }) => data);
+const reads = () => server.commands.filter((command) => command === "history" || command === "page").length;
+
+async function open(room: Room, options?: WindowOptions): Promise<RoomWindow> {
+  const window = room.window(options);
+  window.subscribe(() => {});
+  await pass();
+  return window;
+}
+
+function servePages(reply: () => object): void {
+  server.features.push("pages");
+  server.respond = (command) => {
+    if (command === "watch") throw new Refusal("forbidden");
+    return command === "page" ? reply() : undefined;
+  };
+}
+
+it("options apply to a room that is already open, and the first value of each stays", async () => {
+  filler(70);
+  const client = connect();
+  const room = client.room("a");
+  room.subscribe(() => {});
+  const window = await open(room, { page: 1 });
+  client.room("a", { parse: String, page: 60 });
+  client.room("a", { parse: Boolean });
+  await pass();
+  expect([shown(room).length, shown(room).at(-1), texts(window)]).toEqual([60, "69", ["69"]]);
+});
+
+it("a plain room opens without a further read", async () => {
+  servePages(() => ({}));
+  filler(10);
+  expect([shown((await page()).room), reads()]).toEqual([[7, 8, 9], 0]);
+});
+
+it("loadOlder never shows a text that the rest of a short reply has edited", async () => {
+  const [ref] = server.say("old", "other");
+  server.add({ kind: "edit", ref: ref!, content: "new" });
+  filler(3);
+  server.respond = (_, { from }) =>
+    typeof from === "object" && "range" in from ? { items: [server.items[from.range[0] - 1]], next: from.range[0] + 1 } : undefined;
+  const { room } = await page();
+  const seen = new Set<unknown>();
+  room.subscribe(() => seen.add(shown(room)[0]));
+  await Promise.all([room.loadOlder(), pass()]);
+  expect([...seen]).toEqual([0, "new"]);
+});
+
+it("a window follows only some empty pages", async () => {
+  servePages(() => ({ items: [], previous: 1_000 - reads(), next: 2_000, head: 2_000 }));
+  const window = await open(connect().room("a"));
+  expect(window.getSnapshot()).toMatchObject({ status: "live", messages: [], hasOlder: true });
+  expect(reads()).toBe(11);
+});
+
+it.each(["pages", "the action history"])("without %s, windows show the room's copy", async (missing) => {
+  if (missing !== "pages")
+    servePages(() => {
+      throw new Refusal("forbidden");
+    });
+  const [old, , , root] = server.say("a", "b", "c", "root");
+  const reply = server.add({ data: "reply", ref: root! });
+  const { room } = await page();
+  const [roots, thread, far] = [await open(room, { only: "roots" }), await open(room, { ref: root }), await open(room, { around: old })];
+  expect(thread.getSnapshot()).toMatchObject({ status: "live", root: { replies: 1 }, messages: [{ data: "reply" }], hasOlder: false });
+  expect(far.getSnapshot().status).toBe("failed");
+  server.add({ kind: "redaction", ref: reply });
+  await Promise.all([roots.loadOlder(), pass()]);
+  expect(thread.getSnapshot()).toMatchObject({ root: { replies: 0 }, items: [] });
+  expect(texts(roots)).toEqual(["a", "b", "c", "root"]);
+});
+
+it("offline, a window shows the device's copy with the outbox applied", async () => {
+  const { client } = await page();
+  const ref = server.add({ data: "answer", stream: "open" });
+  for (const data of [1, 2, 3, 4]) server.add({ data, ref, stream: "part" });
+  const like = server.add({ data: "like", ref, unread: false, from: "ann" });
+  await pass();
+  await close(client);
+  const { room } = await page({ connect: false });
+  const window = await open(room);
+  room.redact(like);
+  room.send("love", { ref, unread: false });
+  room.edit(room.send("typo"), "thanks");
+  await pass();
+  const { messages } = window.getSnapshot();
+  expect(messages).toMatchObject([
+    { parts: [1, 2, 3, 4], reactions: 1, latestReactions: [{ data: "love" }] },
+    { data: "thanks", state: "queued" },
+  ]);
+  room.send("more");
+  expect(messages.every((message, at) => message === window.getSnapshot().messages[at])).toBe(true);
+});
+
+it("a stream is abandoned 15 minutes after its last part, and later expires", async () => {
+  server.retainMs = 20 * 60_000;
+  const window = await open((await page()).room);
+  const states: unknown[] = [];
+  const wait = async (minutes: number) => {
+    await vi.advanceTimersByTimeAsync(minutes * 60_000);
+    states.push(window.getSnapshot().messages[0]?.progress);
+  };
+  const ref = server.add({ data: "answer", stream: "open" });
+  await wait(2);
+  server.add({ data: 1, ref, stream: "part" });
+  for (const minutes of [14, 2, 3]) await wait(minutes);
+  expect(states).toEqual(["streaming", "streaming", "abandoned", undefined]);
+});
+
+it("redacting a stream removes its parts from memory, the outbox and the device", async () => {
+  servePages(() => ({}));
+  const { client, room } = await page();
+  const stream = room.stream("first");
+  stream.append("secret 1");
+  await pass();
+  server.intercept = (command) => {
+    if (command === "publish") throw new Refusal("gone");
+  };
+  stream.append("secret 2");
+  server.add({ kind: "redaction", ref: stream.id });
+  await pass();
+  expect(JSON.stringify(room.getSnapshot()) + (await disk())).not.toContain("secret");
+  expect(unsent(client)).toEqual([[undefined, null, "gone"]]);
+  expect(() => stream.append("more")).toThrow(expect.objectContaining({ code: "gone" }));
+});
+
+it("a cluster without pages gets no stream", async () => {
+  const { client, room } = await page();
+  room.stream("first").end("last");
+  room.send("plain");
+  await pass();
+  expect(unsent(client).map(([, , code]) => code)).toEqual(["client_protocol", "client_protocol"]);
+  expect(server.items).toMatchObject([{ data: "plain" }]);
+});
+
+it("a window is empty after signing out", async () => {
+  servePages(() => ({ items: server.items, next: 2, head: 2 }));
+  server.say("secret");
+  const { client, room } = await page();
+  client.connection.subscribe(() => {});
+  const window = await open(room);
+  expect(texts(window)).toEqual(["secret"]);
+  server.closeSockets(4500, "the token is not valid");
+  expect(texts(window)).toEqual([]);
+});
