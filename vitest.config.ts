@@ -13,6 +13,7 @@ const SLOW = [
   "examples/test/apps.test.ts",
   "examples/test/qt.test.ts",
   "examples/test/team-chat/browser.test.ts",
+  "examples/test/team-chat/reading.test.ts",
   "examples/test/team-chat/restore.test.ts",
   "examples/test/tutorial.test.ts",
 ];
@@ -59,6 +60,7 @@ export default defineConfig(({ mode }) => {
       watch: false,
       projects: [
         project("app", { include: testsIn("clients/app") }),
+        project("ai", { include: testsIn("clients/ai") }),
         project("react", { include: testsIn("clients/react"), environment: "happy-dom" }),
         project("client", { include: testsIn("clients/typescript"), globalSetup: CLUSTER }),
         project("console", { include: testsIn("console"), exclude: STANDALONE, globalSetup: CLUSTER }),

@@ -9,6 +9,12 @@ export const NAME = /^[a-z0-9][a-z0-9-]{0,29}$/;
 
 export const BOT = "bot";
 
+/** Matches `@name`, except in an email address or a path. */
+export const MENTION = /(?<![\w./-])@([\w-]+)/g;
+
+export const mentions = (text: string, user: string): boolean =>
+  [...text.matchAll(MENTION)].some(([, name]) => name?.toLowerCase() === user);
+
 /** The backend's user. No person can have this name. */
 export const BACKEND = "team.backend";
 

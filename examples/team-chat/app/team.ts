@@ -1,12 +1,8 @@
 /** The rules of all channels and direct messages. Roomkeeper checks the sender's grant before a handler runs. */
-import { app, call, cancel, refuse } from "roomkeeper:app";
+import { app, cancel, refuse } from "roomkeeper:app";
 
-import { REACTIONS, TEXT_MAX } from "./model.ts";
-
-/** The stand-in ignores the model. A real service needs the name of one of its own. */
-const MODEL = "stand-in";
-const PROMPT = "You are a bot in a team chat. Answer briefly, in plain text.";
-const MENTION = /(?<![\w.-])@bot(?![\w-])/i;
+import { ask, forgetQuestion, forgetQuestionsOf, handleResult } from "./bot.ts";
+import { BOT, mentions, REACTIONS, TEXT_MAX } from "./model.ts";
 
 function checkText(text: unknown): void {
   if (typeof text !== "string" || !text.trim() || text.length > TEXT_MAX) refuse(`a message needs 1 to ${TEXT_MAX} characters`);
@@ -15,15 +11,10 @@ function checkText(text: unknown): void {
 export default app({
   access: "granted",
   on: {
-    say({ text }: { text: string }) {
+    say({ text }: { text: string }, context) {
       checkText(text);
-      if (!MENTION.test(text)) return;
       // The bot's answer is no `say`, so it cannot ask the bot again.
-      const messages = [
-        { role: "system", content: PROMPT },
-        { role: "user", content: text },
-      ];
-      call("team-bot", { model: MODEL, messages, stream: true }, { reply: "answered", stream: true });
+      if (mentions(text, BOT)) ask(text, context);
     },
     stop({ call }: { call: string }) {
       if (typeof call !== "string") refuse("stop needs call, the id of an answer");
@@ -35,9 +26,14 @@ export default app({
     },
   },
   told: {
-    /** Accepting the result stores it as a message, with the answer's whole text. */
-    answered(_result, { from }) {
+    /** Accepting the result stores it as the last part of the answer. */
+    answered(result, { from }) {
       if (from !== "~cluster:calls") refuse("only a call has a result");
+      handleResult(result);
+    },
+    erased({ user }, { from }) {
+      if (from !== "~cluster:erasure") refuse("only the cluster erases users");
+      forgetQuestionsOf(user);
     },
   },
   edit({ target, data }, { from }) {
@@ -47,6 +43,6 @@ export default app({
   },
   redact({ target }, { from, canManage }) {
     if (target.from !== from && !canManage) refuse("only its author or a manager can delete a message");
-    if (target.data.type !== "say") refuse("only text messages can be deleted");
+    forgetQuestion(target.id);
   },
 });

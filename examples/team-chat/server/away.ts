@@ -2,10 +2,9 @@
 import type { IncomingMessage } from "node:http";
 import { Webhook } from "standardwebhooks";
 
-import { BACKEND, conversationOf, type Entry } from "../app/model.ts";
+import { BACKEND, conversationOf, type Entry, GENERAL, mentions } from "../app/model.ts";
+import { readBody } from "./body.ts";
 import { type Cluster, HttpError } from "./cluster.ts";
-
-const BODY_BYTES_MAX = 1 << 20;
 
 interface Batch {
   room: string;
@@ -17,7 +16,7 @@ interface Batch {
 function notify(user: string, room: string, from: string, text: string): void {
   const conversation = conversationOf(room, user);
   const place = conversation?.kind === "direct" ? "a direct message" : `#${conversation?.title}`;
-  const line = `Would notify ${user}: ${from} in ${place}: ${[...text].slice(0, 80).join("")}`;
+  const line = `Would notify ${user}: ${from}${mentions(text, user) ? " mentioned you" : ""} in ${place}: ${[...text].slice(0, 80).join("")}`;
   console.log(line.replace(/[\p{Cc}\p{Bidi_Control}]/gu, " "));
 }
 
@@ -38,7 +37,7 @@ export class AwayNotifier {
     if (!items.some(({ data }) => data?.type === "say")) return;
     const [grants, present] = await Promise.all([
       this.#cluster.list<{ user: string; since: number }>(`/v1/rooms/${room}/grants`, "grants"),
-      this.#cluster.list<{ user: string }>(`/v1/rooms/${room}/presence`, "members"),
+      this.#listOnline(),
     ]);
     const away = grants.filter(({ user }) => user !== BACKEND && !present.some((member) => member.user === user));
     const key = `${room} ${life}`;
@@ -49,16 +48,21 @@ export class AwayNotifier {
     }
   }
 
-  async #verify(request: IncomingMessage): Promise<Batch> {
-    const chunks: Buffer[] = [];
-    let size = 0;
-    for await (const chunk of request) {
-      size += chunk.length;
-      if (size > BODY_BYTES_MAX) throw new HttpError(413, `The body exceeds ${BODY_BYTES_MAX} bytes.`);
-      chunks.push(chunk);
-    }
+  /** An open page is present in #general, and its inbox shows the messages of all other rooms. */
+  async #listOnline(): Promise<{ user: string }[]> {
     try {
-      return (this.#webhook.verify(Buffer.concat(chunks), request.headers as Record<string, string>) as { data: Batch }).data;
+      return await this.#cluster.list(`/v1/rooms/${GENERAL}/presence`, "members");
+    } catch (error) {
+      const isDeleted = error instanceof HttpError && error.status === 404;
+      if (isDeleted) return [];
+      throw error;
+    }
+  }
+
+  async #verify(request: IncomingMessage): Promise<Batch> {
+    const body = await readBody(request);
+    try {
+      return (this.#webhook.verify(body, request.headers as Record<string, string>) as { data: Batch }).data;
     } catch (error) {
       throw new HttpError(401, `The webhook's signature is invalid: ${(error as Error).message}`);
     }

@@ -59,7 +59,7 @@ export async function startBackend(program: string, url: string, defaultPort: nu
       case "POST /api/open":
         return openRoom(cluster, USERS, userOf(request), searchParams);
       case "POST /v1/chat/completions":
-        return streamAnswer(response);
+        return streamAnswer(request, response);
       case "POST /webhook":
         if (!notifier) throw new HttpError(503, "The backend is starting.");
         return notifier.receive(request);

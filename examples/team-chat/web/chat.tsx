@@ -1,46 +1,13 @@
-/** One conversation: its messages, who is typing, and the field to write in. */
-import { useClient, useConnection, useGrants, useMessages, useSignals } from "@roomkeeper/react";
-import { useEffect, useMemo, useRef, useState } from "react";
+/** One conversation, beside its open thread. */
+import { useGrants } from "@roomkeeper/react";
+import { useState } from "react";
 
-import { BACKEND, type Conversation, type Entry } from "../app/model.ts";
-import type app from "../app/team.ts";
+import { BACKEND, type Conversation } from "../app/model.ts";
 import { Members } from "./dialogs.tsx";
-import { Editor, MessageRow } from "./message.tsx";
-import { Avatar, Icon, IconButton, Problem } from "./parts.tsx";
-import { rowsOf } from "./rows.ts";
-import { me, typed, useAction } from "./session.ts";
-
-const TYPING_INTERVAL_MS = 2000;
-/** Unsent text by room, kept while the user is in another conversation. */
-const drafts = new Map<string, string>();
-
-export const useRoom = (room: string) => useMessages<typeof app, Entry>(typed(room), { page: 200 });
-
-/** Returns who is typing, and a function that tells the others. Signals are not stored, so an indicator expires by itself. */
-function useTyping(room: string): [users: string[], announce: (isTyping: boolean) => void] {
-  const client = useClient();
-  const [until, setUntil] = useState<ReadonlyMap<string, number>>(new Map());
-  const announced = useRef(0);
-  useSignals(room, ({ from, data }) =>
-    setUntil((old) => new Map(old).set(from, data === "typing" ? Date.now() + 2 * TYPING_INTERVAL_MS : 0)),
-  );
-  useEffect(() => {
-    if (until.size === 0) return;
-    const timer = setTimeout(() => setUntil((old) => new Map([...old].filter(([, time]) => time > Date.now()))), 500);
-    return () => clearTimeout(timer);
-  }, [until]);
-
-  function announce(isTyping: boolean): void {
-    if (isTyping && Date.now() - announced.current < TYPING_INTERVAL_MS) return;
-    announced.current = isTyping ? Date.now() : 0;
-    // Fails while offline, when nobody needs to know.
-    client
-      ?.room(room)
-      .signal(isTyping ? "typing" : "idle")
-      .catch(console.debug);
-  }
-  return [[...until].filter(([, time]) => time > Date.now()).map(([user]) => user), announce];
-}
+import { Pane } from "./pane.tsx";
+import { Avatar, Icon, IconButton } from "./parts.tsx";
+import { goTo, PlaceLink, usePlace } from "./place.tsx";
+import { me } from "./session.ts";
 
 interface ChatProps extends Conversation {
   users: string[];
@@ -49,88 +16,61 @@ interface ChatProps extends Conversation {
 }
 
 export function Chat({ room, kind, title, users, onBack, onLeft }: ChatProps) {
-  const { items, accessChanges = [], restored, unread, hasOlder, loadOlder, markRead, send } = useRoom(room);
-  const rows = useMemo(() => rowsOf({ items, accessChanges: kind === "direct" ? [] : accessChanges }), [items, accessChanges, kind]);
-  const members = useGrants(room).grants.filter(({ user }) => user !== BACKEND);
+  const { thread } = usePlace();
+  const access = useGrants(room);
+  const members = access.grants.filter(({ user }) => user !== BACKEND);
   const isManager = members.some(({ user, actions }) => user === me && actions.includes("manage"));
-  const connection = useConnection();
-  const [typing, announceTyping] = useTyping(room);
   const [areMembersShown, setMembersShown] = useState(false);
-  const [dismissed, setDismissed] = useState<typeof restored>();
-  const { error, run } = useAction();
-  const log = useRef<HTMLDivElement>(null);
-
-  useEffect(() => {
-    // On a phone, the list of conversations hides the log.
-    const markIfSeen = () => unread > 0 && !document.hidden && log.current?.offsetParent && markRead();
-    markIfSeen();
-    document.addEventListener("visibilitychange", markIfSeen);
-    return () => document.removeEventListener("visibilitychange", markIfSeen);
-  });
-
-  function say(text: string): void {
-    send({ type: "say", text });
-    drafts.delete(room);
-    announceTyping(false);
-    log.current?.scrollTo(0, 0);
-  }
-
-  function keepDraft(text: string): void {
-    drafts.set(room, text);
-    announceTyping(true);
-  }
+  const name = kind === "direct" ? title : `#${title}`;
+  const start =
+    kind === "direct" ? `Only you and ${title} are in this conversation.` : `This is the start of the ${kind} channel ${title}.`;
+  const closeThread = () => goTo({ room });
 
   return (
-    <main className="chat">
-      <header>
-        <IconButton icon="back" label="All conversations" onClick={onBack} />
-        {kind === "direct" ? <Avatar user={title} /> : <Icon name={kind} />}
-        <h2>{title}</h2>
-        {kind !== "direct" && (
-          <button type="button" aria-label="Members" onClick={() => setMembersShown(true)}>
-            <Icon name="members" /> {members.length || ""}
-          </button>
-        )}
-      </header>
-      <div className="log" role="log" ref={log}>
-        <div>
-          {hasOlder ? (
-            <button type="button" className="older" onClick={() => run(loadOlder)}>
-              Load older messages
+    <main className={thread ? "chat with-thread" : "chat"}>
+      <section className="pane" aria-label="Conversation">
+        <header>
+          <IconButton icon="back" label="All conversations" onClick={onBack} />
+          {kind === "direct" ? <Avatar user={title} /> : <Icon name={kind} />}
+          <h2>{title}</h2>
+          {kind !== "direct" && (
+            <button type="button" onClick={() => setMembersShown(true)}>
+              <Icon name="members" /> {members.length || ""}
+              {access.hasMore && "+"} <span className="unseen">Members</span>
             </button>
-          ) : (
-            <p className="start">
-              {kind === "direct" ? `Only you and ${title} are in this conversation.` : `This is the start of the ${kind} channel ${title}.`}{" "}
-              Mention @bot to ask the bot.
-            </p>
           )}
-          <Problem>{error}</Problem>
-          {rows.map((row, index) => (
-            <MessageRow key={row.id} room={room} row={row} previous={rows[index - 1]} isManager={isManager} />
-          ))}
-        </div>
-      </div>
-      <footer>
-        {restored && restored !== dismissed && restored.lost.length > 0 && (
-          <p className="restored" role="alert">
-            This conversation was restored from a backup. Some recent messages were lost.
-            <button type="button" onClick={() => setDismissed(restored)}>
-              Dismiss
-            </button>
-          </p>
-        )}
-        {connection.status !== "online" && <p className="offline">You are offline. Your messages will be sent later.</p>}
-        <Editor
-          label={`Message ${kind === "direct" ? "" : "#"}${title}`}
-          initial={drafts.get(room) ?? ""}
-          onSubmit={say}
-          onInput={keepDraft}
+        </header>
+        <Pane
+          room={room}
+          label={`Message ${name}`}
+          introduction={`${start} Mention @bot to ask the bot.`}
+          users={users}
+          isManager={isManager}
         />
-        <small role="status">{typing.length > 0 && `${typing.join(" and ")} ${typing.length > 1 ? "are" : "is"} typing…`}</small>
-      </footer>
-      {areMembersShown && (
-        <Members room={room} users={users} isManager={isManager} onLeft={onLeft} onClose={() => setMembersShown(false)} />
+      </section>
+      {thread && (
+        <section
+          key={thread}
+          className="pane"
+          aria-label="Thread"
+          onKeyDown={({ key, nativeEvent }) => key === "Escape" && !nativeEvent.isComposing && closeThread()}
+        >
+          <header>
+            <h2>Thread</h2>
+            <PlaceLink to={{ room, message: thread }}>Show in conversation</PlaceLink>
+            <IconButton icon="close" label="Close thread" onClick={closeThread} />
+          </header>
+          <Pane
+            room={room}
+            thread={thread}
+            label="Reply"
+            introduction="The first message of this thread is not available."
+            users={users}
+            isManager={isManager}
+          />
+        </section>
       )}
+      {areMembersShown && <Members room={room} access={access} users={users} onLeft={onLeft} onClose={() => setMembersShown(false)} />}
     </main>
   );
 }

@@ -1,5 +1,6 @@
 /** Finding and creating channels, and managing their members. */
-import { useGrants, usePresence } from "@roomkeeper/react";
+import type { AccessChange } from "@roomkeeper/client";
+import { type Grants, useMessages, usePresence } from "@roomkeeper/react";
 import { useEffect, useState } from "react";
 
 import { BACKEND, type Conversation, GENERAL, publicRoom } from "../app/model.ts";
@@ -7,7 +8,7 @@ import { Avatar, Dialog, Icon, Problem } from "./parts.tsx";
 import { api, me, useAction } from "./session.ts";
 
 interface AddChannelProps {
-  joined: Conversation[];
+  joined: string[];
   onOpen: (kind: Conversation["kind"], name: string) => Promise<void>;
   onClose: () => void;
 }
@@ -21,7 +22,7 @@ export function AddChannel({ joined, onOpen, onClose }: AddChannelProps) {
   useEffect(() => {
     api<string[]>("GET", "channels").then(setChannels, ({ message }: Error) => setListError(message));
   }, []);
-  const others = channels.filter((channel) => !joined.some(({ room }) => room === publicRoom(channel)));
+  const others = channels.filter((channel) => !joined.includes(publicRoom(channel)));
 
   return (
     <Dialog title="Add a channel" onClose={onClose}>
@@ -61,20 +62,34 @@ export function AddChannel({ joined, onOpen, onClose }: AddChannelProps) {
 interface MembersProps {
   room: string;
   users: string[];
-  isManager: boolean;
+  access: Grants;
   onLeft: () => void;
   onClose: () => void;
 }
 
-export function Members({ room, users, isManager, onLeft, onClose }: MembersProps) {
-  const { grants, grant, revoke } = useGrants(room);
-  const { members: present } = usePresence(room);
+const CHANGES_MAX = 5;
+
+function describe({ kind, from, user, actions }: AccessChange): string {
+  if (kind === "erasure") return `The messages of ${user} were erased`;
+  if (kind === "revocation") return from === user ? `${user} left` : `${from} removed ${user}`;
+  if (actions.includes("manage")) return from === BACKEND ? `${user} created the channel` : `${from} made ${user} a manager`;
+  return from === BACKEND ? `${user} joined` : `${from} added ${user}`;
+}
+
+export function Members({ room, users, access, onLeft, onClose }: MembersProps) {
+  const { status, grants, hasMore, loadMore, grant, revoke } = access;
+  const { members: present } = usePresence(GENERAL);
+  const { accessChanges = [] } = useMessages(room);
   const { error, run } = useAction();
+  const changes = accessChanges.filter(({ user }) => user !== BACKEND).slice(-CHANGES_MAX);
   const members = grants.filter(({ user }) => user !== BACKEND);
-  const invitable = isManager ? users.filter((user) => !members.some((member) => member.user === user)) : [];
   const managers = members.filter(({ actions }) => actions.includes("manage")).map(({ user }) => user);
+  // A grant replaces the user's actions, so inviting from an outdated or partial list could demote a manager.
+  const isLive = status === "live";
+  const isManager = isLive && managers.includes(me);
+  const invitable = isManager && !hasMore ? users.filter((user) => !members.some((member) => member.user === user)) : [];
   // The last manager stays while the channel has other members.
-  const canLeave = room !== GENERAL && (!isManager || managers.length > 1 || members.length === 1);
+  const canLeave = isLive && room !== GENERAL && (!isManager || managers.length > 1 || members.length === 1);
   const button = (label: string, action: () => Promise<void>) => (
     <button type="button" onClick={() => run(action)}>
       {label}
@@ -83,6 +98,8 @@ export function Members({ room, users, isManager, onLeft, onClose }: MembersProp
 
   return (
     <Dialog title="Members" onClose={onClose}>
+      {status === "loading" && <p>Loading the members…</p>}
+      {status === "stale" && <p>This list may be outdated. You can change it when you are online.</p>}
       <ul>
         {members.map(({ user, actions }) => (
           <li key={user}>
@@ -96,6 +113,11 @@ export function Members({ room, users, isManager, onLeft, onClose }: MembersProp
           </li>
         ))}
       </ul>
+      {hasMore && (
+        <button type="button" onClick={loadMore}>
+          Show more
+        </button>
+      )}
       {invitable.length > 0 && <h3>Not in this channel</h3>}
       <ul>
         {invitable.map((user) => (
@@ -104,7 +126,13 @@ export function Members({ room, users, isManager, onLeft, onClose }: MembersProp
           </li>
         ))}
       </ul>
-      <Problem>{error}</Problem>
+      {changes.length > 0 && <h3>Recent changes</h3>}
+      {changes.map((change) => (
+        <small key={change.id} className="note">
+          {describe(change)}
+        </small>
+      ))}
+      <Problem>{error || access.error?.message}</Problem>
     </Dialog>
   );
 }

@@ -10,6 +10,7 @@ import { Workspace } from "./workspace.tsx";
 import "./style.css";
 import "./workspace.css";
 import "./chat.css";
+import "./message.css";
 
 function SignIn({ users }: { users: string[] }) {
   return (
@@ -17,7 +18,7 @@ function SignIn({ users }: { users: string[] }) {
       <h1>Team chat</h1>
       <p>Choose a demo user. Open a second window as another one.</p>
       {users.map((user) => (
-        <a key={user} href={`?user=${user}`}>
+        <a key={user} href={`?user=${user}${location.hash}`}>
           <Avatar user={user} /> {user}
         </a>
       ))}

@@ -1,63 +1,43 @@
-/** A row of a conversation, and the field that writes or edits a message. */
-import type { Message } from "@roomkeeper/client";
+/** A row of a conversation or a thread. */
+import type { Message, WindowItem } from "@roomkeeper/client";
 import { useClient } from "@roomkeeper/react";
-import { type KeyboardEvent, useState } from "react";
+import { type KeyboardEvent, memo, useEffect, useRef, useState } from "react";
 
-import { type Entry, REACTIONS, TEXT_MAX } from "../app/model.ts";
-import type app from "../app/team.ts";
-import { Avatar, IconButton } from "./parts.tsx";
-import type { Row } from "./rows.ts";
-import { me, typed } from "./session.ts";
+import { type Entry, mentions, REACTIONS } from "../app/model.ts";
+import { type Content, contentOf, reactionsOf } from "./content.ts";
+import { Editor, focusAtEnd } from "./editor.tsx";
+import { Avatar, Icon, IconButton, Problem } from "./parts.tsx";
+import { addressOf, goTo, PlaceLink } from "./place.tsx";
+import { me, useAction, useRoom } from "./session.ts";
+import { Text } from "./text.tsx";
 
 /** One author's messages share a heading while they are less than this far apart. */
 const GROUP_MS = 5 * 60_000;
-const DAY = new Intl.DateTimeFormat(undefined, { weekday: "long", month: "long", day: "numeric" });
+const DAY = new Intl.DateTimeFormat(undefined, { dateStyle: "full" });
 const TIME = new Intl.DateTimeFormat(undefined, { timeStyle: "short" });
 
-interface EditorProps {
-  label: string;
-  initial?: string;
-  onSubmit: (text: string) => void;
-  onInput?: (text: string) => void;
-  onCancel?: () => void;
+/** What all rows of a list have in common. */
+export interface Scope {
+  room: string;
+  /** Set if the list shows the thread of this message. */
+  thread: string | undefined;
+  users: string[];
+  isManager: boolean;
+  focusComposer: () => void;
 }
 
-const focusAtEnd = (field: HTMLTextAreaElement | null) => {
-  field?.focus();
-  field?.setSelectionRange(field.value.length, field.value.length);
-};
-
-export function Editor({ label, initial = "", onSubmit, onInput, onCancel }: EditorProps) {
-  const [text, setText] = useState(initial);
-  function submit(): void {
-    if (!text.trim()) return;
-    onSubmit(text.trim());
-    setText("");
-  }
-  function onKeyDown(event: KeyboardEvent): void {
-    if (event.key === "Escape") onCancel?.();
-    if (event.key !== "Enter" || event.shiftKey || event.nativeEvent.isComposing) return;
-    event.preventDefault();
-    submit();
-  }
-  return (
-    <div className="editor">
-      <textarea
-        ref={onCancel ? focusAtEnd : null}
-        rows={1}
-        maxLength={TEXT_MAX}
-        aria-label={label}
-        placeholder={label}
-        value={text}
-        onChange={(event) => setText(event.target.value)}
-        onInput={(event) => onInput?.(event.currentTarget.value)}
-        onKeyDown={onKeyDown}
-      />
-      {onCancel && <IconButton icon="close" label="Cancel" onClick={onCancel} />}
-      <IconButton icon="send" label={onCancel ? "Save" : "Send"} onClick={submit} />
-    </div>
-  );
+interface RowProps {
+  scope: Scope;
+  item: WindowItem<Entry>;
+  previous: WindowItem<Entry> | undefined;
+  /** Only the active row and its controls are in the tab order. */
+  isActive: boolean;
+  isLinked: boolean;
+  isFirstUnread: boolean;
 }
+
+const threadOf = (item: WindowItem<Entry> | undefined) => (item?.kind === "message" ? item.ref : undefined);
+const countReplies = (count: number) => (count === 1 ? "1 reply" : `${count} replies`);
 
 /** The state of a message, or of its edit, that the server has not stored. */
 function Delivery({ id, state, error }: Pick<Message, "id" | "state" | "error">) {
@@ -77,86 +57,186 @@ function Delivery({ id, state, error }: Pick<Message, "id" | "state" | "error">)
   );
 }
 
-interface MessageRowProps {
-  room: string;
-  row: Row;
-  previous: Row | undefined;
-  isManager: boolean;
+/** A reply, as its conversation shows it. A room has one read position, so everything that counts as unread appears in one list. */
+function ReplyLine({ scope, item, content, isActive }: RowProps & { content: Content }) {
+  const place = { room: scope.room, thread: threadOf(item), message: item.kind === "message" && item.offset ? item.id : undefined };
+  return (
+    <PlaceLink
+      to={place}
+      className={mentions(content.text, me) ? "reply mentioned" : "reply"}
+      data-id={item.id}
+      tabIndex={isActive ? 0 : -1}
+    >
+      <Icon name="thread" />
+      <span>
+        <b>{content.from}</b> in a thread: {content.text || content.note}
+      </span>
+      {item.kind === "message" && item.state !== "stored" && <small className="pending">Not sent</small>}
+    </PlaceLink>
+  );
 }
 
-export function MessageRow({ room: name, row, previous, isManager }: MessageRowProps) {
-  const room = useClient()!.room<typeof app, Entry>(typed(name));
+function FullMessage({ scope, item, content, isActive, isLinked, hasHeading }: RowProps & { content: Content; hasHeading: boolean }) {
+  const room = useRoom(scope.room);
+  const article = useRef<HTMLElement>(null);
+  const field = useRef<HTMLTextAreaElement>(null);
   const [isEditing, setEditing] = useState(false);
-  const { kind, id, from, time, text, message, reactions, note } = row;
-  const isNewDay = !previous || DAY.format(previous.time) !== DAY.format(time);
-  const day = isNewDay && <h3>{DAY.format(time)}</h3>;
-  if (kind === "notice") {
-    return (
-      <>
-        {day}
-        <p className="notice">{text}</p>
-      </>
-    );
+  const [isCopied, setCopied] = useState(false);
+  const { error, run } = useAction();
+  useEffect(() => {
+    if (isEditing) focusAtEnd(field.current);
+  }, [isEditing]);
+
+  const { id, replies } = item;
+  const { kind, from, time, text, note, call } = content;
+  const message = item.kind === "message" && kind !== "notice" ? item : undefined;
+  const reactions = message ? reactionsOf(message) : [];
+  const tabIndex = isActive ? 0 : -1;
+  const address = addressOf({ room: scope.room, thread: threadOf(item), message: id });
+  const openThread = () => goTo({ room: scope.room, thread: id });
+  // Actions that remove the focused control call this.
+  const keepFocus = () => article.current?.focus({ preventScroll: true });
+
+  function toggleReaction(emoji: string): void {
+    const own = reactions.find(({ key }) => key === emoji)?.own ?? [];
+    for (const reaction of own) room.redact(reaction);
+    if (own.length === 0) room.send({ type: "react", emoji, isOn: true }, { ref: id, unread: false });
+    keepFocus();
   }
 
-  const hasHeading = isNewDay || previous.kind === "notice" || previous.from !== from || time - previous.time > GROUP_MS;
-  const hasReacted = (emoji: string) => reactions?.get(emoji)?.has(me) ?? false;
-  const react = (emoji: string) => room.send({ type: "react", emoji, isOn: !hasReacted(emoji) }, { ref: id, unread: false });
-  function save(edited: string): void {
+  function finishEditing(edited: string): void {
     if (edited !== text) room.edit(id, { type: "say", text: edited });
     setEditing(false);
+    keepFocus();
+  }
+
+  function stopAnswer(call: string): void {
+    room.send({ type: "stop", call }, { ref: id, unread: false });
+    keepFocus();
+  }
+
+  function remove(): void {
+    if (!confirm("Delete this message for everybody?")) return;
+    room.redact(id);
+    scope.focusComposer();
+  }
+
+  async function copyLink(): Promise<void> {
+    await navigator.clipboard.writeText(address);
+    setCopied(true);
+  }
+
+  function onKeyDown(event: KeyboardEvent): void {
+    if (event.key !== "Enter" || event.target !== article.current || scope.thread) return;
+    event.preventDefault();
+    openThread();
   }
 
   return (
-    <>
-      {day}
-      {/* A tap focuses the message, which shows its actions where nothing can hover. */}
-      <article className={kind} tabIndex={-1}>
-        {hasHeading && (
-          <header>
-            <Avatar user={from} /> <b>{from}</b> <time>{TIME.format(time)}</time>
-          </header>
-        )}
-        {isEditing && message ? (
-          <Editor label="Edit message" initial={text} onSubmit={save} onCancel={() => setEditing(false)} />
-        ) : (
-          <p className="body" dir="auto">
-            {text} {message?.edited !== undefined && <small>(edited)</small>}
-          </p>
-        )}
-        {[...(reactions ?? [])].map(([emoji, users]) => (
-          <button
-            key={emoji}
-            type="button"
-            className="reaction"
-            title={[...users].join(", ")}
-            aria-pressed={hasReacted(emoji)}
-            onClick={() => react(emoji)}
-          >
-            {emoji} {users.size}
-          </button>
-        ))}
-        {note && <small>{note}</small>}
-        {kind === "streaming" && (
-          <button type="button" onClick={() => room.send({ type: "stop", call: id }, { unread: false })}>
-            Stop
-          </button>
-        )}
-        {message && <Delivery {...(message.state === "stored" ? (message.change ?? message) : message)} />}
-        {message && !isEditing && (
-          <div className="actions">
-            {REACTIONS.map((emoji) => (
-              <button key={emoji} type="button" className="quiet" aria-label={`React with ${emoji}`} onClick={() => react(emoji)}>
-                {emoji}
-              </button>
-            ))}
-            {message.own && <IconButton icon="edit" label="Edit" onClick={() => setEditing(true)} />}
-            {(message.own || isManager) && (
-              <IconButton icon="delete" label="Delete" onClick={() => confirm("Delete this message for everybody?") && room.redact(id)} />
-            )}
-          </div>
-        )}
-      </article>
-    </>
+    // A tap focuses the message, which shows its actions where nothing can hover.
+    <article
+      ref={article}
+      className={mentions(text, me) ? `${kind} mentioned` : kind}
+      data-id={id}
+      tabIndex={tabIndex}
+      aria-current={isLinked}
+      aria-busy={kind === "streaming"}
+      onKeyDown={onKeyDown}
+      onBlur={() => setCopied(false)}
+    >
+      {time !== undefined && (
+        <header className={hasHeading ? "heading" : "unseen"}>
+          {hasHeading && <Avatar user={from} />} <b>{from}</b> <time>{TIME.format(time)}</time>
+        </header>
+      )}
+      {isEditing && message ? (
+        <Editor
+          field={field}
+          label="Edit message"
+          initial={text}
+          users={scope.users}
+          onSubmit={finishEditing}
+          onCancel={() => finishEditing(text)}
+        />
+      ) : (
+        <p className="body" dir="auto">
+          <Text text={text} users={scope.users} tabIndex={tabIndex} />
+          {message?.edited !== undefined && <small> (edited)</small>}
+        </p>
+      )}
+      {note && <small className="note">{note}</small>}
+      {reactions.map(({ key, users, own }) => (
+        <button
+          key={key}
+          type="button"
+          className="chip"
+          tabIndex={tabIndex}
+          title={users.join(", ")}
+          aria-pressed={own.length > 0}
+          onClick={() => toggleReaction(key)}
+        >
+          {key} {users.length}
+        </button>
+      ))}
+      {replies > 0 && !scope.thread && (
+        <button type="button" className="chip replies" tabIndex={tabIndex} onClick={openThread}>
+          {countReplies(replies)}
+        </button>
+      )}
+      {call && (
+        <button type="button" className="chip" onClick={() => stopAnswer(call)}>
+          Stop
+        </button>
+      )}
+      {message && <Delivery {...(message.state === "stored" ? (message.change ?? message) : message)} />}
+      <Problem>{error && `The link was not copied (${error}): ${address}`}</Problem>
+      {message && !isEditing && (
+        <div className="actions">
+          {REACTIONS.map((emoji) => (
+            <button
+              key={emoji}
+              type="button"
+              className="quiet"
+              tabIndex={tabIndex}
+              aria-label={`React with ${emoji}`}
+              onClick={() => toggleReaction(emoji)}
+            >
+              {emoji}
+            </button>
+          ))}
+          {!scope.thread && <IconButton icon="thread" label="Reply in thread" tabIndex={tabIndex} onClick={openThread} />}
+          <IconButton
+            icon={isCopied ? "done" : "link"}
+            label={isCopied ? "Copied" : "Copy link"}
+            tabIndex={tabIndex}
+            onClick={() => run(copyLink)}
+          />
+          {message.own && <IconButton icon="edit" label="Edit" tabIndex={tabIndex} onClick={() => setEditing(true)} />}
+          {(message.own || scope.isManager) && !call && <IconButton icon="delete" label="Delete" tabIndex={tabIndex} onClick={remove} />}
+        </div>
+      )}
+    </article>
   );
 }
+
+/** The SDK keeps the identity of unchanged messages, so their rows do not render again. */
+export const Row = memo(function Row(props: RowProps) {
+  const { scope, item, previous, isLinked, isFirstUnread } = props;
+  const content = contentOf(item);
+  const { from, time = 0 } = content;
+  const { from: previousFrom, time: previousTime = 0 } = previous ? contentOf(previous) : {};
+  const isNewDay = time > 0 && new Date(time).toDateString() !== new Date(previousTime).toDateString();
+  const isContinued = from === previousFrom && time - previousTime < GROUP_MS && threadOf(item) === threadOf(previous);
+  return (
+    <>
+      {isNewDay && <h3 className="line">{DAY.format(time)}</h3>}
+      {isFirstUnread && <h3 className="line new">New messages</h3>}
+      {threadOf(item) && !scope.thread ? (
+        <ReplyLine {...props} content={content} />
+      ) : (
+        <FullMessage {...props} content={content} hasHeading={!isContinued || isNewDay || isFirstUnread || isLinked} />
+      )}
+      {item.id === scope.thread && <h3 className="line">{item.replies > 0 ? countReplies(item.replies) : "No replies yet"}</h3>}
+    </>
+  );
+});

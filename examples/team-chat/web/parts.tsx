@@ -1,5 +1,5 @@
 /** Small components without state. */
-import type { ReactNode } from "react";
+import type { ComponentProps, ReactNode } from "react";
 
 import { BOT } from "../app/model.ts";
 
@@ -13,6 +13,10 @@ const ICONS = {
   send: "M12 19V5M6 11l6-6 6 6",
   edit: "m4 20 1-5L16 4l4 4L9 19zM14 6l4 4",
   delete: "M4 7h16M9 7V4h6v3M6 7l1 13h10l1-13",
+  down: "M12 5v14M6 13l6 6 6-6",
+  done: "m5 13 5 5 9-11",
+  thread: "M4 5h16v11H10l-4 4v-4H4z",
+  link: "M10 7H7a5 5 0 0 0 0 10h3M14 7h3a5 5 0 0 1 0 10h-3M8 12h8",
   members: "M9 4a4 4 0 1 0 0 8 4 4 0 0 0 0-8M2 21c0-8 14-8 14 0M17 5c3 1 3 5 0 6M19 15c2 1 3 3 3 6",
 };
 
@@ -24,9 +28,9 @@ export function Icon({ name }: { name: keyof typeof ICONS }) {
   );
 }
 
-export function IconButton({ icon, label, onClick }: { icon: keyof typeof ICONS; label: string; onClick: () => void }) {
+export function IconButton({ icon, label, ...props }: { icon: keyof typeof ICONS; label: string } & ComponentProps<"button">) {
   return (
-    <button type="button" className={`quiet ${icon}`} aria-label={label} title={label} onClick={onClick}>
+    <button type="button" className={`quiet ${icon}`} aria-label={label} title={label} {...props}>
       <Icon name={icon} />
     </button>
   );
@@ -60,7 +64,8 @@ export function Dialog({ title, onClose, children }: { title: string; onClose: (
     <dialog ref={showModal} onClose={onClose} aria-label={title}>
       <header>
         <h2>{title}</h2>
-        <IconButton icon="close" label="Close" onClick={onClose} />
+        {/* Closing the element returns the focus to the button that opened it. */}
+        <IconButton icon="close" label="Close" onClick={({ currentTarget }) => currentTarget.closest("dialog")?.close()} />
       </header>
       {children}
     </dialog>

@@ -1,15 +1,16 @@
 /** The signed-in user, and the backend's API. */
 import { appRoom } from "@roomkeeper/client";
+import { useClient } from "@roomkeeper/react";
 import { useState } from "react";
 
-import type { Conversation } from "../app/model.ts";
+import type { Conversation, Entry } from "../app/model.ts";
 import type app from "../app/team.ts";
 
 /** The demo keeps the user in the address, so that each window can be somebody else. */
 export const me = new URLSearchParams(location.search).get("user") ?? "";
 
 /** Gives a room the types of the app, so that a misspelt event does not compile. */
-export const typed = (room: string) => appRoom<typeof app>(room);
+export const useRoom = (room: string) => useClient()!.room<typeof app, Entry>(appRoom<typeof app>(room));
 
 export async function api<Reply>(method: "GET" | "POST", path: string): Promise<Reply> {
   const response = await fetch(`/api/${path}`, { method, headers: { "Demo-User": encodeURIComponent(me) } }).catch((cause) => {
@@ -35,5 +36,5 @@ export function useAction() {
       setState({ isBusy: false, error: (error as Error).message });
     }
   }
-  return { ...state, run };
+  return { ...state, run, clearError: () => setState({ ...state, error: "" }) };
 }

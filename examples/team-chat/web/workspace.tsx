@@ -1,136 +1,113 @@
-/** The list of conversations, beside the open one. */
-import { useConnection, useEnter, useGrantedRooms, usePresence, useUnsent } from "@roomkeeper/react";
-import { type ReactNode, useState, useSyncExternalStore } from "react";
+/** The inbox, beside the open conversation. */
+import { useEnter, useGrantedRooms, useMessages, useUnsent } from "@roomkeeper/react";
+import { type ReactNode, useEffect, useRef, useState } from "react";
+import { flushSync } from "react-dom";
 
-import { type Conversation, conversationOf, directRoom, GENERAL } from "../app/model.ts";
-import { Chat, useRoom } from "./chat.tsx";
+import { type Conversation, conversationOf, GENERAL } from "../app/model.ts";
+import { Chat } from "./chat.tsx";
 import { AddChannel } from "./dialogs.tsx";
-import { Avatar, Icon, IconButton, Problem } from "./parts.tsx";
+import { Inbox } from "./inbox.tsx";
+import { Problem } from "./parts.tsx";
+import { goTo, type Place, usePlace } from "./place.tsx";
 import { me, openRoom, useAction } from "./session.ts";
 
-function onHashChange(listener: () => void): () => void {
-  addEventListener("hashchange", listener);
-  return () => removeEventListener("hashchange", listener);
-}
+const toGeneral = () => goTo({ room: GENERAL });
 
 export function Workspace({ users }: { users: string[] }) {
-  const { rooms, status, refresh } = useGrantedRooms();
-  const connection = useConnection();
-  const online = usePresence(GENERAL).members.map(({ user }) => user);
-  const selected = useSyncExternalStore(onHashChange, () => location.hash.slice(1)) || GENERAL;
-  const [isListShown, setListShown] = useState(false);
+  const granted = useGrantedRooms();
+  const place = usePlace();
+  // Everybody belongs to #general, so its presence says who is online.
+  useEnter(GENERAL);
+  // A phone shows the inbox instead of this place, until the next navigation.
+  const [covered, setCovered] = useState<Place>();
   const [isAdding, setAdding] = useState(false);
-  const { error, run } = useAction();
+  const filterField = useRef<HTMLInputElement>(null);
 
-  const conversations = rooms.flatMap(({ name }) => conversationOf(name, me) ?? []);
-  const find = (room: string) => conversations.find((conversation) => conversation.room === room);
-  const current = find(selected);
+  const rooms = granted.rooms.filter(({ name }) => conversationOf(name, me));
+  const conversation = conversationOf(place.room, me);
+  const current = rooms.some(({ name }) => name === place.room) ? conversation : undefined;
   // The open conversation stays joined when it leaves the list, to learn why.
   const [opened, setOpened] = useState<string>();
-  if (current && opened !== selected) setOpened(selected);
-  const toGeneral = () => select(GENERAL);
+  if (current && opened !== place.room) setOpened(place.room);
 
-  function select(room: string): void {
-    location.hash = room;
-    setListShown(false);
-    setAdding(false);
-  }
+  const unread = rooms.reduce((sum, room) => sum + room.unread, 0);
+  useEffect(() => {
+    document.title = unread > 0 ? `(${unread}) Team chat` : "Team chat";
+  }, [unread]);
+
+  useEffect(() => {
+    function onKeyDown(event: KeyboardEvent): void {
+      if (event.key !== "k" || !(event.ctrlKey || event.metaKey)) return;
+      event.preventDefault();
+      flushSync(() => setCovered(place));
+      filterField.current?.focus();
+    }
+    addEventListener("keydown", onKeyDown);
+    return () => removeEventListener("keydown", onKeyDown);
+  }, [place]);
 
   async function open(kind: Conversation["kind"], name: string): Promise<void> {
     const room = await openRoom(kind, name);
-    await refresh();
-    select(room);
+    await granted.refresh();
+    // An open dialog would keep the focus.
+    flushSync(() => setAdding(false));
+    goTo({ room });
   }
 
-  const link = (conversation: Conversation) => (
-    <RoomLink key={conversation.room} {...conversation} isCurrent={conversation === current} online={online} onSelect={select} />
-  );
   const content = current ? (
-    <Chat key={selected} {...current} users={users} onBack={() => setListShown(true)} onLeft={toGeneral} />
-  ) : status === "live" ? (
-    <Closed room={selected} onBack={toGeneral}>
+    <Chat key={place.room} {...current} users={users} onBack={() => setCovered(place)} onLeft={toGeneral} />
+  ) : granted.status === "live" ? (
+    <Closed room={place.room}>
       <h2>You are not a member of this conversation</h2>
+      {conversation?.kind === "public" && <JoinButton channel={conversation.title} />}
     </Closed>
   ) : (
-    <main className="empty">Connecting…</main>
+    <main className="empty">{granted.error?.message ?? "Connecting…"}</main>
   );
   return (
-    <div className={isListShown ? "workspace list-shown" : "workspace"}>
-      <nav>
-        <h1>Team chat</h1>
-        <div className="rooms">
-          <h2>
-            Channels <IconButton icon="plus" label="Add a channel" onClick={() => setAdding(true)} />
-          </h2>
-          {conversations
-            .filter(({ kind }) => kind !== "direct")
-            .sort((one, other) => one.title.localeCompare(other.title))
-            .map(link)}
-          <h2>Direct messages</h2>
-          {users
-            .filter((user) => user !== me)
-            .map((user) => {
-              const conversation = find(directRoom(me, user));
-              if (conversation) return link(conversation);
-              return (
-                <button key={user} type="button" className="room" onClick={() => run(() => open("direct", user))}>
-                  <Avatar user={user} isOnline={online.includes(user)} /> <span>{user}</span>
-                </button>
-              );
-            })}
-          <Problem>{error}</Problem>
-        </div>
-        <footer>
-          <Avatar user={me} isOnline={connection.status === "online"} />
-          <div>
-            <b>{me}</b>
-            <small>{connection.status === "online" ? `Connected to node ${connection.node}` : "Not connected"}</small>
-          </div>
-          <a href="/">Switch</a>
-        </footer>
-      </nav>
-      {opened === selected ? (
-        <UnlessDeleted room={selected} hasSuccessor={current !== undefined} onBack={toGeneral}>
+    <div className={covered === place ? "workspace list-shown" : "workspace"}>
+      <Inbox
+        rooms={rooms}
+        users={users}
+        filterField={filterField}
+        onAddChannel={() => setAdding(true)}
+        onStartDirect={(user) => open("direct", user)}
+      />
+      {opened === place.room ? (
+        <UnlessDeleted room={place.room} hasSuccessor={current !== undefined}>
           {content}
         </UnlessDeleted>
       ) : (
         content
       )}
-      {isAdding && <AddChannel joined={conversations} onOpen={open} onClose={() => setAdding(false)} />}
+      {isAdding && <AddChannel joined={rooms.map(({ name }) => name)} onOpen={open} onClose={() => setAdding(false)} />}
     </div>
   );
 }
 
-interface RoomLinkProps extends Conversation {
-  isCurrent: boolean;
-  online: string[];
-  onSelect: (room: string) => void;
-}
-
-/** Joins its room, which keeps the unread count current, caches the room, and tells the backend that the user is not away. */
-function RoomLink({ room, kind, title, isCurrent, online, onSelect }: RoomLinkProps) {
-  const { unread } = useRoom(room);
-  useEnter(room);
+/** For a link into a public channel. The linked message appears with the grant. */
+function JoinButton({ channel }: { channel: string }) {
+  const { error, run } = useAction();
   return (
-    <button type="button" className="room" aria-current={isCurrent} onClick={() => onSelect(room)}>
-      {kind === "direct" ? <Avatar user={title} isOnline={online.includes(title)} /> : <Icon name={kind} />}
-      <span>{title}</span>
-      {unread > 0 && <mark title="Unread messages">{unread}</mark>}
-    </button>
+    <>
+      <button type="button" onClick={() => run(() => openRoom("public", channel))}>
+        Join #{channel}
+      </button>
+      <Problem>{error}</Problem>
+    </>
   );
 }
 
 interface ClosedProps {
   room: string;
-  onBack: () => void;
   children: ReactNode;
 }
 
-function UnlessDeleted({ room, hasSuccessor, onBack, children }: ClosedProps & { hasSuccessor: boolean }) {
-  const { status, rejoin } = useRoom(room);
+function UnlessDeleted({ room, hasSuccessor, children }: ClosedProps & { hasSuccessor: boolean }) {
+  const { status, rejoin } = useMessages(room);
   if (status !== "deleted") return children;
   return (
-    <Closed room={room} onBack={onBack}>
+    <Closed room={room}>
       <h2>This conversation was deleted</h2>
       {hasSuccessor && (
         <button type="button" onClick={rejoin}>
@@ -142,7 +119,7 @@ function UnlessDeleted({ room, hasSuccessor, onBack, children }: ClosedProps & {
 }
 
 /** Shown after a removal or a deletion, with the messages that were refused because of it. */
-function Closed({ room, onBack, children }: ClosedProps) {
+function Closed({ room, children }: ClosedProps) {
   const { messages, discard } = useUnsent();
   const unsent = messages.filter((message) => message.room === room);
   return (
@@ -157,7 +134,7 @@ function Closed({ room, onBack, children }: ClosedProps) {
         </p>
       ))}
       {room !== GENERAL && (
-        <button type="button" onClick={onBack}>
+        <button type="button" onClick={toGeneral}>
           Go to #general
         </button>
       )}

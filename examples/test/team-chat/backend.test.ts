@@ -45,7 +45,7 @@ test("unknown users and unsigned webhooks are refused", async () => {
   expect((await fetch(`${chat.origin}/webhook`, { method: "POST", body: "{}" })).status).toBe(401);
 });
 
-test("the demo starts the chat without tokens, prints notifications as plain text, has a bot, and ends with Ctrl-C", async () => {
+test("the demo starts the chat without tokens, prints notifications as plain text, has a bot with a tool, and ends with Ctrl-C", async () => {
   const folder = mkdtempSync(join(tmpdir(), "roomkeeper-demo-"));
   const port = await freePorts();
   const command = `${BINARY} dev --nodes 1 --port ${port} --data ${folder}`;
@@ -56,13 +56,21 @@ test("the demo starts the chat without tokens, prints notifications as plain tex
   });
   await demo.says(/Team chat: /);
   const url = `http://127.0.0.1:${port}/v1/rooms/team:public.general/messages?user=ann`;
-  await fetch(url, { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(say("@bot\n\x1b[2Jb")) });
+  await fetch(url, {
+    method: "POST",
+    headers: { "Content-Type": "application/json" },
+    body: JSON.stringify(say("@bot\n\x1b[2J @dan 2000-01-01")),
+  });
   await demo.says(/Would notify dan: .*\n/);
   expect(demo.output.match(/Would notify .*/g)).toEqual(
-    ["bob", "carol", "dan"].map((user) => `Would notify ${user}: ann in #general: @bot  [2Jb`),
+    ["bob", "carol", "dan"].map(
+      (user) => `Would notify ${user}: ann${user === "dan" ? " mentioned you" : ""} in #general: @bot  [2J @dan 2000-01-01`,
+    ),
   );
   const last = async () => (await (await fetch(`${url}&last=1`)).json()).items[0].data;
-  await expect.poll(last, { interval: 200 }).toMatchObject({ type: "answered", ok: true, text: expect.stringMatching(/^I am a stand-in/) });
+  await expect
+    .poll(last, { interval: 200 })
+    .toMatchObject({ type: "answered", ok: true, text: expect.stringMatching(/^That date is [\d,]+ days ago/) });
 
   await demo.stop();
   await demo.ends();

@@ -6,23 +6,16 @@ import type { AddressInfo } from "node:net";
 import type { Page } from "playwright-core";
 import { expect, onTestFinished, test } from "vitest";
 
-import { picture } from "../../../console/test/chromium.js";
-import { button, goOffline, goOnline, link, message, openBrowser, say, texts } from "./pages.js";
+import { act, badge, button, goOffline, goOnline, inspect, link, message, openBrowser, say, texts } from "./pages.js";
 import { startChat } from "./start.js";
 
 const MARKUP = "The heading still says <b>Beta</b>";
 
-async function act(page: Page, text: string, action: string): Promise<void> {
-  await message(page, text).focus();
-  await message(page, text).getByRole("button", { name: action }).click();
-}
-
 async function manage(page: Page, user: string, action: string): Promise<void> {
-  await button(page, "Members").click();
+  await button(page, /Members$/).click();
   const control = page.getByRole("listitem").filter({ hasText: user }).getByRole("button", { name: action });
   await control.click();
   await control.waitFor({ state: "detached" });
-  await picture(page, "team-members");
   await button(page, "Close").click();
 }
 
@@ -59,17 +52,27 @@ test("invite, chat, edit, remove a member, ask the bot, and lose the owner", { t
   await createChannel(bob, "design", false);
   await button(ann, "Add a channel").click();
   await button(ann, "Join").click();
-  await ann.getByText("ann joined").waitFor();
+  await ann.getByRole("heading", { name: "design" }).waitFor();
 
   // An invitation appears at once, and so do unread messages.
   await createChannel(ann, "launch", true);
   for (const user of ["bob", "carol", "dan"]) await manage(ann, user, "Invite");
   const room = new URL(ann.url()).hash.slice(1);
-  await expect.poll(async () => (await (await chat.room("ann", "GET", `${room}/presence`)).json()).members?.length).toBe(3);
+  await expect.poll(async () => (await (await chat.room("ann", "GET", "team:public.general/presence")).json()).members?.length).toBe(3);
   await say(ann, "The release is on Tuesday.");
-  await expect.poll(() => link(bob, "launch").locator("mark").allTextContents()).toEqual(["1"]);
+  await expect.poll(() => badge(bob, "launch")).toBe(1);
   for (const page of [bob, carol]) await link(page, "launch").click();
   await link(bob, "launch").locator("mark").waitFor({ state: "detached" });
+
+  // Without a current list of members, a manager can invite nobody, least of all herself.
+  await goOffline(ann);
+  await button(ann, /Members$/).click();
+  await ann.getByText("ann added dan").waitFor();
+  expect(await button(ann, /Invite|Remove|Leave|Make manager/).count()).toBe(0);
+  await goOnline(ann);
+  await button(ann, "Remove").first().waitFor();
+  await inspect(ann, "team-members");
+  await button(ann, "Close").click();
 
   // Only dan is away. Members are notified in alphabetical order, so no line can follow his.
   await chat.backend.says(/Would notify dan: ann in #launch: The release is on Tuesday\./);
@@ -88,6 +91,8 @@ test("invite, chat, edit, remove a member, ask the bot, and lose the owner", { t
   await ann.keyboard.press("Enter");
   for (const page of [bob, carol]) await act(page, "Thursday", "React with 🎉");
   await button(ann, "🎉 2").waitFor();
+  await button(bob, "🎉 2").click();
+  await button(ann, "🎉 1").waitFor();
   await say(carol, "Wrong channel");
   await act(carol, "Wrong channel", "Delete");
   const expected = ["The release is on Thursday. (edited)", MARKUP, "This message was deleted"];
@@ -97,12 +102,12 @@ test("invite, chat, edit, remove a member, ask the bot, and lose the owner", { t
   await goOffline(carol);
   await say(carol, "Am I still here?");
   await carol.getByText("Waiting to be sent").waitFor();
-  await picture(carol, "team-offline");
+  await inspect(carol, "team-offline");
   await manage(ann, "carol", "Remove");
   await goOnline(carol);
   await carol.getByText("Not sent: Am I still here?").waitFor();
   expect([await link(carol, "launch").count(), await texts(carol)]).toEqual([0, []]);
-  await picture(carol, "team-removed");
+  await inspect(carol, "team-removed");
 
   await link(carol, "ann").click();
   await carol.getByRole("heading", { name: "ann", exact: true }).waitFor();
@@ -111,7 +116,7 @@ test("invite, chat, edit, remove a member, ask the bot, and lose the owner", { t
   expect(await carol.getByPlaceholder("Message #general").inputValue()).toBe("");
   await link(carol, "ann").click();
   await carol.getByPlaceholder("Message ann").press("Enter");
-  await expect.poll(() => link(ann, "carol").locator("mark").allTextContents()).toEqual(["1"]);
+  await expect.poll(() => badge(ann, "carol")).toBe(1);
 
   // The bot's answer survives a reload, and any member can stop one.
   await say(ann, "@bot What is left?");
@@ -120,13 +125,13 @@ test("invite, chat, edit, remove a member, ask the bot, and lose the owner", { t
   await ann.reload();
   await bot.write(0, " release");
   await message(ann, "Write the release").waitFor();
-  await picture(ann, "team-streaming");
+  await inspect(ann, "team-streaming");
   await bot.write(0, " notes.", "stop");
   await button(ann, "Stop").waitFor({ state: "detached" });
   await say(ann, "@bot A poem, please");
   await bot.write(1, "Roses");
   await message(bob, "Roses").getByRole("button", { name: "Stop" }).click();
-  await ann.getByText("The answer was stopped.").waitFor();
+  await message(ann, "The answer was stopped.").waitFor();
   expected.push("@bot What is left?", "Write the release notes.", "@bot A poem, please", "Roses");
 
   // The channel's owner dies during an answer, while Bob writes offline. Each message arrives once, and the bot is not asked again.
@@ -142,15 +147,19 @@ test("invite, chat, edit, remove a member, ask the bot, and lose the owner", { t
   await message(ann, "anything left").locator(".pending").waitFor({ state: "detached" });
   await goOnline(bob);
   expected.push("@bot And then?", "Then", "Is anything left to do?", "Fixed the heading on the train.");
-  for (const page of [ann, bob]) await expect.poll(() => texts(page)).toEqual(expected);
-  await bob.getByText("The answer was interrupted.").waitFor();
+  for (const page of [ann, bob]) {
+    // The list renders only what fits.
+    await page.setViewportSize({ width: 1280, height: 1400 });
+    await expect.poll(() => texts(page)).toEqual(expected);
+  }
+  await message(bob, "The answer was interrupted.").waitFor();
   expect(bot.answers).toHaveLength(3);
-  await picture(ann, "team-chat");
+  await inspect(ann, "team-chat");
 
   // A phone shows the list instead of the conversation.
   await ann.setViewportSize({ width: 390, height: 800 });
   await button(ann, "All conversations").click();
-  await picture(ann, "team-list");
+  await inspect(ann, "team-list");
   await ann.setViewportSize({ width: 390, height: 800 });
   await link(ann, "carol").click();
   await message(ann, "Good luck").waitFor();

@@ -1,17 +1,51 @@
 /** What people do in the team chat's page. */
-import type { Page, WebSocketRoute } from "playwright-core";
-import { onTestFinished } from "vitest";
+import axe from "axe-core";
+import type { Locator, Page, WebSocketRoute } from "playwright-core";
+import { expect, onTestFinished } from "vitest";
 
-import { launch } from "../../../console/test/chromium.js";
+import { launch, picture } from "../../../console/test/chromium.js";
 import { PATIENCE_MS } from "../support/program.js";
 
 export const button = (page: Page, name: string | RegExp) => page.getByRole("button", { name, exact: true });
-export const link = (page: Page, title: string) => page.locator("nav .room", { hasText: title });
-export const message = (page: Page, text: string) => page.getByRole("article").filter({ hasText: text });
-export const texts = async (page: Page) => (await page.locator(".body").allTextContents()).map((text) => text.trim());
+export const link = (page: Page, title: string) => page.locator("nav .room", { has: page.locator(".title", { hasText: title }) });
+export const badge = async (page: Page, title: string) => Number((await link(page, title).locator("mark").allTextContents())[0] ?? 0);
+export const thread = (page: Page) => page.getByRole("region", { name: "Thread" });
+export const message = (within: Page | Locator, text: string) => within.getByRole("article").filter({ hasText: text });
+/** The texts of the rendered messages, which are those near the screen. */
+export const texts = async (within: Page | Locator) => (await within.locator(".body").allTextContents()).map((text) => text.trim());
+
+export async function act(page: Page, text: string, action: string): Promise<void> {
+  await message(page, text).waitFor();
+  await message(page, text).focus();
+  await message(page, text).getByRole("button", { name: action }).press("Enter");
+}
+
+/** Expects no serious finding of axe-core in either theme. With SCREENSHOTS=FOLDER, it also keeps pictures. */
+export async function inspect(page: Page, step: string): Promise<void> {
+  if (!(await page.evaluate("'axe' in window"))) await page.evaluate(axe.source);
+  for (const colorScheme of ["dark", "light"] as const) {
+    await page.emulateMedia({ colorScheme });
+    const violations = await page.evaluate<axe.Result[]>("axe.run({ resultTypes: ['violations'] }).then((all) => all.violations)");
+    const serious = violations.filter(({ impact }) => impact === "serious" || impact === "critical");
+    const findings = serious.flatMap(({ id, nodes }) => nodes.map((node) => `${id}: ${node.html} ${node.failureSummary}`));
+    expect.soft(findings, `${step}, ${colorScheme}`).toEqual([]);
+  }
+  await picture(page, step);
+}
 
 const offline = new Set<Page>();
 const sockets = new Map<Page, WebSocketRoute>();
+const held = new Map<Page, (() => void)[]>();
+
+/** Delays what the page sends until the returned function is called. */
+export function holdRequests(page: Page): () => void {
+  const requests: (() => void)[] = [];
+  held.set(page, requests);
+  return () => {
+    held.delete(page);
+    for (const send of requests) send();
+  };
+}
 
 /** Chromium's own offline mode leaves open sockets connected. */
 export async function goOffline(page: Page): Promise<void> {
@@ -31,20 +65,25 @@ export async function say(page: Page, text: string): Promise<void> {
 }
 
 /** Starts Chromium for one test. `errors` collects what its pages throw. */
-export async function openBrowser(origin: string): Promise<{ signIn: (user: string, node: number) => Promise<Page>; errors: Error[] }> {
+export async function openBrowser(origin: string) {
   const browser = await launch();
   onTestFinished(() => browser.close());
   const errors: Error[] = [];
-  async function signIn(user: string, node: number): Promise<Page> {
-    const page = await browser.newPage({ viewport: { width: 1280, height: 800 } });
+  async function signIn(user: string, node: number, hash = ""): Promise<Page> {
+    const page = await browser.newPage({ viewport: { width: 1280, height: 800 }, permissions: ["clipboard-read", "clipboard-write"] });
     page.setDefaultTimeout(PATIENCE_MS);
     page.on("pageerror", (error) => errors.push(error)).on("dialog", (dialog) => dialog.accept());
     await page.routeWebSocket(/./, (socket) => {
       if (offline.has(page)) return socket.close();
       sockets.set(page, socket);
-      socket.connectToServer();
+      const server = socket.connectToServer();
+      socket.onMessage((frame) => {
+        const requests = held.get(page);
+        if (requests) requests.push(() => server.send(frame));
+        else server.send(frame);
+      });
     });
-    await page.goto(origin);
+    await page.goto(origin + hash);
     await page.getByRole("link", { name: user }).click();
     await page.getByText(`Connected to node ${node}`).waitFor();
     return page;

@@ -10,7 +10,7 @@ const react = (emoji: string) => ({ type: "react", emoji, isOn: true });
 
 /** A channel that ann manages, in which bob has written the message `hello`. */
 function channel() {
-  const all = rooms({ team });
+  const all = rooms({ team }, { now: Date.parse("2030-01-01T18:00Z") });
   all.publish(ROOM, say("welcome"), { from: "ann" });
   for (const user of ["bob", "carol"]) all.grant(ROOM, user);
   all.publish(ROOM, say("hello"), { from: "bob", id: "hello" });
@@ -42,13 +42,13 @@ test.each(["bob", "ann"])("its author or a manager deletes a message: %s", (from
   expect(() => redact(ROOM, "hello", { from })).not.toThrow();
 });
 
-test("a reaction names a message and a known emoji, and cannot be changed", () => {
+test("a reaction names a message and a known emoji, and can be taken back but not edited", () => {
   const { publish, edit, redact } = channel();
   publish(ROOM, react("👍"), { id: "reaction", ref: "hello" });
   expect(() => publish(ROOM, react("👍"))).toThrow(/needs ref/);
   expect(() => publish(ROOM, react("<b>"), { ref: "hello" })).toThrow(/is one of/);
   expect(() => edit(ROOM, "reaction", say("hi"))).toThrow(/only text messages/);
-  expect(() => redact(ROOM, "reaction")).toThrow(/only text messages/);
+  expect(() => redact(ROOM, "reaction")).not.toThrow();
 });
 
 test("a mention asks the bot once, even if the answer mentions it too", () => {
@@ -58,6 +58,37 @@ test("a mention asks the bot once, even if the answer mentions it too", () => {
   calls()[0]!.delta("Ask @bot again");
   calls()[0]!.answer();
   expect([calls(), lost]).toEqual([[], []]);
+});
+
+const toolCall = (json: string, name = "days_until") => ({ toolCalls: [{ id: "tool-1", name, arguments: json }] });
+
+test.each([
+  [toolCall('{"date":"2030-01-11"}'), '{"days":10}'],
+  [toolCall('{"date":"2030-02-30"}'), "YYYY-MM-DD"],
+  [toolCall('{"date":'), "a JSON object"],
+  [toolCall("{}", "delete_all"), "the only tool"],
+])("the bot gives the model one round of tool results, in the question's thread (%#)", (asked, result) => {
+  const { publish, calls } = channel();
+  publish(ROOM, say("@bot How long?"), { ref: "hello" });
+  calls()[0]!.finish(asked);
+  const messages = [
+    { role: "system" },
+    { role: "user", content: "@bot How long?" },
+    { role: "assistant", tool_calls: [{ id: "tool-1" }] },
+    { role: "tool", tool_call_id: "tool-1", content: expect.stringContaining(result) },
+  ];
+  expect(calls()).toMatchObject([{ ref: "hello", request: { messages } }]);
+  calls()[0]!.finish(asked);
+  expect(calls()).toEqual([]);
+});
+
+test("a deleted or erased question is not sent to the model again", () => {
+  const { publish, redact, erase, calls } = channel();
+  for (const from of ["ann", "bob", "carol"]) publish(ROOM, say(`@bot I am ${from}`), { from, id: from });
+  redact(ROOM, "ann");
+  erase("bob");
+  for (const call of calls()) call.finish(toolCall("{}"));
+  expect(calls().map(({ request }) => request.messages[1].content)).toEqual(["@bot I am carol"]);
 });
 
 test("a member stops an answer, but not from another room", () => {

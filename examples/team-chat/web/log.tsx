@@ -1,0 +1,181 @@
+/** The messages of a window. It renders only those near the screen, loads pages as the user scrolls, and marks what was seen as read. */
+import { firstUnread, type WindowItem } from "@roomkeeper/client";
+import { useConnection, type WindowMessages } from "@roomkeeper/react";
+import { type FocusEvent, type KeyboardEvent, type Ref, useImperativeHandle, useLayoutEffect, useMemo, useRef, useState } from "react";
+import { Virtualizer } from "virtua";
+
+import type { Entry } from "../app/model.ts";
+import { Row, type Scope } from "./message.tsx";
+import { Icon } from "./parts.tsx";
+import { useScroll } from "./scroll.ts";
+import { useAction } from "./session.ts";
+
+/** The next page is loaded when the screen is this close to an end of the list. */
+const PRELOAD_ROWS = 15;
+/** Space above the "new messages" line, for the end of what was read. */
+const CONTEXT_PX = 80;
+const ROWS_BY_KEY: Record<string, number> = { ArrowUp: -1, ArrowDown: 1, PageUp: -10, PageDown: 10, Home: -Infinity, End: Infinity };
+
+export interface LogHandle {
+  scrollToEnd: () => void;
+  /** Focuses the lowest message on the screen. */
+  focus: () => void;
+}
+
+interface LogProps {
+  ref: Ref<LogHandle>;
+  scope: Scope;
+  view: WindowMessages<Entry>;
+  /** Where the list opens; by default at its end. */
+  start: { around?: string | undefined; unread?: boolean };
+  /** Shown above the very first message. */
+  introduction: string;
+  onJumpToLatest: () => void;
+}
+
+/** 0 for an unsent message. */
+const offsetOf = (item: WindowItem<Entry>) => (item.kind === "gap" ? item.last : (item.offset ?? 0));
+
+/** The id of the room's first unread message, if the window has it. */
+function firstUnreadId({ items, messages, read, unread, hasOlder }: WindowMessages<Entry>): string | undefined {
+  const first = unread > 0 ? firstUnread(messages, read) : undefined;
+  return hasOlder && first === items[0] ? undefined : first?.id;
+}
+
+export function Log({ ref, scope, view, start, introduction, onJumpToLatest }: LogProps) {
+  const { items, root, hasOlder, hasNewer, read, unread } = view;
+  const rows = useMemo(() => (root && !hasOlder ? [root, ...items] : items), [root, hasOlder, items]);
+  const { viewport, virtualizer, isFollowing, scrollTo } = useScroll(rows, hasNewer, onSeen);
+  const [lineId, setLineId] = useState<string>();
+  const [activeId, setActiveId] = useState<string>();
+  const lastSeenId = useRef<string>(undefined);
+  const openedAs = useRef<typeof view.status>(undefined);
+  const lastRequest = useRef<string>(undefined);
+  const connection = useConnection();
+  const wasAllRead = useRef(true);
+  const paging = useAction();
+  const indexOf = (id: string | undefined) => {
+    const index = id ? rows.findLastIndex((row) => row.id === id) : -1;
+    return index < 0 ? rows.length - 1 : index;
+  };
+  const active = indexOf(activeId);
+
+  function onSeen(first: number, last: number): void {
+    lastSeenId.current = rows[last]?.id;
+    if (!viewport.current?.querySelector(":focus, textarea")) setActiveId(isFollowing ? undefined : lastSeenId.current);
+    // The first page is about to replace the device's copy.
+    if (openedAs.current !== "live" && connection.status === "online") return;
+    markSeen(Math.max(0, ...rows.slice(first, last + 1).map(offsetOf)));
+    if (hasOlder && first < PRELOAD_ROWS) loadBeyond(rows[0], view.loadOlder);
+    else if (hasNewer && last >= rows.length - PRELOAD_ROWS) loadBeyond(rows.at(-1), view.loadNewer);
+  }
+
+  function loadBeyond(edge: WindowItem<Entry> | undefined, load: () => Promise<void>): void {
+    // Offline, a second attempt would find nothing either.
+    if (paging.isBusy || paging.error || (view.status !== "live" && lastRequest.current === edge?.id)) return;
+    lastRequest.current = edge?.id;
+    paging.run(load);
+  }
+
+  function markSeen(offset: number): void {
+    if (offset <= read || unread === 0) return;
+    // The device's copy may begin after the first unread message.
+    if (openedAs.current !== "live" && !firstUnreadId(view)) return;
+    // Reading a thread must not move the room's read position past unread messages elsewhere.
+    if (scope.thread && view.messages.filter((reply) => !reply.own && offsetOf(reply) > read).length < unread) return;
+    view.markReadUpTo(offset);
+  }
+
+  function focusRow(index: number): void {
+    const row = rows[Math.max(0, Math.min(index, rows.length - 1))];
+    if (!row) return;
+    setActiveId(row.id);
+    scrollTo({ id: row.id, align: "nearest", shouldFocus: true });
+  }
+
+  useImperativeHandle(ref, () => ({
+    scrollToEnd: () => scrollTo("end"),
+    focus: () => focusRow(indexOf(isFollowing ? undefined : lastSeenId.current)),
+  }));
+
+  // The line appears above messages that arrived unwatched, and stays there while the user reads them.
+  useLayoutEffect(() => {
+    if (unread === 0) wasAllRead.current = true;
+    const id = wasAllRead.current && view.status === "live" ? firstUnreadId(view) : undefined;
+    if (!id) return;
+    wasAllRead.current = false;
+    const isHidden = document.hidden || getComputedStyle(viewport.current!).visibility === "hidden";
+    if (openedAs.current !== "live" || !isFollowing || isHidden) setLineId(id);
+  });
+
+  // The device's copy may be outdated, so the list finds its start again in the first live snapshot.
+  useLayoutEffect(() => {
+    if (openedAs.current === "live" || openedAs.current === view.status) return;
+    openedAs.current = view.status;
+    const unreadId = start.unread && firstUnreadId(view);
+    if (start.around) scrollTo({ id: start.around, align: "center", shouldFocus: true });
+    else if (unreadId) scrollTo({ id: unreadId, align: "start", offset: -CONTEXT_PX });
+    else scrollTo("end");
+  });
+
+  function onKeyDown(event: KeyboardEvent): void {
+    if (event.target instanceof HTMLTextAreaElement) return;
+    const step = ROWS_BY_KEY[event.key];
+    if (event.key === "Escape") scope.focusComposer();
+    else if (step) focusRow(active + step);
+    else return;
+    event.preventDefault();
+    event.stopPropagation();
+  }
+
+  function onFocus({ target }: FocusEvent): void {
+    setActiveId(target.closest<HTMLElement>("[data-id]")?.dataset["id"]);
+  }
+
+  const beginning = !hasOlder && !root && <p className="start">{introduction}</p>;
+  return (
+    <div className="messages">
+      {/* Rows also appear during scrolling, when screen readers must not announce them. */}
+      <div
+        ref={viewport}
+        className="log"
+        role="log"
+        aria-label={scope.thread ? "Replies" : "Messages"}
+        aria-live={isFollowing ? "polite" : "off"}
+        onKeyDown={onKeyDown}
+        onFocus={onFocus}
+      >
+        {rows.length === 0 && beginning}
+        <Virtualizer {...virtualizer} data={rows} keepMounted={active < 0 ? [] : [active]}>
+          {(item, index) => (
+            <div key={item.id} className="row">
+              {index === 0 && beginning}
+              <Row
+                scope={scope}
+                item={item}
+                previous={rows[index - 1]}
+                isActive={index === active}
+                isLinked={item.id === start.around}
+                isFirstUnread={item.id === lineId}
+              />
+            </div>
+          )}
+        </Virtualizer>
+      </div>
+      {(view.loadingOlder || view.loadingNewer) && <small className="paging pending">Loading…</small>}
+      {paging.error && (
+        <p className="paging" role="alert">
+          More messages could not be loaded: {paging.error}{" "}
+          <button type="button" onClick={paging.clearError}>
+            Retry
+          </button>
+        </p>
+      )}
+      {!isFollowing && (
+        <button type="button" className="jump" onClick={onJumpToLatest}>
+          <Icon name="down" /> {unread > 0 && !scope.thread ? `${unread} new ${unread > 1 ? "messages" : "message"}` : "Jump to latest"}
+        </button>
+      )}
+    </div>
+  );
+}

@@ -1,0 +1,122 @@
+/** Keeps the reader's place in a virtualised list whose rows arrive at both ends and change their height. */
+import { useEffect, useLayoutEffect, useRef, useState } from "react";
+import type { VirtualizerHandle } from "virtua";
+
+const REPORT_INTERVAL_MS = 100;
+/** Scroll positions are rounded. */
+const END_TOLERANCE_PX = 4;
+
+/** A row to bring into view. Heights are estimates until rows have rendered, so that takes several steps. */
+interface Goal {
+  id: string;
+  align: "start" | "center" | "nearest";
+  offset?: number;
+  shouldFocus?: boolean;
+}
+
+/**
+ * Each row needs an element with the attribute `data-id`.
+ * @param onSeen receives the indexes of the first and last row on the screen, unless the list or its tab is hidden
+ */
+export function useScroll(rows: readonly { id: string }[], hasNewer: boolean, onSeen: (first: number, last: number) => void) {
+  const viewport = useRef<HTMLDivElement>(null);
+  const list = useRef<VirtualizerHandle>(null);
+  const goal = useRef<Goal | "end" | undefined>("end");
+  const topRow = useRef<Goal>(undefined);
+  const lastScrollTop = useRef(0);
+  const timer = useRef<number>(undefined);
+  const [isFollowing, setFollowing] = useState(true);
+  const committed = useRef({ rows, report });
+  const hasNewStart = rows[0]?.id !== committed.current.rows[0]?.id;
+  const hasNewEnd = rows.at(-1)?.id !== committed.current.rows.at(-1)?.id;
+
+  function setGoal(next: typeof goal.current): void {
+    goal.current = next;
+    setFollowing(next === "end");
+  }
+
+  /** The virtualiser hides a row until it is measured, and a narrow screen hides whole lists. */
+  function visibleRow(id: string | undefined): HTMLElement | undefined {
+    const element = viewport.current?.querySelector<HTMLElement>(`[data-id="${id}"]`);
+    return element && getComputedStyle(element).visibility === "visible" ? element : undefined;
+  }
+
+  function isAtEnd(): boolean {
+    const { scrollHeight, scrollTop, clientHeight } = viewport.current!;
+    return !hasNewer && scrollHeight - scrollTop - clientHeight < END_TOLERANCE_PX;
+  }
+
+  function report(): void {
+    timer.current = undefined;
+    if (!viewport.current || !list.current || document.hidden) return;
+    const { scrollTop, clientHeight } = viewport.current;
+    const first = list.current.findItemIndex(scrollTop);
+    const last = list.current.findItemIndex(scrollTop + clientHeight - END_TOLERANCE_PX);
+    if (rows.length > 0 && !(visibleRow(rows[first]?.id) && visibleRow(rows[last]?.id))) return;
+    if (typeof goal.current === "object" && !visibleRow(goal.current.id)) return;
+    if (goal.current !== "end") setGoal(isAtEnd() ? "end" : undefined);
+    onSeen(first, last);
+  }
+
+  function reportSoon(): void {
+    timer.current ??= window.setTimeout(() => committed.current.report(), REPORT_INTERVAL_MS);
+  }
+
+  function approachGoal(): void {
+    const target = goal.current;
+    if (!viewport.current) return;
+    if (target === "end") {
+      viewport.current.scrollTop = viewport.current.scrollHeight;
+      lastScrollTop.current = viewport.current.scrollTop;
+    } else if (target) {
+      const index = committed.current.rows.findLastIndex(({ id }) => id === target.id);
+      if (index < 0) setGoal(undefined);
+      else list.current?.scrollToIndex(index, target);
+      const element = target.shouldFocus && visibleRow(target.id);
+      if (element) {
+        target.shouldFocus = false;
+        element.focus({ preventScroll: true });
+      }
+    }
+    reportSoon();
+  }
+
+  function onScroll(): void {
+    const { scrollTop } = viewport.current!;
+    if (goal.current === "end" && scrollTop < lastScrollTop.current && !isAtEnd()) setGoal(undefined);
+    else if (!goal.current && isAtEnd()) setGoal("end");
+    lastScrollTop.current = scrollTop;
+    const index = list.current!.findItemIndex(scrollTop);
+    topRow.current = rows[index] && { id: rows[index].id, align: "start", offset: scrollTop - list.current!.getItemOffset(index) };
+    reportSoon();
+  }
+
+  function scrollTo(target: Goal | "end"): void {
+    setGoal(target);
+    approachGoal();
+  }
+
+  useLayoutEffect(() => {
+    const hasChanged = rows !== committed.current.rows;
+    committed.current = { rows, report };
+    // Following the end of an incomplete list would load and skip every page.
+    if (hasNewer && goal.current === "end") setGoal(undefined);
+    // The virtualiser compensates for a change at one end only. A full window also drops rows at the other.
+    if (hasNewStart && hasNewEnd) goal.current ??= topRow.current;
+    if (hasChanged || goal.current !== "end") approachGoal();
+    else reportSoon();
+  });
+
+  useEffect(() => {
+    document.addEventListener("visibilitychange", reportSoon);
+    return () => document.removeEventListener("visibilitychange", reportSoon);
+  });
+
+  return {
+    viewport,
+    virtualizer: { ref: list, shift: hasNewStart && !hasNewEnd, onScroll, onResize: () => queueMicrotask(approachGoal) },
+    /** Whether the list stays at its end as rows arrive. */
+    isFollowing,
+    scrollTo,
+  };
+}

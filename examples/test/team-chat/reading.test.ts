@@ -1,0 +1,165 @@
+/** Reading long conversations of the team chat in Chromium, by mouse and by keyboard. SCREENSHOTS=FOLDER keeps pictures. */
+import type { Locator, Page } from "playwright-core";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+
+import { act, badge, button, holdRequests, inspect, link, message, openBrowser, say, texts, thread } from "./pages.js";
+import { startChat } from "./start.js";
+
+const SLOW = { timeout: 600_000 };
+let chat: Awaited<ReturnType<typeof startChat>>;
+
+beforeAll(async () => {
+  chat = await startChat(1);
+});
+afterAll(() => chat.stop());
+
+/** Texts of different heights. */
+const notes = (count: number) => Array.from({ length: count }, (_, n) => `Note ${n}.${" More about it.".repeat((n * 7) % 20)}`);
+const focused = (page: Page) => page.evaluate(() => document.activeElement?.ariaLabel ?? document.activeElement?.textContent);
+const titles = (page: Page) => page.locator("nav .summary .title").allTextContents();
+
+function isOnScreen(row: Locator): Promise<boolean> {
+  return row.evaluate((element) => {
+    const [inner, outer] = [element.getBoundingClientRect(), element.closest(".log")?.getBoundingClientRect()];
+    return outer !== undefined && inner.top >= outer.top - 1 && inner.bottom <= outer.bottom + 1;
+  });
+}
+
+async function press(page: Page, ...keys: string[]): Promise<void> {
+  for (const key of keys) await page.keyboard.press(key);
+}
+
+async function join(channel: string, ...users: string[]): Promise<string> {
+  for (const user of users) expect((await chat.api(user, `open?kind=public&name=${channel}`)).status).toBe(200);
+  return `team:public.${channel}`;
+}
+
+/** Returns the ids of the messages. */
+async function post(user: string, room: string, ...all: string[]): Promise<string[]> {
+  const messages = all.map((text) => ({ id: crypto.randomUUID(), data: { type: "say", text } }));
+  expect((await chat.room(user, "POST", `${room}/messages`, { messages })).status).toBe(200);
+  return messages.map(({ id }) => id);
+}
+
+async function openPages() {
+  const { signIn, errors } = await openBrowser(chat.origin);
+  onTestFinished(() => expect(errors).toEqual([]));
+  return (user: string, place: string) => signIn(user, 1, `#${place}`);
+}
+
+test("a link opens an old, edited message, and its thread takes replies and the bot's answer", SLOW, async () => {
+  const room = await join("archive", "ann");
+  const ids = await post("ann", room, ...notes(400));
+  const open = await openPages();
+  const ann = await open("ann", `${room}?message=${ids[120]}`);
+  await expect.poll(() => focused(ann)).toContain("Note 120.");
+  await act(ann, "Note 120.", "Edit");
+  await ann.getByLabel("Edit message").fill("We meet on Friday.");
+  await press(ann, "Enter");
+  await act(ann, "Friday", "Copy link");
+  await button(ann, "Copied").waitFor();
+  const address = await ann.evaluate(() => navigator.clipboard.readText());
+
+  await post("ann", "team:public.general", `See ${address} (and http://127.0.0.1/a_(b)), not setup.py or javascript:alert(1)`);
+  const bob = await open("bob", "team:public.general");
+  await expect.poll(() => message(bob, "See").getByRole("link").allTextContents()).toEqual([address, "http://127.0.0.1/a_(b)"]);
+  await bob.getByRole("link", { name: address }).click();
+  await button(bob, "Join #archive").click();
+  await expect.poll(() => isOnScreen(message(bob, "We meet on Friday. (edited)"))).toBe(true);
+  expect((await texts(bob)).length).toBeLessThan(60);
+
+  await act(bob, "Friday", "Reply in thread");
+  await thread(bob).getByPlaceholder("Reply").fill("@bot Is that 2000-01-07?");
+  await press(bob, "Enter");
+  await button(ann, "3 replies").click();
+  await message(thread(ann), "Called the tool days_until").waitFor();
+  await message(thread(ann), "days ago").waitFor();
+  await expect.poll(() => badge(ann, "archive")).toBe(0);
+  await inspect(ann, "team-thread");
+
+  // The end of the conversation leads to the replies, and an unknown id leads to the end.
+  await ann.evaluate((hash) => location.assign(hash), `#${room}?message=${crypto.randomUUID()}`);
+  await ann.getByText("This message does not exist").waitFor();
+  await button(ann, "Jump to latest").click();
+  await ann.getByRole("link", { name: "bob in a thread" }).click();
+  await thread(ann).locator("[aria-current=true]", { hasText: "Is that" }).waitFor();
+});
+
+test("a conversation opens at its first unread message, and only what was seen is read, on every device", SLOW, async () => {
+  const room = await join("news", "ann", "carol");
+  await post("carol", room, "Any news?");
+  await post("ann", room, ...notes(300));
+  const open = await openPages();
+  const phone = await open("carol", "team:public.general");
+  await expect.poll(() => badge(phone, "news")).toBe(300);
+  const laptop = await open("carol", room);
+  const belowLine = laptop.locator(".line.new + article");
+  await expect.poll(() => badge(phone, "news")).toBeLessThan(300);
+  expect([await belowLine.textContent(), await isOnScreen(belowLine)]).toEqual([expect.stringContaining("Note 0."), true]);
+  await inspect(laptop, "team-unread");
+  expect(await badge(laptop, "news")).toBeGreaterThan(250);
+  await button(laptop, /^\s*\d+ new messages/).click();
+  await expect.poll(() => badge(phone, "news")).toBe(0);
+
+  // An older page and a new message leave the reader's place alone.
+  const release = holdRequests(laptop);
+  await laptop.getByRole("log").evaluate((log) => log.scrollTo(0, 0));
+  await laptop.getByText("Loading…").waitFor();
+  const row = message(laptop, (await texts(laptop))[2]!);
+  const top = async () => (await row.boundingBox())!.y;
+  const before = await top();
+  release();
+  await expect.poll(() => laptop.getByRole("log").evaluate((log) => log.scrollTop)).toBeGreaterThan(1000);
+  await post("ann", room, "One more, @carol");
+  await button(laptop, "1 new message").waitFor();
+  await expect.poll(top).toBeCloseTo(before, -1);
+  await expect.poll(() => phone.title()).toBe("(1) Team chat");
+  await button(laptop, "1 new message").click();
+  await expect.poll(() => belowLine.and(laptop.locator(".mentioned")).locator("mark").allTextContents()).toEqual(["@carol"]);
+  await expect.poll(() => badge(phone, "news")).toBe(0);
+});
+
+test("the inbox, mentions, edits and threads work by keyboard, and a long paste is not cut", SLOW, async () => {
+  const [apples, pears] = [await join("fruit-apples", "ann", "dan"), await join("fruit-pears", "ann", "dan")];
+  await post("dan", apples, ...notes(200));
+  const dan = await (await openPages())("dan", "team:public.general");
+  const expectFocus = (text: string) => expect.poll(() => focused(dan)).toContain(text);
+  await expectFocus("Message #general");
+  await press(dan, "Control+k");
+  await dan.keyboard.type("fruit");
+  await expect.poll(() => titles(dan)).toEqual(["fruit-apples", "fruit-pears"]);
+  await post("ann", pears, "They are ripe.");
+  await link(dan, "pears").getByText("ann: They are ripe.").waitFor();
+  expect(await titles(dan)).toEqual(["fruit-pears", "fruit-apples"]);
+  await press(dan, "Tab", "Space");
+  expect(await titles(dan)).toEqual(["fruit-pears"]);
+  await press(dan, "Space", "Tab", "ArrowDown", "Enter");
+  await expectFocus("Message #fruit-apples");
+
+  await message(dan, "Note 199.").waitFor();
+  await dan.keyboard.type("Hello @");
+  await inspect(dan, "team-mention");
+  await press(dan, "ArrowDown", "Enter", "Enter");
+  await message(dan, "Hello @bob").waitFor();
+
+  // Only one message is in the tab order. The arrows reach the others, also those that are not rendered.
+  await press(dan, "Shift+Tab");
+  await expectFocus("Hello @bob");
+  await press(dan, "Shift+Tab");
+  await expectFocus("Members");
+  await press(dan, "Tab", "PageUp", "PageUp", "PageUp", "ArrowDown");
+  await expectFocus("Note 171.");
+  await expect.poll(() => isOnScreen(message(dan, "Note 171."))).toBe(true);
+  await press(dan, ...Array(8).fill("Tab"), "Enter");
+  await expectFocus("Edit message");
+  await press(dan, "!", "Enter");
+  await expectFocus("! (edited)");
+  await press(dan, "Enter");
+  await expect.poll(() => focused(dan)).toBe("Reply");
+  await press(dan, "Escape");
+  await expectFocus("Message #fruit-apples");
+
+  await say(dan, "x".repeat(5000));
+  await dan.getByText("remove 1000 of its 5000 characters").waitFor();
+  expect(await dan.getByPlaceholder(/^Message /).inputValue()).toHaveLength(5000);
+});
