@@ -1,0 +1,62 @@
+/** Outputs and approvals of tools, which the browser adds to an assistant's message. */
+import { isToolUIPart, type UIMessage, type UIMessageChunk } from "ai";
+import { ChunkReader } from "./chunks.js";
+import { isToolUpdate, type ToolUpdate, type Turn } from "./turns.js";
+
+export function toolPartsOf(messages: readonly UIMessage[]) {
+  return messages.flatMap(({ parts }) => parts.filter(isToolUIPart));
+}
+
+/** Users can answer an open question of a tool, but cannot change its input or an earlier output. */
+function accepts(state: string | undefined, update: ToolUpdate): boolean {
+  if (update.state === "approval-responded") return state === "approval-requested";
+  return state === "input-available" || state === "approval-requested" || state === "approval-responded";
+}
+
+function updateOf({ toolCallId, state, output, errorText, approval }: ToolUpdate): ToolUpdate {
+  return { toolCallId, state, output, ...(errorText !== undefined && { errorText }), ...(approval && { approval }) };
+}
+
+/** What the browser's messages have that the room's lack. */
+export function updatesOf(local: readonly UIMessage[], stored: readonly UIMessage[]): ToolUpdate[] {
+  const states = new Map(toolPartsOf(stored).map(({ toolCallId, state }) => [toolCallId, state]));
+  const parts: unknown[] = toolPartsOf(local);
+  return parts
+    .filter(isToolUpdate)
+    .filter((part) => accepts(states.get(part.toolCallId), part))
+    .map(updateOf);
+}
+
+export function applyUpdates(message: UIMessage, updates: readonly ToolUpdate[]): void {
+  for (const update of updates) {
+    const part = toolPartsOf([message]).findLast(({ toolCallId }) => toolCallId === update.toolCallId);
+    if (!part || !accepts(part.state, update)) continue;
+    // The other fields of an approval are the backend's.
+    const decision = { approved: update.approval?.approved === true, reason: update.approval?.reason };
+    Object.assign(part, updateOf(update), { approval: part.approval && { ...part.approval, ...decision } });
+  }
+}
+
+/** Rebuilds a message up to the answer of its last turn, since `useChat` resumes from an empty message. */
+export function* replayEarlier(turns: readonly Turn[]): Generator<UIMessageChunk> {
+  const calls = new Set<string>();
+  for (const turn of turns) {
+    for (const { toolCallId, state, output, errorText = "" } of turn.ask.tools ?? []) {
+      if (!calls.has(toolCallId)) continue;
+      if (state === "output-available") yield { type: "tool-output-available", toolCallId, output };
+      if (state === "output-error") yield { type: "tool-output-error", toolCallId, errorText };
+    }
+    if (turn === turns.at(-1)) return;
+    for (const chunk of new ChunkReader().read(turn)) {
+      if (chunk.type === "tool-input-available") {
+        // As it is, this chunk would run `onToolCall` a second time.
+        const { input, ...call } = chunk;
+        calls.add(call.toolCallId);
+        yield { ...call, type: "tool-input-start" };
+        yield { type: "tool-input-delta", toolCallId: call.toolCallId, inputTextDelta: JSON.stringify(input) };
+      } else if (!["tool-input-start", "tool-input-delta", "error", "abort"].includes(chunk.type)) {
+        yield chunk;
+      }
+    }
+  }
+}
