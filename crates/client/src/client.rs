@@ -12,6 +12,7 @@ use tokio::sync::watch;
 
 use crate::dial::{Targets, are_encrypted, parse_base};
 use crate::driver::Lives;
+use crate::handle::Handle;
 use crate::protocol::Codec;
 use crate::retry::Budget;
 use crate::{Connection, Error, Room, TokenSource, driver};
@@ -94,17 +95,26 @@ impl Client {
     /// Outside a tokio runtime, as the room is served by a task.
     #[must_use]
     pub fn room(&self, name: RoomName) -> Room {
-        self.open(name, Lives::Continuing, watch::Sender::default())
+        self.open(name, Lives::Continuing(None), watch::Sender::default())
     }
 
     /// A room that reports the state of its socket to `connection`.
     pub(crate) fn open(&self, name: RoomName, lives: Lives, connection: watch::Sender<Connection>) -> Room {
-        let targets = Targets::new(self.seeds.to_vec(), &mut rand::rng());
         let told = connection.subscribe();
-        let (config, metrics) = (self.config.clone(), self.metrics.clone());
-        let handle =
-            driver::spawn(config, metrics, self.budget.clone(), targets, name.clone(), lives, connection);
+        let handle = self.open_socket(Some(name.clone()), lives, connection);
         Room::new(name, handle, self.config.window, self.config.buffer, told)
+    }
+
+    /// Without a room, the socket is multiplexed, and serves only watches that name their room.
+    pub(crate) fn open_socket(
+        &self,
+        room: Option<RoomName>,
+        lives: Lives,
+        connection: watch::Sender<Connection>,
+    ) -> Handle {
+        let targets = Targets::new(self.seeds.to_vec(), &mut rand::rng());
+        let (config, metrics) = (self.config.clone(), self.metrics.clone());
+        driver::spawn(config, metrics, self.budget.clone(), targets, room, lives, connection)
     }
 }
 

@@ -40,7 +40,8 @@ pub(crate) struct Dialer {
     pub(crate) config: Arc<ClientConfig>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) seeds: Vec<Url>,
-    pub(crate) room: RoomName,
+    /// `None`: the multiplexed socket, which any node serves.
+    pub(crate) room: Option<RoomName>,
     pub(crate) route: Route,
 }
 
@@ -77,7 +78,7 @@ impl Dialer {
         match timeout(PATIENCE, &mut direct).await {
             Ok(Ok(link)) => Ok(link),
             Ok(Err(error)) => {
-                tracing::debug!(room = %self.room, %error, "the owner is not reachable, asking for a relay");
+                tracing::debug!(room = self.room.as_ref().map(RoomName::as_str), %error, "the owner is not reachable, asking for a relay");
                 self.relay(base).await
             }
             Err(_) => match select(direct, pin!(self.relay(base))).await {
@@ -99,7 +100,7 @@ impl Dialer {
             match handshake(&self.config, &url).await? {
                 Answer::Open(ws) => return Ok(Link::new(*ws, self.config.codec.current(), origin(&url))),
                 Answer::Elsewhere(next) => {
-                    tracing::debug!(room = %self.room, from = %origin(&url), to = %origin(&next), "redirected");
+                    tracing::debug!(room = self.room.as_ref().map(RoomName::as_str), from = %origin(&url), to = %origin(&next), "redirected");
                     self.metrics.redirected();
                     url = next;
                 }
@@ -109,7 +110,8 @@ impl Dialer {
     }
 
     fn socket_url(&self, base: &Url, route: Route) -> Url {
-        let mut url = as_socket(at(base, &format!("/v1/rooms/{}/ws", self.room.in_path()), &[]));
+        let Some(room) = &self.room else { return as_socket(at(base, "/v1/ws", &[])) };
+        let mut url = as_socket(at(base, &format!("/v1/rooms/{}/ws", room.in_path()), &[]));
         url.set_query(Some(&format!("route={}", route.name())));
         url
     }

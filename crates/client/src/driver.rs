@@ -28,19 +28,19 @@ const BATCH: usize = 256;
 /// Which lives of its room a handle takes part in.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Lives {
-    /// The one that it joins first, and those that continue it after a restore.
-    Continuing,
+    /// This one, or else the one that it joins first, and those that continue it after a restore.
+    Continuing(Option<LifeId>),
     /// Only this one, or else the one that it joins first.
     One(Option<LifeId>),
 }
 
-/// Starts a room's task.
+/// Starts the task of a room, or of a multiplexed socket.
 pub(crate) fn spawn(
     config: Arc<ClientConfig>,
     metrics: Arc<Metrics>,
     budget: Arc<Budget>,
     targets: Targets,
-    room: RoomName,
+    room: Option<RoomName>,
     lives: Lives,
     connection: watch::Sender<Connection>,
 ) -> Handle {
@@ -53,7 +53,8 @@ pub(crate) fn spawn(
     let settings =
         Settings { patience: config.deadline, fill_holes: config.fill_holes, seed: rand::random() };
     let session = match lives {
-        Lives::Continuing => Session::new(hello, None, settings).following_restores(),
+        _ if room.is_none() => Session::new(hello, None, settings).multiplexed(),
+        Lives::Continuing(life) => Session::new(hello, life, settings).following_restores(),
         Lives::One(life) => Session::new(hello, life, settings),
     };
     let (handle, ops) = Handle::new(config.window, session.shared());
@@ -86,7 +87,7 @@ struct Driver {
     config: Arc<ClientConfig>,
     metrics: Arc<Metrics>,
     targets: Targets,
-    room: RoomName,
+    room: Option<RoomName>,
     session: Session<Waiter>,
     ops: mpsc::Receiver<Op>,
     /// Scratch space for the calls just taken.
@@ -286,7 +287,7 @@ impl Driver {
 
     /// A connection ended or could not be made: how long to wait before the next one.
     fn lost(&mut self, error: Error, hint: Option<OwnerHint>) -> Duration {
-        tracing::debug!(room = %self.room, %error, "connection lost");
+        tracing::debug!(room = self.room.as_ref().map(RoomName::as_str), %error, "connection lost");
         if !error.is_retryable() {
             self.session.fail(error);
             return Duration::ZERO;
@@ -314,7 +315,7 @@ impl Driver {
             return jitter.max(asked);
         }
         if let Err(error) = self.targets.learn(&url) {
-            tracing::debug!(room = %self.room, %error, "the owner's address is unusable");
+            tracing::debug!(room = self.room.as_ref().map(RoomName::as_str), %error, "the owner's address is unusable");
             return jitter;
         }
         self.metrics.redirected();
@@ -489,7 +490,7 @@ impl Driver {
                 Effect::Admitted => self.resend.answered(),
                 Effect::Expires(at) => self.renewal.expires(at),
                 Effect::Hole(offset) => {
-                    tracing::warn!(room = %self.room, %offset, "the server skipped a message");
+                    tracing::warn!(room = self.room.as_ref().map(RoomName::as_str), %offset, "the server skipped a message");
                     self.metrics.hole();
                 }
                 // Behind the answers that end a connection there is often a word about the new owner.

@@ -4,10 +4,11 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use roomkeeper_protocol::{Command, Reply, Watch};
+use roomkeeper_protocol::{Command, HelloOk, Reply, Watch};
 use roomkeeper_types::Offset;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
 
+use crate::room::wrong_reply;
 use crate::session::SharedState;
 use crate::{Error, Event, SubscribeOptions, ViewSnapshot};
 
@@ -92,6 +93,25 @@ impl Handle {
     /// The same, on one connection only.
     pub(crate) async fn call_once(&self, command: Command) -> Result<Reply, Error> {
         self.ask(command, true).await
+    }
+
+    /// Waits for a socket, and returns the reply to its `hello`.
+    pub(crate) async fn connect(&self) -> Result<HelloOk, Error> {
+        let (waiter, answer) = Waiter::new(None);
+        self.send(Op::Connect { waiter }).await?;
+        match answer.await.map_err(|_| Error::Stopped)?? {
+            Reply::Hello(ok) => Ok(ok),
+            other => Err(wrong_reply("hello", &other)),
+        }
+    }
+
+    /// Watches a view, and waits for its first value.
+    pub(crate) async fn watch(&self, watch: Watch) -> Result<watch::Receiver<ViewSnapshot>, Error> {
+        let (shown, snapshots) = watch::channel(ViewSnapshot::default());
+        let (waiter, answer) = Waiter::new(None);
+        self.send(Op::Watch { watch, shown, waiter }).await?;
+        answer.await.map_err(|_| Error::Stopped)??;
+        Ok(snapshots)
     }
 
     /// Ends the room's task, whatever others ask of it.

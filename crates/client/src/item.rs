@@ -1,7 +1,9 @@
 //! Items with their attributes: replies, edits, redactions and changes of grants.
 
 use roomkeeper_protocol::{Data, Item, NewMessage};
-use roomkeeper_types::{Attributes, Epoch, ItemKind, MessageId, Offset, Timestamp, UserId, Via};
+use roomkeeper_types::{
+    Attributes, Epoch, ItemKind, ItemRole, MessageId, Offset, StreamStep, Timestamp, UserId, Via,
+};
 
 /// An item of a room's log, of any kind.
 ///
@@ -27,6 +29,19 @@ pub struct LogItem {
     pub data: Data,
     /// Its kind, and what it refers to. Skip kinds that you do not know.
     pub attributes: Attributes,
+}
+
+impl LogItem {
+    /// How people see it.
+    #[must_use]
+    pub fn role(&self) -> ItemRole {
+        self.attributes.role(self.via, self.data != Data::Withheld)
+    }
+
+    /// Whether it is unread for this user, if it follows the user's read position.
+    pub(crate) fn is_unread_for(&self, user: Option<&UserId>) -> bool {
+        self.attributes.is_unread(self.via, self.data != Data::Withheld) && Some(&self.from) != user
+    }
 }
 
 impl From<Item> for LogItem {
@@ -79,6 +94,36 @@ impl Draft {
         Self { data, attributes: Attributes::default() }
     }
 
+    /// Opens a stream: one message that grows by [parts](Draft::part) until its [end](Draft::end).
+    ///
+    /// ```no_run
+    /// # use roomkeeper_client::{Draft, Error, Outbox, protocol::Data, types::RoomName};
+    /// # fn example(outbox: Outbox, room: &RoomName) -> Result<(), Error> {
+    /// let answer = outbox.submit(room, vec![Draft::stream(Data::json_string("Hel"))])?.ids()[0];
+    /// outbox.submit(room, vec![Draft::part(answer, Data::json_string("lo"))])?;
+    /// outbox.submit(room, vec![Draft::end(answer, Data::json_string("!"))])?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn stream(data: Data) -> Self {
+        Self::step(StreamStep::Open, None, data)
+    }
+
+    /// Appends JSON to a stream that this user has opened. The server refuses it with `not_found` for any other id, with `gone` after
+    /// an end, a redaction or 15 minutes of silence, and with `too_large` after 4,096 parts or 1 MiB.
+    pub fn part(stream: MessageId, data: Data) -> Self {
+        Self::step(StreamStep::Part, Some(stream), data)
+    }
+
+    /// The last part of a stream. It is accepted even if earlier parts were refused, so check their results first.
+    pub fn end(stream: MessageId, data: Data) -> Self {
+        Self::step(StreamStep::End, Some(stream), data)
+    }
+
+    fn step(step: StreamStep, stream: Option<MessageId>, data: Data) -> Self {
+        Self { data, attributes: Attributes::of_message(stream, false).in_stream(Some(step)) }
+    }
+
     /// New content for the message `target`.
     pub fn edit(target: MessageId, data: Data) -> Self {
         Self { data, attributes: Attributes::of_target(ItemKind::Edit, target) }
@@ -89,7 +134,7 @@ impl Draft {
         Self { data: Data::Withheld, attributes: Attributes::of_target(ItemKind::Redaction, target) }
     }
 
-    /// Sets `ref`, for example to the message that this one replies to. For an edit or redaction, it replaces the target.
+    /// Sets `ref`, for example to the message that this one replies to. For an edit, redaction or part, it replaces the target.
     pub fn referring_to(mut self, id: MessageId) -> Self {
         self.attributes.reference = Some(id);
         self

@@ -27,6 +27,9 @@
 //! What must not get lost goes through an [`Outbox`]: messages are on disk before they are sent, and are delivered once and in
 //! order, also after days without a network. A [`Timeline`] is a room as an application shows it, with its unsent messages.
 //!
+//! [`Room::page`] reads messages as people see them: the newest, around a message, at a time or of a thread. A [`Window`] keeps them
+//! current, and [`Client::inbox`] the list of a user's rooms. [`Draft::stream`] begins a message that grows.
+//!
 //! [`Room::watch`] follows a view of the room's app.
 //!
 //! A [`Draft`] is a reply, an edit or a redaction. Timelines apply edits and redactions; [`Room::subscribe_log`] delivers them as
@@ -36,7 +39,7 @@
 //! The parts: [`session`] is the protocol's state without a socket or a clock, [`feed`] that of a subscription: how much it
 //! may be sent, where it stands ([`resume`]), who is there ([`roster`]). [`driver`] is the task that owns a socket and does
 //! what the session says; [`dial`] opens sockets and follows redirects; [`silence`] finds out about servers that say nothing
-//! any more. Heartbeats go by themselves. [`outbox`] and its timelines are built on rooms. What this crate does not do yet: many rooms on one socket.
+//! any more. Heartbeats go by themselves. [`outbox`] and its timelines are built on rooms. What this crate does not do yet: joining many rooms on one socket.
 
 mod calls;
 mod client;
@@ -48,11 +51,13 @@ mod feed;
 mod grants;
 mod handle;
 mod heartbeat;
+mod inbox;
 mod item;
 mod link;
 mod manage;
 mod model;
 mod outbox;
+mod page;
 mod proofs;
 pub mod protocol;
 mod proxy;
@@ -64,14 +69,17 @@ mod roster;
 mod session;
 mod silence;
 mod subscription;
+mod summary;
 mod token;
 mod transfer;
 mod view;
+mod window;
 
 pub use client::{Client, ClientConfig, Counts, Metrics, Route};
 pub use connection::{Connection, ConnectionState};
 pub use error::Error;
 pub use grants::{Grant, GrantedRoom, NewGrant, NewRoom, Notice, RoomDetails, RoomPage, RoomQuery};
+pub use inbox::Inbox;
 pub use item::{Draft, LogItem, LogPage};
 pub use model::{
     ClusterMap, LocalCopy, NodeEntry, NodeLoad, NodeReport, NodeState, NodeVersion, ReplicaEntry, ReplicaLag,
@@ -82,14 +90,17 @@ pub use outbox::timeline::{
     TimelineView,
 };
 pub use outbox::{Delivery, Outbox, OutboxView, Receipt, StorageError, Unsent};
+pub use page::{CurrentMessage, MessagePage, PageQuery};
 pub use proofs::Proven;
 #[doc(hidden)]
 pub use proxy::http_builder;
 pub use room::{PublishTicket, Room, message};
 pub use subscription::{Event, Presence, SubscribeOptions, Subscription};
+pub use summary::{Summary, SummarySnapshot};
 pub use token::TokenSource;
 pub use transfer::{GrantSource, Imported};
 pub use view::{ViewSnapshot, ViewStatus};
+pub use window::{Window, WindowSnapshot};
 
 /// Which authorities are trusted, and why a file of theirs cannot be used.
 pub use roomkeeper_tls::{FileError, Roots};

@@ -32,7 +32,7 @@ use crate::{Connection, Draft, Error, LogPage, NewRoom, SubscribeOptions, Subscr
 #[derive(Debug, Clone)]
 pub struct Room {
     name: RoomName,
-    handle: Handle,
+    pub(crate) handle: Handle,
     window: Arc<Semaphore>,
     buffer: usize,
     connection: watch::Receiver<Connection>,
@@ -100,12 +100,20 @@ impl Room {
     /// As [`Room::publish`]. `bad_request`: the kinds differ, or the server is too old. For edits and redactions, `not_found`,
     /// `trimmed`, `gone` (the target is redacted) and `forbidden` (it is another user's) list the causes in `items`.
     pub async fn submit(&self, drafts: Vec<(MessageId, Draft)>) -> Result<PublishOk, Error> {
+        self.submit_pipelined(drafts).await?.await
+    }
+
+    /// The same, but returns once the drafts are on their way, as [`Room::publish_pipelined`] does.
+    ///
+    /// # Errors
+    /// `bad_request`: the kinds differ. [`Error::Stopped`].
+    pub async fn submit_pipelined(&self, drafts: Vec<(MessageId, Draft)>) -> Result<PublishTicket, Error> {
         if drafts.windows(2).any(|pair| pair[0].1.attributes.kind != pair[1].1.attributes.kind) {
             let text = "drafts: expected only messages, only edits or only redactions";
             return Err(current::Error::bad_request(text).into());
         }
         let messages = drafts.into_iter().map(|(id, draft)| draft.into_message(id, None)).collect();
-        self.send(messages, None, None).await?.await
+        self.send(messages, None, None).await
     }
 
     /// Gives one of the user's messages new content.
@@ -247,12 +255,7 @@ impl Room {
         view: &str,
         args: Option<Bytes>,
     ) -> Result<watch::Receiver<ViewSnapshot>, Error> {
-        let (shown, snapshots) = watch::channel(ViewSnapshot::default());
-        let watch = Watch { room: RoomRef::default(), view: view.to_owned(), args };
-        let (waiter, answer) = Waiter::new(None);
-        self.handle.send(Op::Watch { watch, shown, waiter }).await?;
-        answer.await.map_err(|_| Error::Stopped)??;
-        Ok(snapshots)
+        self.handle.watch(Watch { room: RoomRef::default(), view: view.to_owned(), args }).await
     }
 
     /// Moves a consumer's durable cursor to that offset, and returns the cursor. Offsets below it change
@@ -385,12 +388,7 @@ impl Room {
     /// # Errors
     /// [`Error::Deadline`] with the reason, or the server's definite no.
     pub async fn connect(&self) -> Result<HelloOk, Error> {
-        let (waiter, answer) = Waiter::new(None);
-        self.handle.send(Op::Connect { waiter }).await?;
-        match answer.await.map_err(|_| Error::Stopped)?? {
-            Reply::Hello(ok) => Ok(ok),
-            other => Err(wrong_reply("hello", &other)),
-        }
+        self.handle.connect().await
     }
 
     /// The life that has the room's name now. The server must have the feature `lineage`.

@@ -13,7 +13,7 @@ pub struct ViewSnapshot {
     pub status: ViewStatus,
 }
 
-/// How up to date a view is.
+/// How up to date a view, summary, window or inbox is.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub enum ViewStatus {
@@ -22,6 +22,6 @@ pub enum ViewStatus {
     Stale,
     /// Up to date.
     Live,
-    /// The app refuses to show it, or fails. A value follows when there is one.
+    /// The server or the app refuses to show it, or fails. A view or summary gets a value again when there is one.
     Failed(Error),
 }

@@ -11,6 +11,7 @@ mod failover;
 mod input;
 mod interface;
 mod lives;
+mod reading;
 mod redirects;
 mod releases;
 mod reload;

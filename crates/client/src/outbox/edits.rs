@@ -33,7 +33,7 @@ impl Outbox {
         self.submit(room, vec![Draft::edit(target, data)])
     }
 
-    /// Removes the content of a message and of its edits. Timelines hide it at once.
+    /// Removes the content of a message and of its edits and parts. Timelines hide it at once.
     ///
     /// A message that is alone in its group and has not left this device is discarded instead. The receipt then has no offset.
     ///
@@ -62,7 +62,7 @@ impl State {
             return;
         }
         self.delete(std::slice::from_ref(message), &Error::Discarded);
-        self.delete_edits(&redaction.room, &HashSet::from([target]), &Error::Discarded);
+        self.delete_content_of(&redaction.room, &HashSet::from([target]), &Error::Discarded);
         self.queue.remove(redaction.id());
         self.resolve(redaction, Ok(Vec::new()));
         if let Some(asked) = self.answers.remove(&redaction.id()) {
@@ -81,14 +81,28 @@ impl State {
         self.forget_answers(groups);
     }
 
-    /// Deletes the edits of these messages, except those in flight.
-    pub(super) fn delete_edits(&mut self, room: &RoomName, targets: &HashSet<MessageId>, error: &Error) {
+    /// Deletes the edits and parts of these messages, except those in flight.
+    pub(super) fn delete_content_of(&mut self, room: &RoomName, targets: &HashSet<MessageId>, error: &Error) {
         let is_obsolete = |group: &&Arc<Group>| {
-            group.target_of(ItemKind::Edit).is_some_and(|target| targets.contains(&target))
+            group.content_of().is_some_and(|target| targets.contains(&target))
                 && !self.queue.is_sending(group.id())
         };
         let edits: Vec<_> = self.queue.of(room).filter(is_obsolete).cloned().collect();
         self.delete(&edits, error);
+    }
+
+    /// The unsent parts of a stream by group, for the message that replaces it.
+    pub(super) fn redraft_parts(
+        &self,
+        room: &RoomName,
+        stream: MessageId,
+        new: MessageId,
+    ) -> Vec<Vec<Draft>> {
+        let groups =
+            self.queue.of(room).filter(|group| group.has_parts() && group.content_of() == Some(stream));
+        groups
+            .map(|group| group.messages.iter().map(|part| Draft::of(part).referring_to(new)).collect())
+            .collect()
     }
 
     /// A message to send again under a new id, with the content of its last edit.
@@ -108,11 +122,11 @@ impl Shared {
         self.to_write.notify_one();
     }
 
-    /// These messages were redacted. Deletes their unsent edits, and the journal's old lines, which may have their content.
+    /// These messages were redacted. Deletes their unsent edits and parts, and the journal's old lines, which may have their content.
     pub(crate) fn redacted(&self, room: &RoomName, targets: &HashSet<MessageId>) {
         let gone = roomkeeper_protocol::Error::new(ErrorCode::Gone, "the message was redacted");
         let mut state = self.state.lock();
-        state.delete_edits(room, targets, &gone.into());
+        state.delete_content_of(room, targets, &gone.into());
         state.must_purge = true;
         self.changed(&mut state, room);
     }

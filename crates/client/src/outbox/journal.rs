@@ -6,12 +6,13 @@
 //! history/       copies of what the server has, which may be deleted at any time (see `timeline`)
 //!
 //! line  = checksum of what follows (xxh3, 16 hex digits), space, JSON, line feed
-//! JSON  = {"format": 1 | 2, "users"?: {"first", "last"}} in the first line, then [change, …]
+//! JSON  = {"format": 1 | 2 | 3, "users"?: {"first", "last"}} in the first line, then [change, …]
 //! change = {"put": {"publish": {"room", "life"?, "messages"}, "user"?, "subject"?, "unknown_author"?, "written", "tried"?, "together"?,
-//!          "ended"?, "destination"?, "attributes"?: [{"kind", "ref", "quiet"}, … one for each message]}} | {"drop": id}
+//!          "ended"?, "destination"?, "attributes"?: [{"kind", "ref", "quiet", "stream"?}, … one for each message]}} | {"drop": id}
 //! ```
 //!
-//! A file has format 2 only if a group in it has `attributes`: earlier releases would send an edit as a new message.
+//! A file has the lowest format that its groups allow: 2 with `attributes`, 3 with `stream`. Earlier releases would send an edit as a
+//! new message, and a part as a reaction.
 //!
 //! A write is reported when it is synced. What a crash leaves of an unreported one is an incomplete last line, which is ignored.
 //! Any other line that does not match its checksum is damage: the file is kept under another name, and the rest is used.
@@ -23,7 +24,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use roomkeeper_protocol::{Command, Data, NewMessage, Publish, RoomRef, encode_command_json};
-use roomkeeper_types::{Attributes, ItemKind, MessageId, Timestamp, UserId};
+use roomkeeper_types::{Attributes, ItemKind, MessageId, StreamStep, Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use xxhash_rust::xxh3::xxh3_64;
@@ -36,7 +37,8 @@ use crate::Draft;
 /// The file is written anew when it is larger than this, and has doubled since the last time.
 const COMPACT_BYTES_MIN: u64 = 1 << 20;
 const FORMAT_PLAIN: u32 = 1;
-const FORMAT: u32 = 2;
+const FORMAT_ATTRIBUTES: u32 = 2;
+const FORMAT_STREAMS: u32 = 3;
 
 /// What is wrong with an outbox's folder.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -134,16 +136,18 @@ struct SavedAttributes {
     #[serde(rename = "ref")]
     reference: Option<MessageId>,
     quiet: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    stream: Option<StreamStep>,
 }
 
 impl SavedAttributes {
     fn of(message: &NewMessage) -> Self {
-        let Attributes { kind, reference, is_quiet, .. } = Draft::of(message).attributes;
-        Self { kind: kind.name().to_owned(), reference, quiet: is_quiet }
+        let Attributes { kind, reference, is_quiet, stream, .. } = Draft::of(message).attributes;
+        Self { kind: kind.name().to_owned(), reference, quiet: is_quiet, stream }
     }
 
     fn restore(self, message: &mut NewMessage) {
-        let mut attributes = Attributes::of_message(self.reference, self.quiet);
+        let mut attributes = Attributes::of_message(self.reference, self.quiet).in_stream(self.stream);
         attributes.kind = ItemKind::from_name(&self.kind);
         if attributes.kind == ItemKind::Redaction {
             message.data = Data::Withheld;
@@ -152,8 +156,11 @@ impl SavedAttributes {
     }
 }
 
-fn has_attributes(group: &Group) -> bool {
-    group.messages.iter().any(|message| message.attributes.is_some())
+/// The lowest format that can hold the group.
+fn format_of(group: &Group) -> u32 {
+    let attributes = group.messages.iter().filter_map(|message| message.attributes.as_ref());
+    let formats = attributes.map(|it| if it.stream.is_some() { FORMAT_STREAMS } else { FORMAT_ATTRIBUTES });
+    formats.max().unwrap_or(FORMAT_PLAIN)
 }
 
 /// New versions of groups; `None`: it was stored or discarded.
@@ -242,8 +249,8 @@ impl Journal {
 
     /// Whether all groups have to be written instead of these changes. `must_purge`: no deleted group may stay in the file.
     pub(super) fn needs_all(&self, changes: &Changes, must_purge: bool) -> bool {
-        let needs_format = self.format < FORMAT
-            && changes.iter().any(|(_, group)| group.as_deref().is_some_and(has_attributes));
+        let needs_format =
+            changes.iter().any(|(_, group)| group.as_deref().map(format_of) > Some(self.format));
         let needs_purge = must_purge && (self.is_appended || !changes.is_empty());
         self.file.is_none() || self.size > self.compact_at || needs_format || needs_purge
     }
@@ -275,7 +282,7 @@ impl Journal {
 
     fn try_replace(&mut self, groups: &[Arc<Group>]) -> io::Result<()> {
         let mut text = Vec::new();
-        self.format = if groups.iter().any(|group| has_attributes(group)) { FORMAT } else { FORMAT_PLAIN };
+        self.format = groups.iter().map(|group| format_of(group)).max().unwrap_or(FORMAT_PLAIN);
         add_line(&mut text, &Header { format: self.format, users: self.users.clone() });
         for group in groups {
             add_line(&mut text, &[Change::new(group.id(), Some(group))]);
@@ -316,7 +323,7 @@ impl Change {
                 if message.kind() == ItemKind::Redaction { Data::default() } else { message.data.clone() };
             NewMessage { id: message.id, data, sent: message.sent, attributes: None }
         };
-        let attributes = match has_attributes(group) {
+        let attributes = match format_of(group) > FORMAT_PLAIN {
             true => group.messages.iter().map(SavedAttributes::of).collect(),
             false => Vec::new(),
         };
@@ -396,7 +403,7 @@ fn read(
         };
         let Ok(changes) = serde_json::from_str::<Vec<Change>>(json) else {
             match serde_json::from_str(json) {
-                Ok(Header { format, .. }) if format > FORMAT => {
+                Ok(Header { format, .. }) if format > FORMAT_STREAMS => {
                     return Err(StorageError::Newer { folder: folder.to_owned(), format });
                 }
                 Ok(header) => *users = header.users,

@@ -190,7 +190,8 @@ impl Outbox {
     }
 
     /// Sends a refused or uncertain message again, with its group and those that belong to it, as one group. `None`: there is no such
-    /// message. They keep their ids if the room was missing, replaced or forbidden, and otherwise get new ones.
+    /// message. They keep their ids if the room was missing, replaced or forbidden, and otherwise get new ones. A stream that
+    /// gets a new id takes its unsent parts along.
     ///
     /// They go to the room that has the name now, and never bring a deleted room back. A private room's messages go to an open successor
     /// only after [`Timeline::rejoin`].
@@ -220,12 +221,18 @@ impl Outbox {
             return Ok(Some(shared.queued(state, group)));
         }
         drop(state);
-        let receipt = shared.send(&first.room, drafts, Kind::Again(life))?;
+        let receipt = shared.send(&first.room, drafts, Kind::Again(life.clone()))?;
+        for (former, new) in messages().zip(receipt.ids()).filter(|(former, _)| former.attributes.is_some()) {
+            let groups = shared.state.lock().redraft_parts(&first.room, former.id, *new);
+            for parts in groups {
+                shared.send(&first.room, parts, Kind::Again(life.clone()))?;
+            }
+        }
         shared.discard(id);
         Ok(Some(receipt))
     }
 
-    /// Deletes a message with its edits, its group and those that belong to it. `false`: there is no such message, or an attempt to
+    /// Deletes a message with its edits and parts, its group and those that belong to it. `false`: there is no such message, or an attempt to
     /// send it has begun.
     #[must_use = "the message may have been sent"]
     pub fn discard(&self, id: MessageId) -> bool {
@@ -543,7 +550,7 @@ impl Shared {
         let Some(first) = groups.first().filter(|_| !groups.iter().any(may_be_stored)) else { return false };
         state.delete(&groups, &Error::Discarded);
         let ids = groups.iter().flat_map(|group| &group.messages).map(|message| message.id).collect();
-        state.delete_edits(&first.room, &ids, &Error::Discarded);
+        state.delete_content_of(&first.room, &ids, &Error::Discarded);
         self.changed(&mut state, &first.room);
         true
     }

@@ -53,6 +53,17 @@ impl Group {
         self.messages[0].attributes.as_ref().filter(|attributes| attributes.kind == kind)?.reference
     }
 
+    /// The message that it edits, or of which it has only parts.
+    pub(super) fn content_of(&self) -> Option<MessageId> {
+        let mut targets = self.messages.iter().map(|message| message.attributes.as_ref()?.content_of());
+        let first = targets.next()?;
+        first.filter(|_| targets.all(|target| target == first))
+    }
+
+    pub(super) fn has_parts(&self) -> bool {
+        self.messages.iter().any(|message| message.attributes.as_ref().is_some_and(|it| it.is_part()))
+    }
+
     fn bytes(&self) -> usize {
         self.messages.iter().map(|message| message.data.bytes().len() + MESSAGE_BYTES).sum()
     }

@@ -168,6 +168,9 @@ impl Sender<'_> {
                 self.shared.redacted(self.room, &HashSet::from([target]));
                 continue;
             }
+            // A missing stream is `not_found` too, and concerns only its parts.
+            let of_all =
+                of_all && !(error.code == ErrorCode::NotFound && groups.iter().any(|it| it.has_parts()));
             let mut seams: Vec<_> = (1..groups.len()).filter(|at| !groups[*at].together).collect();
             // What belongs together is parted only if some of it was stored before.
             if seams.is_empty() && error.code == ErrorCode::Conflict {

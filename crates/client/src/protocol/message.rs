@@ -190,7 +190,7 @@ released! {
         limit: Option<u32>,
         /// How many of each room's first messages to include, 0 to 100.
         page: Option<u32>,
-    } + granted + consumer + last;
+    } + granted + consumer + last + partial;
 
     /// A list of rooms.
     struct RoomsOk {
@@ -198,7 +198,7 @@ released! {
         rooms: Vec<RoomSummary> => all,
         /// Name to list on after; `None` at the end.
         next: Option<RoomName>,
-    };
+    } + incomplete;
 
     /// One room of a list.
     struct RoomSummary {

@@ -1,7 +1,7 @@
 //! Commands that an older server would misread. It ignores fields that it does not know, and would create an open room instead of a
 //! granted one.
 
-use roomkeeper_protocol::Command;
+use roomkeeper_protocol::{Command, SUMMARY_VIEW};
 use tokio::time::Instant;
 
 use super::Session;
@@ -11,6 +11,7 @@ use crate::Error;
 pub(crate) const GRANTS: &str = "grants";
 pub(crate) const EDITS: &str = "edits";
 pub(crate) const LINEAGE: &str = "lineage";
+pub(crate) const PAGES: &str = "pages";
 
 /// The error for a server that lacks a feature.
 pub(crate) fn unsupported(feature: &str) -> Error {
@@ -20,7 +21,13 @@ pub(crate) fn unsupported(feature: &str) -> Error {
 
 fn required_feature(command: &Command) -> Option<&'static str> {
     match command {
-        Command::Publish(publish) if publish.messages.iter().any(|it| it.attributes.is_some()) => Some(EDITS),
+        Command::Publish(publish) => {
+            let mut attributes = publish.messages.iter().filter_map(|it| it.attributes.as_ref()).peekable();
+            attributes.peek()?;
+            Some(if attributes.any(|it| it.stream.is_some()) { PAGES } else { EDITS })
+        }
+        Command::Page(_) => Some(PAGES),
+        Command::Watch(watch) if watch.view == SUMMARY_VIEW => Some(PAGES),
         Command::Create(create) if create.options.access.is_some() => Some(GRANTS),
         _ => None,
     }

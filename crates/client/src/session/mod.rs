@@ -32,7 +32,7 @@ use tokio::time::Instant;
 use crate::calls::{Calls, Origin, Outgoing};
 use crate::heartbeat::Heartbeats;
 use crate::{Error, Event};
-pub(crate) use features::{EDITS, GRANTS, LINEAGE, unsupported};
+pub(crate) use features::{EDITS, GRANTS, LINEAGE, PAGES, unsupported};
 pub(crate) use recovery::SharedState;
 use recovery::{Inquiry, Recovery, limit_commit};
 use subscription::Subscription;
@@ -277,6 +277,7 @@ impl<W> Session<W> {
                     self.answered(entry, result.map_err(Error::from), now);
                 }
             }
+            ServerFrame::Push(Push::Moved(hint)) if self.views.is_multiplexed => self.views.moved(&hint, now),
             ServerFrame::Push(Push::Moved(hint) | Push::Redirect(hint)) => {
                 if self.subscription.is_some() {
                     self.effects.push_back(Effect::Event(Event::Moved(hint.clone())));
@@ -458,6 +459,7 @@ impl<W> Session<W> {
         let room = match &mut entry.request.command {
             Command::Publish(publish) => &mut publish.room,
             Command::History(history) => &mut history.room,
+            Command::Page(page) => &mut page.room,
             Command::Signal(signal) => &mut signal.room,
             Command::Commit(commit) => &mut commit.room,
             Command::Confirm(hold) | Command::Rollback(hold) => &mut hold.room,
@@ -490,7 +492,7 @@ impl<W> Session<W> {
 
 /// Whether the command is repeated on the same connection after this error.
 fn is_throttled(kind: CommandKind, error: &Error) -> bool {
-    let is_read = matches!(kind, CommandKind::Join | CommandKind::History);
+    let is_read = matches!(kind, CommandKind::Join | CommandKind::History | CommandKind::Page);
     error.code() == Some(ErrorCode::RateLimited)
         || (is_read && error.is_retryable() && error.retry_after().is_some())
 }

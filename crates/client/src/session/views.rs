@@ -2,10 +2,14 @@
 //!
 //! Every connection watches them anew. Each has a channel to those who look at it, and is given up when all of these are gone.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
-use roomkeeper_protocol::{Command, CommandKind, ErrorCode, Reply, ViewPush, Watch, WatchOk};
+use roomkeeper_protocol::{
+    Command, CommandKind, ErrorCode, OwnerHint, Reply, RoomRef, SUMMARY_VIEW, ViewPush, Watch, WatchOk,
+};
 use tokio::sync::watch::Sender;
 use tokio::time::Instant;
 
@@ -18,6 +22,8 @@ use crate::{Error, ViewSnapshot, ViewStatus};
 #[derive(Debug)]
 pub(super) struct Views<W> {
     all: Vec<View<W>>,
+    /// Whether they are of many rooms. Each watch then names its room.
+    pub(super) is_multiplexed: bool,
     /// When those without an answer are asked for again.
     retry_at: Option<Instant>,
     backoff: Backoff,
@@ -35,8 +41,9 @@ struct View<W> {
 }
 
 impl<W> View<W> {
-    fn is(&self, view: &str, args: Option<&Bytes>) -> bool {
-        self.watch.view == view && self.watch.args.as_ref() == args
+    fn is(&self, other: &Watch) -> bool {
+        let Watch { room, view, args } = &self.watch;
+        room.room == other.room.room && *view == other.view && *args == other.args
     }
 
     fn show(&self, status: ViewStatus) {
@@ -45,7 +52,9 @@ impl<W> View<W> {
                 (&shown.status, &status),
                 (ViewStatus::Failed(Error::Server(before)), ViewStatus::Failed(Error::Server(now))) if before == now
             );
-if matches!(&status, ViewStatus::Failed(error) if is_room_gone(error) || error.is_missing_grant()) { shown.value = Bytes::from_static(b"null"); }
+            if matches!(&status, ViewStatus::Failed(error) if is_room_gone(error) || error.is_missing_grant()) {
+                shown.value = Bytes::from_static(b"null");
+            }
             shown.status = status;
             !is_repeated
         });
@@ -56,6 +65,7 @@ impl<W> Views<W> {
     pub(super) fn new(seed: u64) -> Self {
         Self {
             all: Vec::new(),
+            is_multiplexed: false,
             retry_at: None,
             backoff: Backoff::default(),
             rng: SmallRng::seed_from_u64(seed),
@@ -92,6 +102,15 @@ impl<W> Views<W> {
         }
     }
 
+    /// One room of a multiplexed socket has moved, which ends its watches.
+    pub(super) fn moved(&mut self, hint: &OwnerHint, now: Instant) {
+        for view in self.all.iter_mut().filter(|view| view.watch.room.room.as_ref() == Some(&hint.room)) {
+            view.is_open = true;
+            view.show(ViewStatus::Stale);
+            self.retry_at.get_or_insert(now + Duration::from_millis(hint.retry_after_ms.into()));
+        }
+    }
+
     /// Nothing will ever be shown any more. Returns who waited.
     pub(super) fn fail(&mut self, error: &Error) -> Vec<W> {
         let ended = self.all.drain(..).inspect(|view| view.show(ViewStatus::Failed(error.clone())));
@@ -115,6 +134,12 @@ impl<W> Views<W> {
 }
 
 impl<W> Session<W> {
+    /// Makes it the session of a multiplexed socket.
+    pub(crate) fn multiplexed(mut self) -> Self {
+        self.views.is_multiplexed = true;
+        self
+    }
+
     /// Somebody looks at a view from now on; `waiter` gets the answer to the first watch.
     pub(crate) fn watch(&mut self, watch: Watch, shown: Sender<ViewSnapshot>, waiter: W, deadline: Instant) {
         if let Some(failure) = &self.failure {
@@ -132,35 +157,37 @@ impl<W> Session<W> {
         if result.is_ok() {
             self.views.backoff.reset();
         }
-        self.shown(&watch.view, watch.args.as_ref(), &result);
+        self.shown(watch, &result);
         // The server pushes nothing after it has refused a watch, also when the app would show the view again.
         if result.is_err_and(|error| !matches!(error, Error::Recreated)) {
-            for view in self.views.all.iter_mut().filter(|it| it.is(&watch.view, watch.args.as_ref())) {
+            for view in self.views.all.iter_mut().filter(|it| it.is(watch)) {
                 view.is_open = true;
             }
         }
     }
 
     /// A view has a new value, or none.
-    pub(super) fn view_pushed(&mut self, ViewPush { view, args, value, error, .. }: ViewPush) {
+    pub(super) fn view_pushed(&mut self, ViewPush { room, view, args, value, error }: ViewPush) {
         let result = error.map_or_else(|| Ok(value.unwrap_or_default()), |error| Err(error.into()));
-        self.shown(&view, args.as_ref(), &result);
-        // The room may be restored. Only a watch that names a life cannot create it.
-        if self.life.is_some() && result.as_ref().is_err_and(is_room_gone) {
-            self.views
-                .all
-                .iter_mut()
-                .filter(|it| it.is(&view, args.as_ref()))
-                .for_each(|it| it.is_open = true);
+        let room = RoomRef { room: self.views.is_multiplexed.then_some(room), life: None };
+        let watch = Watch { room, view, args };
+        self.shown(&watch, &result);
+        // The room may be restored. Only a summary, or a watch that names a life, cannot create it.
+        if (self.life.is_some() || watch.view == SUMMARY_VIEW) && result.as_ref().is_err_and(is_room_gone) {
+            self.views.all.iter_mut().filter(|it| it.is(&watch)).for_each(|it| it.is_open = true);
         }
     }
 
-    fn shown(&mut self, view: &str, args: Option<&Bytes>, result: &Result<Bytes, Error>) {
+    fn shown(&mut self, watch: &Watch, result: &Result<Bytes, Error>) {
         let is_open = result.as_ref().is_err_and(Error::is_retryable);
-        if is_open && let Err(error) = result {
+        // A room without an owner must not delay the watches of other rooms.
+        if is_open
+            && let Err(error) = result
+            && (!self.views.is_multiplexed || error.retry_after().is_some())
+        {
             self.throttle(CommandKind::Watch, error.clone(), RATE_PAUSE);
         }
-        for view in self.views.all.iter_mut().filter(|it| it.is(view, args)) {
+        for view in self.views.all.iter_mut().filter(|it| it.is(watch)) {
             view.is_open = is_open;
             match result {
                 Ok(value) => {
@@ -189,7 +216,7 @@ impl<W> Session<W> {
             return;
         }
         for View { watch, .. } in unused {
-            if !self.views.all.iter().any(|view| view.is(&watch.view, watch.args.as_ref())) {
+            if !self.views.all.iter().any(|view| view.is(&watch)) {
                 self.calls.push(Outgoing::own(Command::Unwatch(watch)));
             }
         }

@@ -12,15 +12,15 @@ use tokio::time::{sleep, timeout};
 use crate::outbox::{offline, online, shown};
 use crate::support::{FakeCluster, PATIENCE, id, messages, open, room};
 
-fn text(text: &str) -> Data {
+pub(crate) fn text(text: &str) -> Data {
     Data::json_string(text)
 }
 
-fn say(cluster: &FakeCluster, from: &str, words: &str) -> MessageId {
+pub(crate) fn say(cluster: &FakeCluster, from: &str, words: &str) -> MessageId {
     cluster.append(from, Attributes::default(), text(words))
 }
 
-fn redact(cluster: &FakeCluster, target: MessageId) {
+pub(crate) fn redact(cluster: &FakeCluster, target: MessageId) {
     cluster.append("bob", Attributes::of_target(ItemKind::Redaction, target), Data::Withheld);
 }
 
@@ -42,12 +42,12 @@ fn lines(timeline: &Timeline) -> String {
     timeline.snapshot().lines.iter().map(line).collect::<Vec<_>>().join(" ")
 }
 
-async fn shows(timeline: &Timeline, expected: &str) {
+pub(crate) async fn shows(timeline: &Timeline, expected: &str) {
     shown(timeline, |_| lines(timeline) == expected).await;
 }
 
 /// The text of all files in an outbox's folder. Files come and go while it is open.
-fn on_disk(folder: &Path) -> String {
+pub(crate) fn on_disk(folder: &Path) -> String {
     let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
     entries
         .map(|path| if path.is_dir() { on_disk(&path) } else { fs::read_to_string(path).unwrap_or_default() })

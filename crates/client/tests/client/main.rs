@@ -13,6 +13,7 @@ mod outbox;
 mod reconnect;
 mod released;
 mod rest;
+mod streams;
 mod tokens;
 mod users;
 mod views;

@@ -78,7 +78,7 @@ pub(super) fn write(folder: &Path, about: &About, items: Vec<LogItem>) -> io::Re
     fs::write(&new, text).and_then(|()| fs::rename(&new, &path)).inspect_err(|_| drop(fs::remove_file(&new)))
 }
 
-/// Deletes the copy of a room that belongs to this generation's user; with `containing`, only if it has that message.
+/// Deletes the copy of a room that belongs to this generation's user; with `containing`, only if it has content of that message.
 /// The life of a room that may be private stays.
 pub(in crate::outbox) async fn delete_copy(
     outbox: &Shared,
@@ -90,7 +90,9 @@ pub(in crate::outbox) async fn delete_copy(
     let room = room.clone();
     let delete = move |folder: &Path| {
         let Some((about, items)) = read(folder, &room, &user, &first) else { return Ok(()) };
-        if containing.is_some_and(|id| items.iter().all(|item| item.id != id)) {
+        if containing.is_some_and(|id| {
+            items.iter().all(|item| item.id != id && item.attributes.content_of() != Some(id))
+        }) {
             return Ok(());
         }
         // Removing works on a full disk too.

@@ -46,7 +46,8 @@ pub enum Line {
 pub struct MessageLine {
     /// The message, with the content of its latest edit, or [`Data::Withheld`] if it is redacted.
     pub message: Message,
-    /// Its `ref`, whether it counts as unread, and whether it is redacted.
+    /// Its `ref`, whether it counts as unread, and whether it is redacted. Each step of a stream has its own line; a
+    /// [`Window`](crate::Window) joins them.
     pub attributes: Attributes,
     /// When it was last edited.
     pub edited: Option<Timestamp>,
@@ -81,6 +82,7 @@ pub(super) fn lines<'a>(
     for (unsent, attributes) in unsent {
         lines.add_unsent(unsent, attributes, user);
     }
+    lines.hide_parts_of_redacted();
     lines.all
 }
 
@@ -124,9 +126,22 @@ impl Lines {
         match (&unsent.state, attributes.kind) {
             (Delivery::Refused(_) | Delivery::Uncertain, _) => {}
             (_, ItemKind::Edit) => line.edit(&unsent.data, unsent.written),
-            _ => (line.message.data, line.attributes.is_redacted, line.edited) = (Data::Withheld, true, None),
+            _ => line.redact(),
         }
         line.pending = Some(unsent);
+    }
+
+    /// A redaction that is still in the outbox hides the whole stream too.
+    fn hide_parts_of_redacted(&mut self) {
+        let mut redacted = HashSet::new();
+        for line in &mut self.all {
+            let Line::Message(line) = line else { continue };
+            if line.attributes.is_redacted {
+                redacted.insert(line.message.id);
+            } else if line.attributes.content_of().is_some_and(|stream| redacted.contains(&stream)) {
+                line.redact();
+            }
+        }
     }
 
     fn add_message(&mut self, message: Message, attributes: Attributes) {
@@ -143,6 +158,10 @@ impl Lines {
 }
 
 impl MessageLine {
+    fn redact(&mut self) {
+        (self.message.data, self.attributes.is_redacted, self.edited) = (Data::Withheld, true, None);
+    }
+
     /// An edit has no content if it was erased, or if only the room's app may see it.
     fn edit(&mut self, data: &Data, time: Timestamp) {
         if !self.attributes.is_redacted && *data != Data::Withheld {
@@ -168,13 +187,12 @@ pub(super) fn remove_redacted(mut items: Vec<&mut LogItem>) -> HashSet<MessageId
         }
     }
     for item in &mut items {
-        let message = match item.attributes.kind {
-            ItemKind::Message => Some(item.id),
-            ItemKind::Edit => item.attributes.reference,
-            _ => continue,
-        };
+        if !matches!(item.attributes.kind, ItemKind::Message | ItemKind::Edit) {
+            continue;
+        }
+        let is_named = item.attributes.content_of().iter().chain([&item.id]).any(|id| redacted.contains(id));
         let is_erased = item.via == Via::Client && erased_before.get(&item.from) > Some(&item.offset);
-        if is_erased || item.attributes.is_redacted || message.is_some_and(|id| redacted.contains(&id)) {
+        if is_erased || item.attributes.is_redacted || is_named {
             (item.data, item.attributes.is_redacted) = (Data::Withheld, true);
             if item.attributes.kind == ItemKind::Message {
                 redacted.insert(item.id);

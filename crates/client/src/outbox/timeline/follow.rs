@@ -10,11 +10,12 @@ use roomkeeper_types::{ConsumerId, LifeId, Offset};
 use tokio::time::{sleep, timeout};
 
 use super::cache::{self, About, KEPT, delete_copy};
+use super::log::Counted;
 use super::{Inner, PAGE, State, TimelineStatus, fold, read_position};
 use crate::outbox::{KnownLife, Mode, now};
 use crate::protocol::JoinOk;
 use crate::retry::Backoff;
-use crate::session::EDITS;
+use crate::session::{EDITS, PAGES};
 use crate::{Error, Event, LogItem, Room, SubscribeOptions, Subscription};
 
 /// If more messages are missing after an absence, the newest page is loaded instead.
@@ -171,6 +172,8 @@ impl Inner {
         }
         self.state.lock().has_edits = hello.features.iter().any(|feature| feature == EDITS);
         self.state.lock().retention.skew_ms = hello.time.millis().wrapping_sub(now().millis()).cast_signed();
+        self.state.lock().is_backfilling = true;
+        let has_summaries = hello.features.iter().any(|feature| feature == PAGES);
         let consumer = read_position();
         let subscription = match self.join(room, &consumer).await {
             Ok(subscription) => subscription,
@@ -180,6 +183,8 @@ impl Inner {
         tokio::select! {
             error = self.take_events(room, subscription) => error,
             error = self.commit_reads(room) => error,
+            Err(error) = self.follow_summary(room, &hello.user), if has_summaries => error,
+            Err(error) = self.backfill() => error,
             () = self.save_often() => Error::Stopped,
             () = self.tell_of_connection() => Error::Stopped,
         }
@@ -214,6 +219,7 @@ impl Inner {
                 Err(error) => return Err(error),
             },
         };
+        self.state.lock().log.counted = None;
         self.joined(room, subscription.joined())?;
         Ok(subscription)
     }
@@ -252,7 +258,11 @@ impl Inner {
         state.log.first = ok.first;
         state.committed = ok.committed.unwrap_or_default();
         state.read = state.read.max(state.committed);
-        state.log.counted = ok.unread.map(|count| (state.committed.next()..ok.next, count));
+        // After a reconnect, the better count of the summary may have arrived first.
+        if state.log.counted.as_ref().is_none_or(|counted| counted.reader.is_none()) {
+            let offsets = state.committed.next()..ok.next;
+            state.log.counted = ok.unread.map(|count| Counted { offsets, count, reader: None });
+        }
         // Without a message to come, it is up to date already.
         state.head = if ok.from < ok.next { Offset(ok.next.get() - 1) } else { Offset(0) };
         catch_up(&mut state);

@@ -1,16 +1,18 @@
 //! The messages of a room that are in memory, and what is missing between them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::ops::Range;
 
 use roomkeeper_protocol::Data;
-use roomkeeper_types::{ItemKind, Offset, UserId};
+use roomkeeper_types::{ItemKind, ItemRole, Offset, UserId};
 
 use super::{Gap, GapReason};
 use crate::LogItem;
 
 /// Messages in memory. Beyond that the older half is dropped; it can be loaded again.
 const ITEMS_MAX: usize = 10_000;
+/// About a screen of messages.
+const MESSAGES_MIN: usize = 20;
 
 /// See the module.
 #[derive(Debug)]
@@ -18,8 +20,27 @@ pub(super) struct Log {
     items: BTreeMap<Offset, LogItem>,
     /// The oldest offset that the server keeps, as far as known.
     pub(super) first: Offset,
-    /// The offsets above the read position at the last join, and how many of them the server counted as unread.
-    pub(super) counted: Option<(Range<Offset>, u64)>,
+    pub(super) counted: Option<Counted>,
+}
+
+/// The server's last count of unread messages.
+#[derive(Debug)]
+pub(super) struct Counted {
+    pub(super) offsets: Range<Offset>,
+    pub(super) count: u64,
+    /// The user of a summary. `None`: the count is a join's, which includes own and redacted messages.
+    pub(super) reader: Option<UserId>,
+}
+
+impl Counted {
+    /// Counts items by the same rule.
+    fn among<'a>(&self, items: impl Iterator<Item = &'a LogItem>) -> u64 {
+        let counts = |item: &&LogItem| match &self.reader {
+            Some(reader) => item.is_unread_for(Some(reader)),
+            None => item.attributes.is_counted(),
+        };
+        items.filter(counts).count() as u64
+    }
 }
 
 /// A message, or what is missing before the next one.
@@ -45,20 +66,37 @@ impl Log {
         if self.items.len() > ITEMS_MAX
             && let Some(middle) = self.items.keys().nth(ITEMS_MAX / 2).copied()
         {
+            if let Some(counted) = self.counted.as_mut().filter(|counted| counted.offsets.end < middle) {
+                counted.count +=
+                    counted.among(self.items.range(counted.offsets.end..middle).map(|(_, item)| item));
+                counted.offsets.end = middle;
+            }
             self.items = self.items.split_off(&middle);
         }
     }
 
-    /// The latest edits of these older messages that came without content, because the user's grant hid the messages then.
-    pub(super) fn hidden_edits_of(&self, older: &[LogItem]) -> Vec<Offset> {
-        let edits = self
-            .items
-            .values()
-            .filter(|item| item.attributes.kind == ItemKind::Edit && !item.attributes.is_redacted);
-        let latest: BTreeMap<_, _> = edits.map(|edit| (edit.attributes.reference, edit)).collect();
-        let readable = older.iter().filter(|message| message.data != Data::Withheld);
-        let edits = readable.filter_map(|message| latest.get(&Some(message.id)));
-        edits.filter(|edit| edit.data == Data::Withheld).map(|edit| edit.offset).collect()
+    /// Whether it has few messages that people see, and the server has older items.
+    pub(super) fn lacks_messages(&self) -> bool {
+        let mut messages = self.items.values().filter(|item| item.role() == ItemRole::Message);
+        messages.nth(MESSAGES_MIN - 1).is_none() && self.missing().is_some()
+    }
+
+    /// The parts and latest edits of these older messages that came without content, because the user's grant hid the messages then.
+    pub(super) fn hidden_content_of(&self, older: &[LogItem]) -> Vec<Offset> {
+        let readable: HashSet<_> =
+            older.iter().filter(|it| it.data != Data::Withheld).map(|it| it.id).collect();
+        let (mut edited, mut hidden) = (HashSet::new(), Vec::new());
+        for item in self.items.values().rev().filter(|item| !item.attributes.is_redacted) {
+            let Some(message) = item.attributes.content_of().filter(|id| readable.contains(id)) else {
+                continue;
+            };
+            let is_shown = item.attributes.kind != ItemKind::Edit || edited.insert(message);
+            if is_shown && item.data == Data::Withheld {
+                hidden.push(item.offset);
+            }
+        }
+        hidden.reverse();
+        hidden
     }
 
     /// All items, oldest first.
@@ -123,15 +161,15 @@ impl Log {
     /// Messages of others behind an offset. Those that are not loaded yet count as theirs.
     pub(super) fn others_after(&self, offset: Offset, user: Option<&UserId>) -> u64 {
         let Some((start, _)) = self.items.first_key_value() else { return 0 };
-        let messages = || self.items.values().filter(|item| item.attributes.is_counted());
-        let loaded = messages().filter(|item| item.offset > offset && Some(&item.from) != user).count();
         let known = offset.get().max(self.first.get() - 1);
+        let loaded =
+            self.items.range(Offset(known + 1)..).filter(|(_, item)| item.is_unread_for(user)).count();
         let unloaded = (start.get() - 1).saturating_sub(known);
         // Not all of those are messages. The server's count bounds them, unless it predates some of them.
-        let bound =
-            self.counted.as_ref().filter(|(offsets, _)| *start <= offsets.end).map(|(offsets, count)| {
-                count.saturating_sub(messages().filter(|item| offsets.contains(&item.offset)).count() as u64)
-            });
+        let bound = self.counted.as_ref().filter(|counted| *start <= counted.offsets.end).map(|counted| {
+            let loaded = self.items.values().filter(|item| counted.offsets.contains(&item.offset));
+            counted.count.saturating_sub(counted.among(loaded))
+        });
         loaded as u64 + unloaded.min(bound.unwrap_or(u64::MAX))
     }
 
@@ -201,8 +239,8 @@ mod tests {
             edit.data = Data::Withheld;
         }
         let private = LogItem { data: Data::Withheld, ..message.clone() };
-        assert_eq!(edits.hidden_edits_of(&[message]), [Offset(4)]);
-        assert!(edits.hidden_edits_of(&[private]).is_empty());
+        assert_eq!(edits.hidden_content_of(&[message]), [Offset(4)]);
+        assert!(edits.hidden_content_of(&[private]).is_empty());
     }
 
     #[test]
@@ -233,13 +271,23 @@ mod tests {
     }
 
     #[test]
+    fn count_of_a_summary_survives_the_dropping_of_items() {
+        let ann: UserId = "ann".parse().unwrap();
+        let counted = Counted { offsets: Offset(1)..Offset(11), count: 2, reader: Some(ann.clone()) };
+        let mut counting = Log { counted: Some(counted), ..log(1, &[9, 10]) };
+        counting.add(log(1, &(11..).take(ITEMS_MAX).collect::<Vec<_>>()).newest(ITEMS_MAX));
+        assert_eq!(counting.others_after(Offset(0), Some(&ann)), 2 + ITEMS_MAX as u64 / 2);
+    }
+
+    #[test]
     fn unread_are_messages_of_others_and_those_not_loaded() {
         let ann: UserId = "ann".parse().unwrap();
         assert_eq!(log(1, &[3, 4, 5]).others_after(Offset(3), Some(&ann)), 1);
         assert_eq!(log(1, &[3, 4, 5]).others_after(Offset(0), Some(&ann)), 4);
         assert_eq!(log(2, &[3, 4, 5]).others_after(Offset(0), Some(&ann)), 3);
         assert_eq!(log(1, &[]).others_after(Offset(0), Some(&ann)), 0);
-        let one_edit_before = Log { counted: Some((Offset(1)..Offset(6), 4)), ..log(1, &[3, 4, 5]) };
+        let counted = Counted { offsets: Offset(1)..Offset(6), count: 4, reader: None };
+        let one_edit_before = Log { counted: Some(counted), ..log(1, &[3, 4, 5]) };
         assert_eq!(one_edit_before.others_after(Offset(0), Some(&ann)), 3);
     }
 }

@@ -1,9 +1,12 @@
-//! Sends the read position to the server. Marks that follow each other closely become one commit.
+//! Shares the read position with the user's other devices. Marks that follow each other closely become one commit.
 
 use std::time::Duration;
 
+use futures::StreamExt;
+use roomkeeper_types::UserId;
 use tokio::time::{sleep, timeout};
 
+use super::log::Counted;
 use super::{Inner, State, read_position};
 use crate::{Error, Room};
 
@@ -38,6 +41,40 @@ impl Inner {
             let pause_ms = self.state.lock().members.saturating_mul(PAUSE_MS_PER_MEMBER);
             sleep(Duration::from_millis(pause_ms.clamp(PAUSE_MS_MIN, PAUSE_MS_MAX))).await;
         }
+    }
+
+    /// Follows what changes without an item: the read position, the unread count and the first readable offset.
+    ///
+    /// # Errors
+    /// Only those that require a new connection.
+    pub(super) async fn follow_summary(&self, room: &Room, user: &UserId) -> Result<(), Error> {
+        let mut summaries = match room.watch_as_joined().await {
+            Ok(summaries) => summaries,
+            Err(error) if error.is_retryable() => return Err(error),
+            Err(error) => {
+                // The subscription reports a revocation or deletion.
+                tracing::debug!(room = %self.room, %error, "the read position of other devices is not followed");
+                return Ok(());
+            }
+        };
+        let mut first = room.last_join().map(|joined| joined.first);
+        while let Some(summary) = summaries.next().await {
+            let mut state = self.state.lock();
+            if state.life.as_ref().is_none_or(|life| life.id != summary.life) {
+                continue;
+            }
+            // Expiry on this device may be ahead of the server's.
+            if first.replace(summary.first) != Some(summary.first) {
+                state.log.first = summary.first;
+            }
+            state.committed = state.committed.max(summary.committed);
+            state.read = state.read.max(summary.committed);
+            let offsets = summary.committed.next()..summary.head;
+            state.log.counted = Some(Counted { offsets, count: summary.unread, reader: Some(user.clone()) });
+            drop(state);
+            self.changes.send_replace(());
+        }
+        Ok(())
     }
 
     /// Commits a waiting read position now, before the connection is closed.

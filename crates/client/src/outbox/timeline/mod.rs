@@ -10,6 +10,7 @@ mod fold;
 mod follow;
 mod log;
 mod marks;
+mod older;
 mod succession;
 
 use std::collections::{BTreeMap, HashSet};
@@ -17,7 +18,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
-use roomkeeper_protocol::{Data, From};
+use roomkeeper_protocol::Data;
 use roomkeeper_types::{
     Access, Attributes, ConsumerId, MessageId, NodeId, Offset, RoomName, Timestamp, UserId,
 };
@@ -182,36 +183,7 @@ impl Timeline {
     /// # Errors
     /// [`Error::Disconnected`] while there is no connection; the server's definite no, [`Error::Deadline`].
     pub async fn load_older(&self) -> Result<(), Error> {
-        let life = self.live.life();
-        let (room, missing) = {
-            let state = self.live.0.state.lock();
-            (state.connection.clone(), state.log.missing())
-        };
-        let Some((first, last)) = missing else { return Ok(()) };
-        let room = room.ok_or_else(|| Error::disconnected("the cluster", "the timeline is offline"))?;
-        let from = Offset(first.get().max((last.get() + 1).saturating_sub(PAGE.into())));
-        let mut result = room.read_log(From::Range(from, last), PAGE).await;
-        if let Ok(page) = &mut result {
-            let hidden = self.live.0.state.lock().log.hidden_edits_of(&page.items);
-            for offset in hidden {
-                page.items.extend(room.read_log(From::Range(offset, offset), 1).await?.items);
-            }
-        }
-        let mut state = self.live.0.state.lock();
-        match result {
-            // The page belongs to a life that has ended meanwhile.
-            Ok(_) if state.life != life || state.has_ended => {}
-            Ok(page) => {
-                state.log.add(page.items);
-                // A redaction may have overtaken the page.
-                state.remove_redacted();
-            }
-            Err(Error::Trimmed { first: Some(first) }) => state.log.first = first,
-            Err(error) => return Err(error),
-        }
-        drop(state);
-        self.live.changed();
-        Ok(())
+        self.live.0.load_older(PAGE).await
     }
 
     /// Marks all messages as read. `unread` drops at once; the user's other devices may learn of it some seconds later.
@@ -291,6 +263,8 @@ struct State {
     members: u64,
     /// The newest message when the room was joined: with that the timeline is up to date.
     head: Offset,
+    /// Older items may still be loaded for this join.
+    is_backfilling: bool,
     /// The gap is so large that the next join starts with the newest messages.
     is_far_behind: bool,
     /// The messages are from a copy that names no reader, and the room was not joined since.
@@ -340,7 +314,9 @@ impl Live {
         let stored = state.log.parts().into_iter().chain(state.acked.values().map(Part::Item));
         let is_online = matches!(self.0.connection.borrow().state, ConnectionState::Online);
         let status = match &state.status {
-            TimelineStatus::Live if !is_online => TimelineStatus::Stale,
+            TimelineStatus::Live if !is_online || (state.is_backfilling && state.log.lacks_messages()) => {
+                TimelineStatus::Stale
+            }
             status => status.clone(),
         };
         TimelineSnapshot {

@@ -137,3 +137,31 @@ fn view_without_an_answer_in_time_or_of_a_session_that_has_failed_says_so() {
     story.watch("result", 3);
     assert_eq!(story.told(), [Told::Failed(3, "closed")]);
 }
+
+#[test]
+fn multiplexed_socket_watches_only_the_moved_room_again() {
+    let mut story = Story::new();
+    story.session = story.session.multiplexed();
+    let [moved, other] = [room(), "other".parse().unwrap()].map(|room| {
+        let (shown, snapshots) = watch::channel(ViewSnapshot::default());
+        let watch =
+            Watch { room: RoomRef { room: Some(room), life: None }, view: "result".into(), args: None };
+        story.session.watch(watch, shown, 1, story.now + Duration::from_secs(30));
+        snapshots
+    });
+    story.session.connected(None);
+    assert_eq!(story.said(), ["hello", "watch", "watch"]);
+    story.greeted(1);
+    story.shows(2, "1");
+    story.shows(3, "7");
+    story.changes("result", Ok("2"));
+    let hint =
+        OwnerHint { room: room(), node: None, url: None, epoch: Epoch(2), shard: None, retry_after_ms: 0 };
+    story.pushed(Push::Moved(hint));
+    assert_eq!([seen(&moved), seen(&other)], ["2 stale", "7 live"]);
+    story.pass(Duration::from_secs(1));
+    assert_eq!(story.said(), ["watch"]);
+    story.shows(4, "3");
+    assert_eq!([seen(&moved), seen(&other)], ["3 live", "7 live"]);
+    assert_eq!(story.told(), [Told::Joined(1), Told::Joined(1)]);
+}

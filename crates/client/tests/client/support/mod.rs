@@ -180,6 +180,10 @@ impl FakeCluster {
         *self.state.view.lock() = value;
     }
 
+    pub(crate) fn add_feature(&self, feature: &str) {
+        self.state.features.lock().push(feature.to_owned());
+    }
+
     /// From now on `hello` lists no features.
     pub(crate) fn downgrade(&self) {
         self.state.features.lock().clear();

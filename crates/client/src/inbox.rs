@@ -1,0 +1,296 @@
+//! The live list of a user's rooms, on two sockets: one for the user's notices, and a multiplexed one for all summaries.
+//!
+//! Lists and notices only name rooms to watch. The summary decides whether the user has a grant, so their order does not matter.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::convert::Infallible;
+use std::pin::pin;
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::stream::{self, AbortHandle, BoxStream, SelectAll, StreamExt};
+use roomkeeper_protocol::{CommandKind, ErrorCode, Reply};
+use roomkeeper_types::{RoomName, UserId};
+use tokio::sync::{mpsc, watch};
+use tokio::time::sleep;
+
+use crate::driver::Lives;
+use crate::handle::Handle;
+use crate::rest::{LIST_PATH, reply_to};
+use crate::retry::at_least;
+use crate::room::wrong_reply;
+use crate::session::{PAGES, unsupported};
+use crate::summary::Summaries;
+use crate::{Client, Error, Notice, Summary, SummarySnapshot, ViewStatus};
+
+/// As many as a server allows on one socket by default.
+const ROOMS_MAX: usize = 10_000;
+/// Before a list is repeated, and before the first one stops waiting for the notices.
+const PAUSE: Duration = Duration::from_secs(2);
+
+/// A user's [inbox](Client::inbox) at one moment.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct Inbox {
+    /// The rooms in which the user has a grant with `subscribe`.
+    pub rooms: BTreeMap<RoomName, Summary>,
+    /// The rooms whose summary is still missing, or may be out of date.
+    pub stale: BTreeSet<RoomName>,
+    /// `Stale` while any room is stale or may be missing. `Failed` is final, and empties the inbox.
+    pub status: ViewStatus,
+}
+
+impl Inbox {
+    /// The rooms by their last message, the newest first.
+    #[must_use]
+    pub fn by_recency(&self) -> Vec<(&RoomName, &Summary)> {
+        let mut rooms: Vec<_> = self.rooms.iter().collect();
+        rooms.sort_by_key(|(_, summary)| Reverse(summary.last.as_ref().map(|last| last.item.time)));
+        rooms
+    }
+}
+
+impl Client {
+    /// Follows the user's granted rooms, up to 10,000, each with its last message and unread count. It starts empty and `Stale`, and
+    /// does not poll. Drop the channel to end it.
+    ///
+    /// ```no_run
+    /// # async fn example(client: roomkeeper_client::Client) -> Result<(), Box<dyn std::error::Error>> {
+    /// let mut inbox = client.inbox().await?;
+    /// while inbox.changed().await.is_ok() {
+    ///     for (room, summary) in inbox.borrow_and_update().by_recency() {
+    ///         println!("{room}: {} unread", summary.unread);
+    ///     }
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// `unauthorized`; `bad_request`: the cluster has no summaries yet; [`Error::Deadline`].
+    pub async fn inbox(&self) -> Result<watch::Receiver<Inbox>, Error> {
+        let socket = self.open_socket(None, Lives::One(None), watch::Sender::default());
+        let hello = socket.connect().await?;
+        if !hello.features.iter().any(|feature| feature == PAGES) {
+            return Err(unsupported(PAGES));
+        }
+        let (shown, inbox) = watch::channel(Inbox::default());
+        let (found, findings) = mpsc::channel(1);
+        let discovery = Discovery { client: self.clone(), user: hello.user, found };
+        let watches = Watches {
+            socket,
+            shown: shown.clone(),
+            updates: SelectAll::new(),
+            by_room: HashMap::new(),
+            is_listed: false,
+        };
+        tokio::spawn(async move {
+            let error = tokio::select! {
+                () = shown.closed() => return,
+                error = discovery.run() => error,
+                Err(error) = watches.run(findings) => error,
+            };
+            shown.send_replace(Inbox { status: ViewStatus::Failed(error), ..Inbox::default() });
+        });
+        Ok(inbox)
+    }
+}
+
+enum Finding {
+    /// A page of the list.
+    Listed(Vec<RoomName>),
+    /// The user has gained or lost this room.
+    Changed(RoomName),
+    /// Whether all rooms are known, and notices arrive.
+    IsComplete(bool),
+}
+
+/// Finds the names of the user's rooms.
+struct Discovery {
+    client: Client,
+    user: UserId,
+    found: mpsc::Sender<Finding>,
+}
+
+impl Discovery {
+    /// Returns an error that no retry mends.
+    async fn run(&self) -> Error {
+        loop {
+            let Err(error) = self.follow().await;
+            let has_missed_notices =
+                matches!(error, Error::Trimmed { .. } | Error::Recreated | Error::Deleted);
+            if !error.is_retryable() && !has_missed_notices {
+                return error;
+            }
+            tracing::debug!(%error, "listing the inbox again");
+            self.report(Finding::IsComplete(false)).await;
+            sleep(at_least(PAUSE)).await;
+        }
+    }
+
+    async fn follow(&self) -> Result<Infallible, Error> {
+        let mut joining = pin!(self.client.notices(&self.user));
+        // The shard of the notices may have no owner, which must not hide the other rooms.
+        let mut notices = tokio::select! {
+            notices = &mut joining => notices?,
+            listed = sleep(PAUSE).then(|()| self.list()) => {
+                listed?;
+                joining.await?
+            }
+        };
+        let listing = async {
+            while !self.list().await? {
+                sleep(at_least(PAUSE)).await;
+            }
+            self.report(Finding::IsComplete(true)).await;
+            Ok(())
+        };
+        let following = async {
+            while let Some(notice) = notices.next().await {
+                let (Notice::Granted(room) | Notice::Revoked(room)) = notice?;
+                self.report(Finding::Changed(room)).await;
+            }
+            Err(Error::disconnected("the notices", "the subscription has ended"))
+        };
+        tokio::try_join!(listing, following).map(|((), never)| never)
+    }
+
+    /// Returns whether all shards have answered.
+    async fn list(&self) -> Result<bool, Error> {
+        let (mut after, mut is_complete) = (None::<RoomName>, true);
+        loop {
+            let mut query = vec![
+                ("granted", true.to_string()),
+                ("partial", true.to_string()),
+                ("limit", "1000".to_owned()),
+            ];
+            query.extend(after.map(|room| ("after", room.into())));
+            let page = match reply_to(CommandKind::Rooms, &self.client.get_any(LIST_PATH, &query).await?)? {
+                Reply::Rooms(page) => page,
+                other => return Err(wrong_reply("rooms", &other)),
+            };
+            self.report(Finding::Listed(page.rooms.into_iter().map(|entry| entry.room).collect())).await;
+            is_complete &= !page.incomplete;
+            after = page.next;
+            if after.is_none() {
+                return Ok(is_complete);
+            }
+        }
+    }
+
+    async fn report(&self, finding: Finding) {
+        // The receiver is dropped only together with this future.
+        let _ = self.found.send(finding).await;
+    }
+}
+
+/// Keeps the summaries of the rooms that were found.
+struct Watches {
+    socket: Handle,
+    shown: watch::Sender<Inbox>,
+    /// `None`: the room's watch has ended.
+    updates: SelectAll<BoxStream<'static, (RoomName, Option<SummarySnapshot>)>>,
+    by_room: HashMap<RoomName, AbortHandle>,
+    is_listed: bool,
+}
+
+impl Watches {
+    async fn run(mut self, mut findings: mpsc::Receiver<Finding>) -> Result<Infallible, Error> {
+        loop {
+            tokio::select! {
+                finding = findings.recv() => self.found(finding.ok_or(Error::Stopped)?)?,
+                Some((room, snapshot)) = self.updates.next() => match snapshot {
+                    Some(snapshot) => self.update(room, snapshot)?,
+                    None => self.unwatch(&room),
+                },
+            }
+        }
+    }
+
+    fn found(&mut self, finding: Finding) -> Result<(), Error> {
+        match finding {
+            Finding::Listed(rooms) => rooms.into_iter().try_for_each(|room| self.watch(room))?,
+            Finding::Changed(room) => {
+                self.unwatch(&room);
+                self.watch(room)?;
+            }
+            Finding::IsComplete(is_complete) => {
+                self.is_listed = is_complete;
+                self.show(|_| {});
+            }
+        }
+        Ok(())
+    }
+
+    fn watch(&mut self, room: RoomName) -> Result<(), Error> {
+        if self.by_room.contains_key(&room) {
+            return Ok(());
+        }
+        if self.by_room.len() >= ROOMS_MAX {
+            let text = format!("an inbox holds at most {ROOMS_MAX} rooms: list the granted rooms instead");
+            return Err(roomkeeper_protocol::Error::new(ErrorCode::TooLarge, text).into());
+        }
+        let snapshots = watch_patiently(self.socket.clone(), room.clone()).flatten_stream();
+        let (updates, abort) = stream::abortable(snapshots.map(Some).chain(stream::iter([None])));
+        self.updates.push(stream::repeat(room.clone()).zip(updates).boxed());
+        self.by_room.insert(room.clone(), abort);
+        self.show(|inbox| inbox.stale.extend([room]));
+        Ok(())
+    }
+
+    fn unwatch(&mut self, room: &RoomName) {
+        if let Some(watch) = self.by_room.remove(room) {
+            watch.abort();
+        }
+    }
+
+    fn update(
+        &mut self,
+        room: RoomName,
+        SummarySnapshot { summary, status }: SummarySnapshot,
+    ) -> Result<(), Error> {
+        if let ViewStatus::Failed(error) = &status
+            && !matches!(
+                error.code(),
+                Some(ErrorCode::Forbidden | ErrorCode::NotFound | ErrorCode::Recreated)
+            )
+        {
+            return Err(error.clone());
+        }
+        // A token with `manage` still gets summaries after a revocation.
+        if summary.as_ref().is_some_and(|summary| summary.actions.is_none()) {
+            self.unwatch(&room);
+        }
+        let summary = summary.filter(|summary| summary.actions.is_some());
+        self.show(|inbox| {
+            inbox.stale.remove(&room);
+            inbox.rooms.remove(&room);
+            let Some(summary) = summary else { return };
+            if matches!(status, ViewStatus::Stale) {
+                inbox.stale.insert(room.clone());
+            }
+            inbox.rooms.insert(room, summary);
+        });
+        Ok(())
+    }
+
+    fn show(&self, change: impl FnOnce(&mut Inbox)) {
+        self.shown.send_modify(|inbox| {
+            change(inbox);
+            let is_live = self.is_listed && inbox.stale.is_empty();
+            inbox.status = if is_live { ViewStatus::Live } else { ViewStatus::Stale };
+        });
+    }
+}
+
+/// Waits for the room's owner without a deadline. A refusal is the stream's only element.
+async fn watch_patiently(socket: Handle, room: RoomName) -> Summaries {
+    loop {
+        match socket.watch_summary(Some(room.clone()), None).await {
+            Ok(summaries) => return summaries,
+            Err(error @ Error::Deadline { .. }) => tracing::debug!(%room, %error, "no summary yet"),
+            Err(error) => return stream::iter([SummarySnapshot::failed(error)]).boxed(),
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! Pages of messages in their latest state. docs/reading.md specifies them.
+
+use bytes::Bytes;
+use roomkeeper_protocol::{self as current, Command, CommandKind, Reply, RoomRef};
+use roomkeeper_types::{Direction, LifeId, MessageId, Offset, Only, Progress, RoomName, Start, Timestamp};
+use serde::Deserialize;
+
+use crate::protocol::message::all;
+use crate::rest::{json, reply_to};
+use crate::room::wrong_reply;
+use crate::session::{PAGES, unsupported};
+use crate::{Client, Error, LogItem, Room};
+
+/// Selects a page, or the first page of a [`Window`](crate::Window).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+#[must_use]
+pub struct PageQuery {
+    /// Where to start, inclusive.
+    pub from: Start,
+    /// Where the page extends from there.
+    pub direction: Direction,
+    /// At most this many messages, 1 to 1,000. The default is 50.
+    pub limit: u32,
+    /// Only the replies to this message.
+    pub thread: Option<MessageId>,
+    /// Leaves replies out, or selects a thread's reactions.
+    pub only: Option<Only>,
+}
+
+impl PageQuery {
+    /// The messages from this start on.
+    pub const fn new(from: Start, direction: Direction) -> Self {
+        Self { from, direction, limit: 50, thread: None, only: None }
+    }
+
+    /// The newest messages.
+    pub const fn newest() -> Self {
+        Self::new(Start::Latest, Direction::Backward)
+    }
+
+    /// This message and its neighbours.
+    pub const fn around(id: MessageId) -> Self {
+        Self::new(Start::Id(id), Direction::Around)
+    }
+
+    /// The messages from this time on.
+    pub const fn at(time: Timestamp) -> Self {
+        Self::new(Start::Time(time), Direction::Forward)
+    }
+
+    /// The same among the replies to this message.
+    pub const fn in_thread(self, root: MessageId) -> Self {
+        Self { thread: Some(root), ..self }
+    }
+
+    /// The same with at most this many messages.
+    pub const fn with_limit(self, limit: u32) -> Self {
+        Self { limit, ..self }
+    }
+
+    /// The same selection, from the `previous` or `next` of a page on.
+    pub const fn continuing(self, from: Offset, direction: Direction) -> Self {
+        Self { from: Start::Offset(from), direction, ..self }
+    }
+
+    fn url_pairs(self) -> Vec<(&'static str, String)> {
+        let start = match self.from {
+            Start::Beginning => ("from", "beginning".to_owned()),
+            Start::Latest => ("from", "latest".to_owned()),
+            Start::Offset(offset) => ("from", offset.get().to_string()),
+            Start::Id(id) => ("id", id.to_string()),
+            Start::Time(time) => ("time", time.millis().to_string()),
+        };
+        let direction = match self.direction {
+            Direction::Forward => "forward",
+            Direction::Backward => "backward",
+            Direction::Around => "around",
+        };
+        let only = self.only.map(|only| match only {
+            Only::Roots => "roots",
+            Only::Reactions => "reactions",
+        });
+        let mut pairs = vec![
+            ("current", true.to_string()),
+            start,
+            ("direction", direction.to_owned()),
+            ("limit", self.limit.to_string()),
+        ];
+        pairs.extend(self.thread.map(|root| ("ref", root.to_string())));
+        pairs.extend(only.map(|only| ("only", only.to_owned())));
+        pairs
+    }
+}
+
+/// A page of messages. It may be short or empty although more messages follow.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MessagePage {
+    /// Oldest first.
+    pub messages: Vec<CurrentMessage>,
+    /// Where to read backward from; `None` at the beginning.
+    pub previous: Option<Offset>,
+    /// Where to read forward from; `head` at the end.
+    pub next: Offset,
+    /// The page reflects all items below this offset.
+    pub head: Offset,
+    /// The room's life.
+    pub life: LifeId,
+}
+
+/// A message in its latest state.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct CurrentMessage {
+    /// The message, with the data of its latest edit.
+    pub item: LogItem,
+    /// The time of that edit.
+    pub edited: Option<Timestamp>,
+    /// The number of its replies, without redacted ones.
+    pub replies: u64,
+    /// The number of its reactions, without redacted ones.
+    pub reactions: u64,
+    /// The newest of those, oldest first: up to 100.
+    pub latest_reactions: Vec<LogItem>,
+    /// The parts of a stream, each the text of a JSON value.
+    pub parts: Vec<Bytes>,
+    /// How far a stream has come; `None` for other messages, and after a redaction.
+    pub progress: Option<Progress>,
+}
+
+impl From<current::CurrentMessage> for CurrentMessage {
+    fn from(current::CurrentMessage { item, relations }: current::CurrentMessage) -> Self {
+        let current::Relations { edited, replies, reactions, latest_reactions, parts, progress } = relations;
+        let latest_reactions = all(latest_reactions);
+        Self { item: item.into(), edited, replies, reactions, latest_reactions, parts, progress }
+    }
+}
+
+impl Room {
+    /// Reads messages as people see them: edited, with their replies counted, and each stream as one message.
+    ///
+    /// # Errors
+    /// `not_found`: the room is missing, or the id is unknown, trimmed or older than the user's grant. `bad_request`: the cluster
+    /// has no pages yet. `forbidden`, [`Error::Deadline`].
+    pub async fn page(&self, query: PageQuery) -> Result<MessagePage, Error> {
+        let PageQuery { from, direction, limit, thread, only } = query;
+        let (direction, limit) = (Some(direction), Some(limit));
+        let page = current::Page { room: RoomRef::default(), from, direction, limit, thread, only };
+        page_of(self.handle.call(Command::Page(page)).await?)
+    }
+}
+
+impl Client {
+    /// The same as [`Room::page`], without a socket.
+    ///
+    /// # Errors
+    /// As [`Room::page`].
+    pub async fn page(&self, room: &RoomName, query: PageQuery) -> Result<MessagePage, Error> {
+        #[derive(Deserialize)]
+        struct Body {
+            head: Option<Offset>,
+        }
+        let path = format!("/v1/rooms/{}/messages", room.in_path());
+        let answer = self.get_any(&path, &query.url_pairs()).await?;
+        match reply_to(CommandKind::Page, &answer) {
+            // An older server ignores the query, and returns its log.
+            Err(_) if json::<Body>(&answer.0, &answer.1)?.head.is_none() => Err(unsupported(PAGES)),
+            reply => page_of(reply?),
+        }
+    }
+}
+
+fn page_of(reply: Reply) -> Result<MessagePage, Error> {
+    match reply {
+        Reply::Page(current::PageOk { items, previous, next, head, life }) => {
+            Ok(MessagePage { messages: all(items), previous, next, head, life })
+        }
+        other => Err(wrong_reply("history", &other)),
+    }
+}

@@ -1,0 +1,241 @@
+//! The messages of a window, and what the room's items do to them.
+//!
+//! Pages may be ahead of the subscription, so each message remembers which items it reflects. An item whose effect only the server
+//! knows, such as the redaction of a reply, marks the content as outdated.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use roomkeeper_protocol::Data;
+use roomkeeper_types::{
+    Direction, ItemKind, ItemRole, LifeId, Offset, Only, Progress, Start, StreamStep, Via,
+};
+
+use super::WindowSnapshot;
+use crate::{CurrentMessage, LogItem, MessagePage, PageQuery};
+
+pub(super) const MESSAGES_MAX: usize = 1_000;
+/// As many as a page has.
+const REACTIONS_MAX: usize = 100;
+
+#[derive(Debug)]
+struct Entry {
+    message: Arc<CurrentMessage>,
+    /// The message was loaded with the effects of all items below this offset.
+    head: Offset,
+}
+
+#[derive(Debug)]
+pub(super) struct Content {
+    query: PageQuery,
+    pub(super) life: LifeId,
+    /// All selected messages after `previous` and below `next`.
+    entries: VecDeque<Entry>,
+    root: Option<Entry>,
+    previous: Option<Offset>,
+    next: Offset,
+    /// The end of the log, as far as known.
+    head: Offset,
+    /// All messages reflect the items below this offset.
+    pub(super) applied: Offset,
+    /// Whether it must be loaded again.
+    pub(super) is_outdated: bool,
+}
+
+fn entries_of(page: MessagePage) -> impl DoubleEndedIterator<Item = Entry> {
+    page.messages.into_iter().map(move |message| Entry { message: Arc::new(message), head: page.head })
+}
+
+impl Content {
+    pub(super) fn new(query: PageQuery, page: MessagePage) -> Self {
+        let MessagePage { previous, next, head, life, .. } = page;
+        let entries = entries_of(page).collect();
+        Self { query, life, entries, root: None, previous, next, head, applied: head, is_outdated: false }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.entries.len()
+    }
+
+    pub(super) fn is_streaming(&self) -> bool {
+        self.entries.iter().chain(&self.root).any(|entry| entry.message.progress == Some(Progress::Streaming))
+    }
+
+    pub(super) fn write_to(&self, snapshot: &mut WindowSnapshot) {
+        snapshot.messages = self.entries.iter().map(|entry| entry.message.clone()).collect();
+        snapshot.root = self.root.as_ref().map(|entry| entry.message.clone());
+        snapshot.has_older = self.previous.is_some();
+        snapshot.has_newer = self.next < self.head;
+    }
+
+    /// The adjoining page; `None` at that end of the room.
+    pub(super) fn query_beyond(&self, direction: Direction) -> Option<PageQuery> {
+        let from = match direction {
+            Direction::Backward => self.previous,
+            Direction::Forward | Direction::Around => (self.next < self.head).then_some(self.next),
+        };
+        Some(self.query.continuing(from?, direction))
+    }
+
+    /// The messages that it has now, from the newest one back.
+    pub(super) fn query_again(&self) -> PageQuery {
+        let last = Offset(self.next.get().saturating_sub(1)).max(Offset::FIRST);
+        let from = if self.next < self.head { Start::Offset(last) } else { Start::Latest };
+        let limit = self.query.limit.max(self.len() as u32);
+        PageQuery { from, direction: Direction::Backward, limit, ..self.query }
+    }
+
+    /// Takes the thread's message from a page that starts at it.
+    pub(super) fn set_root(&mut self, page: MessagePage) {
+        self.root = entries_of(page).find(|entry| Some(entry.message.item.id) == self.query.thread);
+    }
+
+    /// Adds the answer to [`Content::query_beyond`].
+    pub(super) fn extend(&mut self, direction: Direction, page: MessagePage) {
+        if direction != Direction::Backward {
+            (self.next, self.head) = (page.next, self.head.max(page.head));
+            return entries_of(page).for_each(|entry| self.push(entry));
+        }
+        self.previous = page.previous;
+        entries_of(page).rev().for_each(|entry| self.entries.push_front(entry));
+        if let Some(dropped) = self.entries.get(MESSAGES_MAX) {
+            self.next = dropped.message.item.offset;
+            self.entries.truncate(MESSAGES_MAX);
+        }
+    }
+
+    fn push(&mut self, entry: Entry) {
+        self.entries.push_back(entry);
+        if self.len() > MESSAGES_MAX {
+            self.previous = self.entries.pop_front().map(|dropped| dropped.message.item.offset);
+        }
+    }
+
+    /// Drops the messages below this offset.
+    pub(super) fn trim(&mut self, first: Offset) {
+        self.entries.retain(|entry| entry.message.item.offset >= first);
+        self.root.take_if(|entry| entry.message.item.offset < first);
+        self.previous.take_if(|previous| *previous < first);
+    }
+
+    /// Applies the subscription's next item.
+    pub(super) fn apply(&mut self, item: LogItem) {
+        if item.offset < self.applied {
+            return;
+        }
+        self.applied = item.offset.next();
+        self.head = self.head.max(self.applied);
+        match item.attributes.kind {
+            ItemKind::Message | ItemKind::Edit => self.add_to_target(&item),
+            ItemKind::Redaction => self.redact(&item),
+            ItemKind::Erasure => {
+                let user = item.attributes.user.as_ref();
+                self.remove(|it| it.via == Via::Client && Some(&it.from) == user && it.offset < item.offset);
+                self.is_outdated = true;
+            }
+            _ => {}
+        }
+        if item.offset == self.next {
+            self.next = self.applied;
+            if self.selects(&item) {
+                self.push(Entry { message: Arc::new(new_message(item)), head: self.applied });
+            }
+        }
+    }
+
+    fn selects(&self, item: &LogItem) -> bool {
+        let PageQuery { thread, only, .. } = self.query;
+        let role = if only == Some(Only::Reactions) { ItemRole::Reaction } else { ItemRole::Message };
+        let is_in_scope = match thread {
+            Some(_) => item.attributes.reference == thread && !item.attributes.is_redacted,
+            None => only != Some(Only::Roots) || item.attributes.reference.is_none(),
+        };
+        item.role() == role && is_in_scope
+    }
+
+    fn add_to_target(&mut self, item: &LogItem) {
+        let Some(target) = item.attributes.reference else { return };
+        let mut entries = self.root.iter_mut().chain(self.entries.iter_mut().rev());
+        if let Some(entry) = entries.find(|entry| entry.message.item.id == target)
+            && item.offset >= entry.head
+        {
+            add_relation(Arc::make_mut(&mut entry.message), item);
+        }
+        if item.attributes.kind == ItemKind::Edit {
+            let mut reactions =
+                self.entries.iter().chain(&self.root).flat_map(|it| &it.message.latest_reactions);
+            self.is_outdated |= reactions.any(|reaction| reaction.id == target);
+        }
+    }
+
+    fn redact(&mut self, redaction: &LogItem) {
+        let is_target = |item: &LogItem| Some(item.id) == redaction.attributes.reference;
+        let shows_whole_effect = |Entry { message, .. }: &Entry| {
+            let has_all_reactions = message.latest_reactions.len() as u64 == message.reactions;
+            (is_target(&message.item) && message.item.attributes.reference.is_none())
+                || (has_all_reactions && message.latest_reactions.iter().any(is_target))
+        };
+        self.is_outdated |= !self.entries.iter().chain(&self.root).any(shows_whole_effect);
+        self.remove(is_target);
+    }
+
+    /// Removes the content of these messages and reactions.
+    fn remove(&mut self, is_removed: impl Fn(&LogItem) -> bool) {
+        if self.query.thread.is_some() {
+            self.entries.retain(|entry| !is_removed(&entry.message.item));
+        }
+        for Entry { message, .. } in self.entries.iter_mut().chain(&mut self.root) {
+            if is_removed(&message.item) {
+                let message = Arc::make_mut(message);
+                (message.item.data, message.item.attributes.is_redacted) = (Data::Withheld, true);
+                (message.edited, message.progress) = (None, None);
+                message.parts.clear();
+            }
+            if message.latest_reactions.iter().any(&is_removed) {
+                let message = Arc::make_mut(message);
+                let removed =
+                    message.latest_reactions.extract_if(.., |reaction| is_removed(reaction)).count();
+                message.reactions = message.reactions.saturating_sub(removed as u64);
+            }
+        }
+    }
+}
+
+pub(super) fn new_message(item: LogItem) -> CurrentMessage {
+    let is_streaming = item.attributes.stream.is_some() && !item.attributes.is_redacted;
+    CurrentMessage {
+        item,
+        edited: None,
+        replies: 0,
+        reactions: 0,
+        latest_reactions: Vec::new(),
+        parts: Vec::new(),
+        progress: is_streaming.then_some(Progress::Streaming),
+    }
+}
+
+/// Applies an edit, part, reply or reaction to its message.
+fn add_relation(message: &mut CurrentMessage, item: &LogItem) {
+    if item.attributes.stream == Some(StreamStep::End) && message.progress.is_some() {
+        message.progress = Some(Progress::Ended);
+    }
+    let is_content = item.attributes.content_of().is_some();
+    if item.data == Data::Withheld || (is_content && message.item.attributes.is_redacted) {
+        return;
+    }
+    if item.attributes.kind == ItemKind::Edit {
+        (message.item.data, message.edited) = (item.data.clone(), Some(item.time));
+    }
+    match item.role() {
+        ItemRole::Part => message.parts.push(item.data.bytes().clone()),
+        ItemRole::Message => message.replies += 1,
+        ItemRole::Reaction => {
+            message.reactions += 1;
+            if message.latest_reactions.len() >= REACTIONS_MAX {
+                message.latest_reactions.remove(0);
+            }
+            message.latest_reactions.push(item.clone());
+        }
+        ItemRole::Hidden => {}
+    }
+}

@@ -1,0 +1,248 @@
+//! The task behind a window. It takes no items while it loads a page, so a page is never behind the items that were applied.
+
+use std::future::ready;
+use std::time::Duration;
+
+use futures::StreamExt;
+use roomkeeper_protocol::ErrorCode;
+use roomkeeper_types::{Direction, RoomName, Start};
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, interval_at, sleep, sleep_until};
+
+use super::content::Content;
+use super::{Load, WindowSnapshot};
+use crate::driver::Lives;
+use crate::retry::Backoff;
+use crate::{
+    Client, ConnectionState, Error, Event, PageQuery, Room, SubscribeOptions, Subscription, ViewStatus,
+};
+
+/// Items that may wait while a page is loaded.
+const CREDIT: u64 = 1_000;
+/// If more items are missing after a reconnect, the window is loaded again instead.
+const CATCH_UP_MAX: u64 = 1_000;
+/// The redactions of this long share one reload.
+const RELOAD_PAUSE: Duration = Duration::from_millis(500);
+/// No item announces that a stream is abandoned, so a window with an open stream is loaded again this often.
+const STREAM_CHECK: Duration = Duration::from_secs(300);
+
+/// Loads the first messages, and follows the room until `loads` is closed.
+pub(super) async fn start(
+    client: Client,
+    room: RoomName,
+    query: PageQuery,
+    loads: mpsc::Receiver<Load>,
+) -> Result<watch::Receiver<WindowSnapshot>, Error> {
+    let source = Source { client, room, query };
+    let content = source.open(query).await?;
+    let (shown, snapshots) = watch::channel(WindowSnapshot::default());
+    let follower = Follower { source, content, shown, loads };
+    follower.show();
+    tokio::spawn(follower.run());
+    Ok(snapshots)
+}
+
+/// Reads a window's pages.
+struct Source {
+    client: Client,
+    room: RoomName,
+    query: PageQuery,
+}
+
+impl Source {
+    /// The content that begins with this page. It is empty only if no message is selected.
+    async fn open(&self, first: PageQuery) -> Result<Content, Error> {
+        let mut content = Content::new(self.query, self.client.page(&self.room, first).await?);
+        for direction in [Direction::Forward, Direction::Backward] {
+            if content.len() == 0 {
+                self.extend(&mut content, direction).await?;
+            }
+        }
+        if let Some(root) = self.query.thread {
+            let query = PageQuery::new(Start::Id(root), Direction::Forward).with_limit(1);
+            match self.client.page(&self.room, query).await {
+                Ok(page) => content.set_root(page),
+                Err(error) if error.code() == Some(ErrorCode::NotFound) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(content)
+    }
+
+    /// Adds pages until one has a message, or the room ends.
+    async fn extend(&self, content: &mut Content, direction: Direction) -> Result<(), Error> {
+        while let Some(query) = content.query_beyond(direction) {
+            if self.add_page(content, query).await? > 0 {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Loads as many messages as `former` has, up to the same end.
+    async fn reload(&self, former: &Content) -> Result<Content, Error> {
+        let mut content = self.open(former.query_again()).await?;
+        while content.len() < former.len()
+            && let Some(query) = content.query_beyond(Direction::Backward)
+        {
+            let missing = (former.len() - content.len()) as u32;
+            self.add_page(&mut content, query.with_limit(missing)).await?;
+        }
+        Ok(content)
+    }
+
+    /// Returns the number of new messages.
+    async fn add_page(&self, content: &mut Content, query: PageQuery) -> Result<usize, Error> {
+        let page = self.client.page(&self.room, query).await?;
+        if page.life != content.life {
+            return Err(replaced());
+        }
+        let count = page.messages.len();
+        content.extend(query.direction, page);
+        Ok(count)
+    }
+}
+
+/// Retryable, because only the subscription can tell a restore from a deletion.
+fn replaced() -> Error {
+    Error::disconnected("the room", "it was restored or replaced")
+}
+
+struct Follower {
+    source: Source,
+    content: Content,
+    shown: watch::Sender<WindowSnapshot>,
+    loads: mpsc::Receiver<Load>,
+}
+
+impl Follower {
+    async fn run(mut self) {
+        let mut backoff = Backoff::default();
+        let shown = self.shown.clone();
+        while !self.loads.is_closed() {
+            let lives = Lives::Continuing(Some(self.content.life));
+            let room = self.source.client.open(self.source.room.clone(), lives, watch::Sender::default());
+            let result = tokio::select! {
+                () = shown.closed() => Ok(()),
+                result = self.follow(&room, &mut backoff) => result,
+            };
+            room.close().await;
+            let Err(error) = result else { return };
+            if !error.is_retryable() && !matches!(error, Error::Gap { .. } | Error::Trimmed { .. }) {
+                shown.send_replace(WindowSnapshot {
+                    status: ViewStatus::Failed(error),
+                    ..WindowSnapshot::default()
+                });
+                return;
+            }
+            tracing::debug!(room = %room.name(), %error, "joining again");
+            shown.send_modify(|snapshot| snapshot.status = ViewStatus::Stale);
+            while let Ok(load) = self.loads.try_recv() {
+                // The caller may have stopped waiting.
+                let _ = load.done.send(Err(error.clone()));
+            }
+            let pause = backoff.next(&mut rand::rng());
+            sleep(pause).await;
+        }
+    }
+
+    /// Returns `Ok` when the window was dropped.
+    async fn follow(&mut self, room: &Room, backoff: &mut Backoff) -> Result<(), Error> {
+        let options =
+            SubscribeOptions { credit: Some(CREDIT), presence: Some(false), ..SubscribeOptions::default() };
+        let subscription = room.subscribe_log(options).await?;
+        let joined = subscription.joined();
+        if self.content.is_outdated || joined.life != self.content.life || joined.from > self.content.applied
+        {
+            self.reload(room).await?;
+        }
+        backoff.reset();
+        let shown = self.shown.clone();
+        tokio::select! {
+            result = self.serve(room, subscription) => result,
+            () = show_connection(room, &shown) => Err(Error::Stopped),
+        }
+    }
+
+    async fn serve(&mut self, room: &Room, mut subscription: Subscription) -> Result<(), Error> {
+        // The summary of a joined client is not pushed when retention removes messages that the user has read.
+        let mut summaries = room.watch_summary().await?.filter_map(|it| ready(it.summary)).fuse();
+        let mut first = subscription.joined().first;
+        self.content.trim(first);
+        self.show();
+        let mut stream_checks = interval_at(Instant::now() + STREAM_CHECK, STREAM_CHECK);
+        let mut reload_at = Instant::now();
+        loop {
+            tokio::select! {
+                event = subscription.next() => self.take(event.ok_or(Error::Stopped)??)?,
+                Some(summary) = summaries.next() => if summary.life == self.content.life && summary.first != first {
+                    // A wider grant shows older messages.
+                    self.content.is_outdated |= summary.first < first;
+                    first = summary.first;
+                    self.content.trim(first);
+                    self.show();
+                },
+                load = self.loads.recv() => {
+                    let Some(Load { direction, done }) = load else { return Ok(()) };
+                    let result = self.source.extend(&mut self.content, direction).await;
+                    self.show();
+                    // The caller may have stopped waiting.
+                    let _ = done.send(result);
+                }
+                _ = stream_checks.tick() => self.content.is_outdated |= self.content.is_streaming(),
+                () = sleep_until(reload_at), if self.content.is_outdated => {
+                    self.reload(room).await?;
+                    reload_at = Instant::now() + RELOAD_PAUSE;
+                }
+            }
+        }
+    }
+
+    fn take(&mut self, event: Event) -> Result<(), Error> {
+        match event {
+            Event::Log(items) => {
+                items.into_iter().for_each(|item| self.content.apply(item));
+                self.show();
+            }
+            // The session joins another life only if that continues the window's.
+            Event::Reconnected(ok) if ok.life != self.content.life => {
+                (self.content.life, self.content.is_outdated) = (ok.life, true);
+                return Err(replaced());
+            }
+            Event::Reconnected(ok) if ok.next.get().saturating_sub(ok.from.get()) > CATCH_UP_MAX => {
+                return Err(Error::disconnected(
+                    "the room",
+                    "too many items are missing to apply all of them",
+                ));
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    async fn reload(&mut self, room: &Room) -> Result<(), Error> {
+        let content = self.source.reload(&self.content).await?;
+        if room.last_join().is_none_or(|joined| joined.life != content.life) {
+            return Err(replaced());
+        }
+        self.content = content;
+        self.show();
+        Ok(())
+    }
+
+    fn show(&self) {
+        self.shown.send_modify(|snapshot| self.content.write_to(snapshot));
+    }
+}
+
+/// A window without a connection is stale.
+async fn show_connection(room: &Room, shown: &watch::Sender<WindowSnapshot>) {
+    let mut connection = room.connection();
+    connection.mark_changed();
+    while connection.changed().await.is_ok() {
+        let is_online = matches!(connection.borrow_and_update().state, ConnectionState::Online);
+        shown.send_modify(|snapshot| {
+            snapshot.status = if is_online { ViewStatus::Live } else { ViewStatus::Stale }
+        });
+    }
+}

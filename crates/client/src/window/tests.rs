@@ -1,0 +1,93 @@
+//! The orders of pages and items that a real server produces only by chance.
+
+use std::ops::Range;
+
+use roomkeeper_protocol::Data;
+use roomkeeper_types::{
+    Actions, Attributes, Direction, Epoch, ItemKind, LifeId, MessageId, Offset, Timestamp, Via,
+};
+
+use super::WindowSnapshot;
+use super::content::{Content, MESSAGES_MAX, new_message};
+use crate::{LogItem, MessagePage, PageQuery};
+
+fn id(offset: u64) -> MessageId {
+    MessageId(u128::from(offset).to_be_bytes())
+}
+
+fn item(offset: u64, attributes: Attributes) -> LogItem {
+    LogItem {
+        offset: Offset(offset),
+        epoch: Epoch(1),
+        id: id(offset),
+        from: "ann".parse().unwrap(),
+        time: Timestamp(offset),
+        sent: None,
+        via: Via::Client,
+        data: Data::json_string("text"),
+        attributes,
+    }
+}
+
+fn page(offsets: Range<u64>, head: u64) -> MessagePage {
+    MessagePage {
+        previous: (offsets.start > 1).then(|| Offset(offsets.start - 1)),
+        next: Offset(offsets.end),
+        messages: offsets.map(|offset| new_message(item(offset, Attributes::default()))).collect(),
+        head: Offset(head),
+        life: LifeId::NONE,
+    }
+}
+
+fn shown(content: &Content) -> WindowSnapshot {
+    let mut snapshot = WindowSnapshot::default();
+    content.write_to(&mut snapshot);
+    snapshot
+}
+
+#[test]
+fn reply_counts_once_when_a_page_is_ahead_of_the_subscription() {
+    let mut content = Content::new(PageQuery::newest(), page(2..3, 3));
+    let mut older = page(1..2, 5);
+    older.messages[0].replies = 1;
+    content.extend(Direction::Backward, older);
+    assert!(!shown(&content).has_newer);
+    content.apply(item(3, Attributes::of_message(Some(id(1)), false)));
+    content.apply(item(4, Attributes::of_message(Some(id(2)), false)));
+    let replies: Vec<_> = shown(&content).messages.iter().map(|message| message.replies).collect();
+    assert_eq!(replies, [1, 1, 0, 0]);
+}
+
+#[test]
+fn full_window_drops_its_other_end_and_can_load_it_again() {
+    let (query, end) = (PageQuery::newest(), MESSAGES_MAX as u64 + 1);
+    let mut content = Content::new(query, page(1..end, end));
+    content.apply(item(end, Attributes::default()));
+    let older = query.continuing(Offset(1), Direction::Backward);
+    assert_eq!((content.len(), content.query_beyond(Direction::Backward)), (MESSAGES_MAX, Some(older)));
+
+    content.extend(Direction::Backward, page(1..2, end + 1));
+    content.apply(item(end + 1, Attributes::default()));
+    let newer = query.continuing(Offset(end), Direction::Forward);
+    assert_eq!((content.len(), content.query_beyond(Direction::Forward)), (MESSAGES_MAX, Some(newer)));
+}
+
+#[test]
+fn only_a_redaction_with_an_unknown_effect_needs_a_reload() {
+    let mut content = Content::new(PageQuery::newest(), page(2..3, 3));
+    content.apply(item(3, Attributes::of_message(Some(id(2)), true)));
+    for (offset, target, is_outdated) in [(4, 3, false), (5, 2, false), (6, 1, true)] {
+        content.apply(item(offset, Attributes::of_target(ItemKind::Redaction, id(target))));
+        assert_eq!(content.is_outdated, is_outdated, "target {target}");
+    }
+}
+
+#[test]
+fn erasure_removes_earlier_content_before_the_reload() {
+    let mut content = Content::new(PageQuery::newest(), page(1..2, 2));
+    content.extend(Direction::Forward, page(3..4, 4));
+    content.apply(item(2, Attributes::of_user(ItemKind::Erasure, "ann".parse().unwrap(), Actions::NONE)));
+    let data: Vec<_> = shown(&content).messages.iter().map(|message| message.item.data.clone()).collect();
+    assert_eq!(data, [Data::Withheld, Data::json_string("text")]);
+    assert!(content.is_outdated);
+}

@@ -1,0 +1,104 @@
+//! Streams in the outbox and in timelines.
+
+use roomkeeper_client::protocol::From;
+use roomkeeper_client::types::{Attributes, MessageId, StreamStep};
+use roomkeeper_client::{Draft, Outbox, PageQuery, TimelineStatus};
+
+use crate::edits::{on_disk, redact, say, shows, text};
+use crate::outbox::{offline, online, shown};
+use crate::support::{FakeCluster, REFUSED, id, open, room};
+
+fn submit(outbox: &Outbox, draft: Draft) -> MessageId {
+    outbox.submit(&room(), vec![draft]).unwrap().ids()[0]
+}
+
+fn step(step: StreamStep, stream: Option<MessageId>) -> Attributes {
+    Attributes::of_message(stream, false).in_stream(Some(step))
+}
+
+fn append_stream(cluster: &FakeCluster, words: &str, parts: usize) -> MessageId {
+    let stream = cluster.append("bob", step(StreamStep::Open, None), text(words));
+    for _ in 0..parts {
+        cluster.append("bob", step(StreamStep::Part, Some(stream)), text(words));
+    }
+    stream
+}
+
+#[tokio::test]
+async fn cluster_without_pages_is_sent_no_stream_page_or_summary() {
+    let cluster = FakeCluster::start(1).await;
+    let (_, room) = open(&cluster, |_| {});
+    for error in [
+        room.submit(vec![(id(1), Draft::stream(text("a")))]).await.err(),
+        room.page(PageQuery::newest()).await.err(),
+        room.watch_summary().await.err(),
+    ] {
+        assert!(error.unwrap().to_string().contains("\"pages\": upgrade"));
+    }
+    assert_eq!(cluster.stored(), []);
+}
+
+#[tokio::test]
+async fn stream_written_offline_keeps_its_steps_and_a_withdrawn_one_leaves_nothing() {
+    let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
+    cluster.add_feature("pages");
+    let outbox = offline(folder.path()).await;
+    let [kept, withdrawn] = ["a", "secret"].map(|words| {
+        let stream = submit(&outbox, Draft::stream(text(words)));
+        submit(&outbox, Draft::end(stream, text(words)));
+        stream
+    });
+    submit(&outbox, Draft::redaction(withdrawn));
+    outbox.close().await;
+    let files = on_disk(folder.path());
+    assert!(files.contains(r#""format":3"#) && !files.contains("secret"), "{files}");
+
+    online(&cluster, folder.path()).await.drained().await;
+    let log = open(&cluster, |_| {}).1.read_log(From::Beginning, 10).await.unwrap().items;
+    let steps: Vec<_> = log.into_iter().map(|item| item.attributes).collect();
+    assert_eq!(steps, [step(StreamStep::Open, None), step(StreamStep::End, Some(kept))]);
+}
+
+#[tokio::test]
+async fn retry_of_a_refused_stream_takes_its_parts_along() {
+    let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
+    cluster.add_feature("pages");
+    let outbox = online(&cluster, folder.path()).await;
+    let refused = submit(&outbox, Draft::stream(text(REFUSED)));
+    outbox.drained().await;
+    outbox.disconnect();
+    submit(&outbox, Draft::end(refused, text("b")));
+    let stream = outbox.retry(refused).unwrap().unwrap().ids()[0];
+    let steps: Vec<_> = outbox.view().messages.iter().map(|it| outbox.attributes(it.id).unwrap()).collect();
+    assert_eq!(steps, [step(StreamStep::Open, None), step(StreamStep::End, Some(stream))]);
+}
+
+#[tokio::test]
+async fn redaction_removes_the_parts_of_a_stream_from_the_device() {
+    let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
+    let [kept, secret] = ["kept", "secret"].map(|words| append_stream(&cluster, words, 1));
+    let outbox = online(&cluster, folder.path()).await;
+    let timeline = outbox.timeline(&room());
+    shows(&timeline, "kept kept secret secret").await;
+    redact(&cluster, secret);
+    shows(&timeline, "kept kept - -").await;
+    assert_eq!(timeline.view().unread, 1);
+    outbox.close().await;
+    let files = on_disk(folder.path());
+    assert!(files.contains("kept") && !files.contains("secret"), "{files}");
+
+    let outbox = offline(folder.path()).await;
+    submit(&outbox, Draft::redaction(kept));
+    shows(&outbox.timeline(&room()), "-? - - -").await;
+}
+
+#[tokio::test]
+async fn timeline_opens_with_the_messages_before_a_long_stream() {
+    let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
+    say(&cluster, "bob", "question");
+    append_stream(&cluster, "word", 60);
+    let timeline = online(&cluster, folder.path()).await.timeline(&room());
+    shown(&timeline, |view| matches!(view.status, TimelineStatus::Live)).await;
+    let view = timeline.view();
+    assert_eq!((view.entries.len(), view.unread), (62, 2));
+}
