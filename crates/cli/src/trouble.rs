@@ -101,6 +101,9 @@ fn next_step(error: &Error) -> Option<&'static str> {
                  where the cluster has a provider, `roomkeeper token inspect` tells whether it is still valid.",
             ),
             ErrorCode::Forbidden => Some("`roomkeeper token inspect` shows what your token allows."),
+            ErrorCode::NotFound if error.message.starts_with("from.id") => {
+                Some("`roomkeeper room read ROOM --json` shows the ids of messages.")
+            }
             ErrorCode::NotFound => Some("`roomkeeper room list` lists the existing rooms."),
             ErrorCode::Unavailable | ErrorCode::Timeout => {
                 Some("`roomkeeper status` shows which nodes and shards are unavailable.")

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt;
 
 /// Standard output and standard error of `room publish`.
-async fn publish(cluster: &Cluster, args: &[&str], input: &[u8]) -> [String; 2] {
+pub(super) async fn publish(cluster: &Cluster, args: &[&str], input: &[u8]) -> [String; 2] {
     let mut command = tokio::process::Command::new(chaos_tests::binary::roomkeeper().unwrap());
     command.args(["room", "publish"]).args(args).env("ROOMKEEPER_URL", format!("{}\r", cluster.url(0)));
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);

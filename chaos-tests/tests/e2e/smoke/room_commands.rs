@@ -1,4 +1,4 @@
-//! Grants, edits and redactions with the command line and the Rust SDK, against a real node.
+//! Grants, edits, redactions and streams with the command line and the Rust SDK, against a real node.
 
 use chaos_tests::cluster::Cluster;
 use chaos_tests::scratch::Scratch;
@@ -6,6 +6,8 @@ use futures::StreamExt;
 use roomkeeper_client::types::{RoomName, UserId};
 use roomkeeper_client::{Notice, RoomQuery};
 use serde_json::{Value, json};
+
+use super::input::publish;
 
 /// What a successful command prints. Its arguments have no blanks.
 async fn run(cluster: &Cluster, line: &str) -> String {
@@ -67,4 +69,33 @@ async fn member_is_invited_sees_edits_and_redactions_and_is_removed() {
     assert!(client.grants(&team).await.unwrap_err().is_missing_grant());
     let (code, said) = cluster.roomkeeper(&["room", "revoke", "team", "bob"]).await.unwrap();
     assert!(code != 0 && said.contains("bob has no grant in team"), "{said}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stream_in_a_thread_is_read_and_counted_as_one_message() {
+    let cluster = Cluster::start(1).await.unwrap();
+    for line in ["create team --access granted", "publish team helo", "edit team 1 hello", "grant team bob"] {
+        run(&cluster, &format!("room {line}")).await;
+    }
+    assert_eq!(publish(&cluster, &["team", "--stream", "--thread", "1"], b"a\nb\x1b\n").await, ["4\n", ""]);
+    let [_, error] = publish(&cluster, &["team", "--stream", "--data"], b"1\n2\n{\n").await;
+    assert!(error.contains("unfinished") && error.contains("line 3"), "{error}");
+
+    let read =
+        fields(&cluster, "room read team --at 2020-01-01 --json", &["data", "replies", "parts", "progress"])
+            .await;
+    let expected = json!([
+        ["hello", 1, null, null],
+        ["a", null, ["\nb\u{1b}", ""], "ended"],
+        [1, null, [2], "streaming"]
+    ]);
+    assert_eq!(read, expected);
+    let thread = run(&cluster, "room read team --thread 1").await;
+    assert!(thread.starts_with("4 ") && thread.ends_with("[reply] <cli> a\n    b\\u001b"), "{thread}");
+    let steps = fields(&cluster, "room tail team --from 4 --count 3 --json", &["stream"]).await;
+    assert_eq!(steps, json!([["open"], ["part"], ["end"]]));
+    assert_eq!(
+        fields(&cluster, "room inbox --user bob --json", &["room", "unread"]).await,
+        json!([["team", 3]])
+    );
 }

@@ -2,8 +2,10 @@
 
 mod full_disk;
 mod grants;
+mod inbox;
 mod largest;
 mod publish;
+mod read;
 mod set;
 mod tail;
 mod top;
@@ -105,6 +107,14 @@ enum RoomCommand {
         /// Do not ask for confirmation
         #[arg(long)]
         yes: bool,
+    },
+    /// Print messages in their latest state: the newest, around one, from a time on, or of a thread
+    Read(read::ReadArgs),
+    /// List the rooms in which you have a grant by their last message, with unread counts
+    Inbox {
+        /// Keep running, and print a line whenever a room changes
+        #[arg(long)]
+        follow: bool,
     },
     /// Print a room's messages as they arrive
     Tail(tail::TailArgs),
@@ -213,6 +223,8 @@ pub(crate) async fn run(args: RoomArgs) -> Result<()> {
         RoomCommand::Import(import) => transfer::import(&client, import, args.json).await,
         RoomCommand::Top(top) => top::top(&client, top, args.json).await,
         RoomCommand::Delete { room, yes } => delete(&client, room, yes).await,
+        RoomCommand::Read(read) => read::read(&client, read, args.json).await,
+        RoomCommand::Inbox { follow } => inbox::inbox(&client, follow, args.json).await,
         RoomCommand::Tail(tail) => tail::tail(&client, tail, args.json).await,
         RoomCommand::Publish(publish) => publish::publish(&client, publish).await,
         RoomCommand::Edit(edit) => publish::change(&client, edit.target, Some((&edit.text, edit.data))).await,

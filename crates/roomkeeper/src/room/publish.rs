@@ -7,7 +7,7 @@ use bytes::Bytes;
 use clap::Args;
 use roomkeeper_client::protocol::{Data, From, NewMessage};
 use roomkeeper_client::types::{MessageId, Offset, RoomName};
-use roomkeeper_client::{Client, message};
+use roomkeeper_client::{Client, Draft, Room, message};
 use serde::de::IgnoredAny;
 
 use super::full_disk::unless_full;
@@ -27,6 +27,12 @@ pub(super) struct PublishArgs {
     /// `room rollback`
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     hold: Option<Duration>,
+    /// Publish standard input as one message that grows with each line
+    #[arg(long, conflicts_with_all = ["text", "hold"])]
+    stream: bool,
+    /// Reply in the thread of this message; an offset or an id
+    #[arg(long, value_name = "MESSAGE", conflicts_with = "hold")]
+    thread: Option<String>,
 }
 
 /// A stored message.
@@ -76,14 +82,20 @@ pub(super) struct SignalArgs {
 pub(super) async fn publish(client: &Client, args: PublishArgs) -> Result<()> {
     let new = |text: &str| anyhow::Ok(message(data_of(text, args.data)?));
     let room = client.room(args.room);
+    let thread = match &args.thread {
+        Some(root) => Some(find_id(&room, "--thread", root).await?),
+        None => None,
+    };
     match (args.text, args.hold) {
         (Some(text), None) => {
-            let ok = unless_full(&room, room.publish(vec![new(&text)?])).await?;
+            let draft = in_thread(Draft::message(data_of(&text, args.data)?), thread);
+            let ok = unless_full(&room, room.submit(alone(draft))).await?;
             show_stored(&ok.offsets, &ok.answers);
             Ok(())
         }
         (Some(text), Some(time)) => hold(&room, vec![new(&text)?], time).await,
-        (None, None) => publish_lines(client, &room, args.data).await,
+        (None, None) if args.stream => publish_stream(&room, thread, args.data).await,
+        (None, None) => publish_lines(client, &room, thread, args.data).await,
         (None, Some(time)) => {
             let mut messages = Vec::new();
             let mut lines = Stdin::open();
@@ -96,14 +108,14 @@ pub(super) async fn publish(client: &Client, args: PublishArgs) -> Result<()> {
 }
 
 /// One message per line, several on their way at a time, offsets printed in order.
-async fn publish_lines(client: &Client, room: &roomkeeper_client::Room, is_json: bool) -> Result<()> {
+async fn publish_lines(client: &Client, room: &Room, thread: Option<MessageId>, is_json: bool) -> Result<()> {
     let mut lines = Stdin::open();
     let (sender, mut tickets) = tokio::sync::mpsc::channel(client.config().window);
     let publishing = async move {
         loop {
             let sent = match next_data(&mut lines, is_json).await {
                 Ok(Some((number, data))) => {
-                    let ticket = room.publish_pipelined(vec![message(data)]).await;
+                    let ticket = room.submit_pipelined(alone(in_thread(Draft::message(data), thread))).await;
                     ticket.map(|ticket| (number, ticket)).with_context(|| place(number))
                 }
                 Ok(None) => break,
@@ -128,7 +140,61 @@ async fn publish_lines(client: &Client, room: &roomkeeper_client::Room, is_json:
     tokio::try_join!(publishing, printing).map(drop)
 }
 
-async fn hold(room: &roomkeeper_client::Room, messages: Vec<NewMessage>, time: Duration) -> Result<()> {
+/// The first line opens the stream, and each further one is a part. After an error the stream gets no end, so that no reader takes it
+/// for whole.
+async fn publish_stream(room: &Room, thread: Option<MessageId>, is_json: bool) -> Result<()> {
+    let mut lines = Stdin::open();
+    let first = next_data(&mut lines, is_json).await?;
+    let (number, data) = first.context("there is nothing to stream: standard input has no line")?;
+    let id = MessageId::generate();
+    let opening = room.submit(vec![(id, in_thread(Draft::stream(data), thread))]);
+    let ok = unless_full(room, opening).await.with_context(|| place(number))?;
+    show_stored(&ok.offsets, &ok.answers);
+    let rest = async {
+        while let Some((number, data)) = next_part(&mut lines, is_json).await? {
+            unless_full(room, room.submit(alone(Draft::part(id, data))))
+                .await
+                .with_context(|| place(number))?;
+        }
+        let nothing = data_of(if is_json { "null" } else { "" }, is_json)?;
+        unless_full(room, room.submit(alone(Draft::end(id, nothing)))).await?;
+        anyhow::Ok(())
+    };
+    rest.await.context("the stream is unfinished")
+}
+
+/// A text begins with the line break before it, so that the parts add up to the input.
+async fn next_part(lines: &mut Stdin, is_json: bool) -> Result<Option<(usize, Data)>> {
+    if is_json {
+        return next_data(lines, is_json).await;
+    }
+    Ok(lines.next().await?.map(|(number, line)| (number, Data::json_string(&format!("\n{line}")))))
+}
+
+fn in_thread(draft: Draft, thread: Option<MessageId>) -> Draft {
+    match thread {
+        Some(root) => draft.referring_to(root),
+        None => draft,
+    }
+}
+
+fn alone(draft: Draft) -> Vec<(MessageId, Draft)> {
+    vec![(MessageId::generate(), draft)]
+}
+
+/// The id of the message that an argument names by offset or id.
+pub(super) async fn find_id(room: &Room, argument: &str, name: &str) -> Result<MessageId> {
+    match (name.parse::<MessageId>(), super::parse_offset(name)) {
+        (Ok(id), _) => Ok(id),
+        (_, Ok(offset @ Offset(1..))) => {
+            let page = room.history(From::Range(offset, offset), 1).await?;
+            Ok(page.items.first().with_context(|| format!("{} has no offset {name}", room.name()))?.id)
+        }
+        _ => bail!("{argument}: \"{name}\" is neither an offset from 1 on nor a message's id"),
+    }
+}
+
+async fn hold(room: &Room, messages: Vec<NewMessage>, time: Duration) -> Result<()> {
     if messages.is_empty() {
         bail!("there is nothing to hold: standard input has no line");
     }
@@ -140,15 +206,8 @@ async fn hold(room: &roomkeeper_client::Room, messages: Vec<NewMessage>, time: D
 
 /// Edits a message, or redacts it if there is no `text`, and prints the offset of the change. `text` says whether it is JSON.
 pub(super) async fn change(client: &Client, target: TargetArgs, text: Option<(&str, bool)>) -> Result<()> {
-    let (room, name) = (client.room(target.room), target.message);
-    let id = match (name.parse::<MessageId>(), super::parse_offset(&name)) {
-        (Ok(id), _) => id,
-        (_, Ok(offset @ Offset(1..))) => {
-            let page = room.history(From::Range(offset, offset), 1).await?;
-            page.items.first().with_context(|| format!("{} has no offset {name}", room.name()))?.id
-        }
-        _ => bail!("MESSAGE: \"{name}\" is neither an offset from 1 on nor a message's id"),
-    };
+    let room = client.room(target.room);
+    let id = find_id(&room, "MESSAGE", &target.message).await?;
     let ok = match text {
         Some((text, is_json)) => unless_full(&room, room.edit(id, data_of(text, is_json)?)).await?,
         None => unless_full(&room, room.redact(id)).await?,

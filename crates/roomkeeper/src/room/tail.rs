@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use clap::{Args, ValueEnum};
 use futures::StreamExt;
 use roomkeeper_client::protocol::{self, Data, Item, Member};
-use roomkeeper_client::types::{ConsumerId, ItemKind, Offset, RoomName, Timestamp};
+use roomkeeper_client::types::{ConsumerId, ItemKind, Offset, RoomName, StreamStep, Timestamp};
 use roomkeeper_client::{Client, Event, LogItem, Presence, SubscribeOptions};
 use serde_json::{Value, json};
 
@@ -108,7 +108,12 @@ fn item_line(item: &LogItem) -> String {
     let user = attributes.user.as_ref().map_or("", |user| user.as_str());
     // Only messages begin with `<`, so that none can pose as another kind.
     let what = match attributes.kind {
-        ItemKind::Message => format!("<{from}> {}", text(item)),
+        ItemKind::Message => match attributes.stream {
+            None => format!("<{from}> {}", text(item)),
+            Some(StreamStep::Open) => format!("* {from} opened stream {}: {}", item.id, text(item)),
+            Some(StreamStep::Part) => format!("* {from} continued {target}: {}", text(item)),
+            Some(StreamStep::End) => format!("* {from} ended {target}: {}", text(item)),
+        },
         ItemKind::Edit => format!("* {from} edited {target}: {}", text(item)),
         ItemKind::Redaction => format!("* {from} redacted {target}"),
         ItemKind::Grant => format!("* {from} granted {user} {}", super::grants::names(attributes.actions)),
@@ -123,7 +128,7 @@ pub(super) fn text(item: &LogItem) -> String {
     if item.attributes.is_redacted { "(redacted)".to_owned() } else { data_text(&item.data) }
 }
 
-fn time(at: Timestamp) -> String {
+pub(super) fn time(at: Timestamp) -> String {
     humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(at.millis())).to_string()
 }
 
@@ -146,6 +151,7 @@ pub(super) fn item_json(item: &LogItem) -> String {
     let optional = [
         ("kind", json!((kind != ItemKind::Message).then(|| kind.name()))),
         ("ref", json!(attributes.reference)),
+        ("stream", json!(attributes.stream)),
         ("unread", json!(attributes.is_quiet.then_some(false))),
         ("redacted", json!(attributes.is_redacted.then_some(true))),
         ("user", json!(attributes.user)),

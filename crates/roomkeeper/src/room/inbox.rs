@@ -1,0 +1,108 @@
+//! `roomkeeper room inbox`: the user's rooms with their unread counts, once or as they change.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use roomkeeper_client::types::RoomName;
+use roomkeeper_client::{Client, Inbox, Summary, ViewStatus};
+use serde_json::json;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use super::read::{message_json, message_text};
+use super::tail::time;
+use crate::cli::print;
+
+/// After this long without news, the rooms that are known are printed. A node waits 5 s for a shard's owner.
+const QUIET: Duration = Duration::from_secs(12);
+const INCOMPLETE: &str = "some rooms may be missing or out of date, because their owner does not answer";
+
+pub(super) async fn inbox(client: &Client, follow: bool, json: bool) -> Result<()> {
+    let mut updates = client.inbox().await?;
+    let mut shown = read(&mut updates)?;
+    while !is_live(&shown) {
+        let has_news = |inbox: &Inbox| {
+            inbox.rooms.len() > shown.rooms.len() || !matches!(inbox.status, ViewStatus::Stale)
+        };
+        let is_late = timeout(QUIET, updates.wait_for(has_news)).await.is_err();
+        shown = read(&mut updates)?;
+        if is_late {
+            break;
+        }
+    }
+    show_all(&shown, json);
+    if !follow {
+        ensure!(is_live(&shown), "{INCOMPLETE}: see `roomkeeper status`");
+        return Ok(());
+    }
+    if !is_live(&shown) {
+        eprintln!("-- {INCOMPLETE}");
+    }
+    loop {
+        updates.changed().await?;
+        let inbox = read(&mut updates)?;
+        show_changes(&shown, &inbox, json);
+        shown = inbox;
+    }
+}
+
+fn is_live(inbox: &Inbox) -> bool {
+    matches!(inbox.status, ViewStatus::Live)
+}
+
+fn read(updates: &mut watch::Receiver<Inbox>) -> Result<Inbox> {
+    let inbox = updates.borrow_and_update().clone();
+    match inbox.status {
+        ViewStatus::Failed(error) => Err(error.into()),
+        _ => Ok(inbox),
+    }
+}
+
+fn show_all(inbox: &Inbox, json: bool) {
+    let rooms = inbox.by_recency();
+    if json {
+        return rooms.iter().for_each(|(room, summary)| println!("{}", line(room, summary, json)));
+    }
+    let mut table = print::table(["ROOM", ">UNREAD", "TIME", "LAST MESSAGE"]);
+    for (room, summary) in &rooms {
+        let time = summary.last.as_ref().map_or("-".to_owned(), |last| time(last.item.time));
+        table.add_row([room.to_string(), print::number(summary.unread), time, preview(summary)]);
+    }
+    super::show_rooms(&table, rooms.len(), false);
+}
+
+fn show_changes(before: &Inbox, now: &Inbox, json: bool) {
+    for room in before.rooms.keys().filter(|room| !now.rooms.contains_key(*room)) {
+        match json {
+            true => println!("{}", json!({ "room": room, "removed": true })),
+            false => println!("{room}: removed"),
+        }
+    }
+    for (room, summary) in now.rooms.iter().filter(|(room, summary)| before.rooms.get(*room) != Some(summary))
+    {
+        let changed = line(room, summary, json);
+        if before.rooms.get(room).is_none_or(|former| line(room, former, json) != changed) {
+            println!("{}", changed.trim_end());
+        }
+    }
+    let is_outdated = |inbox: &Inbox| inbox.stale.iter().any(|room| inbox.rooms.contains_key(room));
+    match (is_outdated(before), is_outdated(now)) {
+        (false, true) => eprintln!("-- waiting for the owners of some rooms"),
+        (true, false) => eprintln!("-- up to date again"),
+        _ => {}
+    }
+}
+
+fn line(room: &RoomName, summary: &Summary, json: bool) -> String {
+    let Summary { committed, unread, last, .. } = summary;
+    if !json {
+        return format!("{room}: {} unread  {}", print::number(*unread), preview(summary));
+    }
+    let last = last.as_ref().map_or_else(|| "null".to_owned(), message_json);
+    format!(r#"{{"committed":{},"last":{last},"room":{},"unread":{unread}}}"#, committed.get(), json!(room))
+}
+
+fn preview(summary: &Summary) -> String {
+    let Some(last) = &summary.last else { return String::new() };
+    format!("<{}> {:.60}", last.item.from, message_text(last).replace('\n', " "))
+}
