@@ -9,6 +9,7 @@ mod fanout;
 mod grants;
 mod heartbeats;
 mod nodes;
+mod pages;
 mod publish;
 mod rooms;
 mod slow;
@@ -80,6 +81,8 @@ enum BenchCommand {
     Cursors(cursors::CursorsArgs),
     /// CPU time per message in a room with many grants, against a plain room
     Grants(grants::GrantsArgs),
+    /// Time to read a page of messages in a large room, against a small one
+    Pages(pages::PagesArgs),
     /// Throughput and latency of rooms with and without an app; requires `app deploy examples/apps/clock.ts`
     App(app::AppArgs),
     /// Time from a view change to its watchers; requires the same app
@@ -101,6 +104,7 @@ pub async fn run(target: Target, args: Benchmark) -> Result<Outcome> {
         BenchCommand::Slow(args) => slow::run(target, args).await,
         BenchCommand::Cursors(args) => cursors::run(target, args).await,
         BenchCommand::Grants(args) => grants::run(target, args).await,
+        BenchCommand::Pages(args) => pages::run(target, args).await,
         BenchCommand::App(args) => app::run(target, args).await,
         BenchCommand::View(args) => view::run(target, args).await,
         BenchCommand::Rooms(args) => rooms::run(target, args).await,
