@@ -206,7 +206,8 @@ export class Queue {
     const current = groups.filter((group) => this.#groups.has(group.id));
     for (const group of current) this.#put(group);
     await this.vault.write(current.map((group) => [keyOf(group), group]));
-    this.tabs.tell({ groups: current });
+    // Some may have left while the disk was slow, and other tabs must not take them back.
+    this.tabs.tell({ groups: current.filter((group) => this.#groups.has(group.id)) });
   }
 
   /** Removes groups that the server has stored. */

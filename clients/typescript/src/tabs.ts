@@ -55,8 +55,9 @@ export class Tabs {
       this.#channel = new BroadcastChannel(name);
       this.#channel.onmessage = ({ data }: MessageEvent<News>) => {
         if (this.#isAlone && !data.wiped) return;
-        if (data.ask && this.isLeading) this.tell({ awake: true });
-        if (data.awake) this.#isAwake = true;
+        // Without unsent messages this tab cannot help: the other one has missed an ack, or has a message that only it knows.
+        if (data.ask && this.isLeading && this.host.isWaiting()) this.tell({ awake: true });
+        if (data.awake || data.stored) this.#isAwake = true;
         this.host.hear(data);
       };
       this.#isAlone = !navigator.locks;
@@ -117,7 +118,7 @@ export class Tabs {
     this.#lead(false);
   }
 
-  /** Watches the sending tab as long as messages wait, and takes over if it is frozen. */
+  /** Watches the sending tab as long as messages wait, and takes over if it is frozen or idle. */
   nudge(): void {
     if (this.isLeading || this.#nudgeTimer !== undefined || !this.host.isWaiting()) return;
     this.compete();
