@@ -1,4 +1,5 @@
 // The calls of rooms in memory. They wait until the test answers them.
+import { randomUUID } from "node:crypto";
 
 /** As on a node: open calls of one room, and the longest chain in which each result makes the next call. */
 const OPEN_MAX = 100;
@@ -7,12 +8,25 @@ const DEPTH_MAX = 32;
 /** As on a node: these responses may quote a key, so their bodies are dropped. */
 const hidesBody = (status) => (status >= 300 && status < 400) || [401, 403, 407].includes(status);
 
+/** As on a node: the fields of a result whose model stopped for this reason. */
+function finished({ finishReason = "stop", toolCalls = [], usage } = {}) {
+  const hasTools = toolCalls.length > 0;
+  if (finishReason === "stop" || finishReason === "tool_calls")
+    return hasTools ? { finishReason: "tool_calls", toolCalls, usage } : { finishReason, usage };
+  return {
+    finishReason,
+    usage,
+    error: finishReason === "length" ? "too_large" : "interrupted",
+    skipped: hasTools ? ["tool_calls"] : undefined,
+  };
+}
+
 export class Calls {
-  /** `{ room, text, ...intent }` by id. */
+  /** `{ room, text, messageId, message, ...intent }` by id. */
   #open = new Map();
   #rooms;
 
-  /** `rooms`: `{ send(room, message), tell(room, event), deliver() }`. */
+  /** `rooms`: `{ open(room, id, data) → message, send(room, data), tell(room, event, ref), deliver() }`. */
   constructor(rooms) {
     this.#rooms = rooms;
   }
@@ -24,10 +38,13 @@ export class Calls {
       return;
     }
     const made = { ...call, room, text: "" };
+    if (made.stream) {
+      made.messageId = randomUUID();
+      made.message = this.#rooms.open(room, made.messageId, { type: "delta", call: made.id, text: "" });
+    }
     const open = [...this.#open.values()].filter((other) => other.room === room).length;
     if (made.depth > DEPTH_MAX || open >= OPEN_MAX) return this.#end(made, { error: "too_many_calls" });
     this.#open.set(made.id, made);
-    if (made.stream) this.#rooms.send(room, { type: "delta", call: made.id, text: "" });
   }
 
   /** Drops the calls of a deleted room. */
@@ -37,7 +54,7 @@ export class Calls {
 
   list() {
     return [...this.#open.values()].map((call) => {
-      const { id, room, service, request } = call;
+      const { id, room, service, request, ref, messageId } = call;
       const checkOpen = () => {
         if (!this.#open.has(id)) throw new Error(`this call to "${service}" has ended already`);
       };
@@ -46,16 +63,27 @@ export class Calls {
         this.#end(call, fields);
         this.#rooms.deliver();
       };
+      const checkStream = () => {
+        if (!call.stream) throw new Error(`this call to "${service}" has no deltas: it needs { stream: true }`);
+      };
       return {
         id,
         room,
         service,
         request,
-        delta: (text) => {
+        ref,
+        messageId,
+        delta: (text, events) => {
           checkOpen();
-          if (!call.stream) throw new Error(`this call to "${service}" has no deltas: it needs { stream: true }`);
+          checkStream();
+          if (events && !call.events) throw new Error(`this call to "${service}" stores no events: it needs { stream: "events" }`);
+          if (call.message.redacted) return end();
           call.text += text;
-          this.#rooms.send(room, { type: "delta", call: id, text });
+          this.#rooms.send(room, { type: "delta", call: id, text, ...(events && { events }) });
+        },
+        finish: (details) => {
+          checkStream();
+          end({ status: 200, ...finished(details) });
         },
         answer: (body, status = 200) =>
           end({ status, body: hidesBody(status) ? undefined : body, error: status >= 200 && status < 300 ? undefined : "status" }),
@@ -64,8 +92,13 @@ export class Calls {
     });
   }
 
-  #end({ id, room, reply, context, stream, text, depth }, fields) {
+  #end({ id, room, reply, context, stream, text, depth, messageId, message }, ending) {
+    const fields = message?.redacted ? { error: "cancelled", text: "" } : ending;
     this.#open.delete(id);
-    this.#rooms.tell(room, { type: reply, call: id, context, ok: !fields.error, ...fields, text: stream ? text : undefined, depth });
+    this.#rooms.tell(
+      room,
+      { type: reply, call: id, context, ok: !fields.error, text: stream ? text : undefined, ...fields, depth },
+      messageId,
+    );
   }
 }

@@ -190,14 +190,34 @@ export function tell(room: Room | string, event: Event, after_ms?: number): void
 /** Why a call did not succeed. */
 export type CallError = "status" | "unreachable" | "too_large" | "not_configured" | "too_many_calls" | "timeout" | "interrupted" | "cancelled";
 
-/** The event that ends a call. It comes from `~cluster:calls`. */
+/** Why a model stopped. Only `stop` and `tool_calls` end a whole answer. Other reasons are the provider's word in lower case. */
+export type FinishReason = "stop" | "tool_calls" | "length" | "content_filter" | "refusal" | "error" | (string & {});
+
+/** A model's request to run a tool. */
+export interface ToolCall {
+  /** The provider's id, or else a generated one. */
+  readonly id: string;
+  readonly name: string;
+  /** JSON text as the model wrote it, so it may be invalid. */
+  readonly arguments: string;
+  /** Gemini's `thoughtSignature`, which the next request must repeat. */
+  readonly signature?: string;
+}
+
+/** The tokens of an answer. Input includes cached tokens, and output includes reasoning. */
+export interface Usage {
+  readonly inputTokens: number;
+  readonly outputTokens: number;
+}
+
+/** The event that ends a call. It comes from `~cluster:calls`. With `stream`, its handler's `ref` is the id of the answer's message. */
 export interface CallResult<CallContext = any, Body = any> {
   /** The call's `reply`. */
   readonly type: string;
   /** The call's id. */
   readonly call: string;
   readonly context: CallContext;
-  /** Whether a whole response with a status of 2xx arrived. */
+  /** Whether a whole response with a status of 2xx arrived. A streamed answer that the model did not finish is not whole. */
   readonly ok: boolean;
   /** The HTTP status, if a response began. */
   readonly status?: number;
@@ -205,6 +225,14 @@ export interface CallResult<CallContext = any, Body = any> {
   readonly body?: Body;
   /** With `stream`: the text of all deltas, also after a failure. */
   readonly text?: string;
+  /** With `stream`: why the model stopped, if the service said so. */
+  readonly finishReason?: FinishReason;
+  /** With `stream`: the tools that the model asks for. Only a whole answer has them. */
+  readonly toolCalls?: readonly ToolCall[];
+  /** With `stream`, if the service counted. */
+  readonly usage?: Usage;
+  /** With `stream: true`: up to 8 kinds of content that were not stored, such as `reasoning`. `stream: "events"` stores them. */
+  readonly skipped?: readonly string[];
   readonly error?: CallError;
   /** The call's place in a chain of calls that results began, from 1. */
   readonly depth: number;
@@ -215,6 +243,8 @@ export interface Delta {
   readonly type: "delta";
   readonly call: string;
   readonly text: string;
+  /** With `stream: "events"`: each event's JSON, or else its text. One with a name other than its `type` is `{ event, data }`. */
+  readonly events?: readonly unknown[];
 }
 
 export interface CallOptions {
@@ -222,8 +252,10 @@ export interface CallOptions {
   reply: string;
   /** A JSON value that returns with the result. */
   context?: unknown;
-  /** Publishes the text of the response's server-sent events as `Delta` messages, without running a handler. */
-  stream?: boolean | undefined;
+  /** Publishes a streamed response as one message that grows by `Delta`s, without running a handler. `events` also stores its raw events. */
+  stream?: boolean | "events" | undefined;
+  /** With `stream`: the id of the message that the answer replies to. */
+  ref?: string | undefined;
 }
 
 /**
@@ -268,8 +300,14 @@ export interface OpenCall {
   readonly room: string;
   readonly service: string;
   readonly request: any;
-  /** Streams a part of the answer: `sent(room)` gains a delta. Needs `stream: true`. */
-  delta(text: string): void;
+  /** The message that a streamed answer replies to. */
+  readonly ref?: string | undefined;
+  /** The id of a streamed answer's message, as `redact` takes it. */
+  readonly messageId?: string | undefined;
+  /** Streams a part of the answer: `sent(room)` gains a delta. Needs `stream`, and `stream: "events"` for `events`. */
+  delta(text: string, events?: readonly unknown[]): void;
+  /** Ends a streamed answer as a model does. The default reason is `stop`, or `tool_calls` if there are any. */
+  finish(details?: Pick<CallResult, "finishReason" | "toolCalls" | "usage">): void;
   /** Ends the call with a response. The default status is 200. */
   answer(body?: unknown, status?: number): void;
   /** Ends the call without a whole response. */

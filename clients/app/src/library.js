@@ -163,14 +163,19 @@ function sinceOf(options) {
 export const CALLS = "~cluster:calls";
 
 /** The options of a call, checked. */
-function callOptionsOf(options) {
+function callOptionsOf(options, isMessageId = (id) => UUID.test(id.toLowerCase())) {
   if (typeof options !== "object" || options === null) {
     throw new TypeError(`call(service, request, options) is ${nameOf(options)}: expected { reply }, the name of a handler of \`told\``);
   }
-  const { reply, context, stream = false, ...others } = options;
-  for (const name of keys(others)) throw new TypeError(`call(service, request, { ${name} }): unknown, expected reply, context, stream`);
-  if (typeof stream !== "boolean") throw new TypeError(`call(service, request, { stream }) is ${nameOf(stream)}: expected a boolean`);
-  return { reply: text(reply, "call(service, request, { reply })"), context, stream };
+  const { reply, context, stream = false, ref, ...others } = options;
+  for (const name of keys(others)) throw new TypeError(`call(service, request, { ${name} }): unknown, expected reply, context, stream, ref`);
+  const events = stream === "events" || undefined;
+  if (typeof stream !== "boolean" && !events) throw new TypeError(`call(service, request, { stream }) is ${nameOf(stream)}: expected a boolean or "events"`);
+  if (ref !== undefined) {
+    if (!stream) throw new TypeError("call(service, request, { ref }): only a streamed answer is a message, so add { stream: true }");
+    if (!isMessageId(text(ref, "call(service, request, { ref })"))) throw new RangeError("call(service, request, { ref }): expected the id of a message");
+  }
+  return { reply: text(reply, "call(service, request, { reply })"), context, stream: stream !== false, events, ref };
 }
 
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
@@ -234,6 +239,7 @@ const NO_DETAILS = freeze({ canManage: false });
  *     list(table, after, before, limit, last) → text of [[key, row], …]
  *     tell(room, JSON text, after_ms)      send(JSON text)      refuse(reason, is the session over)      looked(): a view read `from`
  *     grant(user, actions, since): without actions it revokes
+ *     isMessageId(text), if its ids are not UUIDs
  */
 export function library(host) {
   const apps = new WeakSet();
@@ -350,11 +356,11 @@ export function library(host) {
 
     call(service, request, options) {
       const { told, depth, isOverLimit } = current("call");
-      const { reply, context, stream } = callOptionsOf(options);
+      const { reply, ...others } = callOptionsOf(options, host.isMessageId);
       if (!told[reply]) throw new TypeError(`call(service, request, { reply: "${reply}" }): the app needs the handler told.${reply}`);
       if (request === undefined) throw new TypeError("call(service, request) is undefined: expected a JSON value");
       const id = crypto.randomUUID();
-      const call = encodeSent({ id, service: text(service, "call(service)"), request, reply, context, stream, depth: depth + 1 }, "call");
+      const call = encodeSent({ id, service: text(service, "call(service)"), request, reply, ...others, depth: depth + 1 }, "call");
       // Otherwise an app that calls again after every failure would never stop.
       if (isOverLimit) console.error(`call("${service}") was dropped: its handler runs for too_many_calls, so retry with a timer`);
       else host.tell(CALLS, `{"call":${call}}`, 0);

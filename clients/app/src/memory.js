@@ -88,6 +88,9 @@ export class Memory {
 
   looked() {}
 
+  /** Tests give messages any id. */
+  isMessageId = () => true;
+
   /** Runs one event upon a room's state at the time `now`, or without a time a view. */
   #run({ rows, grants }, now, code) {
     const is_view = now === undefined;
@@ -135,7 +138,13 @@ export class Memory {
 
     const calls = new Calls({
       send: (room, data) => sentOf(room).push(data),
-      tell: (room, event) => due.push({ from: CALLS, room, event: stringify(event), at: now }),
+      open(room, id, data) {
+        const message = { from: room, via: "room", json: stringify(data) };
+        states.get(room).messages.set(id, message);
+        sentOf(room).push(data);
+        return message;
+      },
+      tell: (room, event, ref) => due.push({ from: CALLS, room, event: stringify(event), ref, at: now }),
       deliver: () => deliver(now),
     });
 
@@ -185,9 +194,9 @@ export class Memory {
         if (events === EVENTS_MAX) throw new Error(`more than ${EVENTS_MAX} events follow from one: do the apps tell each other for ever?`);
         due.splice(due.indexOf(next), 1);
         now = Math.max(now, next.at);
-        const { room, event, from } = next;
+        const { room, event, from, ref } = next;
         try {
-          run(room, [event], from, from === room ? "timer" : "room");
+          run(room, [event], from, from === room ? "timer" : "room", { ref });
         } catch (error) {
           if (error?.name !== "Refused") throw error;
           lost.push({ from, room, event: parse(event), reason: error.message });

@@ -14,6 +14,7 @@ const bot = app({
       call("bot", null, { reply: "again" });
     },
   },
+  redact() {},
   views: { calls: () => call("bot", null, { reply: "answered" }) },
 });
 
@@ -54,6 +55,34 @@ test("a stream sends deltas until its own room cancels it", () => {
   expect(sent("bot:a")).toEqual([...deltas, { ...result, call: id, ok: false, error: "cancelled", text: "ab" }]);
 });
 
+const toolCalls = [{ id: "t", name: "book", arguments: "{}" }];
+
+test.each([
+  [undefined, { ok: true, finishReason: "stop" }],
+  [{ toolCalls }, { ok: true, finishReason: "tool_calls", toolCalls }],
+  [
+    { finishReason: "length", toolCalls },
+    { ok: false, error: "too_large", finishReason: "length", skipped: ["tool_calls"] },
+  ],
+  [{ finishReason: "refusal" }, { ok: false, error: "interrupted", finishReason: "refusal" }],
+])("a model finishes with %j", (details, expected) => {
+  const { publish, calls, sent } = rooms({ bot });
+  const id = publish("bot:a", { type: "ask", options: { reply: "answered", stream: true } });
+  calls()[0]?.finish(details);
+  expect(sent("bot:a").at(-1)).toEqual({ ...result, call: id, status: 200, text: "", ...expected });
+});
+
+test("a reply stores events until it is redacted", () => {
+  const { publish, redact, calls, sent } = rooms({ bot });
+  const id = publish("bot:a", { type: "ask", options: { reply: "answered", stream: "events", ref: "question" } });
+  const open = calls()[0]!;
+  open.delta("a", [1]);
+  expect([open.ref, sent("bot:a").at(-1)]).toEqual(["question", { type: "delta", call: id, text: "a", events: [1] }]);
+  redact("bot:a", open.messageId!);
+  open.delta("b");
+  expect(sent("bot:a").slice(2)).toEqual([{ ...result, call: id, ok: false, error: "cancelled", text: "" }]);
+});
+
 test("an app that answers every result with a call is stopped", () => {
   const { publish, calls, sent } = rooms({ bot });
   const logged = vi.spyOn(console, "error").mockImplementation(() => {});
@@ -69,6 +98,7 @@ test.each([
   [{ type: "ask", options: { reply: "answerd" } }, "the app needs the handler told.answerd"],
   [{ type: "ask", options: { reply: "answered", url: "x" } }, "unknown, expected reply, context, stream"],
   [{ type: "ask", options: { reply: "answered", stream: 1 } }, "expected a boolean"],
+  [{ type: "ask", options: { reply: "answered", ref: "a" } }, "only a streamed answer is a message"],
   [{ type: "stop", id: "7" }, "expected the id that call() returned"],
   [{ type: "forge" }, "this is no room"],
 ])("%j is an error", (event, message) => {

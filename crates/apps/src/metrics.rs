@@ -48,7 +48,7 @@ label! {
         Status = "status",
         /// Every attempt's connection failed.
         Unreachable = "unreachable",
-        /// The response exceeds a limit.
+        /// The response exceeds a limit, or the model reached its token limit.
         TooLarge = "too_large",
         /// There is no such service for this app.
         NotConfigured = "not_configured",
@@ -56,9 +56,9 @@ label! {
         TooManyCalls = "too_many_calls",
         /// The service took too long.
         Timeout = "timeout",
-        /// The stream broke off, or the room's owner changed.
+        /// The stream broke off, the model did not finish, or the room's owner changed.
         Interrupted = "interrupted",
-        /// The app cancelled it.
+        /// The app cancelled it, or its answer was redacted.
         Cancelled = "cancelled",
     }
 }

@@ -15,7 +15,7 @@ pub(crate) const BOT: &str = "
     const add = () => { count.set((count.get() ?? 0) + 1); return count.get(); };
     export default app({
       on: {
-        ask: ({ service = 'bot', reply = 'answered', stream }) => call(service, { q: 1 }, { reply, context: [7], stream }),
+        ask: ({ service = 'bot', reply = 'answered', stream, ref }) => call(service, { q: 1 }, { reply, context: [7], stream, ref }),
         many({ calls, reply = 'answered', bytes = 0 }) { while (calls--) call('bot', 'x'.repeat(bytes), { reply }); },
         stop: ({ id }) => cancel(id),
         later: (_, { room }) => tell(room, { type: 'rang' }, 20),

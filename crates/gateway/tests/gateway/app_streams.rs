@@ -7,7 +7,7 @@ use tokio::time::{Instant, advance, sleep};
 
 use crate::app_calls::{BOT, ROOM, ask, results, swept, with_bot};
 use crate::apps::history;
-use crate::common::{Body, PATIENCE, Served};
+use crate::common::{Body, PATIENCE, Served, uuid};
 
 const DONE: &str = "data: [DONE]\n\n";
 
@@ -34,6 +34,24 @@ async fn deltas(owner: &Served, id: &Value, text: &str) -> Vec<String> {
         assert!(Instant::now() < patience, "{texts:?}");
         sleep(Duration::from_millis(5)).await;
     }
+}
+
+/// The room's items, or with `current=true` its messages.
+async fn items(owner: &Served, query: &str) -> Vec<Value> {
+    let (mut all, mut from) = (Vec::new(), json!(1));
+    loop {
+        let mut page = owner.rest().get(&format!("/v1/rooms/{ROOM}/messages?from={from}&{query}")).await.body;
+        if page["next"] == from {
+            return all;
+        }
+        all.append(page["items"].as_array_mut().unwrap());
+        from = page["next"].take();
+    }
+}
+
+/// The newest streamed answer, as a page shows it.
+async fn answer(owner: &Served) -> Value {
+    items(owner, "current=true").await.into_iter().rfind(|message| message["stream"] == "open").unwrap()
 }
 
 async fn ending(owner: &Served, number: usize) -> Value {
@@ -84,6 +102,7 @@ async fn next_owner_reports_the_stored_text_and_does_not_repeat_the_request() {
     swept(&cluster).await;
     assert_eq!(ending(&second, 1).await, json!(["interrupted", "ab"]));
     assert!(body.is_closed() && !second.has_call());
+    assert_eq!(answer(&second).await["progress"], "ended");
 
     ask(&second, json!({ "type": "ask", "stream": true })).await;
     let _unanswered = second.next_call().await;
@@ -112,11 +131,13 @@ async fn cancel_ends_the_request_and_does_nothing_afterwards() {
 async fn stream_that_breaks_off_or_exceeds_a_limit_ends_with_its_text() {
     let (_cluster, owner, _other) = with_bot().await;
     let finished = "data: {\"choices\":[{\"finish_reason\":\"stop\"}]}\n\n";
+    let large_call = json!({ "tool_calls": [{ "function": { "arguments": "x".repeat(64 << 10) } }] });
     let endings = [
         (finished.to_owned(), json!(null)),
         (String::new(), json!("interrupted")),
         (format!("data: {{\"error\":\"overloaded\"}}\n\n{DONE}"), json!("interrupted")),
         (event(&"x".repeat(64 << 10)), json!("too_large")),
+        (format!("data: {}\n\n", json!({ "choices": [{ "delta": large_call }] })), json!("too_large")),
         ("x".repeat(257 << 10), json!("too_large")),
         (": ping\n\n".repeat(3 << 20), json!("too_large")),
     ];
@@ -165,4 +186,126 @@ async fn stream_ends_if_its_room_takes_no_delta_for_a_minute() {
     cluster.deploy("bot", BOT);
     assert_eq!(ending(&owner, 1).await, json!(["interrupted", "a"]));
     deltas(&owner, &id, "a").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn answer_is_one_reply_whose_last_part_is_the_result() {
+    let (_cluster, owner, _other) = with_bot().await;
+    ask(&owner, json!({ "type": "add" })).await;
+    let question = items(&owner, "").await[0]["id"].take();
+    let id = ask(&owner, json!({ "type": "ask", "stream": true, "ref": question })).await;
+    let body = owner.next_call().await.begin(200, true, None);
+    body.write(event("a"));
+    body.write("data: {\"choices\":[{\"finish_reason\":\"content_filter\"}]}\n\n");
+    body.write(format!("data: {{\"choices\":[],\"usage\":{{\"completion_tokens\":1}}}}\n\n{DONE}"));
+    let result = results(&owner, 1).await.remove(0);
+    assert_eq!(
+        json!([result["ok"], result["finishReason"], result["usage"]["outputTokens"]]),
+        json!([false, "content_filter", 1])
+    );
+    assert_eq!(owner.jobs.statuses()[0].error, None, "the service works");
+
+    let answer = answer(&owner).await;
+    assert_eq!(answer["parts"], json!([{ "type": "delta", "call": id, "text": "a" }, result]));
+    let log = items(&owner, "").await;
+    let steps: Value =
+        log[2..5].iter().map(|item| json!([item["stream"], item["ref"], item["unread"]])).collect();
+    assert_eq!(
+        steps,
+        json!([["open", question, false], ["part", answer["id"], false], ["end", answer["id"], null]])
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn answer_that_began_before_format_4_stays_plain_messages() {
+    let (cluster, first, second) = with_bot().await;
+    cluster.set_format_3(true);
+    let (id, body) = open(&first).await;
+    cluster.set_format_3(false);
+    body.write(event("a"));
+    deltas(&first, &id, "a").await;
+    cluster.set_owner(cluster.shard_of(ROOM), Some(second.id()));
+    swept(&cluster).await;
+    assert_eq!(ending(&second, 1).await, json!(["interrupted", "a"]));
+    assert!(items(&second, "").await.iter().all(|item| item["stream"].is_null() && item["ref"].is_null()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn answer_ends_if_no_request_is_sent_or_the_app_refuses_the_result() {
+    let (cluster, owner, _other) = with_bot().await;
+    let refusing =
+        BOT.replace("app, call", "app, refuse, call").replace("told: {", "told: { no: () => refuse('no'),");
+    cluster.deploy("bot", &refusing);
+    for (reply, error) in [("answered", json!("not_configured")), ("no", json!(null))] {
+        let id =
+            ask(&owner, json!({ "type": "ask", "service": "missing", "stream": true, "reply": reply })).await;
+        swept(&cluster).await;
+        let answer = answer(&owner).await;
+        let last = &answer["parts"][0];
+        assert_eq!(json!([answer["progress"], last["call"], last["error"]]), json!(["ended", id, error]));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn redacting_a_running_answer_cancels_its_call_and_leaves_no_text() {
+    let (cluster, owner, _other) = with_bot().await;
+    cluster.deploy("bot", &BOT.replace("on: {", "redact() {}, on: {"));
+    // The stream goes on, or ends without a further delta.
+    for (number, rest) in (1..).zip([&event("more"), DONE]) {
+        let (id, body) = open(&owner).await;
+        body.write(event("secret"));
+        deltas(&owner, &id, "secret").await;
+        let redaction =
+            json!({ "room": ROOM, "messages": [{ "id": uuid(), "ref": answer(&owner).await["id"] }] });
+        owner.client("/v1/ws").await.ok("redact", redaction).await;
+        body.write(rest);
+        assert_eq!(ending(&owner, number).await, json!(["cancelled", ""]));
+        assert!(body.is_closed() && !json!(items(&owner, "").await).to_string().contains("secret"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn lines_of_json_are_a_stream_if_they_are_ollamas_or_the_app_asks_for_events() {
+    let (_cluster, owner, _other) = with_bot().await;
+    let ollama = "{\"model\":\"m\",\"response\":\"a\",\"done\":false}\n{\"model\":\"m\",\"done\":true}";
+    let other = "{\"n\":1}\n{\"n\":2}";
+    let cases = [
+        (json!(true), ollama, json!([true, "a", null])),
+        (json!(true), other, json!([true, "", other])),
+        (json!("events"), "{\"n\":1}\n", json!([true, "", { "n": 1 }])),
+        (json!("events"), other, json!([true, "", null])),
+        (json!("events"), other.trim_end_matches('}'), json!([false, "", null])),
+    ];
+    for (number, (stream, lines, expected)) in (1..).zip(cases) {
+        ask(&owner, json!({ "type": "ask", "stream": stream })).await;
+        let body = owner.next_call().await.begin(200, false, None);
+        lines.as_bytes().chunks(3).for_each(|chunk| body.write(chunk));
+        drop(body);
+        let result = results(&owner, number).await.pop().unwrap();
+        assert_eq!(json!([result["ok"], result["text"], result["body"]]), expected, "{lines}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn raw_events_are_stored_in_order_until_the_stream_is_full() {
+    let (cluster, owner, _other) = with_bot().await;
+    let (large, deep) = ("x".repeat(60 << 10), "[".repeat(63) + &"]".repeat(63));
+    let named = format!("event: a\ndata: {{\"type\":\"a\"}}\n\nevent: b\ndata:  two\ndata: lines\n\n{DONE}");
+    let cases = [
+        (named, json!(null), json!([{ "type": "a" }, { "event": "b", "data": " two\nlines" }])),
+        (format!("data: {deep}\n\n"), json!(null), json!([deep])),
+        ("data: 1\n\ndata: 2".to_owned(), json!("interrupted"), json!([1])),
+        (format!("data: {large}{large}\n\n"), json!("too_large"), json!([])),
+        (format!("data: {large}\n\n").repeat(18), json!("too_large"), json!(vec![&large; 17])),
+    ];
+    for (stream, error, expected) in cases {
+        ask(&owner, json!({ "type": "ask", "stream": "events" })).await;
+        owner.next_call().await.begin(200, true, None).write(&stream);
+        swept(&cluster).await;
+        let answer = answer(&owner).await;
+        let (result, deltas) = answer["parts"].as_array().unwrap().split_last().unwrap();
+        let events: Value =
+            deltas.iter().flat_map(|delta| delta["events"].as_array().unwrap().clone()).collect();
+        assert!(result["error"] == error && events == expected, "{stream:.80}: {result}");
+    }
 }

@@ -2,6 +2,8 @@
 //!
 //! The result has the id of the call's row, and each delta an id derived from that. No client can foresee these ids, and every owner
 //! finds the same ones. The first delta has no text: it records that the request may have been sent.
+//!
+//! From format 4 on, the first delta opens a stream, the others are its parts, and the result ends it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,8 +15,9 @@ use roomkeeper_room::{RowsError, read};
 use roomkeeper_rooms::host::{Owned, View};
 use roomkeeper_rooms::{Failure, publish_of};
 use roomkeeper_sabotage::{self as sabotage, Bug};
-use roomkeeper_types::{AppName, Attributes, LifeId, MessageId, ReservedName, RoomName, Via};
+use roomkeeper_types::{AppName, Attributes, LifeId, MessageId, ReservedName, RoomName, StreamStep, Via};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::super::Outbox;
@@ -23,21 +26,33 @@ use crate::owner::publish_as_owner;
 
 /// Shortest pause after the app has failed at a result. Each attempt costs the worker's time.
 const APP_RETRY: Duration = Duration::from_secs(1);
+/// The number of the delta that ends a stream in place of a refused result, whose id the room goes on refusing.
+const CLOSING_DELTA: u32 = u32::MAX;
 
 /// A message with the next part of a streamed answer.
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "type", rename = "delta")]
-struct Delta {
-    call: MessageId,
-    text: String,
+pub(super) struct Delta {
+    pub(super) call: MessageId,
+    pub(super) text: String,
+    #[serde(skip_deserializing, skip_serializing_if = "Vec::is_empty")]
+    pub(super) events: Vec<Value>,
+}
+
+/// What the stored deltas of a call have.
+#[derive(Default)]
+pub(super) struct Written {
+    pub(super) text: String,
+    /// Whether they form a stream, which the result must end.
+    pub(super) is_stream: bool,
 }
 
 /// What a room has stored of a call.
 pub(super) enum Stored {
     /// Nothing, so its app may send the request.
     Nothing(AppName),
-    /// An earlier owner began the stream, and stored this text.
-    Begun(String),
+    /// An earlier owner stored deltas.
+    Begun(Written),
     /// The result, or the room was deleted.
     Ended,
 }
@@ -60,15 +75,34 @@ impl Caller {
     /// Reads after a quorum has confirmed the ownership, so a former owner sends nothing more.
     pub(super) async fn stored(&self) -> Stored {
         let (life, id) = (self.life, self.id);
+        self.read(move |rows| read_stored(rows, life, id)).await
+    }
+
+    /// Whether the streamed answer has been redacted.
+    pub(super) async fn is_redacted(&self) -> bool {
+        let (life, id) = (self.life, self.stream_id());
+        let first = self.read(move |rows| read::message(rows, life, id)).await;
+        first.is_some_and(|item| item.attributes().is_redacted)
+    }
+
+    async fn read<T: Send + 'static>(
+        &self,
+        query: impl Fn(&View) -> Result<T, RowsError> + Copy + Send + Sync + 'static,
+    ) -> T {
         loop {
             if let Ok(view) = self.owned.read().await {
-                match self.outbox.rooms.reads.read(&view, move |rows| read_stored(rows, life, id)).await {
-                    Ok(stored) => return stored,
+                match self.outbox.rooms.reads.read(&view, query).await {
+                    Ok(found) => return found,
                     Err(error) => tracing::error!(room = %self.room, %error, "rows are unreadable"),
                 }
             }
             sleep(APP_RETRY).await;
         }
+    }
+
+    /// The id of the first delta.
+    pub(super) fn stream_id(&self) -> MessageId {
+        delta_id(self.id, 0)
     }
 
     /// Stores the delta of this number, from 0.
@@ -77,22 +111,23 @@ impl Caller {
     /// The room was deleted, refuses messages, or is still unavailable after `until`.
     pub(super) async fn send_delta(
         &self,
-        call: MessageId,
         number: u32,
-        text: &str,
-        until: Instant,
+        delta: &Delta,
+        attributes: Attributes,
+        until: Option<Instant>,
     ) -> Result<(), Failure> {
-        let delta = json(&Delta { call, text: text.to_owned() });
-        let mut publish = publish_of([(delta_id(self.id, number), delta)], Some(self.life));
-        publish.messages[0].attributes = Some(Box::new(Attributes::of_message(None, true)));
-        self.publish(&Identity::of_app(&self.room, Via::Room), &publish, Some(until)).await
+        let publish = self.message(delta_id(self.id, number), json(delta), attributes);
+        self.publish(&Identity::of_app(&self.room, Via::Room), &publish, until).await
     }
 
     /// Gives the result to the room's app. As for other events, a fault of the app is retried, since a deploy may fix it.
-    pub(super) async fn send_result(&self, result: Bytes) {
+    pub(super) async fn send_result(&self, call: MessageId, result: Bytes, ends_stream: bool) {
         let from = Identity::of_app(&ReservedName::Calls.room(), Via::Room);
         let id = if sabotage::is(Bug::ResultStoredTwice) { MessageId(rand::random()) } else { self.id };
-        let publish = publish_of([(id, result)], Some(self.life));
+        // Unlike other parts, it is not quiet: released clients count an answer by its result.
+        let mut attributes = Attributes::of_message(ends_stream.then(|| self.stream_id()), false);
+        attributes.stream = ends_stream.then_some(StreamStep::End);
+        let publish = self.message(id, result, attributes);
         let (begun, mut versions) = (Instant::now(), self.outbox.executor.versions());
         while let Err(failure) = self.publish(&from, &publish, None).await {
             // `conflict`: the room has another result under this id.
@@ -102,11 +137,31 @@ impl Caller {
             }
             let left = self.outbox.rooms.config().removed_app_grace.saturating_sub(begun.elapsed());
             if !failure.has_app_failed() || left.is_zero() {
-                return self.log(format!("the result of a call was dropped: {}", failure.error));
+                self.log(format!("the result of a call was dropped: {}", failure.error));
+                if ends_stream {
+                    self.end_without_result(call).await;
+                }
+                return;
             }
             self.log(format!("the result of a call is tried again for up to {} s", left.as_secs()));
             let _ = timeout(APP_RETRY.max(3 * begun.elapsed()).min(left), versions.changed()).await;
         }
+    }
+
+    /// Ends the stream with an empty delta, so that readers stop waiting. No later owner then sends a result.
+    async fn end_without_result(&self, call: MessageId) {
+        let delta = Delta { call, text: String::new(), events: Vec::new() };
+        let attributes =
+            Attributes::of_message(Some(self.stream_id()), true).in_stream(Some(StreamStep::End));
+        if let Err(failure) = self.send_delta(CLOSING_DELTA, &delta, attributes, None).await {
+            self.log(format!("the answer of a call was not ended: {}", failure.error));
+        }
+    }
+
+    fn message(&self, id: MessageId, data: Bytes, attributes: Attributes) -> Publish {
+        let mut publish = publish_of([(id, data)], Some(self.life));
+        publish.messages[0].attributes = attributes.boxed();
+        publish
     }
 
     async fn publish(
@@ -129,18 +184,22 @@ impl Caller {
 
 fn read_stored(rows: &View, life: LifeId, id: MessageId) -> Result<Stored, RowsError> {
     let Some(app) = read::life(rows, life)?.and_then(|room| room.app) else { return Ok(Stored::Ended) };
-    if read::knows(rows, life, id)? {
+    if read::knows(rows, life, id)? || read::knows(rows, life, delta_id(id, CLOSING_DELTA))? {
         return Ok(Stored::Ended);
     }
-    let (mut text, mut count) = (String::new(), 0);
+    let (mut written, mut count) = (Written::default(), 0);
     while read::knows(rows, life, delta_id(id, count))? {
+        let item = read::message(rows, life, delta_id(id, count))?;
+        // The call may have begun before format 4.
+        let attributes = item.as_ref().and_then(|item| item.payload.attributes());
+        written.is_stream |= attributes.is_some_and(|attributes| attributes.stream.is_some());
         // Trimmed and redacted deltas have no text.
-        let content = read::message(rows, life, delta_id(id, count))?.map(|item| item.payload.split().1);
+        let content = item.map(|item| item.payload.split().1);
         let delta = content.and_then(|content| serde_json::from_slice::<Delta>(&content.bytes).ok());
-        text.extend(delta.map(|delta| delta.text));
+        written.text.extend(delta.map(|delta| delta.text));
         count += 1;
     }
-    Ok(if count == 0 { Stored::Nothing(app.name) } else { Stored::Begun(text) })
+    Ok(if count == 0 { Stored::Nothing(app.name) } else { Stored::Begun(written) })
 }
 
 /// A UUID of version 8. Later releases must derive the same.

@@ -1,20 +1,16 @@
-//! Reads the text of an answer from server-sent events, as OpenAI-compatible servers send them.
+//! Splits a streamed response into events: server-sent events, or lines of JSON.
 
-use serde_json::Value;
+use std::mem::{replace, take};
 
 /// Bytes of one event.
 const EVENT_BYTES_MAX: usize = 256 << 10;
+pub(super) const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
-/// What an event says.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum Part {
-    Text(String),
-    /// The answer is complete, though events may follow.
-    Finished,
-    /// No event follows.
-    Done,
-    /// The service reports this error.
-    Error(String),
+/// One event. Its name, its data or both are not empty.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Event {
+    pub(super) name: Vec<u8>,
+    pub(super) data: Vec<u8>,
 }
 
 /// An event has more than these bytes.
@@ -24,53 +20,57 @@ pub(super) struct EventTooLarge(pub(super) usize);
 /// Splits chunks into events.
 #[derive(Default)]
 pub(super) struct Decoder {
-    /// The incomplete last line.
+    /// Whether each line is an event's data. Otherwise the input is server-sent events.
+    pub(super) is_json_lines: bool,
+    /// Whether the input so far ends within an event.
+    pub(super) is_within_event: bool,
+    /// The incomplete last line and event.
     line: Vec<u8>,
-    /// The data of the incomplete last event.
-    data: Vec<u8>,
+    event: Event,
     /// Whether the last byte was a carriage return.
     is_after_cr: bool,
 }
 
 impl Decoder {
-    /// Returns what the events that end in this chunk say. Skips events of other shapes.
-    pub(super) fn push(&mut self, chunk: &[u8]) -> Result<Vec<Part>, EventTooLarge> {
-        let mut parts = Vec::new();
+    /// Returns the events that end in this chunk.
+    pub(super) fn push(&mut self, chunk: &[u8]) -> Result<Vec<Event>, EventTooLarge> {
+        let mut events = Vec::new();
         for &byte in chunk {
-            match (byte, std::mem::replace(&mut self.is_after_cr, byte == b'\r')) {
+            match (byte, replace(&mut self.is_after_cr, byte == b'\r')) {
                 (b'\n', true) => {}
-                (b'\n' | b'\r', _) => self.end_line(&mut parts),
-                _ if self.line.len() + self.data.len() >= EVENT_BYTES_MAX => {
-                    return Err(EventTooLarge(EVENT_BYTES_MAX));
-                }
+                (b'\n' | b'\r', _) => events.extend(self.end_line()),
+                _ if self.pending_bytes() >= EVENT_BYTES_MAX => return Err(EventTooLarge(EVENT_BYTES_MAX)),
                 _ => self.line.push(byte),
             }
         }
-        Ok(parts)
+        self.is_within_event = self.pending_bytes() > 0;
+        Ok(events)
     }
 
-    fn end_line(&mut self, parts: &mut Vec<Part>) {
-        if self.line.is_empty() {
-            read_event(self.data.trim_ascii(), parts);
-            self.data.clear();
-        } else if let Some(data) = self.line.strip_prefix(b"data:") {
-            self.data.extend_from_slice(data);
-            self.data.push(b'\n');
+    fn pending_bytes(&self) -> usize {
+        self.line.len() + self.event.name.len() + self.event.data.len()
+    }
+
+    fn end_line(&mut self) -> Option<Event> {
+        let line = self.line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&self.line);
+        let ends_event = self.is_json_lines || line.is_empty();
+        if let Some(data) = if self.is_json_lines { Some(line) } else { field(line, b"data") } {
+            self.event.data.extend_from_slice(data);
+            self.event.data.push(b'\n');
+        } else if let Some(name) = field(line, b"event") {
+            self.event.name = name.to_vec();
         }
         self.line.clear();
+        let mut event = ends_event.then(|| take(&mut self.event))?;
+        event.data.pop();
+        (event != Event::default()).then_some(event)
     }
 }
 
-fn read_event(data: &[u8], parts: &mut Vec<Part>) {
-    if data == b"[DONE]" {
-        return parts.push(Part::Done);
-    }
-    let Ok(event) = serde_json::from_slice::<Value>(data) else { return };
-    let choice = &event["choices"][0];
-    parts.extend(choice["delta"]["content"].as_str().map(|text| Part::Text(text.to_owned())));
-    if !event["error"].is_null() {
-        parts.push(Part::Error(event["error"].to_string()));
-    } else if choice["finish_reason"].is_string() {
-        parts.push(Part::Finished);
+/// The line's value, if it sets this field.
+fn field<'a>(line: &'a [u8], name: &[u8]) -> Option<&'a [u8]> {
+    match line.strip_prefix(name)? {
+        [b':', b' ', value @ ..] | [b':', value @ ..] | value @ [] => Some(value),
+        _ => None,
     }
 }

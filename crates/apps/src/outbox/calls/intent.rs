@@ -1,5 +1,7 @@
 //! The JSON of calls: what the library tells, and the event that returns. Keep it in step with clients/app/src/library.js.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use roomkeeper_rooms::metrics::Label;
 use roomkeeper_types::MessageId;
@@ -7,12 +9,13 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
+use super::answer::Details;
 use crate::metrics::CallOutcome;
 
-/// Bytes of a result's body or text as JSON, with its type and context. The result then fits a message, and its text a row.
+/// Bytes of a result's body, or text and tool calls, as JSON, with its type and context. The result then fits a message, and its text a row.
 const RESULT_BYTES_MAX: usize = 63 << 10;
-/// Deepest nesting of a body. Its event adds one level, and messages have at most 64.
-const BODY_DEPTH_MAX: usize = 63;
+/// Deepest nesting of a message.
+const DEPTH_MAX: usize = 64;
 
 /// An event for the address of calls.
 #[derive(Deserialize)]
@@ -33,6 +36,12 @@ pub(super) struct Intent {
     #[serde(default, deserialize_with = "present")]
     context: Option<Box<RawValue>>,
     pub(super) stream: bool,
+    /// `stream: "events"`. It is a separate field, so that an owner of an earlier release still reads the call.
+    #[serde(default)]
+    pub(super) events: bool,
+    /// The message that the streamed answer replies to.
+    #[serde(rename = "ref")]
+    pub(super) reference: Option<MessageId>,
     /// 1, or one more than the depth of the call whose result made this one.
     pub(super) depth: u32,
 }
@@ -47,22 +56,36 @@ pub(super) struct Ending {
     pub(super) outcome: CallOutcome,
     pub(super) status: Option<u16>,
     pub(super) body: Option<Value>,
+    /// Of a streamed response.
+    pub(super) details: Option<Box<Details>>,
     /// For the app's log.
     pub(super) reason: Option<String>,
 }
 
 impl Ending {
     pub(super) fn new(outcome: CallOutcome) -> Self {
-        Self { outcome, status: None, body: None, reason: None }
+        Self { outcome, status: None, body: None, details: None, reason: None }
     }
 
     pub(super) fn failed(outcome: CallOutcome, reason: impl Into<String>) -> Self {
         Self { reason: Some(reason.into()), ..Self::new(outcome) }
     }
+
+    pub(super) fn interrupted(why: impl Into<String>) -> Self {
+        Self::failed(CallOutcome::Interrupted, why)
+    }
+
+    pub(super) fn timed_out(what: &str, limit: Duration) -> Self {
+        Self::failed(CallOutcome::Timeout, format!("{what} within {} s", limit.as_secs()))
+    }
+
+    pub(super) fn too_large(what: &str, max: usize) -> Self {
+        Self::failed(CallOutcome::TooLarge, format!("{what} has more than {max} bytes"))
+    }
 }
 
 impl Intent {
-    /// Bytes that the result has left for its body and text.
+    /// Bytes that the result has left for its body, text and tool calls.
     pub(super) fn budget(&self) -> usize {
         let context = self.context.as_ref().map_or(0, |context| context.get().len());
         RESULT_BYTES_MAX.saturating_sub(json_len(&self.reply) + context)
@@ -86,6 +109,8 @@ impl Intent {
             text: Option<&'a str>,
             #[serde(skip_serializing_if = "Option::is_none")]
             error: Option<&'a str>,
+            #[serde(flatten)]
+            details: Option<&'a Details>,
             depth: u32,
         }
         let ok = ending.outcome == CallOutcome::Ok;
@@ -98,14 +123,15 @@ impl Intent {
             body: ending.body.as_ref(),
             text: self.stream.then_some(text),
             error: (!ok).then(|| ending.outcome.value()),
+            details: ending.details.as_deref(),
             depth: self.depth,
         })
     }
 }
 
-/// A response's JSON, or else its text.
-pub(super) fn body_of(bytes: &[u8]) -> Value {
-    let parsed = serde_json::from_slice(bytes).ok().filter(|body| depth(body) <= BODY_DEPTH_MAX);
+/// The JSON of these bytes, or else their text. `levels`: how deep the value will be nested in its message.
+pub(super) fn json_or_text(bytes: &[u8], levels: usize) -> Value {
+    let parsed = serde_json::from_slice(bytes).ok().filter(|value| levels + depth(value) <= DEPTH_MAX);
     parsed.unwrap_or_else(|| String::from_utf8_lossy(bytes).into())
 }
 
@@ -124,4 +150,9 @@ pub(super) fn json(value: &(impl Serialize + ?Sized)) -> Bytes {
 
 pub(super) fn json_len(value: &(impl Serialize + ?Sized)) -> usize {
     json(value).len()
+}
+
+/// Bytes of a text as JSON, without the quotes.
+pub(super) fn escaped_len(text: &str) -> usize {
+    json_len(text) - 2
 }

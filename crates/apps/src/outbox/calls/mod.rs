@@ -4,14 +4,18 @@
 //! a new owner finds it. Each call has its own task, outside the outbox's passes: a slow service delays no other event. The row and the
 //! result are in one shard, so backups need not pause calls.
 //!
-//! `schedule` starts the tasks, `request` talks to the service, and `caller` to the room.
+//! `schedule` starts the tasks, `request` talks to the service, and `caller` to the room. `stream` reads a streamed response:
+//! `events` splits it, `answer` interprets the events, and `deltas` stores their content.
 
+mod answer;
 mod caller;
+mod deltas;
 mod events;
 mod intent;
 mod request;
 mod schedule;
 mod service;
+mod stream;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -25,6 +29,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::RETRY;
 use crate::metrics::CallOutcome;
+use answer::FinishReason;
 use intent::Ending;
 
 pub(super) use schedule::{Schedule, Skipped};
@@ -72,8 +77,11 @@ impl Calls {
             CallOutcome::Unreachable
             | CallOutcome::NotConfigured
             | CallOutcome::TooManyCalls
-            | CallOutcome::Timeout
-            | CallOutcome::Interrupted => true,
+            | CallOutcome::Timeout => true,
+            CallOutcome::Interrupted => {
+                let reason = ending.details.as_ref().and_then(|details| details.finish_reason.as_ref());
+                reason.is_none_or(|reason| *reason == FinishReason::Error)
+            }
         };
         let Some(job) = self.services.as_ref().map(|services| services.job(service)) else { return };
         match has_failed {

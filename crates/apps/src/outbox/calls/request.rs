@@ -6,26 +6,22 @@ use bytes::Bytes;
 use futures::StreamExt;
 use roomkeeper_outbound::retry::{Backoff, RETRY_AFTER_MAX, is_transient};
 use roomkeeper_types::AppName;
-use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::super::Outbox;
-use super::caller::{Caller, Stored};
-use super::events::{Decoder, EventTooLarge, Part};
-use super::intent::{Ending, Intent, body_of, json_len};
+use super::caller::{Caller, Stored, Written};
+use super::deltas::Deltas;
+use super::intent::{Ending, Intent, json_len, json_or_text};
 use super::service::{PostError, Response};
+use super::stream::{Reader, detect};
 use crate::metrics::CallOutcome;
 
 /// No attempt begins later than this after the first, apart from the delays that the service asks for.
 const RETRY_FOR: Duration = Duration::from_secs(60);
 const BACKOFF: Backoff = Backoff { first: Duration::from_millis(500), max: Duration::from_secs(16) };
-/// Longest wait for a whole response, for the next chunk of a stream, or for the room to take a delta.
+/// Longest wait for a whole response, or for a stream to begin.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Longest time and most bytes of a stream.
-const STREAM_TIMEOUT: Duration = Duration::from_secs(600);
-const STREAM_BYTES_MAX: usize = 16 << 20;
-/// Text that arrives within this time after a delta shares the next one.
-const DELTA_EVERY: Duration = Duration::from_millis(50);
 
 /// A call whose request this owner sends.
 pub(super) struct Request<'a> {
@@ -34,12 +30,7 @@ pub(super) struct Request<'a> {
     cancelled: &'a CancellationToken,
     /// Whether the service may have received this call before, from this owner or a former one.
     may_be_repeat: bool,
-    /// The streamed text so far, and its bytes as JSON.
-    text: String,
-    text_bytes: usize,
-    /// The deltas that are stored, and the bytes of `text` that they have.
-    deltas: u32,
-    stored_bytes: usize,
+    deltas: Deltas<'a>,
 }
 
 impl<'a> Request<'a> {
@@ -49,17 +40,14 @@ impl<'a> Request<'a> {
             intent,
             cancelled,
             may_be_repeat: caller.is_inherited,
-            text: String::new(),
-            text_bytes: 0,
-            deltas: 0,
-            stored_bytes: 0,
+            deltas: Deltas::new(caller, intent),
         }
     }
 
-    /// Returns how the call ended, and the text of its deltas.
-    pub(super) async fn run(mut self, app: &AppName) -> (Ending, String) {
+    /// Returns how the call ended, and what its deltas have.
+    pub(super) async fn run(mut self, app: &AppName) -> (Ending, Written) {
         let (Ok(ending) | Err(ending)) = self.retry(app).await;
-        (ending, self.text)
+        (ending, self.deltas.finish().await)
     }
 
     /// `Err` ends the call, as `Ok` does.
@@ -104,8 +92,8 @@ impl<'a> Request<'a> {
         }
         let service = self.unless_cancelled(calls.find(app, name)).await??;
         let _slot = self.unless_cancelled(calls.slot(name, until)).await??;
-        if *stream && self.deltas == 0 {
-            self.store_delta().await?;
+        if *stream {
+            self.deltas.open().await?;
         }
         let (deadline, json) = (Instant::now() + RESPONSE_TIMEOUT, Bytes::from(request.get().to_owned()));
         let unreachable = |why| Ok((Ending::failed(CallOutcome::Unreachable, why), Some(Duration::ZERO)));
@@ -115,22 +103,28 @@ impl<'a> Request<'a> {
         let response = match posted {
             Ok(Ok(response)) => response,
             // The service may have begun to answer, so only the app may ask again.
-            Ok(Err(PostError::Unanswered(why))) if *stream => return Err(interrupted(why)),
+            Ok(Err(PostError::Unanswered(why))) if *stream => return Err(Ending::interrupted(why)),
             Ok(Err(PostError::Unanswered(why) | PostError::Unsent(why))) => return unreachable(why),
-            Err(_) => return Err(timed_out("no response", RESPONSE_TIMEOUT)),
+            Err(_) => return Err(Ending::timed_out("no response", RESPONSE_TIMEOUT)),
         };
         let (status, is_success) = (response.status, (200..300).contains(&response.status));
         // A service answers 409 while it works on an earlier request with the same key (IETF draft on Idempotency-Key, "Error Scenarios").
         let is_in_progress = status == 409 && (is_repeat || response.retry_after.is_some());
         let retry_after =
             (is_transient(status) || is_in_progress).then(|| response.retry_after.unwrap_or_default());
-        let ending = if *stream && is_success && response.is_event_stream {
-            let ended = self.read_stream(response).await;
-            let stored = if self.stored_bytes < self.text.len() { self.store_delta().await } else { Ok(()) };
-            ended.and(stored).err().unwrap_or_else(|| Ending::new(CallOutcome::Ok))
+        let (response, is_stream) = if *stream && is_success {
+            let detected = self.unless_cancelled(timeout_at(deadline, detect(response, self.intent))).await?;
+            let detected =
+                detected.unwrap_or_else(|_| Err(Ending::timed_out("no whole response", RESPONSE_TIMEOUT)));
+            detected.map_err(|ending| Ending { status: Some(status), ..ending })?
+        } else {
+            (response, false)
+        };
+        let ending = if is_stream {
+            Reader::new(self.intent, &mut self.deltas).run(response, self.cancelled).await
         } else {
             let read = self.unless_cancelled(timeout_at(deadline, self.read_body(response))).await?;
-            match read.unwrap_or_else(|_| Err(timed_out("no whole response", RESPONSE_TIMEOUT))) {
+            match read.unwrap_or_else(|_| Err(Ending::timed_out("no whole response", RESPONSE_TIMEOUT))) {
                 Ok(ending) if is_success => ending,
                 Err(broken) if is_success && !stream && broken.outcome == CallOutcome::Interrupted => {
                     return unreachable(broken.reason.unwrap_or_default());
@@ -153,79 +147,16 @@ impl<'a> Request<'a> {
     async fn read_body(&self, mut response: Response) -> Result<Ending, Ending> {
         let (mut bytes, budget) = (Vec::new(), self.intent.budget());
         while let Some(chunk) = response.body.next().await {
-            bytes.extend_from_slice(&chunk.map_err(interrupted)?);
+            bytes.extend_from_slice(&chunk.map_err(Ending::interrupted)?);
             if bytes.len() > budget {
-                return Err(too_large("the response", budget));
+                return Err(Ending::too_large("the response", budget));
             }
         }
-        let body = body_of(&bytes);
+        let body = json_or_text(&bytes, 1);
         if json_len(&body) > budget {
-            return Err(too_large("the response", budget));
+            return Err(Ending::too_large("the response", budget));
         }
         Ok(Ending { body: Some(body), ..Ending::new(CallOutcome::Ok) })
-    }
-
-    /// Stores the stream's text as deltas, except for the last part.
-    async fn read_stream(&mut self, mut response: Response) -> Result<(), Ending> {
-        let (mut decoder, mut bytes, mut is_finished) = (Decoder::default(), 0, false);
-        let (end, mut next_delta) = (Instant::now() + STREAM_TIMEOUT, Instant::now());
-        loop {
-            let chunk = tokio::select! {
-                biased;
-                () = self.cancelled.cancelled() => return Err(Ending::new(CallOutcome::Cancelled)),
-                () = sleep_until(end) => return Err(timed_out("no end of the stream", STREAM_TIMEOUT)),
-                () = sleep_until(next_delta), if self.stored_bytes < self.text.len() => {
-                    self.store_delta().await?;
-                    // From now, so that text which arrived during a slow commit is read before the next one.
-                    next_delta = Instant::now() + DELTA_EVERY;
-                    continue;
-                }
-                chunk = timeout(RESPONSE_TIMEOUT, response.body.next()) => chunk,
-            };
-            let chunk = match chunk {
-                Ok(Some(Ok(chunk))) => chunk,
-                _ if is_finished => return Ok(()),
-                Ok(Some(Err(why))) => return Err(interrupted(why)),
-                Ok(None) => return Err(interrupted("the stream ended without [DONE] or a finish_reason")),
-                Err(_) => return Err(timed_out("no event", RESPONSE_TIMEOUT)),
-            };
-            bytes += chunk.len();
-            if bytes > STREAM_BYTES_MAX {
-                return Err(too_large("the stream", STREAM_BYTES_MAX));
-            }
-            let parts = decoder.push(&chunk).map_err(|EventTooLarge(max)| too_large("an event", max))?;
-            for part in parts {
-                match part {
-                    Part::Text(text) => self.add_text(&text)?,
-                    Part::Finished => is_finished = true,
-                    Part::Done => return Ok(()),
-                    Part::Error(error) => {
-                        return Err(interrupted(format!("the service reports {error:.500}")));
-                    }
-                }
-            }
-        }
-    }
-
-    fn add_text(&mut self, text: &str) -> Result<(), Ending> {
-        // Without the quotes.
-        self.text_bytes += json_len(text) - 2;
-        if self.text_bytes > self.intent.budget() {
-            return Err(too_large("the text", self.intent.budget()));
-        }
-        self.text.push_str(text);
-        Ok(())
-    }
-
-    /// Drops the new text if it fails. Never cancelled, so that the result has exactly the text of the deltas.
-    async fn store_delta(&mut self) -> Result<(), Ending> {
-        let (text, until) = (&self.text[self.stored_bytes..], Instant::now() + RESPONSE_TIMEOUT);
-        if let Err(failure) = self.caller.send_delta(self.intent.id, self.deltas, text, until).await {
-            self.text.truncate(self.stored_bytes);
-            return Err(interrupted(format!("the room takes no delta: {}", failure.error)));
-        }
-        (self.deltas, self.stored_bytes) = (self.deltas + 1, self.text.len());
-        Ok(())
     }
 
     async fn unless_cancelled<T>(&self, work: impl Future<Output = T>) -> Result<T, Ending> {
@@ -236,16 +167,4 @@ impl<'a> Request<'a> {
 /// A redirect often repeats the URL's query, and a refusal the key. Readers of the room see a result's body.
 fn may_quote_credentials(status: u16) -> bool {
     matches!(status, 300..=399 | 401 | 403 | 407)
-}
-
-fn interrupted(why: impl Into<String>) -> Ending {
-    Ending::failed(CallOutcome::Interrupted, why)
-}
-
-fn timed_out(what: &str, limit: Duration) -> Ending {
-    Ending::failed(CallOutcome::Timeout, format!("{what} within {} s", limit.as_secs()))
-}
-
-fn too_large(what: &str, max: usize) -> Ending {
-    Ending::failed(CallOutcome::TooLarge, format!("{what} has more than {max} bytes"))
 }

@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::super::{Outbox, Pending, RETRY, reading_delay, sweep};
 use super::caller::{Caller, Stored};
+use super::deltas::Deltas;
 use super::intent::{Ending, Intent, Order};
 use super::request::Request;
 use crate::metrics::CallOutcome;
@@ -245,19 +246,25 @@ async fn run(
     refusal: Option<String>,
     (cancelled, has_ended): (&CancellationToken, &AtomicBool),
 ) {
-    let (ending, text) = match (caller.stored().await, refusal) {
+    let (mut ending, mut written) = match (caller.stored().await, refusal) {
         (Stored::Ended, _) => return,
-        (Stored::Begun(text), _) if cancelled.is_cancelled() => (Ending::new(CallOutcome::Cancelled), text),
-        (Stored::Begun(text), _) => {
-            (Ending::failed(CallOutcome::Interrupted, "the room's owner changed"), text)
+        (Stored::Begun(written), _) if cancelled.is_cancelled() => {
+            (Ending::new(CallOutcome::Cancelled), written)
         }
-        (Stored::Nothing(_), Some(why)) => (Ending::failed(CallOutcome::TooManyCalls, why), String::new()),
+        (Stored::Begun(written), _) => (Ending::interrupted("the room's owner changed"), written),
+        (Stored::Nothing(_), Some(why)) => {
+            (Ending::failed(CallOutcome::TooManyCalls, why), Deltas::new(caller, intent).finish().await)
+        }
         (Stored::Nothing(app), None) => Request::new(caller, intent, cancelled).run(&app).await,
     };
+    // The room would redact the result, but its handler could still repeat the text or run the tools.
+    if written.is_stream && caller.is_redacted().await {
+        (ending, written.text) = (Ending::new(CallOutcome::Cancelled), String::new());
+    }
     has_ended.store(true, Ordering::Release);
     caller.outbox.executor.metrics.calls.of(ending.outcome).inc();
     if let Some(reason) = &ending.reason {
         caller.log(format!("call({:?}) failed with {}: {reason}", intent.service, ending.outcome.value()));
     }
-    caller.send_result(intent.result(&ending, &text)).await;
+    caller.send_result(intent.id, intent.result(&ending, &written.text), written.is_stream).await;
 }
