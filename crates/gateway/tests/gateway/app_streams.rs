@@ -309,3 +309,32 @@ async fn raw_events_are_stored_in_order_until_the_stream_is_full() {
         assert!(result["error"] == error && events == expected, "{stream:.80}: {result}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn list_hides_the_result_of_an_answer_that_began_before_the_grant() {
+    let (cluster, owner, _other) = with_bot().await;
+    cluster.deploy("bot", &BOT.replace("send({ result, by: from });", ""));
+    let mut manager = owner.client("/v1/ws").await;
+    crate::grants::create(&mut manager, ROOM).await;
+    let (id, body) = open(&owner).await;
+    body.write(event("secret"));
+    deltas(&owner, &id, "secret").await;
+    manager.ok("grant", json!({ "room": ROOM, "user": "bob", "since": "now" })).await;
+    body.write(DONE);
+    swept(&cluster).await;
+    let last =
+        owner.rest().get("/v1/rooms?prefix=bot&last=true&user=bob").await.body["rooms"][0]["last"].take();
+    assert_eq!((&last["stream"], last.get("data")), (&json!("end"), None));
+}
+
+#[tokio::test(start_paused = true)]
+async fn timer_and_plain_result_are_neither_unread_nor_in_pages() {
+    let (_cluster, owner, _other) = with_bot().await;
+    ask(&owner, json!({ "type": "later" })).await;
+    ask(&owner, json!({ "type": "ask" })).await;
+    owner.next_call().await.answer(200, "1");
+    results(&owner, 2).await;
+    // Two events, and the two messages that handlers have sent.
+    assert_eq!((items(&owner, "").await.len(), items(&owner, "current=true").await.len()), (6, 4));
+    assert_eq!(owner.rest().get(&format!("/v1/rooms/{ROOM}/cursors/read")).await.body["unread"], 4);
+}

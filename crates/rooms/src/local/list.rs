@@ -163,6 +163,9 @@ fn summary(
     let id = ask.consumer.clone().map(|consumer| CursorId { user: user.clone(), consumer });
     let cursor = id.map(|id| Cursor::read(rows, &info, &id)).transpose()?;
     let last = if ask.last { read::last_message(rows, &info)? } else { None };
+    let mut last = last.map(to_protocol);
+    // A call's result repeats its answer, which may have begun before the grant.
+    visibility.conceal(rows, info.life, last.as_mut_slice())?;
     Ok(RoomSummary {
         room: info.room,
         life: info.life,
@@ -174,7 +177,7 @@ fn summary(
         items,
         actions,
         unread: cursor.map(|cursor| cursor.unread),
-        last: last.map(to_protocol),
+        last,
         retain_ms: info.options.retain_ms,
     })
 }
