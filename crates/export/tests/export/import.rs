@@ -6,7 +6,9 @@ use roomkeeper_room::{
     CURSOR_IDLE_MS, Command, Create, Delete, Hold, HoldRef, MemRows, NewMessage, Outcome, Payload,
     PayloadKind, Publish, Refusal, RoomOptions, Tree, Write, read,
 };
-use roomkeeper_types::{Attributes, ClusterId, Epoch, ItemKind, MessageId, Offset, Timestamp, Via};
+use roomkeeper_types::{
+    Attributes, ClusterId, Epoch, ItemKind, MessageId, Offset, StreamStep, Timestamp, Via,
+};
 
 use crate::shard::{Shard, command};
 use crate::{ROOM, VERSION_1};
@@ -66,6 +68,23 @@ fn copy_has_the_hash_of_its_original() {
     let [chat, copy] = ["chat", "copy"].map(|room| shard.room(room).unwrap());
     assert_eq!((chat.hash, chat.bytes, chat.created), (copy.hash, copy.bytes, copy.created));
     assert_ne!(chat.life, copy.life);
+}
+
+#[test]
+fn stream_continues_in_a_copy() {
+    let step = |room, n, step, target: Option<u8>| {
+        let Command::Publish(mut publish) = publish(room, n) else { unreachable!() };
+        let attributes =
+            Attributes::of_message(target.map(|n| MessageId([n; 16])), false).in_stream(Some(step));
+        publish.messages[0].payload = Payload::with(&attributes, message(n).payload);
+        Command::Publish(publish)
+    };
+    let mut shard = with_chat(RoomOptions::default());
+    shard.apply(step("chat", 20, StreamStep::Open, None));
+    shard.apply(step("chat", 21, StreamStep::Part, Some(20)));
+    shard.import("copy", &shard.export("chat"), false).unwrap();
+    shard.apply(step("copy", 22, StreamStep::End, Some(20)));
+    assert_eq!(shard.room("copy").unwrap().relations.parts, 2);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use roomkeeper_room::hash::Digest;
 use roomkeeper_room::message_log::{IdState, KnownId};
 use roomkeeper_room::transfer::{Header, Record};
 use roomkeeper_room::{Item, Payload, PayloadKind};
-use roomkeeper_types::{Attributes, Epoch, ItemKind, MessageId, Offset, Timestamp, Via};
+use roomkeeper_types::{Attributes, Epoch, ItemKind, MessageId, Offset, StreamStep, Timestamp, Via};
 
 use crate::shard::parse;
 use crate::{ROOM, VERSION_1};
@@ -49,7 +49,9 @@ fn erased_message_takes_its_answer_and_the_edits_of_others_with_it() {
     let id = MessageId([1; 16]);
     assert!(!keeps(&mut filter, "ann", 1, &Attributes::default()));
     assert!(!keeps(&mut filter, "bob", 2, &Attributes::of_target(ItemKind::Edit, id)));
-    assert!(keeps(&mut filter, "bob", 3, &Attributes::of_message(Some(id), false)));
+    let reply = Attributes::of_message(Some(id), false);
+    assert!(keeps(&mut filter, "bob", 3, &reply));
+    assert!(!keeps(&mut filter, "bob", 4, &reply.in_stream(Some(StreamStep::End))));
     let state = IdState::Stored { offset: Offset(1), epoch: Epoch(1) };
     let known = KnownId { digest: Digest([1; 16]), state, answer: Some("1".into()) };
     assert!(matches!(

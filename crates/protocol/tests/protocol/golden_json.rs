@@ -297,6 +297,11 @@ fn small_requests_have_the_contracts_shape() {
             r#"{{"id":7,"grant":{{{room},"user":"bob","actions":["subscribe","manage"],"since":"now"}}}}"#
         ),
         format!(r#"{{"id":7,"revoke":{{{room},"user":"bob"}}}}"#),
+        format!(
+            r#"{{"id":7,"page":{{{room},"from":{{"id":"{}"}},"direction":"around","limit":7,"ref":"{}","only":"reactions"}}}}"#,
+            crate::common::id(1),
+            crate::common::id(2),
+        ),
         format!(r#"{{"id":7,"grants":{{{room},"after":"ann","limit":1000}}}}"#),
     ];
     for (command, json) in small_commands().into_iter().zip(expected) {

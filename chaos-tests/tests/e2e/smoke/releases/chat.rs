@@ -60,6 +60,20 @@ pub(super) async fn check(opened: &Opened) {
     }
 }
 
+/// After the upgrade, pages find the release's reactions, which it did not index.
+pub(super) async fn check_pages(opened: &Opened) {
+    let changes = &opened.stored.chat.changes;
+    let reaction = changes.iter().find(|change| change.how == "messages");
+    assert_eq!(reaction.is_none(), changes.is_empty());
+    let Some(Change { room, body, offsets, .. }) = reaction else { return };
+    let target = body["messages"][0]["ref"].as_str().unwrap();
+    let page = opened.get("ann", &format!("/v1/rooms/{room}/messages?id={target}&limit=1")).await;
+    opened.expect(
+        &page,
+        &json!({ "items": [{ "id": target, "latest_reactions": [{ "offset": offsets[0] }] }] }),
+    );
+}
+
 /// Today's redaction finds the release's edits of a message, and rewrites their blocks.
 async fn redact_edited(opened: &Opened, Change { room, body, offsets, .. }: &Change) {
     let redaction = json!({ "id": MessageId::generate(), "ref": body["messages"][0]["ref"] });

@@ -457,6 +457,7 @@ async fn check_archive(archive: PathBuf, clock: &Path, prepare: impl AsyncFn(&Op
     let copies = opened.publish_more().await;
     opened.check_copies(&copies).await;
     opened.finish_upgrade().await;
+    chat::check_pages(&opened).await;
     // The logs now have entries of the release and of today, and both are applied again. Three nodes would show no more,
     // and wait for elections.
     if opened.stored.nodes == 1 {
