@@ -1,8 +1,9 @@
 /** Compares the system with the model. A message names the broken rule before its colon; shrinking keeps that part the same. */
 import assert from "node:assert/strict";
-import { isDeepStrictEqual } from "node:util";
 import type { Client } from "@roomkeeper/client";
+import { assertSame, assertSubset } from "./assertions.js";
 import { type Entry, type Model, USERS, type User } from "./model.js";
+import { checkInbox, checkPages, checkWindows } from "./reading.js";
 import type { System } from "./system/system.js";
 import { fileContains, type Text, textsIn } from "./text.js";
 
@@ -14,25 +15,15 @@ function appTexts({ room }: Model): Text[] {
   return textsIn([room?.timers, room?.pinned]);
 }
 
-function assertSame(found: unknown, expected: unknown, fault: string): void {
-  assert(isDeepStrictEqual(found, expected), `${fault} ${JSON.stringify(found)} instead of ${JSON.stringify(expected)}`);
-}
-
-function assertSubset(subset: Iterable<Text>, superset: Iterable<Text>, fault: string): void {
-  const known = new Set(superset);
-  const others = [...new Set(subset)].filter((text) => !known.has(text));
-  assert(others.length === 0, `${fault} ${others.join(", ")}`);
-}
-
 /** Runs after each step. The node must be right as soon as the outboxes are empty; its clients get time to follow. */
 export async function check(model: Model, system: System): Promise<void> {
   const online = USERS.filter((user) => model.devices[user].isOnline);
   model.synchronise(() => allowVisibleTexts(model, system, online));
   for (const user of online) await system.until(() => checkOutbox(system, user));
   await checkRoom(model, system);
-  await Promise.all(USERS.map((user) => checkReplies(model, system, user)));
+  await Promise.all(USERS.flatMap((user) => [checkReplies(model, system, user), checkPages(model, system, user)]));
   for (const user of online) {
-    await system.until(() => checkDevice(model, system, user));
+    for (const checkPart of [checkDevice, checkWindows, checkInbox]) await system.until(() => checkPart(model, system, user));
     const { received, allowed } = system.devices[user];
     assertSubset(received, allowed, `a socket leaks: ${user} received`);
   }
@@ -107,9 +98,9 @@ async function checkDevice(model: Model, system: System, user: User): Promise<vo
   if (snapshot.hasOlder || snapshot.items.some((item) => item.kind === "gap" && item.reason === "not-loaded"))
     await device.room.loadOlder();
   const shown = device.shown();
-  const messages = visible.filter((entry) => entry.text === entry.message);
-  const required = messages.filter((entry) => !entry.isTrimmed || shown.includes(model.latest(entry.message)));
-  const contents = required.map((entry) => model.latest(entry.message));
+  const contentOf = ({ kind, text }: Entry) => (kind === "part" ? text : model.latest(text));
+  const messages = visible.filter(({ kind }) => kind !== "edit");
+  const contents = messages.filter((entry) => !entry.isTrimmed || shown.includes(contentOf(entry))).map(contentOf);
   assertSame(shown, contents, `a device shows a false history: ${user} sees`);
   if (system.hasApp && expected === "live") {
     assertSame(device.room.watch("pinned").getSnapshot().value, model.room?.pinned ?? null, `a view is wrong: ${user} sees`);

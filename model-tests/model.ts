@@ -5,13 +5,22 @@ export const USERS = ["ann", "bob", "eve"] as const;
 export type User = (typeof USERS)[number];
 export type Access = "granted" | "token";
 
-/** What a user writes. `message` is the first text of the message that it creates or changes. */
-export type Write = { kind: "message" | "edit"; message: Text; text: Text } | { kind: "redaction"; message: Text };
-
-/** A stored message or edit. It stays in the model when it is trimmed or removed. */
-export interface Entry {
+/** An item with a text. */
+export interface Content {
+  kind: "message" | "reaction" | "edit" | "part";
   text: Text;
+  /** The first text of the message or reaction that it creates, changes or continues. */
   message: Text;
+  /** The message that it replies or reacts to. */
+  ref?: Text;
+  stream?: "open" | "part" | "end";
+}
+
+/** What a user writes. */
+export type Write = Content | { kind: "redaction"; message: Text };
+
+/** Stored content. It stays in the model when it is trimmed or removed. */
+export interface Entry extends Content {
   author: User | "timer";
   time: number;
   isTrimmed: boolean;
@@ -89,7 +98,7 @@ export class Model {
     return this.#since(user) !== Infinity;
   }
 
-  /** What the user may see, including trimmed entries, which a device may keep. An edit is hidden if its message is. */
+  /** What the user may see, including trimmed entries, which a device may keep. An edit or a part is hidden if its message is. */
   visible(user: User): Entry[] {
     if (this.room?.isExpired) return [];
     return this.log.filter((entry) => !entry.isRemoved && this.entry(entry.message)!.time >= this.#since(user));
@@ -102,7 +111,11 @@ export class Model {
 
   /** The content of a message after its edits. */
   latest(message: Text): Text {
-    return this.log.findLast((entry) => entry.message === message)!.text;
+    return this.log.findLast((entry) => entry.message === message && entry.kind !== "part")!.text;
+  }
+
+  hasEnded(stream: Text): boolean {
+    return this.log.some((entry) => entry.message === stream && entry.stream === "end");
   }
 
   create(access: Access): void {
@@ -116,8 +129,8 @@ export class Model {
     if (this.#sinceAfterRevocation(user) !== undefined) this.#recordGrant(user);
   }
 
-  append(author: Entry["author"], text: Text, message: Text = text): void {
-    this.room!.log.push({ text, message, author, time: ++this.#time, isTrimmed: false, isRemoved: false });
+  append(author: Entry["author"], text: Text, content: Content = { kind: "message", text, message: text }): void {
+    this.room!.log.push({ ...content, author, time: ++this.#time, isTrimmed: false, isRemoved: false });
   }
 
   redact(message: Text): void {
@@ -207,11 +220,16 @@ export class Model {
     const target = this.entry(write.message);
     switch (write.kind) {
       case "message":
-        if (!target) this.append(user, write.text);
+      case "reaction":
+        if (!target) this.append(user, write.text, write);
+        return true;
+      case "part":
+        if (!target || !this.retained().includes(target)) return false;
+        this.append(user, write.text, write);
         return true;
       case "edit":
         if (!target || target.isTrimmed || !this.visible(user).includes(target)) return false;
-        this.append(user, write.text, write.message);
+        this.append(user, write.text, write);
         return true;
       case "redaction":
         if (!target) return false;

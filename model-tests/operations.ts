@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { check, checkFiles } from "./checks.js";
 import { type Model, USERS, type User } from "./model.js";
+import { type Item, isPart } from "./system/receiver.js";
 import type { System } from "./system/system.js";
 import { reversed, type Text, textsIn } from "./text.js";
 
@@ -40,6 +41,12 @@ function pickMessage(model: Model, age: Age, author?: User): Text | undefined {
   return entries.at(age === "oldest" ? 0 : -1)?.message;
 }
 
+/** A message that the user can reply or react to. */
+function pickTarget(model: Model, age: Age, user: User): Text | undefined {
+  const messages = model.visible(user).filter(({ kind, author }) => kind === "message" && author !== "timer");
+  return messages.at(age === "oldest" ? 0 : -1)?.text;
+}
+
 function pickBackup(model: Model, age: Age): number {
   return age === "oldest" ? 0 : model.backups.length - 1;
 }
@@ -70,13 +77,10 @@ function untilStored({ system, text }: Context): Promise<void> {
   return system.until(async () => assert(textsIn(await system.history()).includes(text), `a message is not stored: ${text}`));
 }
 
-/** Sets a limit, and waits until the room has at most `kept` items. */
-async function retain({ model, system }: Context, options: object, kept: number): Promise<void> {
-  const items = await system.history();
-  const keptTexts = textsIn(items.slice(Math.max(0, items.length - kept)));
-  for (const entry of model.log) entry.isTrimmed = !keptTexts.includes(entry.text);
+/** Sets a limit, and waits until the room has at most `kept` items that `isCounted` selects. */
+async function retain({ system }: Context, options: object, kept: number, isCounted = (_: Item) => true): Promise<void> {
   await system.request("PATCH", "", { options });
-  await system.until(async () => assert((await system.history()).length <= kept, "retention does not trim"));
+  await system.until(async () => assert((await system.history()).filter(isCounted).length <= kept, "retention does not trim"));
 }
 
 export const OPERATIONS: Record<string, Operation> = {
@@ -93,6 +97,55 @@ export const OPERATIONS: Record<string, Operation> = {
       context.model.append(user, context.text);
       await untilStored(context);
       goOffline(context, user);
+    },
+  }),
+
+  /** Replies or reacts. */
+  refer: operation({
+    weight: 10,
+    args: [USERS, AGES, ["message", "reaction"]],
+    when: (context, user, age) => canWrite(context, user) && pickTarget(context.model, age, user),
+    run({ model, system, text }, user, age, kind) {
+      const ref = pickTarget(model, age, user)!;
+      model.devices[user].outbox.push({ kind, message: text, text, ref });
+      system.devices[user].room.send({ type: "say", text }, { ref: system.ids.get(ref)!, unread: kind === "message" });
+    },
+  }),
+
+  /** Continues the device's stream. Opens one instead if it has none, or if one of its items was refused. */
+  stream: operation({
+    weight: 10,
+    args: [USERS, ["part", "end"]],
+    when: canWrite,
+    run({ model, system, text }, user, stream) {
+      const device = system.devices[user];
+      const { outbox, refused } = model.devices[user];
+      const data = { type: "say", text };
+      if (!device.stream || refused.some(({ message }) => message === device.stream?.message)) {
+        outbox.push({ kind: "message", message: text, text, stream: "open" });
+        device.stream = { writer: device.room.stream(data), message: text };
+        return;
+      }
+      outbox.push({ kind: "part", message: device.stream.message, text, stream });
+      device.stream.writer[stream === "end" ? "end" : "append"](data);
+      if (stream === "end") device.stream = undefined;
+    },
+  }),
+
+  /** The user reads everything, on this device or on another one. */
+  read: operation({
+    weight: 5,
+    args: [USERS, ["here", "elsewhere"]],
+    when: ({ model }, user) => model.devices[user].isOnline && model.devices[user].status === "live",
+    async run({ system }, user, where) {
+      const { room, client } = system.devices[user];
+      if (where === "elsewhere") await system.markRead(user, (await system.history()).at(-1)?.offset ?? 0);
+      else {
+        room.markRead();
+        // This sends the mark without its pause.
+        await client.rooms();
+      }
+      await system.until(() => assert(room.getSnapshot().unread === 0, `a read mark has no effect: that of ${user}`));
     },
   }),
 
@@ -166,8 +219,16 @@ export const OPERATIONS: Record<string, Operation> = {
     args: [["1", "3"]],
     when: ({ model }) => model.retained().length > 0,
     async run(context, kept) {
-      await retain(context, { retain_messages: Number(kept) }, Number(kept));
-      await context.system.request("PATCH", "", { options: { retain_messages: null } });
+      const { model, system } = context;
+      const isCounted = (item: Item) => !isPart(item);
+      const required = Math.min(Number(kept), (await system.history()).filter(isCounted).length);
+      await retain(context, { retain_messages: Number(kept) }, Number(kept), isCounted);
+      await system.request("PATCH", "", { options: { retain_messages: null } });
+      // An app may still receive events of an earlier step, so only the node knows where the log begins.
+      const items = await system.history();
+      assert(items.filter(isCounted).length >= required, "retention trims too much");
+      const remaining = textsIn(items);
+      for (const entry of model.log) entry.isTrimmed = !remaining.includes(entry.text);
     },
   }),
 
@@ -179,6 +240,7 @@ export const OPERATIONS: Record<string, Operation> = {
     async run(context) {
       const { model, system } = context;
       await retain(context, { retain_ms: 1 }, 0);
+      for (const entry of model.log) entry.isTrimmed = true;
       model.room!.isExpired = true;
       await check(model, system);
       await system.request("PATCH", "", { options: { retain_ms: null } });
@@ -393,6 +455,8 @@ export const OPERATIONS: Record<string, Operation> = {
       const unsent = outbox.getSnapshot().messages.find(({ data }) => textsIn(data).includes(write.message));
       assert(unsent, `an outbox lost a refused message: ${write.message}`);
       outbox.retry(unsent.id);
+      // A stream that is retried may get another id, which its writer does not know.
+      system.devices[user].stream = undefined;
     },
   }),
 

@@ -1,7 +1,7 @@
 /** An application that uses the TypeScript SDK, and stores its data in a folder. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Client, Room, Storage } from "@roomkeeper/client";
+import type { Client, Room, RoomWindow, Storage, StreamWriter } from "@roomkeeper/client";
 import { type Text, textsIn } from "../text.js";
 import { createClient, fileStorage, filteredSocket } from "./sdk.js";
 
@@ -16,6 +16,10 @@ interface DeviceOptions {
 export class Device {
   readonly client: Client;
   readonly room: Room;
+  /** The newest messages without replies, in small pages. */
+  readonly window: RoomWindow;
+  /** The stream that it is writing, and that stream's first text. */
+  stream: { writer: StreamWriter; message: Text } | undefined;
   /** The texts in all frames since the last `disconnect`. */
   readonly received = new Set<Text>();
   /** What the model has allowed in that time. A frame may arrive some steps after it was sent. */
@@ -25,6 +29,7 @@ export class Device {
   isRoomOpen = false;
   readonly #options: DeviceOptions;
   readonly #storage: Storage;
+  #closeThread = () => {};
 
   /** Starts offline, and shows only the list of rooms. */
   constructor(options: DeviceOptions) {
@@ -37,13 +42,24 @@ export class Device {
     this.#storage = fileStorage(options.folder);
     this.client = createClient({ url, token, storage: this.#storage, connect: false, WebSocket });
     this.room = this.client.room(options.room, { page: 1000 });
+    this.window = this.room.window({ only: "roots", page: 3 });
     this.client.grantedRooms.subscribe(() => {});
   }
 
   openRoom(): void {
     this.isRoomOpen = true;
     this.room.subscribe(() => {});
+    this.window.subscribe(() => {});
     if (this.#options.hasApp) this.room.watch("pinned").subscribe(() => {});
+  }
+
+  /** Shows this thread until another one is opened. */
+  openThread(ref: string): RoomWindow {
+    const thread = this.room.window({ ref, page: 2 });
+    const close = thread.subscribe(() => {});
+    this.#closeThread();
+    this.#closeThread = close;
+    return thread;
   }
 
   /** Closes the application, and starts it again on the same storage. */

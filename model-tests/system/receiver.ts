@@ -11,7 +11,12 @@ export interface Item {
   from: string;
   kind?: string;
   ref?: string;
+  stream?: string;
   user?: string;
+}
+
+export function isPart({ stream }: Item): boolean {
+  return stream === "part" || stream === "end";
 }
 
 export class Receiver {
@@ -50,7 +55,8 @@ export class Receiver {
     this.#idsByPosition.set(position, item.id);
     for (const text of textsIn(item)) this.received.set(text, item);
     for (const [text, earlier] of this.received) {
-      if (item.kind === "redaction" && item.ref === (earlier.ref ?? earlier.id)) this.removed.add(text);
+      const message = earlier.kind === "edit" || isPart(earlier) ? earlier.ref : earlier.id;
+      if (item.kind === "redaction" && item.ref === message) this.removed.add(text);
       if (item.kind === "erasure" && item.user === earlier.from) this.removed.add(text);
     }
   }

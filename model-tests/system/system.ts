@@ -103,9 +103,15 @@ export class System {
   }
 
   /** Reads a path of the client port. The reply may be an error. */
-  async read(reader: User | "operator", path: string): Promise<{ status: number; texts: Text[] }> {
+  async read<Body>(reader: User | "operator", path: string): Promise<{ status: number; texts: Text[]; body: Body }> {
     const reply = await fetch(this.node.url + path, { headers: { authorization: `Bearer ${this.#token(reader)}` } });
-    return { status: reply.status, texts: textsIn(await reply.text()) };
+    const body = (await reply.json()) as Body;
+    return { status: reply.status, texts: textsIn(body), body };
+  }
+
+  /** Moves a user's read position, as another device would. */
+  async markRead(user: User, offset: number): Promise<void> {
+    await this.request("POST", "/cursors", { user, consumer: "read", offset });
   }
 
   /** The operator's request to a path below the room. */
