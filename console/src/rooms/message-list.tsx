@@ -1,4 +1,4 @@
-import type { Gap, Json } from "@roomkeeper/client";
+import { firstUnread, type Gap, type Json } from "@roomkeeper/client";
 import type { Messages } from "@roomkeeper/react";
 import { Fragment, useEffect, useLayoutEffect, useMemo, useRef, useState, type ReactNode } from "react";
 
@@ -143,12 +143,12 @@ function TakeoverRow({ from, to, time }: Takeover): ReactNode {
 }
 
 /** The first message that was unread when the room was opened. */
-function useFirstUnread({ status, unread, messages }: Messages<Json>): string | undefined {
+function useFirstUnread({ status, read = 0, messages }: Messages<Json>): string | undefined {
   const [found, setFound] = useState<string | null>();
   if (found === undefined && status === "live") {
-    const others = messages.filter((message) => !message.own && message.unread !== false);
+    const first = firstUnread(messages, read);
     // With all of them unread there is nothing to divide.
-    setFound((unread > 0 && unread < others.length && others.at(-unread)?.id) || null);
+    setFound(first && first !== firstUnread(messages, 0) ? first.id : null);
   }
   return found ?? undefined;
 }
