@@ -63,15 +63,14 @@ pub(super) async fn check(opened: &Opened) {
 /// After the upgrade, pages find the release's reactions, which it did not index.
 pub(super) async fn check_pages(opened: &Opened) {
     let changes = &opened.stored.chat.changes;
-    let reaction = changes.iter().find(|change| change.how == "messages");
-    assert_eq!(reaction.is_none(), changes.is_empty());
-    let Some(Change { room, body, offsets, .. }) = reaction else { return };
-    let target = body["messages"][0]["ref"].as_str().unwrap();
-    let page = opened.get("ann", &format!("/v1/rooms/{room}/messages?id={target}&limit=1")).await;
-    opened.expect(
-        &page,
-        &json!({ "items": [{ "id": target, "latest_reactions": [{ "offset": offsets[0] }] }] }),
-    );
+    let reactions: Vec<_> = changes.iter().filter(|change| change.how == "messages").collect();
+    assert_eq!(reactions.is_empty(), changes.is_empty());
+    for Change { room, body, offsets, .. } in reactions {
+        let target = body["messages"][0]["ref"].as_str().unwrap();
+        let page = opened.get("ann", &format!("/v1/rooms/{room}/messages?id={target}&limit=1")).await;
+        let found = page["items"][0]["latest_reactions"].as_array();
+        assert!(found.is_some_and(|found| found.iter().any(|it| it["offset"] == offsets[0])), "{page}");
+    }
 }
 
 /// Today's redaction finds the release's edits of a message, and rewrites their blocks.
