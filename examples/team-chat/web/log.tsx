@@ -65,7 +65,10 @@ export function Log({ ref, scope, view, start, introduction, onJumpToLatest }: L
     if (!viewport.current?.querySelector(":focus, textarea")) setActiveId(isFollowing ? undefined : lastSeenId.current);
     // The first page is about to replace the device's copy.
     if (openedAs.current !== "live" && connection.status === "online") return;
-    markSeen(Math.max(0, ...rows.slice(first, last + 1).map(offsetOf)));
+    // A link into unread messages leaves them unread, until the user reaches their start or the end.
+    const above = rows[first - 1];
+    const hasSkipped = start.around && !isFollowing && (above ? offsetOf(above) > read : hasOlder);
+    if (!hasSkipped) markSeen(Math.max(0, ...rows.slice(first, last + 1).map(offsetOf)));
     if (hasOlder && first < PRELOAD_ROWS) loadBeyond(rows[0], view.loadOlder);
     else if (hasNewer && last >= rows.length - PRELOAD_ROWS) loadBeyond(rows.at(-1), view.loadNewer);
   }

@@ -58,7 +58,8 @@ function Delivery({ id, state, error }: Pick<Message, "id" | "state" | "error">)
 }
 
 /** A reply, as its conversation shows it. A room has one read position, so everything that counts as unread appears in one list. */
-function ReplyLine({ scope, item, content, isActive }: RowProps & { content: Content }) {
+function ReplyLine({ scope, item, previous, content, isActive }: RowProps & { content: Content }) {
+  const isFirst = threadOf(previous) !== threadOf(item);
   const place = { room: scope.room, thread: threadOf(item), message: item.kind === "message" && item.offset ? item.id : undefined };
   return (
     <PlaceLink
@@ -67,9 +68,10 @@ function ReplyLine({ scope, item, content, isActive }: RowProps & { content: Con
       data-id={item.id}
       tabIndex={isActive ? 0 : -1}
     >
-      <Icon name="thread" />
+      {isFirst && <Icon name="thread" />}
       <span>
-        <b>{content.from}</b> in a thread: {content.text || content.note}
+        <b>{content.from}</b>
+        {isFirst && " in a thread"}: {content.text || content.note}
       </span>
       {item.kind === "message" && item.state !== "stored" && <small className="pending">Not sent</small>}
     </PlaceLink>

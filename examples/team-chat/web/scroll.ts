@@ -51,9 +51,11 @@ export function useScroll(rows: readonly { id: string }[], hasNewer: boolean, on
     if (!viewport.current || !list.current || document.hidden) return;
     const { scrollTop, clientHeight } = viewport.current;
     const first = list.current.findItemIndex(scrollTop);
-    const last = list.current.findItemIndex(scrollTop + clientHeight - END_TOLERANCE_PX);
-    if (rows.length > 0 && !(visibleRow(rows[first]?.id) && visibleRow(rows[last]?.id))) return;
-    if (typeof goal.current === "object" && !visibleRow(goal.current.id)) return;
+    const bottom = list.current.findItemIndex(scrollTop + clientHeight - END_TOLERANCE_PX);
+    // After rows were prepended, the virtualiser renders no others until the position changes, which a scrollbar held at the top prevents.
+    const last = first + rows.slice(first, bottom + 1).findLastIndex(({ id }) => visibleRow(id));
+    if (rows.length > 0 && (last < first || (last < bottom && scrollTop > 0))) return;
+    if (typeof goal.current === "object" && (last < bottom || !visibleRow(goal.current.id))) return;
     if (goal.current !== "end") setGoal(isAtEnd() ? "end" : undefined);
     onSeen(first, last);
   }

@@ -20,6 +20,13 @@ export async function act(page: Page, text: string, action: string): Promise<voi
   await message(page, text).getByRole("button", { name: action }).press("Enter");
 }
 
+/** Holds the list at its top, as a dragged scrollbar does, until all older pages are loaded. */
+export async function scrollToStart(page: Page): Promise<void> {
+  const timer = await page.locator(".log").evaluate((log) => window.setInterval(() => log.scrollTo(0, 0)));
+  await page.getByText("This is the start").waitFor();
+  await page.evaluate((timer) => clearInterval(timer), timer);
+}
+
 /** Expects no serious finding of axe-core in either theme. With SCREENSHOTS=FOLDER, it also keeps pictures. */
 export async function inspect(page: Page, step: string): Promise<void> {
   if (!(await page.evaluate("'axe' in window"))) await page.evaluate(axe.source);

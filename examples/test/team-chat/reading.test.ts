@@ -2,8 +2,8 @@
 import type { Locator, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 
-import { act, badge, button, holdRequests, inspect, link, message, openBrowser, say, texts, thread } from "./pages.js";
-import { startChat } from "./start.js";
+import { act, badge, button, holdRequests, inspect, link, message, openBrowser, say, scrollToStart, texts, thread } from "./pages.js";
+import { notes, startChat } from "./start.js";
 
 const SLOW = { timeout: 600_000 };
 let chat: Awaited<ReturnType<typeof startChat>>;
@@ -13,8 +13,6 @@ beforeAll(async () => {
 });
 afterAll(() => chat.stop());
 
-/** Texts of different heights. */
-const notes = (count: number) => Array.from({ length: count }, (_, n) => `Note ${n}.${" More about it.".repeat((n * 7) % 20)}`);
 const focused = (page: Page) => page.evaluate(() => document.activeElement?.ariaLabel ?? document.activeElement?.textContent);
 const titles = (page: Page) => page.locator("nav .summary .title").allTextContents();
 
@@ -29,18 +27,6 @@ async function press(page: Page, ...keys: string[]): Promise<void> {
   for (const key of keys) await page.keyboard.press(key);
 }
 
-async function join(channel: string, ...users: string[]): Promise<string> {
-  for (const user of users) expect((await chat.api(user, `open?kind=public&name=${channel}`)).status).toBe(200);
-  return `team:public.${channel}`;
-}
-
-/** Returns the ids of the messages. */
-async function post(user: string, room: string, ...all: string[]): Promise<string[]> {
-  const messages = all.map((text) => ({ id: crypto.randomUUID(), data: { type: "say", text } }));
-  expect((await chat.room(user, "POST", `${room}/messages`, { messages })).status).toBe(200);
-  return messages.map(({ id }) => id);
-}
-
 async function openPages() {
   const { signIn, errors } = await openBrowser(chat.origin);
   onTestFinished(() => expect(errors).toEqual([]));
@@ -48,8 +34,8 @@ async function openPages() {
 }
 
 test("a link opens an old, edited message, and its thread takes replies and the bot's answer", SLOW, async () => {
-  const room = await join("archive", "ann");
-  const ids = await post("ann", room, ...notes(400));
+  const room = await chat.joinChannel("archive", "ann");
+  const ids = await chat.post("ann", room, ...notes(400));
   const open = await openPages();
   const ann = await open("ann", `${room}?message=${ids[120]}`);
   await expect.poll(() => focused(ann)).toContain("Note 120.");
@@ -60,7 +46,7 @@ test("a link opens an old, edited message, and its thread takes replies and the 
   await button(ann, "Copied").waitFor();
   const address = await ann.evaluate(() => navigator.clipboard.readText());
 
-  await post("ann", "team:public.general", `See ${address} (and http://127.0.0.1/a_(b)), not setup.py or javascript:alert(1)`);
+  await chat.post("ann", "team:public.general", `See ${address} (and http://127.0.0.1/a_(b)), not setup.py or javascript:alert(1)`);
   const bob = await open("bob", "team:public.general");
   await expect.poll(() => message(bob, "See").getByRole("link").allTextContents()).toEqual([address, "http://127.0.0.1/a_(b)"]);
   await bob.getByRole("link", { name: address }).click();
@@ -75,6 +61,7 @@ test("a link opens an old, edited message, and its thread takes replies and the 
   await message(thread(ann), "Called the tool days_until").waitFor();
   await message(thread(ann), "days ago").waitFor();
   await expect.poll(() => badge(ann, "archive")).toBe(0);
+  expect(await badge(bob, "archive")).toBeGreaterThanOrEqual(400);
   await inspect(ann, "team-thread");
 
   // The end of the conversation leads to the replies, and an unknown id leads to the end.
@@ -86,9 +73,9 @@ test("a link opens an old, edited message, and its thread takes replies and the 
 });
 
 test("a conversation opens at its first unread message, and only what was seen is read, on every device", SLOW, async () => {
-  const room = await join("news", "ann", "carol");
-  await post("carol", room, "Any news?");
-  await post("ann", room, ...notes(300));
+  const room = await chat.joinChannel("news", "ann", "carol");
+  await chat.post("carol", room, "Any news?");
+  await chat.post("ann", room, ...notes(300));
   const open = await openPages();
   const phone = await open("carol", "team:public.general");
   await expect.poll(() => badge(phone, "news")).toBe(300);
@@ -110,7 +97,7 @@ test("a conversation opens at its first unread message, and only what was seen i
   const before = await top();
   release();
   await expect.poll(() => laptop.getByRole("log").evaluate((log) => log.scrollTop)).toBeGreaterThan(1000);
-  await post("ann", room, "One more, @carol");
+  await chat.post("ann", room, "One more, @carol");
   await button(laptop, "1 new message").waitFor();
   await expect.poll(top).toBeCloseTo(before, -1);
   await expect.poll(() => phone.title()).toBe("(1) Team chat");
@@ -119,16 +106,24 @@ test("a conversation opens at its first unread message, and only what was seen i
   await expect.poll(() => badge(phone, "news")).toBe(0);
 });
 
+test("older pages keep loading while the scrollbar is held at the top", SLOW, async () => {
+  const room = await chat.joinChannel("history", "bob");
+  await chat.post("bob", room, ...notes(1000));
+  const bob = await (await openPages())("bob", room);
+  await scrollToStart(bob);
+  await expect.poll(() => message(bob, "Note 0.").count()).toBe(1);
+});
+
 test("the inbox, mentions, edits and threads work by keyboard, and a long paste is not cut", SLOW, async () => {
-  const [apples, pears] = [await join("fruit-apples", "ann", "dan"), await join("fruit-pears", "ann", "dan")];
-  await post("dan", apples, ...notes(200));
+  const [apples, pears] = [await chat.joinChannel("fruit-apples", "ann", "dan"), await chat.joinChannel("fruit-pears", "ann", "dan")];
+  await chat.post("dan", apples, ...notes(200));
   const dan = await (await openPages())("dan", "team:public.general");
   const expectFocus = (text: string) => expect.poll(() => focused(dan)).toContain(text);
   await expectFocus("Message #general");
   await press(dan, "Control+k");
   await dan.keyboard.type("fruit");
   await expect.poll(() => titles(dan)).toEqual(["fruit-apples", "fruit-pears"]);
-  await post("ann", pears, "They are ripe.");
+  await chat.post("ann", pears, "They are ripe.");
   await link(dan, "pears").getByText("ann: They are ripe.").waitFor();
   expect(await titles(dan)).toEqual(["fruit-pears", "fruit-apples"]);
   await press(dan, "Tab", "Space");

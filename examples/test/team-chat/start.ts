@@ -4,11 +4,15 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
+import { expect } from "vitest";
 
 import { startNodes } from "../../../clients/typescript/test/support/cluster.js";
 import { Program, repository } from "../support/program.js";
 
 export const BINARY = process.env["ROOMKEEPER_BIN"]!;
+
+/** Texts of different heights. */
+export const notes = (count: number) => Array.from({ length: count }, (_, n) => `Note ${n}.${" More about it.".repeat((n * 7) % 20)}`);
 
 export async function startChat(count: number, settings: Record<string, string> = {}) {
   const folder = mkdtempSync(join(tmpdir(), "roomkeeper-chat-"));
@@ -37,6 +41,19 @@ export async function startChat(count: number, settings: Record<string, string> 
     return fetch(`${url}/v1/rooms/${path}`, { method, headers, body: body ? JSON.stringify(body) : null });
   }
 
+  /** Returns the room of the public channel. */
+  async function joinChannel(channel: string, ...users: string[]): Promise<string> {
+    for (const user of users) expect((await api(user, `open?kind=public&name=${channel}`)).status).toBe(200);
+    return `team:public.${channel}`;
+  }
+
+  /** Returns the ids of the messages. */
+  async function post(user: string, name: string, ...all: string[]): Promise<string[]> {
+    const messages = all.map((text) => ({ id: crypto.randomUUID(), data: { type: "say", text } }));
+    expect((await room(user, "POST", `${name}/messages`, { messages })).status).toBe(200);
+    return messages.map(({ id }) => id);
+  }
+
   /** Runs the command line as an administrator. */
   async function operate(...args: string[]): Promise<void> {
     const run = (...all: string[]) => promisify(execFile)(BINARY, all, { env: { HOME: folder } });
@@ -46,5 +63,5 @@ export async function startChat(count: number, settings: Record<string, string> 
   }
   const backUp = () => operate("backup", "create", join(folder, "backups"));
   const restore = () => nodes.restore(join(folder, "backups"));
-  return { origin, backend, log: nodes.log, api, room, operate, backUp, restore, stop };
+  return { origin, backend, log: nodes.log, api, room, joinChannel, post, operate, backUp, restore, stop };
 }
