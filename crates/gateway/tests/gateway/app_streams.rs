@@ -271,6 +271,8 @@ async fn lines_of_json_are_a_stream_if_they_are_ollamas_or_the_app_asks_for_even
     let other = "{\"n\":1}\n{\"n\":2}";
     let cases = [
         (json!(true), ollama, json!([true, "a", null])),
+        (json!(true), &ollama[..20], json!([false, "", null])),
+        (json!(true), "{\"error\":\"out of memory\"}\n", json!([false, "", null])),
         (json!(true), other, json!([true, "", other])),
         (json!("events"), "{\"n\":1}\n", json!([true, "", { "n": 1 }])),
         (json!("events"), other, json!([true, "", null])),

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::answer::{Answer, is_done, is_ollama_event};
+use super::answer::{Answer, is_done, is_failed_ollama_stream, is_ollama_event};
 use super::deltas::Deltas;
 use super::events::{BYTE_ORDER_MARK, Decoder, Event, EventTooLarge};
 use super::intent::{Ending, Intent, escaped_len, json_or_text};
@@ -46,6 +46,7 @@ pub(super) async fn detect(mut response: Response, intent: &Intent) -> Result<(R
         });
         head.extend_from_slice(&chunk);
     }
+    is_stream |= head.len() <= intent.budget() && is_failed_ollama_stream(&head);
     // The last line may lack its end.
     let line_end = is_stream.then(|| Ok(Bytes::from_static(b"\n")));
     response.body = stream::iter([Ok(Bytes::from(head))]).chain(body).chain(stream::iter(line_end)).boxed();

@@ -24,7 +24,7 @@ use super::intent::Ending;
 use tools::{ToolCall, ToolCalls};
 
 pub(super) use finish::FinishReason;
-pub(super) use ollama::is_event as is_ollama_event;
+pub(super) use ollama::{is_event as is_ollama_event, is_failed_stream as is_failed_ollama_stream};
 
 /// Names in `skipped`, and the bytes of a name that the service chose. They fit the 1 KiB that a result has beyond its budget.
 const SKIPPED_MAX: usize = 8;

@@ -9,6 +9,14 @@ pub(in crate::outbox::calls) fn is_event(event: &Value) -> bool {
     event["done"].is_boolean() && event["model"].is_string()
 }
 
+/// Whether a whole body is a stream that failed before its first event: an error alone, or a line that breaks off.
+pub(in crate::outbox::calls) fn is_failed_stream(body: &[u8]) -> bool {
+    match serde_json::from_slice::<Value>(body) {
+        Ok(line) => body.ends_with(b"\n") && line["error"].is_string() && fields(&line).count() == 1,
+        Err(error) => error.is_eof() && body.starts_with(b"{"),
+    }
+}
+
 pub(super) fn read(event: &Value, answer: &mut Answer) {
     answer.add_text(&event["response"]);
     answer.skip_content(REASONING, &event["thinking"]);
