@@ -147,7 +147,7 @@ struct OptionArgs {
     /// Trim messages older than this: 7d, 12h, 30m
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     retain: Option<Duration>,
-    /// Keep only the newest N messages
+    /// Keep only the newest N messages; edits, reactions and grants count too
     #[arg(long, value_name = "N")]
     retain_messages: Option<u64>,
     /// Keep only the newest messages, up to this much data, such as 10MB

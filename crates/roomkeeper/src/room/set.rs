@@ -28,7 +28,7 @@ struct LimitArgs {
     /// Trim messages older than this: 7d, 12h, 30m, or none
     #[arg(long, value_name = "TIME")]
     retain: Option<Limit<humantime::Duration>>,
-    /// Keep only the newest N messages, or none for no limit
+    /// Keep only the newest N messages, or none for no limit; edits, reactions and grants count too
     #[arg(long, value_name = "N")]
     retain_messages: Option<Limit<NonZeroU64>>,
     /// Keep only the newest messages, up to this much data, such as 10MB, or none for no limit
