@@ -49,7 +49,7 @@ export function respond<M extends UIMessage = UIMessage>(
     if (!request || !turn || turn.answer || !isRunning(turn)) return;
 
     const stopped = new AbortController();
-    const writer = new ChunkWriter(room.stream({ type: "answer" }, { ref: id }), (error) => stopped.abort(error));
+    const writer = new ChunkWriter(room.stream({ type: "answer" }, { ref: id, allowGaps: true }), (error) => stopped.abort(error));
     const isUnwanted = (snapshot: WindowSnapshot) => {
       const turn = turnsUpTo(snapshot, id).at(-1);
       return snapshot.status === "live" && (!turn || !isRunning(turn));

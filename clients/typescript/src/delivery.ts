@@ -73,7 +73,11 @@ export class Delivery {
   readonly api: Outbox = {
     subscribe: (listener) => this.queue.store.subscribe(listener),
     getSnapshot: () => this.queue.store.getSnapshot(),
-    retry: (id) => this.#retry(id),
+    retry: (id) => {
+      const parts = this.#failedParts(this.queue.together(id).filter((group) => group.ended));
+      if (parts.length === 0) this.#retry(id);
+      for (const part of parts) this.#retry(part.id);
+    },
     discard: (id) => this.discard(id),
     drained: () => this.#drained(),
   };
@@ -190,6 +194,12 @@ export class Delivery {
     return true;
   }
 
+  /** The refused and uncertain parts of the streams that these groups of one room continue, in order. */
+  #failedParts(groups: readonly Group[]): Group[] {
+    const streams = new Set(groups.filter(isPart).map(streamOf));
+    return streams.size === 0 ? [] : this.queue.referring(groups[0]!.room, streams).filter((group) => group.ended && isPart(group));
+  }
+
   #retry(id: string): void {
     const groups = this.queue.together(id);
     if (!groups[0]?.ended) return;
@@ -302,6 +312,14 @@ export class Delivery {
 
   /** Publishes groups, and repeats that until the result is known or the connection is lost. */
   async #publish(room: string, groups: readonly Group[]): Promise<void> {
+    // A stream with a gap would pass for a whole one.
+    const [gap] = this.#failedParts(groups.filter((group) => !group.allowGaps));
+    if (gap) {
+      const isBehindGap = (group: Group) => isPart(group) && streamOf(group) === streamOf(gap);
+      await this.#end(groups.filter(isBehindGap), gap.ended!.state, errorOf(gap.ended!));
+      const others = groups.filter((group) => !isBehindGap(group));
+      return others.length > 0 ? this.#publish(room, others) : undefined;
+    }
     const [life, user] = [known("life", groups), known("user", groups)];
     const messages = groups.flatMap((group) => group.messages);
     const action = groups[0]!.action ?? "publish";
@@ -427,6 +445,10 @@ export class Delivery {
     const isRedacted = (group: Group) => code === "gone" && (group.action === "edit" || this.queue.get(group.id)?.ended?.code === "gone");
     await this.queue.save(groups.map((group) => ({ ...(isRedacted(group) ? emptied(group) : group), ended })));
   }
+}
+
+function streamOf(part: Group): string | undefined {
+  return part.messages[0]!.ref;
 }
 
 function emptied(group: Group): Group {

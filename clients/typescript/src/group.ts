@@ -38,6 +38,8 @@ export interface Group {
   readonly tried?: number;
   /** Stored with the group before it or not at all, if neither was tried before. */
   readonly together?: boolean;
+  /** Set if it is a part that may follow a refused part of its stream. */
+  readonly allowGaps?: true;
   /** Why the client stopped sending it. */
   readonly ended?: Ended;
 }

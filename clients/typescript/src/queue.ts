@@ -18,6 +18,7 @@ export interface Draft {
   readonly action?: Group["action"];
   readonly life?: Life | undefined;
   readonly together?: boolean;
+  readonly allowGaps?: boolean | undefined;
   readonly needsRoom?: boolean;
   readonly privateLife?: string | undefined;
 }
@@ -182,7 +183,7 @@ export class Queue {
   }
 
   /** Adds a group in memory; `save` writes it to disk. */
-  add(room: string, { messages: drafts, action, life, together, needsRoom, privateLife }: Draft): Group {
+  add(room: string, { messages: drafts, action, life, together, allowGaps, needsRoom, privateLife }: Draft): Group {
     const messages = drafts.map((message) => ({ ...message, id: uuid() }));
     const group = this.account.sign({
       id: messages[0]!.id,
@@ -191,6 +192,7 @@ export class Queue {
       written: Date.now(),
       ...(life && { life: life.life, created: life.created }),
       ...(together && { together }),
+      ...(allowGaps && { allowGaps }),
       ...(privateLife !== undefined && { privateLife }),
       ...(needsRoom && { needsRoom }),
       ...(action && { action }),

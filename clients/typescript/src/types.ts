@@ -136,6 +136,12 @@ export interface SendOptions {
   readonly unread?: boolean;
 }
 
+/** Options of `room.stream`. */
+export interface StreamOptions extends SendOptions {
+  /** Sends the remaining parts and the end after a refused part. Only for numbered parts, whose readers notice a gap. */
+  readonly allowGaps?: boolean;
+}
+
 /** A function that sends. The second signature lets it be a callback, as in `texts.forEach(room.send)`. */
 export interface Send<Data, Result> {
   (data: Data, options: SendOptions | undefined): Result;
@@ -364,7 +370,7 @@ export interface Room<T = Json> extends Readable<RoomSnapshot<T>> {
    */
   readonly ask: Send<T, Promise<Json>>;
   /** Sends a message that grows, such as a model's answer. Windows show it as one message with `parts`. Otherwise like `send`. */
-  readonly stream: (data: T, options?: SendOptions) => StreamWriter;
+  readonly stream: (data: T, options?: StreamOptions) => StreamWriter;
   /**
    * Returns messages as people see them, with their replies counted and their reactions and parts attached: the newest ones, those around
    * a message or a time, or a thread. Equal options return the same object while it is in use.

@@ -131,6 +131,29 @@ it("redacting a stream removes its parts from memory, the outbox and the device"
   expect(() => stream.append("more")).toThrow(expect.objectContaining({ code: "gone" }));
 });
 
+it.each([
+  [false, ["first", "a", "plain"], ["b", "c", "last"]],
+  [true, ["first", "a", "c", "last", "plain"], ["b"]],
+])("a stream continues after a refused part only with allowGaps: %s", async (allowGaps, stored, refused) => {
+  servePages(() => ({}));
+  const { client, room } = await page();
+  server.intercept = (command, fields) => {
+    if (command === "publish" && JSON.stringify(fields).includes('"b"')) throw new Refusal("too_large");
+  };
+  const stream = room.stream("first", { allowGaps });
+  for (const part of "abc") stream.append(part);
+  stream.end("last");
+  room.send("plain");
+  await pass();
+  expect(server.items.map(({ data }) => data)).toEqual(stored);
+  expect(unsent(client)).toEqual(refused.map((data) => [undefined, data, "too_large"]));
+
+  server.intercept = () => {};
+  client.outbox.retry(client.outbox.getSnapshot().messages.at(-1)!.id);
+  await pass();
+  expect(server.items.map(({ data }) => data)).toEqual([...stored, ...refused]);
+});
+
 it("a cluster without pages gets no stream", async () => {
   const { client, room } = await page();
   room.stream("first").end("last");

@@ -115,7 +115,7 @@ impl Draft {
         Self::step(StreamStep::Part, Some(stream), data)
     }
 
-    /// The last part of a stream. It is accepted even if earlier parts were refused, so check their results first.
+    /// The last part of a stream. An outbox withholds it after a refused part. Without one, check the parts' results first.
     pub fn end(stream: MessageId, data: Data) -> Self {
         Self::step(StreamStep::End, Some(stream), data)
     }

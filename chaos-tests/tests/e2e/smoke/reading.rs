@@ -107,6 +107,19 @@ async fn windows_equal_fresh_pages_after_each_change() {
     outbox.connect();
     assert_eq!(orphan.await.unwrap_err().code(), Some(ErrorCode::NotFound));
     neighbour.await.unwrap();
+
+    outbox.disconnect();
+    let submit = |draft| outbox.submit(&name, vec![draft]).unwrap();
+    let stream = submit(Draft::stream(text("a"))).ids()[0];
+    let gap = submit(Draft::part(stream, text(&"b".repeat(70_000)))).ids()[0];
+    let part = submit(Draft::part(stream, text("c"))).ids()[0];
+    let end = submit(Draft::end(stream, text("d")));
+    outbox.connect();
+    assert_eq!(end.await.unwrap_err().code(), Some(ErrorCode::TooLarge));
+    assert!(outbox.discard(gap));
+    outbox.retry(part).unwrap().unwrap().await.unwrap();
+    let late = submit(Draft::part(stream, text("e")));
+    assert_eq!(late.await.unwrap_err().code(), Some(ErrorCode::Gone), "the retry took the end along");
 }
 
 async fn both_count(inbox: &Receiver<Inbox>, timeline: &Timeline, room: &RoomName, unread: u64) {

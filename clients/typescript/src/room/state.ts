@@ -82,7 +82,7 @@ export class RoomState<T> {
       send: (data: T, options?: SendOptions) => this.#send([data], options)[0]!,
       sendAll: (data: readonly T[], options?: SendOptions) => this.#send(data, options),
       ask: async (data: T, options?: SendOptions) => this.host.delivery.answer(this.#send([data], options)[0]!),
-      stream: (data, options) => openStream(data, options, host.queue, (messages) => this.#queue(messages)),
+      stream: (data, options) => openStream(data, options, host.queue, (messages) => this.#queue(messages, options?.allowGaps)),
       window: (options) => this.#windows.get(options),
       edit: (id, data) => host.delivery.send(name, { ...toChange("edit", id, data), life: subscription.life })[0]!,
       redact: (id) => host.delivery.send(name, { ...toChange("redact", id, null), life: subscription.life })[0]!,
@@ -292,8 +292,9 @@ export class RoomState<T> {
     return messages.length === 0 ? [] : this.#queue(messages);
   }
 
-  #queue(messages: Draft["messages"]): readonly string[] {
-    return this.host.delivery.send(this.name, { messages, life: this.subscription.life, together: this.#options.together ?? false });
+  #queue(messages: Draft["messages"], allowGaps?: boolean): readonly string[] {
+    const together = this.#options.together ?? false;
+    return this.host.delivery.send(this.name, { messages, life: this.subscription.life, together, allowGaps });
   }
 
   #enter(): Unsubscribe {

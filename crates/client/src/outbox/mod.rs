@@ -191,7 +191,7 @@ impl Outbox {
 
     /// Sends a refused or uncertain message again, with its group and those that belong to it, as one group. `None`: there is no such
     /// message. They keep their ids if the room was missing, replaced or forbidden, and otherwise get new ones. A stream that
-    /// gets a new id takes its unsent parts along.
+    /// gets a new id takes its unsent parts along. A part takes the other failed parts of its stream along, and the receipt is that of the last.
     ///
     /// They go to the room that has the name now, and never bring a deleted room back. A private room's messages go to an open successor
     /// only after [`Timeline::rejoin`].
@@ -206,6 +206,15 @@ impl Outbox {
         let former = life_of(&groups).cloned().map(KnownLife::or_successor);
         let shown = state.timeline(&first.room).and_then(|live| live.life_for_retry(former.as_ref()));
         let life = shown.map(KnownLife::or_successor).or(former);
+        if let [earlier @ .., last] = &state.queue.failed_parts(&groups)[..] {
+            for part in earlier.chunks(1) {
+                let author = state.author(shared.client.config());
+                state.queue.revive(part, author, life.clone());
+            }
+            let author = state.author(shared.client.config());
+            let last = state.queue.revive(std::slice::from_ref(last), author, life);
+            return Ok(Some(shared.queued(state, last)));
+        }
         let messages = || groups.iter().flat_map(|group| &group.messages);
         let drafts: Vec<_> = messages().map(|message| state.redraft(&first.room, message)).collect();
         // These refusals do not show that no earlier attempt was stored.

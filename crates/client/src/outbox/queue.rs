@@ -64,6 +64,12 @@ impl Group {
         self.messages.iter().any(|message| message.attributes.as_ref().is_some_and(|it| it.is_part()))
     }
 
+    /// The streams that it continues.
+    fn streams(&self) -> impl Iterator<Item = MessageId> {
+        let attributes = self.messages.iter().filter_map(|message| message.attributes.as_ref());
+        attributes.filter(|it| it.is_part()).filter_map(|it| it.reference)
+    }
+
     fn bytes(&self) -> usize {
         self.messages.iter().map(|message| message.data.bytes().len() + MESSAGE_BYTES).sum()
     }
@@ -291,6 +297,16 @@ impl Queue {
     /// A room's groups, in order.
     pub(super) fn of(&self, room: &RoomName) -> impl Iterator<Item = &Arc<Group>> {
         self.rooms.get(room).into_iter().flatten().filter_map(|id| self.groups.get(id))
+    }
+
+    /// The refused and uncertain parts of the streams that these groups of one room continue, in order.
+    pub(super) fn failed_parts(&self, groups: &[Arc<Group>]) -> Vec<Arc<Group>> {
+        let streams: BTreeSet<_> = groups.iter().flat_map(|group| group.streams()).collect();
+        if streams.is_empty() {
+            return Vec::new();
+        }
+        let failed = self.of(&groups[0].room).filter(|group| group.ended.is_some());
+        failed.filter(|group| group.streams().any(|stream| streams.contains(&stream))).cloned().collect()
     }
 
     /// The rooms that have groups to send.

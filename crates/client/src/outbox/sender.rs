@@ -150,6 +150,18 @@ impl Sender<'_> {
                 self.end(groups, &Ended::Refused(error));
                 continue;
             }
+            // A stream with a gap would pass for a whole one.
+            let gap = self.shared.state.lock().queue.failed_parts(groups).first().cloned();
+            if let Some(ended) = gap.as_ref().and_then(|gap| gap.ended.as_ref()) {
+                match groups.iter().rposition(|group| !group.together) {
+                    None | Some(0) => self.end(groups, ended),
+                    Some(last) => {
+                        parts.push_front(&groups[last..]);
+                        parts.push_front(&groups[..last]);
+                    }
+                }
+                continue;
+            }
             let messages = groups.iter().flat_map(|group| group.messages.iter().cloned()).collect();
             let error = match self.destination.publish(messages, life_of(groups), hello).await {
                 Ok(ok) => {
