@@ -82,6 +82,10 @@ export class Model {
   consumed: number | undefined;
   /** Oldest first. */
   readonly backups: Backup[] = [];
+  /** After an import, the grants that may also start where the backup's did. Offsets decide that, so only the node knows. */
+  readonly earlierStarts = new Map<User, number>();
+  /** The starts that an import, and no grant, has set. */
+  readonly #importedStarts = new Set<number>();
   #cluster: Cluster = { founded: 0, removals: [], revocations: [] };
   /** A logical clock, which no restore turns back. */
   #time = 0;
@@ -177,7 +181,11 @@ export class Model {
     if (original) {
       // A grant that hides some history shows no more of the backup than the backup's grant did.
       for (const [user, grant] of original.grants) {
-        if (grant.since > 0) grant.since = Math.max(grant.since, room.grants.get(user)?.since ?? ++this.#time);
+        if (grant.since === 0) continue;
+        const saved = room.grants.get(user);
+        if (saved && saved.since > 0 && this.#importedStarts.has(grant.since)) this.earlierStarts.set(user, saved.since);
+        grant.since = Math.max(grant.since, saved?.since ?? ++this.#time);
+        if (!saved) this.#importedStarts.add(grant.since);
       }
       room.grants = original.grants;
     } else {

@@ -83,6 +83,17 @@ async function retain({ system }: Context, options: object, kept: number, isCoun
   await system.until(async () => assert((await system.history()).filter(isCounted).length <= kept, "retention does not trim"));
 }
 
+/** Asks the node which of their two possible starts the grants have. */
+async function settleGrants(model: Model, system: System): Promise<void> {
+  for (const [user, start] of model.earlierStarts) {
+    const { grants } = await system.request<{ grants: { user: string; since: number }[] }>("GET", "/grants");
+    const { since } = grants.find((grant) => grant.user === user)!;
+    const shown = (await system.history()).filter(({ offset }) => offset >= since);
+    if (textsIn(shown).length > 0) model.room!.grants.get(user)!.since = start;
+  }
+  model.earlierStarts.clear();
+}
+
 export const OPERATIONS: Record<string, Operation> = {
   publish: operation({ weight: 12, args: [USERS], when: canWrite, run: publish }),
 
@@ -336,6 +347,7 @@ export const OPERATIONS: Record<string, Operation> = {
     async run({ model, system }, age) {
       model.restoreRoom(pickBackup(model, age), "current");
       await system.restoreRoom(pickBackup(model, age));
+      await settleGrants(model, system);
     },
   }),
 
@@ -356,6 +368,7 @@ export const OPERATIONS: Record<string, Operation> = {
     async run({ model, system }, age) {
       model.importRoom(pickBackup(model, age), "current");
       await system.importRoom(pickBackup(model, age));
+      await settleGrants(model, system);
     },
   }),
 

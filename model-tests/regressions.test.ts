@@ -8,6 +8,7 @@ const SEQUENCES = {
   "a flag restores the backup's grants": "backUp, revoke bob, restoreWithGrants newest",
   "a grant that the flag brought back outlasts the room": "backUp, revoke bob, restoreWithGrants newest, delete, restoreRoom newest",
   "a device follows when a restored grant is lifted": "publish bob, backUp, grant eve now, restoreRoom oldest, grant eve beginning",
+  "a grant shows its messages again when a restore is undone": "backUp, grant eve now, publish ann, backUp, import oldest, import newest",
   "a later grant hides an export that is longer than the room":
     "backUp, publish ann, publish ann, backUp, import oldest, revoke bob, grant bob now, import newest",
 };
