@@ -52,10 +52,10 @@ dist-test: dist
 test:
 	@$(LOCK) scripts/phases.sh prepare programs lint rust doctests sdk chaos-short dependencies
 
-# Every test, with new seeds.
+# Every test, with new seeds. The phases that `make test` lacks come first, because they are the likeliest to fail.
 test-all:
 	@SEED=$$(od -An -N3 -tu4 /dev/urandom | tr -d ' ') DURATION=2m \
-		$(LOCK) scripts/phases.sh prepare programs lint rust-all doctests sdk-all model chaos soak soak-clients dependencies
+		$(LOCK) scripts/phases.sh prepare programs lint model chaos soak soak-clients rust-all doctests sdk-all dependencies
 
 # Installs what later phases need while the compiler works. They wait for it, and say what is wrong where it failed.
 prepare:
