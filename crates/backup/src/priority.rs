@@ -3,31 +3,20 @@
 use std::io;
 use std::thread::{Builder, scope};
 
-/// Added to a thread's niceness. At 10, it gets a tenth of the share of a normal one, so a backup still ends on a busy node.
-const NICENESS: i32 = 10;
-
 /// Runs `work` on a new thread of low priority, and blocks until it ends. A pooled thread would not do: only root may raise a priority again.
 pub(crate) fn with_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> io::Result<T> {
     scope(|scope| {
         let thread = Builder::new().name("backup".to_owned()).spawn_scoped(scope, || {
-            lower_priority();
+            if let Err(error) = roomkeeper_platform::lower_thread_priority() {
+                tracing::debug!(%error, "a backup runs with normal priority");
+            }
             work()
         })?;
         Ok(thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
     })
 }
 
-/// Linux applies `nice` to the calling thread only; other systems would slow the whole node down.
-#[allow(unsafe_code, reason = "nix has no wrapper for this call")]
-fn lower_priority() {
-    // SAFETY: the call takes and returns plain numbers.
-    if cfg!(target_os = "linux") && unsafe { nix::libc::nice(NICENESS) } == -1 {
-        tracing::debug!(error = %io::Error::last_os_error(), "a backup runs with normal priority");
-    }
-}
-
-#[cfg(test)]
-#[cfg(target_os = "linux")]
+#[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
 
@@ -40,7 +29,7 @@ mod tests {
     #[test]
     fn only_the_work_has_a_low_priority() {
         let before = niceness();
-        assert_eq!(with_low_priority(niceness).unwrap(), (before + NICENESS).min(19));
+        assert_eq!(with_low_priority(niceness).unwrap(), (before + 10).min(19));
         assert_eq!(niceness(), before);
     }
 }

@@ -3,14 +3,13 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
 use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use nix::sys::resource::{Resource, getrlimit};
-use nix::unistd::{SysconfVar, sysconf};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, prometheus_text};
 use prometheus_client::metrics::MetricType;
@@ -20,6 +19,7 @@ use roomkeeper_admin::{Route, Routes};
 use roomkeeper_auth::Role;
 use roomkeeper_cluster::{Counts, Node, StageTimes};
 use roomkeeper_net::{Connections, Port, Usage};
+use roomkeeper_platform::{children, cpu_time, open_files, resident_bytes};
 
 use crate::jobs::OfJobs;
 
@@ -213,18 +213,18 @@ struct OfProcess;
 impl Collector for OfProcess {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let mut show = Show(encoder);
-        if let Some(bytes) = resident_bytes("self") {
+        if let Some(bytes) = resident_bytes(std::process::id()) {
             show.bytes("process_resident_memory", "Resident memory of the node's process", bytes)?;
         }
         let help = "Resident memory of this node's app worker processes";
         show.bytes("roomkeeper_app_workers_resident_memory", help, workers_resident_bytes())?;
-        if let Some(files) = open_files() {
+        if let Ok(files) = open_files() {
             show.gauge("process_open_fds", "Open file descriptors", files)?;
         }
         if let Some(files) = files_max() {
             show.gauge("process_max_fds", "Maximum number of open file descriptors", files)?;
         }
-        if let Some(time) = cpu_time() {
+        if let Some(time) = cpu_time(std::process::id()) {
             let (help, unit) = ("User and system CPU time of the node's process", Unit::Seconds);
             let mut encoder =
                 show.0.encode_descriptor("process_cpu", help, Some(&unit), MetricType::Counter)?;
@@ -234,27 +234,9 @@ impl Collector for OfProcess {
     }
 }
 
-/// Memory in use by a process, `self` or a number.
-fn resident_bytes(process: &str) -> Option<u64> {
-    // Pages: the whole, then what is resident.
-    let statm = std::fs::read_to_string(format!("/proc/{process}/statm")).ok()?;
-    let pages: u64 = statm.split_whitespace().nth(1)?.parse().ok()?;
-    let page = sysconf(SysconfVar::PAGE_SIZE).ok()??;
-    Some(pages * u64::try_from(page).ok()?)
-}
-
 /// Memory of this process's children: a node has no others than the workers of apps.
 fn workers_resident_bytes() -> u64 {
-    let threads = std::fs::read_dir("/proc/self/task").into_iter().flatten().flatten();
-    let children = threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("children")).ok());
-    children.map(|some| some.split_whitespace().filter_map(resident_bytes).sum::<u64>()).sum()
-}
-
-/// Open file descriptors.
-fn open_files() -> Option<u64> {
-    let count = std::fs::read_dir("/proc/self/fd").ok()?.count() as u64;
-    // One of them is for the reading.
-    Some(count.saturating_sub(1))
+    children().into_iter().filter_map(resident_bytes).sum()
 }
 
 /// File descriptors that it may have open.
@@ -262,68 +244,10 @@ fn files_max() -> Option<u64> {
     getrlimit(Resource::RLIMIT_NOFILE).ok().map(|(soft, _)| soft)
 }
 
-/// Time that it ran on a core, in its own code and in the system's.
-fn cpu_time() -> Option<Duration> {
-    let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
-    let ticks_per_second = u64::try_from(sysconf(SysconfVar::CLK_TCK).ok()??).ok()?;
-    Some(Duration::from_millis(cpu_ticks(&stat)? * 1_000 / ticks_per_second))
-}
-
-/// The 14th and 15th field of `/proc/PID/stat`. The second one is a name in parentheses, which may have blanks and
-/// parentheses in it.
-fn cpu_ticks(stat: &str) -> Option<u64> {
-    let (_, behind_name) = stat.rsplit_once(')')?;
-    let mut fields = behind_name.split_whitespace().skip(11).map(str::parse::<u64>);
-    Some(fields.next()?.ok()? + fields.next()?.ok()?)
-}
-
-#[cfg(all(test, target_os = "linux"))]
-mod process_tests {
-    use std::io::{Read, Write};
-    use std::process::Stdio;
-
-    use super::*;
-
-    #[test]
-    fn cpu_ticks_are_those_of_the_process_in_user_and_system_mode() {
-        let stat =
-            "412 (a (b) c) S 1 412 412 0 -1 4194560 2412 0 3 0 1400 23 7 9 20 0 12 0 5511 123456 789 18446";
-        assert_eq!(cpu_ticks(stat), Some(1_423));
-        assert_eq!(cpu_ticks("412 (a) S 1"), None);
-    }
-
-    #[test]
-    fn process_that_works_has_taken_time() {
-        let begun = cpu_time().unwrap();
-        let until = tokio::time::Instant::now() + Duration::from_secs(30);
-        while cpu_time().unwrap() == begun && tokio::time::Instant::now() < until {}
-        assert!(cpu_time().unwrap() > begun);
-    }
-
-    #[test]
-    fn workers_are_the_children_of_the_process() {
-        let mut cat = std::process::Command::new("cat");
-        let mut child = cat.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        // It answers when it has its memory.
-        child.stdin.as_mut().unwrap().write_all(b"?").unwrap();
-        child.stdout.as_mut().unwrap().read_exact(&mut [0; 1]).unwrap();
-        let bytes = workers_resident_bytes();
-        child.kill().unwrap();
-        child.wait().unwrap();
-        assert!(bytes > 100_000, "{bytes}");
-    }
-
-    #[test]
-    fn process_has_memory_and_open_files() {
-        assert!(resident_bytes("self").unwrap() > 100_000);
-        let file = std::fs::File::open("/proc/self/statm").unwrap();
-        assert!(open_files().unwrap() >= 1);
-        drop(file);
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use roomkeeper_cluster::{EventKind, Pauses, RoundTrip};
     use roomkeeper_telemetry::Histogram;
     use roomkeeper_types::NodeId;

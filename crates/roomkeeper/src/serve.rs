@@ -256,6 +256,9 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     panics::on_panic(|| std::process::abort());
     node_config.encryption.follow();
     let private_roots = config.tls.ca.as_ref().map(|_| node_config.encryption.roots.clone());
+    for warning in roomkeeper_platform::weaker_guarantees() {
+        tracing::warn!("{warning}");
+    }
     node_config.tuning.files = share_out_files(&config)?;
     if let Some(bug) = roomkeeper_sabotage::chosen() {
         tracing::error!(bug = bug.name(), "SABOTAGED: this process has a bug on purpose and will lose data");
@@ -431,12 +434,12 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
 /// The command that makes this program the worker of a node.
 pub(crate) const APP_WORKER: &str = "app-worker";
 
-/// How this process runs apps, in one worker: this program is the worker too, also after its file was replaced.
+/// How this process runs apps, in one worker: this program is the worker too.
 pub(crate) fn apps(
     is_fresh: bool,
     log: impl Fn(AppLine) + Send + Sync + 'static,
 ) -> roomkeeper_sandbox::Options {
-    let program = Program::Process("/proc/self/exe".into(), vec![APP_WORKER.to_owned()]);
+    let program = Program::Process(roomkeeper_platform::own_program(), vec![APP_WORKER.to_owned()]);
     let workers = NonZeroUsize::MIN;
     roomkeeper_sandbox::Options {
         program,

@@ -14,17 +14,19 @@ const MAY_USE: &[(&str, &str)] = &[
     ("model", ""),
     ("types", ""),
     ("text", ""),
+    ("platform", ""),
     ("telemetry", "types"),
     ("protocol", "types"),
+    ("centrifuge", "types protocol"),
     ("auth", "types"),
     ("ring", "types"),
     ("room", "types sabotage"),
     ("export", "types text room"),
     ("tls", "text"),
     ("outbound", "tls"),
-    ("net", "tls"),
-    ("sandbox", "types"),
-    ("storage", "types sabotage telemetry room"),
+    ("net", "tls platform"),
+    ("sandbox", "types platform"),
+    ("storage", "types sabotage telemetry room platform"),
     ("consensus", "types sabotage telemetry tls net room storage"),
     ("meta", "types auth room storage consensus"),
     ("detector", "types tls net consensus"),
@@ -32,10 +34,10 @@ const MAY_USE: &[(&str, &str)] = &[
     ("planner", "types protocol ring consensus meta"),
     (
         "cluster",
-        "types sabotage telemetry protocol auth ring room tls net storage consensus meta datadir detector planner",
+        "types sabotage telemetry protocol auth ring room tls net storage consensus meta datadir detector planner platform",
     ),
     // Its `ring` is the library of ciphers, which has the name of ours.
-    ("backup", "types text ring room export storage consensus meta cluster"),
+    ("backup", "types text ring room export storage consensus meta cluster platform"),
     ("admin", "auth cluster"),
     ("identity", "types sabotage protocol auth cluster"),
     ("relay", "types sabotage telemetry protocol auth tls net cluster identity"),
@@ -43,9 +45,9 @@ const MAY_USE: &[(&str, &str)] = &[
     ("apps", "types sabotage telemetry protocol auth room sandbox cluster identity rooms outbound"),
     (
         "gateway",
-        "types telemetry protocol auth room export tls net sandbox cluster identity relay rooms apps admin",
+        "types telemetry protocol auth room export tls net sandbox cluster identity relay rooms apps admin centrifuge",
     ),
-    ("monitoring", "types telemetry auth net cluster backup rooms admin"),
+    ("monitoring", "types telemetry auth net cluster backup rooms admin platform"),
     ("webhooks", "types text sabotage protocol auth ring room tls net meta cluster rooms admin outbound"),
     ("services", "types auth cluster apps outbound admin"),
     ("erasure", "types protocol auth room export meta cluster relay rooms admin"),
@@ -54,11 +56,11 @@ const MAY_USE: &[(&str, &str)] = &[
     ("cli", "types auth backup client bench text tls"),
     (
         "roomkeeper",
-        "types sabotage text protocol auth tls net sandbox datadir cluster backup admin outbound identity rooms gateway monitoring webhooks services erasure client bench cli",
+        "types sabotage text protocol auth tls net sandbox datadir cluster backup admin outbound identity rooms gateway monitoring webhooks services erasure client bench cli platform",
     ),
     ("chaos-tests", "types sabotage auth tls client bench"),
     ("comparison", "text"),
-    ("fuzz", "types protocol room export tls meta cluster backup"),
+    ("fuzz", "types protocol room export tls meta cluster backup centrifuge"),
 ];
 
 /// Crates from outside that only these of ours may name.
@@ -66,7 +68,7 @@ const ONLY: &[(&str, &[&str])] = &[
     ("rocksdb", &["storage"]),
     ("openraft", &["consensus"]),
     ("tonic", &["consensus"]),
-    ("prost", &["consensus", "protocol"]),
+    ("prost", &["consensus", "protocol", "centrifuge"]),
     ("hashring", &["ring"]),
     ("rquickjs", &["sandbox"]),
     ("jsonwebtoken", &["auth"]),
@@ -74,6 +76,8 @@ const ONLY: &[(&str, &[&str])] = &[
     ("aes-gcm-siv", &["auth"]),
     ("object_store", &["backup"]),
     ("opentelemetry", &["monitoring"]),
+    ("socket2", &["platform"]),
+    ("libc", &["platform"]),
     ("rustls", &["tls"]),
     ("rcgen", &["tls"]),
     // Rooms and apps know neither frames nor HTTP.
@@ -86,7 +90,14 @@ const ONLY: &[(&str, &[&str])] = &[
 
 /// What the pure crates must not have: a runtime, files, sockets, randomness.
 const IMPURE: &[&str] = &["tokio", "futures", "rand", "rocksdb", "openraft", "tonic", "hyper", "tracing"];
-const PURE: &[&str] = &["types", "protocol", "auth", "ring", "room", "export"];
+const PURE: &[&str] = &["types", "protocol", "centrifuge", "auth", "ring", "room", "export"];
+
+/// Text that ties code to one system. macOS has no loopback address but 127.0.0.1.
+const SYSTEM_SPECIFIC: &[&str] =
+    &["\"/proc", "\"/sys/", "/dev/shm", "127.0.0.{", "target_os", "target_vendor", "os::linux", "RLIMIT_AS"];
+/// The parts of `nix` that work alike on Linux and macOS. Run `scripts/check-targets.sh` when you add one.
+const PORTABLE_NIX: &str = "fcntl Flock FlockArg libc atexit sys resource Resource getrlimit setrlimit signal SigHandler SigSet Signal \
+    kill socket Shutdown shutdown stat Mode umask time ClockId clock_gettime unistd Pid Uid User";
 
 fn dependencies() -> BTreeMap<String, BTreeSet<String>> {
     let output = Command::new(env!("CARGO"))
@@ -213,6 +224,35 @@ fn no_folder_is_part_of_an_import_cycle() {
         }
     }
     assert!(cycles.is_empty(), "{cycles:#?}");
+}
+
+fn is_portable(line: &str) -> bool {
+    let line = line.replace("unix::", "");
+    let paths = line.split("nix::").skip(1).map(|rest| rest.split(['(', ';']).next().unwrap());
+    let mut names =
+        paths.flat_map(|path| path.split([':', '{', '}', ',', ' '])).filter(|name| !name.is_empty());
+    names.all(|name| PORTABLE_NIX.split(' ').any(|portable| portable == name))
+        && !SYSTEM_SPECIFIC.iter().any(|text| line.contains(text))
+}
+
+/// Tests do not count: they run on Linux.
+#[test]
+fn only_the_platform_crate_depends_on_the_system() {
+    let mut found = Vec::new();
+    for folder in crate_sources().iter().filter(|folder| !folder.ends_with("platform/src")) {
+        for file in sources(folder) {
+            if file.file_name().unwrap().to_str().unwrap().contains("test") {
+                continue;
+            }
+            let text = std::fs::read_to_string(&file).unwrap();
+            let code = text.lines().take_while(|line| *line != "mod tests {").map(str::trim);
+            let code = code.filter(|line| !line.starts_with("//") && !line.starts_with("#[cfg(all(test,"));
+            found.extend(
+                code.filter(|line| !is_portable(line)).map(|line| format!("{}: {line}", file.display())),
+            );
+        }
+    }
+    assert!(found.is_empty(), "move these into crates/platform: {found:#?}");
 }
 
 /// What `docs/architecture.md` names is there. It leaves `crates/` and `src/` out of paths.

@@ -13,7 +13,6 @@
 //!
 //! Not here: which app a room has, when its events run and what becomes of the results. See the crates `apps` and `room`.
 
-mod container;
 mod files;
 mod link;
 mod numbers;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::process::parent_id;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
@@ -13,8 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{FutureExt, SinkExt, StreamExt};
 use nix::sys::resource::{Resource, setrlimit};
-use nix::time::{ClockId, clock_getcpuclockid, clock_gettime};
-use nix::unistd::Pid;
+use roomkeeper_platform::{cpu_time, limit_memory};
 use roomkeeper_types::AppName;
 use tokio::io::{Join, join};
 use tokio::net::unix::pipe;
@@ -23,7 +22,6 @@ use tokio::task::unconstrained;
 use tokio::time::{Instant, timeout};
 use tokio_util::codec::{Framed, LengthDelimitedCodec};
 
-use crate::container::ContainerMemory;
 use crate::link::{Link, decode, encode};
 use crate::protocol::{FRAME_MAX, FromWorker, Load, ToWorker};
 use crate::sandbox::MEMORY_MAX;
@@ -39,7 +37,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(10);
 const START_MAX: Duration = Duration::from_secs(5);
 /// How often a worker looks whether its node is still there.
 const ORPHAN_CHECK: Duration = Duration::from_secs(1);
-/// How often it checks its [`ContainerMemory`].
+/// How often it checks its memory, where [`limit_memory`] asks for that.
 const MEMORY_CHECK: Duration = Duration::from_millis(20);
 /// How exactly the worker's time on a processor is known.
 const STEP: Duration = Duration::from_millis(10);
@@ -61,11 +59,8 @@ pub fn run_worker() -> io::Result<()> {
     let node = parent_id();
     let input = io::stdin().as_fd().try_clone_to_owned()?;
     let link = Link::new(input.into(), io::stdout().as_fd().try_clone_to_owned()?.into());
-    setrlimit(Resource::RLIMIT_AS, SPACE_MAX, SPACE_MAX)?;
+    let mut memory = limit_memory(SPACE_MAX)?;
     setrlimit(Resource::RLIMIT_CORE, 0, 0)?;
-    // Where memory is short, the kernel ends the worker and not the node.
-    std::fs::write("/proc/self/oom_score_adj", "1000")?;
-    let mut memory = ContainerMemory::open(Path::new("/sys/fs/cgroup"))?;
     let pause = if memory.is_some() { MEMORY_CHECK } else { ORPHAN_CHECK };
     // An app that broke out of QuickJS could open neither files nor connections.
     setrlimit(Resource::RLIMIT_NOFILE, 0, 0)?;
@@ -80,7 +75,7 @@ pub fn run_worker() -> io::Result<()> {
             Err(RecvTimeoutError::Disconnected) => return Err(io::Error::other("the worker panicked")),
             // An app's code that never comes back would outlive the node.
             Err(RecvTimeoutError::Timeout) if parent_id() != node => return Ok(()),
-            Err(RecvTimeoutError::Timeout) => memory.as_mut().map_or(Ok(()), ContainerMemory::check)?,
+            Err(RecvTimeoutError::Timeout) => memory.as_mut().map_or(Ok(()), |check| check())?,
         }
     }
 }
@@ -174,9 +169,7 @@ impl Process {
 
     /// Time on a processor since the worker began.
     fn time_used(&self) -> Duration {
-        let pid = self.child.as_ref().and_then(Child::id).and_then(|id| i32::try_from(id).ok());
-        let clock = pid.and_then(|pid| clock_getcpuclockid(Pid::from_raw(pid)).ok());
-        clock.and_then(|clock: ClockId| clock_gettime(clock).ok()).map(Duration::from).unwrap_or_default()
+        self.child.as_ref().and_then(Child::id).and_then(cpu_time).unwrap_or_default()
     }
 
     /// Ends it, whatever it does.

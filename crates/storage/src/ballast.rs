@@ -7,8 +7,6 @@ use std::fs::{self, File};
 use std::io;
 use std::path::PathBuf;
 
-use nix::fcntl::posix_fallocate;
-
 /// The file, there or not.
 #[derive(Debug, Clone)]
 pub struct Ballast {
@@ -41,11 +39,9 @@ impl Ballast {
             return Ok(());
         }
         let file = File::options().create(true).append(true).open(&self.path)?;
-        let len = i64::try_from(self.bytes).map_err(io::Error::other)?;
-        posix_fallocate(&file, 0, len).map_err(|error| {
+        roomkeeper_platform::allocate(&file, self.bytes).inspect_err(|_| {
             // What the error says matters more than that a part of the file stays.
             drop(fs::remove_file(&self.path));
-            error.into()
         })
     }
 

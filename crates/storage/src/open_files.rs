@@ -1,6 +1,6 @@
 //! Files that this process may still open.
 
-use std::{fs, io};
+use std::io;
 
 use nix::sys::resource::{Resource, getrlimit};
 
@@ -17,15 +17,11 @@ pub fn left() -> io::Result<u64> {
     Ok(limit.saturating_sub(open()?))
 }
 
-/// Without Linux's `/proc` nobody knows, and 0 is as good as any number.
+/// Where the system hides its list of them, 0 is as good as any number.
 fn open() -> io::Result<u64> {
-    const OPEN: &str = "/proc/self/fd";
-    match fs::metadata(OPEN) {
-        // The number of them since Linux 6.2, before that 0.
-        Ok(folder) if folder.len() > 0 => Ok(folder.len()),
-        Ok(_) => Ok(fs::read_dir(OPEN)?.count() as u64),
+    match roomkeeper_platform::open_files() {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
-        Err(error) => Err(error),
+        count => count,
     }
 }
 
@@ -36,7 +32,7 @@ mod tests {
     #[test]
     fn open_file_is_one_that_is_left_no_more() {
         let before = left().unwrap();
-        let files: Vec<_> = (0..100).map(|_| fs::File::open("/dev/null").unwrap()).collect();
+        let files: Vec<_> = (0..100).map(|_| std::fs::File::open("/dev/null").unwrap()).collect();
         // Other tests of this process open and close some too.
         assert!(left().unwrap() + 50 < before);
         drop(files);

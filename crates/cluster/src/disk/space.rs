@@ -20,10 +20,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use nix::sys::statvfs::statvfs;
 use roomkeeper_consensus::{Consensus, LogRoom};
 use roomkeeper_datadir::DataDir;
 use roomkeeper_detector::Pings;
+use roomkeeper_platform::DiskSpace;
 use roomkeeper_storage::{Ballast, LogOptions, open_files};
 use roomkeeper_telemetry::{Event, EventKind, Events};
 use roomkeeper_types::NodeId;
@@ -130,18 +130,14 @@ pub(crate) fn reserve_of(tuning: &Tuning, total: u64) -> u64 {
 
 /// Bytes that are free for this process, and bytes of the whole file system. Blocks.
 pub(crate) fn free_and_total(path: &Path) -> io::Result<(u64, u64)> {
-    let found = statvfs(path)?;
-    let unit = found.fragment_size();
-    Ok((found.blocks_available().saturating_mul(unit), found.blocks().saturating_mul(unit)))
+    let space = DiskSpace::of(path)?;
+    Ok((space.available, space.total))
 }
 
 /// Like [`free_and_total`], but the total leaves out free blocks that are reserved for root, as the percentage of `df` does.
 pub(crate) fn free_and_usable(path: &Path) -> io::Result<(u64, u64)> {
-    let found = statvfs(path)?;
-    let reserved = found.blocks_free().saturating_sub(found.blocks_available());
-    let usable = found.blocks().saturating_sub(reserved);
-    let unit = found.fragment_size();
-    Ok((found.blocks_available().saturating_mul(unit), usable.saturating_mul(unit)))
+    let space = DiskSpace::of(path)?;
+    Ok((space.available, space.total.saturating_sub(space.reserved)))
 }
 
 /// Checks how full the disk is, and tells operators.

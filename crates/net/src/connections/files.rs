@@ -42,8 +42,9 @@ pub struct TooFewFiles(pub u64);
 /// The system says nothing of the limit.
 pub fn raise_file_limit() -> io::Result<u64> {
     let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;
-    match setrlimit(Resource::RLIMIT_NOFILE, hard, hard) {
-        Ok(()) => Ok(hard),
+    let limit = roomkeeper_platform::file_limit_max()?;
+    match setrlimit(Resource::RLIMIT_NOFILE, limit, hard) {
+        Ok(()) => Ok(limit),
         Err(error) => {
             tracing::warn!(soft, hard, %error, "the limit of open files cannot be raised");
             Ok(soft)

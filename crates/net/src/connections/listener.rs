@@ -6,7 +6,6 @@ use std::net::SocketAddr;
 use std::os::fd::AsRawFd;
 use std::time::Duration;
 
-use socket2::SockRef;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -128,7 +127,7 @@ impl Acceptor {
 }
 
 fn limit_unsent(tcp: &TcpStream) -> io::Result<()> {
-    SockRef::from(tcp).set_tcp_notsent_lowat(UNSENT_BYTES)
+    roomkeeper_platform::limit_unsent(tcp, UNSENT_BYTES)
 }
 
 impl Connection {

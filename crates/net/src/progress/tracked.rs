@@ -39,16 +39,6 @@ pub struct Traffic {
     socket: Mutex<Option<RawFd>>,
 }
 
-#[allow(unsafe_code, reason = "an ioctl that no crate wraps; the call is below")]
-mod ffi {
-    nix::ioctl_read_bad!(
-        /// Bytes written to a TCP socket that the other end has not acknowledged (tcp(7), SIOCOUTQ).
-        unacknowledged,
-        nix::libc::TIOCOUTQ,
-        nix::libc::c_int
-    );
-}
-
 impl Traffic {
     /// Bytes read so far.
     pub fn read(&self) -> u64 {
@@ -76,12 +66,8 @@ impl Traffic {
     fn unacknowledged(&self) -> u64 {
         let socket = self.socket.lock();
         let Some(socket) = *socket else { return 0 };
-        let mut bytes = 0;
-        // SAFETY: the descriptor is open, as `Counted` takes it out of here, under the same lock, before it closes it;
-        // the kernel writes one int behind the pointer, which lives on this stack frame.
-        #[allow(unsafe_code, reason = "the one call into the kernel that needs it")]
-        let asked = unsafe { ffi::unacknowledged(socket, &raw mut bytes) };
-        if asked.is_ok() { u64::try_from(bytes).unwrap_or_default() } else { 0 }
+        // The descriptor is open: `Counted` takes it out of here, under the same lock, before it closes it.
+        roomkeeper_platform::unacknowledged_bytes(socket).unwrap_or(0)
     }
 }
 

@@ -76,6 +76,9 @@ pub(crate) async fn run(args: DevArgs) -> Result<()> {
         }
         children.push(child);
     }
+    for warning in roomkeeper_platform::weaker_guarantees() {
+        eprintln!("warning: {warning}");
+    }
     println!("Starting {} nodes; data and logs in {}", args.nodes, data.display());
 
     let mut interrupt = signal(SignalKind::interrupt())?;

@@ -33,7 +33,7 @@ impl Rows for NewRoom {
 
 #[tokio::main]
 async fn figures() -> Result<()> {
-    let program = Program::Process("/proc/self/exe".into(), Vec::new());
+    let program = Program::Process(roomkeeper_platform::own_program(), Vec::new());
     let workers = std::num::NonZeroUsize::MIN;
     let options =
         Options { program, workers, limits: AppLimits::default(), is_fresh: false, log: Arc::new(|_| {}) };

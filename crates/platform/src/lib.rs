@@ -1,0 +1,26 @@
+//! What differs between Linux, where nodes run in production, and macOS, where developers run `dev` and the command line.
+//!
+//! The modules `linux` and `macos` export the same names. Other crates use only calls that both systems have;
+//! `scripts/check-targets.sh` type-checks that.
+
+#[cfg(feature = "server")]
+mod disk;
+#[cfg(all(feature = "server", target_os = "linux"))]
+mod linux;
+#[cfg(all(feature = "server", target_os = "macos"))]
+mod macos;
+mod send_queue;
+
+#[cfg(all(feature = "server", not(any(target_os = "linux", target_os = "macos"))))]
+compile_error!("Roomkeeper's server needs Linux or macOS");
+
+#[cfg(feature = "server")]
+pub use disk::DiskSpace;
+#[cfg(all(feature = "server", target_os = "linux"))]
+pub use linux::*;
+#[cfg(all(feature = "server", target_os = "macos"))]
+pub use macos::*;
+pub use send_queue::unacknowledged_bytes;
+
+#[cfg(all(test, feature = "server"))]
+mod tests;
