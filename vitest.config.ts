@@ -6,6 +6,7 @@ import { defaultExclude, defineConfig, type TestProjectInlineConfiguration } fro
 /** Files that only `test:all` runs. Every other file is in both tiers, so its tests must not depend on the machine's speed. */
 const SLOW = [
   "clients/typescript/test/browser.test.ts",
+  "clients/typescript/test/other-clients.test.ts",
   "clients/typescript/test/soak.test.ts",
   "console/test/browser.test.ts",
   "console/test/readme.test.ts",
@@ -13,6 +14,7 @@ const SLOW = [
   "examples/test/apps.test.ts",
   "examples/test/qt.test.ts",
   "examples/test/team-chat/browser.test.ts",
+  "examples/test/team-chat/proxy.test.ts",
   "examples/test/team-chat/reading.test.ts",
   "examples/test/team-chat/restore.test.ts",
   "examples/test/tutorial.test.ts",
@@ -20,6 +22,8 @@ const SLOW = [
 
 /** Files that start their own nodes, in packages whose other files share a cluster. */
 const STANDALONE = [
+  "clients/typescript/test/other-clients.test.ts",
+  "clients/typescript/test/transport/*.test.ts",
   "console/test/sign-in/*.test.ts",
   "examples/test/dev.test.ts",
   "examples/test/packages.test.ts",
@@ -47,7 +51,7 @@ export default defineConfig(({ mode }) => {
       testTimeout: 120_000,
       hookTimeout: 300_000,
       expect: { poll: { timeout: 60_000, interval: 20 } },
-      env: { TEST_SEED: seed },
+      env: { TEST_SEED: seed, TEST_TIER: isAll ? "all" : "quick" },
       setupFiles: join(import.meta.dirname, "clients/typescript/test/support/seed.ts"),
       ...test,
       exclude: [...defaultExclude, ...(test.exclude ?? []), ...(isAll ? [] : SLOW)],
@@ -62,7 +66,7 @@ export default defineConfig(({ mode }) => {
         project("app", { include: testsIn("clients/app") }),
         project("ai", { include: testsIn("clients/ai") }),
         project("react", { include: testsIn("clients/react"), environment: "happy-dom" }),
-        project("client", { include: testsIn("clients/typescript"), globalSetup: CLUSTER }),
+        project("client", { include: testsIn("clients/typescript"), exclude: STANDALONE, globalSetup: CLUSTER }),
         project("console", { include: testsIn("console"), exclude: STANDALONE, globalSetup: CLUSTER }),
         project("examples", { include: testsIn("examples"), exclude: STANDALONE, globalSetup: "examples/test/support/cluster.ts" }),
         project("standalone", { include: STANDALONE }),

@@ -438,7 +438,8 @@ class ClientState {
     }
   }
 
-  readonly #wake = () => {
+  readonly #wake = ({ type }: Event) => {
+    if (type === "online") this.#connection.transports.networkChanged();
     this.#expiry.check();
     if (document.visibilityState !== "hidden") return this.#connection.wake();
     this.#flushMarks();

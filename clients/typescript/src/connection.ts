@@ -7,11 +7,14 @@ import { type Request, Retry, RetryBudget } from "./retry.js";
 import { Store } from "./store.js";
 import { atLeast, background } from "./time.js";
 import { claimOf, parseToken } from "./token.js";
+import { FallbackSocket } from "./transport/fallback.js";
+import { TransportSelector } from "./transport/selector.js";
+import { BROKEN, type Endpoint, type Listener } from "./transport/socket.js";
 import type { ClientOptions, ConnectionSnapshot } from "./types.js";
 import { ServerError } from "./wire.js";
 import type { Commands, Feature, Frame, HelloOk, Push, Target } from "./wire.js";
 
-const SUBPROTOCOL = "roomkeeper.v1.json";
+const CLIENT = "roomkeeper-ts 0.1.0";
 /** Time limit for the handshake, and the shortest one for the reply to `hello`. */
 const OPEN_MS = 10_000;
 /** The token callback is called again if it has not answered within this time. A late answer still counts. */
@@ -70,7 +73,9 @@ interface Waiting {
 
 /** A socket and its pending commands. */
 interface Link {
-  readonly socket: WebSocket;
+  readonly socket: FallbackSocket;
+  /** With the newest token, for probes. */
+  endpoint: Endpoint;
   readonly waiting: Map<number, Waiting>;
   /** The result of the token callback. */
   readonly token: string | RoomkeeperError | undefined;
@@ -96,6 +101,7 @@ export class Connection {
   #features: readonly string[] = [];
   /** The configured addresses, and those of other nodes that the cluster has named. */
   readonly #addresses: Addresses;
+  readonly transports: TransportSelector;
   #hasLearned = false;
   readonly #budget = new RetryBudget();
   #silenceMs = SILENCE_MS_MIN;
@@ -123,6 +129,7 @@ export class Connection {
     const urls = options.url ?? globalThis.location?.origin;
     if (urls === undefined) throw new TypeError("url: expected the address of a node, such as http://127.0.0.1:7700");
     this.#addresses = new Addresses(typeof urls === "string" ? [urls] : [...urls], options.spread ?? false);
+    this.transports = new TransportSelector(options);
   }
 
   get isOnline(): boolean {
@@ -152,10 +159,15 @@ export class Connection {
     return ["closed", "online", "connecting"].includes(this.#snapshot.status);
   }
 
-  /** Connects now instead of waiting for the next attempt. `url` is the node to try first. */
-  connect(url?: string): void {
+  /** Connects now instead of waiting for the next attempt. It first tries the node and the transport of another connection, if given. */
+  connect({ url, transport }: Partial<ConnectionSnapshot> = {}): void {
     if (this.isBusy) return;
     if (url !== undefined) this.#addresses.select(url);
+    if (transport !== undefined) this.transports.succeeded(transport);
+    this.#reconnect();
+  }
+
+  #reconnect(): void {
     this.#attempt++;
     this.#tokensRefused = 0;
     this.#isWanted = true;
@@ -172,6 +184,7 @@ export class Connection {
   /** Goes offline until `connect`; with `closed`, permanently. */
   disconnect(status: "offline" | "closed" = "offline"): void {
     this.#isWanted = false;
+    this.transports.stopProbe();
     this.#stopTimers();
     if (!this.isClosed) this.#show({ status });
     this.#drop("the client was disconnected");
@@ -181,6 +194,7 @@ export class Connection {
   signOut(error: RoomkeeperError): void {
     this.#attempt++;
     this.#stopTimers();
+    this.transports.stopProbe();
     this.#stop("signed-out", error);
     this.#drop(error.message);
   }
@@ -220,7 +234,9 @@ export class Connection {
       try {
         link.socket.send(text);
       } catch (error) {
-        this.#lose(link, 1006, `the socket cannot send: ${describe(error)}`);
+        if (!(error instanceof RoomkeeperError)) return this.#lose(link, BROKEN, `the socket cannot send: ${describe(error)}`);
+        link.waiting.delete(id);
+        reject(error);
       }
     });
   }
@@ -265,14 +281,29 @@ export class Connection {
     const token = typeof answer === "string" ? answer : undefined;
     if (!this.#isSignedOut) this.#show({ status: "connecting" });
     const url = this.#addresses.current;
-    const Socket = this.options.WebSocket ?? globalThis.WebSocket;
-    if (!Socket) {
+    const { user } = this.options;
+    const id = this.#nextId++;
+    const hello = JSON.stringify({ id, hello: { client: CLIENT, device, ...(token && { token }), ...(user && { user }) } });
+    const endpoint = { url, hello, WebSocket: this.options.WebSocket ?? globalThis.WebSocket, maxFrame: () => this.limits.max_frame };
+    const transports = this.transports.candidates(endpoint);
+    if (transports.length === 0) {
       const message = 'there is no WebSocket here: install the package "ws" and pass its class, as in createClient({ WebSocket })';
       return this.#stop("failed", new RoomkeeperError("client_protocol", message, false));
     }
-    let socket: WebSocket;
+    const listener: Listener = {
+      opened: () => {
+        clearTimeout(this.#retryTimer);
+        this.#retryTimer = setTimeout(() => this.#timeOut(link, `${url} does not answer`), Math.max(OPEN_MS, this.#silenceMs));
+      },
+      frame: (data) => this.#receive(link, data),
+      closed: (code, reason) => {
+        const lost = link.greetedAt === undefined ? `cannot connect to ${url}` : `the connection to ${url} was lost`;
+        this.#lose(link, code, reason && code === BROKEN ? `${lost}: ${reason}` : reason || lost);
+      },
+    };
+    let socket: FallbackSocket;
     try {
-      socket = new Socket(`${url.replace(/^http/, "ws")}/v1/ws`, [SUBPROTOCOL]) as WebSocket;
+      socket = new FallbackSocket(transports, endpoint, listener);
     } catch (cause) {
       // For example an http address on an https page.
       const isLasting = this.#addresses.count === 1 && /^(Security|Syntax|Type)Error/.test(describe(cause));
@@ -280,31 +311,19 @@ export class Connection {
       this.#addresses.failed();
       return isLasting ? this.#stop("failed", error) : this.#retry(error);
     }
-    const link: Link = { socket, waiting: new Map(), token: answer, unsent: 0 };
+    const link: Link = { socket, endpoint, waiting: new Map(), token: answer, unsent: 0 };
     this.#link = link;
-    this.#retryTimer = setTimeout(() => this.#lose(link, 1006, `${url} does not answer`), OPEN_MS);
-    socket.onopen = () => {
-      if (link !== this.#link) return;
-      clearTimeout(this.#retryTimer);
-      this.#retryTimer = setTimeout(() => this.#timeOut(link, `${url} does not answer`), Math.max(OPEN_MS, this.#silenceMs));
-      const { user } = this.options;
-      const hello = { client: "roomkeeper-ts 0.1.0", device, ...(token && { token }), ...(user && { user }) };
-      this.#send(link, "hello", hello).then(
-        (ok) => {
-          this.#greeted(link, url, ok, token);
-          void this.#learn(url, token);
-        },
-        (error: RoomkeeperError) => {
-          link.lastError = error;
-          if (!error.retry) this.#lose(link, error.code === "unauthorized" ? 4500 : 4502, error.message);
-        },
-      );
-    };
-    socket.onmessage = ({ data }) => this.#receive(link, data);
-    const lost = () => (link.greetedAt === undefined ? `cannot connect to ${url}` : `the connection to ${url} was lost`);
-    // Only Node.js tells the cause, and some of its versions send no `close` after it.
-    socket.onerror = (event) => this.#lose(link, 1006, [lost(), (event as ErrorEvent | undefined)?.message].filter(Boolean).join(": "));
-    socket.onclose = ({ code, reason }) => this.#lose(link, code, reason || lost());
+    this.#retryTimer = setTimeout(() => this.#lose(link, BROKEN, `${url} does not answer`), OPEN_MS);
+    new Promise<HelloOk>((resolve, reject) => link.waiting.set(id, { size: hello.length, resolve, reject })).then(
+      (ok) => {
+        this.#greeted(link, url, ok, token);
+        void this.#learn(url, token);
+      },
+      (error: RoomkeeperError) => {
+        link.lastError = error;
+        if (!error.retry) this.#lose(link, error.code === "unauthorized" ? 4500 : 4502, error.message);
+      },
+    );
   }
 
   #greeted(link: Link, url: string, hello: HelloOk, token: string | undefined): void {
@@ -312,6 +331,8 @@ export class Connection {
     clearTimeout(this.#retryTimer);
     link.greetedAt = Date.now();
     this.#addresses.succeeded();
+    const transport = link.socket.transport!;
+    this.transports.succeeded(transport);
     this.limits = hello.limits;
     this.#features = hello.features ?? [];
     this.#aheadMs = hello.time === undefined ? 0 : Date.now() - hello.time;
@@ -319,7 +340,7 @@ export class Connection {
     this.#renewBefore(hello.expires);
     this.#scheduleBeat(hello.heartbeat_ms);
     this.host.greeted(hello.user, token);
-    this.#show({ status: "online", user: hello.user, node: hello.node, url, clockAheadMs: this.#aheadMs });
+    this.#show({ status: "online", user: hello.user, node: hello.node, url, transport, clockAheadMs: this.#aheadMs });
     this.host.online();
   }
 
@@ -349,7 +370,7 @@ export class Connection {
       frame = { ...JSON.parse(String(data)) } as Frame;
     } catch {
       link.lastError = new RoomkeeperError("client_protocol", "the server sent a frame that is not JSON: check the address", true);
-      return this.#lose(link, 1006, link.lastError.message);
+      return this.#lose(link, BROKEN, link.lastError.message);
     }
     if (frame.id === undefined) return this.host.push(frame);
     const error = frame.error && new ServerError(frame.error);
@@ -363,7 +384,7 @@ export class Connection {
   /** Gives up a silent node. It may only have been slow, so the next one gets twice the time. */
   #timeOut(link: Link, reason: string): void {
     this.#allowSilence(2 * this.#silenceMs);
-    this.#lose(link, 1006, reason);
+    this.#lose(link, BROKEN, reason);
   }
 
   #allowSilence(ms: number): void {
@@ -384,6 +405,8 @@ export class Connection {
       this.#stop("failed", says);
     } else {
       if (wasStable) this.#failures = 0;
+      if (link.greetedAt !== undefined) this.transports.lost(code, Date.now() - link.greetedAt);
+      else if (!link.socket.transport) this.transports.failed(link.endpoint);
       this.#addresses.failed();
       this.#retry(error);
     }
@@ -435,11 +458,7 @@ export class Connection {
     this.#link = undefined;
     this.#budget.reset();
     if (!link) return;
-    try {
-      link.socket.close(1000);
-    } catch {
-      // `ws` throws if the socket is not open yet, but still closes it.
-    }
+    link.socket.close();
     for (const { reject } of link.waiting.values()) reject(offline(why));
     if (link.greetedAt !== undefined) this.host.offline();
   }
@@ -447,6 +466,10 @@ export class Connection {
   #scheduleBeat([min, max]: [number, number]): void {
     const wait = min + Math.random() * (max - min) * 0.8;
     this.#beatTimer = setTimeout(() => {
+      const link = this.#link;
+      // A reconnect would reject the pending commands.
+      if (this.transports.canUpgrade && link?.waiting.size === 0) return this.#reconnect();
+      if (link) this.transports.probeIfDue(link.endpoint);
       this.#beat(this.#silenceMs);
       this.#scheduleBeat([min, max]);
     }, wait);
@@ -487,13 +510,15 @@ export class Connection {
     const link = this.#link!;
     // In case this attempt fails or hangs. When the token expires, the server closes the connection, and the next attempt reports the error.
     this.#tokenTimer = setTimeout(() => void this.#renew(expires), Math.max((expires - this.now()) / 2, RENEW_MS_MIN));
-    const reconnect = () => this.#lose(link, 1006, "another user has signed in");
+    const reconnect = () => this.#lose(link, BROKEN, "another user has signed in");
     try {
       const token = parseToken(await this.options.token!());
       if (link !== this.#link || typeof token !== "string") return;
       // A socket that has not been used yet would change its user, and send this user's messages in the other's name.
       if (typeof link.token !== "string" || claimOf(token)?.login !== claimOf(link.token)?.login) return reconnect();
-      const hello = await this.#send(link, "hello", { token, client: "roomkeeper-ts 0.1.0" });
+      const fields = { token, client: CLIENT };
+      const hello = await this.#send(link, "hello", fields);
+      link.endpoint = { ...link.endpoint, hello: JSON.stringify({ id: 1, hello: fields }) };
       if (link !== this.#link) return;
       if (hello.user !== this.#snapshot.user) return reconnect();
       // The callback returned a token from its cache.

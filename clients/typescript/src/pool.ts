@@ -55,7 +55,7 @@ export class SocketPool {
 
   #follow(): void {
     for (const { connection, subscribers } of this.#sockets) {
-      if (this.main.isOnline) connection.connect(this.main.state.getSnapshot().url);
+      if (this.main.isOnline) connection.connect(this.main.state.getSnapshot());
       else connection.disconnect();
       for (const subscriber of [...subscribers.values()]) subscriber.changed();
     }
@@ -80,7 +80,7 @@ export class SocketPool {
     connection.state.subscribe(() => {
       for (const subscriber of [...subscribers.values()]) subscriber.changed();
     });
-    if (this.main.isOnline) connection.connect(this.main.state.getSnapshot().url);
+    if (this.main.isOnline) connection.connect(this.main.state.getSnapshot());
     const socket = { connection, subscribers };
     if (this.#sockets.size === 0) this.#stopFollowing = this.main.state.subscribe(() => this.#follow());
     this.#sockets.add(socket);

@@ -52,9 +52,14 @@ export interface ClientOptions {
   readonly keepExpired?: boolean;
   /** Whether to connect immediately. Default: true. */
   readonly connect?: boolean;
-  /** Default: the global `WebSocket`. Node.js 20 has none; pass the one of the package `ws`. */
+  /** Default: the global `WebSocket`. Node.js 20 has none, and uses the other transports unless it gets the one of the package `ws`. */
   readonly WebSocket?: WebSocketConstructor;
+  /** The transports that the client may use. It takes the best that works. Default: all, or only `websocket` if `WebSocket` is set. */
+  readonly transports?: readonly Transport[];
 }
+
+/** How frames travel, best first: a WebSocket, server-sent events with HTTP requests, or polling. All features work on each. */
+export type Transport = "websocket" | "sse" | "poll";
 
 /** A class with the interface of the browsers' `WebSocket`. */
 export type WebSocketConstructor = new (url: string, protocols: string[]) => { close(): void };
@@ -81,6 +86,8 @@ export interface ConnectionSnapshot {
   readonly node?: number;
   /** Address of that node. */
   readonly url?: string;
+  /** The transport in use, while the client is online. */
+  readonly transport?: Transport;
   /** How far this device's clock is ahead of the server's, in milliseconds. The client corrects for it. */
   readonly clockAheadMs?: number;
 }

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { WebSocket } from "ws";
 import { createClient } from "../src/index.js";
-import type { Client, ConnectionSnapshot, Room, RoomSnapshot } from "../src/index.js";
+import type { Client, ConnectionSnapshot, Room, RoomSnapshot, Transport } from "../src/index.js";
 import { fileStorage } from "../src/node.js";
 import { newRoom, until } from "./support/data.js";
 import { Network } from "./support/network.js";
@@ -51,12 +51,14 @@ interface Scenario {
 
 const { scenarios } = JSON.parse(readFileSync(new URL("../../scenarios.json", import.meta.url), "utf8")) as { scenarios: Scenario[] };
 
-describe("scenarios", () => {
+const transports: Transport[] = process.env["TEST_TIER"] === "all" ? ["websocket", "sse", "poll"] : ["websocket"];
+
+describe.each(transports)("scenarios over %s", (transport) => {
   for (const scenario of scenarios) {
     // Each has a room of its own, and nodes that die disturb the others.
     const run = scenario.steps.includes("kill_owner") ? it : it.concurrent;
     run(`${scenario.name} (${scenario.fault})`, async () => {
-      const player = await Player.start(scenario.app);
+      const player = await Player.start(transport, scenario.app);
       try {
         for (const step of scenario.steps) await player.step(step);
         await player.end(scenario);
@@ -76,6 +78,7 @@ class Player {
   #room!: Room;
 
   private constructor(
+    private readonly transport: Transport,
     private readonly name: string,
     private readonly watches: boolean,
     private readonly network: Network,
@@ -85,15 +88,15 @@ class Player {
     this.#begin();
   }
 
-  static async start(app?: string): Promise<Player> {
+  static async start(transport: Transport, app?: string): Promise<Player> {
     if (app) await deploy(app);
     const network = new Network(url(1));
     const name = `${app ? `${app}:` : ""}${newRoom()}`;
-    return new Player(name, app !== undefined, network, await network.open());
+    return new Player(transport, name, app !== undefined, network, await network.open());
   }
 
   #begin(): void {
-    this.#client = createClient({ url: this.address, user: "ann", WebSocket, storage: fileStorage(this.#folder) });
+    this.#client = createClient({ url: this.address, user: "ann", WebSocket, transports: [this.transport], storage: fileStorage(this.#folder) });
     const { connection } = this.#client;
     connection.subscribe(() => this.#events.push(connection.getSnapshot().status));
     this.#room = this.#client.room(this.name);

@@ -119,10 +119,10 @@ it("a socket that throws once when it is made, and once when it sends, is replac
   expect([sendErrors, node.log]).toEqual([[], ["ann: hi"]]);
 });
 
-it("without WebSocket, drained rejects and the console says what to install", async () => {
+it("without WebSocket or another transport, drained rejects and the console says what to install", async () => {
   vi.stubGlobal("WebSocket", undefined);
   const printed = vi.spyOn(console, "error").mockReturnValue();
-  client = createClient({ url: "http://127.0.0.1:9", user: "ann" });
+  client = createClient({ url: "http://127.0.0.1:9", user: "ann", transports: ["websocket"] });
   client.room("a").send("hi");
   await expect(client.outbox.drained()).rejects.toMatchObject({ code: "client_protocol" });
   expect(printed.mock.calls).toEqual([[expect.stringContaining('install the package "ws"')]]);

@@ -48,6 +48,7 @@ interface InboxProps {
 export function Inbox({ rooms, users, filterField, onAddChannel, onStartDirect }: InboxProps) {
   const place = usePlace();
   const connection = useConnection();
+  const fallback = connection.transport === "websocket" ? "" : ` (${connection.transport})`;
   const online = usePresence(GENERAL).members.map(({ user }) => user);
   // The filter's text lasts until the next navigation.
   const [typed, setTyped] = useState({ place, text: "" });
@@ -117,7 +118,7 @@ export function Inbox({ rooms, users, filterField, onAddChannel, onStartDirect }
         <Avatar user={me} isOnline={connection.status === "online"} />
         <div>
           <b>{me}</b>
-          <small>{connection.status === "online" ? `Connected to node ${connection.node}` : "Not connected"}</small>
+          <small>{connection.status === "online" ? `Connected to node ${connection.node}${fallback}` : "Not connected"}</small>
         </div>
         <a href="/">Switch</a>
       </footer>

@@ -90,6 +90,8 @@ export async function openBrowser(origin: string) {
         else server.send(frame);
       });
     });
+    // An offline page must not fall back to HTTP.
+    await page.route(/\/v1\/connection/, (route) => route.abort());
     await page.goto(origin + hash);
     await page.getByRole("link", { name: user }).click();
     await page.getByText(`Connected to node ${node}`).waitFor();

@@ -1,0 +1,65 @@
+/** The interface that all transports share, and its implementation with a WebSocket. */
+import type { WebSocketConstructor } from "../types.js";
+
+const SUBPROTOCOL = "roomkeeper.v1.json";
+/** The close code of a connection that ended without one. */
+export const BROKEN = 1006;
+
+export interface Endpoint {
+  readonly url: string;
+  /** The first frame, which a socket sends by itself. */
+  readonly hello: string;
+  readonly WebSocket: WebSocketConstructor;
+  /** The node's `max_frame`, which the reply to `hello` announces. */
+  readonly maxFrame: () => number;
+}
+
+export interface Socket {
+  /** Bytes that wait to be sent. */
+  readonly bufferedAmount: number;
+  /** Only after the first frame has arrived. A `RoomkeeperError` refuses this frame; any other error ends the socket. */
+  send(frame: string): void;
+  /** Sends what is queued, then closes. */
+  close(): void;
+}
+
+export interface Listener {
+  /** The handshake succeeded. */
+  opened(): void;
+  frame(data: unknown): void;
+  /** With {@link BROKEN}, `reason` is a local error's message. It may be empty. */
+  closed(code: number, reason: string): void;
+}
+
+/** Throws what the class's constructor throws. */
+export function openWebSocket({ url, hello, WebSocket }: Endpoint, listener: Listener): Socket {
+  const socket = new WebSocket(`${url.replace(/^http/, "ws")}/v1/ws`, [SUBPROTOCOL]) as WebSocket;
+  let isClosed = false;
+  socket.onopen = () => {
+    if (isClosed) return;
+    listener.opened();
+    try {
+      socket.send(hello);
+    } catch (error) {
+      listener.closed(BROKEN, String(error));
+    }
+  };
+  socket.onmessage = ({ data }) => listener.frame(data);
+  // Only Node.js tells the cause, and some of its versions send no `close` after it.
+  socket.onerror = (event) => listener.closed(BROKEN, (event as ErrorEvent | undefined)?.message ?? "");
+  socket.onclose = ({ code, reason }) => listener.closed(code, reason);
+  return {
+    get bufferedAmount() {
+      return socket.bufferedAmount;
+    },
+    send: (frame) => socket.send(frame),
+    close() {
+      isClosed = true;
+      try {
+        socket.close(1000);
+      } catch {
+        // `ws` throws if the socket is not open yet, but still closes it.
+      }
+    },
+  };
+}
