@@ -1,0 +1,123 @@
+"""The blocking client: the methods of the async one, with their signatures, run on `BlockingIo`."""
+
+from collections.abc import Callable, Coroutine, Sequence
+from functools import update_wrapper
+from typing import Any, Concatenate, ParamSpec, Self, TypeVar
+
+from ._client import AsyncClient
+from ._follower import AsyncFollower
+from ._io import BlockingIo, run_blocking
+from ._nodes import Authority
+from .types import Item
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+def _blocking(method: Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]) -> Callable[Concatenate[Any, P], T]:
+    def call(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return run_blocking(method(self._inner, *args, **kwargs))
+
+    update_wrapper(call, method)
+    return call
+
+
+class Follower:
+    """A room's items, once and in order, for one thread. See `AsyncFollower`."""
+
+    def __init__(self, inner: AsyncFollower) -> None:
+        self._inner = inner
+
+    @property
+    def life(self) -> str | None:
+        """The life that the offsets belong to."""
+        return self._inner.life
+
+    def __enter__(self) -> Self:
+        run_blocking(self._inner.__aenter__())
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Item:
+        try:
+            return run_blocking(self._inner.__anext__())
+        except StopAsyncIteration:
+            raise StopIteration from None
+
+    commit = _blocking(AsyncFollower.commit)
+    close = _blocking(AsyncFollower.close)
+
+
+def _following(method: Callable[Concatenate[Any, P], AsyncFollower]) -> Callable[Concatenate[Any, P], Follower]:
+    def call(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> Follower:
+        return Follower(method(self._inner, *args, **kwargs))
+
+    update_wrapper(call, method)
+    return call
+
+
+class _Commands(AsyncClient):
+    _io = BlockingIo
+
+
+class Client:
+    """A blocking client, which threads may share. It has the arguments and methods of `AsyncClient`."""
+
+    def __init__(
+        self,
+        urls: str | Sequence[str],
+        *,
+        token: str | Callable[[], str] | None = None,
+        user: str | None = None,
+        ca: Authority | None = None,
+        timeout: float = 30,
+    ) -> None:
+        self._inner = _Commands(urls, token=token, user=user, ca=ca, timeout=timeout)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    follow = _following(AsyncClient.follow)
+    close = _blocking(AsyncClient.close)
+    publish = _blocking(AsyncClient.publish)
+    publish_batch = _blocking(AsyncClient.publish_batch)
+    edit = _blocking(AsyncClient.edit)
+    redact = _blocking(AsyncClient.redact)
+    confirm = _blocking(AsyncClient.confirm)
+    rollback = _blocking(AsyncClient.rollback)
+    signal = _blocking(AsyncClient.signal)
+    history = _blocking(AsyncClient.history)
+    page = _blocking(AsyncClient.page)
+    view = _blocking(AsyncClient.view)
+    presence = _blocking(AsyncClient.presence)
+    commit = _blocking(AsyncClient.commit)
+    cursor = _blocking(AsyncClient.cursor)
+    ticket = _blocking(AsyncClient.ticket)
+    create = _blocking(AsyncClient.create)
+    set_options = _blocking(AsyncClient.set_options)
+    delete = _blocking(AsyncClient.delete)
+    room = _blocking(AsyncClient.room)
+    rooms = _blocking(AsyncClient.rooms)
+    grant = _blocking(AsyncClient.grant)
+    revoke = _blocking(AsyncClient.revoke)
+    grants = _blocking(AsyncClient.grants)
+    start_session = _blocking(AsyncClient.start_session)
+    send_to_session = _blocking(AsyncClient.send_to_session)
+    end_session = _blocking(AsyncClient.end_session)
+    checkpoint = _blocking(AsyncClient.checkpoint)
+    proofs = _blocking(AsyncClient.proofs)
+    consistency = _blocking(AsyncClient.consistency)
+    proof_keys = _blocking(AsyncClient.proof_keys)
+    cluster = _blocking(AsyncClient.cluster)
+    replica = _blocking(AsyncClient.replica)
+    rows = _blocking(AsyncClient.rows)
+    export_room = _blocking(AsyncClient.export_room)
+    import_room = _blocking(AsyncClient.import_room)

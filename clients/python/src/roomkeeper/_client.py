@@ -1,0 +1,347 @@
+"""The commands of docs/protocol.md and docs/reading.md."""
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import IO, Any, ClassVar, Literal, Self, cast
+from uuid import UUID
+
+import httpx
+
+from . import types
+from ._call import Call
+from ._errors import UnavailableError
+from ._follower import AsyncFollower, Start
+from ._io import AsyncIo, Io, Response
+from ._message import Message, choose_id, encode_data, encode_message
+from ._nodes import Authority, Nodes, Token
+from ._wire import Request, encode_fields, encode_json, read_body
+
+TRANSFER_SILENCE_SECONDS = 120.0
+
+
+class AsyncClient:
+    """A client for one asyncio event loop. Cancelling a write leaves its outcome unknown.
+
+    A command with `life` applies only to that life of the room. `start` is the protocol's `from`.
+    """
+
+    _io: ClassVar[type[Io]] = AsyncIo
+
+    def __init__(
+        self,
+        urls: str | Sequence[str],
+        *,
+        token: Token | None = None,
+        user: str | None = None,
+        ca: Authority | None = None,
+        timeout: float = 30,
+    ) -> None:
+        """
+        Args:
+            urls: Nodes or balancers, as a list or separated by commas.
+            token: A token, or a function that returns one. It is called again when a node refuses the last token.
+            user: The user's name in a cluster without tokens.
+            ca: The file `ca.crt`, if the cluster has its own authority.
+            timeout: The seconds for all attempts of one call.
+        """
+        self._nodes = Nodes(self._io, urls, token, user, ca, timeout)
+
+    async def close(self) -> None:
+        """Closes the connections."""
+        await self._nodes.io.close()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    # Writing
+
+    async def publish(
+        self,
+        room: str,
+        data: object,
+        *,
+        id: str | UUID | None = None,
+        ref: str | UUID | None = None,
+        unread: bool | None = None,
+        stream: types.StreamRole | None = None,
+        expect: int | None = None,
+        hold_ms: int | None = None,
+        life: str | None = None,
+    ) -> types.Published:
+        """Stores a JSON value or bytes. Without `life`, the first attempt may create the room."""
+        message = Message(data, id=choose_id(id), ref=ref, unread=unread, stream=stream)
+        return await self.publish_batch(room, [message], expect=expect, hold_ms=hold_ms, life=life)
+
+    async def publish_batch(
+        self, room: str, messages: Iterable[Message], *, expect: int | None = None, hold_ms: int | None = None, life: str | None = None
+    ) -> types.Published:
+        """Stores up to 1,000 messages at consecutive offsets, or none."""
+        return await self._append(room, "messages", [encode_message(each) for each in messages], life, expect=expect, hold_ms=hold_ms)
+
+    async def edit(
+        self, room: str, ref: str | UUID, data: object, *, id: str | UUID | None = None, expect: int | None = None, life: str | None = None
+    ) -> types.Published:
+        """Appends new content for the message `ref`."""
+        return await self._append(room, "edit", [{"id": choose_id(id), "ref": str(ref), **encode_data(data)}], life, expect=expect)
+
+    async def redact(
+        self, room: str, ref: str | UUID, *, id: str | UUID | None = None, expect: int | None = None, life: str | None = None
+    ) -> types.Published:
+        """Removes the content of the message `ref` and of its edits."""
+        return await self._append(room, "redact", [{"id": choose_id(id), "ref": str(ref)}], life, expect=expect)
+
+    async def confirm(self, room: str, ids: Sequence[str | UUID], *, life: str | None = None) -> list[int]:
+        """Appends held messages, and returns their offsets."""
+        reply = await self._post(room, "confirm", life, encode_fields(ids=list(map(str, ids))), is_idempotent=True)
+        return list(reply["offsets"])
+
+    async def rollback(self, room: str, ids: Sequence[str | UUID], *, life: str | None = None) -> None:
+        """Drops held messages."""
+        await self._post(room, "rollback", life, encode_fields(ids=list(map(str, ids))), is_idempotent=True)
+
+    async def signal(self, room: str, data: object, *, life: str | None = None) -> None:
+        """Sends data to the current subscribers, at most once."""
+        await self._post(room, "signal", life, encode_json(encode_data(data)))
+
+    # Reading
+
+    def follow(
+        self,
+        room: str,
+        *,
+        consumer: str | None = None,
+        start: Start | None = None,
+        last: int | None = None,
+        life: str | None = None,
+        on_restore: Callable[[int], object] | None = None,
+        silence: float = 35,
+    ) -> AsyncFollower:
+        """Iterates over the room's items of all kinds, without signals. Once connected, it waits out any outage.
+
+        Args:
+            consumer: The cursor to start after, which the follower's `commit` moves. Without one, the default start is `latest`.
+            last: Starts this many items before the end.
+            on_restore: Gets the offset at which a restored room continues. Drop the items that you have from there on.
+            silence: The seconds without any bytes after which it tries another node. Nodes send some every 15 s.
+        """
+        if not silence > 0:
+            raise ValueError("silence: expected a positive number of seconds")
+        if consumer is not None and start is None and last is None:
+            start = "committed"
+        return AsyncFollower(self._nodes, room, consumer, start, last, life, on_restore, silence)
+
+    async def history(
+        self,
+        room: str,
+        *,
+        start: int | Literal["beginning"] | None = None,
+        to: int | None = None,
+        last: int | None = None,
+        limit: int | None = None,
+        life: str | None = None,
+    ) -> types.History:
+        """Reads the log. Pass `next` as `start` until a reply has no items."""
+        query = {"from": start, "to": to, "last": last, "limit": limit, "life": life}
+        return cast(types.History, await self._get(["rooms", room, "messages"], query))
+
+    async def page(
+        self,
+        room: str,
+        *,
+        start: int | Literal["beginning", "latest"] | None = None,
+        id: str | UUID | None = None,
+        time: int | None = None,
+        last: int | None = None,
+        direction: Literal["forward", "backward", "around"] | None = None,
+        limit: int | None = None,
+        ref: str | UUID | None = None,
+        only: Literal["roots", "reactions"] | None = None,
+        life: str | None = None,
+    ) -> types.Page:
+        """Reads messages in their latest state, or the thread of `ref`. An empty page is not the end."""
+        position = {"from": start, "id": id, "time": time, "last": last, "direction": direction}
+        query = {**position, "current": True, "limit": limit, "ref": ref, "only": only, "life": life}
+        return cast(types.Page, await self._get(["rooms", room, "messages"], query))
+
+    async def view(self, room: str, view: str, args: object = None, *, life: str | None = None) -> Any:
+        """Returns the value of an app's view, or of `~cluster:summary`."""
+        query = {"args": None if args is None else encode_json(args).decode(), "life": life}
+        return (await self._get(["rooms", room, "views", view], query))["value"]
+
+    async def presence(self, room: str, *, after: str | None = None, life: str | None = None) -> types.Presence:
+        """Lists the members. Pass `next` as `after`."""
+        return cast(types.Presence, await self._get(["rooms", room, "presence"], {"after": after, "life": life}))
+
+    async def commit(
+        self, room: str, consumer: str, offset: int, *, reset: bool = False, user: str | None = None, life: str | None = None
+    ) -> int:
+        """Moves a cursor forward, or with `reset` anywhere, and returns its position."""
+        body = encode_fields(consumer=consumer, offset=offset, reset=reset, user=user)
+        return int((await self._post(room, "cursors", life, body, is_idempotent=not reset))["committed"])
+
+    async def cursor(self, room: str, consumer: str, *, user: str | None = None, life: str | None = None) -> types.Cursor:
+        """Reads a cursor."""
+        return cast(types.Cursor, await self._get(["rooms", room, "cursors", consumer], {"user": user, "life": life}))
+
+    async def ticket(self, room: str, *, token: str | None = None) -> types.Ticket:
+        """Returns a ticket for a browser's `EventSource`. Pass the reader's `token`, or the ticket reads as this client."""
+        return cast(types.Ticket, await self._call(Request("POST", ["rooms", room, "tickets"], is_idempotent=True, token=token)))
+
+    # Rooms
+
+    async def create(
+        self,
+        room: str,
+        options: types.Options | None = None,
+        *,
+        placement: Literal["hash", "least_loaded"] | None = None,
+        app: str | None = None,
+    ) -> types.Created:
+        """Creates a room, or raises `already_exists`."""
+        body = encode_fields(options=options, placement=placement, app=app)
+        return cast(types.Created, await self._call(Request("PUT", ["rooms", room], body=body)))
+
+    async def set_options(self, room: str, options: types.Limits, *, life: str | None = None) -> types.Options:
+        """Changes limits, and returns all options."""
+        reply = await self._call(Request("PATCH", ["rooms", room], {"life": life}, encode_fields(options=options)))
+        return cast(types.Options, reply["options"])
+
+    async def delete(self, room: str, *, life: str | None = None) -> None:
+        """Deletes a room with its messages, cursors and grants."""
+        await self._call(Request("DELETE", ["rooms", room], {"life": life}))
+
+    async def room(self, room: str, *, life: str | None = None) -> types.Room:
+        """Describes a room."""
+        return cast(types.Room, await self._get(["rooms", room], {"life": life}))
+
+    async def rooms(
+        self,
+        *,
+        prefix: str | None = None,
+        after: str | None = None,
+        limit: int | None = None,
+        page: int | None = None,
+        granted: bool | None = None,
+        consumer: str | None = None,
+        last: bool | None = None,
+        partial: bool | None = None,
+    ) -> types.Rooms:
+        """Lists rooms. Pass `next` as `after`, even if the list is empty."""
+        selection = {"prefix": prefix, "after": after, "limit": limit, "granted": granted, "partial": partial}
+        return cast(types.Rooms, await self._get(["rooms"], {**selection, "page": page, "consumer": consumer, "last": last}))
+
+    # Grants
+
+    async def grant(
+        self,
+        room: str,
+        user: str,
+        actions: Sequence[types.Action] | None = None,
+        *,
+        since: Literal["beginning", "now"] | None = None,
+        life: str | None = None,
+    ) -> int:
+        """Replaces a user's actions, and returns the offset of the change."""
+        return int((await self._post(room, "grant", life, encode_fields(user=user, actions=actions, since=since)))["offset"])
+
+    async def revoke(self, room: str, user: str | None = None, *, life: str | None = None) -> int:
+        """Removes a grant, by default your own, and returns the offset of the change."""
+        return int((await self._post(room, "revoke", life, encode_fields(user=user)))["offset"])
+
+    async def grants(self, room: str, *, after: str | None = None, limit: int | None = None, life: str | None = None) -> types.Grants:
+        """Lists grants. Pass `next` as `after`."""
+        return cast(types.Grants, await self._get(["rooms", room, "grants"], {"after": after, "limit": limit, "life": life}))
+
+    # Sessions
+
+    async def start_session(self, app: str, event: object) -> types.SessionReply:
+        """Starts a visitor's room with its first event."""
+        return cast(types.SessionReply, await self._call(Request("POST", ["sessions", app], body=encode_json(event))))
+
+    async def send_to_session(
+        self, token: str, event: object, *, id: str | UUID | None = None, else_new: bool = False
+    ) -> types.SessionReply:
+        """Publishes a session's next event. With `else_new`, a new session replaces one that is gone or unavailable."""
+        id = choose_id(id)
+        query = {"id": id, "else": "new" if else_new else None}
+        request = Request("POST", ["session"], query, encode_json(event), is_idempotent=not else_new, ids=[id], token=token)
+        return cast(types.SessionReply, await self._call(request))
+
+    async def end_session(self, token: str) -> None:
+        """Deletes a session's room."""
+        await self._call(Request("DELETE", ["session"], is_idempotent=True, token=token))
+
+    # Proofs
+
+    async def checkpoint(self, room: str, *, life: str | None = None) -> str:
+        """Returns the signed checkpoint, unverified."""
+        note: bytes = await self._call(Request("GET", ["rooms", room, "checkpoint"], {"life": life}, decode=read_body))
+        return note.decode()
+
+    async def proofs(
+        self, room: str, *, start: int | None = None, limit: int | None = None, size: int | None = None, life: str | None = None
+    ) -> list[types.Proof]:
+        """Returns inclusion proofs for the checkpoint of that `size`."""
+        return list((await self._get(["rooms", room, "proofs"], {"from": start, "limit": limit, "size": size, "life": life}))["items"])
+
+    async def consistency(self, room: str, start: int, to: int, *, life: str | None = None) -> list[str]:
+        """Returns the proof that the tree of size `to` extends that of size `start`."""
+        return list((await self._get(["rooms", room, "consistency"], {"from": start, "to": to, "life": life}))["proof"])
+
+    async def proof_keys(self) -> list[str]:
+        """Returns the keys that verify checkpoints, the current one last."""
+        return list((await self._get(["proof-keys"], {}))["keys"])
+
+    # Administration
+
+    async def cluster(self, *, node: int | None = None) -> dict[str, Any]:
+        """Returns one node's view of the cluster."""
+        return dict(await self._get(["cluster"], {"node": node}))
+
+    async def replica(self, room: str, node: int) -> dict[str, Any]:
+        """Describes one node's copy of a room."""
+        return dict(await self._get(["rooms", room], {"replica": "local", "node": node}))
+
+    async def rows(
+        self, room: str, *, table: str | None = None, after: str | None = None, limit: int | None = None, life: str | None = None
+    ) -> types.Rows:
+        """Lists the rows of the room's app. Pass `next` as `after` until a reply has none."""
+        return cast(types.Rows, await self._get(["rooms", room, "rows"], {"table": table, "after": after, "limit": limit, "life": life}))
+
+    async def export_room(self, room: str, file: IO[bytes], *, life: str | None = None) -> None:
+        """Streams the room into a binary file. After an error, the file is incomplete."""
+        request = Request("GET", ["rooms", room, "export"], {"life": life}, silence=TRANSFER_SILENCE_SECONDS, decode=None)
+        response: Response = await self._call(request)
+        try:
+            while chunk := await response.read():
+                await self._nodes.io.write(file, chunk)
+        except httpx.RequestError as error:
+            raise UnavailableError(f"the export is incomplete: {error!r}") from error
+        finally:
+            await response.close()
+
+    async def import_room(
+        self, room: str, file: IO[bytes], *, replace: bool = False, grants: Literal["current", "saved"] | None = None
+    ) -> types.Imported:
+        """Creates a room from an export, which it streams from the start of a seekable binary file."""
+        query = {"replace": replace, "grants": grants}
+        request = Request("POST", ["rooms", room, "import"], query, file, silence=TRANSFER_SILENCE_SECONDS)
+        return cast(types.Imported, await self._call(request))
+
+    async def _append(self, room: str, route: str, messages: list[dict[str, Any]], life: str | None, **fields: object) -> types.Published:
+        ids = [message["id"] for message in messages]
+        body = encode_fields(messages=messages, **fields)
+        creates = room if route == "messages" else None
+        request = Request("POST", ["rooms", room, route], {"life": life}, body, is_idempotent=True, creates=creates, ids=ids)
+        return cast(types.Published, await self._call(request) | {"ids": ids})
+
+    async def _post(self, room: str, route: str, life: str | None, body: bytes, *, is_idempotent: bool = False) -> Any:
+        return await self._call(Request("POST", ["rooms", room, route], {"life": life}, body, is_idempotent=is_idempotent))
+
+    async def _get(self, path: Sequence[str], query: Mapping[str, object]) -> Any:
+        return await self._call(Request("GET", path, query))
+
+    async def _call(self, request: Request) -> Any:
+        return await Call(self._nodes, request).run()

@@ -1,0 +1,35 @@
+"""The three ways in which a call fails. Each error can be pickled, as task queues require."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+
+class RoomkeeperError(Exception):
+    """A call failed. The subclass says whether it may have taken effect."""
+
+
+class RefusedError(RoomkeeperError):
+    """A definite no: no attempt of this call changed anything.
+
+    `details` is the protocol's error object, with fields such as `first`, `next` or `items`.
+    """
+
+    def __init__(self, details: Mapping[str, Any]) -> None:
+        super().__init__(details)
+        self.details = details
+        self.code: str = details["code"]
+
+    def __str__(self) -> str:
+        return f"{self.code}: {self.details.get('message')}"
+
+
+class UnavailableError(RoomkeeperError):
+    """No node served the call in time, and it changed nothing."""
+
+
+class UnknownOutcomeError(RoomkeeperError):
+    """The call may or may not have taken effect. Sending its messages again with the same `ids` stores them once."""
+
+    def __init__(self, message: str, ids: Sequence[str] = ()) -> None:
+        super().__init__(message)
+        self.ids = list(ids)

@@ -1,0 +1,117 @@
+"""The cluster's addresses and credentials, and single attempts of requests."""
+
+import random
+import re
+import ssl
+from collections.abc import Awaitable, Callable, Sequence
+from os import PathLike
+from typing import Any
+
+import httpx
+
+from ._io import Io
+from ._pem import decode_text, find_blocks, read_file
+from ._wire import Request, encode_path, omit_none, read_error
+
+Token = str | Callable[[], str | Awaitable[str]]
+Authority = str | PathLike[str] | ssl.SSLContext
+CONNECT_SECONDS = 3.0
+
+
+class Nodes:
+    """Requests use one node until it fails. Threads may share this: a race only costs an attempt or a token."""
+
+    def __init__(
+        self, io: type[Io], urls: str | Sequence[str], token: Token | None, user: str | None, ca: Authority | None, timeout: float
+    ) -> None:
+        if not timeout > 0:
+            raise ValueError("timeout: expected a positive number of seconds")
+        self.urls = _parse_urls(urls)
+        self.current = random.choice(self.urls)
+        self.timeout = timeout
+        self._user = user
+        self._fetch_token = token if callable(token) else None
+        self._token = None if token is None or callable(token) else _parse_token(token)
+        self.io = io(True if ca is None else _load_authority(ca))
+
+    def avoid(self, url: str) -> None:
+        if self.current == url:
+            self.current = self.urls[(self.urls.index(url) + 1) % len(self.urls)]
+
+    def discard_token(self) -> bool:
+        """Returns whether the next attempt will fetch a new token."""
+        if self._fetch_token is None:
+            return False
+        self._token = None
+        return True
+
+    async def token_for(self, request: Request) -> str | None:
+        if request.token is not None:
+            return _parse_token(request.token)
+        token = self._token
+        if token is None and self._fetch_token is not None:
+            token = self._token = _parse_token(await self.io.resolve(self._fetch_token()))
+        return token
+
+    async def send(self, url: str, request: Request, token: str | None, seconds: float) -> Any:
+        """Makes one attempt. Raises `RefusedError`, `AttemptError` or an error of httpx."""
+        response = await self.io.send(self._encode(url, request, token, request.silence or seconds))
+        try:
+            if not 200 <= response.status < 300:
+                raise await read_error(response)
+            if request.decode is None:
+                return response
+            reply = await request.decode(response)
+        except BaseException:
+            await response.close()
+            raise
+        await response.close()
+        return reply
+
+    def _encode(self, url: str, request: Request, token: str | None, seconds: float) -> httpx.Request:
+        headers = {"user-agent": b"roomkeeper-python"}
+        if token is not None:
+            headers["authorization"] = f"Bearer {token}".encode()
+        elif self._user is not None:
+            headers["roomkeeper-user"] = self._user.encode()
+        content: Any = request.body
+        if isinstance(content, bytes):
+            headers["content-type"] = b"application/json"
+        elif content is not None:
+            headers["content-type"] = b"application/x-ndjson"
+            content.seek(0)
+            content = self.io.read_chunks(content)
+        return httpx.Request(
+            request.method,
+            url + encode_path(request.path),
+            # The node relays, so the token reaches only the configured addresses.
+            params=omit_none(request.query) | {"route": "proxy"},
+            headers={name.encode(): value for name, value in headers.items()},
+            content=content,
+            extensions={"timeout": httpx.Timeout(seconds, connect=min(seconds, CONNECT_SECONDS)).as_dict()},
+        )
+
+
+def _parse_urls(urls: str | Sequence[str]) -> list[str]:
+    listed = urls.split(",") if isinstance(urls, str) else urls
+    unique = list(dict.fromkeys(url.strip().rstrip("/") for url in listed if url.strip()))
+    if not unique or not all(re.fullmatch(r"https?://([\w.-]+|\[[\w:.]+\])(:\d{1,5})?(/[^\s?#]*)?", url) for url in unique):
+        raise ValueError(f"urls: expected addresses such as https://node1:7700, got {urls!r}")
+    return unique
+
+
+def _parse_token(token: object) -> str:
+    if not isinstance(token, str) or not re.fullmatch(r"[A-Za-z0-9._~+/=-]+", text := decode_text(token)):
+        raise ValueError("token: expected the token alone as a string, without `Bearer` or quotes")
+    return text
+
+
+def _load_authority(ca: Authority) -> ssl.SSLContext:
+    if isinstance(ca, ssl.SSLContext):
+        return ca
+    certificates = find_blocks(read_file(ca), "CERTIFICATE")
+    if not certificates:
+        raise ValueError(f"ca: {ca} has no certificate in PEM; use the cluster's ca.crt")
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.load_verify_locations(cadata=b"".join(certificates))
+    return context

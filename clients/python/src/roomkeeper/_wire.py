@@ -1,0 +1,101 @@
+"""Describes requests and decodes responses."""
+
+import json
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import IO, Any, Self
+from urllib.parse import quote
+
+from ._errors import RefusedError
+from ._io import Response
+
+# Far above a node's usual replies, because operators can raise `max_message`.
+REPLY_BYTES_MAX = 64 << 20
+
+
+class AttemptError(Exception):
+    """An attempt ended without a definite answer."""
+
+
+async def read_body(response: Response) -> bytes:
+    body = bytearray()
+    while chunk := await response.read():
+        body += chunk
+        if len(body) > REPLY_BYTES_MAX:
+            raise AttemptError("the reply exceeds 64 MiB")
+    return bytes(body)
+
+
+async def read_object(response: Response) -> dict[str, Any]:
+    return decode_object(await read_body(response))
+
+
+def decode_object(text: bytes) -> dict[str, Any]:
+    try:
+        value = json.loads(text)
+    except ValueError as error:
+        raise AttemptError("the reply is not JSON") from error
+    if not isinstance(value, dict):
+        raise AttemptError("the reply is not a JSON object")
+    return value
+
+
+def classify_error(error: Mapping[str, Any]) -> Exception:
+    if error.get("retry") and error["code"] != "rate_limited":
+        return AttemptError(f"{error['code']}: {error.get('message')}")
+    return RefusedError(error)
+
+
+async def read_error(response: Response) -> Exception:
+    if response.content_type.startswith("application/json"):
+        error = (await read_object(response)).get("error")
+        if isinstance(error, dict) and "code" in error and "retry" in error:
+            return classify_error(error)
+    message = f"status {response.status} from a proxy, or from a server that is not a node"
+    if response.status >= 500 or response.status in (408, 499):
+        return AttemptError(message)
+    if response.status == 429:
+        return RefusedError({"code": "rate_limited", "message": message, "retry_after_ms": 1000})
+    return RefusedError({"code": "unauthorized" if response.status == 401 else f"http_{response.status}", "message": message})
+
+
+def encode_json(value: object) -> bytes:
+    return json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode()
+
+
+def encode_fields(**fields: object) -> bytes:
+    return encode_json(omit_none(fields))
+
+
+def omit_none(fields: Mapping[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in fields.items() if value is not None}
+
+
+def encode_path(segments: Sequence[str]) -> str:
+    for segment in segments:
+        # These would select another route.
+        if not isinstance(segment, str) or segment in ("", ".", ".."):
+            raise ValueError(f"{segment!r} is not a valid name")
+    return "/v1/" + "/".join(quote(segment, safe="") for segment in segments)
+
+
+@dataclass(frozen=True)
+class Request:
+    method: str
+    path: Sequence[str]
+    query: Mapping[str, object] = field(default_factory=dict)
+    body: bytes | IO[bytes] | None = None
+    # Whether a write may be sent again after an unknown outcome. Reads always may.
+    is_idempotent: bool = False
+    # The room that the request creates if it is missing, unless the query names a life.
+    creates: str | None = None
+    ids: Sequence[str] = ()
+    # Replaces the client's token.
+    token: str | None = field(default=None, repr=False)
+    # For streams: the seconds without any bytes that end an attempt, whatever the call's deadline.
+    silence: float | None = None
+    # `None` returns the open response.
+    decode: Callable[[Response], Awaitable[Any]] | None = read_object
+
+    def in_life(self, life: str) -> Self:
+        return replace(self, query={**self.query, "life": life})

@@ -1,0 +1,66 @@
+"""Two HTTP servers that give scripted answers in order, whichever is asked."""
+
+import json
+import threading
+from dataclasses import dataclass
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from typing import Any
+from urllib.parse import parse_qsl, urlsplit
+
+
+@dataclass
+class Answer:
+    status: int | None
+    body: str = ""
+    content_type: str = "application/json"
+    stays_open: bool = False
+
+
+@dataclass
+class Received:
+    port: int
+    query: dict[str, str]
+    authorization: str | None
+    body: bytes
+
+
+CUT = Answer(None)
+SILENT = Answer(None, stays_open=True)
+
+
+def ok(**fields: Any) -> Answer:
+    return Answer(200, json.dumps(fields))
+
+
+def error(code: str, retry: bool = False, **fields: Any) -> Answer:
+    return Answer(503 if retry else 400, json.dumps({"error": {"code": code, "message": "scripted", "retry": retry, **fields}}))
+
+
+class FakeNodes:
+    def __init__(self) -> None:
+        self.answers: list[Answer] = []
+        self.received: list[Received] = []
+        fake = self
+
+        class Handler(BaseHTTPRequestHandler):
+            def answer(self) -> None:
+                body = self.rfile.read(int(self.headers.get("content-length", 0)))
+                query = dict(parse_qsl(urlsplit(self.path).query))
+                fake.received.append(Received(self.server.server_port, query, self.headers["authorization"], body))
+                answer = fake.answers.pop(0) if fake.answers else error("script_ended")
+                if answer.status:
+                    self.wfile.write(f"HTTP/1.0 {answer.status} X\r\ncontent-type: {answer.content_type}\r\n\r\n{answer.body}".encode())
+                if answer.stays_open:
+                    self.rfile.read()
+
+            do_GET = do_POST = do_PUT = do_PATCH = do_DELETE = answer
+
+        self._servers = [ThreadingHTTPServer(("127.0.0.1", 0), Handler) for _ in range(2)]
+        self.urls = [f"http://127.0.0.1:{server.server_port}" for server in self._servers]
+        for server in self._servers:
+            threading.Thread(target=server.serve_forever, args=[0.005], daemon=True).start()
+
+    def close(self) -> None:
+        for server in self._servers:
+            server.shutdown()
+            server.server_close()
