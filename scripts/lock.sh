@@ -3,6 +3,8 @@
 # Another clone waits for them, because its build would replace files that they use.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+# Other systems lack flock; setup.sh says how to build there.
+[ "$(uname)" = Linux ] || exec scripts/setup.sh
 cache=${ROOMKEEPER_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/roomkeeper}
 mkdir -p "$cache"
 touch "$cache/clone"

@@ -6,6 +6,12 @@
 # and `setup.sh dist-test` what tests them. Does nothing where they are there.
 set -euo pipefail
 
+if [ "$(uname)" != Linux ] && [ "${1:-}" != web ]; then
+    echo "The Makefile and its scripts need Linux. On macOS, install Rust and Xcode's command line tools, and start a cluster with:" >&2
+    echo "  CXXFLAGS=-DHAVE_FULLFSYNC cargo run --locked --bin roomkeeper -- dev --apps examples/apps" >&2
+    exit 1
+fi
+
 # Debian's packages that are missing.
 missing() {
     local need=()
