@@ -25,6 +25,7 @@ export class HttpSocket implements Socket {
   #framesReceived = 0;
   #requestsSent = 0;
   #sending: Promise<void> | undefined;
+  #deleting: Promise<unknown> | undefined;
   #pauseMs = PAUSE_MS_MIN;
   #endPause = () => {};
 
@@ -49,7 +50,10 @@ export class HttpSocket implements Socket {
 
   close(): void {
     this.#listener = undefined;
-    void within(this.#sending, CLOSE_MS).then(() => this.#end(1000, ""));
+    // The open response ends last, because the node drops unprocessed commands with it.
+    void within(this.#sending, CLOSE_MS)
+      .then(() => this.#delete())
+      .then(() => this.#end(1000, ""));
   }
 
   async #stream(): Promise<void> {
@@ -87,7 +91,7 @@ export class HttpSocket implements Socket {
     }
     const { error }: Frame = response.headers.get("Content-Type")?.includes("json") ? await response.json() : {};
     // Other errors come from a proxy, or from a node that lacks this route.
-    if (!error?.retry && error?.code !== "forbidden") throw unexpected(response);
+    if (!error?.retry && error?.code !== "forbidden" && error?.code !== "bad_request") throw unexpected(response);
     // A node refuses a page's WebSocket in the same way.
     this.#listener?.frame(JSON.stringify({ id: 0, error }));
     this.#end(error.retry ? 4300 : 4501, error.message);
@@ -125,6 +129,14 @@ export class HttpSocket implements Socket {
     this.#sending = undefined;
   }
 
+  async #delete(): Promise<void> {
+    if (this.#key === undefined) return;
+    this.#deleting ??= this.#fetch("", { method: "DELETE", keepalive: true, signal: AbortSignal.timeout(CLOSE_MS) }).catch(() => {
+      // The node drops the connection after 30 s without a request.
+    });
+    await this.#deleting;
+  }
+
   #post(path: string, body = ""): Promise<Response> {
     return this.#fetch(path, { method: "POST", body, signal: this.#abort.signal });
   }
@@ -142,11 +154,7 @@ export class HttpSocket implements Socket {
     if (this.#abort.signal.aborted) return;
     this.#abort.abort();
     this.#endPause();
-    if (this.#key !== undefined) {
-      this.#fetch("", { method: "DELETE", keepalive: true, signal: AbortSignal.timeout(CLOSE_MS) }).catch(() => {
-        // The node drops the connection after 30 s without a request.
-      });
-    }
+    void this.#delete();
     const listener = this.#listener;
     this.#key = undefined;
     this.#listener = undefined;

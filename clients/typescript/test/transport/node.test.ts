@@ -1,7 +1,7 @@
 /** What scenarios.json does not cover, over HTTP to a real node. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { type Client, createClient } from "../../src/index.js";
-import { newRoom, stored } from "../support/data.js";
+import { newRoom, stored, until } from "../support/data.js";
 import { startTokenNode, token } from "../support/tokens.js";
 
 let node: Awaited<ReturnType<typeof startTokenNode>>;
@@ -32,6 +32,13 @@ describe.each(["sse", "poll"] as const)("over %s", (transport) => {
     expect(consumed).toEqual(texts.map((_, n) => n + 1));
     await bob.close();
     await expect.poll(present).toEqual(["ann"]);
+  });
+
+  it("an invalid hello is final", async () => {
+    const client = createClient({ url: node.url, transports: [transport], token: () => token("ann"), device: "x".repeat(1_000) });
+    onTestFinished(() => client.close());
+    await until(client, "failed");
+    expect(client.connection.getSnapshot().error?.code).toBe("bad_request");
   });
 
   it("a wrong token is unauthorized", async () => {
