@@ -14,13 +14,14 @@ NEXTEST = $(CARGO) nextest run --locked --workspace $(AS_ROOT)
 BIN := target/debug
 CHAOS := $(BIN)/chaos-tests
 NPM := ROOMKEEPER_BIN=$(CURDIR)/$(BIN)/roomkeeper scripts/npm.sh
+PYTHON := tools=$$(scripts/python.sh) && ROOMKEEPER_BIN=$(CURDIR)/$(BIN)/roomkeeper "$$tools/bin/python"
 DATA ?= roomkeeper-dev
 DEV ?= --nodes 3 --port 7700 --data $(DATA) --apps examples/apps
 SEED ?= 1
 DURATION ?= 60m
 
-.PHONY: demo build dist dist-npm dist-test test test-all prepare format lint programs rust rust-all doctests console sdk sdk-all chaos-short dependencies \
-	model chaos soak soak-clients timing compare sabotage fuzz fix
+.PHONY: demo build dist dist-npm dist-python dist-test test test-all prepare format lint programs rust rust-all doctests console sdk sdk-all chaos-short dependencies \
+	python python-all centrifuge model chaos soak soak-clients timing compare sabotage fuzz fix
 
 # A three-node cluster on this machine, with the example apps and the team chat; prints the addresses to open. Built as the tests need it,
 # with one small test, so that `make test` continues from there. If npm cannot build the team chat, the cluster starts without it.
@@ -44,18 +45,22 @@ dist: build
 dist-npm:
 	scripts/dist/npm.sh target/dist
 
+# Only the Python wheel, which needs no Rust.
+dist-python:
+	scripts/dist/wheel.sh target/dist
+
 # Installs and runs each package as a user would, in namespaces. Needs root.
 dist-test: dist
 	scripts/dist/test.sh target/dist
 
 # What every commit has to pass. The dependencies are last, as they may have to say that something was not checked.
 test:
-	@$(LOCK) scripts/phases.sh prepare programs lint rust doctests sdk chaos-short dependencies
+	@$(LOCK) scripts/phases.sh prepare programs lint rust doctests python sdk chaos-short dependencies
 
 # Every test, with new seeds. The phases that `make test` lacks come first, because they are the likeliest to fail.
 test-all:
 	@SEED=$$(od -An -N3 -tu4 /dev/urandom | tr -d ' ') DURATION=2m \
-		$(LOCK) scripts/phases.sh prepare programs lint model chaos soak soak-clients rust-all doctests sdk-all dependencies
+		$(LOCK) scripts/phases.sh prepare programs lint python-all centrifuge model chaos soak soak-clients rust-all doctests sdk-all dependencies
 
 # Installs what later phases need while the compiler works. They wait for it, and say what is wrong where it failed.
 prepare:
@@ -97,6 +102,17 @@ sdk: programs
 
 sdk-all: programs
 	$(NPM) run test:all
+
+# The Python package and its example. `python-all` adds the installed wheel across a killed owner, and Centrifugo's `cent`.
+python: programs
+	$(PYTHON) -m pytest --quiet clients/python -m "not slow"
+
+python-all: programs
+	$(PYTHON) -m pytest --quiet clients/python
+
+# centrifuge-python's own tests, against three nodes.
+centrifuge: programs
+	$(PYTHON) scripts/centrifuge-suite.py
 
 # The model test with new seeds: make model DURATION=30m. REPLAY runs the sequence that a failure printed.
 model: programs

@@ -17,8 +17,8 @@ cd "$(dirname "$0")/../.."
 scripts/setup.sh dist
 
 read -r _ version _ commit _ < <("$binary" --version)
-for file in clients/*/package.json deploy/helm/roomkeeper/Chart.yaml deploy/compose.yaml; do
-    grep -qF -e "\"version\": \"$version\"" -e "appVersion: \"$version\"" -e "roomkeeper:$version" "$file" ||
+for file in clients/*/package.json clients/python/pyproject.toml deploy/helm/roomkeeper/Chart.yaml deploy/compose.yaml; do
+    grep -qF -e "\"version\": \"$version\"" -e "version = \"$version\"" -e "appVersion: \"$version\"" -e "roomkeeper:$version" "$file" ||
         fail "$file does not name the binary's version, $version"
 done
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
@@ -48,9 +48,10 @@ sudo=()
 [ "$(id -u)" = 0 ] || sudo=(sudo --preserve-env=SOURCE_DATE_EPOCH)
 "${sudo[@]}" scripts/dist/image.sh "$work/$name" "$version" "${commit%,}" >"$out/$name.oci.tar"
 
-echo "Packing the Helm chart and the npm packages …"
+echo "Packing the Helm chart, the npm packages and the wheel …"
 archive deploy/helm roomkeeper >"$out/roomkeeper-chart-$version.tgz"
 scripts/dist/npm.sh "$out" >/dev/null
+scripts/dist/wheel.sh "$out"
 
 (cd "$out" && sha256sum -- *) >"$work/SHA256SUMS"
 mv "$work/SHA256SUMS" "$out"
