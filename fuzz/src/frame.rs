@@ -1,7 +1,9 @@
 //! A client's frames in both codecs, and the bodies of its HTTP requests.
 
 use bytes::Bytes;
+use roomkeeper_auth::{SessionKey, Ticket};
 use roomkeeper_protocol::{Codec, Frame, Limits, rest};
+use roomkeeper_types::LifeId;
 
 use crate::Target;
 
@@ -27,6 +29,9 @@ fn parse(input: &Bytes) -> bool {
         rest::decode_create_json(input).is_ok(),
         rest::decode_options_json(input).is_ok(),
         rest::decode_commit_json(input).is_ok(),
+        // The life in `Last-Event-ID`, and a ticket or a connection's key.
+        String::from_utf8_lossy(input).parse::<LifeId>().is_ok(),
+        SessionKey::open::<Ticket>(&String::from_utf8_lossy(input), [&SessionKey::new(b"")]).is_ok(),
     ]
     .contains(&true)
 }

@@ -5,6 +5,7 @@
 mod target;
 
 pub mod backup;
+pub mod centrifuge;
 pub mod event_stream;
 pub mod export;
 pub mod frame;
@@ -31,6 +32,7 @@ mod tests {
     fn every_target_accepts_its_seeds() {
         for target in [
             backup::TARGET,
+            centrifuge::TARGET,
             event_stream::TARGET,
             export::TARGET,
             frame::TARGET,

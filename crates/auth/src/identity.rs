@@ -112,6 +112,30 @@ impl Identity {
         Self { token: Some(Arc::new(token)), ..self }
     }
 
+    /// The same, expiring at this time at the latest.
+    #[must_use]
+    pub fn until(self, end: Timestamp) -> Self {
+        Self { expires: Some(self.expires.map_or(end, |own| own.min(end))), ..self }
+    }
+
+    /// The same with more scopes, if scopes govern it.
+    #[must_use]
+    pub fn with_scopes(mut self, more: impl IntoIterator<Item = Scope>) -> Self {
+        if let Reach::Scopes(scopes) = &mut self.reach {
+            *scopes = scopes.iter().cloned().chain(more).collect();
+        }
+        self
+    }
+
+    /// The same without the scopes of other rooms.
+    pub(crate) fn narrowed_to(mut self, room: &RoomName) -> Self {
+        let scope = Scope::of_room(room, self.actions(room));
+        if let Reach::Scopes(scopes) = &mut self.reach {
+            *scopes = scope.into_iter().collect();
+        }
+        self
+    }
+
     /// The same without an end: somebody else watches its token.
     #[must_use]
     pub fn without_end(self) -> Self {

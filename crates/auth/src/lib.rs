@@ -13,6 +13,7 @@
 //! - [`Peek`]: what a token says, for people.
 //! - [`Vouching`]: from node to node, in the name of a client.
 //! - [`SessionGrant`]: what the token of an app's session says.
+//! - [`Ticket`], [`CentrifugeToken`]: the credentials of event streams and of Centrifuge's clients.
 //! - [`Revocations`]: tokens that are taken back.
 //! - [`Note`]: what the cluster says of a room's log, for anybody to check.
 //!
@@ -21,6 +22,7 @@
 //! Fetching what providers publish is for others.
 
 mod audience;
+mod centrifuge;
 mod claims;
 mod identity;
 mod key;
@@ -35,9 +37,11 @@ mod role;
 mod rule;
 mod scope;
 mod session;
+mod ticket;
 mod verifier;
 mod vouch;
 
+pub use centrifuge::{CentrifugeToken, CentrifugoTokens};
 pub use claims::Claims;
 pub use identity::{Identity, RoomRange};
 pub use key::{Algorithm, KeyError, KeyPair, SigningKey, VerifyingKey};
@@ -52,6 +56,7 @@ pub use role::{Role, UnknownRole};
 pub use roomkeeper_types::{Action, Actions};
 pub use rule::{RuleConfig, Texts};
 pub use scope::Scope;
-pub use session::{SessionGrant, SessionKey, SessionTokenError, is_session_token};
+pub use session::{Sealed, SessionGrant, SessionKey, SessionTokenError, is_session_token};
+pub use ticket::Ticket;
 pub use verifier::{Invalid, SameId, Unverified, Verifier};
 pub use vouch::{Behalf, UnknownVoucher, Vouching};

@@ -9,7 +9,7 @@ use crate::Identity;
 pub(crate) const OWN_KEYS: &str = "auth.keys";
 
 /// What a token says of itself.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TokenRef {
     /// Who issued it: a provider's name, or `auth.keys`. Ids and keys are unique within one issuer only.
     pub issuer: Option<String>,

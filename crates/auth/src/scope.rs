@@ -1,5 +1,6 @@
 //! Scopes: the actions that a token allows on a pattern of rooms.
 
+use roomkeeper_types::RoomName;
 use serde::{Deserialize, Serialize};
 
 use crate::{Actions, RoomPattern};
@@ -12,4 +13,13 @@ pub struct Scope {
     pub rooms: RoomPattern,
     /// What may be done with them.
     pub actions: Actions,
+}
+
+impl Scope {
+    /// The scope of one room. `None`: no pattern names it, as it is a user's own room, which scopes do not govern.
+    #[must_use]
+    pub fn of_room(room: &RoomName, actions: Actions) -> Option<Self> {
+        let rooms = room.as_str().parse().ok().filter(|_| room.user().is_none())?;
+        Some(Self { rooms, actions })
+    }
 }

@@ -14,6 +14,7 @@ use aes_gcm_siv::{Aes256GcmSiv, KeyInit};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use roomkeeper_types::{AppName, RoomName, Timestamp, UserId};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::{Identity, TokenRef};
@@ -130,36 +131,47 @@ impl SessionKey {
     }
 }
 
+/// A value that clients carry, but that only the cluster's nodes can make or read.
+pub trait Sealed: Serialize + DeserializeOwned {
+    /// The start of its text.
+    const PREFIX: &'static str;
+    /// Authenticated with the value, so that one kind never opens as another.
+    const DOMAIN: &'static str = Self::PREFIX;
+}
+
+impl Sealed for SessionGrant {
+    const PREFIX: &'static str = PREFIX;
+    const DOMAIN: &'static str = "";
+}
+
 impl SessionKey {
-    /// The token of a session.
+    /// The text of a sealed value.
     ///
     /// # Errors
     /// It cannot be sealed, which does not happen.
-    pub fn seal(&self, grant: &SessionGrant) -> Result<String, SessionTokenError> {
-        let text = serde_json::to_vec(grant).map_err(|_| SessionTokenError::Changed)?;
+    pub fn seal<T: Sealed>(&self, value: &T) -> Result<String, SessionTokenError> {
+        let text = serde_json::to_vec(value).map_err(|_| SessionTokenError::Changed)?;
         let mut nonce = [0; NONCE];
         nonce.copy_from_slice(&blake3::keyed_hash(&self.nonce, &text).as_bytes()[..NONCE]);
-        let payload = Payload { msg: &text, aad: &self.id };
+        let payload = Payload { msg: &text, aad: &[&self.id, T::DOMAIN.as_bytes()].concat() };
         let sealed = self.seal.encrypt(&nonce.into(), payload).map_err(|_| SessionTokenError::Changed)?;
-        Ok(format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode([&self.id[..], &nonce, &sealed].concat())))
+        Ok(format!("{}{}", T::PREFIX, URL_SAFE_NO_PAD.encode([&self.id[..], &nonce, &sealed].concat())))
     }
-}
 
-impl SessionGrant {
-    /// What a session's token grants that was sealed with one of these keys. The caller checks whether it has expired.
+    /// The value that was sealed with one of these keys. The caller checks whether it has expired.
     ///
     /// # Errors
     /// No node of this cluster made it, or its key was withdrawn.
-    pub fn open<'k>(
+    pub fn open<'k, T: Sealed>(
         token: &str,
-        keys: impl IntoIterator<Item = &'k SessionKey>,
-    ) -> Result<Self, SessionTokenError> {
-        let text = token.strip_prefix(PREFIX).filter(|text| text.len() <= BYTES_MAX);
+        keys: impl IntoIterator<Item = &'k Self>,
+    ) -> Result<T, SessionTokenError> {
+        let text = token.strip_prefix(T::PREFIX).filter(|text| text.len() <= BYTES_MAX);
         let bytes = text.and_then(|text| URL_SAFE_NO_PAD.decode(text).ok()).unwrap_or_default();
         let (id, rest) = bytes.split_first_chunk::<KEY_ID>().ok_or(SessionTokenError::Changed)?;
         let (nonce, sealed) = rest.split_first_chunk::<NONCE>().ok_or(SessionTokenError::Changed)?;
         let key = keys.into_iter().find(|key| key.id == *id).ok_or(SessionTokenError::OtherCluster)?;
-        let payload = Payload { msg: sealed, aad: id };
+        let payload = Payload { msg: sealed, aad: &[id, T::DOMAIN.as_bytes()].concat() };
         let text = key.seal.decrypt(&(*nonce).into(), payload).map_err(|_| SessionTokenError::Changed)?;
         serde_json::from_slice(&text).map_err(|_| SessionTokenError::Changed)
     }
@@ -190,7 +202,7 @@ mod tests {
     }
 
     fn open(secret: &str, token: &str) -> Result<SessionGrant, SessionTokenError> {
-        SessionGrant::open(token, &[cluster(secret)])
+        SessionKey::open::<SessionGrant>(token, &[cluster(secret)])
     }
 
     #[test]
@@ -198,7 +210,7 @@ mod tests {
         for grant in [grant(), SessionGrant { begins: true, ..grant() }] {
             let token = cluster("a").seal(&grant).unwrap();
             assert_eq!(open("a", &token), Ok(grant.clone()));
-            assert_eq!(SessionGrant::open(&token, &["b", "a", "c"].map(cluster)), Ok(grant));
+            assert_eq!(SessionKey::open::<SessionGrant>(&token, &["b", "a", "c"].map(cluster)), Ok(grant));
             assert_eq!(open("b", &token), Err(SessionTokenError::OtherCluster));
             let bytes = URL_SAFE_NO_PAD.decode(&token[PREFIX.len()..]).unwrap();
             assert!(!String::from_utf8_lossy(&bytes).contains("shop"), "{token}");

@@ -22,7 +22,7 @@ const FAULT_BYTES_MAX: usize = 300;
 /// How far an issuer's clock may be ahead of ours. Expiry is exact.
 const LEEWAY_MS: u64 = 10_000;
 /// No token is meant to last longer than this, in seconds since 1970: the year 5138. Milliseconds of today are above it.
-const SECONDS_MAX: u64 = 100_000_000_000;
+pub(crate) const SECONDS_MAX: u64 = 100_000_000_000;
 /// Kinds of tokens that are meant for us; one that does not say is taken.
 const KINDS: [&str; 4] = ["JWT", "at+jwt", "application/jwt", "application/at+jwt"];
 
@@ -273,7 +273,13 @@ impl Verifier {
         self.providers.iter().any(|provider| provider.config().name == *issuer && !provider.has_key(key))
     }
 
-    fn check_addresses(&self, claims: &Claims) -> Result<(), Unverified> {
+    /// The claims of a token that this key has signed, whichever key the token names.
+    pub(crate) fn open_with<T: DeserializeOwned>(&self, key: &KeyId, token: &str) -> Result<T, Unverified> {
+        let key = self.keys.get(key).ok_or(Unverified::UnknownKey)?;
+        open(token, &header(token, TOKEN_BYTES_MAX, &KINDS)?, key)
+    }
+
+    pub(crate) fn check_addresses(&self, claims: &Claims) -> Result<(), Unverified> {
         if self.issuer.is_some() && self.issuer != claims.iss {
             return Err(Unverified::Issuer);
         }
@@ -286,7 +292,7 @@ impl Verifier {
     }
 }
 
-fn check_times(claims: &Claims, now: Timestamp) -> Result<(), Unverified> {
+pub(crate) fn check_times(claims: &Claims, now: Timestamp) -> Result<(), Unverified> {
     if [Some(claims.exp), claims.nbf].into_iter().flatten().any(|time| time > SECONDS_MAX) {
         return Err(Unverified::Milliseconds);
     }

@@ -90,6 +90,12 @@ impl Vouching {
         Ok(Self { signing, verifying, sessions: SessionKey::new(secret.as_ref()) })
     }
 
+    /// Whether a voucher has room for this identity, in base64 and beside its other fields.
+    #[must_use]
+    pub fn has_room_for(identity: &Identity) -> bool {
+        serde_json::to_vec(identity).is_ok_and(|json| json.len() <= BYTES_MAX * 3 / 4 - 1024)
+    }
+
     /// What seals the tokens of sessions until an operator replaces it.
     #[must_use]
     pub fn session_key(&self) -> &SessionKey {

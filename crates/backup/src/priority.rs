@@ -16,7 +16,8 @@ pub(crate) fn with_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> io:
     })
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use super::*;
 

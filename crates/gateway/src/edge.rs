@@ -6,6 +6,7 @@ use parking_lot::RwLock;
 use roomkeeper_apps::{Executor, Sessions};
 use roomkeeper_rooms::Rooms;
 
+use crate::fallback_table::FallbackTable;
 use crate::metrics::Metrics;
 use crate::origins::Origins;
 
@@ -14,6 +15,7 @@ pub(crate) struct Edge {
     pub(crate) rooms: Arc<Rooms>,
     pub(crate) executor: Arc<Executor>,
     pub(crate) sessions: Sessions,
+    pub(crate) fallbacks: FallbackTable,
     pub(crate) metrics: Metrics,
     /// Which web pages may use the node.
     pub(crate) origins: RwLock<Origins>,

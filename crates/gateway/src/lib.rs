@@ -6,12 +6,20 @@
 //! - `serve`: accepts connections. `routes`: every path of the client port.
 //! - `admin`: the admin API, and who may use it.
 //! - `socket`: WebSocket handshakes and frames.
+//! - `events`: one room as server-sent events. `fallback`: a socket's frames over plain HTTP. `sse`: the format of both.
+//! - `centrifuge`: Centrifuge's socket and Centrifugo's API.
+//! - `follower`: a subscription that the node keeps up for its client.
 //! - `link`: the links of other nodes, and their channels.
 //! - `http`: the REST forms of commands, credentials, redirects.
-//! - `edge`, `origins`, `metrics`: what all transports share.
+//! - `edge`, `fallback_table`, `origins`, `metrics`: what all transports share.
 
 pub mod admin;
+mod centrifuge;
 mod edge;
+mod events;
+mod fallback;
+mod fallback_table;
+mod follower;
 mod http;
 mod link;
 mod metrics;
@@ -19,5 +27,7 @@ mod origins;
 mod routes;
 mod serve;
 mod socket;
+mod sse;
 
+pub use centrifuge::CentrifugeConfig;
 pub use serve::{Drain, Gateway};

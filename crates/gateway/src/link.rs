@@ -142,7 +142,11 @@ pub(crate) async fn channel(State(edge): State<Arc<Edge>>, request: Request) -> 
     let requests = frames.scan((), |(), frame| ready(frame.ok())).map(move |frame| {
         let bytes = frame.len();
         received.inc_by(bytes as u64);
-        Received { request: Codec::Proto.decode_request(&Frame::Binary(frame), &client.limits()), bytes }
+        Received {
+            request: Codec::Proto.decode_request(&Frame::Binary(frame), &client.limits()),
+            bytes,
+            is_metered: true,
+        }
     });
     let gone = CancellationToken::new();
     let is_gone = gone.clone().drop_guard();

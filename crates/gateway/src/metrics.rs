@@ -18,6 +18,12 @@ label! {
         Session = "session",
         /// A client's room socket that is relayed to the room's owner.
         Proxied = "proxied",
+        /// A room's server-sent events.
+        Events = "events",
+        /// A multiplexed connection over plain HTTP.
+        Fallback = "fallback",
+        /// A socket of Centrifuge's protocol.
+        Centrifuge = "centrifuge",
         /// A link of another node, or a socket of a node in a mixed cluster.
         Relay = "relay",
         /// A channel on such a link.
@@ -83,7 +89,8 @@ pub(crate) struct Metrics {
 impl Metrics {
     pub(crate) fn register(&self, registry: &mut Registry) {
         let help = "Open connections at the client port. `http`: not a WebSocket; `session`: a multiplexed socket; `proxied`: a room socket \
-                    that is relayed to its owner; `relay`: from another node; `channel`: one client's stream on such a connection";
+                    that is relayed to its owner; `events`, `fallback`: clients on top of `http`; `centrifuge`; \
+                    `relay`: from another node; `channel`: one client's stream on such a connection";
         registry.register("connections", help, self.connections.clone());
         registry.register("connections_max", "Most client connections at once", self.connections_max.clone());
         registry.register_with_unit(

@@ -8,13 +8,15 @@ use axum::body::to_bytes;
 use axum::extract::{MatchedPath, Request, State};
 use axum::middleware::{Next, from_fn_with_state, map_response};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post};
-use http::header::{ALLOW, AUTHORIZATION, CONTENT_TYPE, LOCATION, RETRY_AFTER, WWW_AUTHENTICATE};
+use axum::routing::{any, get, post};
+use http::header::{
+    ALLOW, AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE, LOCATION, RETRY_AFTER, WWW_AUTHENTICATE,
+};
 use http::{HeaderName, Method, StatusCode, request};
 use roomkeeper_admin::Routes;
-use roomkeeper_protocol::{CommandKind, Error};
-use roomkeeper_relay::USER_HEADER;
+use roomkeeper_protocol::{CommandKind, Error, ErrorCode};
 use roomkeeper_relay::link::{CHANNEL_PATH, LINK_PATH};
+use roomkeeper_relay::{CONNECTION_HEADER, USER_HEADER};
 use roomkeeper_rooms::limits::Peer;
 use roomkeeper_rooms::metrics::{Asked, Outcome, ServedBy};
 use roomkeeper_telemetry::{TRACEPARENT_HEADER, Trace};
@@ -22,15 +24,16 @@ use tokio::time::Instant;
 use tower_http::cors::{AllowOrigin, CorsLayer};
 
 use crate::admin::guarded;
+use crate::centrifuge::{self, Centrifuge, CentrifugeConfig};
 use crate::edge::Edge;
 use crate::http::commands::Form;
 use crate::http::credentials::{Caller, find_key};
 use crate::http::redirect::{OF_CLIENTS, check_parameters};
 use crate::http::response::{error_with, refused};
 use crate::http::{commands, manage, proofs, sessions, show, sign_in, transfer};
-use crate::link;
 use crate::origins::check_near;
 use crate::socket::handshake;
+use crate::{events, fallback, link};
 
 const ROOMS: &str = "/v1/rooms";
 const ROOM: &str = "/v1/rooms/{room}";
@@ -41,6 +44,13 @@ const IMPORT: &str = "/v1/rooms/{room}/import";
 const CHECKPOINT: &str = "/v1/rooms/{room}/checkpoint";
 const PROOFS: &str = "/v1/rooms/{room}/proofs";
 const CONSISTENCY: &str = "/v1/rooms/{room}/consistency";
+const EVENTS: &str = "/v1/rooms/{room}/events";
+const TICKETS: &str = "/v1/rooms/{room}/tickets";
+const CONNECTION: &str = "/v1/connection";
+const SEND: &str = "/v1/connection/send";
+const POLL: &str = "/v1/connection/poll";
+const CENTRIFUGE_SOCKET: &str = "/connection/websocket";
+const CENTRIFUGE_API: &str = "/api/{method}";
 const SESSIONS: &str = "/v1/sessions/{kind}";
 const SESSION: &str = "/v1/session";
 
@@ -62,6 +72,11 @@ pub(crate) fn client(edge: Arc<Edge>) -> Router {
         .route(CONSISTENCY, get(proofs::consistency))
         .route("/v1/proof-keys", get(proofs::keys))
         .route("/v1/rooms/{room}/ws", get(handshake::room))
+        .route(EVENTS, get(events::open))
+        .route(TICKETS, post(events::ticket))
+        .route(CONNECTION, post(fallback::open).delete(fallback::close))
+        .route(SEND, post(fallback::send))
+        .route(POLL, post(fallback::poll))
         .route(SESSIONS, post(sessions::begin))
         .route(SESSION, post(sessions::publish).delete(sessions::end))
         .layer(from_fn_with_state(edge.clone(), check_client))
@@ -72,6 +87,21 @@ pub(crate) fn client(edge: Arc<Edge>) -> Router {
         .layer(from_fn_with_state(edge.clone(), handshake::tell_pages))
         .layer(cors(edge.clone()))
         .with_state(edge)
+}
+
+/// The paths of Centrifuge's protocol. Without settings they say that it is off.
+pub(crate) fn centrifuge(edge: &Arc<Edge>, config: Option<CentrifugeConfig>) -> Router {
+    let Some(config) = config else {
+        let off = || async {
+            refused(&Error::new(ErrorCode::NotFound, "this path needs the setting centrifuge.enabled"))
+        };
+        return Router::new().route(CENTRIFUGE_SOCKET, any(off)).route(CENTRIFUGE_API, any(off));
+    };
+    Router::new()
+        .route(CENTRIFUGE_SOCKET, get(centrifuge::accept))
+        .route(CENTRIFUGE_API, post(centrifuge::call))
+        .route_layer(from_fn_with_state(edge.clone(), check_client))
+        .with_state(Arc::new(Centrifuge { edge: edge.clone(), config }))
 }
 
 /// The paths on another node's link.
@@ -203,6 +233,11 @@ fn parameters(method: &Method, path: &str) -> &'static [&'static str] {
         (&Method::GET, ROWS) => &["table", "after", "limit", "life"],
         (&Method::GET, PROOFS) => &["from", "limit", "size", "life"],
         (&Method::GET, CONSISTENCY) => &["from", "to", "life"],
+        (_, EVENTS) => &["from", "last", "life", "consumer", "ticket"],
+        (&Method::POST, CONNECTION) => &["poll"],
+        (_, SEND) => &["seq"],
+        (_, POLL) => &["after", "wait_ms"],
+        (_, CENTRIFUGE_SOCKET) => &["format", "cf_protocol", "cf_protocol_version", "cf_ws_frame_ping_pong"],
         (_, EXPORT) => &["life"],
         (_, IMPORT) => &["replace", "grants"],
         (_, SESSIONS) => &["id", "timeout_ms"],
@@ -220,7 +255,7 @@ fn asked(method: &Method, path: &str) -> Option<Asked> {
     let command = match (method, path) {
         (&Method::GET, ROOM | ROWS | EXPORT | CHECKPOINT | CONSISTENCY)
         | (&Method::PATCH, ROOM)
-        | (&Method::POST, IMPORT) => {
+        | (&Method::POST, IMPORT | TICKETS) => {
             return Some(Asked::Room);
         }
         (&Method::GET, CURSOR) => return Some(Asked::Cursor),
@@ -241,11 +276,14 @@ fn cors(edge: Arc<Edge>) -> CorsLayer {
     let allow = move |origin: &http::HeaderValue, parts: &request::Parts| {
         edge.origins.read().allow(origin.as_bytes(), &parts.headers)
     };
-    let [user, traceparent] = [USER_HEADER, TRACEPARENT_HEADER].map(HeaderName::from_static);
+    let ours = [USER_HEADER, TRACEPARENT_HEADER, CONNECTION_HEADER, events::LAST_EVENT_ID]
+        .map(HeaderName::from_static);
     CorsLayer::new()
         .allow_origin(AllowOrigin::predicate(allow))
         .allow_methods([Method::GET, Method::POST, Method::PUT, Method::PATCH, Method::DELETE])
-        .allow_headers([AUTHORIZATION, CONTENT_TYPE, user, traceparent])
+        .allow_headers(
+            [AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE].into_iter().chain(ours).collect::<Vec<_>>(),
+        )
         .expose_headers([LOCATION, RETRY_AFTER, WWW_AUTHENTICATE])
         .allow_private_network(true)
         .max_age(PREFLIGHT_AGE)

@@ -23,6 +23,7 @@ use roomkeeper_cluster::Relayed;
 use roomkeeper_identity::Access;
 use roomkeeper_net::Party;
 use roomkeeper_net::{Connection, Listener, Port};
+use roomkeeper_relay::CONNECTION_HEADER;
 use roomkeeper_rooms::host::Host;
 use roomkeeper_rooms::limits::Peer;
 use roomkeeper_rooms::metrics::Limit;
@@ -33,7 +34,9 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+use crate::centrifuge::{API_KEY_HEADER, CentrifugeConfig};
 use crate::edge::Edge;
+use crate::fallback_table::FallbackTable;
 use crate::http::HeadTimer;
 use crate::metrics::{ConnectionKind, Metrics};
 use crate::origins::Origins;
@@ -47,6 +50,7 @@ pub struct Gateway {
     edge: Arc<Edge>,
     pages: Pages,
     services: Option<Arc<dyn Services>>,
+    centrifuge: Option<CentrifugeConfig>,
 }
 
 /// Static files that anybody may have.
@@ -78,8 +82,15 @@ impl Gateway {
         let clients_max = rooms.connections.limits().parties[Party::Client as usize];
         metrics.connections_max.set(i64::try_from(clients_max).unwrap_or(i64::MAX));
         let sessions = Sessions::new(rooms.clone(), executor.clone());
-        let edge = Edge { rooms, executor, sessions, metrics, origins: origins.into() };
-        Self { edge: Arc::new(edge), pages: Pages::default(), services: None }
+        let edge = Edge {
+            rooms,
+            executor,
+            sessions,
+            metrics,
+            origins: origins.into(),
+            fallbacks: FallbackTable::default(),
+        };
+        Self { edge: Arc::new(edge), pages: Pages::default(), services: None, centrifuge: None }
     }
 
     /// Adds web pages to the client port and to the admin port. They are served without authentication, so they must be
@@ -93,6 +104,12 @@ impl Gateway {
     #[must_use]
     pub fn with_services(self, services: Arc<dyn Services>) -> Self {
         Self { services: Some(services), ..self }
+    }
+
+    /// Serves Centrifuge's protocol, if there are settings for it.
+    #[must_use]
+    pub fn with_centrifuge(self, centrifuge: Option<CentrifugeConfig>) -> Self {
+        Self { centrifuge, ..self }
     }
 
     /// The rooms behind this gateway, for other transports.
@@ -173,12 +190,14 @@ impl Gateway {
         listener: TcpListener,
         shutdown: CancellationToken,
     ) -> BoxFuture<'static, io::Result<()>> {
-        let Self { edge, pages, services } = self;
+        let Self { edge, pages, services, centrifuge } = self;
         // Boxed, like the others, so that it is compiled in this crate and not again in every program that awaits it.
         Box::pin(async move {
             listener.local_addr()?;
             let _background = spawn_background(&edge, services);
-            let router = routes::client(edge.clone()).merge(pages.for_clients);
+            let router = routes::client(edge.clone())
+                .merge(routes::centrifuge(&edge, centrifuge))
+                .merge(pages.for_clients);
             accept_until(&edge, (listener, Port::Client), edge.rooms.host.take_relays(), router, shutdown)
                 .await;
             edge.rooms.stop.cancel();
@@ -273,7 +292,9 @@ async fn accept_until(
 /// Keeps tokens out of debug output of a request's headers.
 pub(crate) fn hide_tokens(headers: &mut HeaderMap) {
     for (name, value) in headers.iter_mut() {
-        if *name == AUTHORIZATION || *name == SEC_WEBSOCKET_PROTOCOL {
+        if [AUTHORIZATION, SEC_WEBSOCKET_PROTOCOL].contains(name)
+            || [CONNECTION_HEADER, API_KEY_HEADER].contains(&name.as_str())
+        {
             value.set_sensitive(true);
         }
     }

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use roomkeeper_auth::{
-    Behalf, Identity, Invalid, Revocations, SessionGrant, SessionKey, SessionTokenError, UnknownVoucher,
-    Unverified, Verifier, Vouching, is_session_token,
+    Behalf, CentrifugeToken, CentrifugoTokens, Identity, Invalid, Revocations, Sealed, SessionGrant,
+    SessionKey, SessionTokenError, UnknownVoucher, Unverified, Verifier, Vouching, is_session_token,
 };
 use roomkeeper_cluster::{Clock, SessionSecret};
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_sabotage::{self as sabotage, Bug};
-use roomkeeper_types::{NodeId, Timestamp, Token};
+use roomkeeper_types::{NodeId, Timestamp, Token, UserId};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -160,13 +160,18 @@ impl Access {
         }
     }
 
-    /// The token of a session.
-    pub fn seal(&self, grant: &SessionGrant) -> Result<String, Error> {
+    /// Opens a sealed value. `None`: no node of this cluster sealed it, or its key was withdrawn.
+    pub fn unseal<T: Sealed>(&self, text: &str) -> Option<T> {
+        SessionKey::open(text, self.session_keys().iter().map(|(_, key)| key)).ok()
+    }
+
+    /// Seals a value for a client, such as the token of a session.
+    pub fn seal(&self, value: &impl Sealed) -> Result<String, Error> {
         let (keys, now) = (self.session_keys(), self.now());
         let newest = keys.iter().rev().find(|(from, _)| *from <= now).or(keys.first());
-        let sealed = newest.map_or(Err(SessionTokenError::OtherCluster), |(_, key)| key.seal(grant));
+        let sealed = newest.map_or(Err(SessionTokenError::OtherCluster), |(_, key)| key.seal(value));
         sealed.map_err(|error| {
-            tracing::error!(%error, "a session's token cannot be sealed");
+            tracing::error!(%error, "a token cannot be sealed");
             Error::new(ErrorCode::Internal, "the server could not make a token")
         })
     }
@@ -177,7 +182,7 @@ impl Access {
     /// `forbidden`: the session is of another cluster, or it or its key was revoked; `unauthorized`: the token was changed.
     pub fn open_session(&self, token: &str) -> Result<SessionGrant, Error> {
         let keys = self.session_keys();
-        let grant = SessionGrant::open(token, keys.iter().map(|(_, key)| key));
+        let grant = SessionKey::open::<SessionGrant>(token, keys.iter().map(|(_, key)| key));
         let grant = grant.and_then(|grant| match self.is_revoked(&grant.identity()) {
             true => Err(SessionTokenError::OtherCluster),
             false => Ok(grant),
@@ -209,26 +214,60 @@ impl Access {
             true => Err(Unverified::Revoked.into()),
             false => Ok(identity),
         });
-        let identity = identity.map_err(|Invalid(why)| {
-            let is_awaited = why == Unverified::UnknownKey && tokens.awaits_key(token);
-            let why = if is_awaited { Unverified::KeysAway } else { why };
-            if let Some(more) = self.refusals.count(why, Instant::now()) {
-                let why = verifier.describe(token, why);
-                tracing::warn!(%why, client = ?from, not_logged = more, "a token is refused");
-            }
-            match why {
-                Unverified::KeysAway => {
-                    Error::new(ErrorCode::Unavailable, "the token's provider cannot be reached; try again")
-                }
-                // The signature is valid, so this is a mistake of the issuer, or the client needs to know.
-                Unverified::Claims | Unverified::Milliseconds | Unverified::Revoked => {
-                    let why = verifier.describe(token, why);
-                    Error::new(ErrorCode::Unauthorized, format!("the token is not valid: {why}"))
-                }
-                _ => invalid(),
-            }
-        })?;
+        let identity = identity.map_err(|Invalid(why)| self.refusal(token, why, from))?;
         Ok(if sabotage::is(Bug::TokenLivesOn) { identity.without_end() } else { identity })
+    }
+
+    /// Verifies the token of a client of Centrifuge. `None`: it has expired or was revoked, so a new one may be valid.
+    ///
+    /// # Errors
+    /// As [`Access::by_token`].
+    pub fn by_centrifuge_token(
+        &self,
+        token: &str,
+        theirs: &CentrifugoTokens,
+    ) -> Result<Option<CentrifugeToken>, Error> {
+        let verified = match &self.tokens {
+            _ if token.is_empty() && !self.is_token_needed => {
+                Ok(Identity::at_its_word(UserId::anonymous()).into())
+            }
+            _ if is_session_token(token) => Ok(self.by_token(token, None)?.into()),
+            Some(tokens) => CentrifugeToken::verify(token, &tokens.verifier(), theirs, self.now()),
+            None => CentrifugeToken::believe(token, self.now()),
+        };
+        match verified {
+            Ok(token) => Ok(self.is_valid(&token.identity).then_some(token)),
+            Err(Unverified::Expired) => Ok(None),
+            Err(why) => Err(self.refusal(token, why, None)),
+        }
+    }
+
+    /// Whether a verified identity has neither expired, nor been revoked, nor lost its key.
+    pub fn is_valid(&self, identity: &Identity) -> bool {
+        !identity.is_expired(self.now()) && !self.is_revoked(identity) && !self.is_withdrawn(identity)
+    }
+
+    /// Logs why a token is refused, and returns the client's error.
+    fn refusal(&self, token: &str, why: Unverified, from: Option<IpAddr>) -> Error {
+        let Some(tokens) = &self.tokens else { return invalid() };
+        let verifier = tokens.verifier();
+        let is_awaited = why == Unverified::UnknownKey && tokens.awaits_key(token);
+        let why = if is_awaited { Unverified::KeysAway } else { why };
+        if let Some(more) = self.refusals.count(why, Instant::now()) {
+            let why = verifier.describe(token, why);
+            tracing::warn!(%why, client = ?from, not_logged = more, "a token is refused");
+        }
+        match why {
+            Unverified::KeysAway => {
+                Error::new(ErrorCode::Unavailable, "the token's provider cannot be reached; try again")
+            }
+            // The signature is valid, so this is a mistake of the issuer, or the client needs to know.
+            Unverified::Claims | Unverified::Milliseconds | Unverified::Revoked => {
+                let why = verifier.describe(token, why);
+                Error::new(ErrorCode::Unauthorized, format!("the token is not valid: {why}"))
+            }
+            _ => invalid(),
+        }
     }
 
     /// The token of a `hello` from this node to another one, which vouches for its client.

@@ -15,6 +15,8 @@ use super::{invalid, missing};
 pub struct Principal {
     identity: Identity,
     proof: Proof,
+    /// See [`Principal::offer`].
+    offered: Option<Box<Identity>>,
     /// What the client's `hello` called its device, if it did.
     device: Option<String>,
     /// Whether a command was taken in its name.
@@ -67,7 +69,12 @@ impl Principal {
     }
 
     fn new(identity: Identity, proof: Proof) -> Self {
-        Self { identity, proof, device: None, settled: false, changes: 0 }
+        Self { identity, proof, offered: None, device: None, settled: false, changes: 0 }
+    }
+
+    /// Has the next `hello` take an identity that the transport has verified, in place of a token.
+    pub fn offer(&mut self, identity: Identity) {
+        self.offered = Some(Box::new(identity));
     }
 
     /// Takes a `hello`: the first one, or one with a fresh token.
@@ -77,6 +84,7 @@ impl Principal {
     /// commands were taken already.
     pub fn hello(&mut self, hello: &Hello, access: &Access, here: NodeId) -> Result<(), HelloError> {
         let claim = match (self.proof, &hello.token) {
+            _ if self.offered.is_some() => self.offered.take().map(|identity| (*identity, Proof::Token)),
             (Proof::Relay, Some(voucher)) => {
                 let identity = access.by_voucher(here, voucher.secret()).map_err(HelloError::Invalid)?;
                 Some((identity, Proof::Relay))

@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::validate::{check_commit, check_create, check_grant, check_hold, check_publish, check_signal};
 use crate::{
-    Command, CommandKind, Commit, Create, Error, Grant, HoldRef, Limits, OwnerHint, Publish, Reply, Revoke,
-    RoomOptions, RoomSummary, Signal, Summary, SummaryArgs, codec,
+    Command, CommandKind, Commit, Create, Error, Grant, HoldRef, Item, Limits, OwnerHint, Publish, Reply,
+    Revoke, RoomOptions, RoomSummary, Signal, SignalPush, Summary, SummaryArgs, codec,
 };
 
 /// Reads and checks the body of a publish. Message data are slices of the body, not copies.
@@ -150,6 +150,24 @@ pub fn encode_error_json(error: &Error) -> Bytes {
 #[must_use]
 pub fn encode_room_json(summary: &RoomSummary) -> Bytes {
     codec::encode_summary(summary)
+}
+
+/// One item, as a push has it.
+#[must_use]
+pub fn encode_item_json(item: &Item) -> Bytes {
+    codec::write(item.data.bytes().len(), item)
+}
+
+/// The fields of a `signal` push.
+#[must_use]
+pub fn encode_signal_json(signal: &SignalPush) -> Bytes {
+    codec::write(signal.data.bytes().len(), signal)
+}
+
+/// Appends JSON as one line. Message data may have line breaks between its tokens, which become blanks.
+pub fn append_json_line(out: &mut Vec<u8>, json: &[u8]) {
+    out.extend(json.iter().map(|byte| if matches!(byte, b'\r' | b'\n') { b' ' } else { *byte }));
+    out.push(b'\n');
 }
 
 /// The value of a room's summary view.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use http::uri::Scheme;
 use http::{HeaderValue, Request, Uri};
 use roomkeeper_auth::Behalf;
+use roomkeeper_cluster::Owner;
 use roomkeeper_identity::{Access, Hop};
 use roomkeeper_net::Connections;
 use roomkeeper_types::NodeId;
@@ -76,5 +77,20 @@ pub fn socket_url(url: &str) -> String {
     match url.strip_prefix("http") {
         Some(rest) => format!("ws{rest}"),
         None => url.to_owned(),
+    }
+}
+
+/// The node that a request is for.
+#[derive(Debug, Clone, Copy)]
+pub struct Destination<'a> {
+    /// The node.
+    pub node: NodeId,
+    /// Its client URL.
+    pub url: &'a str,
+}
+
+impl<'a> From<&'a Owner> for Destination<'a> {
+    fn from(owner: &'a Owner) -> Self {
+        Self { node: owner.node, url: &owner.url }
     }
 }

@@ -7,7 +7,6 @@ use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
 use http::{HeaderMap, HeaderName, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use roomkeeper_auth::Behalf;
-use roomkeeper_cluster::Owner;
 use roomkeeper_identity::Access;
 use roomkeeper_net::Connections;
 use roomkeeper_protocol::Error;
@@ -17,13 +16,15 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout_at};
 use tokio_util::task::TaskTracker;
 
-use crate::connect::{Connector, Directory};
+use crate::connect::{Connector, Destination, Directory};
 use crate::link::{self, Links};
 use crate::outcome::{OwnerElsewhere, RelayError, Relayed, ResponseBody, unanswered, unsent};
 use crate::released::Pool;
 
 /// Names the user of an HTTP request where no tokens are required.
 pub const USER_HEADER: &str = "roomkeeper-user";
+/// Has the key of a connection over plain HTTP.
+pub const CONNECTION_HEADER: &str = "roomkeeper-connection";
 /// The milliseconds that the relaying node still waits for the response.
 pub const TIMEOUT_HEADER: &str = "roomkeeper-relay-timeout";
 /// In a response to a relayed request: the cause of a refusal.
@@ -32,10 +33,11 @@ pub const CAUSE_HEADER: &str = "roomkeeper-relay-cause";
 /// Longest body of a `421`.
 const MISDIRECTED_BYTES: usize = 16 << 10;
 /// Headers of a client that are passed on to the room's owner.
-const REQUEST_HEADERS: [HeaderName; 5] = [
+const REQUEST_HEADERS: [HeaderName; 6] = [
     ACCEPT,
     AUTHORIZATION,
     CONTENT_TYPE,
+    HeaderName::from_static(CONNECTION_HEADER),
     HeaderName::from_static(USER_HEADER),
     HeaderName::from_static(TRACEPARENT_HEADER),
 ];
@@ -111,10 +113,11 @@ impl Peers {
     /// The node did not respond by `deadline`, or does not own the room.
     pub async fn send(
         &self,
-        to: &Owner,
+        to: impl Into<Destination<'_>>,
         forwarded: &Forwarded,
         deadline: Instant,
     ) -> Relayed<Response<ResponseBody>> {
+        let to = to.into();
         let mut request = Request::new(forwarded.body.clone());
         *request.method_mut() = forwarded.method.clone();
         *request.uri_mut() = format!("{}{}", to.url, forwarded.path).parse().map_err(unsent)?;

@@ -134,6 +134,7 @@ pub(crate) fn config(command: ConfigCommand) -> Result<(), ServeError> {
             config.encryption()?;
             config.collector()?;
             config.proxy()?;
+            config.centrifuge()?;
             config.check_log_levels()?;
             if let Some(file) = &config.backup.key_file {
                 roomkeeper_backup::Key::read(file)
@@ -246,6 +247,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     let description =
         settings::describe(&config, &origins).map_err(|error| ConfigError(format!("{error:#}")))?;
     let (schedule, collector) = (config.schedule()?, config.collector()?);
+    let centrifuge = config.centrifuge()?;
     let outbound = roomkeeper_outbound::Client::new(config.proxy()?);
     let log = Log::start(config.log_filter()?, config.log.format == LogFormat::Json);
     if let Err(error) = config.check_log_levels() {
@@ -341,6 +343,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     let apps = apps(args.dev_apps.is_some(), move |line| app_log.push(line));
     let apps = roomkeeper_sandbox::Options { workers: config.apps.worker_count(), ..apps };
     let gateway = Gateway::new(node.clone(), hub, config.gateway.clone(), access, apps)
+        .with_centrifuge(centrifuge)
         .with_services(Arc::new(roomkeeper_services::Directory::new(node.clone(), outbound.clone())))
         .with_pages(for_clients.merge(console::sdk()).merge(pages_beside_apps), for_operators);
     let mut registry = metrics::registry(node.clone());

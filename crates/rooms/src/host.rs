@@ -40,6 +40,11 @@ pub trait Host: Send + Sync + 'static {
         None
     }
 
+    /// A node's client URL.
+    fn client_url(&self, node: NodeId) -> Option<String> {
+        self.map().nodes.into_iter().find(|entry| entry.node == node).map(|entry| entry.url)
+    }
+
     /// Whether another node is known to answer this one's pings.
     fn hears(&self, _node: NodeId) -> bool {
         false
@@ -239,6 +244,10 @@ impl Host for cluster::Node {
 
     fn peer_address(&self, node: NodeId) -> Option<String> {
         self.peer_address(node)
+    }
+
+    fn client_url(&self, node: NodeId) -> Option<String> {
+        self.client_url(node)
     }
 
     fn hears(&self, node: NodeId) -> bool {

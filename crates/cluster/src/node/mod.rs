@@ -155,6 +155,12 @@ impl Node {
         self.shared.contacts.address(node)
     }
 
+    /// A node's client URL.
+    #[must_use]
+    pub fn client_url(&self, node: NodeId) -> Option<String> {
+        self.shared.meta.state().nodes.get(&node).map(|record| record.spec.client_url.clone())
+    }
+
     /// Whether another node answers this one's pings.
     #[must_use]
     pub fn hears(&self, node: NodeId) -> bool {

@@ -211,7 +211,7 @@ fn find(access: &Access, Credentials { parts, caller, offered }: Credentials<'_>
 ///
 /// # Errors
 /// `unavailable`: this node has no free connection slot; `rate_limited`: the user has too many.
-fn authenticated(parts: &request::Parts, caller: &Caller, user: &UserId) -> Result<(), Error> {
+pub(crate) fn authenticated(parts: &request::Parts, caller: &Caller, user: &UserId) -> Result<(), Error> {
     match parts.extensions.get::<Peer>() {
         Some(peer) => peer.authenticated(if caller.is_relay() { Party::Relay } else { Party::Client }, user),
         None => Ok(()),

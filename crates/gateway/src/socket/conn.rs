@@ -4,24 +4,22 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use roomkeeper_protocol::Codec;
 use roomkeeper_rooms::{Client, HEARTBEAT_MS};
 use tokio::time::Instant;
 
 use crate::edge::Edge;
 
-pub(super) struct Conn {
+pub(crate) struct Conn {
     pub(super) edge: Arc<Edge>,
     pub(super) client: Arc<Client>,
-    pub(super) codec: Codec,
     opened: Instant,
     /// The client's last sign of life, in milliseconds after `opened`.
     alive_ms: AtomicU64,
 }
 
 impl Conn {
-    pub(super) fn new(edge: Arc<Edge>, client: Arc<Client>, codec: Codec) -> Self {
-        Self { edge, client, codec, opened: Instant::now(), alive_ms: AtomicU64::new(0) }
+    pub(crate) fn new(edge: Arc<Edge>, client: Arc<Client>) -> Self {
+        Self { edge, client, opened: Instant::now(), alive_ms: AtomicU64::new(0) }
     }
 
     /// Notes a sign of life.

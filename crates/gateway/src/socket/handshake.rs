@@ -119,7 +119,7 @@ pub(crate) async fn tell_pages(State(edge): State<Arc<Edge>>, request: Request, 
 }
 
 /// The close code for a handshake that was refused with this error.
-fn close_code(code: ErrorCode) -> CloseCode {
+pub(crate) fn close_code(code: ErrorCode) -> CloseCode {
     match code {
         ErrorCode::Unauthorized => CloseCode::Unauthorized,
         ErrorCode::Forbidden => CloseCode::Forbidden,
@@ -171,8 +171,8 @@ impl Accepting {
             let Some(socket) = handshake.socket(&limits).await else { return };
             let held = (edge.metrics.open(kind), peer);
             let (connection, deliveries) = edge.rooms.connect(setup);
-            let conn = Arc::new(Conn::new(edge.clone(), connection.client().clone(), codec));
-            let serving = serve(socket, conn, connection, deliveries, purpose);
+            let conn = Arc::new(Conn::new(edge.clone(), connection.client().clone()));
+            let serving = serve(socket, conn, codec, connection, deliveries, purpose);
             // A task of its own, which needs no room for the handshake.
             edge.rooms.spawn_for_client(settled(Box::pin(serving)).map(|()| drop(held)).in_current_span());
         };
@@ -213,6 +213,22 @@ impl Handshake {
         let token = offered_token(&parts.headers).map(str::to_owned);
         let named = asked.offered.then(|| HeaderValue::from_static(asked.codec.subprotocol()));
         Ok(Self { codec: asked.codec, token, named, accept: asked.accept, upgrade })
+    }
+
+    /// Reads a handshake for another protocol. `named` is the one of its subprotocols that the client offers.
+    pub(crate) fn foreign(
+        parts: &mut request::Parts,
+        named: Option<&'static str>,
+    ) -> Result<Self, HandshakeError> {
+        let accept = read_key(&parts.headers)?;
+        let upgrade = parts.extensions.remove::<OnUpgrade>().ok_or(HandshakeError::NotWebSocket)?;
+        Ok(Self {
+            codec: Codec::Json,
+            token: None,
+            named: named.map(HeaderValue::from_static),
+            accept,
+            upgrade,
+        })
     }
 
     /// Reads a refused handshake, to tell a web page why over the socket. `None`: not a page's, or not a handshake.

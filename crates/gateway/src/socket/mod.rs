@@ -23,7 +23,7 @@ use futures::StreamExt;
 use futures::future::OptionFuture;
 use futures::stream::{SplitSink, SplitStream};
 use roomkeeper_net::{Progress, Traffic};
-use roomkeeper_protocol::{CloseCode, Error, Limits, OwnerHint};
+use roomkeeper_protocol::{CloseCode, Codec, Error, Limits, OwnerHint};
 use roomkeeper_rooms::{Connection, Deliveries, Ended, Refusal, with_own_waker};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio_tungstenite::WebSocketStream;
@@ -31,23 +31,22 @@ use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 
 use crate::metrics::Closed;
-use conn::Conn;
-use writer::{WriteError, Writer};
+pub(crate) use conn::Conn;
+pub(crate) use reader::frames;
+pub(crate) use settled::settled;
+pub(crate) use writer::{WriteError, Writer, to_message};
 
 /// A client's socket.
 pub(crate) type Socket = WebSocketStream<roomkeeper_net::Connection>;
 
 /// A socket that is being closed is cut off after this long without any progress.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Bytes that a closed client may still send before it is cut off.
 const LINGER_BYTES: usize = 16 << 20;
 /// Small messages share a write of up to this many bytes.
 const WRITE_BUFFER: usize = 16 << 10;
 /// Longest message to a client: the longest frame from one, in base64 and with names around it.
 const MESSAGE_MAX: usize = 16 << 20;
-
-/// Longest reason of a close frame.
-const REASON_BYTES_MAX: usize = 123;
 
 /// What a socket is for.
 pub(crate) enum Purpose {
@@ -65,33 +64,34 @@ pub(crate) enum Purpose {
 fn serve(
     socket: Socket,
     conn: Arc<Conn>,
+    codec: Codec,
     connection: Connection,
     deliveries: Box<Deliveries>,
     purpose: Purpose,
 ) -> impl Future<Output = ()> {
     let traffic = socket.get_ref().traffic();
-    serve_halves(socket.split(), traffic, conn, connection, deliveries, Box::new(purpose))
+    serve_halves(socket.split(), traffic, conn, codec, connection, deliveries, Box::new(purpose))
 }
 
 async fn serve_halves(
     (sink, mut stream): (SplitSink<Socket, Message>, SplitStream<Socket>),
     traffic: Arc<Traffic>,
     conn: Arc<Conn>,
+    codec: Codec,
     connection: Connection,
     deliveries: Box<Deliveries>,
     purpose: Box<Purpose>,
 ) {
     let mut writer = Writer::new(sink, Progress::new(traffic.clone()), conn.clone());
     let written = {
-        let writing = writer.run(deliveries);
+        let writing = writer.run(deliveries, codec);
         tokio::pin!(writing);
         let reading = async {
             match *purpose {
-                Purpose::Serve => connection.serve(reader::requests(&mut stream, &conn)).await,
+                Purpose::Serve => connection.serve(reader::requests(&mut stream, &conn, codec)).await,
                 Purpose::Redirect(hint) => connection.redirect(hint),
                 Purpose::Refusal(error, code) => {
-                    let reason =
-                        error.message[..error.message.floor_char_boundary(REASON_BYTES_MAX)].to_owned();
+                    let reason = error.message.clone();
                     connection.refuse(Refusal { error, code, reason: reason.into() })
                 }
             }
@@ -109,6 +109,16 @@ async fn serve_halves(
             },
         }
     };
+    Box::pin(finish(conn, writer, stream, written)).await;
+}
+
+/// Ends a socket. `written` is `None` if the client went first.
+pub(crate) async fn finish(
+    conn: Arc<Conn>,
+    writer: Writer<SplitSink<Socket, Message>>,
+    stream: SplitStream<Socket>,
+    written: Option<Result<(), WriteError>>,
+) {
     match written {
         Some(Ok(())) => {}
         None => conn.edge.metrics.closed(Closed::Gone),
@@ -125,7 +135,7 @@ async fn serve_halves(
     // Frees the client's connection slot and ends its presence now, however long its connection takes to end.
     drop(conn);
     let socket = writer.into_sink().reunite(stream).ok();
-    OptionFuture::from(socket.map(|socket| Box::pin(close_gracefully(socket, longest)))).await;
+    OptionFuture::from(socket.map(|socket| close_gracefully(socket, longest))).await;
 }
 
 /// Completes the closing handshake, whichever side began it, within `longest`. Reads what the client has already

@@ -3,8 +3,8 @@
 use std::task::{Poll, ready};
 
 use bytes::Bytes;
-use futures::{Stream, StreamExt, stream};
-use roomkeeper_protocol::{CloseCode, Error, Frame, SizeLimit};
+use futures::{Stream, StreamExt, TryStreamExt, stream};
+use roomkeeper_protocol::{CloseCode, Codec, Error, Frame, SizeLimit};
 use roomkeeper_rooms::{Received, Refusal};
 use tokio_tungstenite::tungstenite;
 use tokio_tungstenite::tungstenite::Message;
@@ -14,9 +14,22 @@ use super::conn::Conn;
 
 /// The requests in a socket's messages, until its client is gone.
 pub(super) fn requests(
+    messages: impl Stream<Item = Result<Message, tungstenite::Error>> + Unpin,
+    conn: &Conn,
+    codec: Codec,
+) -> impl Stream<Item = Result<Received, Refusal>> + Unpin {
+    frames(messages, conn).map_ok(move |frame| Received {
+        request: codec.decode_request(&frame, &conn.client.limits()),
+        bytes: frame.bytes().len(),
+        is_metered: true,
+    })
+}
+
+/// The messages with content.
+pub(crate) fn frames(
     mut messages: impl Stream<Item = Result<Message, tungstenite::Error>> + Unpin,
     conn: &Conn,
-) -> impl Stream<Item = Result<Received, Refusal>> + Unpin {
+) -> impl Stream<Item = Result<Frame, Refusal>> + Unpin {
     stream::poll_fn(move |context| {
         while let Some(message) = ready!(messages.poll_next_unpin(context)) {
             conn.note_alive();
@@ -31,16 +44,11 @@ pub(super) fn requests(
                     return Poll::Ready(refusal(&error).map(Err));
                 }
             };
-            return Poll::Ready(Some(Ok(decode(conn, &frame))));
+            conn.edge.metrics.bytes_received.inc_by(frame.bytes().len() as u64);
+            return Poll::Ready(Some(Ok(frame)));
         }
         Poll::Ready(None)
     })
-}
-
-fn decode(conn: &Conn, frame: &Frame) -> Received {
-    let bytes = frame.bytes().len();
-    conn.edge.metrics.bytes_received.inc_by(bytes as u64);
-    Received { request: conn.codec.decode_request(frame, &conn.client.limits()), bytes }
 }
 
 /// The rule that the client broke; `None` if it is just gone.

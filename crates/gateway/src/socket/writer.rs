@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{FutureExt, Sink, SinkExt};
 use roomkeeper_net::Progress;
-use roomkeeper_protocol::{Codec, Frame};
+use roomkeeper_protocol::{CloseCode, Codec, Frame};
 use roomkeeper_rooms::{Deliveries, Delivery, SharedPush};
 use tokio::time::Instant;
 use tokio_tungstenite::tungstenite;
@@ -29,6 +29,9 @@ const SILENT_CHECKS: u32 = 2;
 /// Checks of clients are delayed by up to this part of the ping interval, to share wake-ups.
 const CHECKS_TOGETHER: u32 = 16;
 
+/// Longest reason of a close frame.
+const REASON_BYTES_MAX: usize = 123;
+
 /// Writing cannot go on.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum WriteError {
@@ -44,7 +47,7 @@ pub(crate) enum WriteError {
 }
 
 /// The writing half of a socket.
-pub(super) struct Writer<S> {
+pub(crate) struct Writer<S> {
     sink: S,
     conn: Arc<Conn>,
     unflushed: usize,
@@ -61,7 +64,7 @@ impl<S> Writer<S>
 where
     S: Sink<Message, Error = tungstenite::Error> + Unpin,
 {
-    pub(super) fn new(sink: S, progress: Progress, conn: Arc<Conn>) -> Self {
+    pub(crate) fn new(sink: S, progress: Progress, conn: Arc<Conn>) -> Self {
         Self { sink, conn, unflushed: 0, alive_ms: 0, unanswered: 0, silent_checks: 0, progress }
     }
 
@@ -74,38 +77,51 @@ where
     ///
     /// # Errors
     /// The socket fails, or its client is given up.
-    pub(super) async fn run(&mut self, mut deliveries: Box<Deliveries>) -> Result<(), WriteError> {
-        let conn = self.conn.clone();
-        let mut check = pin!(tokio::time::sleep(conn.ping_timeouts().quiet));
+    pub(super) async fn run(
+        &mut self,
+        mut deliveries: Box<Deliveries>,
+        codec: Codec,
+    ) -> Result<(), WriteError> {
+        let mut check = pin!(tokio::time::sleep(self.conn.ping_timeouts().quiet));
         loop {
             tokio::select! {
                 biased;
                 () = deliveries.ready() => {}
-                () = &mut check => {
-                    let pause = self.keep_alive().await?;
-                    check.as_mut().reset(Instant::now() + together(pause, conn.edge.rooms.config().ping_interval));
-                }
+                () = &mut check => check.as_mut().reset(self.check_client().await?),
             }
             while let Some(delivery) = deliveries.next().await {
                 match delivery {
                     // A heartbeat in the short form has no reply.
                     Delivery::Reply(0, result, _) if result.is_ok() => {}
                     Delivery::Reply(id, result, _claim) => {
-                        self.feed(to_message(conn.codec.encode_reply(id, &result))).await?
+                        self.feed(to_message(codec.encode_reply(id, &result))).await?
                     }
-                    Delivery::Push(push) => self.feed(encode(&push, conn.codec)).await?,
-                    Delivery::Close(code, reason) => {
-                        let frame =
-                            CloseFrame { code: code.number().into(), reason: Utf8Bytes::from(&*reason) };
-                        self.feed(Message::Close(Some(frame))).await?;
-                        self.flush().await?;
-                        conn.edge.metrics.closed(code);
-                        return Ok(());
-                    }
+                    Delivery::Push(push) => self.feed(encode(&push, codec)).await?,
+                    Delivery::Close(code, reason) => return self.close(code.number(), &reason, code).await,
                 }
             }
             self.flush().await?;
         }
+    }
+
+    /// Writes the close frame. `counted_as` is for the metrics.
+    pub(crate) async fn close(
+        &mut self,
+        code: u16,
+        reason: &str,
+        counted_as: CloseCode,
+    ) -> Result<(), WriteError> {
+        let reason = reason[..reason.floor_char_boundary(REASON_BYTES_MAX)].into();
+        self.feed(Message::Close(Some(CloseFrame { code: code.into(), reason }))).await?;
+        self.flush().await?;
+        self.conn.edge.metrics.closed(counted_as);
+        Ok(())
+    }
+
+    /// Checks that the client is alive. Returns the time of the next check.
+    pub(crate) async fn check_client(&mut self) -> Result<Instant, WriteError> {
+        let pause = self.keep_alive().await?;
+        Ok(Instant::now() + together(pause, self.conn.edge.rooms.config().ping_interval))
     }
 
     /// Pings a client that was silent for too long, and gives it up if it does not answer. Returns when to check
@@ -139,7 +155,7 @@ where
         Ok(answer / SILENT_CHECKS)
     }
 
-    async fn feed(&mut self, message: Message) -> Result<(), WriteError> {
+    pub(crate) async fn feed(&mut self, message: Message) -> Result<(), WriteError> {
         self.unflushed += message.len();
         let alive_ms = self.conn.alive_ms();
         if alive_ms != self.alive_ms {
@@ -157,7 +173,7 @@ where
         Ok(())
     }
 
-    async fn flush(&mut self) -> Result<(), WriteError> {
+    pub(crate) async fn flush(&mut self) -> Result<(), WriteError> {
         let sent = std::mem::take(&mut self.unflushed);
         self.conn.edge.metrics.bytes_sent.inc_by(sent as u64);
         match poll_fn(|cx| self.sink.poll_flush_unpin(cx)).now_or_never() {
@@ -196,7 +212,7 @@ fn encode(push: &SharedPush, codec: Codec) -> Message {
     }
 }
 
-fn to_message(frame: Frame) -> Message {
+pub(crate) fn to_message(frame: Frame) -> Message {
     match frame {
         Frame::Binary(bytes) => Message::Binary(bytes),
         Frame::Text(bytes) => match Utf8Bytes::try_from(bytes.clone()) {

@@ -5,7 +5,7 @@ use roomkeeper_protocol::CommandKind;
 use roomkeeper_rooms::{GatewayConfig, RateLimits};
 use serde_json::{Value, json};
 
-use crate::common::{Client, Cluster, Rest, Served, Way, config};
+use crate::common::{Centrifuge, Client, Cluster, Events, Fallback, Rest, Served, Way, config};
 
 const HELD: &str = "0195d4f2-0000-7000-8000-000000000001";
 const NEW: &str = "0195d4f2-0000-7000-8000-000000000002";
@@ -23,10 +23,30 @@ enum Kind {
     Socket(Way),
     Http,
     RelayedHttp,
+    Events,
+    Fallback { polls: bool },
+    Centrifuge,
+}
+
+impl Kind {
+    fn has(self, command: CommandKind, example: &Example) -> bool {
+        match self {
+            Self::Socket(_) | Self::Fallback { .. } | Self::Centrifuge => true,
+            Self::Http | Self::RelayedHttp => example.http.is_some(),
+            Self::Events => command == CommandKind::Join,
+        }
+    }
 }
 
 fn transports() -> impl Iterator<Item = Transport> {
-    let all = Way::ALL.map(Kind::Socket).into_iter().chain([Kind::Http, Kind::RelayedHttp]);
+    let all = Way::ALL.map(Kind::Socket).into_iter().chain([
+        Kind::Http,
+        Kind::RelayedHttp,
+        Kind::Events,
+        Kind::Fallback { polls: false },
+        Kind::Fallback { polls: true },
+        Kind::Centrifuge,
+    ]);
     let relayed = [Kind::Socket(Way::FarSession), Kind::RelayedHttp];
     let mixed = relayed.map(|kind| Transport { kind, is_mixed: true });
     all.map(|kind| Transport { kind, is_mixed: false }).chain(mixed)
@@ -116,19 +136,40 @@ fn example(kind: CommandKind) -> Option<Example> {
 enum Caller {
     Socket(Box<Client>),
     Http(Box<Rest>),
+    /// The URL of the events.
+    Events(String),
+    Fallback(Box<Fallback>),
+    Centrifuge(Box<Centrifuge>),
 }
 
 impl Caller {
     /// The reply, or the code of the error.
     async fn call(&mut self, kind: CommandKind, example: &Example) -> Result<Value, String> {
+        let mut fields = example.fields.clone();
+        fields["room"] = "a".into();
+        let code = |error: Value| error["code"].as_str().unwrap().to_owned();
         match self {
-            Self::Socket(client) => {
-                let mut fields = example.fields.clone();
-                fields["room"] = "a".into();
-                client
-                    .call(kind.name(), fields)
-                    .await
-                    .map_err(|error| error["code"].as_str().unwrap().to_owned())
+            Self::Socket(client) => client.call(kind.name(), fields).await.map_err(code),
+            Self::Fallback(client) => client.call(kind.name(), fields).await.map_err(code),
+            Self::Events(url) => {
+                let mut first = Events::open(Rest::new(url), "").await.next().await.unwrap();
+                if first.name == "ready" { Ok(first.data) } else { Err(code(first.data["error"].take())) }
+            }
+            Self::Centrifuge(client) => {
+                let channel = json!({ "channel": "a" });
+                let result = match kind {
+                    CommandKind::Join => client
+                        .call("subscribe", channel)
+                        .await
+                        .map(|it| json!({ "next": it["offset"].as_u64().unwrap() + 1 })),
+                    CommandKind::Leave => client.call("unsubscribe", channel).await,
+                    _ => client
+                        .call("rpc", json!({ "method": kind.name(), "data": fields }))
+                        .await
+                        .map(|mut it| it["data"].take()),
+                };
+                result
+                    .map_err(|error| error["message"].as_str().unwrap().split_once(':').unwrap().0.to_owned())
             }
             Self::Http(rest) => {
                 let (method, path) = example.http.clone().unwrap();
@@ -149,7 +190,7 @@ async fn each(
 ) {
     for (kind, example) in CommandKind::ALL.iter().filter_map(|kind| Some((*kind, example(*kind)?))) {
         for transport in transports() {
-            if example.http.is_none() && !matches!(transport.kind, Kind::Socket(_)) {
+            if !transport.kind.has(kind, &example) {
                 continue;
             }
             // `grants/reading.rs` shows the refusal.
@@ -178,6 +219,11 @@ async fn each(
             owner.rooms.reconfigure(GatewayConfig { rates: rates.clone(), ..config() });
             let mut caller = match transport.kind {
                 Kind::Socket(way) => Caller::Socket(way.open(&owner, &other, "a", user).await.into()),
+                Kind::Events => Caller::Events(format!("{}/v1/rooms/a/events?user={user}", other.url)),
+                Kind::Fallback { polls } => Caller::Fallback(
+                    Fallback::open(&other, &owner, json!({ "user": user }), polls).await.into(),
+                ),
+                Kind::Centrifuge => Caller::Centrifuge(Centrifuge::connect(&other, user).await.into()),
                 Kind::Http => Caller::Http(owner.rest().with("roomkeeper-user", user).into()),
                 Kind::RelayedHttp => Caller::Http(other.rest().with("roomkeeper-user", user).into()),
             };

@@ -13,6 +13,13 @@ pub(crate) async fn export(node: &Served, room: &str) -> String {
     answer.body.as_str().unwrap().to_owned()
 }
 
+/// Replaces a room by its export.
+pub(crate) async fn restore(node: &Served, room: &str, export: &str) {
+    let answer =
+        node.rest().send(Method::POST, &format!("/v1/rooms/{room}/import?replace=true"), export).await;
+    assert!(answer.status.is_success(), "{answer:?}");
+}
+
 async fn import(node: &Served, room: &str, export: &str) -> Value {
     node.rest().send(Method::POST, &format!("/v1/rooms/{room}/import"), export).await.body
 }

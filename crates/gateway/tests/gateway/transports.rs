@@ -26,7 +26,13 @@ async fn serve_sse(rooms: Arc<Rooms>, room: RoomName, body: mpsc::Sender<String>
     let join = |from| {
         let room = RoomRef { room: Some(room.clone()), life: None };
         let command = Command::Join(Join { room, from, ..Join::default() });
-        requests.unbounded_send(Ok(Received { request: Ok(Request { id: 1, command }), bytes: 0 })).unwrap();
+        requests
+            .unbounded_send(Ok(Received {
+                request: Ok(Request { id: 1, command }),
+                bytes: 0,
+                is_metered: true,
+            }))
+            .unwrap();
     };
     let mut from = From::Beginning;
     join(from);

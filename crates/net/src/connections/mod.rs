@@ -23,8 +23,8 @@ use std::fmt;
 use std::io;
 use std::net::IpAddr;
 use std::os::fd::AsRawFd;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
 
 use nix::sys::socket::{Shutdown, shutdown};
 use parking_lot::Mutex;
@@ -140,9 +140,7 @@ impl Connections {
     /// # Errors
     /// There is none.
     pub fn relay(&self) -> Result<SlotGuard, NoSlot> {
-        self.shared.take(&mut self.shared.state.lock(), Party::Relay)?;
-        let (shared, party) = (self.shared.clone(), OnceLock::from(Party::Relay));
-        Ok(SlotGuard(Arc::new(Slot { shared, port: Port::Client, number: 0, party })))
+        self.reserve(Party::Relay)
     }
 
     /// Whether another node may relay over it: where all nodes have certificates, only if it has shown one.

@@ -159,6 +159,16 @@ impl Drop for SlotGuard {
 }
 
 impl Connections {
+    /// A slot that belongs to no accepted connection.
+    ///
+    /// # Errors
+    /// There is none.
+    pub fn reserve(&self, party: Party) -> Result<SlotGuard, NoSlot> {
+        self.shared.take(&mut self.shared.state.lock(), party)?;
+        let shared = self.shared.clone();
+        Ok(SlotGuard(Arc::new(Slot { shared, port: Port::Client, number: 0, party: party.into() })))
+    }
+
     /// A slot for a new connection.
     pub(super) fn admit(&self, port: Port, from: IpAddr, file: RawFd) -> SlotGuard {
         let limits = &self.shared.limits;

@@ -65,6 +65,25 @@ pub enum Push {
     Redirect(OwnerHint),
 }
 
+impl Push {
+    /// The room that it is about.
+    #[must_use]
+    pub fn room(&self) -> &RoomName {
+        match self {
+            Self::Messages { room, .. }
+            | Self::Sync { room, .. }
+            | Self::Held { room, .. }
+            | Self::RolledBack { room, .. }
+            | Self::Deleted { room, .. }
+            | Self::Presence(PresencePush { room, .. })
+            | Self::Signal(SignalPush { room, .. })
+            | Self::View(ViewPush { room, .. })
+            | Self::Moved(OwnerHint { room, .. })
+            | Self::Redirect(OwnerHint { room, .. }) => room,
+        }
+    }
+}
+
 /// A signal of another client.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]

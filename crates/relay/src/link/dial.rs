@@ -16,7 +16,6 @@ use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use roomkeeper_auth::Behalf;
-use roomkeeper_cluster::Owner;
 use roomkeeper_identity::node_identity;
 use roomkeeper_net::{Connection, Progress};
 use roomkeeper_types::NodeId;
@@ -24,7 +23,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::stalls::Stalls;
 use super::{CHECK_EVERY, LINK_PATH, LINK_WINDOW, Lane, PROTOCOL, is_lost, silence};
-use crate::connect::Connector;
+use crate::connect::{Connector, Destination};
 use crate::outcome::{RelayError, Relayed, reason, unsent};
 
 /// A node of the cluster accepts a link at once or is not there.
@@ -65,7 +64,7 @@ impl Links {
     ///
     /// # Errors
     /// The node cannot be reached.
-    pub(super) async fn link(&self, to: &Owner, lane: Lane) -> Relayed<SendRequest<Bytes>> {
+    pub(super) async fn link(&self, to: Destination<'_>, lane: Lane) -> Relayed<SendRequest<Bytes>> {
         let shared = self.links.lock().entry((to.node, lane)).or_default().clone();
         let mut link = shared.lock().await;
         match &*link {
@@ -79,7 +78,7 @@ impl Links {
         let dialled = timeout(DIAL_TIMEOUT, Box::pin(self.dial(to, lane))).await;
         match dialled.unwrap_or_else(|_| Err("it took too long".to_owned())) {
             Ok(requests) => {
-                *link = Link::Open { url: to.url.clone(), requests: requests.clone() };
+                *link = Link::Open { url: to.url.to_owned(), requests: requests.clone() };
                 requests.ready().await.map_err(unsent)
             }
             Err(reason) => {
@@ -90,7 +89,7 @@ impl Links {
     }
 
     /// Connects, and starts the task that runs the link until it ends or is dropped.
-    async fn dial(&self, to: &Owner, lane: Lane) -> Result<SendRequest<Bytes>, String> {
+    async fn dial(&self, to: Destination<'_>, lane: Lane) -> Result<SendRequest<Bytes>, String> {
         let uri: Uri = format!("{}{LINK_PATH}", to.url).parse().map_err(|error| reason(&error))?;
         let connection = self.connector.connect(to.node, &uri).await.map_err(|error| reason(&error))?;
         let progress = Progress::new(connection.traffic());

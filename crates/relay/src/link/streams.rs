@@ -23,6 +23,7 @@ use tokio::time::timeout;
 use super::frames::{self, BATCH_BYTES};
 use super::stalls::Stalls;
 use super::{CHANNEL_PATH, Lane, Links};
+use crate::connect::Destination;
 use crate::exchange::{Exchange, Listener, Queue};
 use crate::outcome::{RelayError, Relayed, ResponseBody, unanswered, unsent};
 
@@ -32,7 +33,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Sends a single request. Dropping the future, or the response's body, cancels it.
 pub(crate) async fn call(
     links: &Links,
-    to: &Owner,
+    to: Destination<'_>,
     request: Request<Bytes>,
 ) -> Relayed<Response<ResponseBody>> {
     let (head, body) = request.into_parts();
@@ -55,7 +56,7 @@ pub(crate) async fn call(
 
 async fn begin(
     links: &Links,
-    to: &Owner,
+    to: Destination<'_>,
     lane: Lane,
     mut request: Request<()>,
     is_complete: bool,
@@ -90,7 +91,7 @@ impl ChannelStream {
         let request = Request::builder().method(Method::POST).uri(format!("{}{CHANNEL_PATH}", to.url));
         let mut request = request.body(()).map_err(unsent)?;
         links.connector.mark(to.node, &mut request, behalf);
-        let (response, sending) = begin(links, to, lane, request, false).await?;
+        let (response, sending) = begin(links, to.into(), lane, request, false).await?;
         let response = response.await.map_err(unsent)?;
         match response.status() {
             StatusCode::OK => {

@@ -3,6 +3,7 @@
 
 mod auth;
 mod backup;
+mod centrifuge;
 mod load;
 mod monitoring;
 mod origin;
@@ -28,6 +29,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use auth::KeySource;
 use auth::KeySpec;
+use centrifuge::ScopeConfig;
 pub(crate) use load::{Overrides, load, load_with_origins, set};
 pub(crate) use origin::{Origin, Origins, Shown};
 pub(crate) use reload::Reloaded;
@@ -65,6 +67,7 @@ settings! {
         outbound: Outbound,
         connections: Connections,
         gateway: GatewayConfig,
+        centrifuge: Centrifuge,
         quotas: Quotas,
         log: Log,
         traces: Traces,
@@ -276,6 +279,24 @@ settings! {
         proxy: Option<String>,
         /// Domains, addresses and networks that are reached without the proxy.
         no_proxy: Vec<String>,
+    }
+
+    /// Centrifuge's client protocol and Centrifugo's HTTP API.
+    Centrifuge {
+        /// Whether listen.client serves Centrifuge's protocol; see docs/centrifuge.md.
+        enabled: bool,
+        /// Id of the key in auth.keys that verifies tokens made for Centrifugo; unset: they are refused.
+        key: Option<String>,
+        /// Scopes of those tokens, such as [{ rooms = "chat:*", actions = ["subscribe", "create"] }].
+        scopes: Vec<ScopeConfig>,
+        /// Actions that a token for a channel allows besides subscribe and create: publish, history, presence.
+        subscriber_actions: Vec<String>,
+        /// Whether every subscriber is told of joins and leaves.
+        join_leave: bool,
+        /// Whether each user is subscribed to the channel #USER.
+        personal_channel: bool,
+        /// Key of the HTTP API; unset: the API refuses all requests.
+        api_key: Option<String>,
     }
 
     /// Limits on unauthenticated connections, across all ports.

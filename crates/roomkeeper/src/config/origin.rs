@@ -38,7 +38,8 @@ impl Config {
         let table = Table::try_from(self)?;
         let show = |key: &str| {
             // A URL may have a password.
-            let is_secret = key.ends_with("secret") || key == "outbound.proxy";
+            let is_secret =
+                key.ends_with("secret") || ["outbound.proxy", "centrifuge.api_key"].contains(&key);
             let hide = |value: &Value| if is_secret { "(hidden)".into() } else { value.clone() };
             let origin = origins.get(key).copied().unwrap_or_default();
             Shown { key: key.to_owned(), value: get(&table, key).map(hide), origin }

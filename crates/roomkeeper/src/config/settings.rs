@@ -12,7 +12,7 @@ use roomkeeper_rooms::GatewayConfig;
 use toml::Value;
 
 use super::values::{Limit, Size, Time};
-use super::{Config, HttpPort, KeySpec, LogFormat};
+use super::{Config, HttpPort, KeySpec, LogFormat, ScopeConfig};
 
 /// One key.
 #[derive(Debug)]
@@ -116,7 +116,7 @@ values! {
     Number: u32, usize, Limit<u32>, Limit<u64>;
     Switch: bool;
     List: Vec<String>, Vec<KeySpec>, Vec<HttpPort>;
-    Tables: Vec<ProviderConfig>;
+    Tables: Vec<ProviderConfig>, Vec<ScopeConfig>;
     Listener: SocketAddr, Option<SocketAddr>;
 }
 

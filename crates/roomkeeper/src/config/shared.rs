@@ -11,7 +11,7 @@ use super::settings::KEYS;
 use super::{Config, KeySource};
 
 /// Sections and keys that should be equal on all nodes.
-const EQUAL: [&str; 6] = ["auth", "placement", "failover", "raft", "quotas", "gateway"];
+const EQUAL: [&str; 7] = ["auth", "centrifuge", "placement", "failover", "raft", "quotas", "gateway"];
 /// A new node starts with the same values, but they may differ with the machine.
 const INHERITED: [&str; 11] = [
     "console",

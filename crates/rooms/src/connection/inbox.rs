@@ -29,7 +29,7 @@ where
     /// replies. Answers frames that are not commands, and commands that exceed a rate. Cancel-safe.
     pub(super) async fn next(&mut self) -> Result<(Command, Responder), Ended> {
         loop {
-            if let Some(Received { request, bytes }) = &self.parked {
+            if let Some(Received { request, bytes, .. }) = &self.parked {
                 let command = request.as_ref().ok().map(|request| &request.command);
                 let reply = command.map_or(ReplySize::Short, |command| command.properties().reply);
                 let claim = self.client.admit(command.map(Command::kind), units(*bytes, reply)).await;
@@ -56,7 +56,7 @@ where
             Responder::new(id, (kind, now), client.clone(), claim)
         };
         let within_rates =
-            client.meter().map_or(Ok(()), |meter| client.rooms.limiter.command(meter, received.bytes, now));
+            if received.is_metered { client.count_command(received.bytes, now) } else { Ok(()) };
         let charged =
             within_rates.and_then(|()| if reply == ReplySize::Page { client.charge() } else { Ok(None) });
         match (received.request, charged) {

@@ -50,6 +50,8 @@ pub struct Received {
     pub request: Result<Request, DecodeError>,
     /// The frame's size.
     pub bytes: usize,
+    /// Whether it counts against the connection's rates. A command that the transport made does not: see [`Client::count_command`].
+    pub is_metered: bool,
 }
 
 /// Why a connection takes no more commands.

@@ -56,6 +56,12 @@ impl Peer {
         }
     }
 
+    /// The same peer, for a client that outlasts this network connection, and so counts as one more of its user's.
+    #[must_use]
+    pub fn detached(&self) -> Self {
+        Self { counted: Arc::default(), ..self.clone() }
+    }
+
     /// Notes that the other end has authenticated as this user, so that its connection is not closed to make room for
     /// others.
     ///

@@ -220,6 +220,19 @@ impl Client {
         self.sends_heartbeats.load(Ordering::Relaxed)
     }
 
+    /// Counts a command against the connection's rates. Only a transport that translates its client's commands calls this itself.
+    ///
+    /// # Errors
+    /// A rate is exceeded.
+    pub fn count_command(&self, bytes: usize, now: Instant) -> Result<(), Exceeded> {
+        self.meter().map_or(Ok(()), |meter| self.rooms.limiter.command(meter, bytes, now))
+    }
+
+    /// See [`Principal::offer`].
+    pub fn offer_identity(&self, identity: Identity) {
+        self.who.lock().offer(identity);
+    }
+
     /// Waits for the units of the next command; the connection reads nothing meanwhile. This bounds what a client has in flight, including
     /// replies that it does not read, to 1,024 small commands or 4 MiB.
     /// A publish also waits for a place in the node's backlog, unless a relaying node has given it one. Cancel-safe.

@@ -106,6 +106,16 @@ impl Deliveries {
         }
     }
 
+    /// Waits for the next delivery. Not cancel-safe.
+    pub async fn wait(&mut self) -> Delivery {
+        loop {
+            match self.next().await {
+                Some(delivery) => return delivery,
+                None => self.ready().await,
+            }
+        }
+    }
+
     fn next_due(&mut self) -> Option<SubscriptionId> {
         if self.turns_left == 0 {
             self.client.ready.take(&mut self.woken);

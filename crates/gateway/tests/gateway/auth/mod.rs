@@ -2,6 +2,7 @@
 
 mod apps;
 mod audit;
+mod centrifuge;
 mod grants;
 mod life;
 mod limits;
@@ -9,6 +10,7 @@ mod lists;
 mod manage;
 mod matrix;
 mod narrower;
+mod plain_http;
 mod providers;
 mod relays;
 mod revoked;
@@ -24,7 +26,7 @@ use serde_json::{Value, json};
 
 use crate::common::{Client, Cluster, Rest, Served, config};
 
-const KEY: &str = "0123456789abcdef0123456789abcdef";
+pub(crate) const KEY: &str = "0123456789abcdef0123456789abcdef";
 const SECRET: &str = "what the nodes of these tests share";
 
 fn now() -> u64 {

@@ -1,5 +1,6 @@
 //! Gateways over a cluster in memory, and clients for them.
 
+mod centrifuge;
 mod clock;
 mod cluster;
 mod gate;
@@ -8,6 +9,7 @@ mod panics;
 mod rest;
 mod scrape;
 mod services;
+mod sse;
 mod way;
 mod ws;
 
@@ -28,12 +30,14 @@ use tokio::sync::{Mutex, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+pub(crate) use centrifuge::{API_KEY, Centrifuge};
 pub(crate) use clock::now;
 pub(crate) use cluster::{Cluster, FakeNode, Log};
 pub(crate) use gate::Gate;
 pub(crate) use rest::Rest;
 pub(crate) use scrape::Scrape;
 pub(crate) use services::{Body, Posted};
+pub(crate) use sse::{Events, Fallback};
 pub(crate) use way::Way;
 pub(crate) use ws::{Client, PATIENCE};
 
@@ -90,6 +94,7 @@ impl Served {
         });
         let (posted, calls) = mpsc::unbounded();
         let gateway = Gateway::new(node.clone(), hub, config, access, Options { log, ..apps() })
+            .with_centrifuge(Some(centrifuge::config()))
             .with_services(Arc::new(services::FakeServices(posted, jobs.clone())));
         let stop = CancellationToken::new();
         let (drain, rooms) = (gateway.drain(), gateway.rooms());

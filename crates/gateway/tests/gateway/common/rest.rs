@@ -75,13 +75,23 @@ impl Rest {
         (answer, hops)
     }
 
-    pub(crate) async fn send(&self, method: Method, path: &str, body: &str) -> Answer {
+    /// The response, before its body has come.
+    pub(crate) async fn begin(
+        &self,
+        method: Method,
+        path: &str,
+        body: &str,
+    ) -> http::Response<hyper::body::Incoming> {
         let mut request = Request::builder().method(method).uri(format!("{}{path}", self.base));
         for (name, value) in &self.headers {
             request = request.header(*name, value);
         }
         let request = request.body(Full::new(Bytes::from(body.to_owned()))).unwrap();
-        let response = self.client.request(request).await.unwrap();
+        self.client.request(request).await.unwrap()
+    }
+
+    pub(crate) async fn send(&self, method: Method, path: &str, body: &str) -> Answer {
+        let response = self.begin(method, path, body).await;
         let (parts, body) = response.into_parts();
         let bytes = body.collect().await.unwrap().to_bytes();
         // A checkpoint is plain text.

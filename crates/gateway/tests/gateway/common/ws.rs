@@ -267,7 +267,7 @@ impl Client {
 }
 
 /// A reply's `ok`, or its `error`.
-fn outcome(mut reply: Value) -> Result<Value, Value> {
+pub(super) fn outcome(mut reply: Value) -> Result<Value, Value> {
     match reply.get_mut("error") {
         Some(error) => Err(error.take()),
         None => Ok(reply["ok"].take()),

@@ -1,0 +1,124 @@
+//! The tokens of Centrifuge's clients: ours, or those made for Centrifugo, which name no key, have no scopes and need not expire.
+
+use std::collections::BTreeMap;
+
+use roomkeeper_types::{Timestamp, UserId};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::{Map, Value};
+
+use crate::claims::millis;
+use crate::revocation::OWN_KEYS;
+use crate::verifier::{SECONDS_MAX, check_times};
+use crate::{Claims, Identity, KeyId, Peek, Scope, TokenRef, Unverified, Verifier};
+
+/// How tokens that were made for Centrifugo are read.
+#[derive(Debug, Clone, Default)]
+pub struct CentrifugoTokens {
+    /// The key that verifies them. `None`: they are refused.
+    pub key: Option<KeyId>,
+    /// The scopes of each.
+    pub scopes: Vec<Scope>,
+}
+
+/// A connection token or a subscription token.
+#[derive(Debug, Clone)]
+pub struct CentrifugeToken {
+    /// Its holder.
+    pub identity: Identity,
+    /// The channel of a subscription token.
+    pub channel: Option<String>,
+    /// The channels to which the server subscribes the connection.
+    pub channels: Vec<String>,
+}
+
+#[derive(Deserialize)]
+struct ChannelClaims {
+    channel: Option<String>,
+    channels: Option<Vec<String>>,
+    subs: Option<BTreeMap<String, IgnoredAny>>,
+}
+
+impl From<Identity> for CentrifugeToken {
+    fn from(identity: Identity) -> Self {
+        Self { identity, channel: None, channels: Vec::new() }
+    }
+}
+
+impl CentrifugeToken {
+    /// Verifies a token.
+    ///
+    /// # Errors
+    /// It is not valid.
+    pub fn verify(
+        token: &str,
+        verifier: &Verifier,
+        theirs: &CentrifugoTokens,
+        now: Timestamp,
+    ) -> Result<Self, Unverified> {
+        let ours = || verifier.verify(token, now).map_err(|invalid| invalid.0);
+        // Only a provider's rules give its tokens rights, and no claim does by itself.
+        if verifier.provider_of(token).is_some() {
+            return ours().map(Self::from);
+        }
+        let (identity, claims) = match (ours(), &theirs.key) {
+            (Err(Unverified::NoKey | Unverified::UnknownKey), Some(key)) => {
+                let all = verifier.open_with(key, token)?;
+                let claims = read_claims(&all, now)?;
+                verifier.check_addresses(&claims)?;
+                let expires = expiry(&claims);
+                let known_by = TokenRef {
+                    issuer: Some(OWN_KEYS.to_owned()),
+                    id: claims.jti,
+                    key: Some(key.to_string()),
+                    issued: claims.iat.map(millis),
+                };
+                (Identity::new(claims.sub, theirs.scopes.clone(), expires).with_token(known_by), all)
+            }
+            (identity, _) => (identity?, Peek::at(token)?.claims),
+        };
+        Self::with_channels(identity, claims)
+    }
+
+    /// Believes a token, where nodes have no keys.
+    ///
+    /// # Errors
+    /// It is no JWT, or has expired.
+    pub fn believe(token: &str, now: Timestamp) -> Result<Self, Unverified> {
+        let all = Peek::at(token)?.claims;
+        let claims = read_claims(&all, now)?;
+        let identity = match expiry(&claims) {
+            Some(expires) => Identity::at_its_word(claims.sub).until(expires),
+            None => Identity::at_its_word(claims.sub),
+        };
+        Self::with_channels(identity, all)
+    }
+
+    fn with_channels(identity: Identity, claims: Map<String, Value>) -> Result<Self, Unverified> {
+        let ChannelClaims { channel, channels, subs } =
+            ChannelClaims::deserialize(claims).map_err(|_| Unverified::Claims)?;
+        let channels = channels.into_iter().flatten().chain(subs.unwrap_or_default().into_keys()).collect();
+        Ok(Self { identity, channel: channel.filter(|channel| !channel.is_empty()), channels })
+    }
+}
+
+/// The registered claims of a token for Centrifugo, if its time has come and not passed.
+fn read_claims(all: &Map<String, Value>, now: Timestamp) -> Result<Claims, Unverified> {
+    let mut known = Map::new();
+    known.insert("sub".to_owned(), UserId::anonymous().as_str().into());
+    known.insert("exp".to_owned(), SECONDS_MAX.into());
+    for name in ["sub", "exp", "nbf", "iat", "jti", "iss", "aud"] {
+        let value = all.get(name).filter(|value| !value.is_null() && *value != "");
+        known.extend(value.map(|value| (name.to_owned(), value.clone())));
+    }
+    let mut claims = Claims::read(known).map_err(|_| Unverified::Claims)?;
+    if let Some(end) = all.get("expire_at").and_then(Value::as_u64).filter(|end| *end > 0) {
+        claims.exp = claims.exp.min(end);
+    }
+    check_times(&claims, now)?;
+    Ok(claims)
+}
+
+fn expiry(claims: &Claims) -> Option<Timestamp> {
+    (claims.exp < SECONDS_MAX).then(|| claims.expires())
+}

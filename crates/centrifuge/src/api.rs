@@ -1,0 +1,162 @@
+//! The bodies of Centrifugo's HTTP API. Unlike in the client protocol, results keep their default values.
+
+use std::collections::BTreeMap;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use roomkeeper_protocol::{Error, Reply, RoomRef};
+use roomkeeper_types::{MessageId, RoomName};
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+
+use crate::wire::{self, ChannelRequest, HistoryRequest, Info, Publication, or_default, read_inline};
+use crate::{Runner, publication, runner};
+
+/// Most channels of a broadcast.
+const CHANNELS_MAX: usize = 1_000;
+
+/// A request.
+#[allow(missing_docs, reason = "named as the methods")]
+pub enum Request {
+    Publish(String, Message),
+    Broadcast(Vec<String>, Message),
+    History(HistoryRequest),
+    Presence(ChannelRequest),
+    PresenceStats(ChannelRequest),
+}
+
+/// The result of a request.
+#[derive(Serialize)]
+#[serde(untagged)]
+#[allow(missing_docs, reason = "named as in the API")]
+pub enum Outcome {
+    Publish { offset: u64, epoch: String },
+    Broadcast { responses: Vec<Response> },
+    History { publications: Vec<Publication>, offset: u64, epoch: String },
+    Presence { presence: BTreeMap<String, Info> },
+    PresenceStats { num_clients: u32, num_users: u32 },
+}
+
+/// The body of a response.
+#[derive(Serialize)]
+#[serde(rename_all = "snake_case")]
+#[allow(missing_docs, reason = "named as in the API")]
+pub enum Response {
+    Result(Outcome),
+    Error(wire::Error),
+}
+
+impl From<Result<Outcome, Error>> for Response {
+    fn from(result: Result<Outcome, Error>) -> Self {
+        result.map_or_else(|error| Self::Error(error.into()), Self::Result)
+    }
+}
+
+impl Request {
+    /// Reads the body of a method.
+    ///
+    /// # Errors
+    /// There is no such method, or the body does not suit it.
+    pub fn decode(method: &str, body: &[u8]) -> Result<Self, wire::Error> {
+        #[derive(Deserialize)]
+        struct Channels {
+            channels: Vec<String>,
+        }
+        Ok(match method {
+            "publish" => Self::Publish(read::<ChannelRequest>(body)?.channel, Message::decode(body)?),
+            "broadcast" => {
+                let Channels { channels } = read(body)?;
+                if !(1..=CHANNELS_MAX).contains(&channels.len()) {
+                    return Err(Error::bad_request(format!("channels: expected 1 to {CHANNELS_MAX}")).into());
+                }
+                Self::Broadcast(channels, Message::decode(body)?)
+            }
+            "history" => Self::History(read(body)?),
+            "presence" => Self::Presence(read(body)?),
+            "presence_stats" => Self::PresenceStats(read(body)?),
+            _ => return Err(wire::Error::not_available("this method")),
+        })
+    }
+}
+
+fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, Error> {
+    serde_json::from_slice(body).map_err(|error| Error::bad_request(format!("body: {error}")))
+}
+
+/// The message of a publish or a broadcast.
+pub struct Message {
+    data: Bytes,
+    idempotency_key: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct MessageFields {
+    #[serde(deserialize_with = "read_inline")]
+    data: Bytes,
+    #[serde(deserialize_with = "or_default")]
+    b64data: String,
+    #[serde(deserialize_with = "or_default")]
+    idempotency_key: String,
+    #[serde(deserialize_with = "or_default")]
+    skip_history: bool,
+    #[serde(deserialize_with = "or_default")]
+    tags: BTreeMap<String, IgnoredAny>,
+    #[serde(deserialize_with = "or_default")]
+    version: u64,
+}
+
+impl Message {
+    fn decode(body: &[u8]) -> Result<Self, Error> {
+        let MessageFields { data, b64data, idempotency_key, skip_history, tags, version } = read(body)?;
+        if skip_history {
+            return Err(Error::bad_request(
+                "skip_history: every message is stored; set the room's retention",
+            ));
+        }
+        if !tags.is_empty() || version != 0 {
+            return Err(Error::bad_request("tags and version are not stored: put them into data"));
+        }
+        let data = match b64data.is_empty() {
+            true => data,
+            false => STANDARD
+                .decode(b64data)
+                .map_err(|error| Error::bad_request(format!("b64data: {error}")))?
+                .into(),
+        };
+        if data.is_empty() {
+            return Err(Error::bad_request("expected data or b64data"));
+        }
+        Ok(Self { data, idempotency_key })
+    }
+
+    /// The id that its idempotency key stands for. Must never change, as retries span upgrades.
+    #[must_use]
+    pub fn id_in(&self, room: &RoomName) -> Option<MessageId> {
+        let key = Some(&self.idempotency_key).filter(|key| !key.is_empty())?;
+        let hash = Sha256::digest(format!("{room}\n{key}"));
+        Some(MessageId(uuid::Builder::from_custom_bytes(*hash.first_chunk()?).into_uuid().into_bytes()))
+    }
+
+    /// Publishes it.
+    ///
+    /// # Errors
+    /// As `publish`.
+    pub async fn publish(
+        &self,
+        runner: &impl Runner,
+        room: &RoomName,
+        id: MessageId,
+    ) -> Result<Outcome, Error> {
+        let named = RoomRef { room: Some(room.clone()), life: None };
+        let offsets = match runner.run(publication::publish(named, id, self.data.clone())).await? {
+            Reply::Publish(published) => published.offsets,
+            other => unreachable!("publish is answered by {:?}", other.kind()),
+        };
+        // The message is stored, so an error would cause a duplicate. An empty epoch matches any life.
+        let epoch = runner::life(runner, room).await.map(|life| life.life.to_string()).unwrap_or_default();
+        Ok(Outcome::Publish { offset: offsets.first().map_or(0, |offset| offset.get()), epoch })
+    }
+}

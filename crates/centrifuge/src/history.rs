@@ -1,0 +1,146 @@
+//! `history`: reads the log in either direction, past the items that are no publications.
+
+use std::ops::Range;
+
+use roomkeeper_protocol::{
+    Command, Error, ErrorCode, From, History, HistoryOk, Isolation, Item, Reply, RoomRef,
+};
+use roomkeeper_types::{Life, Offset};
+
+use crate::codes::unrecoverable;
+use crate::publication::{self, Content};
+use crate::wire::{HistoryRequest, HistoryResult, Position, Publication};
+use crate::{Encoding, Runner, channel, runner};
+
+const LIMIT_MAX: usize = 1_000;
+/// A page ends after this many bytes of data.
+const BYTES_MAX: usize = 1 << 20;
+/// A page ends after this many skipped items.
+const SKIPPED_MAX: usize = 10_000;
+
+/// Answers a request.
+///
+/// # Errors
+/// As `history`; `trimmed` if `since` is not recoverable; `too_large` if only skipped items were found.
+pub async fn read(
+    runner: &impl Runner,
+    request: HistoryRequest,
+    encoding: Encoding,
+) -> Result<HistoryResult, Error> {
+    let room = channel::room(&request.channel)?;
+    let life = match (runner::life(runner, &room).await, &request.since) {
+        (Err(error), since) if error.code == ErrorCode::NotFound => {
+            let is_at_start = since.as_ref().is_none_or(|since| *since == Position::default());
+            return is_at_start.then(HistoryResult::default).ok_or_else(unrecoverable);
+        }
+        (life, _) => life?,
+    };
+    let log = Log { runner, room: RoomRef { room: Some(room), life: Some(life.life) } };
+    let head = log.read(From::Last(1), 1).await?.next.get();
+    if request.since.as_ref().is_some_and(|since| !is_in(&life, since)) {
+        return Err(unrecoverable());
+    }
+    let limit = usize::try_from(request.limit).map_or(LIMIT_MAX, |limit| limit.min(LIMIT_MAX));
+    let mut page = Page { publications: Vec::new(), limit, encoding, bytes: 0, skipped: 0 };
+    match (request.since.map(|since| since.offset), request.reverse) {
+        (since, true) => log.read_back(1..since.unwrap_or(head).min(head), &mut page).await?,
+        (Some(since), false) if since >= head => return Err(unrecoverable()),
+        (Some(since), false) => log.read_on(From::Offset(Offset(since + 1)), head, &mut page).await?,
+        (None, false) => log.read_on(From::Beginning, head, &mut page).await?,
+    }
+    if page.publications.is_empty() && page.skipped >= SKIPPED_MAX {
+        let text = format!("none of the next {SKIPPED_MAX} items is a message: move `since` by that many");
+        return Err(Error::new(ErrorCode::TooLarge, text));
+    }
+    Ok(HistoryResult { publications: page.publications, epoch: life.life.to_string(), offset: head - 1 })
+}
+
+/// Whether a position is of this life, or of the part of an earlier one that it continues.
+fn is_in(life: &Life, position: &Position) -> bool {
+    let shared = position.epoch.parse().ok().and_then(|earlier| life.shares_with(earlier));
+    position.epoch.is_empty() || shared.is_some_and(|end| position.offset < end.get())
+}
+
+struct Page {
+    publications: Vec<Publication>,
+    limit: usize,
+    encoding: Encoding,
+    bytes: usize,
+    skipped: usize,
+}
+
+impl Page {
+    fn is_full(&self) -> bool {
+        self.publications.len() >= self.limit || self.bytes >= BYTES_MAX || self.skipped >= SKIPPED_MAX
+    }
+
+    /// Items for the next read. The number grows while items are skipped.
+    fn wanted(&self) -> u64 {
+        (self.limit - self.publications.len() + self.skipped).min(LIMIT_MAX) as u64
+    }
+
+    fn fill<'i>(&mut self, mut items: impl Iterator<Item = &'i Item>) {
+        while let Some(item) = items.next().filter(|_| !self.is_full()) {
+            match publication::of(item, Content::Data, self.encoding) {
+                Some(publication) => {
+                    self.bytes += publication.data.len();
+                    self.publications.push(publication);
+                }
+                None => self.skipped += 1,
+            }
+        }
+    }
+}
+
+struct Log<'r, R> {
+    runner: &'r R,
+    room: RoomRef,
+}
+
+impl<R: Runner> Log<'_, R> {
+    async fn read(&self, from: From, limit: u64) -> Result<HistoryOk, Error> {
+        let history = History {
+            room: self.room.clone(),
+            from,
+            limit: limit.try_into().ok(),
+            isolation: Isolation::Committed,
+        };
+        match self.runner.run(Command::History(history)).await? {
+            Reply::History(history) => Ok(history),
+            other => unreachable!("history is answered by {:?}", other.kind()),
+        }
+    }
+
+    async fn read_on(&self, mut from: From, head: u64, page: &mut Page) -> Result<(), Error> {
+        while !page.is_full() {
+            let HistoryOk { items, next, .. } = self.read(from, page.wanted()).await?;
+            page.fill(items.iter().filter(|item| item.offset.get() < head));
+            if next.get() >= head {
+                break;
+            }
+            from = From::Offset(next);
+        }
+        Ok(())
+    }
+
+    async fn read_back(&self, mut unread: Range<u64>, page: &mut Page) -> Result<(), Error> {
+        let mut fitting = u64::MAX;
+        while !page.is_full() && !unread.is_empty() {
+            let count = page.wanted().min(fitting).min(unread.end - unread.start);
+            match self.read(From::Offset(Offset(unread.end - count)), count).await {
+                // The reply was cut by its size, and lacks the newest items.
+                Ok(history) if history.next.get() < unread.end && count > 1 => {
+                    fitting = (history.items.len() as u64).clamp(1, count / 2);
+                }
+                Ok(history) => {
+                    page.fill(history.items.iter().rev());
+                    unread.end -= count;
+                    fitting = fitting.saturating_mul(2);
+                }
+                Err(Error { code: ErrorCode::Trimmed, first: Some(first), .. }) => unread.start = first,
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+}

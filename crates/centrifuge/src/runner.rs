@@ -1,0 +1,18 @@
+//! The way from a translated request to the rooms.
+
+use roomkeeper_protocol::{Command, Error, Reply, RoomRef};
+use roomkeeper_types::{Life, RoomName};
+
+/// Runs commands as one client.
+pub trait Runner: Sync {
+    /// Runs a command. A successful reply is of the command's kind.
+    fn run(&self, command: Command) -> impl Future<Output = Result<Reply, Error>> + Send;
+}
+
+/// The life that has a room's name now.
+pub(crate) async fn life(runner: &impl Runner, room: &RoomName) -> Result<Life, Error> {
+    match runner.run(Command::Life(RoomRef { room: Some(room.clone()), life: None })).await? {
+        Reply::Life(life) => Ok(life),
+        other => unreachable!("life is answered by {:?}", other.kind()),
+    }
+}

@@ -1,0 +1,142 @@
+//! `POST /api/{method}`: Centrifugo's HTTP API.
+
+use std::sync::Arc;
+
+use axum::extract::{Path, Request, State};
+use axum::response::Response;
+use futures::{StreamExt, stream};
+use http::header::AUTHORIZATION;
+use http::{HeaderMap, StatusCode};
+use roomkeeper_auth::{Action, Identity, Scope as TokenScope};
+use roomkeeper_centrifuge::api::{self, Message, Outcome};
+use roomkeeper_centrifuge::wire::{HistoryResult, PresenceStatsResult};
+use roomkeeper_centrifuge::{Encoding, channel, history, presence};
+use roomkeeper_identity::Principal;
+use roomkeeper_protocol::{Error, ErrorCode};
+use roomkeeper_rooms::{Delivery, Rooms, Scope, Setup};
+use roomkeeper_types::{MessageId, RoomName, Token, UserId};
+use subtle::ConstantTimeEq;
+
+use super::commands::{Commands, Waiter};
+use super::config::Centrifuge;
+use crate::http::credentials::{self, Caller};
+use crate::http::request::body;
+use crate::http::response::{Rejection, json};
+
+pub(crate) const API_KEY_HEADER: &str = "x-api-key";
+/// The sender of the API's messages.
+const SENDER: &str = "~centrifuge:api";
+/// Publishes of one broadcast that are in flight.
+const CONCURRENT_PUBLISHES: usize = 64;
+
+pub(crate) async fn call(
+    State(centrifuge): State<Arc<Centrifuge>>,
+    Path(method): Path<String>,
+    request: Request,
+) -> Result<Response, Rejection> {
+    let Centrifuge { edge, config } = &*centrifuge;
+    let (parts, unread) = request.into_parts();
+    if !config.api_key.as_ref().is_some_and(|key| has_key(&parts.headers, key)) {
+        let text = "expected the setting centrifuge.api_key in X-API-Key, or as `Authorization: apikey KEY`";
+        return Err(Error::new(ErrorCode::Unauthorized, text).into());
+    }
+    credentials::authenticated(&parts, &Caller::Client, &sender())?;
+    let body = body(edge, edge.rooms.limits(false).max_frame, unread).await?;
+    let response = match api::Request::decode(&method, &body) {
+        Ok(request) => run(&edge.rooms, request).await.into(),
+        Err(error) => api::Response::Error(error),
+    };
+    Ok(json(StatusCode::OK, &response))
+}
+
+fn has_key(headers: &HeaderMap, key: &Token) -> bool {
+    let text = |name: &str| headers.get(name)?.to_str().ok();
+    let authorization = text(AUTHORIZATION.as_str()).and_then(|value| value.split_once(' '));
+    let authorization = authorization.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("apikey"));
+    let given = text(API_KEY_HEADER).or(authorization.map(|(_, key)| key));
+    given.is_some_and(|given| given.as_bytes().ct_eq(key.secret().as_bytes()).into())
+}
+
+async fn run(rooms: &Arc<Rooms>, request: api::Request) -> Result<Outcome, Error> {
+    let reader = |name: &str| Ok::<_, Error>(connect(rooms, backend(&channel::room(name)?)));
+    Ok(match request {
+        api::Request::Publish(name, message) => publish(rooms, name, &message).await?,
+        api::Request::Broadcast(names, message) => {
+            let publishes = stream::iter(names).map(|name| publish(rooms, name, &message));
+            Outcome::Broadcast {
+                responses: publishes.buffered(CONCURRENT_PUBLISHES).map(Into::into).collect().await,
+            }
+        }
+        api::Request::History(request) => {
+            let (commands, serving) = reader(&request.channel)?;
+            let reading = history::read(&*commands, request, Encoding::Json);
+            let HistoryResult { publications, offset, epoch } = unless_closed(serving, reading).await?;
+            Outcome::History { publications, offset, epoch }
+        }
+        api::Request::Presence(request) => {
+            let (commands, serving) = reader(&request.channel)?;
+            let listing = presence::list(&*commands, &request.channel);
+            Outcome::Presence { presence: unless_closed(serving, listing).await?.presence }
+        }
+        api::Request::PresenceStats(request) => {
+            let (commands, serving) = reader(&request.channel)?;
+            let counting = presence::stats(&*commands, &request.channel);
+            let PresenceStatsResult { num_clients, num_users } = unless_closed(serving, counting).await?;
+            Outcome::PresenceStats { num_clients, num_users }
+        }
+    })
+}
+
+async fn publish(rooms: &Arc<Rooms>, name: String, message: &Message) -> Result<Outcome, Error> {
+    let room = channel::room(&name)?;
+    // No scope reaches a user's own room.
+    let identity = if room.user().is_some() { Identity::of_node(sender()) } else { backend(&room) };
+    let (commands, serving) = connect(rooms, identity);
+    let id = message.id_in(&room).unwrap_or_else(MessageId::generate);
+    unless_closed(serving, message.publish(&*commands, &room, id)).await
+}
+
+fn sender() -> UserId {
+    SENDER.parse().expect("it is a valid name")
+}
+
+/// The key's holder, who needs no grant in the room.
+fn backend(room: &RoomName) -> Identity {
+    let actions = [Action::Publish, Action::Create, Action::History, Action::Presence, Action::Manage];
+    Identity::new(sender(), Vec::from_iter(TokenScope::of_room(room, actions.into_iter().collect())), None)
+}
+
+/// A connection for one request, and the future that serves it until the node closes it.
+fn connect(rooms: &Arc<Rooms>, identity: Identity) -> (Arc<Commands>, impl Future<Output = Error> + use<>) {
+    let setup = Setup { principal: Principal::proved(identity), peer: None, scope: Scope::Multiplexed };
+    let (connection, mut deliveries) = rooms.connect(setup);
+    let (commands, requests) = Commands::new(connection.client().limits());
+    let commands = Arc::new(commands);
+    let waiting = commands.clone();
+    let answering = async move {
+        loop {
+            match deliveries.wait().await {
+                Delivery::Reply(id, reply, _) => {
+                    if let Waiter::Caller(caller) = waiting.answered(id) {
+                        // The caller lives as long as this future.
+                        drop(caller.send(*reply));
+                    }
+                }
+                Delivery::Push(_) => {}
+                Delivery::Close(_, reason) => return Error::new(ErrorCode::Unavailable, reason),
+            }
+        }
+    };
+    (commands, async { tokio::join!(connection.serve(requests), answering).1 })
+}
+
+async fn unless_closed<T>(
+    serving: impl Future<Output = Error>,
+    work: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Error> {
+    tokio::select! {
+        biased;
+        result = work => result,
+        error = serving => Err(error),
+    }
+}

@@ -1,0 +1,21 @@
+//! Centrifuge's client protocol and Centrifugo's HTTP API, as clients of a [`Connection`](roomkeeper_rooms::Connection). The crate
+//! `centrifuge` has the messages and their translation.
+//!
+//! ```text
+//! socket ⇄ session ⇄ subscription, calls ⇄ commands ⇄ connection
+//!                                     api ⇄ commands ⇄ connection
+//! ```
+
+mod api;
+mod calls;
+mod commands;
+mod config;
+mod rights;
+mod session;
+mod socket;
+mod subscription;
+
+pub(crate) use api::{API_KEY_HEADER, call};
+pub(crate) use config::Centrifuge;
+pub use config::CentrifugeConfig;
+pub(crate) use socket::accept;

@@ -1,0 +1,111 @@
+//! One identity from a connection token and its subscription tokens. A token adds a scope, and never replaces a stored grant.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use roomkeeper_auth::{Action, Actions, CentrifugeToken, Identity, Scope, Vouching};
+use roomkeeper_centrifuge::channel;
+use roomkeeper_identity::Access;
+use roomkeeper_protocol::{Error, ErrorCode};
+use roomkeeper_types::{RoomName, Timestamp, UserId};
+
+/// A client is told to refresh a token this many seconds before it expires.
+const REFRESH_LEAD_S: u64 = 10;
+/// JavaScript's timers overflow above this many seconds.
+const TTL_MAX_S: u32 = 2_000_000;
+
+pub(super) struct Rights {
+    connection: Identity,
+    /// The holder of each subscription token, which tells when it ends.
+    subscriptions: BTreeMap<RoomName, Box<Identity>>,
+    /// The actions of a token for a channel.
+    actions: Actions,
+}
+
+impl Rights {
+    /// Those of a client without a token.
+    pub(super) fn none(subscriber_actions: Actions) -> Self {
+        Self {
+            connection: Identity::new(UserId::anonymous(), Vec::new(), None),
+            subscriptions: BTreeMap::new(),
+            actions: subscriber_actions.and([Action::Subscribe, Action::Create].into_iter().collect()),
+        }
+    }
+
+    pub(super) fn connection(&self) -> &Identity {
+        &self.connection
+    }
+
+    pub(super) fn identity(&self) -> Identity {
+        self.extend(self.connection.clone(), self.subscriptions.keys())
+    }
+
+    fn extend<'r>(&self, identity: Identity, rooms: impl Iterator<Item = &'r RoomName>) -> Identity {
+        let lacks = |room: &&RoomName| self.actions.iter().any(|action| !identity.allows(action, room));
+        let scopes: Vec<_> =
+            rooms.filter(lacks).filter_map(|room| Scope::of_room(room, self.actions)).collect();
+        identity.with_scopes(scopes)
+    }
+
+    /// Takes a connection token, and returns the rooms of its channels.
+    pub(super) fn connect(&mut self, token: CentrifugeToken) -> Result<Vec<RoomName>, Error> {
+        let rooms: Vec<_> =
+            token.channels.iter().map(|name| channel::room(name)).collect::<Result<_, _>>()?;
+        let connection = self.extend(token.identity, rooms.iter());
+        if !Vouching::has_room_for(&self.extend(connection.clone(), self.subscriptions.keys())) {
+            return Err(too_many());
+        }
+        self.connection = connection;
+        Ok(rooms)
+    }
+
+    /// Takes a subscription token. Those of rooms that are not `in_use` make way for it.
+    pub(super) fn subscribe(
+        &mut self,
+        room: &RoomName,
+        token: CentrifugeToken,
+        in_use: impl Fn(&RoomName) -> bool,
+    ) -> Result<(), Error> {
+        if token.identity.user() != self.connection.user() || token.channel != Some(channel::of(room)) {
+            return Err(Error::new(ErrorCode::Forbidden, "the token is for another user (sub) or channel"));
+        }
+        self.subscriptions.retain(|other, _| in_use(other));
+        if self.subscriptions.insert(room.clone(), token.identity.into()).is_none()
+            && !Vouching::has_room_for(&self.identity())
+        {
+            self.subscriptions.remove(room);
+            return Err(too_many());
+        }
+        Ok(())
+    }
+
+    pub(super) fn has_subscription_tokens(&self) -> bool {
+        !self.subscriptions.is_empty()
+    }
+
+    /// Drops the subscription tokens that have expired or were revoked, and returns their rooms.
+    pub(super) fn drop_invalid(&mut self, access: &Access) -> Vec<RoomName> {
+        self.subscriptions
+            .extract_if(.., |_, holder| !access.is_valid(holder))
+            .map(|(room, _)| room)
+            .collect()
+    }
+
+    /// The time until the first subscription token expires.
+    pub(super) fn time_left(&self, now: Timestamp) -> Option<Duration> {
+        let first = self.subscriptions.values().filter_map(|holder| holder.expires()).min()?;
+        Some(Duration::from_millis(first.millis().saturating_sub(now.millis())))
+    }
+}
+
+/// The seconds after which a client has to refresh a token. 0: never.
+pub(super) fn ttl(holder: &Identity, now: Timestamp) -> u32 {
+    holder.expires().map_or(0, |expires| {
+        let left = expires.millis().saturating_sub(now.millis()) / 1_000;
+        u32::try_from(left.saturating_sub(REFRESH_LEAD_S)).unwrap_or(u32::MAX).clamp(1, TTL_MAX_S)
+    })
+}
+
+fn too_many() -> Error {
+    Error::new(ErrorCode::TooLarge, "too many channels have tokens of their own: use scopes and grants")
+}

@@ -1,0 +1,128 @@
+//! `connect`, with its server-side subscriptions, and `refresh`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use roomkeeper_centrifuge::channel;
+use roomkeeper_centrifuge::codes::Disconnect;
+use roomkeeper_centrifuge::wire::{
+    self, ConnectRequest, ConnectResult, Reply, SubscribeRequest, SubscribeResult,
+};
+use roomkeeper_protocol::{Command, Error, ErrorCode, Hello};
+use roomkeeper_types::{RoomName, UserId};
+
+use super::{PING_INTERVAL_S, Session};
+use crate::centrifuge::commands::Waiter;
+use crate::centrifuge::rights::ttl;
+use crate::centrifuge::subscription::Origin;
+
+pub(super) enum Phase {
+    New,
+    /// A `connect` has failed. The client may come back.
+    Refused,
+    Connecting(Box<Connecting>),
+    Connected,
+}
+
+/// A `connect` that waits for its `hello` and its joins.
+pub(super) struct Connecting {
+    id: u32,
+    is_greeted: bool,
+    pub(super) subs: BTreeMap<String, SubscribeResult>,
+    /// Rooms whose pushes came before the reply. Instead of a buffer, they are joined again.
+    pub(super) behind: BTreeSet<RoomName>,
+}
+
+impl Session {
+    pub(super) fn connect(&mut self, id: u32, mut request: ConnectRequest) -> Result<(), wire::Error> {
+        self.phase = Phase::Refused;
+        let Some(mut rooms) = self.take_token(&request.token)? else { return Ok(()) };
+        let user = self.rights.connection().user();
+        if self.shared.config.personal_channel && *user != UserId::anonymous() {
+            // A name that is too long for a room has no such channel.
+            rooms.extend(channel::room(&format!("#{user}")).ok());
+        }
+        self.greet(Waiter::Connect);
+        let connecting = Connecting { id, is_greeted: false, subs: BTreeMap::new(), behind: BTreeSet::new() };
+        self.phase = Phase::Connecting(connecting.into());
+        for room in rooms {
+            let position = request.subs.remove(&channel::of(&room)).unwrap_or_default();
+            // Without flags, a subscription cannot fail before its join.
+            self.start(room, Origin::Server, SubscribeRequest { flag: 0, ..position })?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn on_greeted(&mut self) {
+        if let Phase::Connecting(connecting) = &mut self.phase {
+            connecting.is_greeted = true;
+        }
+        self.finish_connect();
+    }
+
+    /// Answers `connect`, if it waits for nothing more.
+    pub(super) fn finish_connect(&mut self) {
+        let Phase::Connecting(connecting) = &mut self.phase else { return };
+        if !connecting.is_greeted
+            || connecting.subs.len() < self.subscriptions.len()
+            || self.closing.is_some()
+        {
+            return;
+        }
+        for room in &connecting.behind {
+            self.subscriptions.get_mut(room).expect("it has begun").join(&self.commands);
+        }
+        let id = connecting.id;
+        let subs = std::mem::take(&mut connecting.subs);
+        self.phase = Phase::Connected;
+        let result = ConnectResult { subs, ping: PING_INTERVAL_S, ..self.describe() };
+        self.write(Reply { id, connect: Some(result), ..Reply::default() });
+    }
+
+    pub(super) fn refresh(&mut self, id: u32, token: &str) -> Result<(), wire::Error> {
+        match self.take_token(token) {
+            Ok(Some(_)) => {
+                self.greet(Waiter::Nobody);
+                self.write(Reply { id, refresh: Some(self.describe()), ..Reply::default() });
+            }
+            Ok(None) => {}
+            // The SDKs would not come back after this error.
+            Err(error) if error == wire::Error::token_expired() => {
+                self.close(Disconnect::Expired, error.message)
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Takes a connection token, and returns the rooms of its channels. `None`: the socket closes.
+    fn take_token(&mut self, token: &str) -> Result<Option<BTreeSet<RoomName>>, wire::Error> {
+        let known = matches!(self.phase, Phase::Connected).then(|| self.rights.connection().user());
+        let error = match self.access().by_centrifuge_token(token, &self.shared.config.tokens) {
+            Ok(None) => return Err(wire::Error::token_expired()),
+            Ok(Some(token)) if token.channel.is_some() => {
+                Error::new(ErrorCode::Unauthorized, "this is a subscription token")
+            }
+            Ok(Some(token)) if known.is_some_and(|user| user != token.identity.user()) => {
+                Error::new(ErrorCode::Unauthorized, "the token is another user's")
+            }
+            Ok(Some(token)) => return Ok(Some(self.rights.connect(token)?.into_iter().collect())),
+            Err(error) if error.code.is_retryable() => return Err(error.into()),
+            Err(error) => error,
+        };
+        self.close(Disconnect::InvalidToken, error.to_string());
+        Ok(None)
+    }
+
+    /// Gives the connection the present rights, for all commands that follow.
+    pub(super) fn greet(&self, waiter: Waiter) {
+        self.client.offer_identity(self.rights.identity());
+        self.commands
+            .send(Command::Hello(Hello { device: Some(self.id.clone()), ..Hello::default() }), waiter);
+    }
+
+    fn describe(&self) -> ConnectResult {
+        let ttl = ttl(self.rights.connection(), self.access().now());
+        let version = env!("CARGO_PKG_VERSION").to_owned();
+        ConnectResult { client: self.id.clone(), version, expires: ttl > 0, ttl, ..ConnectResult::default() }
+    }
+}

@@ -1,0 +1,199 @@
+//! The state of one socket. It takes commands, deliveries and the time, and leaves frames to write.
+//!
+//! `connect` has the commands about the connection, and `subscribe` those about subscriptions.
+
+mod connect;
+mod subscribe;
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use roomkeeper_centrifuge::codes::Disconnect;
+use roomkeeper_centrifuge::wire::{self, PublishRequest, Reply};
+use roomkeeper_centrifuge::{Encoding, channel, publication, rpc};
+use roomkeeper_identity::Access;
+use roomkeeper_protocol::{CloseCode, Error, RoomRef};
+use roomkeeper_rooms::{Client, Delivery};
+use roomkeeper_types::{MessageId, RoomName};
+use tokio::time::Instant;
+use tokio_tungstenite::tungstenite::Message;
+
+use super::calls::{Call, Calls};
+use super::commands::{Commands, Waiter};
+use super::config::Centrifuge;
+use super::rights::Rights;
+use super::subscription::{Subscription, message};
+use connect::Phase;
+
+/// The SDKs reconnect if a ping is late, whatever else arrives.
+const PING_INTERVAL_S: u32 = 25;
+const PING_INTERVAL: Duration = Duration::from_secs(PING_INTERVAL_S as u64);
+
+pub(super) struct Session {
+    shared: Arc<Centrifuge>,
+    client: Arc<Client>,
+    commands: Arc<Commands>,
+    pub(super) encoding: Encoding,
+    /// The protocol's `client`, and our `device`.
+    id: String,
+    phase: Phase,
+    pub(super) rights: Rights,
+    /// Bounded by `max_rooms_per_socket`, above which joins fail.
+    subscriptions: HashMap<RoomName, Box<Subscription>>,
+    pub(super) calls: Calls,
+    ping_at: Instant,
+    /// When to call [`Session::on_time`].
+    pub(super) due: Instant,
+    /// The socket writes these before it passes on the next event.
+    pub(super) frames: VecDeque<Message>,
+    /// Why the socket has to close after them.
+    pub(super) closing: Option<(Disconnect, String)>,
+}
+
+impl Session {
+    pub(super) fn new(
+        shared: Arc<Centrifuge>,
+        client: Arc<Client>,
+        commands: Commands,
+        encoding: Encoding,
+    ) -> Self {
+        let ping_at = Instant::now() + PING_INTERVAL;
+        Self {
+            rights: Rights::none(shared.config.subscriber_actions),
+            shared,
+            client,
+            commands: Arc::new(commands),
+            encoding,
+            id: MessageId::generate().to_string(),
+            phase: Phase::New,
+            subscriptions: HashMap::new(),
+            calls: Calls::new(),
+            ping_at,
+            due: ping_at,
+            frames: VecDeque::new(),
+            closing: None,
+        }
+    }
+
+    pub(super) fn access(&self) -> &Arc<Access> {
+        &self.shared.edge.rooms.access
+    }
+
+    pub(super) fn takes_commands(&self) -> bool {
+        !matches!(self.phase, Phase::Connecting(_)) && !self.calls.is_full() && !self.commands.is_full()
+    }
+
+    pub(super) fn write(&mut self, reply: Reply) {
+        self.frames.extend(self.encoding.encode([reply]).map(|frame| message(frame, self.encoding)));
+    }
+
+    /// The first reason counts. It must not parse as JSON, which some SDKs would take for advice.
+    pub(super) fn close(&mut self, code: Disconnect, reason: impl Into<String>) {
+        self.closing.get_or_insert((code, reason.into()));
+    }
+
+    pub(super) fn on_command(&mut self, command: wire::Command, bytes: usize) {
+        let id = command.id;
+        let within_rates = self.client.count_command(bytes, Instant::now());
+        if command.send.is_some() {
+            return self.close(Disconnect::NotAvailable, "send is not available: use rpc");
+        }
+        // A pong.
+        if command == wire::Command::default() {
+            return;
+        }
+        if id == 0 || command.connect.is_some() == matches!(self.phase, Phase::Connected) {
+            return self
+                .close(Disconnect::BadRequest, "expected connect first and once, and an id in each command");
+        }
+        let result = match within_rates {
+            Err(exceeded) if command.unsubscribe.is_none() => Err(Error::from(exceeded).into()),
+            _ => self.dispatch(command),
+        };
+        if let Err(error) = result {
+            self.write(Reply::failed(id, error));
+        }
+    }
+
+    fn dispatch(&mut self, command: wire::Command) -> Result<(), wire::Error> {
+        use wire::Command;
+
+        let id = command.id;
+        let call = match command {
+            Command { connect: Some(request), .. } => return self.connect(id, request),
+            Command { refresh: Some(request), .. } => return self.refresh(id, &request.token),
+            Command { subscribe: Some(request), .. } => return self.subscribe(id, request),
+            Command { sub_refresh: Some(request), .. } => return self.refresh_subscription(id, &request),
+            Command { unsubscribe: Some(request), .. } => {
+                self.unsubscribe(id, &request.channel);
+                return Ok(());
+            }
+            Command { publish: Some(request), .. } => self.publish(request)?,
+            Command { rpc: Some(request), .. } => Call::Rpc(rpc::command(&request, &self.client.limits())?),
+            Command { history: Some(request), .. } => Call::History(request, self.encoding),
+            Command { presence: Some(request), .. } => Call::Presence(request.channel),
+            Command { presence_stats: Some(request), .. } => Call::PresenceStats(request.channel),
+            _ => return Err(wire::Error::not_available("this command")),
+        };
+        if let Some(reply) = self.calls.start(id, call, self.commands.clone()) {
+            self.write(reply);
+        }
+        Ok(())
+    }
+
+    fn publish(&self, request: PublishRequest) -> Result<Call, Error> {
+        let room = channel::room(&request.channel)?;
+        if request.data.is_empty() {
+            return Err(Error::bad_request("data: required"));
+        }
+        let named = match self.subscriptions.get(&room) {
+            Some(subscription) => subscription.joined(),
+            None => RoomRef { room: Some(room), life: None },
+        };
+        Ok(Call::Publish(publication::publish(named, MessageId::generate(), request.data)))
+    }
+
+    pub(super) fn on_delivery(&mut self, delivery: Delivery) {
+        match delivery {
+            Delivery::Push(push) => self.on_push(&push),
+            Delivery::Reply(id, reply, _claim) => match self.commands.answered(id) {
+                // The call may have timed out.
+                Waiter::Caller(caller) => drop(caller.send(*reply)),
+                Waiter::Subscription(room) => {
+                    self.update(&room, |subscription, commands| subscription.on_reply(id, *reply, commands))
+                }
+                // If it has failed, the close follows.
+                Waiter::Connect if reply.is_ok() => self.on_greeted(),
+                Waiter::Connect | Waiter::Nobody => {}
+            },
+            Delivery::Close(CloseCode::Unauthorized, _) if matches!(self.phase, Phase::New) => {
+                self.close(Disconnect::Stale, "no connect in time");
+            }
+            Delivery::Close(code, reason) => self.close(code.into(), reason),
+        }
+    }
+
+    /// Does the work that is due, and checks the subscription tokens.
+    pub(super) fn on_time(&mut self) {
+        let now = Instant::now();
+        if now >= self.ping_at {
+            self.ping_at = now + PING_INTERVAL;
+            self.write(Reply::default());
+        }
+        self.due = self.ping_at;
+        self.check_tokens();
+        let waiting = self.subscriptions.iter().filter_map(|(room, it)| Some((room.clone(), it.due?)));
+        for (room, due) in waiting.collect::<Vec<_>>() {
+            if due <= now {
+                self.update(&room, Subscription::on_due);
+            } else {
+                self.wake_at(Some(due));
+            }
+        }
+    }
+
+    fn wake_at(&mut self, due: Option<Instant>) {
+        self.due = due.map_or(self.due, |due| due.min(self.due));
+    }
+}

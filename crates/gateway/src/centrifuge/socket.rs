@@ -1,0 +1,191 @@
+//! `GET /connection/websocket`: moves frames between a socket and its session, in one task.
+
+use std::pin::pin;
+use std::sync::Arc;
+
+use axum::extract::{Request, State};
+use axum::response::Response;
+use bytes::Bytes;
+use futures::future::OptionFuture;
+use futures::stream::{SplitSink, SplitStream};
+use futures::{FutureExt, Stream, StreamExt, stream};
+use roomkeeper_centrifuge::Encoding;
+use roomkeeper_centrifuge::codes::Disconnect;
+use roomkeeper_identity::{Access, Principal};
+use roomkeeper_net::Progress;
+use roomkeeper_rooms::limits::Peer;
+use roomkeeper_rooms::{Deliveries, Scope, Setup, with_own_waker};
+use serde::Deserialize;
+use tokio::sync::watch;
+use tokio::task::coop::consume_budget;
+use tokio::time::{Instant, sleep_until};
+use tokio_tungstenite::tungstenite::Message;
+
+use super::commands::Commands;
+use super::config::Centrifuge;
+use super::session::Session;
+use crate::http::credentials::offers;
+use crate::http::request::query;
+use crate::http::response::Rejection;
+use crate::metrics::ConnectionKind;
+use crate::socket::handshake::Handshake;
+use crate::socket::{CLOSE_TIMEOUT, Conn, Socket, WriteError, Writer, finish, frames, settled};
+
+/// Deliveries in a row, after which commands and pings get a turn.
+const TURN: usize = 32;
+
+pub(crate) async fn accept(
+    State(shared): State<Arc<Centrifuge>>,
+    request: Request,
+) -> Result<Response, Rejection> {
+    #[derive(Deserialize)]
+    struct Query {
+        #[serde(alias = "cf_protocol")]
+        format: Option<String>,
+    }
+    let (mut parts, _) = request.into_parts();
+    let Query { format } = query(&parts.uri)?;
+    let offered = offers(&parts.headers)
+        .find_map(|offer| Encoding::ALL.into_iter().find(|it| it.subprotocol() == offer));
+    let asked = if format.as_deref() == Some("protobuf") { Encoding::Protobuf } else { Encoding::Json };
+    let handshake = Handshake::foreign(&mut parts, offered.map(Encoding::subprotocol))?;
+    let response = handshake.response();
+    let peer = parts.extensions.remove();
+    let rooms = shared.edge.rooms.clone();
+    rooms.clone().spawn_for_client(async move {
+        if let Some(socket) = handshake.socket(&rooms.limits(false)).await {
+            // A task of its own, which needs no room for the handshake.
+            rooms.spawn_for_client(settled(Box::pin(serve(shared, socket, peer, offered.unwrap_or(asked)))));
+        }
+    });
+    Ok(response)
+}
+
+fn serve(
+    shared: Arc<Centrifuge>,
+    socket: Socket,
+    peer: Option<Peer>,
+    encoding: Encoding,
+) -> impl Future<Output = ()> {
+    let edge = shared.edge.clone();
+    let open = edge.metrics.open(ConnectionKind::Centrifuge);
+    let (connection, deliveries) =
+        edge.rooms.connect(Setup { principal: Principal::unknown(), peer, scope: Scope::Multiplexed });
+    let client = connection.client().clone();
+    let (commands, requests) = Commands::new(client.limits());
+    let session = Box::new(Session::new(shared, client.clone(), commands, encoding));
+    let conn = Arc::new(Conn::new(edge, client));
+    let traffic = socket.get_ref().traffic();
+    let (sink, mut stream) = socket.split();
+    let mut writer = Writer::new(sink, Progress::new(traffic.clone()), conn.clone());
+    async move {
+        let written = {
+            let mut exchange = pin!(exchange(session, deliveries, &conn, &mut writer, &mut stream));
+            let commands = pin!(connection.serve(requests));
+            tokio::select! {
+                biased;
+                written = &mut exchange => written,
+                _ = with_own_waker(commands) => {
+                    Progress::new(traffic).wait(CLOSE_TIMEOUT, exchange).await.unwrap_or(Err(WriteError::Stalled))
+                }
+            }
+        };
+        Box::pin(finish(conn, writer, stream, written.transpose())).await;
+        drop(open);
+    }
+}
+
+/// Runs until the close frame is out. `None`: the client went first.
+async fn exchange(
+    mut session: Box<Session>,
+    mut deliveries: Box<Deliveries>,
+    conn: &Conn,
+    writer: &mut Writer<SplitSink<Socket, Message>>,
+    stream: &mut SplitStream<Socket>,
+) -> Result<Option<()>, WriteError> {
+    let mut incoming = frames(stream, conn);
+    let mut revocations = pin!(revocations(session.access()));
+    // The commands of the last frame that the session has not taken yet.
+    let mut unread = Bytes::new();
+    let mut check_at = Instant::now();
+    let mut timer = pin!(sleep_until(check_at));
+    loop {
+        let mut is_busy = true;
+        for _ in 0..TURN {
+            // Before the next delivery, so that long replies do not pile up.
+            while let Some(Some(reply)) = session.calls.next().now_or_never() {
+                session.write(reply);
+            }
+            while let Some(frame) = session.frames.pop_front() {
+                writer.feed(frame).await?;
+            }
+            if let Some((code, reason)) = session.closing.take() {
+                return writer.close(code as u16, &reason, code.into()).await.map(Some);
+            }
+            match deliveries.next().await {
+                Some(delivery) => session.on_delivery(delivery),
+                None => {
+                    is_busy = false;
+                    writer.flush().await?;
+                    break;
+                }
+            }
+        }
+        if timer.deadline() != check_at.min(session.due) {
+            timer.as_mut().reset(check_at.min(session.due));
+        }
+        let takes_commands = session.takes_commands();
+        tokio::select! {
+            biased;
+            () = &mut timer => {
+                if check_at <= Instant::now() {
+                    check_at = writer.check_client().await?;
+                }
+                if session.due <= Instant::now() {
+                    session.on_time();
+                }
+            }
+            Some(()) = revocations.next(), if session.rights.has_subscription_tokens() => session.on_time(),
+            Some(reply) = session.calls.next().map(|reply| reply.map(Box::new)) => session.write(*reply),
+            () = consume_budget(), if takes_commands && !unread.is_empty() => Box::pin(take_command(&mut session, &mut unread)).await,
+            frame = incoming.next(), if unread.is_empty() => match frame {
+                Some(Ok(frame)) => unread = frame.into_bytes(),
+                Some(Err(refusal)) => session.close(refusal.code.into(), refusal.reason),
+                None => return Ok(None),
+            },
+            () = consume_budget(), if is_busy => {}
+            () = deliveries.ready() => {}
+        }
+    }
+}
+
+async fn take_command(session: &mut Session, unread: &mut Bytes) {
+    let before = unread.len();
+    let command = match session.encoding.decode(unread) {
+        Ok(command) => command,
+        Err(why) => return session.close(Disconnect::BadRequest, format!("bad frame: {why}")),
+    };
+    if unread.is_empty() {
+        // Releases the socket's buffer.
+        *unread = Bytes::new();
+    }
+    let token =
+        command.connect.as_ref().map(|it| &*it.token).or(command.refresh.as_ref().map(|it| &*it.token));
+    session.access().find_key(token).await;
+    session.on_command(command, before - unread.len());
+}
+
+/// Has an item whenever tokens were revoked or keys replaced.
+fn revocations(access: &Access) -> impl Stream<Item = ()> + use<> {
+    stream::unfold((access.revocations(), access.key_changes()), |(mut revocations, mut keys)| {
+        Box::pin(async move {
+            tokio::select! {
+                Ok(()) = revocations.changed() => {}
+                Some(Ok(())) = OptionFuture::from(keys.as_mut().map(watch::Receiver::changed)) => {}
+                else => return None,
+            }
+            Some(((), (revocations, keys)))
+        })
+    })
+    .fuse()
+}

@@ -1,0 +1,227 @@
+//! One subscription of a socket: its recovery, its rejoins, and its pushes.
+
+use bytes::Bytes;
+use roomkeeper_centrifuge::Encoding;
+use roomkeeper_centrifuge::codes::unrecoverable;
+use roomkeeper_centrifuge::presence::Roster;
+use roomkeeper_centrifuge::publication::{self, Content};
+use roomkeeper_centrifuge::wire::{SubscribeRequest, SubscribeResult};
+use roomkeeper_protocol::{
+    Command, CommandId, Error, ErrorCode, Frame, From, Join, JoinOk, Push, Reply, RoomRef,
+};
+use roomkeeper_rooms::{SharedPush, errors};
+use roomkeeper_types::{Offset, RoomName};
+use std::sync::OnceLock;
+use tokio::time::Instant;
+use tokio_tungstenite::tungstenite::Message;
+
+use super::calls::REPLY_TIMEOUT;
+use super::commands::{Commands, Waiter};
+use crate::follower::{Continuity, Follower, Step, Verdict};
+use crate::socket::to_message;
+
+/// Who made a subscription.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// The client, by the command `id`, with a token that it has to refresh after `ttl`.
+    Client { id: u32, ttl: u32 },
+    /// The server, at `connect`. No SDK renews such a subscription.
+    Server,
+}
+
+/// How the first join goes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Recovery {
+    NotAsked,
+    /// At the client's position, or else at the end.
+    Wanted,
+    /// At the client's position, or not at all.
+    Required,
+    /// At the end, as the position is lost.
+    Failed,
+}
+
+/// A change that the client must learn of.
+pub(super) enum Change {
+    Subscribed(SubscribeResult),
+    /// It did not begin.
+    Refused(Error),
+    /// It cannot go on.
+    Ended(Error),
+}
+
+pub(super) struct Subscription {
+    room: RoomName,
+    pub(super) origin: Origin,
+    follower: Follower,
+    /// `None` once it has begun.
+    starting: Option<Recovery>,
+    /// The follower's command. Other replies belong to an earlier subscription to the room.
+    awaited: CommandId,
+    /// When to give up the first join, or to send a later one.
+    pub(super) due: Option<Instant>,
+    content: Content,
+    roster: Roster,
+}
+
+impl Subscription {
+    /// Sends the first join.
+    pub(super) fn start(
+        room: RoomName,
+        origin: Origin,
+        request: &SubscribeRequest,
+        commands: &Commands,
+    ) -> Result<Self, Error> {
+        let life = request.epoch.parse().ok();
+        let is_ours = (life.is_some() || request.epoch.is_empty()) && request.offset < Offset::MAX.get();
+        let recovery = match (request.recover, is_ours, request.insists_on_recovery()) {
+            (false, ..) => Recovery::NotAsked,
+            (true, true, false) => Recovery::Wanted,
+            (true, true, true) => Recovery::Required,
+            (true, false, false) => Recovery::Failed,
+            (true, false, true) => return Err(unrecoverable()),
+        };
+        let (life, from) = match recovery {
+            Recovery::Wanted | Recovery::Required => (life, From::Offset(Offset(request.offset + 1))),
+            Recovery::NotAsked | Recovery::Failed => (None, From::Latest),
+        };
+        let presence = request.join_leave.then_some(true);
+        let join =
+            Join { room: RoomRef { room: Some(room.clone()), life }, from, presence, ..Join::default() };
+        let mut subscription = Self {
+            room,
+            origin,
+            follower: Follower::new(join),
+            starting: Some(recovery),
+            awaited: 0,
+            due: Some(Instant::now() + REPLY_TIMEOUT),
+            content: Content::asked_by(request),
+            roster: Roster::default(),
+        };
+        subscription.join(commands);
+        Ok(subscription)
+    }
+
+    pub(super) fn is_starting(&self) -> bool {
+        self.starting.is_some()
+    }
+
+    /// Joins at the position, after which the pushes that were not passed to [`Self::on_push`] come again.
+    pub(super) fn join(&mut self, commands: &Commands) {
+        let command = self.follower.join();
+        self.send(command, commands);
+    }
+
+    fn send(&mut self, command: Command, commands: &Commands) {
+        self.awaited = commands.send(command, Waiter::Subscription(self.room.clone()));
+    }
+
+    /// The room and the life that the client has joined.
+    pub(super) fn joined(&self) -> RoomRef {
+        RoomRef { room: Some(self.room.clone()), life: self.follower.life().filter(|_| !self.is_starting()) }
+    }
+
+    pub(super) fn on_due(&mut self, commands: &Commands) -> Option<Change> {
+        self.due = None;
+        if self.is_starting() {
+            return Some(Change::Refused(errors::timed_out()));
+        }
+        self.join(commands);
+        None
+    }
+
+    pub(super) fn on_reply(
+        &mut self,
+        id: CommandId,
+        reply: Result<Reply, Error>,
+        commands: &Commands,
+    ) -> Option<Change> {
+        if id != self.awaited {
+            return None;
+        }
+        match (self.follower.on_reply(reply), self.starting) {
+            (Step::Send(command), _) => self.send(command, commands),
+            (Step::Wait(pause), _) => self.due = Some(Instant::now() + pause),
+            (Step::Joined(_, Continuity::Same), None) => {}
+            // Only a new `subscribe` can tell the client the new epoch.
+            (Step::Joined(..), None) => return Some(Change::Ended(unrecoverable())),
+            (Step::Failed(error), None) => return Some(Change::Ended(error)),
+            (Step::Joined(_, Continuity::Rewound), Some(_)) => return self.give_up_position(commands),
+            (Step::Joined(joined, _), Some(recovery)) => return Some(self.begin(&joined, recovery)),
+            (Step::Failed(error), Some(Recovery::Wanted | Recovery::Required)) if self.is_gap(&error) => {
+                return self.give_up_position(commands);
+            }
+            (Step::Failed(error), Some(_)) => return Some(Change::Refused(error)),
+        }
+        None
+    }
+
+    /// Whether a join failed because of its position.
+    fn is_gap(&self, error: &Error) -> bool {
+        match error.code {
+            ErrorCode::Trimmed | ErrorCode::Recreated => true,
+            // A recovery does not bring a deleted room back, except the user's own.
+            ErrorCode::NotFound => self.follower.life().is_none() || self.room.user().is_some(),
+            // It is beyond the end.
+            _ => error.next.is_some(),
+        }
+    }
+
+    fn give_up_position(&mut self, commands: &Commands) -> Option<Change> {
+        if self.starting == Some(Recovery::Required) {
+            return Some(Change::Refused(unrecoverable()));
+        }
+        self.starting = Some(Recovery::Failed);
+        let command = self.follower.join_latest();
+        self.send(command, commands);
+        None
+    }
+
+    fn begin(&mut self, joined: &JoinOk, recovery: Recovery) -> Change {
+        self.starting = None;
+        self.due = None;
+        Change::Subscribed(SubscribeResult {
+            recoverable: true,
+            positioned: true,
+            epoch: joined.life.to_string(),
+            offset: joined.from.get() - 1,
+            was_recovering: recovery != Recovery::NotAsked,
+            recovered: matches!(recovery, Recovery::Wanted | Recovery::Required),
+            ..SubscribeResult::default()
+        })
+    }
+
+    /// The frame for a push of the room, if the client gets one. `client` is its id.
+    pub(super) fn on_push(&mut self, push: &SharedPush, encoding: Encoding, client: &str) -> Option<Message> {
+        match (self.follower.on_push(push.push()), push.push()) {
+            (Verdict::Deliver, Push::Messages { room, items }) => {
+                let shared = &push.encoded(|_| Frames::default()).0[encoding as usize][self.content as usize];
+                let encode = || {
+                    publication::frame(room, items, self.content, encoding)
+                        .map(|frame| message(frame, encoding))
+                };
+                shared.get_or_init(encode).clone()
+            }
+            (Verdict::Deliver, Push::Presence(presence)) => {
+                let pushes = self.roster.update(presence, client).into_iter().map(Into::into);
+                encoding.encode(pushes).map(|frame| message(frame, encoding))
+            }
+            (Verdict::Deliver | Verdict::Skip, _) => None,
+            (Verdict::Rejoin(pause), _) => {
+                self.due = Some(Instant::now() + pause);
+                None
+            }
+        }
+    }
+}
+
+/// The frames of one push, by encoding and content. All sockets share them.
+#[derive(Default)]
+struct Frames([[OnceLock<Option<Message>>; 2]; 2]);
+
+pub(super) fn message(frame: Bytes, encoding: Encoding) -> Message {
+    to_message(match encoding {
+        Encoding::Json => Frame::Text(frame),
+        Encoding::Protobuf => Frame::Binary(frame),
+    })
+}

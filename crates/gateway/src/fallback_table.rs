@@ -1,0 +1,45 @@
+//! The open connections over plain HTTP, through which requests find their connection's task.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use tokio::sync::{Notify, mpsc, oneshot};
+
+/// Bounded by the node's client slots, of which each entry holds one.
+#[derive(Default)]
+pub(crate) struct FallbackTable(Mutex<HashMap<u128, Arc<Entry>>>);
+
+pub(crate) struct Entry {
+    /// The last `seq`. Locked while its request waits.
+    pub(crate) sent: tokio::sync::Mutex<u64>,
+    /// The bodies of `send`. The connection ends when this is dropped, after their commands.
+    pub(crate) bodies: mpsc::Sender<Bytes>,
+    pub(crate) polls: mpsc::Sender<Poll>,
+    /// Notified by each request.
+    pub(crate) used: Arc<Notify>,
+}
+
+/// A request for events.
+pub(crate) struct Poll {
+    pub(crate) after: u64,
+    pub(crate) wait: Duration,
+    pub(crate) events: oneshot::Sender<Bytes>,
+}
+
+impl FallbackTable {
+    pub(crate) fn insert(&self, id: u128, entry: Entry) {
+        self.0.lock().insert(id, Arc::new(entry));
+    }
+
+    /// The entry for a request.
+    pub(crate) fn touch(&self, id: u128) -> Option<Arc<Entry>> {
+        self.0.lock().get(&id).cloned().inspect(|entry| entry.used.notify_one())
+    }
+
+    pub(crate) fn remove(&self, id: u128) {
+        self.0.lock().remove(&id);
+    }
+}

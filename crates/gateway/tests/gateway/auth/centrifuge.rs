@@ -1,0 +1,144 @@
+//! The tokens of Centrifuge's clients, and the key of its API.
+
+use std::time::Duration;
+
+use roomkeeper_auth::Subject;
+use serde_json::{Value, json};
+
+use super::{master, nodes, nodes_asking_within, now, open, rest};
+use crate::common::{API_KEY, Centrifuge};
+
+fn subscribe(channel: &str, claims: Value) -> Value {
+    json!({ "channel": channel, "token": Centrifuge::token(claims) })
+}
+
+#[tokio::test(start_paused = true)]
+async fn connection_needs_a_valid_connection_token_in_time() {
+    let (cluster, node, _) = nodes_asking_within(Duration::from_secs(1)).await;
+    let theirs =
+        Centrifuge::token(json!({ "sub": "ann", "scopes": [{ "rooms": "*", "actions": ["subscribe"] }] }));
+    let of_channel = Centrifuge::token(json!({ "sub": "ann", "channel": "a" }));
+    let forged = format!("{}.{}", theirs.rsplit_once('.').unwrap().0, of_channel.rsplit_once('.').unwrap().1);
+    for token in ["", "x", &forged, &of_channel] {
+        let mut client = Centrifuge::open(&node).await;
+        client.client.send("connect", json!({ "token": token })).await;
+        assert_eq!(client.next().await, Err(3500), "{token}");
+    }
+    assert_eq!(Centrifuge::open(&node).await.next().await, Err(3502));
+    assert_eq!(rest(&node, Some(&theirs)).get("/v1/rooms").await.status, 401);
+
+    let mut client = Centrifuge::open(&node).await;
+    let expired = Centrifuge::token(json!({ "sub": "ann", "exp": now() }));
+    assert_eq!(client.code("connect", json!({ "token": expired })).await, 109);
+    client.ok("connect", json!({ "token": theirs })).await;
+    assert_eq!(client.code("subscribe", json!({ "channel": "a" })).await, 103);
+    assert_eq!(client.ok("refresh", json!({ "token": master("ann") })).await["expires"], true);
+    client.ok("subscribe", json!({ "channel": "a" })).await;
+    cluster.revoke(Subject::User("ann".into()), None);
+    assert_eq!(client.next().await, Err(3005));
+}
+
+#[tokio::test(start_paused = true)]
+async fn subscription_token_opens_one_channel_until_it_expires_or_is_revoked() {
+    let (cluster, _owner, other) = nodes().await;
+    let mut ann = Centrifuge::connect(&other, "ann").await;
+    for claims in [
+        json!({ "sub": "bob", "channel": "a" }),
+        json!({ "sub": "ann", "channel": "b" }),
+        json!({ "sub": "ann" }),
+    ] {
+        assert_eq!(ann.code("subscribe", subscribe("a", claims)).await, 103);
+    }
+    assert_eq!(
+        ann.code("subscribe", subscribe("#bob", json!({ "sub": "ann", "channel": "#bob" }))).await,
+        103
+    );
+    for channel in ["a", "b"] {
+        ann.ok(
+            "subscribe",
+            subscribe(channel, json!({ "sub": "ann", "channel": channel, "exp": now() + 2 })),
+        )
+        .await;
+    }
+    assert_eq!(ann.code("publish", json!({ "channel": "a", "data": 1 })).await, 103);
+    ann.ok("sub_refresh", subscribe("b", json!({ "sub": "ann", "channel": "b", "jti": "j" }))).await;
+    assert_eq!(ann.push("unsubscribe").await["code"], 2501);
+    for room in ["a", "b"] {
+        cluster.append(cluster.shard_of(room), room, json!(room));
+    }
+    assert_eq!(ann.push("pub").await["data"], "b");
+    cluster.revoke(Subject::Id("j".into()), None);
+    assert_eq!(ann.push("unsubscribe").await["code"], 2501);
+    assert_eq!(ann.code("subscribe", json!({ "channel": "b" })).await, 103);
+}
+
+#[tokio::test(start_paused = true)]
+async fn subscription_tokens_are_refused_before_they_outgrow_a_voucher() {
+    let (_cluster, _owner, other) = nodes().await;
+    let mut ann = Centrifuge::connect(&other, "ann").await;
+    for n in 0..100 {
+        let channel = format!("{n:0>120}");
+        if let Err(error) =
+            ann.call("subscribe", subscribe(&channel, json!({ "sub": "ann", "channel": channel }))).await
+        {
+            assert!(error["code"] == 106 && n > 50, "{n}: {error}");
+            return;
+        }
+    }
+    panic!("there is no bound");
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_token_replaces_a_grant() {
+    let (_cluster, owner, other) = nodes().await;
+    let mut ann = open(&owner, "/v1/rooms/a/ws", &master("ann")).await;
+    ann.ok("create", json!({ "options": { "access": "granted" } })).await;
+    ann.ok("grant", json!({ "user": "bob" })).await;
+    let request = subscribe("a", json!({ "sub": "bob", "channel": "a" }));
+    let mut client_side = Centrifuge::connect(&other, "bob").await;
+    client_side.ok("subscribe", request.clone()).await;
+    let connect = json!({ "token": Centrifuge::token(json!({ "sub": "bob", "channels": ["a"] })) });
+    let mut server_side = Centrifuge::open(&other).await;
+    assert!(server_side.ok("connect", connect.clone()).await["subs"]["a"].is_object());
+    ann.ok("revoke", json!({ "user": "bob" })).await;
+    ann.publish(None, json!("private")).await;
+    assert_eq!(client_side.push("unsubscribe").await["code"], 2500);
+    assert_eq!(client_side.code("subscribe", request).await, 103);
+    assert_eq!(server_side.push("unsubscribe").await["code"], 2000);
+    assert!(Centrifuge::open(&other).await.ok("connect", connect).await["subs"].is_null());
+}
+
+#[tokio::test(start_paused = true)]
+async fn api_key_publishes_once_to_any_channel_but_reads_no_personal_one() {
+    let (_cluster, owner, other) = nodes().await;
+    open(&owner, "/v1/rooms/a/ws", &master("ann"))
+        .await
+        .ok("create", json!({ "options": { "access": "granted" } }))
+        .await;
+    let body = json!({ "channels": ["a", "#bob", "audit#cluster"], "data": 1, "idempotency_key": "k" });
+    assert_eq!(
+        other.rest().with("x-api-key", "wrong").post("/api/broadcast", body.clone()).await.status,
+        401
+    );
+    let api = other.rest().with("authorization", format!("apikey {API_KEY}"));
+    for _ in 0..2 {
+        let responses = &api.post("/api/broadcast", body.clone()).await.body["result"]["responses"];
+        let seen = [
+            &responses[0]["result"]["offset"],
+            &responses[1]["result"]["offset"],
+            &responses[2]["error"]["code"],
+        ];
+        assert_eq!(seen, [1, 1, 102], "{responses}");
+    }
+    let history = api.post("/api/history", json!({ "channel": "a", "limit": -1 })).await.body;
+    assert_eq!(history["result"]["publications"][0]["data"], 1, "{history}");
+    for (method, body, code) in [
+        ("history", json!({ "channel": "#bob", "limit": 1 }), 103),
+        ("presence", json!({ "channel": "#bob" }), 103),
+        ("publish", json!({ "channel": "a", "data": 2, "idempotency_key": "k" }), 107),
+        ("publish", json!({ "channel": "a", "data": 2, "skip_history": true }), 107),
+        ("disconnect", json!({}), 108),
+    ] {
+        assert_eq!(api.post(&format!("/api/{method}"), body).await.body["error"]["code"], code, "{method}");
+    }
+}
