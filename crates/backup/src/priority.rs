@@ -17,7 +17,6 @@ pub(crate) fn with_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> io:
 }
 
 #[cfg(test)]
-#[cfg(target_os = "linux")]
 mod tests {
     use super::*;
 

@@ -101,7 +101,7 @@ pub(crate) fn centrifuge(edge: &Arc<Edge>, config: Option<CentrifugeConfig>) -> 
         .route(CENTRIFUGE_SOCKET, get(centrifuge::accept))
         .route(CENTRIFUGE_API, post(centrifuge::call))
         .route_layer(from_fn_with_state(edge.clone(), check_client))
-        .with_state(Arc::new(Centrifuge { edge: edge.clone(), config }))
+        .with_state(Arc::new(Centrifuge { edge: edge.clone(), config, subscribing: Default::default() }))
 }
 
 /// The paths on another node's link.

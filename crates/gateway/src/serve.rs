@@ -9,6 +9,7 @@ use ::http::header::{AUTHORIZATION, CONNECTION, SEC_WEBSOCKET_PROTOCOL};
 use ::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::Router;
 use axum::middleware::map_response;
+use futures::FutureExt;
 use futures::future::BoxFuture;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -282,10 +283,8 @@ async fn accept_until(
         let peer = Peer::new(address, &connection, &edge.rooms.connections, &edge.rooms.limiter);
         let open = (port == Port::Client).then(|| edge.metrics.open(ConnectionKind::Http));
         let serving = serve_connection(edge.clone(), connection, peer, router.clone());
-        edge.rooms.spawn_for_client(async move {
-            serving.await;
-            drop(open);
-        });
+        // An async block would have room for the future twice.
+        edge.rooms.spawn_for_client(serving.map(|()| drop(open)));
     }
 }
 

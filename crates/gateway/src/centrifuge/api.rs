@@ -34,7 +34,7 @@ pub(crate) async fn call(
     Path(method): Path<String>,
     request: Request,
 ) -> Result<Response, Rejection> {
-    let Centrifuge { edge, config } = &*centrifuge;
+    let Centrifuge { edge, config, .. } = &*centrifuge;
     let (parts, unread) = request.into_parts();
     if !config.api_key.as_ref().is_some_and(|key| has_key(&parts.headers, key)) {
         let text = "expected the setting centrifuge.api_key in X-API-Key, or as `Authorization: apikey KEY`";

@@ -31,13 +31,17 @@ pub(super) enum Call {
 }
 
 pub(super) struct Calls {
-    running: FuturesUnordered<BoxFuture<'static, Reply>>,
+    running: FuturesUnordered<BoxFuture<'static, Box<Reply>>>,
     scans: Arc<Semaphore>,
 }
 
 impl Calls {
     pub(super) fn new() -> Self {
         Self { running: FuturesUnordered::new(), scans: Arc::new(Semaphore::new(SCANS_MAX)) }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.running.is_empty()
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -48,22 +52,22 @@ impl Calls {
     pub(super) fn start(&mut self, id: u32, call: Call, commands: Arc<Commands>) -> Option<Reply> {
         let scans = self.scans.clone();
         let mut running = Box::pin(async move {
-            match timeout(REPLY_TIMEOUT, run(call, &commands, &scans)).await {
+            Box::new(match timeout(REPLY_TIMEOUT, run(call, &commands, &scans)).await {
                 Ok(Ok(reply)) => Reply { id, ..reply },
                 Ok(Err(error)) => Reply::failed(id, error),
                 Err(_) => Reply::failed(id, errors::timed_out()),
-            }
+            })
         });
         let reply = running.as_mut().now_or_never();
         if reply.is_none() {
             self.running.push(running);
         }
-        reply
+        reply.map(|reply| *reply)
     }
 
     /// The next reply. `None`: no call runs. Cancel-safe.
-    pub(super) async fn next(&mut self) -> Option<Reply> {
-        if self.running.is_empty() { None } else { self.running.next().await }
+    pub(super) async fn next(&mut self) -> Option<Box<Reply>> {
+        self.running.next().await
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use roomkeeper_auth::{Actions, CentrifugoTokens};
 use roomkeeper_types::Token;
 
+use super::subscribing::Subscribing;
 use crate::edge::Edge;
 
 /// The section `centrifuge` of the settings, which explains the fields.
@@ -26,4 +27,5 @@ pub struct CentrifugeConfig {
 pub(crate) struct Centrifuge {
     pub(crate) edge: Arc<Edge>,
     pub(crate) config: CentrifugeConfig,
+    pub(crate) subscribing: Subscribing,
 }

@@ -13,6 +13,7 @@ mod config;
 mod rights;
 mod session;
 mod socket;
+mod subscribing;
 mod subscription;
 
 pub(crate) use api::{API_KEY_HEADER, call};

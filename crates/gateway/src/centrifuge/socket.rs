@@ -81,7 +81,7 @@ fn serve(
     async move {
         let written = {
             let mut exchange = pin!(exchange(session, deliveries, &conn, &mut writer, &mut stream));
-            let commands = pin!(connection.serve(requests));
+            let commands = pin!(connection.serve(requests).boxed());
             tokio::select! {
                 biased;
                 written = &mut exchange => written,
@@ -103,7 +103,11 @@ async fn exchange(
     writer: &mut Writer<SplitSink<Socket, Message>>,
     stream: &mut SplitStream<Socket>,
 ) -> Result<Option<()>, WriteError> {
-    let mut incoming = frames(stream, conn);
+    // With its own waker, or each delivery would cost attempts to read the socket.
+    let mut incoming = pin!(stream::unfold(frames(stream, conn), |mut frames| async {
+        let frame = with_own_waker(pin!(frames.next())).await?;
+        Some((frame, frames))
+    }));
     let mut revocations = pin!(revocations(session.access()));
     // The commands of the last frame that the session has not taken yet.
     let mut unread = Bytes::new();
@@ -113,8 +117,10 @@ async fn exchange(
         let mut is_busy = true;
         for _ in 0..TURN {
             // Before the next delivery, so that long replies do not pile up.
-            while let Some(Some(reply)) = session.calls.next().now_or_never() {
-                session.write(reply);
+            while !session.calls.is_empty()
+                && let Some(Some(reply)) = session.calls.next().now_or_never()
+            {
+                session.write(*reply);
             }
             while let Some(frame) = session.frames.pop_front() {
                 writer.feed(frame).await?;
@@ -127,6 +133,7 @@ async fn exchange(
                 None => {
                     is_busy = false;
                     writer.flush().await?;
+                    session.on_flushed();
                     break;
                 }
             }
@@ -146,7 +153,7 @@ async fn exchange(
                 }
             }
             Some(()) = revocations.next(), if session.rights.has_subscription_tokens() => session.on_time(),
-            Some(reply) = session.calls.next().map(|reply| reply.map(Box::new)) => session.write(*reply),
+            Some(reply) = session.calls.next(), if !session.calls.is_empty() => session.write(*reply),
             () = consume_budget(), if takes_commands && !unread.is_empty() => Box::pin(take_command(&mut session, &mut unread)).await,
             frame = incoming.next(), if unread.is_empty() => match frame {
                 Some(Ok(frame)) => unread = frame.into_bytes(),
@@ -172,7 +179,11 @@ async fn take_command(session: &mut Session, unread: &mut Bytes) {
     let token =
         command.connect.as_ref().map(|it| &*it.token).or(command.refresh.as_ref().map(|it| &*it.token));
     session.access().find_key(token).await;
+    let is_connect = command.connect.is_some();
     session.on_command(command, before - unread.len());
+    if is_connect {
+        session.earlier_subscribes().await;
+    }
 }
 
 /// Has an item whenever tokens were revoked or keys replaced.

@@ -101,7 +101,7 @@ fn position_after(id: &str) -> Option<(LifeId, Offset)> {
 impl Query {
     fn start(&self) -> Result<From, Error> {
         match (self.from.as_deref(), self.last) {
-            (Some(_), Some(_)) => Err(Error::bad_request("last: expected without from")),
+            (Some(_), Some(_)) => Err(Error::bad_request("expected either from or last")),
             (None, Some(count)) => Ok(From::Last(count)),
             (None | Some("latest"), None) => Ok(From::Latest),
             (Some("beginning"), None) => Ok(From::Beginning),

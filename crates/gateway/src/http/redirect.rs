@@ -123,7 +123,9 @@ pub(crate) fn check_parameters(uri: &Uri, known: &[&[&str]]) -> Result<(), Error
     let known = || known.iter().copied().flatten().copied();
     for (name, _) in pairs(uri).filter(|(name, _)| !name.is_empty()) {
         if ["token", "access_token"].contains(&name) {
-            return Err(Error::bad_request("tokens are not accepted in URLs: use hello or a header"));
+            return Err(Error::bad_request(
+                "tokens are not accepted in URLs: use hello or a header, or a ticket for events",
+            ));
         }
         if !known().any(|known| known == name) {
             // Anything may have been pasted there, a token too.

@@ -149,3 +149,18 @@ async fn bad_frame_closes_the_socket_and_an_unknown_command_is_answered() {
     tokio::time::advance(Duration::from_secs(25)).await;
     assert_eq!(client.next().await, Ok(json!({})));
 }
+
+#[tokio::test(start_paused = true)]
+async fn connect_waits_for_the_subscribes_of_its_user_only() {
+    let (cluster, node) = one_node().await;
+    cluster.set_owner(cluster.shard_of("a"), None);
+    let mut first = Centrifuge::connect(&node, "ann").await;
+    first.client.send("subscribe", json!({ "channel": "a" })).await;
+    Centrifuge::connect(&node, "bob").await;
+    let mut second = std::pin::pin!(Centrifuge::connect(&node, "ann"));
+    assert!(tokio::time::timeout(Duration::from_millis(100), &mut second).await.is_err());
+    cluster.set_owner(cluster.shard_of("a"), Some(node.id()));
+    second.await.ok("publish", json!({ "channel": "a", "data": 1 })).await;
+    assert!(first.next().await.unwrap()["subscribe"].is_object());
+    assert_eq!(first.push("pub").await["offset"], 1);
+}

@@ -215,7 +215,7 @@ async fn each(
                 }
             }
             // The rates forget these messages.
-            tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+            tokio::time::advance(std::time::Duration::from_secs(1)).await;
             owner.rooms.reconfigure(GatewayConfig { rates: rates.clone(), ..config() });
             let mut caller = match transport.kind {
                 Kind::Socket(way) => Caller::Socket(way.open(&owner, &other, "a", user).await.into()),

@@ -107,9 +107,10 @@ impl Session {
             }
             Ok(Some(token)) => return Ok(Some(self.rights.connect(token)?.into_iter().collect())),
             Err(error) if error.code.is_retryable() => return Err(error.into()),
+            Err(_) if token.is_empty() => Error::new(ErrorCode::Unauthorized, "a token is needed"),
             Err(error) => error,
         };
-        self.close(Disconnect::InvalidToken, error.to_string());
+        self.close(Disconnect::InvalidToken, error.message);
         Ok(None)
     }
 

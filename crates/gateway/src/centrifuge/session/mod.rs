@@ -23,6 +23,7 @@ use super::calls::{Call, Calls};
 use super::commands::{Commands, Waiter};
 use super::config::Centrifuge;
 use super::rights::Rights;
+use super::subscribing::Unanswered;
 use super::subscription::{Subscription, message};
 use connect::Phase;
 
@@ -41,6 +42,7 @@ pub(super) struct Session {
     pub(super) rights: Rights,
     /// Bounded by `max_rooms_per_socket`, above which joins fail.
     subscriptions: HashMap<RoomName, Box<Subscription>>,
+    unanswered: Option<Unanswered>,
     pub(super) calls: Calls,
     ping_at: Instant,
     /// When to call [`Session::on_time`].
@@ -68,6 +70,7 @@ impl Session {
             id: MessageId::generate().to_string(),
             phase: Phase::New,
             subscriptions: HashMap::new(),
+            unanswered: None,
             calls: Calls::new(),
             ping_at,
             due: ping_at,
@@ -82,6 +85,16 @@ impl Session {
 
     pub(super) fn takes_commands(&self) -> bool {
         !matches!(self.phase, Phase::Connecting(_)) && !self.calls.is_full() && !self.commands.is_full()
+    }
+
+    /// Resolves when the subscribes on the user's other sockets are answered.
+    pub(super) fn earlier_subscribes(&self) -> impl Future<Output = ()> + use<> {
+        self.shared.subscribing.answered(self.rights.connection().user())
+    }
+
+    /// All frames so far are written.
+    pub(super) fn on_flushed(&mut self) {
+        self.unanswered.take_if(|_| !self.subscriptions.values().any(|it| it.is_starting()));
     }
 
     pub(super) fn write(&mut self, reply: Reply) {

@@ -29,6 +29,7 @@ impl Session {
         self.cancel(&room);
         let ttl =
             if request.token.is_empty() { 0 } else { self.take_subscription_token(&room, &request.token)? };
+        self.unanswered = self.shared.subscribing.begin(self.rights.connection().user());
         Ok(self.start(room, Origin::Client { id, ttl }, request)?)
     }
 

@@ -29,7 +29,7 @@ impl Centrifuge {
         jsonwebtoken::encode(
             &Header::default(),
             &claims,
-            &EncodingKey::from_secret(crate::auth::KEY.as_bytes()),
+            &EncodingKey::from_secret(crate::auth::KEY.as_bytes()).unwrap(),
         )
         .unwrap()
     }
