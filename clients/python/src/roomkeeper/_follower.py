@@ -1,5 +1,6 @@
 """Follows a room across streams, nodes and lives."""
 
+import logging
 from collections.abc import Callable
 from typing import Any, Literal, Self, cast
 
@@ -200,7 +201,8 @@ class AsyncFollower:
 
     async def _back_off(self, error: Exception) -> None:
         if not self._is_closed:
-            log.warning("following room %s was interrupted: %r", self._room, error)
+            is_renewal = self._failures == 0 and isinstance(error, RefusedError) and error.code == "unauthorized"
+            log.log(logging.INFO if is_renewal else logging.WARNING, "following room %s was interrupted: %r", self._room, error)
             self._failures += 1
             await self._nodes.io.sleep(backoff_seconds(self._failures))
 

@@ -38,6 +38,8 @@ class Message:
 
 
 def encode_message(message: Message) -> dict[str, Any]:
+    if not isinstance(message, Message):
+        raise TypeError("messages: expected roomkeeper.Message objects")
     ref = None if message.ref is None else str(message.ref)
     fields = {"id": str(message.id), "ref": ref, "unread": message.unread, "stream": message.stream, "sent": message.sent}
     return {name: value for name, value in fields.items() if value is not None} | encode_data(message.data)

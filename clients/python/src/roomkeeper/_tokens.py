@@ -62,6 +62,8 @@ class SigningKey:
         """Returns a token for `ttl` seconds. `scopes` maps patterns such as `chat.*` to actions. Operators can revoke it by `id`."""
         if not isinstance(user, str) or not 1 <= len(user.encode()) <= 128 or re.search(r"[\x00-\x1f\x7f-\x9f]", user):
             raise ValueError("user: expected a string of 1 to 128 bytes without control characters")
+        if scopes is not None and not isinstance(scopes, Mapping):
+            raise TypeError('scopes: expected a mapping such as {"chat.*": ["publish"]}')
         seconds = ttl.total_seconds() if isinstance(ttl, timedelta) else ttl
         if seconds < 1:
             raise ValueError("ttl: expected at least one second")

@@ -56,7 +56,9 @@ export class Network {
       } else node.write(bytes);
     });
     node.on("data", (bytes) => {
-      if (this.#weather === "ok") client.write(bytes);
+      // Over HTTP, a 204 has no reply. It only lets the client send on, as a TCP ack does.
+      const isReceipt = this.#weather === "no_replies" && bytes.toString("latin1", 0, 12) === "HTTP/1.1 204";
+      if (this.#weather === "ok" || isReceipt) client.write(bytes);
       else {
         node.pause();
         node.unshift(bytes);
