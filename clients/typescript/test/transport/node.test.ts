@@ -19,8 +19,9 @@ describe.each(["sse", "poll"] as const)("over %s", (transport) => {
 
   it("messages, presence and consumers work", async () => {
     const [name, ann, bob] = [newRoom(), connect(token("ann")), connect(token("bob"))];
-    const room = ann.room(name, { presence: true });
-    for (const source of [room, room.presence, bob.room(name, { presence: true })]) source.subscribe(() => {});
+    const room = ann.room(name);
+    for (const source of [room, room.presence, bob.room(name)]) source.subscribe(() => {});
+    for (const member of [room, bob.room(name)]) member.enter();
     const present = () => room.presence.getSnapshot().members.map(({ user }) => user);
     await expect.poll(present).toContain("bob");
     // More than one poll returns, and more than one send carries.
