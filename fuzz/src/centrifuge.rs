@@ -32,7 +32,7 @@ fn is_frame(encoding: Encoding, mut frame: Bytes) -> bool {
     while !frame.is_empty() {
         let before = frame.len();
         let Ok(command) = encoding.decode(&mut frame) else { return false };
-        assert!(frame.len() < before, "a socket would read this command for ever");
+        assert!(frame.len() < before, "decoding a command consumed no bytes");
         if command.rpc.is_some_and(|call| rpc::command(&call, &Limits::default()).is_err()) {
             return false;
         }

@@ -6,6 +6,7 @@ use roomkeeper_room::RoomOptions;
 use serde_json::{Value, json};
 
 use crate::common::{Centrifuge, Log, one_node, one_node_with, two_nodes, uuid};
+use crate::metrics::until;
 use crate::transfer::{export, restore};
 
 fn recover(epoch: &Value, offset: u64, flag: u8) -> Value {
@@ -77,7 +78,7 @@ async fn server_side_subscription_misses_nothing_while_connect_waits_for_another
     let mut client = Centrifuge::open(&node).await;
     let token = Centrifuge::token(json!({ "sub": "ann", "channels": ["a", slow] }));
     client.client.send("connect", json!({ "token": token, "subs": { "a": { "recover": true } } })).await;
-    tokio::time::sleep(Duration::from_millis(100)).await;
+    until(&node, "subscriptions", 1.0).await;
     cluster.set_owner(cluster.shard_of(slow), Some(node.id()));
     assert_eq!(client.next().await.unwrap()["connect"]["subs"]["a"]["recovered"], true);
     cluster.append(cluster.shard_of("a"), "a", json!(2));

@@ -6,6 +6,7 @@ use http::Method;
 use serde_json::json;
 
 use crate::common::{Events, Fallback, one_node, one_node_with, two_nodes, uuid};
+use crate::metrics::until;
 
 fn publish(n: u64) -> String {
     json!({ "id": n, "publish": { "room": "a", "messages": [{ "id": uuid(), "data": n }] } }).to_string()
@@ -62,7 +63,7 @@ async fn poll_is_bounded_and_a_client_that_stops_asking_is_dropped() {
     let answer = client.rest.send(Method::POST, "/v1/connection/poll?after=2", "").await;
     assert!((60_000..1_200_000).contains(&answer.body.as_str().unwrap().len()));
     tokio::time::advance(Duration::from_secs(31)).await;
-    tokio::time::sleep(Duration::from_millis(50)).await;
+    until(&node, r#"sockets_closed_total{code="silent"}"#, 1.0).await;
     assert_eq!(client.rest.send(Method::POST, "/v1/connection/send?seq=2", "").await.code(), "gone");
 }
 

@@ -105,7 +105,8 @@ pub fn limit_memory(bytes: u64) -> io::Result<Option<impl FnMut() -> io::Result<
 
 /// Reads a kernel variable of `N` bytes.
 fn sysctl<const N: usize>(name: &CStr) -> io::Result<[u8; N]> {
-    let (mut value, mut size) = ([0; N], N);
+    let mut value = [0; N];
+    let mut size = N;
     // SAFETY: the name ends with a zero, and the kernel writes at most `size` bytes behind the pointer.
     Errno::result(unsafe {
         libc::sysctlbyname(name.as_ptr(), value.as_mut_ptr().cast(), &raw mut size, ptr::null_mut(), 0)
