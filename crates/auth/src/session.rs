@@ -217,6 +217,13 @@ mod tests {
         }
     }
 
+    /// Browsers keep tokens across upgrades.
+    #[test]
+    fn text_of_a_token_is_frozen() {
+        let stored = "rks_6mVf5ErGic2me7kc5101dK-WqCMrgU9-h_fpN48aaVNDO6shOXLyA4Q2_Ts3-PgwSuJTWSQSJZdfboBibmgpZ7t7bnPXWmuhQrYVLolcNd8Tars5hMvy7gOWr2NfU-IEPw";
+        assert_eq!(cluster("a").seal(&grant()).unwrap(), stored);
+    }
+
     #[test]
     fn token_that_was_changed_anywhere_or_cut_off_is_refused() {
         let token = cluster("a").seal(&grant()).unwrap();
