@@ -19,6 +19,8 @@ pub struct CentrifugoTokens {
     pub key: Option<KeyId>,
     /// The scopes of each.
     pub scopes: Vec<Scope>,
+    /// Whether those that never expire are refused. They would outlast any revocation.
+    pub must_expire: bool,
 }
 
 /// A connection token or a subscription token.
@@ -67,6 +69,9 @@ impl CentrifugeToken {
                 let claims = read_claims(&all, now)?;
                 verifier.check_addresses(&claims)?;
                 let expires = expiry(&claims);
+                if theirs.must_expire && expires.is_none() {
+                    return Err(Unverified::Claims);
+                }
                 let known_by = TokenRef {
                     issuer: Some(OWN_KEYS.to_owned()),
                     id: claims.jti,
@@ -121,4 +126,30 @@ fn read_claims(all: &Map<String, Value>, now: Timestamp) -> Result<Claims, Unver
 
 fn expiry(claims: &Claims) -> Option<Timestamp> {
     (claims.exp < SECONDS_MAX).then(|| claims.expires())
+}
+
+#[cfg(test)]
+mod tests {
+    use jsonwebtoken::{EncodingKey, Header};
+    use serde_json::json;
+
+    use super::*;
+    use crate::{Algorithm, VerifyingKey};
+
+    #[test]
+    fn token_without_an_expiry_is_refused_where_tokens_must_expire() {
+        let secret = "0123456789abcdef0123456789abcdef";
+        let id: KeyId = "k".parse().unwrap();
+        let key = VerifyingKey::read(Algorithm::Hs256, secret).unwrap();
+        let verifier = Verifier::new([(id.clone(), key)], None, None).unwrap();
+        let is_valid = |claims: Value, must_expire| {
+            let key = EncodingKey::from_secret(secret.as_bytes()).unwrap();
+            let token = jsonwebtoken::encode(&Header::default(), &claims, &key).unwrap();
+            let theirs = CentrifugoTokens { key: Some(id.clone()), scopes: Vec::new(), must_expire };
+            CentrifugeToken::verify(&token, &verifier, &theirs, Timestamp(0)).is_ok()
+        };
+        assert!(is_valid(json!({ "sub": "ann" }), false));
+        assert!(!is_valid(json!({ "sub": "ann" }), true));
+        assert!(is_valid(json!({ "sub": "ann", "exp": 60 }), true));
+    }
 }

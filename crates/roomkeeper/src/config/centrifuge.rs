@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{Config, ConfigError};
 
+/// The key opens every room, so it must not be guessable.
+const API_KEY_LENGTH_MIN: usize = 32;
+
 /// A scope. Unlike in a token, an unknown field or action is a mistake.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -28,19 +31,20 @@ impl Config {
         let tokens = CentrifugoTokens {
             key: section.key.as_ref().map(find_key).transpose()?,
             scopes: section.scopes.iter().map(scope).collect::<Result<_, ConfigError>>()?,
+            must_expire: section.require_exp,
         };
         let subscriber_actions = actions("subscriber_actions", &section.subscriber_actions)?;
         if subscriber_actions.has(Action::Manage) {
             return Err(wrong("subscriber_actions", "manage would exempt every subscriber from grants"));
         }
-        if section
-            .api_key
-            .as_ref()
-            .is_some_and(|key| key.is_empty() || !key.bytes().all(|byte| byte.is_ascii_graphic()))
-        {
+        if section.api_key.as_ref().is_some_and(|key| {
+            key.len() < API_KEY_LENGTH_MIN || !key.bytes().all(|byte| byte.is_ascii_graphic())
+        }) {
             return Err(wrong(
                 "api_key",
-                "expected ASCII without blanks (`openssl rand -hex 32` makes a key)",
+                format!(
+                    "expected at least {API_KEY_LENGTH_MIN} ASCII characters without blanks (`openssl rand -hex 32` makes a key)"
+                ),
             ));
         }
         Ok(section.enabled.then(|| CentrifugeConfig {
@@ -72,7 +76,8 @@ mod tests {
             ("centrifuge.key", "canary"),
             ("centrifuge.scopes", "[{ rooms = '*', actions = ['read'] }]"),
             ("centrifuge.subscriber_actions", "manage"),
-            ("centrifuge.api_key", "a canary"),
+            ("centrifuge.api_key", "canary"),
+            ("centrifuge.api_key", "a canary that is long enough, but has blanks"),
         ] {
             let error = load(None, [], vec![(key, value.to_owned())]).unwrap().centrifuge().unwrap_err().0;
             assert!(error.starts_with(key) && !error.contains("canary"), "{error}");

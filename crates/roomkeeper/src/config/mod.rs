@@ -289,13 +289,15 @@ settings! {
         key: Option<String>,
         /// Scopes of those tokens, such as [{ rooms = "chat:*", actions = ["subscribe", "create"] }].
         scopes: Vec<ScopeConfig>,
+        /// Whether those tokens are refused without an expiry, as they would outlast any revocation.
+        require_exp: bool,
         /// Actions that a token for a channel allows besides subscribe and create: publish, history, presence.
         subscriber_actions: Vec<String>,
         /// Whether every subscriber is told of joins and leaves.
         join_leave: bool,
         /// Whether each user is subscribed to the channel #USER.
         personal_channel: bool,
-        /// Key of the HTTP API; unset: the API refuses all requests.
+        /// Key of the HTTP API, of at least 32 characters; unset: the API refuses all requests.
         api_key: Option<String>,
     }
 

@@ -14,7 +14,7 @@ use super::{Client, PATIENCE, Served};
 pub(crate) const API_KEY: &str = "the-key";
 
 pub(super) fn config() -> CentrifugeConfig {
-    let tokens = CentrifugoTokens { key: Some("k".parse().unwrap()), scopes: Vec::new() };
+    let tokens = CentrifugoTokens { key: Some("k".parse().unwrap()), ..CentrifugoTokens::default() };
     CentrifugeConfig { tokens, api_key: Some(API_KEY.to_owned().into()), ..CentrifugeConfig::default() }
 }
 
