@@ -54,6 +54,20 @@ impl From<Result<Outcome, Error>> for Response {
     }
 }
 
+impl Response {
+    /// Whether it can be much longer than its request.
+    #[must_use]
+    pub fn may_be_long(&self) -> bool {
+        match self {
+            Self::Result(Outcome::History { .. } | Outcome::Presence { .. }) => true,
+            Self::Result(
+                Outcome::Publish { .. } | Outcome::Broadcast { .. } | Outcome::PresenceStats { .. },
+            )
+            | Self::Error(_) => false,
+        }
+    }
+}
+
 impl Request {
     /// Reads the body of a method.
     ///
@@ -155,8 +169,14 @@ impl Message {
             Reply::Publish(published) => published.offsets,
             other => unreachable!("publish is answered by {:?}", other.kind()),
         };
-        // The message is stored, so an error would cause a duplicate. An empty epoch matches any life.
-        let epoch = runner::life(runner, room).await.map(|life| life.life.to_string()).unwrap_or_default();
+        let epoch = match runner::life(runner, room).await {
+            Ok(life) => life.life.to_string(),
+            // The message is stored, so an error would cause a duplicate. An empty epoch matches any life.
+            Err(error) => {
+                tracing::debug!(%room, %error, "a publish is answered without an epoch");
+                String::new()
+            }
+        };
         Ok(Outcome::Publish { offset: offsets.first().map_or(0, |offset| offset.get()), epoch })
     }
 }

@@ -21,7 +21,7 @@ use super::commands::{Commands, Waiter};
 use super::config::Centrifuge;
 use crate::http::credentials::{self, Caller};
 use crate::http::request::body;
-use crate::http::response::{Rejection, json};
+use crate::http::response::{Rejection, json, long_json};
 
 pub(crate) const API_KEY_HEADER: &str = "x-api-key";
 /// The sender of the API's messages.
@@ -42,11 +42,15 @@ pub(crate) async fn call(
     }
     credentials::authenticated(&parts, &Caller::Client, &sender())?;
     let body = body(edge, edge.rooms.limits(false).max_frame, unread).await?;
-    let response = match api::Request::decode(&method, &body) {
+    let response: api::Response = match api::Request::decode(&method, &body) {
         Ok(request) => run(&edge.rooms, request).await.into(),
         Err(error) => api::Response::Error(error),
     };
-    Ok(json(StatusCode::OK, &response))
+    Ok(match response.may_be_long().then(|| edge.rooms.limiter.reply(&sender())) {
+        None => json(StatusCode::OK, &response),
+        Some(Ok(charge)) => long_json(charge, &response),
+        Some(Err(exceeded)) => json(StatusCode::OK, &api::Response::Error(Error::from(exceeded).into())),
+    })
 }
 
 fn has_key(headers: &HeaderMap, key: &Token) -> bool {

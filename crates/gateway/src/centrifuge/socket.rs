@@ -125,6 +125,7 @@ async fn exchange(
             while let Some(frame) = session.frames.pop_front() {
                 writer.feed(frame).await?;
             }
+            session.claim = None;
             if let Some((code, reason)) = session.closing.take() {
                 return writer.close(code as u16, &reason, code.into()).await.map(Some);
             }

@@ -165,3 +165,18 @@ async fn connect_waits_for_the_subscribes_of_its_user_only() {
     assert!(first.next().await.unwrap()["subscribe"].is_object());
     assert_eq!(first.push("pub").await["offset"], 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn removed_text_is_neither_in_history_nor_recovered() {
+    let (_cluster, node) = one_node().await;
+    let mut writer = node.room("a").await;
+    let id = uuid();
+    writer.ok("publish", json!({ "messages": [{ "id": id, "data": "removed" }] })).await;
+    writer.ok("redact", json!({ "messages": [{ "id": uuid(), "ref": id }] })).await;
+    writer.publish(None, json!("kept")).await;
+    let mut reader = Centrifuge::connect(&node, "ann").await;
+    let history = reader.ok("history", json!({ "channel": "a", "limit": -1 })).await;
+    assert_eq!(history["publications"][0]["data"], "kept");
+    reader.ok("subscribe", recover(&history["epoch"], 0, 0)).await;
+    assert_eq!(reader.push("pub").await["data"], "kept");
+}

@@ -3,27 +3,51 @@
 
 use std::time::Duration;
 
+use futures::SinkExt;
 use nix::sys::socket::{setsockopt, sockopt::TcpMaxSeg};
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::Instant;
 
-use crate::common::{Served, one_node_with, uuid};
+use crate::common::{API_KEY, Centrifuge, Served, one_node_with, uuid};
 
 const PATH: &str = "/v1/rooms/a/messages?limit=1000";
 
-/// Asks for a history, and never reads a byte of it.
-async fn ask(node: &Served, user: &str) -> TcpStream {
-    let address = node.url.strip_prefix("http://").unwrap();
+/// A connection whose buffers hold little.
+async fn narrow(node: &Served) -> TcpStream {
     let socket = TcpSocket::new_v4().unwrap();
     socket.set_recv_buffer_size(4_096).unwrap();
     // With segments as long as this machine's own the system would take the whole reply from the node, and megabytes more.
     setsockopt(&socket, TcpMaxSeg, &536).unwrap();
-    let mut tcp = socket.connect(address.parse().unwrap()).await.unwrap();
-    let head = format!("GET {PATH} HTTP/1.1\r\nhost: {address}\r\nroomkeeper-user: {user}\r\n\r\n");
-    tcp.write_all(head.as_bytes()).await.unwrap();
+    socket.connect(node.url.strip_prefix("http://").unwrap().parse().unwrap()).await.unwrap()
+}
+
+/// Sends a request, and never reads a byte of the response.
+async fn ask(node: &Served, line: &str, header: &str, body: &str) -> TcpStream {
+    let mut tcp = narrow(node).await;
+    let host = tcp.peer_addr().unwrap();
+    let request = format!(
+        "{line} HTTP/1.1\r\nhost: {host}\r\n{header}\r\ncontent-length: {}\r\n\r\n{body}",
+        body.len()
+    );
+    tcp.write_all(request.as_bytes()).await.unwrap();
     tcp
+}
+
+/// The same for a command of eve's in Centrifuge's protocol.
+async fn ask_centrifuge(node: &Served, command: Value) -> impl Sized + use<> {
+    let url = format!("{}/connection/websocket", node.url.replacen("http", "ws", 1));
+    let (mut socket, _) = tokio_tungstenite::client_async(url, narrow(node).await).await.unwrap();
+    let connect = json!({ "id": 1, "connect": { "token": Centrifuge::token(json!({ "sub": "eve" })) } });
+    socket.send(format!("{connect}\n{command}").into()).await.unwrap();
+    socket
+}
+
+/// Publishes almost 1 MB.
+async fn fill(node: &Served) {
+    let messages: Vec<_> = (0..15).map(|_| json!({ "id": uuid(), "data": "x".repeat(60_000) })).collect();
+    node.room("a").await.ok("publish", json!({ "messages": messages })).await;
 }
 
 /// What a user is answered who reads.
@@ -42,12 +66,10 @@ async fn until(node: &Served, user: &str, expected: u16) {
 #[tokio::test(start_paused = true)]
 async fn replies_that_one_user_does_not_read_are_refused_to_that_user_alone() {
     let (_cluster, node) = one_node_with(|config| config.max_unread_bytes = 16 << 20).await;
-    let mut writer = node.room("a").await;
-    let messages: Vec<_> = (0..15).map(|_| json!({ "id": uuid(), "data": "x".repeat(60_000) })).collect();
-    writer.ok("publish", json!({ "messages": messages })).await;
+    fill(&node).await;
     let mut unread = Vec::new();
     for _ in 0..12 {
-        unread.push(ask(&node, "eve").await);
+        unread.push(ask(&node, &format!("GET {PATH}"), "roomkeeper-user: eve", "").await);
     }
     until(&node, "eve", 429).await;
     let mut socket = node.client("/v1/ws").await;
@@ -63,4 +85,42 @@ async fn replies_that_one_user_does_not_read_are_refused_to_that_user_alone() {
     drop(unread);
     until(&node, "eve", 200).await;
     socket.ok("history", history).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn unread_histories_of_centrifuge_count_too() {
+    let (_cluster, node) = one_node_with(|config| config.max_unread_bytes = 16 << 20).await;
+    fill(&node).await;
+    let history = json!({ "channel": "a", "limit": -1 });
+    let mut unread = Vec::new();
+    for _ in 0..12 {
+        let socket = ask_centrifuge(&node, json!({ "id": 2, "history": history })).await;
+        let request =
+            ask(&node, "POST /api/history", &format!("x-api-key: {API_KEY}"), &history.to_string()).await;
+        unread.push((socket, request));
+        // Lets the node make the replies, so that only unread ones are counted.
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    assert_eq!(status(&node, "eve").await, 429);
+    let refused = node.rest().with("x-api-key", API_KEY).post("/api/history", history).await;
+    assert_eq!(refused.body["error"]["code"], 111);
+    drop(unread);
+    until(&node, "eve", 200).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn subscribers_that_never_read_are_dropped() {
+    let (_cluster, node) = one_node_with(|config| config.write_stall = Duration::from_millis(500)).await;
+    let until_open = async |count| {
+        for kind in ["events", "centrifuge"] {
+            crate::metrics::until(&node, &format!("connections{{kind=\"{kind}\"}}"), count).await;
+        }
+    };
+    let _events = ask(&node, "GET /v1/rooms/a/events", "roomkeeper-user: eve", "").await;
+    let _socket = ask_centrifuge(&node, json!({ "id": 2, "subscribe": { "channel": "a" } })).await;
+    until_open(1.0).await;
+    for _ in 0..3 {
+        fill(&node).await;
+    }
+    until_open(0.0).await;
 }

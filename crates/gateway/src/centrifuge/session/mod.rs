@@ -14,7 +14,7 @@ use roomkeeper_centrifuge::wire::{self, PublishRequest, Reply};
 use roomkeeper_centrifuge::{Encoding, channel, publication, rpc};
 use roomkeeper_identity::Access;
 use roomkeeper_protocol::{CloseCode, Error, RoomRef};
-use roomkeeper_rooms::{Client, Delivery};
+use roomkeeper_rooms::{Claim, Client, Delivery};
 use roomkeeper_types::{MessageId, RoomName};
 use tokio::time::Instant;
 use tokio_tungstenite::tungstenite::Message;
@@ -49,6 +49,8 @@ pub(super) struct Session {
     pub(super) due: Instant,
     /// The socket writes these before it passes on the next event.
     pub(super) frames: VecDeque<Message>,
+    /// The claim of the last reply, which the socket releases once it has written the frames.
+    pub(super) claim: Option<Claim>,
     /// Why the socket has to close after them.
     pub(super) closing: Option<(Disconnect, String)>,
 }
@@ -75,6 +77,7 @@ impl Session {
             ping_at,
             due: ping_at,
             frames: VecDeque::new(),
+            claim: None,
             closing: None,
         }
     }
@@ -170,9 +173,12 @@ impl Session {
     pub(super) fn on_delivery(&mut self, delivery: Delivery) {
         match delivery {
             Delivery::Push(push) => self.on_push(&push),
-            Delivery::Reply(id, reply, _claim) => match self.commands.answered(id) {
-                // The call may have timed out.
-                Waiter::Caller(caller) => drop(caller.send(*reply)),
+            Delivery::Reply(id, reply, claim) => match self.commands.answered(id) {
+                Waiter::Caller(caller) => {
+                    // The call may have timed out.
+                    drop(caller.send(*reply));
+                    self.claim = Some(claim);
+                }
                 Waiter::Subscription(room) => {
                     self.update(&room, |subscription, commands| subscription.on_reply(id, *reply, commands))
                 }
