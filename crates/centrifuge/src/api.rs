@@ -154,29 +154,24 @@ impl Message {
         Some(MessageId(uuid::Builder::from_custom_bytes(*hash.first_chunk()?).into_uuid().into_bytes()))
     }
 
-    /// Publishes it.
+    /// Publishes it, and returns its offset.
     ///
     /// # Errors
     /// As `publish`.
-    pub async fn publish(
-        &self,
-        runner: &impl Runner,
-        room: &RoomName,
-        id: MessageId,
-    ) -> Result<Outcome, Error> {
+    pub async fn publish(&self, runner: &impl Runner, room: &RoomName, id: MessageId) -> Result<u64, Error> {
         let named = RoomRef { room: Some(room.clone()), life: None };
         let offsets = match runner.run(publication::publish(named, id, self.data.clone())).await? {
             Reply::Publish(published) => published.offsets,
             other => unreachable!("publish is answered by {:?}", other.kind()),
         };
-        let epoch = match runner::life(runner, room).await {
-            Ok(life) => life.life.to_string(),
-            // The message is stored, so an error would cause a duplicate. An empty epoch matches any life.
-            Err(error) => {
-                tracing::debug!(%room, %error, "a publish is answered without an epoch");
-                String::new()
-            }
-        };
-        Ok(Outcome::Publish { offset: offsets.first().map_or(0, |offset| offset.get()), epoch })
+        Ok(offsets.first().map_or(0, |offset| offset.get()))
     }
+}
+
+/// The epoch of a room's positions.
+///
+/// # Errors
+/// As `life`.
+pub async fn epoch(runner: &impl Runner, room: &RoomName) -> Result<String, Error> {
+    Ok(runner::life(runner, room).await?.life.to_string())
 }

@@ -97,7 +97,14 @@ async fn publish(rooms: &Arc<Rooms>, name: String, message: &Message) -> Result<
     let identity = if room.user().is_some() { Identity::of_node(sender()) } else { backend(&room) };
     let (commands, serving) = connect(rooms, identity);
     let id = message.id_in(&room).unwrap_or_else(MessageId::generate);
-    unless_closed(serving, message.publish(&*commands, &room, id)).await
+    tokio::pin!(serving);
+    let offset = unless_closed(&mut serving, message.publish(&*commands, &room, id)).await?;
+    // The message is stored, so an error would cause a duplicate. An empty epoch matches any life.
+    let epoch = unless_closed(serving, api::epoch(&*commands, &room)).await.unwrap_or_else(|error| {
+        tracing::debug!(%room, %error, "a publish is answered without an epoch");
+        String::new()
+    });
+    Ok(Outcome::Publish { offset, epoch })
 }
 
 fn sender() -> UserId {
