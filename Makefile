@@ -20,7 +20,7 @@ DEV ?= --nodes 3 --port 7700 --data $(DATA) --apps examples/apps
 SEED ?= 1
 DURATION ?= 60m
 
-.PHONY: demo build dist dist-npm dist-python dist-test test test-all prepare format lint programs rust rust-all doctests console sdk sdk-all chaos-short dependencies \
+.PHONY: demo build build-profiling dist dist-npm dist-python dist-test test test-all prepare format lint programs rust rust-all doctests console sdk sdk-all chaos-short dependencies \
 	python python-all centrifuge model chaos soak soak-clients timing compare sabotage fuzz fix
 
 # A three-node cluster on this machine, with the example apps and the team chat; prints the addresses to open. Built as the tests need it,
@@ -36,6 +36,11 @@ build:
 	$(LOCK) sh -c '$(CARGO) build --locked --release --bin roomkeeper && install -CD -t target/release $(TARGET)/release/roomkeeper'
 	scripts/sbom.py target/release/roomkeeper >target/release/roomkeeper.cdx.json
 	@echo "built target/release/roomkeeper"
+
+# A binary for work on speed, which is built sooner and counts its allocations.
+build-profiling:
+	$(LOCK) sh -c '$(CARGO) build --locked --profile profiling --bin roomkeeper --features count-allocations && install -CD -t target/profiling $(TARGET)/profiling/roomkeeper'
+	@echo "built target/profiling/roomkeeper"
 
 # Everything that a release publishes, in target/dist: docs/install.md lists it. Uses sudo for the image.
 dist: build

@@ -11,6 +11,13 @@ pub(crate) enum Figure {
     PerSecond,
     /// CPU time of all servers per ack; in a fan-out, per delivery.
     CpuMicros,
+    /// The work of all servers, in the same way.
+    DiskBytes,
+    SystemCalls,
+    ContextSwitches,
+    Allocations,
+    /// The bytes that all threads write to disk, divided by those of the Raft log's thread.
+    WriteAmplification,
     P50Millis,
     P99Millis,
     MaxMillis,

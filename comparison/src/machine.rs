@@ -1,4 +1,4 @@
-//! What Linux reports about the machine, and about the CPU time and memory of processes.
+//! What Linux reports about the machine, and about the CPU time, memory and writes of processes.
 
 use std::num::NonZero;
 
@@ -54,6 +54,36 @@ impl CpuTimes {
 /// The resident memory of these processes.
 pub(crate) fn resident_kib(pids: &[u32]) -> Result<f64> {
     pids.iter().map(|pid| read_kib(&format!("{pid}/status"), "VmRSS")).sum()
+}
+
+/// The bytes that processes have caused to be written to disk, in whole pages.
+#[derive(Debug, Default)]
+pub(crate) struct Written {
+    pub(crate) all: f64,
+    /// By Roomkeeper's thread for the Raft log.
+    pub(crate) log: f64,
+}
+
+impl Written {
+    pub(crate) fn now(pids: &[u32]) -> Result<Self> {
+        let bytes_of = |task: &str| {
+            let bytes = find_value(&read(&format!("{task}/io"))?, "write_bytes")
+                .and_then(|it| it.parse::<f64>().ok());
+            bytes.context("/proc does not count written bytes")
+        };
+        let mut written = Self::default();
+        for pid in pids {
+            written.all += bytes_of(&pid.to_string())?;
+            for thread in std::fs::read_dir(format!("/proc/{pid}/task"))? {
+                let task = format!("{pid}/task/{}", thread?.file_name().display());
+                // Other threads may end meanwhile.
+                if read(&format!("{task}/comm")).is_ok_and(|name| name.trim() == "raft-log") {
+                    written.log += bytes_of(&task)?;
+                }
+            }
+        }
+        Ok(written)
+    }
 }
 
 /// The open sockets of these processes.

@@ -9,6 +9,7 @@ mod figures;
 mod growth;
 mod load;
 mod machine;
+mod perf;
 mod recovery;
 mod rows;
 mod run;

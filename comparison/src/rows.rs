@@ -1,9 +1,8 @@
-//! The rows of the comparison: what runs against which peer, and the goals.
+//! The rows of the comparison: what runs against which peer.
 
 use crate::figures::Figure::{self, *};
 use crate::load::{Access, Feed, Ids, Load, Pace};
 use crate::systems::Kind::{self, JetStream, Redis};
-use Goal::{AtLeast, AtMost, RatioAtLeast, RatioAtMost};
 
 #[derive(Debug)]
 pub(crate) struct Row {
@@ -15,8 +14,8 @@ pub(crate) struct Row {
     pub(crate) lines: &'static [Line],
 }
 
-/// A label, the figure to show, and its goal.
-pub(crate) type Line = (&'static str, Figure, Option<Goal>);
+/// A label, and the figure to show.
+pub(crate) type Line = (&'static str, Figure);
 
 /// What happens on a new cluster.
 #[derive(Debug, Clone, Copy)]
@@ -33,15 +32,6 @@ pub(crate) enum Scenario {
     IdleNodes(Load),
     /// Measures the memory that the load's silent clients add.
     IdleClients(Load),
-}
-
-/// A bound on Roomkeeper's figure, or on its ratio to the peer's.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum Goal {
-    AtLeast(f64),
-    AtMost(f64),
-    RatioAtLeast(f64),
-    RatioAtMost(f64),
 }
 
 const PIPELINED: Load = Load {
@@ -68,70 +58,70 @@ const fn steady(name: &'static str, load: Load, peer: Kind, lines: &'static [Lin
 #[rustfmt::skip]
 pub(crate) static ROWS: &[Row] = &[
     steady("pipelined", PIPELINED, JetStream, &[
-        ("pipelined, 128 B, random ids: acks/s", PerSecond, Some(RatioAtLeast(3.0))),
+        ("pipelined, 128 B, random ids: acks/s", PerSecond),
     ]),
     steady("pipelined-ordered", Load { ids: Ids::TimeOrdered, ..PIPELINED }, JetStream, &[
-        ("pipelined, 128 B, time-ordered ids: acks/s", PerSecond, None),
+        ("pipelined, 128 B, time-ordered ids: acks/s", PerSecond),
     ]),
     steady("pipelined-1k", PIPELINED_1K, JetStream, &[
-        ("pipelined, 1 KiB, random ids: acks/s", PerSecond, Some(RatioAtLeast(2.0))),
+        ("pipelined, 1 KiB, random ids: acks/s", PerSecond),
     ]),
     steady("chat", CHAT, JetStream, &[
-        ("chat, 1,000 connections in 250 rooms, random ids: acks/s", PerSecond, Some(RatioAtLeast(1.5))),
+        ("chat, 1,000 connections in 250 rooms, random ids: acks/s", PerSecond),
     ]),
     steady("chat-ordered", Load { ids: Ids::TimeOrdered, ..CHAT }, JetStream, &[
-        ("chat, time-ordered ids: acks/s", PerSecond, None),
+        ("chat, time-ordered ids: acks/s", PerSecond),
     ]),
     steady("sessions", SESSIONS, JetStream, &[
-        ("chat with subscribers, session sockets at any node, against consumers: messages/s", PerSecond, None),
+        ("chat with subscribers, session sockets at any node, against consumers: messages/s", PerSecond),
     ]),
     steady("sessions-republish", REPUBLISHED, JetStream, &[
-        ("chat with subscribers, against republishing: messages/s", PerSecond, None),
+        ("chat with subscribers, against republishing: messages/s", PerSecond),
     ]),
     steady("latency", PACED, JetStream, &[
-        ("publish to ack at 500/s: p50, ms", P50Millis, Some(RatioAtMost(1.0))),
-        ("publish to ack at 500/s: p99, ms", P99Millis, Some(RatioAtMost(1.0))),
+        ("publish to ack at 500/s: p50, ms", P50Millis),
+        ("publish to ack at 500/s: p99, ms", P99Millis),
     ]),
     Row {
         name: "after-flood",
         scenario: Scenario::AfterFlood { flood: PIPELINED_1K, probe: PACED },
         peer: Some(JetStream),
-        lines: &[("publish to ack after a 1 KiB flood and its deletion: p99, ms", P99Millis, Some(RatioAtMost(2.0)))],
+        lines: &[("publish to ack after a 1 KiB flood and its deletion: p99, ms", P99Millis)],
     },
     steady("fanout-100", Load { listeners: 100, pace: Pace::Lead(640), ..PACED }, Redis, &[
-        ("fan-out to 100: deliveries/s", PerSecond, Some(RatioAtLeast(1.0))),
+        ("fan-out to 100: deliveries/s", PerSecond),
     ]),
     steady("fanout-1000", Load { listeners: 1000, pace: Pace::Lead(64), ..PACED }, Redis, &[
-        ("fan-out to 1,000: deliveries/s", PerSecond, Some(RatioAtLeast(1.0))),
+        ("fan-out to 1,000: deliveries/s", PerSecond),
     ]),
     steady("delivery", Load { listeners: 1000, pace: Pace::Rate(20), ..PACED }, Redis, &[
-        ("delivery to 1,000 at 20 messages/s: p99, ms", P99Millis, Some(RatioAtMost(1.5))),
+        ("delivery to 1,000 at 20 messages/s: p99, ms", P99Millis),
     ]),
     Row {
         name: "sustained",
         scenario: Scenario::Sdk,
         peer: None,
         lines: &[
-            ("`bench publish`: rate against that of the first tenth", Sustained, Some(AtLeast(0.95))),
-            ("`bench publish`: reconnects", Reconnects, Some(AtMost(0.0))),
+            ("`bench publish`: rate against that of the first tenth", Sustained),
+            ("`bench publish`: reconnects", Reconnects),
         ],
     },
     Row {
         name: "idle-node",
         scenario: Scenario::IdleNodes(SILENT),
         peer: Some(JetStream),
-        lines: &[("an idle node: % of a core", IdlePercent, Some(AtMost(2.0)))],
+        lines: &[("an idle node: % of a core", IdlePercent)],
     },
     Row {
         name: "idle-connection",
         scenario: Scenario::IdleClients(SILENT),
         peer: Some(JetStream),
-        lines: &[("an idle connection: KiB", ConnectionKib, Some(AtMost(10.0)))],
+        lines: &[("an idle connection: KiB", ConnectionKib)],
     },
     Row {
         name: "idle-session",
         scenario: Scenario::IdleClients(Load { access: REPUBLISHED.access, ..SILENT }),
         peer: Some(JetStream),
-        lines: &[("an idle session socket at any node: KiB", ConnectionKib, None)],
+        lines: &[("an idle session socket at any node: KiB", ConnectionKib)],
     },
 ];

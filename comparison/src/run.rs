@@ -5,12 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
+use futures::future::OptionFuture;
 use serde::Deserialize;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::figures::{Figure, Figures, percentile};
 use crate::load::{Counts, Load, Running};
-use crate::machine::{CpuTimes, CpuUse, resident_kib};
+use crate::machine::{CpuTimes, CpuUse, Written, resident_kib};
+use crate::perf::Perf;
 use crate::rows::Scenario;
 use crate::servers::{Servers, bound_command};
 use crate::systems::{Cluster, JetStream, Kind, Redis, Roomkeeper, System};
@@ -22,6 +24,8 @@ pub(crate) const WARM_UP: Duration = Duration::from_secs(1);
 const AFTER_FLOOD_MAX: Duration = Duration::from_secs(5);
 /// Long enough for each idle connection to be pinged.
 const IDLE_CONNECTION_AGE: Duration = Duration::from_secs(5);
+/// Counting slows the servers down, so it has its own time before the measurement.
+const COUNTING_MAX: Duration = Duration::from_secs(3);
 const HOLD_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
@@ -31,6 +35,7 @@ pub(crate) struct Settings {
     pub(crate) text: Arc<Text>,
     /// Whether to keep the scenario's load running until interrupted.
     pub(crate) is_held: bool,
+    pub(crate) perf: Result<Perf>,
 }
 
 /// Measures a scenario. An error ends with the tails of the servers' logs.
@@ -90,9 +95,32 @@ impl<'a, C: Cluster> Run<'a, C> {
     async fn steady(&self, group: &str, load: Load) -> Result<Figures> {
         let mut running = self.start(load, self.cluster.create(group, load).await?).await?;
         running.watch(WARM_UP).await?;
+        let mut figures = self.count_calls(&mut running, load).await?;
         running.take_latencies();
-        let figures = self.sample(&mut running, load, self.settings.duration).await?;
+        figures.extend(self.sample(&mut running, load, self.settings.duration).await?);
         self.finish(running, group, figures).await
+    }
+
+    /// Counts the system calls, context switches and allocations per message, as far as this machine and the build can.
+    async fn count_calls(&self, running: &mut Running, load: Load) -> Result<Figures> {
+        let duration = self.settings.duration.min(COUNTING_MAX);
+        let allocated = self.cluster.count_allocations().await?;
+        let began = Instant::now();
+        let before = done(running, load);
+        let counting = OptionFuture::from(
+            self.settings.perf.as_ref().ok().map(|perf| perf.per_second(&self.pids, duration)),
+        );
+        let (events, watched) = tokio::join!(counting, running.watch(duration));
+        watched?;
+        let messages = (done(running, load) - before) as f64;
+        ensure!(messages > 0.0, "no message got through in {duration:?}");
+        let rate = messages / began.elapsed().as_secs_f64();
+        let mut figures = events.transpose()?.unwrap_or_default();
+        figures.values_mut().for_each(|per_second| *per_second /= rate);
+        if let Some((before, after)) = allocated.zip(self.cluster.count_allocations().await?) {
+            figures.insert(Figure::Allocations, (after - before) / messages);
+        }
+        Ok(figures)
     }
 
     async fn after_flood(&self, flood: Load, probe: Load) -> Result<Figures> {
@@ -165,21 +193,26 @@ impl<'a, C: Cluster> Run<'a, C> {
         }
     }
 
-    /// Measures the rate and the CPU time of a running load.
+    /// Measures the rate, the CPU time and the writes of a running load.
     pub(crate) async fn sample(
         &self,
         running: &mut Running,
         load: Load,
         duration: Duration,
     ) -> Result<Figures> {
-        let done = |counts: Counts| if load.listeners > 0 { counts.delivered } else { counts.acked };
-        let (start, before) = (CpuTimes::now(&self.pids)?, done(running.counts()));
+        let written_before = Written::now(&self.pids)?;
+        let (start, before) = (CpuTimes::now(&self.pids)?, done(running, load));
         running.watch(duration).await?;
-        let (cpu, after) = (CpuTimes::now(&self.pids)?.since(start), done(running.counts()));
+        let (cpu, after) = (CpuTimes::now(&self.pids)?.since(start), done(running, load));
         let mut figures = cpu_figures(cpu);
         if after > before {
             let rate = (after - before) as f64 / cpu.seconds;
             figures.extend([(Figure::PerSecond, rate), (Figure::CpuMicros, 1e6 * cpu.servers / rate)]);
+            let written = Written::now(&self.pids)?;
+            let all = written.all - written_before.all;
+            let log = written.log - written_before.log;
+            figures.insert(Figure::DiskBytes, all / (after - before) as f64);
+            figures.extend((log > 0.0).then(|| (Figure::WriteAmplification, all / log)));
         } else if !self.settings.is_held {
             bail!("no message got through in {duration:?}");
         }
@@ -207,6 +240,12 @@ impl<'a, C: Cluster> Run<'a, C> {
 struct BenchReport {
     acked_per_second: f64,
     reconnects: f64,
+}
+
+/// The acks so far; in a fan-out, the deliveries.
+fn done(running: &Running, load: Load) -> u64 {
+    let counts = running.counts();
+    if load.listeners > 0 { counts.delivered } else { counts.acked }
 }
 
 fn cpu_figures(cpu: CpuUse) -> Figures {

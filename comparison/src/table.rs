@@ -1,7 +1,15 @@
-//! The results as a Markdown table.
+//! The results as Markdown tables.
 
 use crate::figures::{Figure, Figures, Summary};
-use crate::rows::{Goal, Line, Row};
+use crate::rows::{Line, Row};
+
+const COUNTS: [Line; 5] = [
+    ("Bytes to disk", Figure::DiskBytes),
+    ("Per byte of log", Figure::WriteAmplification),
+    ("System calls", Figure::SystemCalls),
+    ("Context switches", Figure::ContextSwitches),
+    ("Allocations", Figure::Allocations),
+];
 
 /// The runs of one system in one row.
 #[derive(Debug, Default)]
@@ -48,43 +56,51 @@ impl Outcome {
         Some(ours? / theirs?).filter(|ratio| ratio.is_finite())
     }
 
-    fn goal_cell(&self, figure: Figure, goal: Goal) -> String {
-        let (ours, ratio) = (self.medians(figure)[0], self.ratio(figure));
-        let (text, is_met) = match goal {
-            Goal::AtLeast(bound) => (format!("≥ {bound}"), ours.map(|value| value >= bound)),
-            Goal::AtMost(bound) => (format!("≤ {bound}"), ours.map(|value| value <= bound)),
-            Goal::RatioAtLeast(bound) => (format!("ratio ≥ {bound}"), ratio.map(|value| value >= bound)),
-            Goal::RatioAtMost(bound) => (format!("ratio ≤ {bound}"), ratio.map(|value| value <= bound)),
-        };
-        text + is_met.map_or("", |is_met| if is_met { ": met" } else { ": **missed**" })
-    }
-
-    fn line(&self, (label, figure, goal): Line, has_goals: bool) -> String {
+    fn line(&self, (label, figure): Line) -> Vec<String> {
         let ratio = |figure| self.ratio(figure).map(|ratio| format!("{ratio:.2}")).unwrap_or_default();
         let theirs = self.theirs.as_ref().map(|side| format!("{} {}", side.name, side.cell(figure)));
         let mut cells =
             vec![label.to_owned(), self.ours.cell(figure), theirs.unwrap_or_default(), ratio(figure)];
-        if has_goals {
-            cells.push(goal.map(|goal| self.goal_cell(figure, goal)).unwrap_or_default());
-        }
         cells.extend(
             self.medians(Figure::CpuMicros).map(|micros| micros.map(format_number).unwrap_or_default()),
         );
         cells.push(ratio(Figure::CpuMicros));
-        format!("| {} |\n", cells.join(" | "))
+        cells
+    }
+
+    /// `None`: the row has no counts.
+    fn counts(&self) -> Option<Vec<String>> {
+        let cell = |figure| match self.medians(figure).map(|median| median.map(format_number)) {
+            [Some(ours), Some(theirs)] => format!("{ours} ({theirs})"),
+            [ours, _] => ours.unwrap_or_default(),
+        };
+        self.ours.summary(Figure::DiskBytes)?;
+        Some([self.row.name.to_owned()].into_iter().chain(COUNTS.map(|(_, figure)| cell(figure))).collect())
     }
 }
 
-/// The goals refer to the peers, so a comparison of two builds has none.
-pub(crate) fn render(outcomes: &[Outcome], has_goals: bool) -> String {
-    let goal = if has_goals { " Goal |" } else { "" };
-    let head =
-        format!("| Load | Roomkeeper | Peer | Ratio |{goal} CPU µs per message | Peer's | CPU ratio |");
-    let mut table = format!("{head}\n{}|\n", "|---".repeat(head.matches('|').count() - 1));
-    for outcome in outcomes {
-        table.extend(outcome.row.lines.iter().map(|line| outcome.line(*line, has_goals)));
+/// The table of rates and times.
+pub(crate) fn render(outcomes: &[Outcome]) -> String {
+    let head = ["Load", "Roomkeeper", "Peer", "Ratio", "CPU µs per message", "Peer's", "CPU ratio"];
+    markdown(
+        &head,
+        outcomes.iter().flat_map(|outcome| outcome.row.lines.iter().map(|line| outcome.line(*line))),
+    )
+}
+
+/// The table of the work per message.
+pub(crate) fn render_counts(outcomes: &[Outcome]) -> String {
+    let head = [&["Per message (the peer's)"][..], &COUNTS.map(|(label, _)| label)].concat();
+    markdown(&head, outcomes.iter().filter_map(Outcome::counts))
+}
+
+/// Empty if there are no lines.
+fn markdown(head: &[&str], lines: impl Iterator<Item = Vec<String>>) -> String {
+    let body: String = lines.map(|cells| format!("| {} |\n", cells.join(" | "))).collect();
+    if body.is_empty() {
+        return body;
     }
-    table
+    format!("| {} |\n{}|\n{body}\n", head.join(" | "), "|---".repeat(head.len()))
 }
 
 /// Figures with their names, for a line of progress.
@@ -102,6 +118,7 @@ pub(crate) fn format_number(number: f64) -> String {
         }
         100.0.. | 0.0 => format!("{number:.0}"),
         10.0.. => format!("{number:.1}"),
+        0.0..0.1 => format!("{number:.4}"),
         _ => format!("{number:.2}"),
     }
 }
@@ -123,16 +140,26 @@ mod tests {
     }
 
     #[test]
-    fn line_has_medians_their_ratio_and_the_verdict() {
-        let table = render(&[outcome(false)], true);
-        let cells = "| 90,000 (800 to 1,000,050) | JetStream 40,000 | 2.25 | ratio ≥ 3: **missed** | 12.0 | 48.0 | 0.25 |\n";
-        assert!(table.ends_with(cells), "{table}");
-        assert!(table.lines().all(|line| line.matches('|').count() == 9), "{table}");
+    fn line_has_medians_and_their_ratio() {
+        let table = render(&[outcome(false)]);
+        let cells = "| 90,000 (800 to 1,000,050) | JetStream 40,000 | 2.25 | 12.0 | 48.0 | 0.25 |\n";
+        assert!(table.contains(cells), "{table}");
+        assert!(table.trim().lines().all(|line| line.matches('|').count() == 8), "{table}");
+    }
+
+    #[test]
+    fn counts_that_were_not_measured_stay_empty() {
+        let mut outcome = [outcome(false)];
+        assert_eq!(render_counts(&outcome), "");
+        outcome[0].ours.runs[0].extend([(Figure::DiskBytes, 900.0), (Figure::SystemCalls, 0.0123)]);
+        outcome[0].theirs.as_mut().unwrap().runs[0].insert(Figure::DiskBytes, 700.0);
+        let table = render_counts(&outcome);
+        assert!(table.contains("| pipelined | 900 (700) |  | 0.0123 |  |  |"), "{table}");
     }
 
     #[test]
     fn failed_run_hides_the_figures_of_its_system() {
-        let table = render(&[outcome(true)], false);
-        assert!(table.ends_with("| **failed** | JetStream 40,000 |  |  | 48.0 |  |\n"), "{table}");
+        let table = render(&[outcome(true)]);
+        assert!(table.contains("| **failed** | JetStream 40,000 |  |  | 48.0 |  |\n"), "{table}");
     }
 }

@@ -9,6 +9,7 @@ use serde_json::json;
 
 use crate::args::Args;
 use crate::figures::{Figure, Summary};
+use crate::perf::Perf;
 use crate::rows::{Row, Scenario};
 use crate::run::{Settings, run};
 use crate::systems::{Kind, System};
@@ -23,8 +24,14 @@ pub(crate) async fn compare(args: &Args) -> Result<()> {
     }
     let rows = args.rows();
     let text = Arc::new(Text::read(&args.text)?);
-    let settings =
-        Settings { duration: args.duration, data: args.data.clone(), text, is_held: args.hold.is_some() };
+    let perf = Perf::find().await;
+    let settings = Settings {
+        duration: args.duration,
+        data: args.data.clone(),
+        text,
+        is_held: args.hold.is_some(),
+        perf,
+    };
     let ours = System::new("Roomkeeper", Kind::Roomkeeper, &args.binary).context("--binary")?;
     if !args.growth.is_empty() {
         return growth::measure(args, &ours.program, &settings).await;
@@ -55,7 +62,12 @@ pub(crate) async fn compare(args: &Args) -> Result<()> {
     for row in rows {
         outcomes.push(comparison.run_row(row).await?);
     }
-    println!("{}\n{}", table::render(&outcomes, args.against.is_none()), comparison.describe(&outcomes));
+    println!(
+        "{}{}{}",
+        table::render(&outcomes),
+        table::render_counts(&outcomes),
+        comparison.describe(&outcomes)
+    );
     ensure!(
         sides(&outcomes).all(|side| !side.has_failed),
         "some runs failed; their errors are above the table"
@@ -120,7 +132,7 @@ impl Comparison {
         });
         match run(system, row.scenario, &self.settings).await {
             Ok(figures) => {
-                let shown = row.lines.iter().filter_map(|(_, figure, _)| figures.get_key_value(figure));
+                let shown = row.lines.iter().filter_map(|(_, figure)| figures.get_key_value(figure));
                 eprintln!(" {}", table::format_figures(shown));
                 record["figures"] = serde_json::to_value(&figures)?;
                 side.runs.push(figures);
@@ -145,12 +157,15 @@ impl Comparison {
                 humantime::format_duration(self.settings.duration),
                 self.settings.text.line_count()
             ),
-            "- CPU time is that of all servers together; in rows with one publisher and many subscribers, per delivery.".to_owned(),
+            "- CPU time and counts are those of all servers together; in rows with one publisher and many subscribers, per delivery.".to_owned(),
         ];
         let others = others.map(|summary| summary.max).reduce(f64::max);
         notes.extend(others.map(|cores| {
             format!("- Other processes and the kernel used up to {cores:.2} cores during a run.")
         }));
+        if let Err(error) = &self.settings.perf {
+            notes.push(format!("- System calls and context switches were not counted: {error:#}."));
+        }
         let systems = std::iter::once(&self.ours).chain(&self.peers);
         notes.extend(
             systems

@@ -36,6 +36,11 @@ pub(crate) trait Cluster: Sized {
     async fn count_stored(&self, group: &str) -> Result<Option<u64>>;
 
     async fn delete(&self, group: &str, load: Load) -> Result<()>;
+
+    /// The allocations of all servers so far; `None` if they count none.
+    async fn count_allocations(&self) -> Result<Option<f64>> {
+        Ok(None)
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -83,6 +83,11 @@ impl Cluster for Roomkeeper {
         }
         Ok(())
     }
+
+    async fn count_allocations(&self) -> Result<Option<f64>> {
+        let counts = self.admins.iter().map(|admin| metric(*admin, "roomkeeper_allocations_total"));
+        Ok(futures::future::try_join_all(counts).await?.into_iter().sum())
+    }
 }
 
 impl Roomkeeper {
@@ -146,10 +151,7 @@ impl Roomkeeper {
     /// The payload that a node has sent to its clients and over its links.
     pub(crate) async fn sent_bytes(&self, index: usize) -> Result<f64> {
         const METRIC: &str = "roomkeeper_gateway_sockets_sent_bytes_total";
-        let metrics = http_text(self.admins[index], "GET", "/metrics").await?;
-        let value =
-            metrics.lines().find_map(|line| line.strip_prefix(METRIC)?.rsplit(' ').next()?.parse().ok());
-        value.with_context(|| format!("the metric {METRIC} is missing"))
+        metric(self.admins[index], METRIC).await?.with_context(|| format!("the metric {METRIC} is missing"))
     }
 
     /// Adds a node, and waits until it has its replicas. Returns the share of the shards that it has replicas of.
@@ -226,6 +228,11 @@ impl Roomkeeper {
         }
         Ok(shards.clone())
     }
+}
+
+async fn metric(admin: SocketAddr, name: &str) -> Result<Option<f64>> {
+    let metrics = http_text(admin, "GET", "/metrics").await?;
+    Ok(metrics.lines().find_map(|line| line.strip_prefix(name)?.rsplit(' ').next()?.parse().ok()))
 }
 
 /// Waits until a node is ready, and returns its id.

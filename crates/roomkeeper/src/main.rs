@@ -4,6 +4,7 @@
 #[macro_use]
 extern crate roomkeeper_cli as cli;
 
+mod allocator;
 mod app;
 mod audit;
 mod backup;
@@ -40,10 +41,6 @@ use tokio::runtime::Builder;
 
 use cli::trouble::{FINE, report, report_usage};
 use serve::ServeError;
-
-/// A fifth of the time of a busy node went into glibc's allocator.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// A self-hosted cluster of realtime rooms.
 #[derive(Debug, Parser)]

@@ -347,6 +347,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
         .with_services(Arc::new(roomkeeper_services::Directory::new(node.clone(), outbound.clone())))
         .with_pages(for_clients.merge(console::sdk()).merge(pages_beside_apps), for_operators);
     let mut registry = metrics::registry(node.clone());
+    crate::allocator::register(&mut registry);
     gateway.register_metrics(&mut registry);
     let (backups, backup_metrics) = (Service::new(node.clone()), BackupMetrics::default());
     backup_metrics.register(&mut registry);
