@@ -120,6 +120,7 @@ impl Sender {
     async fn send_request(&mut self, request: &AppendEntriesRequest<Types>) -> Result<(), PeerError> {
         let refused = |why: String| PeerError::Refused("the local log".to_owned(), why);
         let append = wire::append_out(request, self.stream).map_err(|error| refused(error.to_string()))?;
+        let append = pb::Append { replicated: self.target.followers.lock().replicated, ..append };
         let is_backlog =
             request.entries.first().is_some_and(|first| request.leader_commit >= Some(first.log_id));
         if !is_backlog || append.encoded_len() <= PIECE_BYTES_MIN {

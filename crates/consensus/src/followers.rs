@@ -31,6 +31,8 @@ pub(crate) struct Followers {
     last: u64,
     /// Entries up to this one are purged, or must be purged regardless of pins.
     released: Option<u64>,
+    /// All members had the entries up to this one, and they are committed. A follower learns it from its leader.
+    pub(crate) replicated: Option<u64>,
 }
 
 #[derive(Default)]

@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use tonic::transport::Server;
 
 use crate::Members;
+use crate::checkpoint;
 use crate::disk_threads;
 use crate::flush::{self, LogRoom};
 use crate::followers::SharedFollowers;
@@ -179,6 +180,12 @@ impl Consensus {
             self.stop.subscribe(),
         );
         tokio::spawn(keeper);
+        tokio::spawn(checkpoint::run(
+            self.registry.clone(),
+            self.log.clone(),
+            self.log_room.subscribe(),
+            self.stop.subscribe(),
+        ));
         let mut stop = self.stop.subscribe();
         Server::builder()
             .tcp_nodelay(true)

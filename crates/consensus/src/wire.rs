@@ -71,6 +71,7 @@ pub(crate) fn append_out(request: &AppendEntriesRequest<Types>, stream: u64) -> 
         prev: request.prev_log_id.as_ref().map(id_out),
         commit: request.leader_commit.as_ref().map(id_out),
         entries: request.entries.iter().map(entry).collect::<io::Result<_>>()?,
+        replicated: None,
     })
 }
 

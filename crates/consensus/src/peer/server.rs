@@ -374,7 +374,9 @@ async fn may_vote(local: &Local) -> Result<(), String> {
 /// Feeds Raft's pipelined append and returns its answers in order.
 pub(super) async fn append_stream(local: Local, waiting: mpsc::Receiver<(u64, pb::Append)>, out: Out) {
     let (calls, mut asked) = mpsc::channel(APPEND_QUEUE);
+    let followers = local.followers.clone();
     let requests = ReceiverStream::new(waiting).filter_map(move |(call, append)| {
+        followers.lock().replicated = append.replicated;
         let calls = calls.clone();
         async move {
             let request = wire::append_in(append);

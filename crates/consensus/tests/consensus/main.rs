@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "allowed in tests; clippy knows only functions with #[test] as such")]
 
 mod catch_up;
+mod checkpoints;
 mod floods;
 mod groups;
 mod inherit;

@@ -46,6 +46,7 @@ pub(super) struct Engine {
     counters: Arc<Counters>,
     writer: Mutex<Option<JoinHandle<()>>>,
     writer_thread: ThreadId,
+    memtable_bytes: usize,
 }
 
 impl fmt::Debug for LogEngine {
@@ -109,8 +110,17 @@ impl LogEngine {
             .map_err(|error| Error::Open { path: path.to_owned(), reason: error.to_string() })?;
         let writer_thread = writer.thread().id();
         let writer = Mutex::new(Some(writer));
-        let engine =
-            Engine { db, marks, queue, groups: Mutex::default(), cache, counters, writer, writer_thread };
+        let engine = Engine {
+            db,
+            marks,
+            queue,
+            groups: Mutex::default(),
+            cache,
+            counters,
+            writer,
+            writer_thread,
+            memtable_bytes: options.write_buffer_bytes,
+        };
         Ok(Self { engine: Arc::new(engine) })
     }
 
@@ -172,6 +182,24 @@ impl LogEngine {
         waiter.wait().await
     }
 
+    /// The part of the memtable that is used, from 0 to about 1. RocksDB flushes a full one by itself.
+    #[must_use]
+    pub fn memtable_use(&self) -> f64 {
+        let Engine { db, memtable_bytes, .. } = &*self.engine;
+        let family = disk::family(db).expect("the database was opened with it");
+        let used = db.property_int_value_cf(&family, "rocksdb.cur-size-active-mem-table");
+        used.ok().flatten().expect("RocksDB knows this property") as f64 / *memtable_bytes as f64
+    }
+
+    /// Writes the memtable to a table, without the entries whose purge is [synced](GroupLog::sync). Blocks.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn flush(&self) -> Result<(), Error> {
+        let db = &self.engine.db;
+        db.flush_cf(&disk::family(db)?).map_err(Error::rocks("flushing the raft log"))
+    }
+
     /// Gives the space of entries that were purged back to the disk, which otherwise happens when more is written. Blocks,
     /// for as long as it takes to copy the entries that are left.
     ///
@@ -179,7 +207,7 @@ impl LogEngine {
     /// The disk failed.
     pub fn reclaim(&self) -> Result<(), Error> {
         let family = disk::family(&self.engine.db)?;
-        self.engine.db.flush_cf(&family).map_err(Error::rocks("flushing the raft log"))?;
+        self.flush()?;
         self.engine.db.compact_range_cf(&family, None::<&[u8]>, None::<&[u8]>);
         Ok(())
     }
