@@ -29,7 +29,18 @@ pub struct SharedPush {
 
 /// A list that grows without a lock. It has at most one entry of each type.
 #[derive(Default)]
-struct Encodings(OnceLock<Box<(Box<dyn Any + Send + Sync>, Encodings)>>);
+struct Encodings(OnceLock<Box<Encoding<dyn Any + Send + Sync>>>);
+
+struct Encoding<T: ?Sized> {
+    rest: Encodings,
+    encoded: T,
+}
+
+impl Encoding<dyn Any + Send + Sync> {
+    fn last(encoded: impl Any + Send + Sync) -> Box<Self> {
+        Box::new(Encoding { rest: Encodings::default(), encoded })
+    }
+}
 
 impl SharedPush {
     pub(crate) fn new(push: Push) -> Arc<Self> {
@@ -38,7 +49,7 @@ impl SharedPush {
 
     /// A push from another node, which need not be encoded again for binary clients.
     pub(crate) fn relayed(push: Push, encoded: Protobuf) -> Arc<Self> {
-        let encodings = Encodings(OnceLock::from(Box::new((Box::new(encoded) as _, Encodings::default()))));
+        let encodings = Encodings(OnceLock::from(Encoding::last(encoded)));
         Arc::new(Self { push, encodings })
     }
 
@@ -52,8 +63,7 @@ impl SharedPush {
     pub fn encoded<T: Any + Send + Sync>(&self, encode: impl Fn(&Push) -> T) -> &T {
         let mut list = &self.encodings;
         loop {
-            let (encoded, rest) =
-                &**list.0.get_or_init(|| Box::new((Box::new(encode(&self.push)), Encodings::default())));
+            let Encoding { rest, encoded } = &**list.0.get_or_init(|| Encoding::last(encode(&self.push)));
             match encoded.downcast_ref() {
                 Some(encoded) => return encoded,
                 None => list = rest,

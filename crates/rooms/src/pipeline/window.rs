@@ -28,7 +28,9 @@ use crate::subscription::Grant;
 #[derive(Default)]
 pub(crate) struct Window {
     state: Mutex<State>,
-    /// Notified when the window is fenced or broken, and when the last publish is answered.
+    /// Notified when the window is fenced or broken. Every pipeline waits for this, so an ack must not notify it.
+    failed: Notify,
+    /// Notified then too, and when the last publish is answered.
     changed: Notify,
 }
 
@@ -86,7 +88,14 @@ impl Window {
         let trace = responder.trace.clone();
         state.pending.insert(number, Pending { responder, deadline, publish, handed, cause: None });
         let (round, sequence) = (state.round, state.sequence.clone());
-        (!state.broken).then(|| InFlight { window: self.clone(), number, round, deadline, sequence, trace })
+        (!state.broken).then(|| InFlight {
+            window: Some(self.clone()),
+            number,
+            round,
+            deadline,
+            sequence,
+            trace,
+        })
     }
 
     /// Everything in flight, in order, for the next owner.
@@ -102,7 +111,8 @@ impl Window {
             pending.cause = None;
             let (deadline, sequence) = (pending.deadline, sequence.clone());
             let trace = pending.responder.trace.clone();
-            let answer = InFlight { window: self.clone(), number: *number, round, deadline, sequence, trace };
+            let answer =
+                InFlight { window: Some(self.clone()), number: *number, round, deadline, sequence, trace };
             (pending.publish.clone(), answer)
         });
         again.collect()
@@ -146,17 +156,17 @@ impl Window {
 
     /// Resolves when the window is broken or, with `fenced_too`, fenced.
     pub(crate) async fn over(&self, fenced_too: bool) {
-        self.until(|state| state.broken || (fenced_too && state.fenced.is_some())).await;
+        self.until(&self.failed, |state| state.broken || (fenced_too && state.fenced.is_some())).await;
     }
 
     /// Resolves when no further outcome is expected.
     pub(crate) async fn settled(&self) {
-        self.until(|state| state.broken || state.pending.is_empty()).await;
+        self.until(&self.changed, |state| state.broken || state.pending.is_empty()).await;
     }
 
     /// Resolves when nothing is in flight.
     pub(crate) async fn idle(&self) {
-        self.until(|state| state.pending.is_empty()).await;
+        self.until(&self.changed, |state| state.pending.is_empty()).await;
     }
 
     /// Answers everything in flight as unknown, and fences the window if there was anything. Returns whether it is
@@ -224,7 +234,7 @@ impl Window {
             state.is_disk_full = errors::is_disk_full(error);
             state.round += 1;
             drop(state);
-            return self.changed.notify_waiters();
+            return self.notify_failure();
         }
         let Some(Pending { responder, .. }) = state.pending.remove(&number) else { return };
         let unknown = result.as_ref().is_err_and(|error| error.code.is_unknown());
@@ -248,12 +258,17 @@ impl Window {
         for (_, Pending { responder, cause, .. }) in pending {
             responder.answer(Err(cause.map_or_else(|| self.fence_error(), errors::fenced_by)));
         }
+        self.notify_failure();
+    }
+
+    fn notify_failure(&self) {
+        self.failed.notify_waiters();
         self.changed.notify_waiters();
     }
 
-    async fn until(&self, reached: impl Fn(&State) -> bool) {
+    async fn until(&self, changes: &Notify, reached: impl Fn(&State) -> bool) {
         loop {
-            let changed = self.changed.notified();
+            let changed = changes.notified();
             tokio::pin!(changed);
             // Before the check, so that no change is missed.
             changed.as_mut().enable();
@@ -267,7 +282,8 @@ impl Window {
 
 /// Receives the outcome of one publish. If it is dropped, the outcome is unknown.
 pub(crate) struct InFlight {
-    window: Arc<Window>,
+    /// `None` once the outcome is given.
+    window: Option<Arc<Window>>,
     number: u64,
     round: u64,
     /// After this time the client is told `timeout`.
@@ -277,15 +293,20 @@ pub(crate) struct InFlight {
 }
 
 impl InFlight {
-    pub(crate) fn give(self, result: Result<Reply, Error>) {
-        self.window.complete((self.round, self.number), result);
+    pub(crate) fn give(mut self, result: Result<Reply, Error>) {
+        self.complete(|| result);
+    }
+
+    fn complete(&mut self, result: impl FnOnce() -> Result<Reply, Error>) {
+        if let Some(window) = self.window.take() {
+            window.complete((self.round, self.number), result());
+        }
     }
 }
 
 impl Drop for InFlight {
     fn drop(&mut self) {
-        // No effect if the outcome was given.
-        self.window.complete((self.round, self.number), Err(errors::fenced()));
+        self.complete(|| Err(errors::fenced()));
     }
 }
 
