@@ -76,20 +76,24 @@ pub enum Write {
     DeleteRange(Bytes, Bytes),
 }
 
-/// Bytes that are allocated at a time for the keys of a [`WriteBuffer`].
-const KEYS_BYTES: usize = 4 << 10;
+/// A [`WriteBuffer`] allocates chunks, which double from the first size to the second. A cached row keeps its whole chunk in memory.
+const CHUNK_BYTES_MIN: usize = 512;
+const CHUNK_BYTES_MAX: usize = 8 << 10;
+/// The caller adds its time and its applied position.
+const CALLERS_WRITES: usize = 2;
 
 /// Collects the writes of a run. They are grouped by table, since the store inserts neighbouring rows faster, and keep
 /// their order within a table.
 pub(crate) struct WriteBuffer {
     by_table: BTreeMap<u8, Vec<Write>>,
-    /// Free memory for keys.
-    keys: BytesMut,
+    /// Free memory for keys and values.
+    chunk: BytesMut,
+    next_chunk_bytes: usize,
 }
 
 impl WriteBuffer {
     pub(crate) fn new() -> Self {
-        Self { by_table: BTreeMap::new(), keys: BytesMut::with_capacity(KEYS_BYTES) }
+        Self { by_table: BTreeMap::new(), chunk: BytesMut::new(), next_chunk_bytes: CHUNK_BYTES_MIN }
     }
 
     pub(crate) fn put(&mut self, key: impl AsRef<[u8]>, value: Bytes) {
@@ -114,16 +118,32 @@ impl WriteBuffer {
     }
 
     pub(crate) fn into_writes(self) -> Vec<Write> {
-        self.by_table.into_values().flatten().collect()
+        let mut all =
+            Vec::with_capacity(self.by_table.values().map(Vec::len).sum::<usize>() + CALLERS_WRITES);
+        self.by_table.into_values().for_each(|writes| all.extend(writes));
+        all
     }
 
     fn push(&mut self, table: u8, write: Write) {
         self.by_table.entry(table).or_default().push(write);
     }
 
-    /// Copies a key without a separate allocation.
     fn copy_key(&mut self, key: &[u8]) -> Bytes {
-        self.keys.extend_from_slice(key);
-        self.keys.split().freeze()
+        self.encode(key.len(), |out| out.extend_from_slice(key))
+    }
+
+    /// The bytes that `put` writes, mostly without an allocation of their own.
+    pub(crate) fn encode(&mut self, len_max: usize, put: impl FnOnce(&mut BytesMut)) -> Bytes {
+        if len_max > CHUNK_BYTES_MAX / 4 {
+            let mut own = BytesMut::with_capacity(len_max);
+            put(&mut own);
+            return own.freeze();
+        }
+        if self.chunk.capacity() < len_max {
+            self.chunk = BytesMut::with_capacity(len_max.max(self.next_chunk_bytes));
+            self.next_chunk_bytes = CHUNK_BYTES_MAX.min(2 * self.next_chunk_bytes);
+        }
+        put(&mut self.chunk);
+        self.chunk.split().freeze()
     }
 }

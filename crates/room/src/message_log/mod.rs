@@ -73,7 +73,7 @@ impl MessageLog {
         messages: impl Iterator<Item = Accepted>,
     ) -> Result<Arc<[Item]>, RowsError> {
         let items = messages.map(|Accepted { mut item, digest, answer }| {
-            let value = item.encode();
+            let value = writes.encode(item.encoded_len_max(), |out| item.put(out));
             item.payload.bytes = value.slice(value.len() - item.payload.bytes.len()..);
             writes.insert(keys::message(self.life, item.offset), value);
             let state = IdState::Stored { offset: item.offset, epoch: item.epoch };
@@ -211,7 +211,8 @@ impl MessageLog {
 
     /// Records the state of an id. [`MessageLog::append`] does so for stored messages.
     pub(crate) fn put_id(&mut self, writes: &mut WriteBuffer, id: MessageId, known: KnownId) {
-        writes.put(keys::id(self.life, id), known.encode());
+        let value = writes.encode(known.encoded_len_max(), |out| known.put(out));
+        writes.put(keys::id(self.life, id), value);
         self.ids.insert(id, Some(known));
     }
 

@@ -21,7 +21,16 @@ impl Item {
     /// The row's value.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let mut out = Vec::with_capacity(45 + self.from.as_str().len() + self.payload.bytes.len());
+        let mut out = Vec::with_capacity(self.encoded_len_max());
+        self.put(&mut out);
+        out.into()
+    }
+
+    pub(super) fn encoded_len_max(&self) -> usize {
+        45 + self.from.as_str().len() + self.payload.bytes.len()
+    }
+
+    pub(super) fn put(&self, out: &mut impl BufMut) {
         if self.via == Via::Client {
             out.put_u8(V1);
         } else {
@@ -35,7 +44,6 @@ impl Item {
         out.put_option(self.sent, WriteExt::put_time);
         out.put_u8(self.payload.kind.code());
         out.put_slice(&self.payload.bytes);
-        out.into()
     }
 
     /// Reads the value of the row under `key`, the key of `offset`. The data is a slice of `value`.
@@ -98,7 +106,16 @@ impl KnownId {
     /// The row's value.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let mut out = Vec::with_capacity(33 + self.answer.as_ref().map_or(0, |answer| 8 + answer.len()));
+        let mut out = Vec::with_capacity(self.encoded_len_max());
+        self.put(&mut out);
+        out.into()
+    }
+
+    pub(super) fn encoded_len_max(&self) -> usize {
+        33 + self.answer.as_ref().map_or(0, |answer| 8 + answer.len())
+    }
+
+    pub(super) fn put(&self, out: &mut impl BufMut) {
         match self.state {
             IdState::Stored { offset, epoch } => {
                 out.put_u8(if self.answer.is_some() { V3 } else { V1 });
@@ -115,7 +132,6 @@ impl KnownId {
         if let Some(answer) = &self.answer {
             out.put_long_bytes(answer);
         }
-        out.into()
     }
 
     /// Reads the value of the row under `key`.
