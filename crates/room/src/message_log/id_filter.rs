@@ -1,87 +1,64 @@
 //! Saves most lookups in the id index of busy rooms. A publish looks up each of its ids, and nearly all of them are new.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
-use std::num::NonZeroUsize;
-use std::ops::ControlFlow;
+use std::ops::Range;
 
 use bytes::Bytes;
-use lru::LruCache;
 use roomkeeper_types::{LifeId, MessageId, Timestamp};
 
 use super::keys;
+use super::ordered_ids::OrderedIds;
 use super::random_ids::{FilterBudget, RandomIds};
 use crate::{Rows, RowsError, Visitor, Write};
 
-/// Rooms that are tracked per shard. The least recently used one is evicted.
-const ROOMS_MAX: NonZeroUsize = NonZeroUsize::new(8).unwrap();
-/// Ids kept of a room: about as many as busy clients have in flight.
-const IDS_MAX: usize = 4_096;
-/// Ids that are read at first. With some of clients whose clocks are ahead among them, others are still found to be new.
-const IDS_READ: usize = 1_024;
-/// Lookups after which a room's greatest ids are loaded.
-const SEARCHES_MIN: u32 = 64;
 /// The ceiling stays between one and two of these spans ahead of the shard's time.
 const HEADROOM_MS: u64 = 3_600_000;
 
 /// The message ids of a shard's busy rooms. Most ids begin with the time at which they were made, so a new one is
 /// among the greatest, and is compared with those alone. Random ids need a Bloom filter of them all.
 pub struct IdFilter {
-    /// Ids from here on count as random, like those of grants and of apps' messages. Among the greatest, they would displace all others.
-    ceiling: MessageId,
-    rooms: RefCell<LruCache<LifeId, Room>>,
+    /// From the shard's time to the **ceiling**. Ids from there on count as random, like those of grants and of apps' messages.
+    future: Range<MessageId>,
+    ordered: RefCell<OrderedIds>,
+    random: RefCell<RandomIds>,
     budget: FilterBudget,
-}
-
-struct Room {
-    ordered: Ordered,
-    random: RandomIds,
-}
-
-enum Ordered {
-    /// How often the store was searched.
-    Searched(u32),
-    Known(Greatest),
-}
-
-/// Every id of the room's rows between `floor` and the ceiling is in `above`. An id in there may have gone from the rows.
-struct Greatest {
-    floor: Option<MessageId>,
-    above: BTreeSet<MessageId>,
 }
 
 impl IdFilter {
     /// An empty filter, whose Bloom filters take their memory from `budget`.
     #[must_use]
     pub fn new(budget: FilterBudget) -> Self {
-        Self { ceiling: MessageId([0; 16]), rooms: RefCell::new(LruCache::new(ROOMS_MAX)), budget }
+        let least = MessageId([0; 16]);
+        let random = RandomIds::new(least, budget.clone()).into();
+        Self { future: least..least, ordered: RefCell::default(), random, budget }
     }
 
     /// Forgets everything: the rows were replaced.
     pub fn clear(&mut self) {
-        self.rooms.get_mut().clear();
+        self.ordered = RefCell::default();
+        self.random = RandomIds::new(self.future.end, self.budget.clone()).into();
     }
 
     /// Tells the shard's time. Until then, all ids count as random. About once an hour the filter begins anew, without the ids that the rows
     /// have forgotten.
     pub fn advance(&mut self, now: Timestamp) {
-        if first_id_after(now, HEADROOM_MS) > self.ceiling {
-            self.ceiling = first_id_after(now, 2 * HEADROOM_MS);
+        self.future.start = first_id_after(now, 1);
+        if first_id_after(now, HEADROOM_MS) > self.future.end {
+            self.future.end = first_id_after(now, 2 * HEADROOM_MS);
             self.clear();
         }
     }
 
-    /// Must be called with all writes, before or after they are made.
+    /// Must be called with all writes, which must be made before the next lookup.
     pub fn wrote(&mut self, writes: &[Write]) {
         for write in writes {
             if let Write::Put(key, _) | Write::Insert(key, _) = write
                 && let Some((life, id)) = keys::read_id_key(key)
-                && let Some(room) = self.rooms.get_mut().peek_mut(&life)
             {
-                if id >= self.ceiling {
-                    room.random.add(id);
-                } else if let Ordered::Known(greatest) = &mut room.ordered {
-                    greatest.add(id);
+                if id >= self.future.end {
+                    self.random.get_mut().add(life, id);
+                } else {
+                    self.ordered.get_mut().add(life, id);
                 }
             }
         }
@@ -93,56 +70,16 @@ impl IdFilter {
     }
 
     fn is_new<R: Rows>(&self, rows: &R, life: LifeId, id: MessageId) -> Result<bool, RowsError> {
-        let mut rooms = self.rooms.borrow_mut();
-        let room = rooms.get_or_insert_mut(life, || Room {
-            ordered: Ordered::Searched(0),
-            random: RandomIds::new(self.ceiling, self.budget.clone()),
-        });
-        if id >= self.ceiling {
-            return room.random.lacks(rows, life, id);
+        match id >= self.future.end {
+            true => self.random.borrow_mut().lacks(rows, life, id),
+            false => self.ordered.borrow_mut().lacks(rows, life, id, &self.future),
         }
-        match &mut room.ordered {
-            Ordered::Known(greatest) => return Ok(greatest.lacks(id)),
-            Ordered::Searched(searches) if *searches < SEARCHES_MIN => *searches += 1,
-            Ordered::Searched(_) => room.ordered = Ordered::Known(Greatest::read(rows, life, self.ceiling)?),
-        }
-        Ok(false)
     }
 }
 
 /// The least UUIDv7 of that time: its first 48 bits are the milliseconds.
 fn first_id_after(time: Timestamp, millis: u64) -> MessageId {
     MessageId((u128::from(time.millis().saturating_add(millis)) << 80).to_be_bytes())
-}
-
-impl Greatest {
-    fn read<R: Rows>(rows: &R, life: LifeId, ceiling: MessageId) -> Result<Self, RowsError> {
-        let (from, to) = (keys::id(life, MessageId([0; 16])), keys::id(life, ceiling));
-        let mut room = Self { floor: None, above: BTreeSet::new() };
-        rows.scan_back(&from, &to, &mut |key, _| {
-            let id = keys::read_id_key(key).map(|(_, id)| id);
-            if room.above.len() == IDS_READ {
-                room.floor = id;
-                return ControlFlow::Break(());
-            }
-            room.above.extend(id);
-            ControlFlow::Continue(())
-        })?;
-        Ok(room)
-    }
-
-    fn lacks(&self, id: MessageId) -> bool {
-        Some(id) > self.floor && !self.above.contains(&id)
-    }
-
-    fn add(&mut self, id: MessageId) {
-        if Some(id) > self.floor {
-            self.above.insert(id);
-        }
-        if self.above.len() > IDS_MAX {
-            self.floor = self.above.pop_first();
-        }
-    }
 }
 
 /// A shard's rows, without a search for ids that are new.
@@ -176,6 +113,7 @@ mod tests {
 
     use super::*;
     use crate::MemRows;
+    use crate::message_log::busy_rooms::SEARCHES_PER_LOAD;
 
     const LIFE: LifeId = LifeId { shard: ShardId(0), index: 1, ordinal: 0 };
 
@@ -272,6 +210,31 @@ mod tests {
     }
 
     #[test]
+    fn many_busy_rooms_need_few_searches_and_keep_their_ids_when_the_filter_begins_anew() {
+        const IDS: usize = 70_000;
+        let now = Timestamp(1_800_000_000_000);
+        let ordered = |n: usize| first_id_after(now, n as u64);
+        for id in [&ordered as &dyn Fn(usize) -> MessageId, &random_id] {
+            let mut rows = Counted(MemRows::default(), Cell::new(0));
+            let mut filter = IdFilter::new(FilterBudget::default());
+            // Batches of 100 go to 30 rooms in turn.
+            let key = |n: usize| keys::id(LifeId { index: n as u64 / 100 % 30, ..LIFE }, id(n));
+            let mut searches = 0;
+            for n in 0..IDS {
+                filter.advance(Timestamp(now.millis() + n as u64));
+                assert_eq!(filter.over(&rows).get(&key(n)).unwrap(), None);
+                searches += rows.1.take();
+                let write = [Write::Put(key(n).to_vec().into(), Bytes::from_static(b"known"))];
+                filter.wrote(&write);
+                rows.0.apply_writes(&write);
+                assert!(filter.over(&rows).get(&key(n - n % 4_000 / 2)).unwrap().is_some(), "{n}");
+                rows.1.take();
+            }
+            assert!(searches < IDS / 10, "{searches}");
+        }
+    }
+
+    #[test]
     fn room_beyond_the_budget_is_searched_and_gives_its_memory_back() {
         // The first filter, of 4,096 ids.
         let budget = FilterBudget::new(8 << 10);
@@ -297,10 +260,10 @@ mod tests {
             filter.wrote(&write);
             rows.1.take()
         };
-        for n in 0..2 * IDS_MAX {
+        for n in 0..8_000 {
             publish(random_id(n));
         }
         let searches: usize = (0..1_000).map(|n| publish(first_id_after(now, n))).sum();
-        assert!(searches <= SEARCHES_MIN as usize + 1, "{searches}");
+        assert!(searches <= SEARCHES_PER_LOAD as usize + 1, "{searches}");
     }
 }

@@ -4,8 +4,11 @@
 //! message and each id is one row. [`keys`] is public for the store, which packs message rows into blocks, and the values' codecs for the
 //! tests that freeze the stored bytes.
 
+mod bloom;
+mod busy_rooms;
 mod id_filter;
 pub mod keys;
+mod ordered_ids;
 mod random_ids;
 mod tree;
 mod values;

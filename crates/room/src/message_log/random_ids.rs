@@ -1,24 +1,21 @@
-//! A scalable Bloom filter of one room's random ids: a chain of filters, each four times as large as the one before.
+//! A scalable Bloom filter of the random ids of a shard's busy rooms: a chain of filters, each four times as large as the one before.
 
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use roomkeeper_types::{LifeId, MessageId};
 
+use super::bloom::{Bloom, IdHash};
+use super::busy_rooms::BusyRooms;
 use super::keys;
 use crate::keys::life_range;
 use crate::{Rows, RowsError, Table};
 
-/// All bits of an id are in one word, so a filter costs one cache miss. A full one takes about 1 in 200 new ids for known.
-const IDS_PER_WORD: usize = 4;
-const BITS_PER_ID: u32 = 6;
 /// Words of the first filter, and of the largest.
 const WORDS_MIN: usize = 1 << 10;
 const WORDS_MAX: usize = 1 << 20;
-/// After this many lookups that the filters could not answer, [`IDS_READ`] more ids are loaded. No entry waits for all ids of a room.
-const MISSES_PER_READ: u32 = 64;
+/// Ids that one load reads. No entry waits for all ids of a room.
 const IDS_READ: usize = 2_048;
 
 /// The bytes that the filters of a node's shards may still take. Clones share them.
@@ -40,28 +37,18 @@ impl FilterBudget {
     fn allocate(&self, words: usize) -> Option<Filter> {
         let take = |free: usize| free.checked_sub(words * size_of::<u64>());
         self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).ok()?;
-        Some(Filter { words: vec![0; words].into(), ids: 0, budget: self.clone() })
+        Some(Filter { bloom: Bloom::new(words), budget: self.clone() })
     }
 }
 
 struct Filter {
-    /// A power of two.
-    words: Box<[u64]>,
-    ids: usize,
+    bloom: Bloom,
     budget: FilterBudget,
-}
-
-impl Filter {
-    /// The word of an id's hash, and its bits there.
-    fn place(&self, hash: u64) -> (usize, u64) {
-        let bits = (0..BITS_PER_ID).fold(0, |bits, n| bits | 1 << (hash >> (6 * n) & 63));
-        ((hash >> (6 * BITS_PER_ID)) as usize & (self.words.len() - 1), bits)
-    }
 }
 
 impl Drop for Filter {
     fn drop(&mut self) {
-        self.budget.0.fetch_add(size_of_val(&*self.words), Ordering::Relaxed);
+        self.budget.0.fetch_add(self.bloom.words() * size_of::<u64>(), Ordering::Relaxed);
     }
 }
 
@@ -71,21 +58,20 @@ enum Coverage {
     /// Those below this id. The others are not loaded yet.
     Below(MessageId),
     All,
-    /// None: the budget is too small.
-    Nothing,
 }
 
-/// A room's ids from some least id on. Smaller ones must not be looked up.
+/// The ids from a least one on. Smaller ones must not be looked up.
 pub(super) struct RandomIds {
+    least: MessageId,
     filters: Vec<Filter>,
-    coverage: Coverage,
-    misses: u32,
+    /// `None`: the budget is too small, so all ids are searched.
+    rooms: Option<BusyRooms<Coverage>>,
     budget: FilterBudget,
 }
 
 impl RandomIds {
     pub(super) fn new(least: MessageId, budget: FilterBudget) -> Self {
-        Self { filters: Vec::new(), coverage: Coverage::Below(least), misses: 0, budget }
+        Self { least, filters: Vec::new(), rooms: Some(BusyRooms::default()), budget }
     }
 
     /// Whether the room's rows certainly lack the id.
@@ -95,44 +81,43 @@ impl RandomIds {
         life: LifeId,
         id: MessageId,
     ) -> Result<bool, RowsError> {
-        match self.coverage {
-            Coverage::Nothing => Ok(false),
-            Coverage::Below(unread) if id >= unread => {
-                self.misses += 1;
-                if self.misses >= MISSES_PER_READ {
-                    self.load(rows, life, unread)?;
-                    self.misses = 0;
-                }
-                Ok(false)
-            }
-            Coverage::Below(_) | Coverage::All => {
-                let hash = hash(id);
-                Ok(self.filters.iter().all(|filter| {
-                    let (word, bits) = filter.place(hash);
-                    filter.words[word] & bits != bits
-                }))
-            }
+        let Some(unread) = self.unread_before(life, id) else {
+            let hash = IdHash::of(life, id);
+            return Ok(self.filters.iter().all(|filter| filter.bloom.lacks(hash)));
+        };
+        if self.rooms.as_mut().is_some_and(|rooms| rooms.earns_load(life)) {
+            self.load(rows, life, unread)?;
         }
+        Ok(false)
     }
 
     /// Notes an id that is written to the rows. [`RandomIds::load`] finds those that are not covered yet.
-    pub(super) fn add(&mut self, id: MessageId) {
-        match self.coverage {
-            Coverage::Below(unread) if id >= unread => return,
-            Coverage::Nothing => return,
-            Coverage::Below(_) | Coverage::All => {}
+    pub(super) fn add(&mut self, life: LifeId, id: MessageId) {
+        if self.unread_before(life, id).is_some() {
+            return;
         }
-        if self.filters.last().is_none_or(|last| last.ids == last.words.len() * IDS_PER_WORD) {
-            let words = self.filters.last().map_or(WORDS_MIN, |last| WORDS_MAX.min(4 * last.words.len()));
+        let last = self.filters.last().map(|last| &last.bloom);
+        if last.is_none_or(Bloom::is_full) {
+            let words = last.map_or(WORDS_MIN, |last| WORDS_MAX.min(4 * last.words()));
             match self.budget.allocate(words) {
                 Some(filter) => self.filters.push(filter),
-                None => (self.filters, self.coverage) = (Vec::new(), Coverage::Nothing),
+                None => {
+                    self.filters.clear();
+                    self.rooms = None;
+                }
             }
         }
         if let Some(last) = self.filters.last_mut() {
-            let (word, bits) = last.place(hash(id));
-            last.words[word] |= bits;
-            last.ids += 1;
+            last.bloom.add(IdHash::of(life, id));
+        }
+    }
+
+    /// Where the room's next load begins. `None`: the filters cover the id.
+    fn unread_before(&self, life: LifeId, id: MessageId) -> Option<MessageId> {
+        match self.rooms.as_ref().and_then(|rooms| rooms.loaded.get(&life)) {
+            None => Some(self.least),
+            Some(&Coverage::Below(unread)) => (id >= unread).then_some(unread),
+            Some(Coverage::All) => None,
         }
     }
 
@@ -142,12 +127,10 @@ impl RandomIds {
             ids.extend(keys::read_id_key(key).map(|(_, id)| id));
             if ids.len() > IDS_READ { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
-        self.coverage = ids.get(IDS_READ).map_or(Coverage::All, |&unread| Coverage::Below(unread));
-        ids.into_iter().for_each(|id| self.add(id));
+        if let Some(rooms) = &mut self.rooms {
+            rooms.note_load(life, ids.get(IDS_READ).map_or(Coverage::All, |&unread| Coverage::Below(unread)));
+        }
+        ids.into_iter().for_each(|id| self.add(life, id));
         Ok(())
     }
-}
-
-fn hash(id: MessageId) -> u64 {
-    BuildHasherDefault::<DefaultHasher>::default().hash_one(u128::from_ne_bytes(id.0))
 }
