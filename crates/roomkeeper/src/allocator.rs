@@ -23,7 +23,7 @@ struct Allocator;
 /// Adds the count to the metrics, if this build has one.
 pub(crate) fn register(registry: &mut Registry) {
     if COUNTS {
-        registry.register_collector(Box::new(Allocator));
+        registry.sub_registry_with_prefix("roomkeeper").register_collector(Box::new(Allocator));
     }
 }
 
