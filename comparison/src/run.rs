@@ -201,9 +201,11 @@ impl<'a, C: Cluster> Run<'a, C> {
         duration: Duration,
     ) -> Result<Figures> {
         let written_before = Written::now(&self.pids)?;
-        let (start, before) = (CpuTimes::now(&self.pids)?, done(running, load));
+        let start = CpuTimes::now(&self.pids)?;
+        let before = done(running, load);
         running.watch(duration).await?;
-        let (cpu, after) = (CpuTimes::now(&self.pids)?.since(start), done(running, load));
+        let cpu = CpuTimes::now(&self.pids)?.since(start);
+        let after = done(running, load);
         let mut figures = cpu_figures(cpu);
         if after > before {
             let rate = (after - before) as f64 / cpu.seconds;
