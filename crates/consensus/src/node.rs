@@ -501,7 +501,7 @@ fn raft_config(group: GroupId, timing: Timing) -> Config {
         backoff: "5ms 10ms ...200ms".to_owned(),
         max_payload_entries: 1024,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(2 * flush::entries_to_keep()),
-        // openraft would purge entries that a snapshot's receiver needs next, so only `flush` purges.
+        // openraft would purge entries that a snapshot's receiver needs next, so only `flush` and `checkpoint` purge.
         max_in_snapshot_log_to_keep: u64::MAX,
         ..Config::default()
     }
