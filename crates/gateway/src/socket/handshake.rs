@@ -24,14 +24,12 @@ use roomkeeper_rooms::host::{Owner, Route};
 use roomkeeper_rooms::{Call, CallError, Deadline, Scope, Setup};
 use roomkeeper_types::RoomName;
 use tokio::time::Instant;
-use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
-use tokio_tungstenite::tungstenite::protocol::Role;
 use tracing::Instrument;
 
 use super::conn::Conn;
 use super::settled::settled;
-use super::{Purpose, Socket, config, serve};
+use super::{Purpose, Socket, serve};
 use crate::edge::Edge;
 use crate::http::credentials::{self, Caller, Credentials, TOKEN, offered_token, offers, tokens};
 use crate::http::redirect::{Ask, Way, way_to};
@@ -273,9 +271,8 @@ impl Handshake {
         };
         match upgraded.downcast::<TokioIo<Connection>>() {
             Ok(parts) => {
-                let (tcp, read) = (parts.io.into_inner().for_socket(), parts.read_buf.to_vec());
-                let config = Some(config(limits));
-                Some(WebSocketStream::from_partially_read(tcp, read, Role::Server, config).await)
+                let stream = parts.io.into_inner().for_socket();
+                Some(Socket::new(stream, &parts.read_buf, limits.max_frame as usize).await)
             }
             Err(_) => {
                 tracing::error!("a connection is not the one that was accepted");

@@ -12,8 +12,10 @@
 
 mod conn;
 pub(crate) mod handshake;
+mod output;
 mod reader;
 mod settled;
+mod websocket;
 mod writer;
 
 use std::sync::Arc;
@@ -23,30 +25,22 @@ use futures::StreamExt;
 use futures::future::OptionFuture;
 use futures::stream::{SplitSink, SplitStream};
 use roomkeeper_net::{Progress, Traffic};
-use roomkeeper_protocol::{CloseCode, Codec, Error, Limits, OwnerHint};
+use roomkeeper_protocol::{CloseCode, Codec, Error, OwnerHint};
 use roomkeeper_rooms::{Connection, Deliveries, Ended, Refusal, with_own_waker};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
-use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 
 use crate::metrics::Closed;
 pub(crate) use conn::Conn;
 pub(crate) use reader::frames;
 pub(crate) use settled::settled;
+pub(crate) use websocket::Socket;
 pub(crate) use writer::{WriteError, Writer, to_message};
-
-/// A client's socket.
-pub(crate) type Socket = WebSocketStream<roomkeeper_net::Connection>;
 
 /// A socket that is being closed is cut off after this long without any progress.
 pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Bytes that a closed client may still send before it is cut off.
 const LINGER_BYTES: usize = 16 << 20;
-/// Small messages share a write of up to this many bytes.
-const WRITE_BUFFER: usize = 16 << 10;
-/// Longest message to a client: the longest frame from one, in base64 and with names around it.
-const MESSAGE_MAX: usize = 16 << 20;
 
 /// What a socket is for.
 pub(crate) enum Purpose {
@@ -167,15 +161,4 @@ pub(crate) async fn close_gracefully(mut socket: Socket, longest: Duration) {
     };
     // A client that does not close is cut off.
     drop(tokio::time::timeout(longest, progress.wait(CLOSE_TIMEOUT, closing)).await);
-}
-
-/// The settings of clients' sockets: small buffers, as most sockets are idle.
-pub(crate) fn config(limits: &Limits) -> WebSocketConfig {
-    let frame_max = limits.max_frame as usize;
-    WebSocketConfig::default()
-        .read_buffer_size(4 << 10)
-        .write_buffer_size(WRITE_BUFFER)
-        .max_write_buffer_size(WRITE_BUFFER + MESSAGE_MAX)
-        .max_message_size(Some(frame_max))
-        .max_frame_size(Some(frame_max))
 }
