@@ -235,14 +235,16 @@ mod tests {
     }
 
     #[test]
-    fn room_beyond_the_budget_is_searched_and_gives_its_memory_back() {
+    fn searches_grow_gradually_beyond_the_budget_which_a_dropped_filter_gives_back() {
         // The first filter, of 4,096 ids.
         let budget = FilterBudget::new(8 << 10);
         for _shard in 0..2 {
             let mut rows = Counted(MemRows::default(), Cell::new(0));
             let mut filter = IdFilter::new(budget.clone());
             assert!(publish_random(&mut filter, &mut rows, 0..4_097) < 100);
-            assert_eq!(publish_random(&mut filter, &mut rows, 4_097..4_197), 100);
+            assert!(publish_random(&mut filter, &mut rows, 4_097..8_192) < 400);
+            let mut other_rows = Counted(MemRows::default(), Cell::new(0));
+            assert_eq!(publish_random(&mut IdFilter::new(budget.clone()), &mut other_rows, 0..200), 200);
         }
     }
 

@@ -64,7 +64,7 @@ enum Coverage {
 pub(super) struct RandomIds {
     least: MessageId,
     filters: Vec<Filter>,
-    /// `None`: the budget is too small, so all ids are searched.
+    /// `None`: the budget had nothing left for a first filter, so all ids are searched.
     rooms: Option<BusyRooms<Coverage>>,
     budget: FilterBudget,
 }
@@ -101,10 +101,9 @@ impl RandomIds {
             let words = last.map_or(WORDS_MIN, |last| WORDS_MAX.min(4 * last.words()));
             match self.budget.allocate(words) {
                 Some(filter) => self.filters.push(filter),
-                None => {
-                    self.filters.clear();
-                    self.rooms = None;
-                }
+                None if self.filters.is_empty() => self.rooms = None,
+                // The last filter overfills, so searches grow gradually.
+                None => {}
             }
         }
         if let Some(last) = self.filters.last_mut() {
