@@ -121,7 +121,9 @@ struct StoredConfigs {
 }
 
 fn versioned(what: &str, value: &impl Serialize) -> io::Result<Bytes> {
-    let out = postcard::to_extend(value, vec![VERSION]).map_err(|error| unreadable(what, error))?;
+    let mut out = Vec::with_capacity(64);
+    out.push(VERSION);
+    let out = postcard::to_extend(value, out).map_err(|error| unreadable(what, error))?;
     Ok(out.into())
 }
 
@@ -156,7 +158,7 @@ pub(crate) fn encode_applied(applied: Option<&LogId>, membership: &StoredMembers
         &AppliedRow {
             applied: applied.map(pair),
             membership_log_id: membership.log_id().as_ref().map(pair),
-            membership: encode_membership(membership.membership())?.to_vec(),
+            membership: encode_membership(membership.membership())?.into(),
         },
     )
 }

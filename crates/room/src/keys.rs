@@ -48,6 +48,7 @@
 use std::ops::RangeInclusive;
 
 use roomkeeper_types::{LifeId, MessageId, Offset, RoomName, Timestamp, UserId};
+use smallvec::SmallVec;
 
 use crate::codec::{due_len, put_due, read_due};
 use crate::due::TombstoneId;
@@ -59,7 +60,15 @@ pub(crate) const LIFE_END: usize = 1 + LifeId::LEN;
 /// Key of the row that says where a room of this name is.
 #[must_use]
 pub fn name(name: &RoomName) -> Vec<u8> {
-    name_prefix(name.as_str())
+    inline_name(name).into_vec()
+}
+
+/// [`name`] without an allocation.
+pub(crate) fn inline_name(name: &RoomName) -> SmallVec<[u8; 1 + RoomName::MAX_LEN]> {
+    let mut key = SmallVec::new();
+    key.push(Table::Name.byte());
+    key.extend_from_slice(name.as_str().as_bytes());
+    key
 }
 
 /// What the keys of all names that begin with `prefix` begin with.

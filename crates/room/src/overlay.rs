@@ -258,7 +258,8 @@ impl<'r, R: Rows> Overlay<'r, R> {
                     None => run.writes.delete(key),
                 }
             }
-            run.writes.put(keys::room(life), row.encode());
+            let value = run.writes.encode(row.encoded_len_hint(), |out| row.put(out));
+            run.writes.put(keys::room(life), value);
         }
         run.writes.into_writes()
     }

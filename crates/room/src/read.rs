@@ -437,7 +437,7 @@ pub(crate) fn find<R: Rows>(rows: &R, name: &RoomName) -> Result<Found, RowsErro
 /// # Errors
 /// The rows could not be read.
 pub fn name_row<R: Rows>(rows: &R, name: &RoomName) -> Result<Option<NameRow>, RowsError> {
-    let key = keys::name(name);
+    let key = keys::inline_name(name);
     rows.get(&key)?.map(|value| NameRow::decode(&key, &value)).transpose()
 }
 

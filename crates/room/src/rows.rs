@@ -77,7 +77,7 @@ pub enum Write {
 }
 
 /// A [`WriteBuffer`] allocates chunks, which double from the first size to the second. A cached row keeps its whole chunk in memory.
-const CHUNK_BYTES_MIN: usize = 512;
+const CHUNK_BYTES_MIN: usize = 1 << 10;
 const CHUNK_BYTES_MAX: usize = 8 << 10;
 /// The caller adds its time and its applied position.
 const CALLERS_WRITES: usize = 2;
@@ -132,15 +132,15 @@ impl WriteBuffer {
         self.encode(key.len(), |out| out.extend_from_slice(key))
     }
 
-    /// The bytes that `put` writes, mostly without an allocation of their own.
-    pub(crate) fn encode(&mut self, len_max: usize, put: impl FnOnce(&mut BytesMut)) -> Bytes {
-        if len_max > CHUNK_BYTES_MAX / 4 {
-            let mut own = BytesMut::with_capacity(len_max);
+    /// The bytes that `put` writes, mostly without an allocation of their own. More than `len_hint` cost one.
+    pub(crate) fn encode(&mut self, len_hint: usize, put: impl FnOnce(&mut BytesMut)) -> Bytes {
+        if len_hint > CHUNK_BYTES_MAX / 4 {
+            let mut own = BytesMut::with_capacity(len_hint);
             put(&mut own);
             return own.freeze();
         }
-        if self.chunk.capacity() < len_max {
-            self.chunk = BytesMut::with_capacity(len_max.max(self.next_chunk_bytes));
+        if self.chunk.capacity() < len_hint {
+            self.chunk = BytesMut::with_capacity(len_hint.max(self.next_chunk_bytes));
             self.next_chunk_bytes = CHUNK_BYTES_MAX.min(2 * self.next_chunk_bytes);
         }
         put(&mut self.chunk);

@@ -222,20 +222,26 @@ impl fmt::Display for LifeId {
     }
 }
 
+/// Reads only the form that `{:x}` writes, and so neither `+1`, `01` nor `A`.
+fn canonical_hex(text: &str) -> Option<u64> {
+    let has_only_digits = text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+    let is_padded = text.len() > 1 && text.starts_with('0');
+    u64::from_str_radix(text, 16).ok().filter(|_| has_only_digits && !is_padded)
+}
+
 impl FromStr for LifeId {
     type Err = ParseIdError;
 
     fn from_str(text: &str) -> Result<Self, ParseIdError> {
         let mut parts = text.split('-');
-        let mut part = || parts.next().and_then(|hex| u64::from_str_radix(hex, 16).ok());
+        let mut part = || parts.next().and_then(canonical_hex);
         let life = (|| {
             let shard = ShardId(u32::try_from(part()?).ok()?);
             let index = part()?;
             let ordinal = u32::try_from(part()?).ok()?;
             Some(Self { shard, index, ordinal })
         })();
-        // Only the form that Display writes is a life: '+1-0-0' or '01-0-0' is rejected.
-        life.filter(|life| life.to_string() == text)
+        life.filter(|_| parts.next().is_none())
             .ok_or_else(|| ParseIdError::new("life", "the opaque string that a join returned", text))
     }
 }

@@ -1,10 +1,10 @@
-//! Names that people choose: rooms, users and consumers.
+//! Names that people choose: rooms, users and consumers. A name of up to 23 bytes needs no allocation, and clones share a longer one.
 
 use std::fmt;
 use std::str::FromStr;
-use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use smol_str::SmolStr;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::{ReservedName, ShardCount, ShardId, text};
@@ -65,7 +65,7 @@ macro_rules! name_type {
 
         impl From<$name> for String {
             fn from(name: $name) -> Self {
-                name.0.as_ref().to_owned()
+                name.0.into()
             }
         }
     };
@@ -76,7 +76,7 @@ macro_rules! name_type {
 /// A user's private room is `~user:name`, in at most 128 bytes. There `user` has any characters of a [`UserId`], with `%25` for `%`
 /// and `%3A` for `:`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct RoomName(Arc<str>);
+pub struct RoomName(SmolStr);
 
 name_type!(RoomName, "a room's name");
 
@@ -185,7 +185,7 @@ impl FromStr for RoomName {
 /// Who sends and joins: a token's subject, or in development mode what the client says. 1 to 128 bytes
 /// of UTF-8 without control characters.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct UserId(Arc<str>);
+pub struct UserId(SmolStr);
 
 name_type!(UserId, "a user's name");
 
@@ -215,7 +215,7 @@ impl FromStr for UserId {
 /// Whose cursor a committed offset is: a device, a worker, a service. 1 to 128 bytes of UTF-8 without control
 /// characters, neither `.` nor `..`; unique among the user's in a life of a room.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct ConsumerId(Arc<str>);
+pub struct ConsumerId(SmolStr);
 
 name_type!(ConsumerId, "a consumer's name");
 

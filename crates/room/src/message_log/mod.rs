@@ -19,6 +19,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use roomkeeper_types::{LifeId, MessageId, Offset};
+use smallvec::SmallVec;
 
 pub use id_filter::IdFilter;
 pub use random_ids::FilterBudget;
@@ -40,7 +41,7 @@ pub(crate) struct MessageLog {
     /// Ids that the run wrote; `None`: it forgot them.
     ids: HashMap<MessageId, Option<KnownId>>,
     /// The messages that the run appended, by batch, in the order of their offsets. No batch is empty.
-    appended: Vec<Arc<[Item]>>,
+    appended: SmallVec<[Arc<[Item]>; 4]>,
     /// The messages that the run redacted.
     redacted: HashMap<Offset, Item>,
     tree: TreeWriter,
@@ -58,7 +59,7 @@ impl MessageLog {
         Self {
             life,
             ids: HashMap::new(),
-            appended: Vec::new(),
+            appended: SmallVec::new(),
             redacted: HashMap::new(),
             tree: TreeWriter::default(),
         }

@@ -171,12 +171,23 @@ impl RoomRow {
     /// The row's value.
     #[must_use]
     pub fn encode(&self) -> Bytes {
+        let mut out = Vec::with_capacity(self.encoded_len_hint());
+        self.put(&mut out);
+        out.into()
+    }
+
+    /// Enough for the value, unless the room has an app or many options.
+    pub(crate) fn encoded_len_hint(&self) -> usize {
+        168 + self.name.as_str().len() + self.creator.as_ref().map_or(0, |creator| creator.as_str().len())
+    }
+
+    /// Writes the row's value.
+    pub(crate) fn put(&self, out: &mut impl BufMut) {
         let has_tallies = self.tallies != Tallies::default() || self.relations.is_some();
         if !has_tallies && let Some(value) = self.encode_format_1() {
-            return value;
+            return out.put_slice(&value);
         }
         let creator = self.creator.as_ref().map_or("", UserId::as_str);
-        let mut out = Vec::with_capacity(130 + self.name.as_str().len() + creator.len());
         out.put_u8(match self.app {
             _ if self.relations.is_some() => V5,
             _ if has_tallies => V4,
@@ -216,7 +227,6 @@ impl RoomRow {
             out.put_u64(items);
             out.put_u64(parts);
         }
-        out.into()
     }
 
     /// Whether the first layout says all of it.

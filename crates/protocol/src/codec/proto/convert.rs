@@ -1,6 +1,6 @@
 //! Conversions between single values and their protobuf forms.
 
-use std::fmt::Display;
+use std::fmt::{Display, Write as _};
 use std::str::FromStr;
 
 use bytes::Bytes;
@@ -141,7 +141,8 @@ macro_rules! uuids {
             type Form = Bytes;
 
             fn write(&self) -> Bytes {
-                Bytes::copy_from_slice(&self.0)
+                // prost clones the form, for which a plain copy would allocate again.
+Bytes::from_owner(self.0)
             }
 
             fn read(form: Bytes) -> Result<Self, Wrong> {
@@ -152,13 +153,18 @@ macro_rules! uuids {
     )+};
 }
 
+/// Enough for a life, which is written in pieces, and for most names.
+const TEXT_BYTES: usize = 32;
+
 macro_rules! texts {
     ($($name:ident),+) => {$(
         impl Convert for $name {
             type Form = String;
 
             fn write(&self) -> String {
-                self.to_string()
+                let mut text = String::with_capacity(TEXT_BYTES);
+write!(text, "{self}").expect("a string takes any text");
+text
             }
 
             fn read(form: String) -> Result<Self, Wrong> {
