@@ -20,7 +20,7 @@ DEV ?= --nodes 3 --port 7700 --data $(DATA) --apps examples/apps
 SEED ?= 1
 DURATION ?= 60m
 
-.PHONY: demo build build-profiling dist dist-npm dist-python dist-test test test-all prepare format lint programs rust rust-all doctests console sdk sdk-all chaos-short dependencies \
+.PHONY: demo build build-pgo build-profiling dist dist-npm dist-python dist-test test test-all prepare format lint programs rust rust-all doctests console sdk sdk-all chaos-short dependencies \
 	python python-all centrifuge model chaos soak soak-clients timing compare sabotage fuzz fix
 
 # A three-node cluster on this machine, with the example apps and the team chat; prints the addresses to open. Built as the tests need it,
@@ -37,14 +37,19 @@ build:
 	scripts/sbom.py target/release/roomkeeper >target/release/roomkeeper.cdx.json
 	@echo "built target/release/roomkeeper"
 
+# The binary of the packages. Profile-guided optimisation makes it faster, and its build twice as long.
+build-pgo:
+	$(LOCK) scripts/pgo.sh target/pgo/roomkeeper
+	@echo "built target/pgo/roomkeeper"
+
 # A binary for work on speed, which is built sooner and counts its allocations.
 build-profiling:
 	$(LOCK) sh -c '$(CARGO) build --locked --profile profiling --bin roomkeeper --features count-allocations && install -CD -t target/profiling $(TARGET)/profiling/roomkeeper'
 	@echo "built target/profiling/roomkeeper"
 
-# Everything that a release publishes, in target/dist: docs/install.md lists it. Uses sudo for the image.
-dist: build
-	scripts/dist/all.sh target/release/roomkeeper target/dist
+# Everything that a release publishes, in target/dist: docs/install.md lists it. Uses sudo for the image. BINARY=FILE packs that binary.
+dist: $(if $(BINARY),,build-pgo)
+	scripts/dist/all.sh "$(or $(BINARY),target/pgo/roomkeeper)" target/dist
 
 # Only the npm packages, which need no Rust.
 dist-npm:

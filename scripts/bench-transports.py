@@ -4,8 +4,6 @@
 import argparse
 import os
 import re
-import socket
-import struct
 import tempfile
 import time
 from contextlib import ExitStack
@@ -14,8 +12,8 @@ from pathlib import Path
 from statistics import median
 
 from local_nodes import children, cpu_seconds, publish, serving
+from raw_clients import SETTINGS, TRANSPORTS, Transport, read_until, subscribe
 
-UPGRADE = "Connection: upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n"
 WARM_UP = 200
 SUBSCRIBERS = 2_000
 MESSAGES = 50
@@ -23,47 +21,9 @@ SENDER = "publisher"
 
 
 @dataclass(frozen=True)
-class Transport:
-    path: str
-    # WebSocket frames that subscribe to the room `a`.
-    frames: tuple[str, ...]
-    # Occurs once in the answer to the subscription.
-    ready: bytes
-
-
-TRANSPORTS = {
-    "native": Transport("/v1/ws", ('{"id":1,"hello":{}}', '{"id":2,"join":{"room":"a"}}'), b'"first"'),
-    "events": Transport("/v1/rooms/a/events", (), b'"first"'),
-    "centrifuge": Transport("/connection/websocket", ('{"id":1,"connect":{}}', '{"id":2,"subscribe":{"channel":"a"}}'), b'"epoch"'),
-}
-
-
-@dataclass(frozen=True)
 class Cost:
     idle_kib: float
     delivery_us: float
-
-
-def read_until(connection: socket.socket, marker: bytes) -> None:
-    received = b""
-    while marker not in received:
-        more = connection.recv(4096)
-        if not more:
-            raise SystemExit(f"the node closed a connection after {received!r}")
-        received += more
-
-
-def subscribe(transport: Transport, port: int) -> socket.socket:
-    connection = socket.create_connection(("127.0.0.1", port), timeout=30)
-    headers = UPGRADE if transport.frames else ""
-    connection.sendall(f"GET {transport.path} HTTP/1.1\r\nHost: localhost\r\n{headers}\r\n".encode())
-    if transport.frames:
-        read_until(connection, b"\r\n\r\n")
-        # Short text frames, with a mask of zeros.
-        frames = (struct.pack("!BBI", 0x81, 0x80 | len(text), 0) + text.encode() for text in transport.frames)
-        connection.sendall(b"".join(frames))
-    read_until(connection, transport.ready)
-    return connection
 
 
 def memory_kib(pid: int) -> int:
@@ -95,8 +55,7 @@ def main() -> None:
     parser.add_argument("--port", type=int, default=7900)
     parser.add_argument("--turns", type=int, default=3)
     args = parser.parse_args()
-    # These clients answer no pings.
-    os.environ.update(ROOMKEEPER_CENTRIFUGE_ENABLED="true", ROOMKEEPER_GATEWAY_PING_INTERVAL="60s")
+    os.environ.update(SETTINGS)
     costs: dict[str, list[Cost]] = {name: [] for name in TRANSPORTS}
     for _ in range(args.turns):
         for name, transport in TRANSPORTS.items():

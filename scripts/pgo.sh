@@ -1,0 +1,46 @@
+#!/usr/bin/env bash
+# Builds the release binary with profile-guided optimisation: scripts/pgo.sh OUT. It compiles twice, and trains in between.
+set -euo pipefail
+fail() {
+    echo "scripts/pgo.sh: $*" >&2
+    exit 2
+}
+[ $# = 1 ] || fail "usage: scripts/pgo.sh OUT"
+out=$(realpath -m "$1")
+cd "$(dirname "$0")/.."
+scripts/setup.sh
+cache=${ROOMKEEPER_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/roomkeeper}
+host=$(rustc --print host-tuple)
+built=$cache/target/$host/release/roomkeeper
+
+# Raw profiles can be read only by the compiler's own version of LLVM.
+llvm=$(rustc -vV | sed -n 's/^LLVM version: \([0-9]*\).*/\1/p')
+tools=$cache/llvm-tools-$llvm
+find_profdata() {
+    PATH=$(rustc --print sysroot)/lib/rustlib/$host/bin:$tools/bin command -v llvm-profdata
+}
+find_profdata >/dev/null || rustup component add llvm-tools ||
+    micromamba create --quiet --yes --prefix "$tools" --channel conda-forge "llvm-tools=$llvm" ||
+    fail "needs rustup or micromamba to fetch llvm-profdata; \`make build\` needs neither"
+profdata=$(find_profdata)
+
+# With a named target, build scripts and macros do not get the flag.
+build() {
+    scripts/cargo.sh build --locked --release --target "$host" --bin roomkeeper --config "target.$host.rustflags=['$1']"
+}
+# Cargo would ignore the flag above.
+unset RUSTFLAGS CARGO_ENCODED_RUSTFLAGS
+build -Cprofile-generate
+
+# Training takes minutes, and each new profile a whole build, so an unchanged binary keeps its profile.
+profiles=$cache/pgo
+if ! sha256sum --check --status "$profiles/trained" 2>/dev/null; then
+    echo "Training; the nodes log to $profiles/log …"
+    rm -rf "$profiles"
+    mkdir "$profiles"
+    scripts/pgo-train.py "$built" "$profiles"
+    "$profdata" merge --output="$profiles/merged.profdata" "$profiles"/*.profraw
+    sha256sum "$built" >"$profiles/trained"
+fi
+build "-Cprofile-use=$profiles/merged.profdata"
+install -CD "$built" "$out"
