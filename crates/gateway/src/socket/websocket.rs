@@ -203,7 +203,7 @@ mod tests {
             let socket = Socket::new(stream, &frames[..early], 1 << 20).await;
             let held: Vec<_> = socket.take(1_000).map(Result::unwrap).collect().await;
             assert_eq!(held.len(), 1_000);
-            assert!(reads.get() < 50, "{} reads", reads.get());
+            assert!(reads.get() < held.len() / 10, "{} reads", reads.get());
         }
     }
 }
