@@ -24,13 +24,14 @@ find_profdata >/dev/null || rustup component add llvm-tools ||
     fail "needs rustup or micromamba to fetch llvm-profdata; \`make build\` needs neither"
 profdata=$(find_profdata)
 
-# With a named target, build scripts and macros do not get the flag.
+# With a named target, build scripts and macros do not get the flags.
 build() {
-    scripts/cargo.sh build --locked --release --target "$host" --bin roomkeeper --config "target.$host.rustflags=['$1']"
+    scripts/cargo.sh build --locked --release --target "$host" --bin roomkeeper --config "target.$host.rustflags=$1"
 }
-# Cargo would ignore the flag above.
+# Cargo would ignore the flags above.
 unset RUSTFLAGS CARGO_ENCODED_RUSTFLAGS
-build -Cprofile-generate
+# An instrumented binary keeps its dead code, which refers to the parts of RocksDB that scripts/rocksdb.sh leaves out.
+build "['-Cprofile-generate', '-Clink-arg=-Wl,--unresolved-symbols=ignore-all']"
 
 # Training takes minutes, and each new profile a whole build, so an unchanged binary keeps its profile.
 profiles=$cache/pgo
@@ -42,5 +43,5 @@ if ! sha256sum --check --status "$profiles/trained" 2>/dev/null; then
     "$profdata" merge --output="$profiles/merged.profdata" "$profiles"/*.profraw
     sha256sum "$built" >"$profiles/trained"
 fi
-build "-Cprofile-use=$profiles/merged.profdata"
+build "['-Cprofile-use=$profiles/merged.profdata']"
 install -CD "$built" "$out"
