@@ -5,7 +5,7 @@ use crate::rows::{Line, Row};
 
 const COUNTS: [Line; 5] = [
     ("Bytes to disk", Figure::DiskBytes),
-    ("Per byte of log", Figure::WriteAmplification),
+    ("Per byte of Raft log", Figure::WriteAmplification),
     ("System calls", Figure::SystemCalls),
     ("Context switches", Figure::ContextSwitches),
     ("Allocations", Figure::Allocations),

@@ -152,7 +152,7 @@ impl Comparison {
         let mut notes = vec![
             format!("- Machine: {}, shared by servers and clients.", self.machine),
             format!(
-                "- Runs per system: {} × {}, in turns; medians, with ranges in parentheses. Text: {} lines of chat.",
+                "- Runs per system: {} × {}, in turns; medians, and in the first table their ranges. Text: {} lines of chat.",
                 self.turns,
                 humantime::format_duration(self.settings.duration),
                 self.settings.text.line_count()
