@@ -4,12 +4,13 @@
 import argparse
 import json
 import os
+import shutil
+import socket
 import subprocess
-import tempfile
 from contextlib import ExitStack
 from pathlib import Path
 
-from local_nodes import message_id, publish, serving, wait_until_ready
+from local_nodes import children, message_id, publish, serving, wait_until_ready
 from raw_clients import SETTINGS, TRANSPORTS, Transport, read_until, subscribe, text_frame
 
 BENCHMARKS = (
@@ -51,23 +52,29 @@ def broadcast(url: str, ports: list[int]) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary")
-    parser.add_argument("profiles", type=Path, help="folder for the nodes' raw profiles and their log")
+    parser.add_argument("profiles", type=Path, help="folder for the nodes' raw profiles, and their data and logs after a failure")
     parser.add_argument("--port", type=int, default=7940)
     args = parser.parse_args()
     ports = [args.port + 10 * node for node in range(3)]
     url = f"http://127.0.0.1:{args.port}"
-    os.environ.update(SETTINGS, LLVM_PROFILE_FILE=str(args.profiles / "%m.profraw"))
-    with ExitStack() as stack:
-        data = stack.enter_context(tempfile.TemporaryDirectory())
-        command = (args.binary, "dev", f"--nodes={len(ports)}", f"--port={args.port}", f"--data={data}/nodes")
-        cluster = stack.enter_context(serving(url, args.profiles / "log", *command))
+    os.environ.update(SETTINGS, LLVM_PROFILE_FILE=str(args.profiles / "%p.profraw"))
+    # Fails if another cluster runs there, which would otherwise get the load.
+    for port in ports:
+        socket.create_server(("127.0.0.1", port)).close()
+    data = args.profiles / "nodes"
+    command = (args.binary, "dev", f"--nodes={len(ports)}", f"--port={args.port}", f"--data={data}")
+    with serving(url, args.profiles / "log", *command) as cluster:
         for port in ports:
             wait_until_ready(f"http://127.0.0.1:{port}", cluster)
+        nodes = children(cluster.pid)
         chat(ports)
         broadcast(url, ports)
         for benchmark in BENCHMARKS:
             flags = (f"--url={url}", "--warmup=1s", "--duration=4s")
             subprocess.run((args.binary, "bench", *benchmark.split(), *flags), check=True, stdout=subprocess.DEVNULL)
+    if not all((args.profiles / f"{pid}.profraw").stat().st_size for pid in nodes):
+        raise SystemExit("a node ended without writing its profile")
+    shutil.rmtree(data)
 
 
 if __name__ == "__main__":

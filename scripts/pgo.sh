@@ -36,12 +36,12 @@ build "['-Cprofile-generate', '-Clink-arg=-Wl,--unresolved-symbols=ignore-all']"
 # Training takes minutes, and each new profile a whole build, so an unchanged binary keeps its profile.
 profiles=$cache/pgo
 if ! sha256sum --check --status "$profiles/trained" 2>/dev/null; then
-    echo "Training; the nodes log to $profiles/log …"
+    echo "Training; after a failure, the logs are in $profiles …"
     rm -rf "$profiles"
     mkdir "$profiles"
-    scripts/pgo-train.py "$built" "$profiles"
+    timeout --foreground --signal=INT 30m scripts/pgo-train.py "$built" "$profiles" || fail "the training failed"
     "$profdata" merge --output="$profiles/merged.profdata" "$profiles"/*.profraw
-    sha256sum "$built" >"$profiles/trained"
+    sha256sum "$built" scripts/{pgo-train,raw_clients,local_nodes}.py >"$profiles/trained"
 fi
 build "['-Cprofile-use=$profiles/merged.profdata']"
 install -CD "$built" "$out"
