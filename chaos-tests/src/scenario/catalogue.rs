@@ -461,24 +461,32 @@ pub const SUITE: &[Scenario] = &[
         at_most: &[],
     },
     Scenario {
-        name: "upgrade",
+        name: "upgrade-89fa779",
         about: "release 89fa779 is upgraded node by node, rolled back, upgraded and finished; no publish fails",
         needs: &[Need::Release(Release::FORMAT_2)],
         steps: |_, machine| upgrade::steps(Release::FORMAT_2, machine),
-        ..UPGRADE_62B355E
+        ..UPGRADE
     },
-    UPGRADE_62B355E,
+    Scenario {
+        name: "upgrade-62b355e",
+        about: "release 62b355e is upgraded node by node, rolled back, upgraded and finished; no publish fails",
+        needs: &[Need::Release(Release::FORMAT_3)],
+        steps: |_, machine| upgrade::steps(Release::FORMAT_3, machine),
+        ..UPGRADE
+    },
+    UPGRADE,
 ];
 
-const UPGRADE_62B355E: Scenario = Scenario {
-    name: "upgrade-62b355e",
-    about: "release 62b355e is upgraded node by node, rolled back, upgraded and finished; no publish fails",
-    needs: &[Need::Release(Release::FORMAT_3)],
+/// The upgrade from the latest release.
+const UPGRADE: Scenario = Scenario {
+    name: "upgrade",
+    about: "release c704809 is upgraded node by node, rolled back, upgraded and finished; no publish fails",
+    needs: &[Need::Release(Release::FORMAT_4)],
     nodes: 3,
     disk: DiskKind::Folder,
     timers: Timers::Relaxed,
     plan: through_restarts,
-    steps: |_, machine| upgrade::steps(Release::FORMAT_3, machine),
+    steps: |_, machine| upgrade::steps(Release::FORMAT_4, machine),
     at_least: &[("faults.upgrade", 6), ("faults.roll_back", 3), ("faults.finish", 1)],
     at_most: &[("fails", 0), ("infos", 0)],
 };
