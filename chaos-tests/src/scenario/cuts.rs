@@ -21,8 +21,8 @@ use crate::cluster::READY_LIMIT;
 use crate::machine::Machine;
 use crate::nemesis::{Drain, Field, Target};
 
-/// The nodes' default filter, and openraft's line for a joint configuration.
-pub(super) const LOG_FILTER: &str = "info,openraft=error,openraft::raft::api::management=debug";
+/// The nodes' default filter, and the line for a joint membership.
+pub(super) const LOG_FILTER: &str = "info,openraft=error,roomkeeper_consensus::membership=debug";
 
 /// Words that all appear in the line that a node logs at a step. Those after a `!` must not appear.
 type Mark = &'static [&'static str];
@@ -30,10 +30,9 @@ type Mark = &'static [&'static str];
 const JOINED: Mark = &["joined the cluster at"];
 const LEARNER_PROPOSED: Mark = &["changing a shard's members", "change=Learn("];
 const JOINT_PROPOSED: Mark = &["changing a shard's members", "change=Vote("];
-const JOINT_COMMITTED: Mark = &["committed a joint config"];
-/// That line names no group, but the founder's replica of meta has the id 1.
-const META_JOINT_COMMITTED: Mark = &["committed a joint config", "nodes: {1: "];
-const SHARD_JOINT_COMMITTED: Mark = &["committed a joint config", "!nodes: {1: "];
+const JOINT_COMMITTED: Mark = &["committed a joint membership"];
+const META_JOINT_COMMITTED: Mark = &["committed a joint membership", "group=meta"];
+const SHARD_JOINT_COMMITTED: Mark = &["committed a joint membership", "!group=meta"];
 /// Former voters are dropped once the final configuration is committed.
 const FINAL_COMMITTED: Mark = &["changing a shard's members", "change=Forget("];
 const REMOVED: Mark = &["an operator removed it"];

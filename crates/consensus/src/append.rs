@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures::{Stream, StreamExt};
 use openraft::errors::RPCError;
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use parking_lot::Mutex;
 use prost::Message;
 use tokio::sync::{mpsc, watch};
@@ -26,7 +26,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum number of unanswered pieces of one stream.
 const PIECES_IN_FLIGHT: usize = 64;
 
-type Answer = Result<StreamAppendResult<Types>, RPCError<Types>>;
+type Answer = Result<AppendResult<Types>, RPCError<Types>>;
 
 /// Sends `requests`, and returns their answers in order. Ends after the first answer that is not an ack.
 pub(crate) fn stream(
@@ -92,9 +92,8 @@ impl Sender {
         }
     }
 
-    /// openraft takes an ack for the answer to *all* requests that end at the acked entry, even to one without entries that it made
-    /// later, and would confirm a read by it. So the next request is taken only if it is sure to have entries, or when openraft has
-    /// handled all answers (docs/decisions/0002-openraft-alpha.md).
+    /// Takes the next request only during a backlog, or when openraft has handled all answers. The entries for a slow follower so
+    /// collect into a backlog, which waits for the send window. It also keeps an ack from being credited to a later request.
     async fn send_all(
         &mut self,
         mut requests: impl Stream<Item = AppendEntriesRequest<Types>> + Unpin,

@@ -51,7 +51,7 @@ fn check_version(what: &str, bytes: &mut Bytes, len: usize) -> io::Result<()> {
 pub(crate) fn entry_parts(entry: &Entry) -> io::Result<(u8, Bytes)> {
     Ok(match &entry.payload {
         EntryPayload::Blank => (Kind::Blank as u8, Bytes::new()),
-        EntryPayload::Normal(payload) => (Kind::Normal as u8, payload.0.clone()),
+        EntryPayload::Normal(payload) => (Kind::Normal as u8, payload.clone().into_bytes()?),
         EntryPayload::Membership(membership) => (Kind::Membership as u8, encode_membership(membership)?),
     })
 }
@@ -60,7 +60,7 @@ pub(crate) fn entry_parts(entry: &Entry) -> io::Result<(u8, Bytes)> {
 pub(crate) fn entry_from_parts(term: u64, index: u64, kind: u8, payload: Bytes) -> io::Result<Entry> {
     let payload = match kind {
         k if k == Kind::Blank as u8 => EntryPayload::Blank,
-        k if k == Kind::Normal as u8 => EntryPayload::Normal(Payload(payload)),
+        k if k == Kind::Normal as u8 => EntryPayload::Normal(Payload::Loaded(payload)),
         k if k == Kind::Membership as u8 => EntryPayload::Membership(decode_membership(payload)?),
         other => return Err(unreadable("log entry", format_args!("kind {other}"))),
     };
@@ -183,7 +183,7 @@ mod tests {
     fn every_kind_of_entry_round_trips() {
         for payload in [
             EntryPayload::Blank,
-            EntryPayload::Normal(Payload(Bytes::from_static(b"\0batch"))),
+            EntryPayload::Normal(Payload::Loaded(Bytes::from_static(b"\0batch"))),
             EntryPayload::Membership(membership()),
         ] {
             let entry = Entry { log_id: log_id(3, 9), payload };
@@ -194,7 +194,7 @@ mod tests {
     /// Logs on disk hold these: a change needs a new version that still reads the old one.
     #[test]
     fn stored_bytes_are_frozen() {
-        let payload = EntryPayload::Normal(Payload(Bytes::from_static(b"batch")));
+        let payload = EntryPayload::Normal(Payload::Loaded(Bytes::from_static(b"batch")));
         let entry = encode_entry(&Entry { log_id: log_id(3, 9), payload }).unwrap();
         assert_eq!(entry, &b"\x01\x01\0\0\0\0\0\0\0\x03\0\0\0\0\0\0\0\x09\x01batch"[..]);
         for at in 0..2 {

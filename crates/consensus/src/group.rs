@@ -18,7 +18,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::machine::{MachineAdapter, Reply};
-use crate::raft_types::{Payload, StoredMembership, Types, committed_leader, position};
+use crate::raft_types::{LogId, Payload, StoredMembership, Types, Vote, committed_leader, position};
 
 /// Retries of a proposal that finds the lease expired, and the pause between them. Right after an election a leader has
 /// not heard its quorum yet.
@@ -180,7 +180,7 @@ impl Group {
     pub async fn propose(&self, epoch: Option<Epoch>, payload: Bytes) -> Result<Reply, ProposeError> {
         for _ in 0..LEASE_RETRIES {
             let (responder, answer) = ProgressResponder::complete_only();
-            let mut request = self.raft.write(Payload(payload.clone())).responder(responder);
+            let mut request = self.raft.write(Payload::Loaded(payload.clone())).responder(responder);
             if let Some(epoch) = epoch {
                 request = request.with_leader(committed_leader(epoch.0));
             }
@@ -326,6 +326,32 @@ fn status(raft: &Raft<Types, MachineAdapter>, replica: ReplicaId, applied_epoch:
     }
 }
 
+/// The values whose changes [`Group::watch`] reports.
+#[derive(PartialEq, Eq)]
+struct Watched {
+    state: ServerState,
+    vote: Vote,
+    leader: Option<u64>,
+    members_at: Option<LogId>,
+    committed_members_at: Option<LogId>,
+    applied_epoch: Epoch,
+}
+
+impl Watched {
+    fn read(raft: &Raft<Types, MachineAdapter>, applied_epoch: Epoch) -> Self {
+        let metrics = raft.metrics();
+        let metrics = metrics.borrow_watched();
+        Self {
+            state: metrics.state,
+            vote: metrics.vote,
+            leader: metrics.current_leader,
+            members_at: *metrics.membership_config.log_id(),
+            committed_members_at: *metrics.committed_membership_config.log_id(),
+            applied_epoch,
+        }
+    }
+}
+
 /// Publishes changes of role, epoch, leader, membership and `term_applied` until the core stops.
 async fn follow_status(
     raft: Raft<Types, MachineAdapter>,
@@ -334,13 +360,21 @@ async fn follow_status(
     tell: watch::Sender<Arc<Status>>,
 ) {
     let mut server = raft.server_metrics();
+    let mut published = None;
     loop {
         let ended = tokio::select! {
             changed = server.changed() => changed.is_err(),
             changed = applied_epoch.changed() => changed.is_err(),
             () = tell.closed() => return,
         };
-        let mut now = status(&raft, replica, *applied_epoch.borrow_and_update());
+        let epoch = *applied_epoch.borrow_and_update();
+        // A follower's server metrics also change with every append and heartbeat.
+        let watched = Some(Watched::read(&raft, epoch));
+        if watched == published && !ended {
+            continue;
+        }
+        published = watched;
+        let mut now = status(&raft, replica, epoch);
         if ended {
             now.role = Role::Stopped;
             now.stopped.get_or_insert_with(|| "the replica was shut down".to_owned());

@@ -1,14 +1,13 @@
-//! Sends the heartbeats of all groups together, and stops openraft's ticks while a group has a leader.
+//! Sends the heartbeats of all groups together.
 //!
-//! Left alone, every replica wakes five times per heartbeat, and every leader sends at a phase of its own. Here all replicas wake once
-//! per heartbeat, at the same instant, so their requests and answers share writes.
+//! With openraft's own timer, every leader sends at a different phase. Here all leaders send at the same instant, so their requests
+//! and answers share writes.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, LazyLock, Weak};
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use openraft::Raft;
-use openraft::async_runtime::watch::WatchReceiver;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 use crate::machine::MachineAdapter;
@@ -23,48 +22,18 @@ pub fn next_shared_tick(period: Duration) -> Instant {
     now + period - Duration::from_nanos_u128(elapsed)
 }
 
-/// Whether a follower has accepted a heartbeat since its last check.
-#[derive(Default)]
-pub(crate) struct LeaderContact(AtomicBool);
-
-impl LeaderContact {
-    pub(crate) fn note(&self) {
-        self.0.store(true, Ordering::Relaxed);
-    }
-
-    fn take(&self) -> bool {
-        self.0.swap(false, Ordering::Relaxed)
-    }
-}
-
-/// Starts the heartbeats of a replica. They end when the replica stops, or when the returned value is dropped.
-pub(crate) fn start(raft: Raft<Types, MachineAdapter>, interval: Duration) -> Arc<LeaderContact> {
-    let contact = Arc::default();
-    tokio::spawn(run(raft, interval, Arc::downgrade(&contact)));
-    contact
-}
-
-/// A follower's ticks resume within two intervals of the last heartbeat. That is before its election timeout can end, so elections
-/// begin when they would with constant ticks.
-async fn run(raft: Raft<Types, MachineAdapter>, interval: Duration, contact: Weak<LeaderContact>) {
-    let mut role = raft.server_metrics();
-    loop {
-        tokio::select! {
-            biased;
-            changed = role.changed() => match changed {
-                Ok(()) => raft.runtime_config().tick(true),
-                Err(_) => return,
-            },
-            () = sleep_until(next_shared_tick(interval)) => {
-                let Some(follows) = contact.upgrade().map(|contact| contact.take()) else { return };
-                let leads = raft.is_leader();
-                raft.runtime_config().tick(!leads && !follows);
-                if leads && raft.trigger().heartbeat().await.is_err() {
-                    return;
-                }
+/// Sends heartbeats whenever the replica leads, until the returned task is dropped.
+pub(crate) fn start(raft: Raft<Types, MachineAdapter>, interval: Duration) -> JoinSet<()> {
+    let mut task = JoinSet::new();
+    task.spawn(async move {
+        loop {
+            sleep_until(next_shared_tick(interval)).await;
+            if raft.is_leader() && raft.trigger().heartbeat().await.is_err() {
+                return;
             }
         }
-    }
+    });
+    task
 }
 
 #[cfg(test)]

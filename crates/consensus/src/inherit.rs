@@ -115,7 +115,7 @@ pub fn commands_behind_rows(log: &LogEngine, data: &DataStore, replica: ReplicaI
     let mut commands = Vec::new();
     for entry in log.group(replica)?.entries(next.., usize::MAX)? {
         if let EntryPayload::Normal(command) = format::decode_entry(entry)?.payload {
-            commands.push(command.0);
+            commands.push(command.into_bytes()?);
         }
     }
     Ok(commands)
@@ -200,7 +200,7 @@ mod tests {
         }
     }
 
-    fn entry(index: u64, payload: EntryPayload<Payload, u64, Home>) -> Bytes {
+    fn entry(index: u64, payload: EntryPayload<Payload, Membership>) -> Bytes {
         format::encode_entry(&Entry { log_id: log_id(3, index), payload }).unwrap()
     }
 
@@ -217,7 +217,8 @@ mod tests {
         // A replica of a group of three that has applied two of its five entries.
         let homes: BTreeMap<u64, Home> = (1..=3).map(|id| (id, Home(NodeId(id as u32)))).collect();
         let three = Membership::new(vec![[1, 2, 3].into()], homes).unwrap();
-        let normal = |text: &'static str| EntryPayload::Normal(Payload(Bytes::from_static(text.as_bytes())));
+        let normal =
+            |text: &'static str| EntryPayload::Normal(Payload::Loaded(Bytes::from_static(text.as_bytes())));
         let entries = vec![
             entry(0, EntryPayload::Membership(three.clone())),
             entry(1, normal("applied")),

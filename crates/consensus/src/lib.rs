@@ -31,7 +31,6 @@ mod snapshot_receiver;
 mod snapshot_sender;
 #[cfg(test)]
 mod suite_test;
-mod timers;
 pub mod versioned;
 mod wire;
 mod write_retry;

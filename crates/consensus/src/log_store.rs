@@ -17,7 +17,7 @@ use crate::Member;
 use crate::disk_threads;
 use crate::durable::Synced;
 use crate::format;
-use crate::raft_types::{Entry, Home, LogId, Membership, Types, Vote, log_id};
+use crate::raft_types::{Entry, Home, LogId, Membership, Payload, Types, Vote, log_id};
 
 /// Most bytes of entries read at once: for replication (a peer's message stays well below its limit) and
 /// for applying (a replica that is far behind does not load its whole log).
@@ -89,6 +89,25 @@ impl LogStore {
         Ok(purged.map(|id| id.index))
     }
 
+    /// Loads about [`READ_BYTES`] of the commands that consecutive entries lack. Returns how many entries at the front are then
+    /// complete, which is at least one if there are any.
+    pub(crate) async fn load_commands<R>(&self, entries: &mut [(Entry, R)]) -> io::Result<usize> {
+        let lacks_command = |(entry, _): &(Entry, R)| entry.payload == EntryPayload::Normal(Payload::InLog);
+        let Some(complete) = entries.iter().position(lacks_command) else { return Ok(entries.len()) };
+        let rest = &mut entries[complete..];
+        let from = rest[0].0.log_id.index;
+        let loaded = self.read(from, from + rest.len() as u64, READ_BYTES).await?;
+        let count = loaded.len();
+        if count == 0 {
+            return Err(missing_entry(from));
+        }
+        for ((entry, _), loaded) in rest.iter_mut().zip(loaded) {
+            assert_eq!(entry.log_id, loaded.log_id, "a committed entry never changes");
+            *entry = loaded;
+        }
+        Ok(complete + count)
+    }
+
     async fn read(&self, from: u64, to: u64, max_bytes: usize) -> io::Result<Vec<Entry>> {
         let entries = match self.log.cached_entries(from..to, max_bytes)? {
             Some(entries) => entries,
@@ -116,6 +135,17 @@ impl LogStore {
     }
 }
 
+fn missing_entry(index: u64) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, format!("log has no entry {index}"))
+}
+
+fn omit_command(mut entry: Entry) -> Entry {
+    if let EntryPayload::Normal(command) = &mut entry.payload {
+        *command = Payload::InLog;
+    }
+    entry
+}
+
 impl RaftLogReader<Types> for LogStore {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
@@ -129,6 +159,8 @@ impl RaftLogReader<Types> for LogStore {
         self.read(from, to, READ_BYTES).await
     }
 
+    /// Omits the commands. openraft collects a thousand or more of these entries ahead of the state machine, whatever their size,
+    /// which could take a gigabyte for each replica that catches up. [`LogStore::load_commands`] completes them.
     async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = io::Result<Entry>> + OptionalSend
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
@@ -140,12 +172,11 @@ impl RaftLogReader<Types> for LogStore {
                 Ok(entries) if entries.is_empty() => {
                     // At the end of the log the stream is over. Before it, an entry is missing.
                     store.log.state().last.filter(|last| from <= last.0)?;
-                    let gap = io::Error::new(io::ErrorKind::InvalidData, format!("log has no entry {from}"));
-                    Some((vec![Err(gap)], None))
+                    Some((vec![Err(missing_entry(from))], None))
                 }
                 Ok(entries) => {
                     let next = from + entries.len() as u64;
-                    Some((entries.into_iter().map(Ok).collect(), Some((store, next))))
+                    Some((entries.into_iter().map(omit_command).map(Ok).collect(), Some((store, next))))
                 }
                 Err(error) => Some((vec![Err(error)], None)),
             }
@@ -290,6 +321,30 @@ mod tests {
         drop(release);
         append.await.unwrap();
         assert!(synced.get().last.is_some());
+    }
+
+    #[tokio::test]
+    async fn backlog_waits_without_its_commands_and_is_loaded_in_bounded_runs() {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = LogEngine::open(dir.path()).unwrap();
+        let mut store = LogStore::new(engine.group(ReplicaId(1)).unwrap());
+        let entry = |index: u8| Entry {
+            log_id: log_id(1, index.into()),
+            payload: EntryPayload::Normal(Payload::Loaded(vec![index; READ_BYTES / 2].into())),
+        };
+        let written: Vec<Entry> = (0..8).map(entry).collect();
+        store.blocking_append(written.clone()).await.unwrap();
+
+        let mut waiting: Vec<_> =
+            store.entries_stream(..).await.map(|entry| (entry.unwrap(), ())).collect().await;
+        let mut applied = Vec::new();
+        while !waiting.is_empty() {
+            assert!(waiting.iter().all(|(entry, ())| entry.payload == EntryPayload::Normal(Payload::InLog)));
+            let complete = store.load_commands(&mut waiting).await.unwrap();
+            assert!((1..=2).contains(&complete), "loaded {complete} entries at once");
+            applied.extend(waiting.drain(..complete).map(|(entry, ())| entry));
+        }
+        assert_eq!(applied, written);
     }
 
     #[tokio::test(start_paused = true)]

@@ -16,6 +16,7 @@ use tokio::sync::watch;
 
 use crate::disk_threads;
 use crate::format;
+use crate::log_store::LogStore;
 use crate::raft_types::{LogId, SnapshotMeta, StoredMembership, Types, position};
 use crate::snapshot::{SnapshotData, export};
 use crate::write_retry::WriteRetry;
@@ -91,6 +92,7 @@ struct Applied {
 pub(crate) struct MachineAdapter {
     machine: Arc<Mutex<Box<dyn Machine>>>,
     store: ReplicaStore,
+    log: LogStore,
     scratch: Arc<Path>,
     write_retry: WriteRetry,
     throttle: Throttle,
@@ -106,6 +108,7 @@ impl MachineAdapter {
     pub(crate) fn open(
         mut machine: Box<dyn Machine>,
         store: ReplicaStore,
+        log: LogStore,
         scratch: Arc<Path>,
         write_retry: WriteRetry,
         epoch: watch::Sender<Epoch>,
@@ -118,6 +121,7 @@ impl MachineAdapter {
         Ok(Self {
             machine: Arc::new(Mutex::new(machine)),
             store,
+            log,
             scratch,
             write_retry,
             throttle: Throttle::default(),
@@ -165,7 +169,7 @@ impl MachineAdapter {
             applied.last = Some(entry.log_id);
             let payload = match entry.payload {
                 EntryPayload::Blank => None,
-                EntryPayload::Normal(payload) => Some(payload.0),
+                EntryPayload::Normal(payload) => Some(payload.into_bytes()?),
                 EntryPayload::Membership(membership) => {
                     applied.membership = StoredMembership::new(Some(entry.log_id), membership);
                     None
@@ -259,9 +263,15 @@ impl RaftStateMachine<Types> for MachineAdapter {
     where
         S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + OptionalSend,
     {
-        let mut runs = entries.ready_chunks(RUN_ENTRIES);
-        while let Some(run) = runs.next().await {
-            self.apply_run(run.into_iter().collect::<io::Result<_>>()?).await?;
+        let mut chunks = entries.ready_chunks(RUN_ENTRIES);
+        while let Some(chunk) = chunks.next().await {
+            let mut run: Vec<_> = chunk.into_iter().collect::<io::Result<_>>()?;
+            while !run.is_empty() {
+                let complete = self.log.load_commands(&mut run).await?;
+                let rest = run.split_off(complete);
+                self.apply_run(run).await?;
+                run = rest;
+            }
         }
         Ok(())
     }

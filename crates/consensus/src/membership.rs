@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use openraft::ChangeMembers;
+use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::Precondition;
+use openraft::{ChangeMembers, EntryPayload};
 use roomkeeper_types::{LogPosition, ReplicaId};
 
-use crate::raft_types::{Home, Membership, log_id};
+use crate::raft_types::{Home, LogId, Membership, Types, log_id};
 use crate::{Group, GroupError, Member};
 
 /// The members of a group, by one entry of its log.
@@ -52,6 +53,7 @@ impl Group {
         expected: Option<LogPosition>,
         change: &Change,
     ) -> Result<(), GroupError> {
+        let expected = expected.map(|at| log_id(at.epoch.0, at.index.0));
         let ids =
             |members: &[Member]| members.iter().map(|member| member.replica.0).collect::<BTreeSet<u64>>();
         let change = match change {
@@ -59,14 +61,51 @@ impl Group {
                 let homes = members.iter().map(|member| (member.replica.0, Home(member.node)));
                 ChangeMembers::AddNodes(homes.collect::<BTreeMap<_, _>>())
             }
-            Change::Vote(members) => ChangeMembers::ReplaceAllVoters(ids(members)),
+            Change::Vote(members) => return self.change_voters(expected, ids(members)).await,
             Change::Forget(members) => ChangeMembers::RemoveNodes(ids(members)),
         };
-        let last_membership_log_id = expected.map(|at| log_id(at.epoch.0, at.index.0));
-        let only_if = Precondition::LastMembershipLogId { last_membership_log_id };
-        // Former voters stay as learners until a later step removes them.
         let retain = true;
-        self.raft.change_membership_if(change, retain, [only_if]).await.map_err(GroupError::of)?;
+        self.raft.change_membership_if(change, retain, only_after(expected)).await.map_err(GroupError::of)?;
         Ok(())
     }
+
+    /// Every change passes through a joint membership of two sets. openraft's own method skips that step for some changes, and
+    /// joins three sets for others; recovery and the planner are tested with neither.
+    async fn change_voters(
+        &self,
+        mut expected: Option<LogId>,
+        voters: BTreeSet<u64>,
+    ) -> Result<(), GroupError> {
+        let current = self.raft.metrics().borrow_watched().membership_config.clone();
+        if *current.log_id() != expected {
+            return Err(GroupError::of("the members have changed"));
+        }
+        let current = current.membership();
+        let sets = current.get_joint_config();
+        if !sets.contains(&voters) {
+            let joint = sets.last().into_iter().chain([&voters]).cloned().collect();
+            expected = Some(self.commit_voter_sets(expected, current, joint).await?);
+            tracing::debug!(group = %self.id(), "committed a joint membership");
+        }
+        self.commit_voter_sets(expected, current, vec![voters]).await?;
+        Ok(())
+    }
+
+    /// Keeps all members of `current`: those in none of the sets become learners.
+    async fn commit_voter_sets(
+        &self,
+        expected: Option<LogId>,
+        current: &Membership,
+        sets: Vec<BTreeSet<u64>>,
+    ) -> Result<LogId, GroupError> {
+        let homes: BTreeMap<u64, Home> = current.nodes().map(|(id, home)| (*id, *home)).collect();
+        let membership = Membership::new(sets, homes).map_err(GroupError::of)?;
+        let written =
+            self.raft.append_membership(membership, EntryPayload::Blank, only_after(expected)).await;
+        Ok(written.map_err(GroupError::of)?.log_id)
+    }
+}
+
+fn only_after(last_membership_log_id: Option<LogId>) -> [Precondition<Types>; 1] {
+    [Precondition::LastMembershipLogId { last_membership_log_id }]
 }

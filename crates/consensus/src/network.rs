@@ -10,8 +10,8 @@ use futures::{FutureExt, Stream, StreamExt};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, alias::SnapshotOf};
 use roomkeeper_types::ReplicaId;
@@ -25,8 +25,7 @@ use crate::snapshot_sender::SnapshotSender;
 use crate::wire::{self, Body};
 use crate::{GroupId, LogRoom, Member, append};
 
-/// Timeout of a single append, which includes the follower's fsync. The link notices a dead peer earlier. openraft gives up on
-/// heartbeats sooner: see `timers.rs`.
+/// Timeout of a single append, which includes the follower's fsync. The link notices a dead peer earlier.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Creates a group's clients for its other replicas.
@@ -110,7 +109,7 @@ impl Client {
     async fn append_once(
         &self,
         request: AppendEntriesRequest<Types>,
-    ) -> Result<StreamAppendResult<Types>, RPCError<Types>> {
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
         let body = Body::Append(wire::append_out(&request, 0).map_err(|error| unreachable(&error))?);
         match self.ask(body, APPEND_TIMEOUT).await? {
             Body::Appended(answer) => wire::appended_in(answer).map_err(|error| unreachable(&error)),
@@ -139,18 +138,15 @@ impl RaftNetworkV2<Types> for Client {
         &mut self,
         request: AppendEntriesRequest<Types>,
         _option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
-        self.append_once(request).await.map(Into::into)
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
+        self.append_once(request).await
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         mut input: S,
         _option: RPCOption,
-    ) -> BoxFuture<
-        's,
-        Result<BoxStream<'s, Result<StreamAppendResult<Types>, RPCError<Types>>>, RPCError<Types>>,
-    >
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<Types>, RPCError<Types>>>, RPCError<Types>>>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {

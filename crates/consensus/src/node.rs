@@ -239,7 +239,8 @@ impl Consensus {
             let (epoch, applied_epoch) = watch::channel(Epoch(0));
             let (scratch, write_retry) = (self.scratch.clone(), self.write_retry.clone());
             let rows = store.clone();
-            let opening = move || MachineAdapter::open(machine, rows, scratch, write_retry, epoch);
+            let commands = log.clone();
+            let opening = move || MachineAdapter::open(machine, rows, commands, scratch, write_retry, epoch);
             let machine = disk_threads::run(opening).await.map_err(OpenError::failed)?.map_err(unreadable)?;
             if let Some(applied) = machine.applied() {
                 synced.reaches(&applied);
@@ -257,14 +258,14 @@ impl Consensus {
             let entries = log.entries();
             let raft = Raft::new(replica.0, Arc::new(config), network, log, machine).await;
             let raft = raft.map_err(OpenError::failed)?;
-            let contact = heartbeats::start(raft.clone(), timing.heartbeat);
+            let heartbeats = heartbeats::start(raft.clone(), timing.heartbeat);
             let local = Local {
                 replica,
                 raft: raft.clone(),
                 store: store.clone(),
                 log: entries,
                 synced,
-                contact,
+                _heartbeats: Arc::new(heartbeats),
                 followers,
                 snapshots: SnapshotReceiver::new(self.scratch.clone(), self.log_room.subscribe()),
             };
@@ -491,14 +492,16 @@ fn raft_config(group: GroupId, timing: Timing) -> Config {
         election_timeout_min: millis(timing.election_min),
         election_timeout_max: millis(timing.election_max),
         enable_pre_vote: Some(true),
-        // A restarted leader asks for votes again: its rows may be older than what it acked.
+        // `heartbeats.rs` sends the heartbeats. Elections have a timer of their own.
+        enable_tick: false,
+        // A restarted leader waits for a pre-vote like any other replica, because its successor is usually elected by then.
         enable_leader_restore: Some(false),
         // A log that is shorter after a restart has lost entries. openraft only checks that in a `debug_assert!`: the marks and
         // the memory of other nodes are the guards.
         allow_log_reversion: Some(false),
         // A new owner's first append may find the link still connecting. openraft's pause of 200 ms would take longer
         // than the rest of the failover.
-        backoff: "5ms 10ms ...200ms".to_owned(),
+        backoff: Some("5ms 10ms ...200ms".to_owned()),
         max_payload_entries: 1024,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(2 * flush::entries_to_keep()),
         // openraft would purge entries that a snapshot's receiver needs next, so only `flush` and `checkpoint` purge.

@@ -1,6 +1,6 @@
 //! openraft's type configuration, and names for what it yields.
 
-use std::fmt;
+use std::{fmt, io};
 
 use bytes::Bytes;
 use openraft::impls::leader_id_std;
@@ -8,11 +8,23 @@ use openraft::vote::RaftLeaderId;
 use roomkeeper_types::{Epoch, LogIndex, LogPosition, NodeId};
 
 use crate::Reply;
-use crate::timers::Runtime;
 
 /// A group's command, opaque to Raft.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Payload(pub(crate) Bytes);
+pub(crate) enum Payload {
+    Loaded(Bytes),
+    /// Left in the log while its entry waits to be applied: see `LogStore::entries_stream`.
+    InLog,
+}
+
+impl Payload {
+    pub(crate) fn into_bytes(self) -> io::Result<Bytes> {
+        match self {
+            Self::Loaded(bytes) => Ok(bytes),
+            Self::InLog => Err(io::Error::other("an entry's command was not loaded from the log")),
+        }
+    }
+}
 
 /// Entries hold messages and secrets, which must not reach the node's log.
 impl fmt::Debug for Payload {
@@ -23,7 +35,10 @@ impl fmt::Debug for Payload {
 
 impl fmt::Display for Payload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} bytes", self.0.len())
+        match self {
+            Self::Loaded(bytes) => write!(f, "{} bytes", bytes.len()),
+            Self::InLog => f.write_str("in the log"),
+        }
     }
 }
 
@@ -41,7 +56,6 @@ openraft::declare_raft_types!(
         NodeId = u64,
         Node = Home,
         LeaderId = leader_id_std::LeaderId<u64, u64>,
-        AsyncRuntime = Runtime,
 );
 
 pub(crate) type Entry = openraft::alias::EntryOf<Types>;

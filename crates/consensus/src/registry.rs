@@ -8,11 +8,11 @@ use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::RwLock;
 use roomkeeper_storage::{GroupLog, ReplicaStore};
 use roomkeeper_types::{Epoch, NodeId, ReplicaId, Transfer};
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::durable::Synced;
 use crate::followers::SharedFollowers;
-use crate::heartbeats::LeaderContact;
 use crate::machine::MachineAdapter;
 use crate::raft_types::{Types, position};
 use crate::snapshot_receiver::SnapshotReceiver;
@@ -26,7 +26,7 @@ pub(crate) struct Local {
     pub(crate) store: ReplicaStore,
     pub(crate) log: GroupLog,
     pub(crate) synced: Synced,
-    pub(crate) contact: Arc<LeaderContact>,
+    pub(crate) _heartbeats: Arc<JoinSet<()>>,
     pub(crate) followers: SharedFollowers,
     pub(crate) snapshots: SnapshotReceiver,
 }

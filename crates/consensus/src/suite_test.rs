@@ -34,18 +34,20 @@ impl StoreBuilder<Types, LogStore, MachineAdapter, TempDir> for OnDisk {
     async fn build(&self) -> Result<(TempDir, LogStore, MachineAdapter), StorageError<Types>> {
         let dir = TempDir::new().unwrap();
         let log = LogEngine::open(&dir.path().join("log")).unwrap();
+        let log = LogStore::new(log.group(ReplicaId(1)).unwrap());
         let data = DataStore::open(&dir.path().join("data")).unwrap();
         let store = data.replica(ReplicaId(1)).unwrap();
         let (epoch, _) = watch::channel(Epoch(0));
         let machine = MachineAdapter::open(
             Box::new(Idle),
             store,
+            log.clone(),
             dir.path().join("scratch").into(),
             WriteRetry::default(),
             epoch,
         )
         .unwrap();
-        Ok((dir, LogStore::new(log.group(ReplicaId(1)).unwrap()), machine))
+        Ok((dir, log, machine))
     }
 }
 

@@ -3,8 +3,7 @@
 use std::io;
 
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderRequest, VoteRequest,
-    VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use roomkeeper_types::ShardId;
 
@@ -88,22 +87,22 @@ pub(crate) fn append_in(append: pb::Append) -> io::Result<AppendEntriesRequest<T
     })
 }
 
-pub(crate) fn appended_out(result: StreamAppendResult<Types>) -> pb::Appended {
+pub(crate) fn appended_out(result: AppendResult<Types>) -> pb::Appended {
     use pb::appended::Result as R;
     let result = match result {
         Ok(matching) => R::Matching(pb::Matching { log_id: matching.as_ref().map(id_out) }),
-        Err(StreamAppendError::Conflict(id)) => R::Conflict(id_out(&id)),
-        Err(StreamAppendError::HigherVote(vote)) => R::HigherVote(vote_out(&vote)),
+        Err(AppendError::Conflict { log_id: id, hint: _ }) => R::Conflict(id_out(&id)),
+        Err(AppendError::HigherVote(vote)) => R::HigherVote(vote_out(&vote)),
     };
     pb::Appended { result: Some(result) }
 }
 
-pub(crate) fn appended_in(appended: pb::Appended) -> io::Result<StreamAppendResult<Types>> {
+pub(crate) fn appended_in(appended: pb::Appended) -> io::Result<AppendResult<Types>> {
     use pb::appended::Result as R;
     Ok(match appended.result.ok_or_else(|| missing("result"))? {
         R::Matching(matching) => Ok(matching.log_id.map(id_in)),
-        R::Conflict(id) => Err(StreamAppendError::Conflict(id_in(id))),
-        R::HigherVote(vote) => Err(StreamAppendError::HigherVote(vote_in(Some(vote))?)),
+        R::Conflict(id) => Err(AppendError::Conflict { log_id: id_in(id), hint: None }),
+        R::HigherVote(vote) => Err(AppendError::HigherVote(vote_in(Some(vote))?)),
     })
 }
 
@@ -111,14 +110,16 @@ pub(crate) fn request_vote_out(request: &VoteRequest<Types>, pre_vote: bool) -> 
     pb::Vote {
         vote: Some(vote_out(&request.vote)),
         last: request.last_log_id.as_ref().map(id_out),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
         pre_vote,
     }
 }
 
-pub(crate) fn request_vote_in(vote: pb::Vote) -> io::Result<VoteRequest<Types>> {
+/// A take-over overrides the lease of whichever leader the voter follows, so it is attributed to the voter's `own_vote`. That is safe
+/// because no read relies on openraft's lease.
+pub(crate) fn request_vote_in(vote: pb::Vote, own_vote: Vote) -> io::Result<VoteRequest<Types>> {
     let mut request = VoteRequest::new(vote_in(vote.vote)?, vote.last.map(id_in));
-    request.leadership_transfer = vote.leadership_transfer;
+    request.leadership_transfer_from = vote.leadership_transfer.then_some(own_vote);
     Ok(request)
 }
 

@@ -9,7 +9,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{Stream, StreamExt};
-use openraft::raft::StreamAppendResult;
 use roomkeeper_net::Credentials;
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{ClusterId, NodeId};
@@ -319,19 +318,16 @@ impl PeerServer {
                 self.room_for(&append)?;
                 let local = self.member(from, group, to)?;
                 let request = wire::append_in(append).map_err(|e| text(&e))?;
-                let (prev, last) = (request.prev_log_id, request.entries.last().map(|e| e.log_id));
-                let answer = local.raft.append_entries(request).await.map_err(|e| text(&e))?;
-                let result: StreamAppendResult<_> = answer.into_stream_result(prev, last.or(prev));
-                if result.is_ok() {
-                    local.contact.note();
-                }
+                let result = local.raft.append_entries(request).await.map_err(|e| text(&e))?;
                 Ok(Body::Appended(wire::appended_out(result)))
             }
             Body::Vote(vote) => {
                 let local = self.member(from, group, to)?;
                 may_vote(&local).await?;
                 let pre_vote = vote.pre_vote;
-                let request = wire::request_vote_in(vote).map_err(|e| text(&e))?;
+                let own_vote =
+                    local.raft.with_raft_state(|state| *state.vote_ref()).await.map_err(|e| text(&e))?;
+                let request = wire::request_vote_in(vote, own_vote).map_err(|e| text(&e))?;
                 let answer = match pre_vote {
                     true => local.raft.pre_vote(request).await,
                     false => local.raft.vote(request).await,

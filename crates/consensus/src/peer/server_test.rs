@@ -86,7 +86,7 @@ async fn stream_that_ends_answers_what_is_under_way() {
         store,
         log: entries,
         synced: Default::default(),
-        contact: Default::default(),
+        _heartbeats: Arc::default(),
         followers: Arc::default(),
         snapshots: crate::snapshot_receiver::SnapshotReceiver::new(
             dir.path().into(),

@@ -57,7 +57,7 @@ async fn leader_stopped_another_leads_in_a_higher_epoch_and_the_first_catches_up
     let cluster = Cluster { timing: QUICK_ELECTIONS, ..Cluster::new() };
     let mut nodes = cluster.begin(&[1, 2, 3]).await;
     commit(&nodes, A).await;
-    // Followers stop their ticks once they have had heartbeats, and must resume them.
+    // Heartbeats postpone the election, which must begin once they stop.
     let (lead, before) = support::leader_after_heartbeats(&nodes).await;
     let stopped = nodes.remove(lead);
     let member = stopped.member;
@@ -169,6 +169,35 @@ async fn replica_that_takes_over_leads_though_the_leader_lives() {
     nodes[next].group.take_over(epoch).await.unwrap();
     let leads = || (nodes[next].group.status().role == Role::Leader).then_some(());
     eventually("the hand-over", leads).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn entries_do_not_wake_the_watchers_of_a_follower() {
+    let (_cluster, nodes) = Cluster::three().await;
+    let lead = elect(&nodes).await;
+    let follower = &nodes[(lead + 1) % 3];
+    let mut status = follower.group.watch();
+    let mut wake_ups = 0;
+    for count in 1..=20 {
+        status.mark_unchanged();
+        nodes[lead].group.propose(None, A).await.unwrap();
+        counted(follower, b"a", count).await;
+        wake_ups += u32::from(status.has_changed().unwrap());
+    }
+    // The follower may still be learning the term, its leader, and that the first entries are committed and applied.
+    assert!(wake_ups <= 4, "{wake_ups} wake-ups");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn change_of_a_single_voter_takes_a_joint_and_a_final_entry() {
+    let (_cluster, nodes) = Cluster::three().await;
+    let lead = elect(&nodes).await;
+    let group = &nodes[lead].group;
+    let before = group.last_position().await.unwrap().unwrap();
+    change(group, Change::Vote(vec![nodes[lead].member, nodes[(lead + 1) % 3].member])).await.unwrap();
+    let after = group.last_position().await.unwrap().unwrap();
+    assert_eq!(after.index.0 - before.index.0, 2);
+    assert_eq!(group.status().learners, [nodes[(lead + 2) % 3].member]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
