@@ -5,6 +5,13 @@ cd "$(dirname "$0")/.."
 scripts/setup.sh
 cache=${ROOMKEEPER_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/roomkeeper}
 [ "${1:-}" != nextest ] || PATH=$(scripts/nextest.sh):$PATH
-ROCKSDB_LIB_DIR=$(scripts/rocksdb.sh)
+# Optimised builds are shipped or measured, so they always get our own build of RocksDB. nextest's --profile is not cargo's.
+case " $* " in
+*" --release "* | *" -r "* | *" --cargo-profile"* | " bench "* | " install "*) kind=--release ;;
+" nextest "*) kind=--debug ;;
+*" --profile"*) kind=--release ;;
+*) kind=--debug ;;
+esac
+ROCKSDB_LIB_DIR=$(scripts/rocksdb.sh "$kind")
 export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1 CARGO_TARGET_DIR="$cache/target"
 exec scripts/lock.sh cargo "$@"

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Prints the folder that holds librocksdb.a, building it there first if need be (once, 3 to 4 minutes on two cores).
+# Prints the folder that holds librocksdb.a, building it there first if need be (once, 4 to 8 minutes on two cores).
+# With --debug, a prebuilt RocksDB (rocksdb-package.sh) replaces that build where it can be had, unless PREBUILT_ROCKSDB=no.
 #
 # RocksDB is 342 C++ files, most of whose compile time goes into the same headers: compiled one by one they take half an hour.
 # So a few large files include the others here. The flags are those of its crate's build script; -O2 is what RocksDB's own
@@ -23,8 +24,15 @@ dir=$cache/librocksdb-$version-$(uname -m)
 mkdir -p "$dir"
 exec 9>"$dir/.lock"
 flock 9
+if [ "${1:-}" = --debug ] && [ "${PREBUILT_ROCKSDB:-}" != no ]; then
+    # The first choice stays, because another folder makes cargo rebuild most of the workspace.
+    if [ -d "$dir-prebuilt" ] || { [ ! -s "$dir/librocksdb.a" ] && scripts/rocksdb-package.sh "${version#*+}" "$dir-prebuilt"; }; then
+        echo "$dir-prebuilt"
+        exit
+    fi
+fi
 if [ ! -s "$dir/librocksdb.a" ]; then
-    echo "Building RocksDB $version once, into $dir (3 to 4 minutes on two cores) …" >&2
+    echo "Building RocksDB $version once, into $dir (4 to 8 minutes on two cores) …" >&2
     cargo fetch --locked >&2
     build=$(mktemp -d)
     trap 'rm -rf "$build"' EXIT
@@ -47,7 +55,10 @@ if [ ! -s "$dir/librocksdb.a" ]; then
         x86_64) flags+=(-march=x86-64-v2) ;;
         aarch64) flags+=(-march=armv8-a+crc+crypto) ;;
         esac
-        printf '%s\n' "$build"/unit.* | xargs -P "$(nproc)" -I{} clang++ "${flags[@]}" -x c++ -c {} -o {}.o >&2
+        parts=0
+        units=("$build"/unit.*)
+        printf '%s\n' "${units[@]}" | xargs -P "$(nproc)" -I{} sh -c '"$@" >&2 && echo' sh clang++ "${flags[@]}" -x c++ -c {} -o {}.o |
+            while read -r; do echo "    compiled part $((++parts)) of ${#units[@]}" >&2; done
     )
     ar crs "$dir/librocksdb.a.tmp" "$build"/unit.*.o >&2
     mv "$dir/librocksdb.a.tmp" "$dir/librocksdb.a"

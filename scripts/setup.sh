@@ -3,7 +3,8 @@
 # and the mold linker, and Python for the tests of the documents; for root also what chaos-tests cuts networks and disks with.
 # `setup.sh web` installs only Node.js, for the packages in clients/, which need no Rust. `setup.sh browser` installs all of these and
 # Chromium for their tests, and `setup.sh sdk` Qt with cmake too, for those of examples/. `setup.sh dist` adds what builds the packages,
-# and `setup.sh dist-test` what tests them. Does nothing where they are there.
+# and `setup.sh dist-test` what tests them. `setup.sh rocksdb-package` installs only the libraries that the prebuilt RocksDB needs.
+# Does nothing where they are there.
 set -euo pipefail
 
 if [ "$(uname)" != Linux ] && [ "${1:-}" != web ]; then
@@ -15,6 +16,13 @@ fi
 # Debian's packages that are missing.
 missing() {
     local need=()
+    if [ "${1:-}" = rocksdb-package ]; then
+        [ -f "$(g++ -print-file-name=libsnappy.a)" ] || need+=(libsnappy-dev)
+        [ -f "$(g++ -print-file-name=libzstd.a)" ] || need+=(libzstd-dev)
+        [ -f "$(g++ -print-file-name=libz.a)" ] || need+=(zlib1g-dev)
+        echo "${need[@]}"
+        return
+    fi
     if [ -n "${1:-}" ]; then
         # For scripts/npm.sh, which brings a newer Node where this one is too old. Rust is built without.
         command -v npm >/dev/null || need+=(nodejs npm)
