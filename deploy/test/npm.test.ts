@@ -1,13 +1,15 @@
-/** The npm tarballs in a project outside the checkout: the tutorial's React chat, installed as clients/react/README.md says. */
-import { cpSync, existsSync, readdirSync, readFileSync } from "node:fs";
+/** The npm tarballs in projects outside the checkout, installed as clients/react/README.md and the tutorial say. */
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { beforeAll, expect, onTestFinished, test } from "vitest";
 
 import { freePorts } from "../../clients/typescript/test/support/cluster.js";
 import { launch } from "../../console/test/chromium.js";
+import { enter, saveFiles, take } from "../../examples/test/support/tutorial.js";
 import { artifact, DIST, Program, repository, run, scratchFolder } from "./support/dist.js";
 
 const project = scratchFolder();
+const tutorial = scratchFolder();
 const inProject = (...command: string[]) => run("env", "-C", project, ...command);
 const installed = (name: string) => join(project, "node_modules/@roomkeeper", name);
 
@@ -43,16 +45,24 @@ test("the types compile, and Node.js imports every entry point", async () => {
   await inProject("node", "--import", "@roomkeeper/app/register", "--input-type=module", "--eval", imports.join(""));
 });
 
-test("one user on the development server chats with another on the production build", async () => {
+test("in the tutorial's chat, a user on the development server writes to another on the production build", async () => {
+  const checkout = join(tutorial, "roomkeeper");
+  const chat = join(tutorial, "my-chat");
+  mkdirSync(join(checkout, "target"), { recursive: true });
+  symlinkSync(DIST, join(checkout, "target/dist"));
+  symlinkSync(join(repository, "examples"), join(checkout, "examples"));
+  await run("env", "-C", checkout, "bash", "-euc", take("export REPO") + take("npm install"));
+  saveFiles(chat, "chat");
+
   const start = (commands: string) => {
-    const program = new Program(commands, project);
+    const program = new Program(commands, chat);
     onTestFinished(() => program.stop());
     return program;
   };
   await inProject("tar", "-xf", join(DIST, artifact(/\.tar\.gz$/)), "--strip-components=1", "--one-top-level=server");
   const port = await freePorts();
-  await start(`env -u ROOMKEEPER_CACHE server/bin/roomkeeper dev --nodes 1 --port ${port}`).says(/Ready: /);
-  await inProject("npm", "run", "build");
+  await start(`env -u ROOMKEEPER_CACHE -C ${project} server/bin/roomkeeper dev --nodes 1 --port ${port}`).says(/Ready: /);
+  await run("env", "-C", chat, "npx", "vite", "build");
 
   const browser = await launch(`--host-resolver-rules=MAP 127.0.0.1:7700 127.0.0.1:${port}`);
   onTestFinished(() => browser.close());
@@ -60,18 +70,18 @@ test("one user on the development server chats with another on the production bu
     const page = await browser.newPage();
     page.setDefaultTimeout(180_000);
     await page.goto(`${await start(server).says(/Local: +(\S+)/)}?user=${user}`);
-    await page.getByPlaceholder("Message").fill(`hello from ${user}`);
-    await page.keyboard.press("Enter");
+    await page.getByRole("heading", { name: "Inbox" }).waitFor();
+    await page.getByText("No connection.").waitFor({ state: "detached" });
     return page;
   };
-  for (const page of [await open("npx vite", "ann"), await open("npx vite preview", "bob")]) {
-    await expect
-      .poll(() =>
-        page
-          .locator("li.stored")
-          .allInnerTexts()
-          .then((texts) => texts.sort()),
-      )
-      .toEqual(["ann hello from ann", "bob hello from bob"]);
+  const ann = await open("npx vite", "ann");
+  const bob = await open("npx vite preview", "bob");
+  await enter(ann, "New channel", "launch");
+  await enter(ann, "Invite a user", "bob");
+  await enter(ann, "Message", "hello from ann");
+  await bob.getByRole("button", { name: "ann: hello from ann" }).click();
+  await enter(bob, "Message", "hello from bob");
+  for (const page of [ann, bob]) {
+    await expect.poll(() => page.locator("li.stored p").allInnerTexts()).toEqual(["ann hello from ann", "bob hello from bob"]);
   }
 });

@@ -10,10 +10,20 @@ import { freePorts } from "../../clients/typescript/test/support/cluster.js";
 import { isOnDisk, launch, picture } from "../../console/test/chromium.js";
 import { PATIENCE_MS, Program, repository } from "./support/program.js";
 import { buildDriver, QtWindow } from "./support/qt.js";
-import { code, commands, take } from "./support/tutorial.js";
+import { code, commands, enter, outputOf, saveFiles, take } from "./support/tutorial.js";
 
 const eventually = { timeout: PATIENCE_MS, interval: 50 };
+/** Starts the cluster without tokens. */
+const DEV = take("roomkeeper dev");
 
+/** Contains `folder`, `project` and the chat's key. */
+let parent: string;
+/** The reader's `my-chat`, the address of its page, and the port of its backend. */
+let project: string;
+let site: string;
+let backendPort: number;
+let ann: Page;
+let bob: Page;
 /** Where the commands run: a copy of the examples, in which they may leave files. */
 let folder: string;
 let browser: Browser;
@@ -27,7 +37,9 @@ let python: string;
 const programs: Program[] = [];
 
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), "roomkeeper-tutorial-"));
+  parent = mkdtempSync(join(tmpdir(), "roomkeeper-tutorial-"));
+  folder = join(parent, "roomkeeper");
+  project = join(parent, "my-chat");
   cpSync(join(repository, "examples"), join(folder, "examples"), { recursive: true, filter: (path) => !path.includes("node_modules") });
   symlinkSync(join(repository, "target"), join(folder, "target"));
   const port = await freePorts();
@@ -44,7 +56,7 @@ beforeAll(async () => {
 afterAll(async () => {
   await browser.close();
   for (const program of programs) await program.stop();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(parent, { recursive: true, force: true });
 });
 
 /** Runs commands of the page until the test ends. */
@@ -67,70 +79,171 @@ async function open(address: string, user?: string): Promise<Page> {
   return page;
 }
 
-async function say(page: Page, text: string): Promise<void> {
-  await page.getByPlaceholder("Message").fill(text);
-  await page.keyboard.press("Enter");
+/** Runs a command, and compares its output with the page's, apart from ids, times and the widths of columns. */
+async function expectOutput(command: string): Promise<void> {
+  const normalise = (text: string) =>
+    text
+      .replace(/[\da-f]{8}-[\da-f-]{27}/g, "ID")
+      .replace(/(\d{4}-\d\d-\d\d[T ])?\d\d:\d\d[\d:.Z]*/g, "TIME")
+      .replace(/ +/g, " ");
+  const program = run(command);
+  await program.ends();
+  expect(normalise(program.output)).toBe(normalise(outputOf(command)));
 }
 
+const say = (page: Page, text: string) => enter(page, "Message", text);
+const button = (page: Page, name: string) => page.getByRole("button", { name });
+const message = (page: Page, state: string, text: string) => page.locator(`li.${state}`, { hasText: text });
+const withBackendPort = (text: string) => text.replace("3001", String(backendPort));
+
 test("the code on the page is that of the examples", () => {
-  const paths = readdirSync(join(folder, "examples"), { recursive: true, encoding: "utf8" }).filter((path) => /\.(html|mjs|py|tsx)$/.test(path));
+  const paths = readdirSync(join(folder, "examples"), { recursive: true, encoding: "utf8" }).filter((path) =>
+    /\.(html|m?js|py|tsx?)$/.test(path),
+  );
   const files = paths.map((path) => readFileSync(join(folder, "examples", path), "utf8"));
   expect(code.length).toBeGreaterThan(0);
-  for (const text of code) expect(files.some((file) => file.includes(text)), `not in examples/:\n${text}`).toBe(true);
+  for (const text of code)
+    expect(
+      files.some((file) => file.includes(text)),
+      `not in examples/:\n${text}`,
+    ).toBe(true);
 });
 
-test("a chat in plain HTML, with two people and the command line", async () => {
-  await startCluster(take("roomkeeper dev"));
+test("a private channel from the command line", async () => {
+  await startCluster(DEV);
+  await run(take("room create")).ends();
+  await expectOutput(take("room inbox"));
+});
+
+test("the page's files make a project that shows the inbox", async () => {
+  // The workspace's packages stand in for the installed ones. deploy/test/npm.test.ts runs the same commands with the real npm.
+  expect(take("dist-npm")).toBe("make dist-npm\n");
+  symlinkSync(join(repository, "node_modules"), join(parent, "node_modules"));
+  await run(`npm() { :; }\n${take("export REPO")}${take("npm install")}`).ends();
+  backendPort = await freePorts();
+  saveFiles(project, "chat", withBackendPort);
+
+  site = await run(take("npx vite"), project).says(/Local: +(\S+)/);
+  ann = await open(site);
+  bob = await open(`${site}?user=bob`);
+  await button(ann, "group:general ann: Welcome, Bob").waitFor();
+  await button(bob, "group:general 1 ann: Welcome, Bob").waitFor();
+});
+
+test("a new channel reaches the inbox of an invited user, who reads it", async () => {
+  await enter(ann, "New channel", "two words");
+  await ann.getByRole("alert").waitFor();
+  await enter(ann, "New channel", "launch");
+  await say(ann, "Shall we ship on Friday?");
+  await message(ann, "stored", "Friday").waitFor();
+  expect(await button(bob, "group:launch").count()).toBe(0);
+
+  await enter(ann, "Invite a user", "bob");
+  await button(bob, "group:launch 1 ann: Shall we").click();
+  await button(bob, "group:launch ann: Shall we").waitFor();
+  await bob.getByText("ann, bob").waitFor();
+  expect(await bob.getByPlaceholder("Invite a user").count()).toBe(0);
+});
+
+test("a reaction and a reply belong to their message, and the reaction can be taken back", async () => {
+  await button(bob, "👍").click();
+  await button(ann, "👍 1").waitFor();
+  await button(bob, "Reply").click();
+  await enter(bob, "Reply", "Yes, the tests pass");
+  await button(ann, "Replies: 1").click();
+  await expect.poll(() => ann.locator("aside li.stored p").allInnerTexts(), eventually).toEqual(["bob Yes, the tests pass"]);
+  expect(await ann.locator("section li p").allInnerTexts()).toEqual(["ann Shall we ship on Friday?"]);
+  await expectOutput(take("room read"));
+  await picture(bob, "tutorial-react");
+  if (process.env["SCREENSHOTS"]) {
+    // The picture at the top of the page.
+    await bob.setViewportSize({ width: 960, height: 300 });
+    await bob.screenshot({ path: join(process.env["SCREENSHOTS"], "tutorial.png") });
+  }
+
+  await button(bob, "👍 1").click();
+  await button(ann, "👍 1").waitFor({ state: "detached" });
+});
+
+test("a removed user loses the channel and its cached messages", async () => {
+  await expect.poll(() => isOnDisk(bob, "Friday"), eventually).toBe(true);
+  await run(take("room revoke")).ends();
+  await expect.poll(() => bob.getByText("group:launch").count(), eventually).toBe(0);
+  await expect.poll(() => isOnDisk(bob, "Friday"), eventually).toBe(false);
+});
+
+test("messages that are written without a cluster survive a reload and arrive once", async () => {
+  await cluster.stop();
+  await ann.getByText("No connection.").waitFor();
+  await say(ann, "in the tunnel");
+  await message(ann, "queued", "in the tunnel").waitFor();
+  await ann.getByText("Waiting to be sent: 1").waitFor();
+  await expect.poll(() => isOnDisk(ann, "in the tunnel"), eventually).toBe(true);
+  // The inbox is saved separately.
+  await expect.poll(() => isOnDisk(ann, '"name":"group:launch"'), eventually).toBe(true);
+  await ann.reload();
+  await button(ann, "group:launch").click();
+  await message(ann, "queued", "in the tunnel").waitFor();
+  await message(ann, "stored", "Friday").waitFor();
+  await picture(ann, "tutorial-offline");
+
+  await startCluster(DEV);
+  await message(ann, "stored", "in the tunnel").waitFor();
+  expect(await ann.getByRole("log").getByText("in the tunnel").count()).toBe(1);
+});
+
+test("a refused message can be discarded", async () => {
+  await say(ann, "x".repeat(70_000));
+  await ann.getByText("Not sent: “xxx").waitFor();
+  await picture(ann, "tutorial-refused");
+  await button(ann, "Discard").click();
+  await expect.poll(() => ann.locator("li.refused").count(), eventually).toBe(0);
+});
+
+test("with tokens, the sign-in names the user, who still creates channels and invites others", async () => {
+  for (const page of [ann, bob]) await page.close();
+  await cluster.stop();
+  await startCluster(take("token key"));
+  saveFiles(project, "tokens", withBackendPort);
+  await run(take("node server.mjs")).says(/ready/);
+  expect((await fetch(`${site}session`)).status).toBe(401);
+  await expect.poll(async () => (await fetch(`${site}src/client.ts`)).text(), eventually).toContain("/session");
+
+  ann = await open(site, "ann");
+  bob = await open(`${site}?user=ann`, "bob");
+  await button(ann, "group:launch").waitFor();
+  await button(bob, "group:general").waitFor();
+  expect(await button(bob, "group:launch").count()).toBe(0);
+  await enter(bob, "New channel", "lunch");
+  await enter(bob, "Invite a user", "ann");
+  await say(bob, "Soup?");
+  await button(ann, "group:lunch 1 bob: Soup?").click();
+  await button(ann, "👍").click();
+  await button(bob, "👍 1").waitFor();
+});
+
+test("a chat in plain HTML, with two people", async () => {
+  for (const page of [ann, bob]) await page.close();
+  await cluster.stop();
+  await startCluster(DEV);
   const port = await freePorts();
-  const server = run(take("http.server").replace("8000", String(port)));
-  await server.says(/Serving/);
-  const ann = await open(`http://localhost:${port}`);
-  const bob = await open(`http://localhost:${port}/?user=bob`);
+  await run(take("http.server").replace("8000", String(port))).says(/Serving/);
+  ann = await open(`http://localhost:${port}`);
+  bob = await open(`http://localhost:${port}/?user=bob`);
   await say(ann, "Hello Bob");
   await bob.getByText("ann: Hello Bob").waitFor();
   await say(bob, "Hello Ann");
-  await run(take("room publish")).ends();
   await ann.getByText("bob: Hello Ann").waitFor();
-  await ann.getByText("Hello from the shell").waitFor();
   await picture(ann, "tutorial-html");
 });
 
-test("the same with React; messages that are written without a cluster survive a reload and arrive once", async () => {
-  const [build = "", dev = ""] = take("run dev").split("\n");
-  // `make sdk` has built the packages.
-  expect(build).toBe("scripts/npm.sh run build");
-  const page = await open(await run(dev, repository).says(/Local: +(\S+)/));
-  await page.getByText("Hello from the shell").waitFor();
-  await say(page, "from React");
-  await page.locator("li.stored", { hasText: "from React" }).waitFor();
-  await picture(page, "tutorial-react");
-
-  await cluster.stop();
-  await page.getByText("No connection.").waitFor();
-  await say(page, "in the tunnel");
-  await page.locator("li.queued", { hasText: "in the tunnel" }).waitFor();
-  await page.getByText("Waiting to be sent: 1").waitFor();
-  await expect.poll(() => isOnDisk(page, "in the tunnel"), eventually).toBe(true);
-  await page.reload();
-  await page.locator("li.queued", { hasText: "in the tunnel" }).waitFor();
-  await page.locator("li.stored", { hasText: "from React" }).waitFor();
-  await picture(page, "tutorial-offline");
-
-  await startCluster("roomkeeper dev");
-  await page.locator("li.stored", { hasText: "in the tunnel" }).waitFor();
-  expect(await page.getByText("in the tunnel").count()).toBe(1);
-
-  await say(page, "x".repeat(70_000));
-  await page.getByText("Not sent: “xxx").waitFor();
-  await picture(page, "tutorial-refused");
-  await page.getByRole("button", { name: "Discard" }).click();
-  await expect.poll(() => page.locator("li.refused").count(), eventually).toBe(0);
-});
-
-test("tokens from a backend in Node.js and one in Python, for pages and for the desktop client", async () => {
+test("the plain page gets tokens from a backend in Node.js and one in Python", async () => {
   await cluster.stop();
   await startCluster(take("token key"));
-  for (const [backend, user] of [["server.mjs", "ann"], ["server.py", "bob"]] as const) {
+  for (const [backend, user] of [
+    ["server.mjs", "ann"],
+    ["server.py", "bob"],
+  ] as const) {
     const port = String(await freePorts());
     const file = join(folder, "examples/chat-token", backend);
     writeFileSync(file, readFileSync(file, "utf8").replaceAll("3000", port));
@@ -141,7 +254,9 @@ test("tokens from a backend in Node.js and one in Python, for pages and for the 
     await say(page, `signed in by ${backend}`);
     await page.getByText(new RegExp(`${user}: signed in by ${backend}$`, "m")).waitFor();
   }
+});
 
+test("the desktop client joins with a token from the command line", async () => {
   await run(take("cmake"), repository).ends();
   await buildDriver();
   const window = new QtWindow(roomkeeper + take("chat-qt --room").replace("chat-qt --room", `chat-qt --url ${url} --room`), folder);

@@ -1,37 +1,34 @@
-import { useEnter, useMessages, usePresence } from "@roomkeeper/react";
-import type { FormEvent } from "react";
+import { byRecency } from "@roomkeeper/client";
+import { useGrantedRooms } from "@roomkeeper/react";
+import { useState } from "react";
 
-export function Chat({ room }: { room: string }) {
-  // `parse` checks the data of each message and gives it its type; a zod schema's `parse` fits here.
-  const { messages, send, hasOlder, loadOlder } = useMessages(room, { parse: String });
-  const { members } = usePresence(room);
-  useEnter(room);
+import { Channel } from "./channel";
+import { client } from "./client";
+import { Field } from "./field";
 
-  const submit = (event: FormEvent<HTMLFormElement>) => {
-    event.preventDefault();
-    send(String(new FormData(event.currentTarget).get("text")));
-    event.currentTarget.reset();
-  };
+export function Chat() {
+  const { rooms } = useGrantedRooms();
+  const [selected, select] = useState<string>();
+  const current = rooms.find(({ name }) => name === selected);
+
+  async function create(title: string): Promise<void> {
+    await client.createRoom(`group:${title}`, { access: "granted" });
+    select(`group:${title}`);
+  }
+
   return (
-    <>
-      <header>
-        <h1>{room}</h1>
-        {members.map(({ user }) => user).join(", ")}
-      </header>
-      <main>
-        <ol>
-          {hasOlder && <button onClick={loadOlder}>Older messages</button>}
-          {messages.map(({ id, from, data, state }) => (
-            <li key={id} className={state}>
-              <b>{from}</b> {data}
-            </li>
-          ))}
-        </ol>
-      </main>
-      <form onSubmit={submit}>
-        <input name="text" placeholder="Message" autoComplete="off" required autoFocus />
-        <button>Send</button>
-      </form>
-    </>
+    <main>
+      <nav>
+        <h1>Inbox</h1>
+        {byRecency(rooms).map(({ name, unread, last }) => (
+          <button type="button" key={name} aria-current={name === selected} onClick={() => select(name)}>
+            {name} {unread > 0 && <mark>{unread}</mark>}
+            <small>{last?.kind === "message" && `${last.from}: ${last.data}`}</small>
+          </button>
+        ))}
+        <Field label="New channel" onEnter={create} />
+      </nav>
+      {current && <Channel key={current.name} room={current.name} canInvite={current.actions?.includes("manage")} />}
+    </main>
   );
 }

@@ -1,6 +1,5 @@
 import { useConnection, useUnsent } from "@roomkeeper/react";
 
-/** What people have to know while messages are not delivered, and what they can do about it. */
 export function Delivery() {
   const { status, connect } = useConnection();
   const { messages, retry, discard } = useUnsent();
@@ -11,14 +10,20 @@ export function Delivery() {
       {status !== "online" && (
         <p>
           No connection. {waiting > 0 ? `Waiting to be sent: ${waiting}` : "You can go on writing."}
-          <button onClick={connect}>Try now</button>
+          <button type="button" onClick={connect}>
+            Try now
+          </button>
         </p>
       )}
       {failed.map(({ id, data, error }) => (
         <p key={id}>
-          Not sent: “{String(data).slice(0, 40)}” ({error?.message})
-          <button onClick={() => retry(id)}>Send again</button>
-          <button onClick={() => discard(id)}>Discard</button>
+          Not sent: “{String(data).slice(0, 40)}” ({error?.items[0]?.reason ?? error?.message})
+          <button type="button" onClick={() => retry(id)}>
+            Send again
+          </button>
+          <button type="button" onClick={() => discard(id)}>
+            Discard
+          </button>
         </p>
       ))}
     </footer>
