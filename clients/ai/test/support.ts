@@ -101,7 +101,9 @@ export function newChat(kind: "assistant" | "worker" | "direct" | "plain") {
   routes.set(name, async (id, response) => {
     const closed = new AbortController();
     response.on("close", () => closed.abort());
-    (await generate((await loadRequest(bot, id)).messages, closed.signal)).pipeUIMessageStreamToResponse(response);
+    const { client, room } = connect("bot");
+    const { messages } = await loadRequest(room, id).finally(client.close);
+    (await generate(messages, closed.signal)).pipeUIMessageStreamToResponse(response);
   });
 
   return {
