@@ -26,6 +26,8 @@ web=() python=() shell=()
 for file in "${files[@]}"; do
     # The index also lists deleted files.
     [[ -f $file && ! -L $file && -z ${exempt[$file]:-} ]] || continue
+    # A release's fixtures never change.
+    [[ $file == chaos-tests/tests/releases/* ]] && continue
     case ${file##*/} in
     *.ts | *.tsx | *.mts | *.cts | *.js | *.jsx | *.mjs | *.cjs | *.css | *.json | *.jsonc) web+=("./$file") ;;
     *.py | *.pyi) python+=("./$file") ;;

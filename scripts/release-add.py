@@ -7,7 +7,6 @@ Parts that the folder has already are kept, so the command can be repeated after
 """
 
 import fcntl
-import importlib
 import json
 import os
 import re
@@ -19,8 +18,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-sys.dont_write_bytecode = True
-Cluster = importlib.import_module("release-data").Cluster
+from release_cluster import ACCESS, Cluster
 
 ROOT = Path(__file__).resolve().parent.parent
 RELEASES = ROOT / "chaos-tests/tests/releases"
@@ -54,6 +52,20 @@ await open(setting, fileStorage(`${device}-copy`));
 await run(setting);
 process.exit(0);
 """
+AI_MAIN = """
+import * as ai from "@roomkeeper/ai";
+import { WebSocket } from "ws";
+import { run } from "./ai-program.js";
+
+await run({ writer: ai, reader: ai, options: { url: process.argv[2], WebSocket }, key: "chat" });
+process.exit(0);
+"""
+CENTRIFUGE_MAIN = """
+import { run } from "./centrifuge-program.js";
+
+await run(process.argv[2]);
+process.exit(0);
+"""
 
 
 def run(*command: str | Path, cwd: Path = ROOT, **env: str) -> str:
@@ -78,12 +90,12 @@ def read_program(folder: Path, name: str) -> str:
 
 
 @contextmanager
-def released_node(binary: Path, folder: Path) -> Iterator[tuple[str, Path]]:
+def released_node(binary: Path, folder: Path, settings: dict[str, str] = ACCESS) -> Iterator[tuple[str, Path]]:
     """Runs the release with its example apps. Yields the node's URL and an unused path for a device."""
     with tempfile.TemporaryDirectory() as temporary:
         cluster = Cluster(binary, Path(temporary), 1)
         try:
-            cluster.start(1)
+            cluster.start(1, settings=settings)
             if (folder / "apps").exists():
                 cluster.operate("app", "deploy", str(folder / "apps"))
                 cluster.operate("audit", "enable-proofs")
@@ -114,7 +126,7 @@ def add_rust(binary: Path, folder: Path) -> None:
         tests.write(f'program!(release_{folder.name}, "../../releases/{folder.name}/client.rs");\n')
 
 
-def copy_declarations(file: Path, target: Path) -> dict[str, str]:
+def copy_declarations(file: Path, target: Path, copied: set[Path]) -> dict[str, str]:
     """Copies a .d.ts file with those it imports. Returns its exports, each with the first line of its declaration."""
     text = file.read_text()
     target.mkdir(parents=True, exist_ok=True)
@@ -122,11 +134,16 @@ def copy_declarations(file: Path, target: Path) -> dict[str, str]:
     text = re.sub(r"(type ErrorCode =)", r'\1 import("@roomkeeper/client").ErrorCode |', text)
     text = re.sub(r"interface (App<[^\n]*>) \{\n.*?^\}", r'type \1 = import("@roomkeeper/app").App<On, Views>;', text, flags=re.M | re.S)
     (target / file.name).write_text(text)
+    copied.add(file)
     exports = {
         match[2]: match[1] for match in re.finditer(r"^export (?:declare )?((?:class|function|const|interface|type) (\w+).*)", text, re.M)
     }
-    for statement, names, module in re.findall(r'^(import|export) (?:type )?(\*|\{.*?\}) from "\./(.*)\.js"', text, re.M):
-        theirs = copy_declarations(file.with_name(f"{module}.d.ts"), target)
+    for statement, names, module in re.findall(r'^(import|export) (?:type )?(\*|\{.*?\}) from "(\..*)\.js"', text, re.M):
+        imported = (file.parent / f"{module}.d.ts").resolve()
+        # Files may import each other.
+        if statement == "import" and imported in copied:
+            continue
+        theirs = copy_declarations(imported, (target / module).resolve().parent, copied)
         if statement == "export":
             exports |= theirs if names == "*" else {name: theirs[name] for name in re.findall(r"(\w+)\s*[,}]", names)}
     return exports
@@ -155,7 +172,7 @@ def write_exports(packages: dict[Path, dict[str, str]], entries: dict[str, list[
             today, file = re.sub(r"\W", "_", specifier.removeprefix("@roomkeeper/")), package / declarations
             imports.append(f'import * as {today} from "{specifier}";')
             imports.append(f'import type * as released_{today} from "./{package.name}/{file.name.removesuffix(".d.ts")}.js";')
-            for name, declaration in copy_declarations(file, npm / package.name).items():
+            for name, declaration in copy_declarations(file, npm / package.name, set()).items():
                 if declaration.startswith(("interface", "type")):
                     used = name + type_arguments(declaration)
                     types.append(f"  Has<{today}.{used}, keyof released_{today}.{used}>,")
@@ -166,8 +183,47 @@ def write_exports(packages: dict[Path, dict[str, str]], entries: dict[str, list[
     (npm / "exports.ts").write_text("\n".join([*lines, "export type Types = [", *types, "];\n"]))
 
 
+def compile_program(folder: Path, name: str, caller: str) -> Path:
+    """Compiles a program of npm/ against the release's packages. Returns the path of a script with the code `caller`."""
+    (SOURCE / name).write_text(read_program(folder, f"npm/{name}"))
+    (SOURCE / "main.js").write_text(caller)
+    project = {"extends": "./tsconfig.base.json", "compilerOptions": {"types": ["node"]}, "files": [name]}
+    (SOURCE / "tsconfig.json").write_text(json.dumps(project))
+    run_node("tsc", "-p", SOURCE)
+    return SOURCE / "main.js"
+
+
+def add_ai(binary: Path, folder: Path) -> None:
+    """Runs npm/ai-program.ts against the release, and keeps a bundle of `@roomkeeper/ai`."""
+    script = compile_program(folder, "ai-program.ts", AI_MAIN)
+    with released_node(binary, folder) as (url, _):
+        run_node("node", script, url)
+    flags = ["--format", "esm", "--minify", "--external", "ai", "--external", "@roomkeeper/client"]
+    run_node("rolldown", SOURCE / "clients/ai/dist/index.js", *flags, "--file", folder / "npm/ai.js")
+
+
+def check_centrifuge(binary: Path, folder: Path) -> None:
+    """Runs npm/centrifuge-program.ts against a node of the release that has the settings in npm/centrifuge.json."""
+    script = compile_program(folder, "centrifuge-program.ts", CENTRIFUGE_MAIN)
+    with released_node(binary, folder, json.loads(read_program(folder, "npm/centrifuge.json"))) as (url, _):
+        run_node("node", script, url)
+
+
+def add_python(binary: Path, folder: Path) -> None:
+    """Runs python/program.py with the release's package against the release's node, and keeps the package."""
+    read_program(folder, "python/program.py")
+    package = SOURCE / "roomkeeper.zip"
+    run("git", "archive", "--output", package, f"{folder.name}:clients/python/src")
+    key = SOURCE / "token.key"
+    run(binary, "token", "key", "--algorithm", "eddsa", "--out", key)
+    python = Path(run("scripts/python.sh")) / "bin/python"
+    with released_node(binary, folder, ACCESS | {"ROOMKEEPER_AUTH_KEYS": f"main EdDSA file:{key}.pub"}) as (url, _):
+        run(python, folder / "python/program.py", url, key, PYTHONPATH=str(package), no_proxy="*")
+    shutil.copy(package, folder / "python")
+
+
 def add_npm(binary: Path, folder: Path) -> None:
-    """Does the same for npm/program.ts, and keeps the bundle and the packages' declarations."""
+    """Runs npm/program.ts against the release, and keeps what it stored, the bundle and the packages' declarations."""
     npm, packages, entries = folder / "npm", {}, {}
     (SOURCE / "node_modules/@roomkeeper").mkdir(parents=True)
     # The other packages import the client.
@@ -179,15 +235,15 @@ def add_npm(binary: Path, folder: Path) -> None:
             run_node("tsc", "-p", package / "tsconfig.build.json", "--removeComments")
         entries[name] = list(exports)
         packages[package] = {name + path[1:]: to["types"] for path, to in exports.items() if isinstance(to, dict) and "default" in to}
-    (SOURCE / "program.ts").write_text(read_program(folder, "npm/program.ts"))
-    (SOURCE / "main.js").write_text(NODE_MAIN)
-    project = {"extends": "./tsconfig.base.json", "compilerOptions": {"types": ["node"]}, "files": ["program.ts"]}
-    (SOURCE / "tsconfig.json").write_text(json.dumps(project))
-    run_node("tsc", "-p", SOURCE)
+    script = compile_program(folder, "program.ts", NODE_MAIN)
     with released_node(binary, folder) as (url, device):
-        run_node("node", SOURCE / "main.js", url, device, folder.name)
+        run_node("node", script, url, device, folder.name)
         shutil.copytree(device, npm / "device", dirs_exist_ok=True)
     shutil.copy(SOURCE / "clients/typescript/bundle/client.js", npm)
+    if (SOURCE / "clients/ai").exists():
+        add_ai(binary, folder)
+    if (SOURCE / "docs/centrifuge.md").exists():
+        check_centrifuge(binary, folder)
     write_exports(packages, entries, npm)
 
 
@@ -213,6 +269,8 @@ def main() -> None:
         shutil.copy(app, folder / "apps")
     if (SOURCE / "clients").exists() and not (folder / "npm/exports.ts").exists():
         add_npm(binary, folder)
+    if (SOURCE / "clients/python").exists() and not (folder / "python/roomkeeper.zip").exists():
+        add_python(binary, folder)
     if f"release_{commit}" not in RUST_TESTS.read_text():
         add_rust(binary, folder)
     print(f"{folder.relative_to(ROOT)} is complete. Add {commit} to docs/upgrades.md, run `make test`, and commit.")

@@ -12,18 +12,15 @@ chaos-tests/tests/e2e/smoke/releases opens every archive there with today's code
 import argparse
 import base64
 import gzip
-import hmac
 import json
-import os
 import random
+import shutil
 import subprocess
 import sys
 import tarfile
 import tempfile
 import threading
 import time
-import urllib.error
-import urllib.request
 import uuid
 from collections.abc import Callable
 from functools import partial
@@ -31,24 +28,8 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
-Json = dict[str, Any]
-
-# The directories record these addresses. The tests' nodes listen on others, so nothing answers here when they run.
-HOST = "127.0.28.1"
-FIRST_PORT = 28100
-TOKEN_KEY = "not a secret: the key of the releases' test data"
-# Today's nodes are started with these too.
-ACCESS = {
-    "ROOMKEEPER_AUTH_KEYS": "main HS256 env:TOKEN_KEY",
-    "TOKEN_KEY": TOKEN_KEY,
-    "ROOMKEEPER_AUTH_REQUIRED": "false",
-    "ROOMKEEPER_CLUSTER_SECRET": "not a secret: the nodes of the releases' test data",
-}
-SETTINGS = {"ROOMKEEPER_CLUSTER_SHARDS": "2", "ROOMKEEPER_DISK_BALLAST": "0", "ROOMKEEPER_FAILOVER_SUSPECT_AFTER": "60s"}
-# The test's clock is one hour after the recording: the first span has passed by then, the second has not.
-PASSED_MS = 30 * 60_000
-OPEN_MS = 24 * 3_600_000
-WAIT_S = 120
+from release_cluster import ACCESS, FIRST_PORT, HOST, OPEN_MS, OPENED_AFTER_S, PASSED_MS, TOKEN_KEY, Cluster, Json, token_of, wait_for
+from release_format4 import Format4, check_follow_ups
 
 APP = """
 import { app, tell, value } from "roomkeeper:app";
@@ -80,94 +61,6 @@ export default app({
 SETUP_DIR = "/etc/roomkeeper"
 
 
-def wait_for(what: str, is_done: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + WAIT_S
-    while not is_done():
-        if time.monotonic() > deadline:
-            sys.exit(f"release-data.py: waited {WAIT_S} s for {what}")
-        time.sleep(0.1)
-
-
-class Cluster:
-    """Processes of the release. Their data directories have relative paths, so that no file names the folder."""
-
-    def __init__(self, binary: Path, folder: Path, size: int) -> None:
-        self.binary, self.folder, self.size = binary, folder, size
-        self.running: dict[int, subprocess.Popen[bytes]] = {}
-        self.opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-
-    @staticmethod
-    def address(node: int, port: int) -> str:
-        """Port 0 is for clients, 1 for peers, 2 for operators."""
-        return f"{HOST}:{FIRST_PORT + 10 * node + port}"
-
-    def start(self, *nodes: int) -> None:
-        for node in nodes:
-            args = ["serve", "--data-dir", f"node{node}", "--listen", self.address(node, 0)]
-            args += ["--listen-peer", self.address(node, 1), "--listen-admin", self.address(node, 2)]
-            args += ["--bootstrap", "--initial-nodes", str(self.size)] if node == 1 else ["--join", self.address(1, 1)]
-            self.spawn(node, args, ACCESS)
-        wait_for("the nodes to be ready", lambda: all(self.is_ready(node) for node in nodes))
-
-    def spawn(self, node: int, args: list[str], settings: dict[str, str]) -> None:
-        env = {"PATH": os.environ["PATH"], **settings, **SETTINGS}
-        with (self.folder / "nodes.log").open("ab") as log:
-            self.running[node] = subprocess.Popen([self.binary, *args], cwd=self.folder, env=env, stdout=log, stderr=log)
-
-    def is_ready(self, node: int) -> bool:
-        if self.running[node].poll() is not None:
-            sys.exit(f"release-data.py: node {node} has exited:\n{(self.folder / 'nodes.log').read_text()}")
-        try:
-            with self.opener.open(f"http://{self.address(node, 0)}/readyz", timeout=5):
-                return True
-        except OSError:
-            return False
-
-    def stop(self, node: int) -> None:
-        self.running[node].terminate()
-        status = self.running[node].wait(WAIT_S)
-        del self.running[node]
-        if status != 0:
-            sys.exit(f"release-data.py: node {node} stopped with status {status}")
-
-    def kill(self) -> None:
-        for process in self.running.values():
-            process.kill()
-            process.wait()
-        self.running.clear()
-
-    def ask(self, method: str, path: str, user: str = "ann", body: Json | None = None) -> Json:
-        """Sends a request to node 1, which relays it to the room's owner."""
-        url = f"http://{self.address(1, 0)}{path}{'&' if '?' in path else '?'}route=proxy"
-        answer: Json = json.loads(self.send(method, url, {"Roomkeeper-User": user}, body) or "{}")
-        return answer
-
-    def ask_admin(self, method: str, path: str, body: Json | None = None) -> Any:
-        return json.loads(self.send(method, f"http://{self.address(1, 2)}{path}", {"Roomkeeper-Admin": "1"}, body) or "{}")
-
-    def export(self, room: str) -> str:
-        return self.send("GET", f"http://{self.address(1, 0)}/v1/rooms/{room}/export?route=proxy", {}, None)
-
-    def send(self, method: str, url: str, headers: dict[str, str], body: Json | None) -> str:
-        # As the test writes JSON: a message that is sent again must have the same bytes.
-        data = None if body is None else json.dumps(body, separators=(",", ":"), sort_keys=True, ensure_ascii=False).encode()
-        request = urllib.request.Request(url, data, {**headers, "Content-Type": "application/json"}, method=method)
-        try:
-            with self.opener.open(request, timeout=WAIT_S) as response:
-                return str(response.read().decode())
-        except urllib.error.HTTPError as error:
-            sys.exit(f"release-data.py: {method} {url}: {error.code} {error.read().decode()}")
-
-    def has_command(self, *words: str) -> bool:
-        return subprocess.run([self.binary, *words, "--help"], capture_output=True, check=False).returncode == 0
-
-    def operate(self, *words: str) -> None:
-        command = [str(self.binary), *words, "--admin", f"http://{self.address(1, 2)}"]
-        # Without a URL, a command that needs the client port would ask the default one.
-        env = {"PATH": os.environ["PATH"], "ROOMKEEPER_URL": f"http://{self.address(1, 0)}"}
-        subprocess.run(command, cwd=self.folder, env=env, check=True, stdout=subprocess.DEVNULL)
-
-
 class Backend(ThreadingHTTPServer):
     """Receives the webhook and the calls. The test listens at the same address, so each recording draws its own."""
 
@@ -194,16 +87,6 @@ class BackendRequest(BaseHTTPRequestHandler):
             self.rfile.read()
 
 
-def token_of(user: str) -> str:
-    def encode(part: bytes) -> str:
-        return base64.urlsafe_b64encode(part).rstrip(b"=").decode()
-
-    now = int(time.time())
-    claims = {"sub": user, "iat": now, "exp": now + OPEN_MS // 1000, "scopes": [{"rooms": "*", "actions": ["history"]}]}
-    signed = ".".join(encode(json.dumps(part).encode()) for part in ({"alg": "HS256", "typ": "JWT", "kid": "main"}, claims))
-    return f"{signed}.{encode(hmac.digest(TOKEN_KEY.encode(), signed.encode(), 'sha256'))}"
-
-
 class Recording:
     """Fills a cluster in two parts, and collects what the test needs. Both parts use every kind of command."""
 
@@ -217,6 +100,8 @@ class Recording:
         self.has_proofs = cluster.has_command("audit", "enable-proofs")
         self.has_revocations = cluster.has_command("token", "revoke")
         self.has_format_3 = cluster.has_command("webhook", "add")
+        self.format_4 = Format4(cluster) if cluster.ask("GET", "/v1/cluster").get("format", 0) >= 4 else None
+        self.begun = time.monotonic()
         self.stored |= {name: [] for name in ("changes", "forbidden", "admin_reads", "erasing")}
 
     def send(self, room: str, user: str, data: list[Any], **fields: int) -> Json:
@@ -273,6 +158,8 @@ class Recording:
             self.fill_blocks()
             self.fill_grants(part)
             self.fill_erasure(part)
+        if self.format_4:
+            self.format_4.fill(part)
 
     def change(self, room: str, how: str, **message: Any) -> None:
         body = {"messages": [{"id": str(uuid.uuid4()), **message}]}
@@ -320,8 +207,13 @@ class Recording:
         """Leaves a webhook's backlog, a call, a stream and an erasure unfinished. Returns what the backend has yet to receive."""
         backend = Backend()
         secret = f"whsec_{base64.b64encode(TOKEN_KEY.encode()).decode()}"
-        webhook = {"rooms": ["hooked"], "url": f"http://{backend.address}/hook", "secret": secret}
-        self.cluster.ask_admin("PUT", "/v1/webhooks/search", webhook)
+        webhook: Json = {"rooms": ["hooked"], "url": f"http://{backend.address}/hook", "secret": secret}
+        if self.format_4:
+            webhook["batch"] = {"items": 10, "bytes": 8000}
+            self.cluster.ask_admin("PUT", "/v1/webhooks/search", webhook | {"secret": f"whsec_{'A' * 32}"})
+            self.cluster.ask_admin("POST", "/v1/webhooks/search/secret", {"secret": secret, "overlap_ms": OPEN_MS})
+        else:
+            self.cluster.ask_admin("PUT", "/v1/webhooks/search", webhook)
         service = {"url": f"http://{backend.address}/bot", "headers": {"x-key": "not a secret"}, "apps": ["caller"]}
         self.cluster.ask_admin("PUT", "/v1/services/bot", service)
         (self.cluster.folder / "caller.ts").write_text(CALLER)
@@ -340,7 +232,7 @@ class Recording:
         self.stored["totals"].append({"room": "caller:a", "total": 341})
         self.erase("zoe", "erasing")
         self.stored["erasing"].append({"room": "erasing", "user": "zoe"})
-        return {"address": backend.address, "webhook": webhook, "backlog": backlog, "call": call}
+        return {"address": backend.address, "webhook": webhook, "backlog": backlog, "call": call, "is_rotating": bool(self.format_4)}
 
     def fill_holds(self, part: int) -> None:
         for user in ("ann", "bob"):
@@ -393,17 +285,24 @@ class Recording:
             self.read("/v1/rooms/team/messages", "lee-2@example.com", ("items",))
             self.read("/v1/rooms/long/cursors/unused", "bob")
             summary["backend"] = self.leave_work_open()
-        return {"time_s": int(time.time()), **summary, **self.stored}
+        if self.format_4:
+            summary["follow_ups"] = self.format_4.follow_ups
+        if time.monotonic() - self.begun > PASSED_MS / 2000:
+            sys.exit("release-data.py: the recording was so slow that its timers may fire before it ends: try again")
+        return {"time_s": int(time.time()), "opened_after_s": OPENED_AFTER_S, **summary, **self.stored}
 
 
 def record(cluster: Cluster, is_killed: bool) -> Json:
     """A clean stop flushes a node's rows. After kill -9 it has to apply its log again from there.
 
     A single node restarts between the parts. Of three nodes, the third stops between them; in the end the first one stops and the
-    second is killed. So each has applied a different part of the logs.
+    second is killed. So each has applied a different part of the logs. From format 4 on, the single node that is killed began as a
+    restored backup.
     """
     cluster.start(*range(1, cluster.size + 1))
     recording = Recording(cluster)
+    if recording.format_4 and is_killed and cluster.size == 1:
+        recording.format_4.restore_cluster()
     recording.prepare()
     recording.fill(1)
     cluster.stop(cluster.size)
@@ -431,7 +330,9 @@ def record_backup(cluster: Cluster) -> Json:
     stored["reads"] = [read for read in stored["reads"] if "/proof" not in read["path"]]
     for read in stored["reads"]:
         read["answer"].pop("life", None)
-    rooms = ("chat", "short", "empty", "ledger", "counter:1", "team", "long", "forum")
+    rooms = ["chat", "short", "empty", "ledger", "counter:1", "team", "long", "forum"]
+    if recording.format_4:
+        rooms += Format4.EXPORTED
     return stored | {"exports": {room: cluster.export(room) for room in rooms}}
 
 
@@ -495,7 +396,10 @@ def main() -> None:
                 cluster.kill()
             (folder / "stored.json").write_text(json.dumps(stored, indent=1, sort_keys=True))
             archive = target / f"{name}.tar.gz"
-            pack(folder, kept, archive)
+            pack(folder, kept, folder / archive.name)
+            if "follow_ups" in stored:
+                check_follow_ups(cluster, stored)
+            shutil.copy(folder / archive.name, archive)
             print(f"{archive}: {archive.stat().st_size // 1024} KiB")
 
 

@@ -6,7 +6,6 @@
 Writes only what the release's binary accepted or answered. chaos-tests/tests/e2e/smoke/interface.rs describes the files, and checks them.
 """
 
-import importlib
 import itertools
 import json
 import re
@@ -20,8 +19,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-sys.dont_write_bytecode = True
-Cluster = importlib.import_module("release-data").Cluster
+from release_cluster import Cluster
 
 ID = "0191d2c4-7a10-7a3e-9d51-1c1f6a0b7e0"
 NOTE_KEY = "PeterNeumann+c74f20a3+ARpc2QcUPDhMQegwxbzhKqiBfsVkmqq/LDE4izWy10TW"
@@ -29,7 +27,7 @@ NOTE_KEY = "PeterNeumann+c74f20a3+ARpc2QcUPDhMQegwxbzhKqiBfsVkmqq/LDE4izWy10TW"
 FILES = ["cert init", "cert issue node.example", "token key --algorithm eddsa --out token.key"]
 # An argument without a default gets the first of these that the release accepts.
 VALUES = ["1", "1s", "100", "1..2", f"{ID}1", "a", "ca.crt", "node.example.crt", "operator", "publish", "2030-01-01T00:00:00Z", NOTE_KEY]
-VALUES += ["bash", "2026-12-28T10-26-15Z", "127.0.0.1", "http://127.0.0.1:7700"]
+VALUES += ["bash", "2026-12-28T10-26-15Z", "127.0.0.1", "http://127.0.0.1:7700", "main-2"]
 # For settings whose default is unset or empty.
 SETTINGS: dict[str, Any] = {
     "zone": "a",
@@ -67,6 +65,12 @@ SETTINGS: dict[str, Any] = {
     "backup.place": "backups",
     "backup.key_file": "backup.key",
     "traces.url": "http://127.0.0.1:4318",
+    "outbound.proxy": "http://127.0.0.1:3128",
+    "outbound.no_proxy": ["app.example", "10.1.0.0/16"],
+    "centrifuge.key": "main",
+    "centrifuge.scopes": [{"rooms": "public:*", "actions": ["subscribe", "create"]}],
+    "centrifuge.subscriber_actions": ["publish", "history", "presence"],
+    "centrifuge.api_key": "0123456789abcdef" * 4,
     "gateway.granted_rooms": ["team:*"],
     "gateway.allowed_origins": ["https://app.example"],
     "gateway.max_connections_per_user": 100,
@@ -166,6 +170,27 @@ client GET /v1/rooms/c/messages?user=bob
 client GET /v1/rooms?user=ann&granted=true&consumer=phone&last=true
 client GET /v1/rooms/c/export
 client POST /v1/rooms/d/import?replace=true {{}}
+client POST /v1/rooms/e/messages {{"messages":[{{"id":"{ID}1","data":1,"stream":"open"}},{{"id":"{ID}2","data":2,"ref":"{ID}1"}}]}}
+client POST /v1/rooms/e/messages {{"messages":[{{"id":"{ID}3","data":3,"ref":"{ID}1","stream":"part"}}]}}
+client POST /v1/rooms/e/messages {{"messages":[{{"id":"{ID}4","data":4,"ref":"{ID}1","stream":"end"}}]}}
+client POST /v1/rooms/e/messages {{"messages":[{{"id":"{ID}5","data":5,"ref":"{ID}1","unread":false}}]}}
+client POST /v1/rooms/e/edit {{"messages":[{{"id":"{ID}6","ref":"{ID}1","data":6}}]}}
+client GET /v1/rooms/e/messages?current=true&id={ID}1&direction=around&only=roots
+client GET /v1/rooms/e/messages?current=true&from=latest&direction=backward&limit=1
+client GET /v1/rooms/e/messages?current=true&time=1&direction=forward&ref={ID}1&only=reactions
+client GET /v1/rooms/e/views/~cluster:summary?user=bob&args=%7B%22consumer%22:%22phone%22%7D
+client GET /v1/rooms?user=ann&granted=true&partial=true
+client POST /v1/rooms/e/tickets
+client GET /v1/rooms/e/events?last=1&ticket=rkt_unknown
+client GET /v1/rooms/e/events?from=committed&consumer=phone&life=0-0-0
+client POST /v1/connection?poll=true {{"id":1,"hello":{{"user":"ann"}}}}
+client POST /v1/connection/send?seq=1
+client POST /v1/connection/poll?after=0&wait_ms=1
+client DELETE /v1/connection
+client GET /connection/websocket
+client POST /api/publish {{}}
+admin GET /v1/routes
+admin GET /v1/cluster/largest-rooms?limit=1
 admin POST /v1/apps/later/reserve
 admin GET /v1/cluster/config
 admin GET /v1/cluster/doctor
@@ -175,6 +200,8 @@ admin PUT /v1/services/bot {{"url":"http://127.0.28.1:28100/","headers":{{"x-key
 admin GET /v1/services
 admin DELETE /v1/services/bot
 admin PUT /v1/webhooks/old {{"rooms":["unused"],"url":"http://127.0.28.1:28100/","secret":"whsec_{"A" * 32}"}}
+admin POST /v1/webhooks/old/secret {{"secret":"whsec_{"B" * 32}","overlap_ms":600000}}
+admin POST /v1/webhooks/old/skip {{"room":"unused","offset":1}}
 admin DELETE /v1/webhooks/old
 admin PUT /v1/webhooks/new {{"rooms":["unused"],"url":"http://127.0.28.1:28100/","secret":"whsec_{"A" * 32}","replace":true}}
 admin GET /v1/webhooks
@@ -185,6 +212,8 @@ admin POST /v1/erasures/~zed {{"revoke_for_ms":600000}}
 admin GET /v1/erasures/~zed
 admin GET /v1/erasures
 """.strip().splitlines()
+# Only nodes use the first two, which the upgrade scenarios test. The third belongs to a collector of traces.
+OTHER_PATHS = {"/v1/link", "/v1/channel", "/v1/traces"}
 
 
 class Program:
@@ -272,7 +301,7 @@ def shape(value: Any, name: str = "") -> Any:
     return value if name == "code" or value is None else 0 if isinstance(value, float) else type(value)()
 
 
-def send(cluster: Any, listener: str, method: str, path: str, body: str = "") -> tuple[int, str]:
+def send(cluster: Cluster, listener: str, method: str, path: str, body: str = "") -> tuple[int, str]:
     headers = {"Content-Type": "application/json"} | ({"Roomkeeper-Admin": "1"} if listener == "admin+header" else {})
     url = f"http://{cluster.address(1, 0 if listener == 'client' else 2)}{path}"
     try:
@@ -282,17 +311,16 @@ def send(cluster: Any, listener: str, method: str, path: str, body: str = "") ->
         return error.code, error.read().decode()
 
 
-def routes(cluster: Any, requests: list[str]) -> Iterator[str]:
+def routes(cluster: Cluster, requests: list[str]) -> Iterator[str]:
     for line in requests:
         listener, *request = line.split(" ", 3)
         status, text = send(cluster, listener, *request)
         if status == 403 and "roomkeeper-admin" in text:
             listener = "admin+header"
             status, text = send(cluster, listener, *request)
-        # Sockets, sign-in, imports and backups refuse these requests as incomplete. Any other 400 means an option that the release lacks.
-        if (status != 400 or re.search("/ws|/sign-in|/import|/backup", line)) and (status, text) != send(
-            cluster, listener, "GET", "/nothing"
-        ):
+        # These routes refuse the requests as incomplete. Any other 400 means an option that the release lacks.
+        is_understood = status != 400 or re.search("/ws|/connection|/sign-in|/import|/backup", line)
+        if is_understood and (status, text) != send(cluster, listener, "GET", "/nothing"):
             try:
                 answer = shape(json.loads(text))
             except json.JSONDecodeError:
@@ -303,11 +331,15 @@ def routes(cluster: Any, requests: list[str]) -> Iterator[str]:
 def check_complete(source: Path, recorded: list[str]) -> None:
     """Fails if the release's routers name a path that was not recorded."""
     asked = [line.split()[2].split("?")[0] for line in recorded]
+    paths: set[str] = set()
     for file in source.glob("crates/*/src/**/*.rs"):
         code = file.read_text().split("mod tests {")[0]
-        for path in re.findall(r'(?:\.route\(\s*|: &str = )"(/(?:v1|sdk|health|ready|route|metrics)[^"]*)"', code):
-            if not any(re.fullmatch(re.sub(r"\{\w+\}", "[^/]+", path) + "(/~.*)?", one) for one in asked):
-                sys.exit(f"release-interface.py: add a request for {path} to REQUESTS")
+        paths.update(re.findall(r'(?:\.route\(\s*|: &str = )"(/(?:v1|sdk|health|ready|route|metrics)[^"]*)"', code))
+    for file in source.glob("docs/reference/admin-routes.md"):
+        paths.update(re.findall(r"^\| `[A-Z]+ (\S+)`", file.read_text(), re.M))
+    for path in sorted(paths - OTHER_PATHS):
+        if not any(re.fullmatch(re.sub(r"\{\w+\}", "[^/]+", path) + "(/~.*)?", one) for one in asked):
+            sys.exit(f"release-interface.py: add a request for {path} to REQUESTS")
 
 
 def metrics(text: str) -> Iterator[str]:

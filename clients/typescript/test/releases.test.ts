@@ -3,21 +3,24 @@ import { execFileSync } from "node:child_process";
 import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import * as todaysAi from "@roomkeeper/ai";
 import { afterAll, beforeAll, describe, expect, inject, it, onTestFinished } from "vitest";
 import { WebSocket } from "ws";
 import * as today from "../src/index.js";
 import { fileStorage } from "../src/node.js";
 import { Pages, shown, stored } from "./support/browser.js";
+import { startNodes } from "./support/cluster.js";
 import { newRoom, until } from "./support/data.js";
 import { allReady, logOf, url } from "./support/nodes.js";
 
 const ROOT = join(import.meta.dirname, "../../..");
 const RELEASES = join(ROOT, "chaos-tests/tests/releases");
-const releases = readdirSync(RELEASES).filter((release) => existsSync(join(RELEASES, release, "npm")));
+const releasesWith = (name: string) => readdirSync(RELEASES).filter((release) => existsSync(join(RELEASES, release, name)));
+const releases = releasesWith("npm");
 
 let pages: Pages;
 beforeAll(async () => {
-  expect(releases).toEqual(expect.arrayContaining(["89fa779", "62b355e"]));
+  expect(releases).toEqual(expect.arrayContaining(["89fa779", "62b355e", "c704809"]));
   pages = await Pages.open();
   await allReady();
 });
@@ -110,4 +113,27 @@ describe.each(releases)("release %s", (release) => {
     await expect.poll(() => logOf(options.room)).toEqual(["online", "offline"]);
     await person.close();
   });
+});
+
+describe.each(releasesWith("npm/ai-program.ts"))("the AI program of release %s", (release) => {
+  const load = (name: string) => import(join(RELEASES, release, "npm", name));
+  const setting = (writer: unknown) => ({ writer, reader: todaysAi, options: { url: url(), WebSocket }, key: newRoom() });
+
+  it("runs with today's package", async () => {
+    const { run } = await load("ai-program.ts");
+    await run(setting(todaysAi));
+  });
+
+  it("runs with its bundle, and today's package reads that chat", async () => {
+    const { run } = await load("ai-program.ts");
+    await run(setting(await load("ai.js")));
+  });
+});
+
+it.each(releasesWith("npm/centrifuge-program.ts"))("the Centrifuge program of release %s runs with its settings", async (release) => {
+  const settings = JSON.parse(readFileSync(join(RELEASES, release, "npm/centrifuge.json"), "utf8"));
+  const node = await startNodes(1, { ...settings, ROOMKEEPER_CLUSTER_SHARDS: "1" });
+  onTestFinished(node.stop);
+  const { run } = await import(join(RELEASES, release, "npm/centrifuge-program.ts"));
+  await run(`http://127.0.0.1:${node.port}`);
 });

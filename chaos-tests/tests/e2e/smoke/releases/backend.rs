@@ -29,6 +29,9 @@ pub(super) struct Pending {
     backlog: Value,
     /// The id of the open call.
     call: String,
+    /// Whether the webhook's former secret still signs too.
+    #[serde(default)]
+    is_rotating: bool,
 }
 
 /// The headers and the body of the first request to each path.
@@ -63,7 +66,7 @@ impl Backend {
     }
 
     pub(super) async fn check(&self, opened: &Opened) {
-        let Pending { webhook, backlog, call, .. } = &self.pending;
+        let Pending { webhook, backlog, call, is_rotating, .. } = &self.pending;
         let expected = json!({
             "/hook": { "body": { "data": { "room": "hooked", "items": backlog } } },
             "/bot": { "idempotency-key": call, "x-key": "not a secret", "body": { "question": "how much?" } },
@@ -73,6 +76,8 @@ impl Backend {
         let received = json!(*requests.borrow());
         assert!(is_complete, "{}: the backend received only {received}", opened.name);
         opened.expect(&received, &expected);
+        let signatures = received["/hook"]["webhook-signature"].as_str().unwrap().split(' ');
+        assert_eq!(signatures.count(), if *is_rotating { 2 } else { 1 }, "{}", opened.name);
 
         // Without `replace`, only the stored secret is accepted.
         let admin = opened.admin.clone().with("content-type", "application/json");

@@ -60,7 +60,7 @@ pub(super) async fn check(opened: &Opened) {
     }
 }
 
-/// After the upgrade, pages find the release's reactions, which it did not index.
+/// After the upgrade, pages find the release's reactions, which were not indexed before format 4.
 pub(super) async fn check_pages(opened: &Opened) {
     let changes = &opened.stored.chat.changes;
     let reactions: Vec<_> = changes.iter().filter(|change| change.how == "messages").collect();

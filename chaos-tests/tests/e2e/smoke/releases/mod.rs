@@ -5,10 +5,11 @@
 //! cursors, and fire its timers. A single node keeps what follows across another `kill -9`. The same holds for
 //! a restored backup, and for imported exports.
 //!
-//! The nodes' clocks show one hour after the recording, whenever the test runs, because holds last a day at most.
+//! The nodes' clocks start shortly after the recording, whenever the test runs, because holds, tickets and open streams expire.
 
 mod backend;
 mod chat;
+mod follow_ups;
 mod setup;
 
 use std::collections::BTreeMap;
@@ -31,8 +32,11 @@ use serde_json::{Value, json};
 /// Only ends a test that hangs.
 const LIMIT: Duration = Duration::from_secs(120);
 const PAUSE: Duration = Duration::from_millis(50);
-const SINCE_RECORDING_S: i64 = 3_600;
+/// How long after the recording the clocks start, unless the archive names another span.
+const OPENED_AFTER_S: i64 = 3_600;
 const BACKUP: &str = "backup.tar.gz";
+/// The format of each release's cluster when today's code has opened it.
+const FORMATS: [(&str, u32); 4] = [("324a01a", 3), ("89fa779", 2), ("62b355e", 3), ("c704809", 4)];
 
 /// Nobody is suspected. Elections stay short, since every group needs one; a request that meets another one is repeated.
 const TIMERS: [(&str, &str); 5] = [
@@ -47,6 +51,7 @@ const TIMERS: [(&str, &str); 5] = [
 #[derive(Deserialize)]
 struct Stored {
     time_s: i64,
+    opened_after_s: Option<i64>,
     nodes: usize,
     settings: BTreeMap<String, String>,
     /// The rooms whose messages stay.
@@ -68,6 +73,8 @@ struct Stored {
     #[serde(flatten)]
     chat: chat::Stored,
     backend: Option<backend::Pending>,
+    #[serde(default)]
+    follow_ups: Vec<follow_ups::FollowUp>,
     /// By room.
     #[serde(default)]
     exports: BTreeMap<String, String>,
@@ -105,6 +112,7 @@ struct Token {
 struct Opened {
     name: String,
     stored: Stored,
+    addresses: Vec<Addresses>,
     clients: Vec<Http>,
     admin: Http,
     launches: Vec<Launch>,
@@ -115,7 +123,8 @@ struct Opened {
 impl Opened {
     fn unpack(archive: &Path, clock: &Path) -> Self {
         let (folder, stored) = unpack::<Stored>(archive);
-        let mut env = environment(&folder, clock, stored.time_s);
+        let start_s = stored.time_s + stored.opened_after_s.unwrap_or(OPENED_AFTER_S);
+        let mut env = environment(&folder, clock, start_s);
         env.extend(stored.settings.clone());
 
         let reserved: Vec<_> = (0..stored.nodes).map(|_| Reserved::new().unwrap()).collect();
@@ -144,7 +153,7 @@ impl Opened {
         let name = archive.display().to_string();
         let admin = Http::new(format!("http://{}", addresses[0].admin)).unwrap();
         let admin = admin.with_text("roomkeeper-admin", "1");
-        Self { name, stored, clients, admin, launches, processes: Vec::new(), folder }
+        Self { name, stored, addresses, clients, admin, launches, processes: Vec::new(), folder }
     }
 
     /// Starts all nodes, after a `kill -9` of those that run.
@@ -341,10 +350,10 @@ impl Opened {
     /// A cluster keeps its format until the upgrade is finished. One of format 1 has no way back, and switches at once.
     async fn finish_upgrade(&self) {
         let before = self.admin.get("/v1/upgrade").await.unwrap().body;
-        for (_, format) in [("324a01a", 3), ("89fa779", 2), ("62b355e/one", 3), ("62b355e/three", 3)]
-            .iter()
-            .filter(|it| self.name.contains(it.0))
-        {
+        // A restore founds a cluster, which has the newest format.
+        if !self.name.ends_with(BACKUP) {
+            let listed = FORMATS.iter().find(|(release, _)| self.name.contains(release));
+            let (_, format) = listed.expect("FORMATS lists every release");
             self.expect(&before, &json!({ "format": format }));
         }
         let create = async || {
@@ -396,10 +405,10 @@ fn unpack<T: DeserializeOwned>(archive: &Path) -> (Scratch, T) {
     (folder, serde_json::from_slice(&stored).unwrap())
 }
 
-/// The variables that relax a process's timers, and set its clock to one hour after the recording.
-fn environment(folder: &Scratch, clock: &Path, recorded_s: i64) -> Vec<(String, String)> {
+/// The variables that relax a process's timers, and set its clock to the Unix time `start_s`.
+fn environment(folder: &Scratch, clock: &Path, start_s: i64) -> Vec<(String, String)> {
     let now_s = i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs()).unwrap();
-    let ahead_s = (recorded_s + SINCE_RECORDING_S - now_s).to_string();
+    let ahead_s = (start_s - now_s).to_string();
     let clocks = [
         ("LD_PRELOAD", clock.to_str().unwrap()),
         ("CLOCKS", folder.path().to_str().unwrap()),
@@ -446,6 +455,7 @@ async fn check_archive(archive: PathBuf, clock: &Path, prepare: impl AsyncFn(&Op
     opened.start().await;
     prepare(&opened).await;
     opened.check_reads().await;
+    follow_ups::check(&opened).await;
     chat::check(&opened).await;
     if let Some(backend) = &backend {
         backend.check(&opened).await;
@@ -487,7 +497,7 @@ fn archives(name: &str) -> Vec<PathBuf> {
         if matches!(name, BACKUP | setup::ARCHIVE) { &["324a01a", "89fa779"] } else { &[] };
     let releases: Vec<_> =
         fs::read_dir("tests/releases").unwrap().map(|release| release.unwrap().path()).collect();
-    assert!(releases.len() >= 3, "releases are missing: {releases:?}");
+    assert!(releases.len() >= FORMATS.len(), "releases are missing: {releases:?}");
     let later = releases.iter().filter(|release| !earlier.iter().any(|commit| release.ends_with(commit)));
     later.map(|release| release.join(name)).collect()
 }

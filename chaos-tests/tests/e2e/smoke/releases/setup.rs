@@ -11,7 +11,7 @@ use serde::Deserialize;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use super::{LIMIT, archives, await_ready, compile_clock, environment, unpack};
+use super::{LIMIT, OPENED_AFTER_S, archives, await_ready, compile_clock, environment, unpack};
 
 pub(super) const ARCHIVE: &str = "setup.tar.gz";
 
@@ -37,7 +37,7 @@ async fn check_setup(archive: &Path, clock: &Path) {
         fs::write(file, text).unwrap();
     }
 
-    let env = environment(&folder, clock, stored.time_s);
+    let env = environment(&folder, clock, stored.time_s + OPENED_AFTER_S);
     let config = format!("--config={}/roomkeeper.toml", setup.display());
     let args = vec!["serve".to_owned(), "--until-stdin-closes".to_owned(), config];
     let launch = Launch { args, env: env.clone(), ..Launch::default() };

@@ -1,0 +1,75 @@
+//! Requests that continue an archive's threads, streams, restored lives, tickets and sessions. Releases before format 4 have none.
+//!
+//! `scripts/release_format4.py` wrote them, and checked that the release gives these answers when it opens the same archive.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Instant;
+
+use chaos_tests::probe::http;
+use reqwest::{Client, Response};
+use serde::Deserialize;
+use serde_json::Value;
+use tokio::time::sleep;
+
+use super::{LIMIT, Opened, PAUSE, contains};
+
+/// A request that is safe to repeat.
+#[derive(Deserialize)]
+pub(super) struct FollowUp {
+    method: String,
+    path: String,
+    headers: BTreeMap<String, String>,
+    body: String,
+    /// Fields that the answer must have. The answer of an event stream is its first item.
+    answer: Value,
+}
+
+impl FollowUp {
+    /// Repeats the request until its result is known.
+    async fn ask(&self, client: &Client, node: SocketAddr) -> Value {
+        let begun = Instant::now();
+        loop {
+            let url = format!("http://{node}{}", self.path);
+            let mut request = client.request(self.method.parse().unwrap(), url).body(self.body.clone());
+            for (name, value) in &self.headers {
+                request = request.header(name, value);
+            }
+            let answer = read_answer(request.send().await.unwrap()).await;
+            let is_unknown = matches!(answer["error"]["code"].as_str(), Some("unavailable" | "timeout"));
+            if !is_unknown || begun.elapsed() > LIMIT {
+                return answer;
+            }
+            sleep(PAUSE).await;
+        }
+    }
+}
+
+/// Sends the requests in order, to each node in turn.
+pub(super) async fn check(opened: &Opened) {
+    let client = http().timeout(LIMIT).build().unwrap();
+    for (follow_up, node) in opened.stored.follow_ups.iter().zip(opened.addresses.iter().cycle()) {
+        let answer = follow_up.ask(&client, node.client).await;
+        let FollowUp { method, path, answer: fields, .. } = follow_up;
+        assert!(contains(&answer, fields), "{}: {method} {path}: {answer} lacks {fields}", opened.name);
+    }
+}
+
+/// Reads a JSON body, or an event stream up to its first item.
+async fn read_answer(mut response: Response) -> Value {
+    let mut body = Vec::new();
+    while let Some(chunk) = response.chunk().await.unwrap() {
+        body.extend_from_slice(&chunk);
+        if let Some(item) = first_item(&String::from_utf8_lossy(&body)) {
+            return item;
+        }
+    }
+    serde_json::from_slice(&body).unwrap_or_else(|_| String::from_utf8_lossy(&body).into())
+}
+
+fn first_item(events: &str) -> Option<Value> {
+    events
+        .lines()
+        .filter_map(|line| serde_json::from_str::<Value>(line.strip_prefix("data:")?).ok())
+        .find(|data| data.get("offset").is_some())
+}
