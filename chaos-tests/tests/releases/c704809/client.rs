@@ -9,7 +9,7 @@ use futures::{StreamExt, stream};
 use roomkeeper_client::protocol::{Data, From};
 use roomkeeper_client::types::{Direction, ItemRole, MessageId, Offset, Only, Progress, RoomName, Start, Timestamp};
 use roomkeeper_client::{
-    Client, ClientConfig, CurrentMessage, Draft, Event, GrantSource, Imported, Inbox, Line, MessageLine, MessagePage,
+    Client, ClientConfig, CurrentMessage, Delivery, Draft, Event, GrantSource, Imported, Inbox, Line, MessageLine, MessagePage,
     NewGrant, NewRoom, Outbox, PageQuery, Restored, Summary, SummarySnapshot, Timeline, Window, WindowSnapshot,
 };
 use tokio::time::timeout;
@@ -37,9 +37,9 @@ fn text(words: &str) -> Data {
 }
 
 fn describe(line: &Line) -> String {
-    let Line::Message(MessageLine { message, pending, .. }) = line else { return "no message".to_owned() };
+    let Line::Message(MessageLine { message, .. }) = line else { return "no message".to_owned() };
     match &message.data {
-        _ if pending.is_some() => "pending".to_owned(),
+        _ if !matches!(message.delivery, Delivery::Stored(_)) => "pending".to_owned(),
         Data::Json(json) => String::from_utf8_lossy(json).replace('"', ""),
         _ => "no JSON".to_owned(),
     }
