@@ -35,11 +35,11 @@ impl Block {
         Ok(messages.map(|messages| Self { key: key.to_vec(), messages }))
     }
 
-    /// The row under this key, if it is one of the block's messages.
+    /// The row under this key, if it is one of the block's messages. It is a copy, so that its reader does not keep the block in memory.
     pub(super) fn get(&self, key: &[u8]) -> Option<Bytes> {
         let place = read_message_key(key)?;
         let index = self.messages.binary_search_by_key(&place, |(place, _)| *place).ok()?;
-        Some(self.messages[index].1.clone())
+        Some(Bytes::copy_from_slice(&self.messages[index].1))
     }
 
     pub(super) fn messages(&self) -> impl Iterator<Item = Message<'_>> {
@@ -125,6 +125,16 @@ mod tests {
         let counts =
             rows.iter().map(|(key, value)| unpack(key, value).unwrap().map(|messages| messages.len()));
         assert_eq!(counts.collect::<Vec<_>>(), [Some(3), Some(2), Some(2), None]);
+    }
+
+    #[test]
+    fn message_does_not_keep_its_block_in_memory() {
+        let (key, value) = packed(&[((LIFE, Offset(7)), b"ab"), ((LIFE, Offset(8)), b"c")]).remove(0);
+        let value = Bytes::from(value);
+        let message =
+            Block::read(&key, &value).unwrap().unwrap().get(&keys::message(LIFE, Offset(7))).unwrap();
+        assert!(value.is_unique());
+        assert_eq!(message, "ab");
     }
 
     #[test]
