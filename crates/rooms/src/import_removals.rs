@@ -102,11 +102,12 @@ impl<'a> Removals<'a> {
 
     /// Returns what is left of at most [`PAGE_MAX`] records.
     pub(crate) async fn filter(&mut self, records: Vec<Numbered>) -> Result<Vec<Numbered>, Error> {
-        let probes: Vec<_> = records.iter().filter_map(|(_, record)| self.filter.probe(record)).collect();
+        let probes: Vec<_> = records.iter().flat_map(|(_, record)| self.filter.probes(record)).collect();
         let mut redacted = Vec::new();
-        if !probes.is_empty() {
+        for probes in probes.chunks(PAGE_MAX) {
             for original in &self.originals {
-                redacted.extend(self.ask_again(original, Question::Redacted(probes.clone())).await?.redacted);
+                redacted
+                    .extend(self.ask_again(original, Question::Redacted(probes.to_vec())).await?.redacted);
             }
         }
         self.filter.add_redactions(redacted).map_err(refusal)?;

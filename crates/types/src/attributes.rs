@@ -152,6 +152,11 @@ impl Attributes {
         self.reference.filter(|_| self.kind == ItemKind::Edit || self.is_part())
     }
 
+    /// The ids whose redaction removes the content of the item `id`: that of its message if it is an edit or part, then its own.
+    pub fn covering_ids(&self, id: MessageId) -> impl Iterator<Item = MessageId> + use<> {
+        self.content_of().into_iter().chain([id])
+    }
+
     /// How people see an item with these attributes.
     #[must_use]
     pub fn role(&self, via: Via, has_data: bool) -> ItemRole {

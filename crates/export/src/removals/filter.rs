@@ -113,15 +113,16 @@ impl Filter {
         })
     }
 
-    /// What to ask the original before the record passes.
+    /// What to ask the original before the record passes. An edit or part also asks about its message, whose record may follow it.
     #[must_use]
-    pub fn probe(&self, record: &Record) -> Option<Probe> {
+    pub fn probes(&self, record: &Record) -> Vec<Probe> {
         match record {
             Record::Message(item) if item.has_content() && !self.is_erased(item) => {
-                Some(Probe::Kept(item.id, Digest::of_redacted((&item.from, item.via)).0))
+                let digest = Digest::of_redacted((&item.from, item.via));
+                item.attributes().covering_ids(item.id).map(|id| Probe::Kept(id, digest.0)).collect()
             }
-            Record::Id(id, known) if self.is_trimmed(known) => Some(Probe::Trimmed(*id, known.digest.0)),
-            _ => None,
+            Record::Id(id, known) if self.is_trimmed(known) => vec![Probe::Trimmed(*id, known.digest.0)],
+            _ => Vec::new(),
         }
     }
 
@@ -259,13 +260,16 @@ impl Filter {
         }
         let message = attributes.content_of().unwrap_or(item.id);
         let is_announced = self.is_erased(item) || self.emptied.contains_key(&message);
-        let is_redacted = self.redactions.contains(&item.id) || self.redactions.contains(&message);
+        let redacted = attributes.covering_ids(item.id).find(|id| self.redactions.contains(id));
+        let is_redacted = redacted.is_some();
         if !item.has_content() || !(is_announced || is_redacted) {
             return;
         }
-        if !is_announced {
-            let sender = (message == item.id).then(|| Sender { from: item.from.clone(), via: item.via });
-            self.announce(message, sender);
+        if let Some(redacted) = redacted.filter(|_| !is_announced) {
+            // A part can be redacted alone, but an edit only with its message.
+            let target = if attributes.kind == ItemKind::Edit { message } else { redacted };
+            let sender = (target == item.id).then(|| Sender { from: item.from.clone(), via: item.via });
+            self.announce(target, sender);
         }
         // Without an app, only the author edits a message, and no record repeats its id.
         if is_redacted || self.header.app.is_some() {

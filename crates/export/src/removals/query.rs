@@ -36,7 +36,7 @@ pub enum Question {
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Probe {
-    /// The export has its content. With the digest that a redaction would leave.
+    /// The export has its content, or that of one of its edits or parts. With the digest that a redaction would leave.
     Kept(MessageId, [u8; 16]),
     /// The export has only its id. With the exported digest.
     Trimmed(MessageId, [u8; 16]),

@@ -1,7 +1,7 @@
 //! What the filter of an import removes, and what it leaves.
 
 use roomkeeper_export::Part;
-use roomkeeper_export::removals::{AsOf, Erased, Filter, FilterError, SESSION_ROW};
+use roomkeeper_export::removals::{AsOf, Erased, Filter, FilterError, Probe, SESSION_ROW};
 use roomkeeper_room::hash::Digest;
 use roomkeeper_room::message_log::{IdState, KnownId};
 use roomkeeper_room::transfer::{Header, Record};
@@ -28,9 +28,9 @@ fn filter(has_app: bool) -> Filter {
     Filter::new(&ROOM.parse().unwrap(), header, None, vec![erased("ann")]).unwrap()
 }
 
-/// Passes an item whose id, offset and time are `number`. Returns whether it keeps its content.
-fn keeps(filter: &mut Filter, from: &str, number: u8, attributes: &Attributes) -> bool {
-    let item = Item {
+/// An item whose id, offset and time are `number`.
+fn item(from: &str, number: u8, attributes: &Attributes) -> Record {
+    Record::Message(Item {
         offset: Offset(number.into()),
         epoch: Epoch(1),
         id: MessageId([number; 16]),
@@ -39,8 +39,12 @@ fn keeps(filter: &mut Filter, from: &str, number: u8, attributes: &Attributes) -
         sent: None,
         payload: Payload::with(attributes, Payload { kind: PayloadKind::Json, bytes: "1".into() }),
         via: Via::Client,
-    };
-    matches!(filter.pass(Record::Message(item)), Ok(Some(Record::Message(item))) if item.has_content())
+    })
+}
+
+/// Passes such an item. Returns whether it keeps its content.
+fn keeps(filter: &mut Filter, from: &str, number: u8, attributes: &Attributes) -> bool {
+    matches!(filter.pass(item(from, number, attributes)), Ok(Some(Record::Message(item))) if item.has_content())
 }
 
 #[test]
@@ -94,4 +98,42 @@ fn dated_export_without_authors_announces_only_later_erasures() {
         filter.announcements(&room, Timestamp(20), || MessageId([0; 16])).count()
     };
     assert_eq!([9, 11].map(count), [2, 0]);
+}
+
+fn part_of(stream: MessageId) -> Attributes {
+    Attributes::of_message(Some(stream), false).in_stream(Some(StreamStep::Part))
+}
+
+/// The targets of the redactions that readers are told of.
+fn announced(filter: &mut Filter) -> Vec<MessageId> {
+    let room = ROOM.parse().unwrap();
+    let target = |record| match record {
+        Record::Message(item) => item.attributes().reference,
+        _ => None,
+    };
+    filter.announcements(&room, Timestamp(20), || MessageId([0; 16])).filter_map(target).collect()
+}
+
+#[test]
+fn edit_or_part_finds_the_redaction_of_its_trimmed_message() {
+    let message = MessageId([1; 16]);
+    for attributes in [Attributes::of_target(ItemKind::Edit, message), part_of(message)] {
+        let mut filter = filter(false);
+        let probes = filter.probes(&item("bob", 2, &attributes));
+        let asked = probes.into_iter().map(|(Probe::Kept(id, _) | Probe::Trimmed(id, _))| id);
+        filter.add_redactions(asked.filter(|id| *id == message).collect()).unwrap();
+        assert!(!keeps(&mut filter, "bob", 2, &attributes));
+        assert_eq!(announced(&mut filter), [message]);
+    }
+}
+
+#[test]
+fn redaction_of_a_part_leaves_the_rest_of_its_stream() {
+    let [stream, part] = [1, 2].map(|number| MessageId([number; 16]));
+    let mut filter = filter(false);
+    filter.add_redactions(vec![part]).unwrap();
+    assert!(keeps(&mut filter, "bob", 1, &Attributes::default().in_stream(Some(StreamStep::Open))));
+    assert!(!keeps(&mut filter, "bob", 2, &part_of(stream)));
+    assert!(keeps(&mut filter, "bob", 3, &part_of(stream)));
+    assert_eq!(announced(&mut filter), [part]);
 }

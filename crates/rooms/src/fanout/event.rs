@@ -11,7 +11,7 @@ use bytes::Bytes;
 use roomkeeper_protocol::{Codec, CurrentMessage, Data, Item, Push, Relations};
 use roomkeeper_relay::Protobuf;
 use roomkeeper_room::{Item as Stored, PayloadKind, read};
-use roomkeeper_types::{ItemKind, MessageId, Offset, RoomName};
+use roomkeeper_types::{Attributes, ItemKind, MessageId, Offset, RoomName};
 use tokio::sync::OnceCell;
 
 use crate::visibility::Anchors;
@@ -253,9 +253,10 @@ pub(crate) struct Removals {
 impl Removals {
     /// Whether the batch has such content.
     pub(crate) fn affect(&self, batch: &Batch) -> bool {
+        let plain = Attributes::default();
         batch.items().iter().filter(|item| item.data != Data::Withheld).any(|item| {
-            let edited = item.content_of();
-            self.has_erasure || self.targets.contains(&edited.unwrap_or(item.id))
+            let attributes = item.attributes.as_deref().unwrap_or(&plain);
+            self.has_erasure || attributes.covering_ids(item.id).any(|id| self.targets.contains(&id))
         })
     }
 }

@@ -6,7 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use roomkeeper_cluster::{Audience, Observer};
 use roomkeeper_room::{Effect, Item, Payload, PayloadKind};
-use roomkeeper_types::{Epoch, LifeId, MessageId, Offset, RoomName, ShardId, Timestamp, Via};
+use roomkeeper_types::{
+    Attributes, Epoch, ItemKind, LifeId, MessageId, Offset, RoomName, ShardId, StreamStep, Timestamp, Via,
+};
 use tokio::time::Instant;
 
 use super::feed::Step;
@@ -310,4 +312,22 @@ fn audience_counts_listeners_and_what_they_are_handed() {
     Passes::default().step(&hub);
     drop(first);
     assert_eq!(hub.audiences(), [(LIFE.shard, Audience { subscribers: 0, deliveries: 9 })]);
+}
+
+#[tokio::test]
+async fn feed_drops_a_part_when_it_or_its_stream_is_redacted() {
+    let [stream, part, other] = [1, 2, 3].map(|number| MessageId([number; 16]));
+    let append = |offset, id, attributes, content| {
+        let item = Item { id, payload: Payload::with(&attributes, content), ..item(offset, 8) };
+        vec![Effect::Appended { room: room(), life: LIFE, items: [item].into_iter().collect() }]
+    };
+    for (target, is_kept) in [(stream, false), (part, false), (other, true)] {
+        let hub = Hub::new();
+        let (subscriber, _ready, _waiter) = subscribe(&hub);
+        let in_stream = Attributes::of_message(Some(stream), false).in_stream(Some(StreamStep::Part));
+        apply(&hub, append(2, part, in_stream, item(2, 8).payload));
+        let redaction = Attributes::of_target(ItemKind::Redaction, target);
+        apply(&hub, append(3, MessageId::generate(), redaction, Payload::withheld()));
+        assert_eq!(batch_at(&subscriber, 2).is_some(), is_kept);
+    }
 }
