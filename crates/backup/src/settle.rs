@@ -6,7 +6,7 @@ use bytes::Bytes;
 use roomkeeper_room::message_log::{self, KnownId};
 use roomkeeper_room::row::{NameRow, TellRow};
 use roomkeeper_room::transfer::SESSION_OVER;
-use roomkeeper_room::{Applier, Batch, Command, Quotas, Rows, RowsError, Table, Write, keys, read};
+use roomkeeper_room::{Applier, Batch, Command, Quotas, Rows, RowsError, Rules, Table, Write, keys, read};
 use roomkeeper_types::{LifeId, LogPosition, ReservedName, RoomName, ShardCount, ShardId, Timestamp};
 
 use crate::error::Error;
@@ -43,7 +43,7 @@ pub(crate) fn settle<R: Rows>(
             let sweep = Batch {
                 time: last.time,
                 quotas: Quotas::NONE,
-                has_format_4: false,
+                rules: Rules::Format3,
                 commands: vec![Command::Sweep(delivered)],
             };
             let mut applier = Applier::new(rows, shard, count);

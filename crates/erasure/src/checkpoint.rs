@@ -28,6 +28,7 @@ impl Checkpoint {
 mod tests {
     use roomkeeper_room::{
         Applier, Batch, Command, MemRows, NewMessage, Payload, PayloadKind, Publish, Quotas, RoomOptions,
+        Rules,
     };
     use roomkeeper_types::{Epoch, LogIndex, LogPosition, MessageId, ShardCount, ShardId, Timestamp, Via};
 
@@ -63,7 +64,7 @@ mod tests {
         commands.push(publish("late", "ann"));
         let mut rows = MemRows::default();
         let mut applier = Applier::new(&rows, ShardId(0), ShardCount::new(1).unwrap());
-        let batch = Batch { time: Timestamp(1), quotas: Quotas::default(), has_format_4: true, commands };
+        let batch = Batch { time: Timestamp(1), quotas: Quotas::default(), rules: Rules::Format4, commands };
         applier.apply(LogPosition { epoch: Epoch(1), index: LogIndex(1) }, batch, &mut Vec::new()).unwrap();
         let writes = applier.into_writes();
         rows.apply_writes(&writes);

@@ -23,7 +23,7 @@ use crate::retention::{TRIM_MAX, after};
 use crate::row::{RoomApp, TellRow, decode_app_row};
 use crate::{
     Due, DueKind, Effect, Item, NewMessage, Outcome, Payload, PayloadKind, Publish, Ran, Refusal,
-    RoomOptions, Rows, RowsError, TellId, keys,
+    RoomOptions, Rows, RowsError, Rules, TellId, keys,
 };
 
 /// What a publish changes in what a room's app keeps.
@@ -70,7 +70,7 @@ impl<R: Rows> Applier<'_, R> {
             }
             // Nobody wrote timers and results. They keep their digest, so a repetition across the upgrade is still a duplicate.
             let is_automatic = via == Via::Timer || ReservedName::includes(from.as_str());
-            if run.has_format_4 && is_automatic && new.payload.kind != PayloadKind::Extended {
+            if run.rules >= Rules::Format4 && is_automatic && new.payload.kind != PayloadKind::Extended {
                 new.payload = Payload::with(&Attributes::of_message(None, true), new.payload.clone());
             }
         }

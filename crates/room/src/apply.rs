@@ -25,7 +25,8 @@ use crate::row::{RoomApp, RoomRow};
 use crate::staging::Stagings;
 use crate::streams::check_parts;
 use crate::{
-    Batch, Command, Create, Delete, Forward, HoldId, NewMessage, Publish, RoomOptions, Rows, RowsError, Write,
+    Batch, Command, Create, Delete, Forward, HoldId, NewMessage, Publish, RoomOptions, Rows, RowsError,
+    Rules, Write,
 };
 
 /// Applies a run of entries over a view of the rows; later entries see the writes of earlier ones. The
@@ -123,7 +124,7 @@ impl<'r, R: Rows> Applier<'r, R> {
     ) -> Result<Vec<Outcome>, RowsError> {
         let run = self.overlay.run();
         (run.quotas, run.is_format_1) = (batch.quotas, false);
-        run.has_format_4 = batch.has_format_4;
+        run.rules = batch.rules;
         let outcomes = self.apply_each(at, batch.time, batch.commands, |applier, stamp, command| {
             applier.apply_command(stamp, command, effects)
         })?;
@@ -140,7 +141,7 @@ impl<'r, R: Rows> Applier<'r, R> {
         mut apply: impl FnMut(&mut Self, Stamp, C) -> Result<Outcome, Stop>,
     ) -> Result<Vec<Outcome>, RowsError> {
         let mut outcomes = Vec::with_capacity(commands.len());
-        let salt = self.salt.filter(|_| self.overlay.run().has_format_4);
+        let salt = self.salt.filter(|_| self.overlay.run().rules >= Rules::Format4);
         let shift = salt.map_or(0, |salt| salt.wrapping_add(time.millis() << 20));
         for (ordinal, command) in (0..).zip(commands) {
             let life = LifeId { shard: self.shard, index: at.index.get().wrapping_add(shift), ordinal };

@@ -1,7 +1,7 @@
 //! The byte layout of a log entry's payload. Stored in every replica's log and sent between nodes.
 //!
 //! ```text
-//! batch     version u8 = 1, or 2 from format 4 on │ time u64 │ quotas │ count u32 │ command …
+//! batch     version u8 = 1, 2 in format 4, 3 in format 5 │ time u64 │ quotas │ count u32 │ command …
 //! command    1 │ room │ from │ exclusive flag                                                     create
 //!            2 │ room │ life?                                                                delete
 //!            3 │ room │ life? │ from │ expect? │ create flag │ messages                      publish
@@ -48,11 +48,12 @@ use crate::due::TombstoneId;
 use crate::wire::{Reader, Reason, WriteExt, messages_len, option_len, options_len};
 use crate::{
     Batch, Command, Commit, Create, CursorId, Delete, Due, DueKind, Erase, Forward, Grant, GrantChange, Hold,
-    HoldRef, Import, Publish, PublishId, Quotas, Ran, RoomOptions, SetOptions, TellId,
+    HoldRef, Import, Publish, PublishId, Quotas, Ran, RoomOptions, Rules, SetOptions, TellId,
 };
 
 const V1: u8 = 1;
 const V2: u8 = 2;
+const V3: u8 = 3;
 
 pub(crate) const CREATE: u8 = 1;
 const DELETE: u8 = 2;
@@ -98,7 +99,7 @@ const DUE_MIN: usize = 25;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CommandError {
     /// A version that this node does not know: it is older than the node that wrote the entry.
-    #[error("the entry has version {0}, this node reads versions up to {V2}; upgrade it")]
+    #[error("the entry has version {0}, this node reads versions up to {V3}; upgrade it")]
     Version(u8),
     /// The bytes make no sense.
     #[error("the entry is unreadable: {0}")]
@@ -114,7 +115,11 @@ impl Batch {
     pub fn encode(&self) -> Bytes {
         let len = Self::HEADER_LEN + self.commands.iter().map(Command::encoded_len).sum::<usize>();
         let mut out = Vec::with_capacity(len);
-        out.put_u8(if self.has_format_4 { V2 } else { V1 });
+        out.put_u8(match self.rules {
+            Rules::Format3 => V1,
+            Rules::Format4 => V2,
+            Rules::Format5 => V3,
+        });
         out.put_time(self.time);
         put_quotas(&mut out, &self.quotas);
         out.put_u32(self.commands.len() as u32);
@@ -130,11 +135,14 @@ impl Batch {
     /// # Errors
     /// The bytes are not those of a batch, or of a later version.
     pub fn decode(bytes: Bytes) -> Result<Self, CommandError> {
-        match bytes.first() {
-            Some(&(V1 | V2)) => read_batch(&bytes).map_err(CommandError::Unreadable),
-            Some(&version) => Err(CommandError::Version(version)),
-            None => Err(CommandError::Unreadable("it is empty")),
-        }
+        let rules = match bytes.first() {
+            Some(&V1) => Rules::Format3,
+            Some(&V2) => Rules::Format4,
+            Some(&V3) => Rules::Format5,
+            Some(&version) => return Err(CommandError::Version(version)),
+            None => return Err(CommandError::Unreadable("it is empty")),
+        };
+        read_batch(&bytes, rules).map_err(CommandError::Unreadable)
     }
 }
 
@@ -332,12 +340,12 @@ fn read_usual(entry: &mut Reader<'_>) -> Result<Option<RoomOptions>, Reason> {
     Ok(entry.flag()?.then(RoomOptions::default))
 }
 
-fn read_batch(bytes: &Bytes) -> Result<Batch, Reason> {
+fn read_batch(bytes: &Bytes, rules: Rules) -> Result<Batch, Reason> {
     let mut entry = Reader::new(&bytes[1..]);
     let (time, quotas) = (entry.time()?, read_quotas(&mut entry)?);
     let commands = entry.list(COMMAND_MIN, |entry| read_command(entry, bytes))?;
     entry.end()?;
-    Ok(Batch { time, quotas, has_format_4: bytes[0] == V2, commands })
+    Ok(Batch { time, quotas, rules, commands })
 }
 
 fn put_quotas(out: &mut Vec<u8>, quotas: &Quotas) {

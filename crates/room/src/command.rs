@@ -17,10 +17,22 @@ pub struct Batch {
     pub time: Timestamp,
     /// What its commands may not exceed.
     pub quotas: Quotas,
-    /// Whether the cluster had format 4 when it was proposed. Only then may applying it differ from format 3.
-    pub has_format_4: bool,
+    /// How it is applied.
+    pub rules: Rules,
     /// Carried out in order, each seeing what those before it did.
     pub commands: Vec<Command>,
+}
+
+/// The cluster's format when an entry was proposed. Every release applies the entry by that format's rules, so replicas agree.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Rules {
+    /// Format 3 or earlier.
+    #[default]
+    Format3,
+    /// Adds tombstones, the index of relations, and removals that reach trimmed messages.
+    Format4,
+    /// Retention finishes trimming a long stream, and a repeated redaction skips a stream's parts.
+    Format5,
 }
 
 /// One operation: a client's, or the owner's own ([`Command::Forward`], [`Command::Sweep`]).

@@ -7,7 +7,9 @@ use crate::open::OpenRoom;
 use crate::overlay::Run;
 use crate::retention::after;
 use crate::row::{CursorRow, ShareRow};
-use crate::{Commit, CursorId, Due, DueKind, Effect, Outcome, QuotaError, Refusal, Rows, RowsError, keys};
+use crate::{
+    Commit, CursorId, Due, DueKind, Effect, Outcome, QuotaError, Refusal, Rows, RowsError, Rules, keys,
+};
 
 /// A cursor that was not moved for so long, 180 days, is removed if there are messages behind it: its consumer was given
 /// up. One that has everything stays, however quiet its room is.
@@ -53,7 +55,9 @@ impl<R: Rows> Applier<'_, R> {
                 }
             },
         };
-        if run.has_format_4 && offset != former.map(|cursor| cursor.offset).or(start).unwrap_or_default() {
+        if run.rules >= Rules::Format4
+            && offset != former.map(|cursor| cursor.offset).or(start).unwrap_or_default()
+        {
             effects.push(Effect::CursorMoved { room: commit.room, user: id.user });
         }
         Ok(Outcome::Committed { life, offset })

@@ -15,7 +15,7 @@ use crate::message_log::{IdState, KnownId};
 use crate::open::OpenRoom;
 use crate::overlay::Run;
 use crate::row::{V1, decode_edits};
-use crate::{Effect, Item, NewMessage, Refusal, Rows, RowsError, Sender, Target, TargetError, keys};
+use crate::{Effect, Item, NewMessage, Refusal, Rows, RowsError, Rules, Sender, Target, TargetError, keys};
 
 /// Most edits of one message: a redaction rewrites them all. Replicas agree on it: never change it.
 pub const EDITS_MAX: usize = 100;
@@ -105,7 +105,7 @@ impl OpenRoom {
         };
         let check_author =
             |from, via| if may_change(Some((from, via))) { Ok(()) } else { Err(TargetError::NotAuthor) };
-        let redacts_trimmed = !is_edit && run.has_format_4;
+        let redacts_trimmed = !is_edit && run.rules >= Rules::Format4;
         let found = self.target(run, target)?;
         Ok(match &found {
             Target::Kept(item) => {
@@ -146,7 +146,7 @@ impl OpenRoom {
         for item in items {
             if let Some((ItemKind::Redaction, target)) = change_of(item.payload.attributes().as_deref()) {
                 count += self.redact(run, target)?;
-                if run.has_format_4 {
+                if run.rules >= Rules::Format4 {
                     count += u64::from(self.redact_trimmed(run, target)?);
                     self.record_redaction(run, target, now);
                 }
@@ -163,7 +163,7 @@ impl OpenRoom {
             self.put_edits(run, id, &[]);
         }
         let mut count = 0;
-        for offset in kept.into_iter().chain(edits).chain(self.parts(run, id)?) {
+        for offset in kept.into_iter().chain(edits).chain(self.parts_to_redact(run, id)?) {
             let item = self.log.item(run.rows, offset)?;
             let attributes = item.payload.attributes().unwrap_or_default();
             if !item.has_content() {
@@ -206,7 +206,7 @@ impl OpenRoom {
 
     /// Adds items that were just appended to the indexes.
     pub(crate) fn index<R: Rows>(&mut self, run: &mut Run<'_, R>, items: &[Item]) -> Result<(), RowsError> {
-        if let Some(first) = items.first().filter(|_| run.has_format_4) {
+        if let Some(first) = items.first().filter(|_| run.rules >= Rules::Format4) {
             self.begin_index(first.offset);
         }
         for item in items {

@@ -7,7 +7,7 @@ use crate::grants::Granter;
 use crate::overlay::Stamp;
 use crate::ran::derived_id;
 use crate::retention::TRIM_MAX;
-use crate::{CursorId, Effect, Erase, GrantChange, Outcome, Refusal, Rows, TellId};
+use crate::{CursorId, Effect, Erase, GrantChange, Outcome, Refusal, Rows, Rules, TellId};
 
 impl<R: Rows> Applier<'_, R> {
     pub(crate) fn erase(
@@ -62,7 +62,7 @@ impl<R: Rows> Applier<'_, R> {
         }
         // A room that lacks some authors gets the item of every erasure. That must not displace its last messages.
         let lacks_authors =
-            run.has_format_4 && room.row.first > Offset::FIRST && !room.has_all_authors(run)?;
+            run.rules >= Rules::Format4 && room.row.first > Offset::FIRST && !room.has_all_authors(run)?;
         if room.row.next > next && !(lacks_authors && room.keeps_too_much()) {
             effects.extend(room.retain(run, 2, stamp.time)?);
         }

@@ -63,7 +63,7 @@ pub use apply::{Applier, Effect, Outcome, Refusal};
 pub use codec::CommandError;
 pub use command::{
     Batch, Command, Commit, Create, CursorId, Delete, Erase, Forward, Grant, GrantChange, Hold, HoldRef,
-    Import, NewMessage, Payload, PayloadKind, Publish, RoomOptions, SetOptions,
+    Import, NewMessage, Payload, PayloadKind, Publish, RoomOptions, Rules, SetOptions,
 };
 pub use cursors::CURSOR_IDLE_MS;
 pub use due::{Due, DueKind, HoldId, TellId};

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use roomkeeper_types::{LifeId, LogPosition, MessageId, Offset, ShardCount, ShardId, Timestamp};
 
 use crate::row::TellRow;
-use crate::{Applier, Batch, Command, Due, DueKind, Outcome, Quotas, Rows, RowsError, TellId, Write};
+use crate::{Applier, Batch, Command, Due, DueKind, Outcome, Quotas, Rows, RowsError, Rules, TellId, Write};
 
 /// A shard with one replica that does not run.
 pub struct OfflineShard<'a, R> {
@@ -29,7 +29,7 @@ impl<R: Rows> OfflineShard<'_, R> {
     /// The rows cannot be read or written, or the command is refused.
     pub fn apply(&self, command: Command) -> Result<(), RowsError> {
         let batch =
-            Batch { time: self.now, quotas: Quotas::NONE, has_format_4: true, commands: vec![command] };
+            Batch { time: self.now, quotas: Quotas::NONE, rules: Rules::Format4, commands: vec![command] };
         let mut applier = Applier::new(self.rows, self.shard, self.shards);
         match applier.apply(self.at, batch, &mut Vec::new())?.pop() {
             Some(Outcome::Refused(refusal)) => Err(RowsError::Io(refusal.into())),

@@ -18,7 +18,7 @@ use crate::read::{self, Found};
 use crate::row::{self, CountRow, NameRow, RoomRow, TellRow, encode_app_row};
 use crate::rows::WriteBuffer;
 use crate::table::{Deletion, Table};
-use crate::{Due, DueKind, HoldId, QuotaError, Quotas, Refusal, RoomOptions, Rows, RowsError, Write};
+use crate::{Due, DueKind, HoldId, QuotaError, Quotas, Refusal, RoomOptions, Rows, RowsError, Rules, Write};
 
 /// Rooms that the run has met, over the rows as they were before it.
 pub(crate) struct Overlay<'r, R> {
@@ -40,8 +40,8 @@ pub(crate) struct Run<'r, R> {
     pub(crate) quotas: Quotas,
     /// Whether that entry is of format 1, and so counts nothing for quotas: see `released/`.
     pub(crate) is_format_1: bool,
-    /// [`Batch::has_format_4`](crate::Batch::has_format_4) of that entry.
-    pub(crate) has_format_4: bool,
+    /// [`Batch::rules`](crate::Batch::rules) of that entry.
+    pub(crate) rules: Rules,
     pub(crate) writes: WriteBuffer,
     /// Whether the entry has given the outbox a notice.
     pub(crate) has_noticed: bool,
@@ -85,7 +85,7 @@ impl<'r, R: Rows> Overlay<'r, R> {
             rows,
             quotas: Quotas::NONE,
             is_format_1: false,
-            has_format_4: false,
+            rules: Rules::Format3,
             writes: WriteBuffer::new(),
             dues: HashMap::new(),
             has_noticed: false,

@@ -7,12 +7,12 @@ use roomkeeper_types::{Access, RoomName, UserId};
 use crate::apply::Stop;
 use crate::overlay::Run;
 use crate::row::{self, RoomRow};
-use crate::{Refusal, RoomOptions, Rows, RowsError, keys};
+use crate::{Refusal, RoomOptions, Rows, RowsError, Rules, keys};
 
 impl<R: Rows> Run<'_, R> {
     /// Records whether the last room of a name had grants.
     pub(crate) fn release_name(&mut self, deleted: &RoomRow) -> Result<(), RowsError> {
-        if !self.has_format_4 {
+        if self.rules < Rules::Format4 {
             return Ok(());
         }
         let key = keys::private_name(&deleted.name);
@@ -31,7 +31,7 @@ impl<R: Rows> Run<'_, R> {
         creator: &UserId,
         options: RoomOptions,
     ) -> Result<(), Stop> {
-        if self.has_format_4
+        if self.rules >= Rules::Format4
             && let Some(former) = self.get(&keys::private_name(name))?
             && (options.access == Access::Token || former != creator_row(Some(creator)))
         {

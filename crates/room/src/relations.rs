@@ -19,7 +19,7 @@ use crate::open::OpenRoom;
 use crate::overlay::Run;
 use crate::row::{RelationCounts, RelationIndex, V1, read_v1};
 use crate::scan::Budget;
-use crate::{Item, Outcome, Refusal, Rows, RowsError};
+use crate::{Item, Outcome, Refusal, Rows, RowsError, Rules};
 
 /// How far one command extends the index. Replicas agree on both: never change them.
 const STEP_ITEMS: usize = 2_000;
@@ -124,14 +124,24 @@ impl OpenRoom {
         RelationCounts::decode(&key, run.get(&key)?)
     }
 
-    /// The retained parts of a stream, the newest first.
-    pub(crate) fn parts<R: Rows>(
+    /// The retained parts of a stream, the newest first, which the caller must redact. From format 5 on, none are returned again
+    /// until the stream gets another part.
+    pub(crate) fn parts_to_redact<R: Rows>(
         &self,
         run: &mut Run<'_, R>,
         stream: MessageId,
     ) -> Result<Vec<Offset>, RowsError> {
         let counts = self.relation_counts(run, stream)?;
         let mut parts = Vec::new();
+        if run.rules >= Rules::Format5 {
+            if counts.part_bytes == 0 {
+                return Ok(parts);
+            }
+            run.put(
+                keys::relation_counts(self.life, stream),
+                RelationCounts { part_bytes: 0, ..counts }.encode(),
+            );
+        }
         let mut offset = counts.last_part;
         for _ in 0..counts.parts {
             parts.push(offset);

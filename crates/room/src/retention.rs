@@ -10,7 +10,7 @@ use crate::apply::{Applier, Stop, check_life};
 use crate::open::OpenRoom;
 use crate::overlay::Run;
 use crate::quotas::remembered_ms;
-use crate::{Due, DueKind, Effect, Outcome, Refusal, Rows, RowsError, SetOptions, keys};
+use crate::{Due, DueKind, Effect, Outcome, Refusal, Rows, RowsError, Rules, SetOptions, keys};
 
 /// How many messages a command trims or drops at most, beside as many as it appends: an entry must not hold up
 /// its shard.
@@ -53,7 +53,8 @@ impl OpenRoom {
             return Ok(None);
         }
         let trimmed = self.trim(run, TRIM_MAX + appended, now, false)?;
-        let due = if self.keeps_too_much() { Some(now) } else { self.ages_at(now) };
+        let is_unfinished = self.keeps_too_much() || (trimmed > 0 && self.has_parts_to_sweep(run)?);
+        let due = if is_unfinished { Some(now) } else { self.ages_at(now) };
         // One that stands is not later than what an append needs, but for what was left over.
         self.set_age_due(run, self.row.age_due.into_iter().chain(due).min());
         Ok(self.trimmed(trimmed))
@@ -68,7 +69,7 @@ impl OpenRoom {
     ) -> Result<(usize, Option<Effect>), RowsError> {
         self.set_age_due(run, None);
         let trimmed = self.trim(run, limit, now, true)?;
-        if self.keeps_too_much() {
+        if self.keeps_too_much() || self.has_parts_to_sweep(run)? {
             self.set_age_due(run, Some(now));
         } else if self.row.options.retain_ms.is_some() && self.row.first < self.row.next {
             let (_, stored) = self.stored_by(run, now)?;
@@ -120,10 +121,10 @@ impl OpenRoom {
         // Messages before this offset were stored by that time.
         let mut stored = (self.row.first, Timestamp(0));
         while trimmed < limit && self.row.first < self.row.next {
-            // Parts follow their message, so the oldest item is a part only if that message is gone.
-            let is_left_over = trimmed > 0
-                && self.row.parts() > 0
-                && self.log.item(run.rows, self.row.first)?.attributes().is_part();
+            let is_left_over = match trimmed {
+                0 => by_age && self.has_parts_to_sweep(run)?,
+                _ => self.begins_with_part(run)?,
+            };
             let too_much = is_left_over || self.keeps_too_much();
             if !too_much && !by_age {
                 break;
@@ -148,7 +149,7 @@ impl OpenRoom {
                 self.unrelate(run, &oldest)?;
             }
             self.remember_sender(run, &oldest, attributes.as_deref())?;
-            let time = if run.has_format_4 {
+            let time = if run.rules >= Rules::Format4 {
                 // Its author can redact it while the id is known, however old it is.
                 now
             } else if run.is_format_1 {
@@ -161,6 +162,16 @@ impl OpenRoom {
         }
         self.log.trim(&mut run.writes, first..self.row.first);
         Ok(trimmed)
+    }
+
+    /// Whether the oldest item is a part. Parts follow their message, so that message is gone.
+    fn begins_with_part<R: Rows>(&self, run: &Run<'_, R>) -> Result<bool, RowsError> {
+        Ok(self.row.parts() > 0 && self.log.item(run.rows, self.row.first)?.attributes().is_part())
+    }
+
+    /// Whether a sweep has to trim the rest of a stream. Format 4 left it until the next message was trimmed.
+    fn has_parts_to_sweep<R: Rows>(&self, run: &Run<'_, R>) -> Result<bool, RowsError> {
+        Ok(run.rules >= Rules::Format5 && self.begins_with_part(run)?)
     }
 
     /// By when the oldest message was stored, and before which offset all others were by then. There is a message.

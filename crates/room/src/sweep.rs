@@ -8,7 +8,7 @@ use crate::message_log::IdState;
 use crate::open::OpenRoom;
 use crate::overlay::Run;
 use crate::retention::{TRIM_MAX, after};
-use crate::{DEDUPE_MIN_MS, Due, DueKind, Effect, Outcome, Rows, RowsError, keys};
+use crate::{DEDUPE_MIN_MS, Due, DueKind, Effect, Outcome, Rows, RowsError, Rules, keys};
 
 impl<R: Rows> Applier<'_, R> {
     /// Carries out dues that are in the due table and not later than `now`, and deletes orphans; the others are passed over. At most
@@ -63,7 +63,7 @@ impl<R: Rows> Applier<'_, R> {
 
     /// Whether a due may be swept early: see `orphans.rs`.
     fn is_orphan(&mut self, due: &Due) -> Result<bool, RowsError> {
-        Ok(self.overlay.run().has_format_4
+        Ok(self.overlay.run().rules >= Rules::Format4
             && due.what.has_content()
             && self.overlay.find_life(due.life)?.is_none()
             && self.staging(due.life)?.is_none())

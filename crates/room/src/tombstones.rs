@@ -15,7 +15,7 @@ use crate::overlay::Run;
 use crate::retention::after;
 use crate::row::{V1, read_v1};
 use crate::wire::WriteExt;
-use crate::{Due, DueKind, Rows, RowsError, keys};
+use crate::{Due, DueKind, Rows, RowsError, Rules, keys};
 
 /// How long a tombstone is kept: 365 days. Replicas agree on it: never change it.
 pub const TOMBSTONE_MS: u64 = 365 * 24 * 60 * 60 * 1000;
@@ -89,7 +89,7 @@ impl OpenRoom {
         former: Actions,
         now: Timestamp,
     ) -> Result<(), RowsError> {
-        if !run.has_format_4 {
+        if run.rules < Rules::Format4 {
             return Ok(());
         }
         let id = TombstoneId::new(&self.row.name, self.row.created, Removed::Grant(user));

@@ -15,7 +15,7 @@ use crate::open::OpenRoom;
 use crate::overlay::Run;
 use crate::row::{EMPTY, V1, read_v1};
 use crate::wire::WriteExt;
-use crate::{Item, Rows, RowsError, keys};
+use crate::{Item, Rows, RowsError, Rules, keys};
 
 /// Who sent a message.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -80,7 +80,7 @@ impl OpenRoom {
         attributes: Option<&Attributes>,
     ) -> Result<(), RowsError> {
         // A new owner may not have heard of format 4 yet. Its entries must leave no gap in a complete list.
-        if !run.has_format_4 && !self.has_all_authors(run)? {
+        if run.rules < Rules::Format4 && !self.has_all_authors(run)? {
             return Ok(());
         }
         if item.offset == Offset::FIRST {

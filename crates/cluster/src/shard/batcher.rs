@@ -14,7 +14,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use roomkeeper_consensus::{Group, GroupError, ProposeError, Reply};
 use roomkeeper_meta::{Format, MetaState};
-use roomkeeper_room::{Batch, Command, Outcome};
+use roomkeeper_room::{Batch, Command, Outcome, Rules};
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::Epoch;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
@@ -298,8 +298,12 @@ impl Batcher {
     async fn propose(&mut self, commands: Vec<Command>, waiting: Vec<Pending>) {
         waiting.iter().for_each(|done| done.end_stage("queue"));
         let (proposed, quotas) = (Instant::now(), *self.path.quotas.read());
-        let has_format_4 = self.meta.borrow().format() >= Format(4);
-        let payload = Batch { time: self.stamps.next(), quotas, has_format_4, commands }.encode();
+        let rules = match self.meta.borrow().format() {
+            Format(..=3) => Rules::Format3,
+            Format(4) => Rules::Format4,
+            Format(5..) => Rules::Format5,
+        };
+        let payload = Batch { time: self.stamps.next(), quotas, rules, commands }.encode();
         let unknown = |why: String| Err(ProposeError::Unknown(why));
         let answer = tokio::select! {
             biased;

@@ -173,7 +173,7 @@ pub(crate) fn read_stamp<R: Rows>(rows: &R) -> Result<Option<Timestamp>, RowsErr
 #[cfg(test)]
 mod tests {
     use parking_lot::Mutex;
-    use roomkeeper_room::{Batch, Command, Create, Delete, MemRows, Quotas, RoomOptions};
+    use roomkeeper_room::{Batch, Command, Create, Delete, MemRows, Quotas, RoomOptions, Rules};
     use roomkeeper_types::{Epoch, LogIndex, RoomName};
 
     use super::*;
@@ -214,7 +214,7 @@ mod tests {
             placed: false,
             app: None,
         })];
-        Some(Batch { time: Timestamp(time), quotas: Quotas::NONE, has_format_4: false, commands }.encode())
+        Some(Batch { time: Timestamp(time), quotas: Quotas::NONE, rules: Rules::Format3, commands }.encode())
     }
 
     #[test]
@@ -247,8 +247,9 @@ mod tests {
     #[test]
     fn only_an_entry_that_removes_content_marks_the_shard_for_scrubbing() {
         let commands = vec![Command::Delete(Delete { room: "a".parse().unwrap(), life: None })];
-        let delete =
-            Some(Batch { time: Timestamp(6), quotas: Quotas::NONE, has_format_4: false, commands }.encode());
+        let delete = Some(
+            Batch { time: Timestamp(6), quotas: Quotas::NONE, rules: Rules::Format3, commands }.encode(),
+        );
         let entries = [entry(1, create(5, "a")), entry(2, delete), entry(3, create(7, "b"))];
         let writes = |count: usize| machine().run(&MemRows::default(), &entries[..count]).unwrap().writes;
         let mark =

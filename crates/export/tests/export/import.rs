@@ -4,7 +4,7 @@ use roomkeeper_room::restore::RestoreTag;
 use roomkeeper_room::transfer::IMPORT_IDLE_MS;
 use roomkeeper_room::{
     CURSOR_IDLE_MS, Command, Create, Delete, Hold, HoldRef, MemRows, NewMessage, Outcome, Payload,
-    PayloadKind, Publish, Refusal, RoomOptions, Tree, Write, read,
+    PayloadKind, Publish, Refusal, RoomOptions, Rules, Tree, Write, read,
 };
 use roomkeeper_types::{
     Attributes, ClusterId, Epoch, ItemKind, MessageId, Offset, StreamStep, Timestamp, Via,
@@ -270,7 +270,7 @@ fn steps_have_these_bytes() {
         let batch = roomkeeper_room::Batch {
             time: Timestamp(0),
             quotas: Default::default(),
-            has_format_4: true,
+            rules: Rules::Format5,
             commands: vec![step],
         };
         let bytes = batch.encode().slice(roomkeeper_room::Batch::HEADER_LEN..);

@@ -5,7 +5,7 @@ use roomkeeper_export::{Part, Reader, Writer};
 use roomkeeper_room::read::{self, RoomInfo};
 use roomkeeper_room::row::TellRow;
 use roomkeeper_room::transfer::Step;
-use roomkeeper_room::{Applier, Batch, Command, Due, Import, MemRows, Outcome, Quotas};
+use roomkeeper_room::{Applier, Batch, Command, Due, Import, MemRows, Outcome, Quotas, Rules};
 use roomkeeper_types::{Epoch, LifeId, LogIndex, LogPosition, ShardCount, ShardId, Timestamp};
 
 #[derive(Clone)]
@@ -52,7 +52,7 @@ impl Shard {
             let batch = Batch {
                 time: Timestamp(self.now),
                 quotas: Quotas::NONE,
-                has_format_4: true,
+                rules: Rules::Format5,
                 commands: vec![command],
             };
             outcomes

@@ -18,7 +18,7 @@ use crate::row::V1;
 use crate::wire::{Reader, Reason};
 use crate::{
     Applier, Batch, Command, CommandError, Create, Effect, Outcome, Quotas, Refusal, RoomOptions, Rows,
-    RowsError,
+    RowsError, Rules,
 };
 
 /// The payload of a log entry that any release wrote.
@@ -133,7 +133,7 @@ impl<R: Rows> Applier<'_, R> {
         };
         let run = self.overlay.run();
         (run.quotas, run.is_format_1) = (Quotas::NONE, true);
-        run.has_format_4 = false;
+        run.rules = Rules::Format3;
         self.apply_each(at, time, commands, |applier, stamp, command| match command {
             Format1Command::Kept(command) => applier.apply_command(stamp, command, effects),
             Format1Command::Commit(commit) => applier.commit_format_1(stamp, commit),

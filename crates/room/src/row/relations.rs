@@ -27,7 +27,7 @@ pub(crate) struct RelationCounts {
     pub(crate) replies: u64,
     pub(crate) reactions: u64,
     pub(crate) parts: u64,
-    /// The size of the parts when they were appended.
+    /// The size of the parts when they were appended. From format 5 on, redacting the stream resets it.
     pub(crate) part_bytes: u64,
     /// 0 without parts.
     pub(crate) last_part: Offset,

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use roomkeeper_room::{
     Applier, Batch, Command, Create, Due, DueKind, Effect, Hold, MemRows, NewMessage, Outcome, Payload,
-    PayloadKind, Publish, Quotas, RoomOptions, read,
+    PayloadKind, Publish, Quotas, RoomOptions, Rules, read,
 };
 use roomkeeper_types::{
     Epoch, LogIndex, LogPosition, MessageId, Offset, RoomName, ShardCount, ShardId, Timestamp, Via,
@@ -29,7 +29,7 @@ impl Shard {
         let batch = Batch {
             time: Timestamp(time),
             quotas: Quotas::NONE,
-            has_format_4: false,
+            rules: Rules::Format3,
             commands: vec![command],
         };
         let outcomes = applier.apply(at, batch, &mut effects).unwrap();

@@ -13,7 +13,7 @@ use roomkeeper_room::read::{self, AppRange};
 use roomkeeper_room::row::TellRow;
 use roomkeeper_room::{
     Applier, Batch, Command, Delete, Due, Effect, Item, MemRows, NewMessage, Outcome, Payload, PayloadKind,
-    Publish, Quotas, Ran, Refusal, RoomOptions,
+    Publish, Quotas, Ran, Refusal, RoomOptions, Rules,
 };
 use roomkeeper_types::{
     AppLimits, AppVersion, Epoch, Handled, LifeId, LogIndex, LogPosition, MessageId, Offset, RoomName,
@@ -227,7 +227,7 @@ impl World {
         let batch = Batch {
             time: Timestamp(self.index),
             quotas: Quotas::NONE,
-            has_format_4: false,
+            rules: Rules::Format3,
             commands: vec![command],
         };
         let mut applier = Applier::new(&self.rows, ShardId(0), ShardCount::new(1).unwrap());

@@ -9,8 +9,8 @@ use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use roomkeeper_room::read::{AppRange, NameRange};
 use roomkeeper_room::{
-    Applier, Batch, Command, CursorId, Effect, MemRows, Outcome, RoomHash, Rows, RowsError, Table, Tree,
-    Write, leaf, read,
+    Applier, Batch, Command, CursorId, Effect, MemRows, Outcome, RoomHash, Rows, RowsError, Rules, Table,
+    Tree, Write, leaf, read,
 };
 use roomkeeper_types::{LifeId, LogPosition, Offset, Timestamp};
 use sha2::Sha256;
@@ -340,7 +340,7 @@ fn writes_of_a_failed_run_are_refused() {
     let batch = Batch {
         time: roomkeeper_types::Timestamp(1),
         quotas: roomkeeper_room::Quotas::NONE,
-        has_format_4: false,
+        rules: Rules::Format3,
         commands: vec![command],
     };
     assert!(applier.apply(LogPosition::default(), batch, &mut vec![]).is_err());

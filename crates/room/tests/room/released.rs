@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use roomkeeper_room::{
     Applier, Batch, CURSOR_IDLE_MS, Command, Commit, CursorId, DEDUPE_MIN_MS, Delete, Hold, HoldRef, MemRows,
-    NewMessage, Outcome, Payload, PayloadKind, QuotaError, Quotas, Refusal, StoredBatch, Table, read,
+    NewMessage, Outcome, Payload, PayloadKind, QuotaError, Quotas, Refusal, Rules, StoredBatch, Table, read,
 };
 use roomkeeper_types::{
     Epoch, LifeId, LogIndex, LogPosition, MessageId, Offset, RoomName, ShardCount, ShardId, Timestamp,
@@ -109,7 +109,7 @@ impl Upgraded {
 
     fn apply(&mut self, command: Command) -> Outcome {
         self.append(
-            Batch { time: Timestamp(self.time), quotas: ONE, has_format_4: false, commands: vec![command] }
+            Batch { time: Timestamp(self.time), quotas: ONE, rules: Rules::Format3, commands: vec![command] }
                 .encode(),
         )
     }

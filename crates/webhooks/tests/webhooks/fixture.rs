@@ -7,7 +7,8 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use roomkeeper_cluster::{Clock, JobKind, JobRegistry, Reads};
 use roomkeeper_room::{
-    Applier, Batch, Command, MemRows, NewMessage, Outcome, Payload, PayloadKind, Publish, Quotas, RoomOptions,
+    Applier, Batch, Command, MemRows, NewMessage, Outcome, Payload, PayloadKind, Publish, Quotas,
+    RoomOptions, Rules,
 };
 use roomkeeper_rooms::host::{Completion, Owned, Ownership, SubmitError, View};
 use roomkeeper_types::{Epoch, LogIndex, LogPosition, MessageId, ShardCount, ShardId, Timestamp, Via};
@@ -117,7 +118,7 @@ impl Shard {
         let batch = Batch {
             time: self.clock.now(),
             quotas: Quotas::NONE,
-            has_format_4: true,
+            rules: Rules::Format5,
             commands: vec![command],
         };
         let (mut applier, mut effects) = (Applier::new(&log.rows, SHARD, SHARDS), Vec::new());

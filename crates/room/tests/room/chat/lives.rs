@@ -34,21 +34,20 @@ fn message(number: u32, life: Option<LifeId>) -> Command {
 
 #[test]
 fn life_depends_on_the_cluster_and_the_time_from_format_4_on() {
-    let created = |number, time, has_format_4| {
+    let created = |number, time, rules| {
         let rows = MemRows::default();
         let mut applier =
             Applier::new(&rows, ShardId(0), ShardCount::new(1).unwrap()).in_cluster(cluster(number));
-        let batch = Batch {
-            time: Timestamp(time),
-            quotas: Quotas::NONE,
-            has_format_4,
-            commands: vec![create(granted())],
-        };
+        let batch =
+            Batch { time: Timestamp(time), quotas: Quotas::NONE, rules, commands: vec![create(granted())] };
         applier.apply(LogPosition { epoch: Epoch(1), index: LogIndex(2) }, batch, &mut Vec::new()).unwrap()
     };
-    assert_ne!(created(1, 5, true), created(2, 5, true));
-    assert_ne!(created(1, 5, true), created(1, 6, true));
-    assert_eq!(created(1, 5, false), [Outcome::Created { life: "0-2-0".parse().unwrap(), existed: false }]);
+    assert_ne!(created(1, 5, Rules::Format4), created(2, 5, Rules::Format4));
+    assert_ne!(created(1, 5, Rules::Format4), created(1, 6, Rules::Format4));
+    assert_eq!(
+        created(1, 5, Rules::Format3),
+        [Outcome::Created { life: "0-2-0".parse().unwrap(), existed: false }]
+    );
 }
 
 #[test]
@@ -83,7 +82,7 @@ fn publish_to_a_former_life_is_a_duplicate_only_in_the_shared_history() {
 
 #[test]
 fn deleted_private_room_returns_as_an_open_one_only_by_create() {
-    let mut shard = Shard { has_format_4: true, ..Shard::with(granted()) };
+    let mut shard = Shard { rules: Rules::Format4, ..Shard::with(granted()) };
     shard.ok(delete());
     let Command::Create(open) = create(RoomOptions::default()) else { unreachable!() };
     for command in [message(1, None), Command::Create(Create { exclusive: false, ..open.clone() })] {
@@ -96,7 +95,7 @@ fn deleted_private_room_returns_as_an_open_one_only_by_create() {
 
 #[test]
 fn deleted_private_room_returns_by_a_join_only_for_its_creator() {
-    let mut shard = Shard { has_format_4: true, ..Shard::with(granted()) };
+    let mut shard = Shard { rules: Rules::Format4, ..Shard::with(granted()) };
     shard.ok(delete());
     let Command::Create(explicit) = create(granted()) else { unreachable!() };
     let by_creator = Create { exclusive: false, ..explicit };

@@ -12,7 +12,7 @@ use roomkeeper_room::garbage::{KeyRange, removed_ranges};
 use roomkeeper_room::read::{self, NameRange, Page, PageError, PageQuery, RoomInfo};
 use roomkeeper_room::{
     Applier, Batch, Command, Create, Delete, Effect, Erase, Grant, GrantChange, Item, MemRows, NewMessage,
-    Outcome, Payload, PayloadKind, Publish, Quotas, Refusal, RoomOptions, Write,
+    Outcome, Payload, PayloadKind, Publish, Quotas, Refusal, RoomOptions, Rules, Write,
 };
 use roomkeeper_types::{
     Access, Actions, Attributes, Direction, Epoch, ItemKind, LifeId, LogIndex, LogPosition, MessageId,
@@ -35,7 +35,7 @@ const ALL: PageQuery = PageQuery {
 struct Shard {
     rows: MemRows,
     index: u64,
-    has_format_4: bool,
+    rules: Rules,
     effects: Vec<Effect>,
     /// All writes so far.
     writes: Vec<Write>,
@@ -62,7 +62,7 @@ impl Shard {
             let batch = Batch {
                 time: Timestamp(self.index),
                 quotas: Quotas::NONE,
-                has_format_4: self.has_format_4,
+                rules: self.rules,
                 commands: vec![command.clone()],
             };
             outcomes.extend(

@@ -70,7 +70,7 @@ proptest! {
         let commands: Vec<_> = (1..).zip(&steps).map(command).collect();
         let (before, after) = commands.split_at(upgrade.min(commands.len()));
         shard.run(before);
-        shard.has_format_4 = true;
+        shard.rules = Rules::Format4;
         let mut in_one_run = shard.clone();
         in_one_run.run(after);
 
@@ -122,7 +122,7 @@ proptest! {
 #[test]
 fn page_starts_at_an_id_or_a_time_in_each_direction() {
     use Direction::{Around, Backward, Forward};
-    let mut shard = Shard { has_format_4: true, ..Shard::with(RoomOptions::default()) };
+    let mut shard = Shard { rules: Rules::Format4, ..Shard::with(RoomOptions::default()) };
     for number in 1..=9 {
         shard.index = u64::from(number) * 10 - 1;
         shard.ok(say("ann", number, "hi"));
@@ -152,7 +152,7 @@ fn long_runs_of_hidden_items_and_of_replies_take_several_bounded_steps() {
     shard.ok(say("ann", 1, "root"));
     shard.ok(together((2..=2_001).map(|number| reply("ann", number, 1))));
     shard.ok(together((2_002..=12_501).map(|number| react("bob", number, 1))));
-    shard.has_format_4 = true;
+    shard.rules = Rules::Format4;
 
     let newest =
         PageQuery { from: Start::Latest, direction: Direction::Backward, only: Some(Only::Roots), ..ALL };

@@ -9,11 +9,9 @@ use roomkeeper_room::{
 use super::*;
 
 /// Ann's message 1 is trimmed.
-fn trimmed(has_format_4: bool) -> Shard {
-    let mut shard = Shard {
-        has_format_4,
-        ..Shard::with(RoomOptions { retain_messages: Some(1), ..RoomOptions::default() })
-    };
+fn trimmed(rules: Rules) -> Shard {
+    let mut shard =
+        Shard { rules, ..Shard::with(RoomOptions { retain_messages: Some(1), ..RoomOptions::default() }) };
     shard.run(&[say("ann", 1, "secret"), say("bob", 2, "hi")]);
     shard
 }
@@ -56,7 +54,7 @@ impl Shard {
 
 #[test]
 fn only_the_author_redacts_a_trimmed_message_even_after_an_import() {
-    let mut shard = trimmed(true);
+    let mut shard = trimmed(Rules::Format4);
     let last = shard.stage();
     shard.ok(last);
     assert_eq!(shard.target_error(redact("bob", 3, 1)), TargetError::NotAuthor);
@@ -68,13 +66,13 @@ fn only_the_author_redacts_a_trimmed_message_even_after_an_import() {
 
 #[test]
 fn manager_redacts_a_message_whose_sender_is_forgotten_or_was_never_kept() {
-    let mut forgotten = trimmed(true);
+    let mut forgotten = trimmed(Rules::Format4);
     forgotten.index += DEDUPE_MIN_MS;
     forgotten.sweep();
     assert_eq!(forgotten.count(Table::Sender), 0);
-    let mut earlier = trimmed(false);
+    let mut earlier = trimmed(Rules::Format3);
     earlier.refusal(redact("backend", 3, 1));
-    earlier.has_format_4 = true;
+    earlier.rules = Rules::Format4;
     for mut shard in [forgotten, earlier] {
         shard.refusal(redact("bob", 3, 1));
         shard.ok(redact("backend", 3, 1));
@@ -84,10 +82,10 @@ fn manager_redacts_a_message_whose_sender_is_forgotten_or_was_never_kept() {
 
 #[test]
 fn author_is_listed_until_its_erasure_is_trimmed() {
-    let mut shard = trimmed(true);
+    let mut shard = trimmed(Rules::Format4);
     shard.ok(Command::Erase(erase(shard.info().life, "ann", 3)));
     // An owner that has not heard of the upgrade.
-    shard.has_format_4 = false;
+    shard.rules = Rules::Format3;
     shard.run(&[say("kim", 4, "hi"), say("bob", 5, "hi")]);
     assert_eq!(["ann", "kim"].map(|name| shard.authorship(name)), [Authorship::NoAuthor, Authorship::Author]);
     shard.ok(delete());
@@ -96,9 +94,9 @@ fn author_is_listed_until_its_erasure_is_trimmed() {
 
 #[test]
 fn room_that_format_3_trimmed_may_have_any_author_and_loses_no_message_to_an_erasure() {
-    let mut shard = trimmed(false);
+    let mut shard = trimmed(Rules::Format3);
     assert_eq!(shard.count(Table::Author) + shard.count(Table::Sender), 0);
-    shard.has_format_4 = true;
+    shard.rules = Rules::Format4;
     shard.ok(say("bob", 3, "state"));
     assert_eq!(shard.authorship("eve"), Authorship::Unknown);
     shard.ok(Command::Erase(erase(shard.info().life, "eve", 4)));
@@ -107,7 +105,7 @@ fn room_that_format_3_trimmed_may_have_any_author_and_loses_no_message_to_an_era
 
 #[test]
 fn dues_are_swept_early_only_after_their_room_and_from_format_4_on() {
-    let mut shard = Shard { has_format_4: true, ..Shard::with(RoomOptions::default()) };
+    let mut shard = Shard { rules: Rules::Format4, ..Shard::with(RoomOptions::default()) };
     let cursor = CursorId { user: user("ann"), consumer: "phone".parse().unwrap() };
     shard.ok(say("ann", 1, "hi"));
     shard.ok(Command::Commit(Commit { room: room(), life: None, cursor, offset: Offset(1), reset: false }));
@@ -115,9 +113,9 @@ fn dues_are_swept_early_only_after_their_room_and_from_format_4_on() {
     let found = |shard: &Shard| orphans::page(&shard.rows, Table::Due, &[], usize::MAX).unwrap().orphans;
     assert_eq!(found(&shard), []);
     shard.run(&[Command::Sweep(dues.clone()), delete()]);
-    for has_format_4 in [false, true] {
+    for rules in [Rules::Format3, Rules::Format4] {
         assert_eq!(found(&shard), dues);
-        shard.has_format_4 = has_format_4;
+        shard.rules = rules;
         shard.ok(Command::Sweep(dues.clone()));
     }
     assert_eq!(shard.count(Table::Due), 0);
@@ -125,7 +123,7 @@ fn dues_are_swept_early_only_after_their_room_and_from_format_4_on() {
 
 #[test]
 fn tombstone_outlives_its_room_by_a_year() {
-    let mut shard = Shard { has_format_4: true, ..Shard::with(granted()) };
+    let mut shard = Shard { rules: Rules::Format4, ..Shard::with(granted()) };
     let of_bob = TombstoneId::new(&room(), shard.info().created, Removed::Grant(&user("bob")));
     shard.run(&[
         grant("ann", 1, "bob", Actions::ALL, None),
@@ -142,7 +140,7 @@ fn tombstone_outlives_its_room_by_a_year() {
 
 #[test]
 fn last_step_of_an_import_applies_the_removals_just_before_it() {
-    let mut shard = Shard { has_format_4: true, ..Shard::with(granted()) };
+    let mut shard = Shard { rules: Rules::Format4, ..Shard::with(granted()) };
     shard.run(&[
         grant("ann", 1, "bob", Actions::MEMBER, None),
         say("ann", 2, "secret"),
@@ -167,9 +165,9 @@ fn last_step_of_an_import_applies_the_removals_just_before_it() {
 
 #[test]
 fn import_is_discarded_if_it_cannot_apply_a_late_removal() {
-    let erasure = Command::Erase(erase(trimmed(true).info().life, "bob", 3));
+    let erasure = Command::Erase(erase(trimmed(Rules::Format4).info().life, "bob", 3));
     for late in [vec![redact("bob", 3, 2), say("bob", 4, "trims it")], vec![erasure], vec![delete()]] {
-        let mut shard = trimmed(true);
+        let mut shard = trimmed(Rules::Format4);
         let last = shard.stage();
         shard.run(&late);
         assert!(matches!(shard.ok(last), Outcome::Discarded { .. }));

@@ -9,7 +9,7 @@ use super::*;
 /// Ann's stream 1 has one part.
 fn streaming(retain_messages: Option<u64>) -> Shard {
     let options = RoomOptions { retain_messages, ..RoomOptions::default() };
-    let mut shard = Shard { has_format_4: true, ..Shard::with(options) };
+    let mut shard = Shard { rules: Rules::Format5, ..Shard::with(options) };
     shard.ok(together([open("ann", 1), part("ann", 2, 1, Part, "secret")]));
     shard
 }
@@ -79,4 +79,26 @@ fn redaction_removes_all_parts_even_of_a_trimmed_stream() {
         assert!(!shard.unscrubbed().any(|(_, value)| value.ends_with(b"secret\"")));
         error(&mut shard, part("ann", 9, 1, Part, "more"));
     }
+}
+
+#[test]
+fn sweeps_finish_trimming_a_long_stream_from_format_5_on() {
+    for (rules, left) in [(Rules::Format4, 2_002), (Rules::Format5, 1)] {
+        let mut shard = Shard { rules, ..streaming(Some(1)) };
+        shard.ok(together((3..3_003).map(|number| part("ann", number, 1, Part, "x"))));
+        shard.ok(say("bob", 9_000, "next"));
+        shard.sweep();
+        assert_eq!(shard.info().next.get() - shard.info().first.get(), left, "{rules:?}");
+    }
+}
+
+#[test]
+fn repeated_redaction_reads_no_parts() {
+    let mut shard = streaming(None);
+    shard.ok(redact("ann", 3, 1));
+    assert!(!shard.stores("secret"));
+    // Applying fails if it reads a missing item.
+    let key = roomkeeper_room::message_log::keys::message(shard.info().life, Offset(2));
+    shard.rows.apply_writes(&[Write::Delete(key.to_vec().into())]);
+    shard.ok(redact("ann", 4, 1));
 }

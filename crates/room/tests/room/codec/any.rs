@@ -11,7 +11,7 @@ use roomkeeper_room::row::Tallies;
 use roomkeeper_room::row::{CursorRow, HoldRow, NameRow, RoomApp, RoomRow, ShareRow, TellRow};
 use roomkeeper_room::{
     Batch, Command, Commit, Create, CursorId, Delete, Due, DueKind, Forward, Hold, HoldId, HoldRef, Item,
-    NewMessage, Payload, PayloadKind, Publish, Quotas, Ran, RoomHash, RoomOptions, SetOptions, TellId,
+    NewMessage, Payload, PayloadKind, Publish, Quotas, Ran, RoomHash, RoomOptions, Rules, SetOptions, TellId,
 };
 use roomkeeper_types::{
     Access, Actions, AppLimits, AppName, AppVersion, Epoch, Handled, LifeId, MessageId, Offset,
@@ -166,12 +166,8 @@ pub(crate) fn any_quotas() -> impl Strategy<Value = Quotas> {
 
 pub(crate) fn any_batch() -> impl Strategy<Value = Batch> {
     let batch = (any_time(), any_quotas(), vec(any_command(), 0..6));
-    (batch, any::<bool>()).prop_map(|((time, quotas, commands), has_format_4)| Batch {
-        time,
-        quotas,
-        has_format_4,
-        commands,
-    })
+    let rules = proptest::sample::select(vec![Rules::Format3, Rules::Format4, Rules::Format5]);
+    (batch, rules).prop_map(|((time, quotas, commands), rules)| Batch { time, quotas, rules, commands })
 }
 
 pub(crate) fn any_item() -> impl Strategy<Value = Item> {

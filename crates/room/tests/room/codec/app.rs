@@ -6,7 +6,7 @@ use roomkeeper_room::message_log::{IdState, KnownId};
 use roomkeeper_room::row::{RoomRow, TellRow, encode_app_row};
 use roomkeeper_room::{
     Batch, Command, CommandError, Create, Due, DueKind, Item, NewMessage, Payload, PayloadKind, Publish,
-    Quotas, Ran, RoomApp, RoomHash, RoomOptions, TellId, keys,
+    Quotas, Ran, RoomApp, RoomHash, RoomOptions, Rules, TellId, keys,
 };
 use roomkeeper_types::{
     AppLimits, AppVersion, Epoch, Handled, LifeId, MessageId, Offset, RowWrite, ShardId, Tell, Timestamp, Via,
@@ -144,7 +144,7 @@ fn plain_publish_in_the_layout_of_apps_is_refused() {
     let mut batch = Batch {
         time: Timestamp(1),
         quotas: Quotas::NONE,
-        has_format_4: false,
+        rules: Rules::Format3,
         commands: vec![publish(Via::Room, None)],
     }
     .encode()

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use roomkeeper_room::{
-    Batch, Command, CommandError, Hold, NewMessage, Payload, PayloadKind, Publish, Quotas, RoomOptions,
+    Batch, Command, CommandError, Hold, NewMessage, Payload, PayloadKind, Publish, Quotas, RoomOptions, Rules,
 };
 use roomkeeper_types::{MessageId, Offset, Timestamp, Via};
 
@@ -48,7 +48,7 @@ fn hold(create: Option<RoomOptions>) -> Command {
 }
 
 fn decoded(command: &[u8]) -> Result<Command, CommandError> {
-    let batch = Batch { time: Timestamp(1), quotas: Quotas::NONE, has_format_4: false, commands: vec![] };
+    let batch = Batch { time: Timestamp(1), quotas: Quotas::NONE, rules: Rules::Format3, commands: vec![] };
     let header = [&batch.encode()[..Batch::HEADER_LEN - 4], &1_u32.to_be_bytes()].concat();
     Batch::decode([&header, command].concat().into()).map(|mut batch| batch.commands.remove(0))
 }

@@ -6,8 +6,8 @@ use roomkeeper_room::message_log::{IdState, KnownId, TreeRow};
 use roomkeeper_room::row::{CursorRow, HoldRow, NameRow, RoomRow};
 use roomkeeper_room::{
     Applier, Batch, Command, Commit, Create, CursorId, Delete, Due, DueKind, Forward, Hold, HoldId, HoldRef,
-    Item, MemRows, NewMessage, Payload, PayloadKind, Publish, Quotas, RoomHash, RoomOptions, Rows, keys,
-    leaf, message_log,
+    Item, MemRows, NewMessage, Payload, PayloadKind, Publish, Quotas, RoomHash, RoomOptions, Rows, Rules,
+    keys, leaf, message_log,
 };
 use roomkeeper_types::{
     Epoch, LifeId, LogPosition, MessageId, Offset, RoomName, ShardCount, ShardId, Timestamp, UserId, Via,
@@ -54,7 +54,7 @@ pub(crate) fn one_of_each() -> (Batch, Item) {
             ran: None,
         }),
     ];
-    (Batch { time: Timestamp(1000), quotas: Quotas::NONE, has_format_4: false, commands }, item)
+    (Batch { time: Timestamp(1000), quotas: Quotas::NONE, rules: Rules::Format3, commands }, item)
 }
 
 /// One of each command that came later.
@@ -109,7 +109,7 @@ fn one_of_each_since() -> Batch {
             due(DueKind::FormerCursor("phone".parse().unwrap())),
         ]),
     ];
-    Batch { time: Timestamp(1000), quotas: Quotas::NONE, has_format_4: false, commands }
+    Batch { time: Timestamp(1000), quotas: Quotas::NONE, rules: Rules::Format3, commands }
 }
 
 /// Logs and stores on disk hold these: a change needs a new version that still reads the old one.
@@ -294,7 +294,7 @@ fn digest_of_a_message_is_frozen() {
     let batch = Batch {
         time: Timestamp(1000),
         quotas: Quotas::NONE,
-        has_format_4: false,
+        rules: Rules::Format3,
         commands: vec![Command::Publish(publish)],
     };
     let rows = MemRows::default();
@@ -315,7 +315,7 @@ fn change_of_options_has_these_bytes() {
     let batch = Batch {
         time: Timestamp(1000),
         quotas: Quotas::NONE,
-        has_format_4: false,
+        rules: Rules::Format3,
         commands: vec![Command::SetOptions(set)],
     };
     let expected = [17, 1, b'a', 0, 1, 1, 0, 0, 0, 0, 0, 0, 0, 9, 0, 1, 0, 1, 1, 0, 0, 0, 7];

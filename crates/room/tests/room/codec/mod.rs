@@ -15,8 +15,8 @@ use roomkeeper_room::row::{
 };
 use roomkeeper_room::{
     Applier, Batch, Command, CommandError, Commit, Create, CursorId, Delete, Due, DueKind, Item, MemRows,
-    NewMessage, Outcome, Payload, PayloadKind, Publish, Quotas, RoomOptions, RowsError, Table, Write, keys,
-    read,
+    NewMessage, Outcome, Payload, PayloadKind, Publish, Quotas, RoomOptions, RowsError, Rules, Table, Write,
+    keys, read,
 };
 use roomkeeper_types::{
     Epoch, LifeId, LogIndex, LogPosition, MessageId, Offset, RoomName, ShardCount, ShardId, Timestamp,
@@ -31,8 +31,8 @@ use frozen::one_of_each;
 
 /// A command as it stands in an entry.
 fn encoded(command: Command) -> Vec<u8> {
-    Batch { time: Timestamp(1), quotas: Quotas::NONE, has_format_4: false, commands: vec![command] }.encode()
-        [Batch::HEADER_LEN..]
+    Batch { time: Timestamp(1), quotas: Quotas::NONE, rules: Rules::Format3, commands: vec![command] }
+        .encode()[Batch::HEADER_LEN..]
         .to_vec()
 }
 
@@ -218,7 +218,7 @@ fn plain_create_or_room_in_its_second_layout_is_refused() {
     let batch = Batch {
         time: Timestamp(1),
         quotas: Quotas::NONE,
-        has_format_4: false,
+        rules: Rules::Format3,
         commands: vec![Command::Create(create)],
     };
     let mut bytes = batch.encode().to_vec();
@@ -275,7 +275,7 @@ fn due_rows_that_make_no_sense_are_errors() {
 
 #[test]
 fn batch_of_a_later_version_says_so() {
-    assert_eq!(Batch::decode(Bytes::from_static(b"\x03rest")), Err(CommandError::Version(3)));
+    assert_eq!(Batch::decode(Bytes::from_static(b"\x04rest")), Err(CommandError::Version(4)));
 }
 
 /// A count is believed only as far as there are bytes for it: reserving for 2^32 commands would end the node.
@@ -298,7 +298,7 @@ fn batch_with_a_flag_of_two_is_refused() {
         app: None,
     })];
     let mut bytes =
-        Batch { time: Timestamp(1), quotas: Quotas::NONE, has_format_4: false, commands }.encode().to_vec();
+        Batch { time: Timestamp(1), quotas: Quotas::NONE, rules: Rules::Format3, commands }.encode().to_vec();
     *bytes.last_mut().unwrap() = 2;
     assert_eq!(Batch::decode(bytes.into()), Err(CommandError::Unreadable("a flag is neither 0 nor 1")));
 }
@@ -326,7 +326,7 @@ fn rows_of_a_former_cursor_do_no_harm() {
         let batch = Batch {
             time: Timestamp(time),
             quotas: Quotas::NONE,
-            has_format_4: false,
+            rules: Rules::Format3,
             commands: vec![command],
         };
         let outcomes = applier.apply(at, batch, &mut vec![]).unwrap();

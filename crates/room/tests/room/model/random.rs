@@ -10,7 +10,7 @@ use proptest::prelude::*;
 use proptest::sample::{Index, select};
 use roomkeeper_room::{
     Batch, CURSOR_IDLE_MS, Command, Commit, Create, CursorId, DEDUPE_MIN_MS, Delete, Due, Forward, Hold,
-    HoldRef, Item, NewMessage, Payload, PayloadKind, Publish, Quotas, Ran, RoomOptions, SetOptions,
+    HoldRef, Item, NewMessage, Payload, PayloadKind, Publish, Quotas, Ran, RoomOptions, Rules, SetOptions,
 };
 use roomkeeper_types::{
     AppLimits, AppName, AppVersion, Epoch, Handled, LifeId, LogIndex, LogPosition, MessageId, Offset,
@@ -283,7 +283,7 @@ pub(crate) fn any_log() -> impl Strategy<Value = Vec<(LogPosition, Batch)>> {
             index += 1 + skip;
             time += pause;
             let at = LogPosition { epoch: Epoch(epoch), index: LogIndex(index) };
-            let batch = Batch { time: Timestamp(time), quotas, has_format_4: false, commands: Vec::new() };
+            let batch = Batch { time: Timestamp(time), quotas, rules: Rules::Format3, commands: Vec::new() };
             (at, world.carry_out(at, batch, plans))
         };
         entries.into_iter().map(entry).collect()

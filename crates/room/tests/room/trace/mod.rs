@@ -6,7 +6,7 @@ mod render;
 use std::fmt::Write as _;
 
 use roomkeeper_room::read::{AppRange, NameRange};
-use roomkeeper_room::{Applier, Batch, Command, CursorId, MemRows, Quotas, Write, message_log, read};
+use roomkeeper_room::{Applier, Batch, Command, CursorId, MemRows, Quotas, Rules, Write, message_log, read};
 use roomkeeper_types::{
     Epoch, LifeId, LogIndex, LogPosition, Offset, RoomName, ShardCount, ShardId, Timestamp,
 };
@@ -200,7 +200,7 @@ impl World {
             let commands: Vec<Command> = entry.split(" ; ").map(command).collect();
             // By way of its bytes, as an entry comes.
             let batch =
-                Batch { time: Timestamp(self.time), quotas: self.quotas, has_format_4: false, commands };
+                Batch { time: Timestamp(self.time), quotas: self.quotas, rules: Rules::Format3, commands };
             let batch = Batch::decode(batch.encode()).unwrap();
             let mut effects = Vec::new();
             for outcome in applier.apply(at, batch, &mut effects).unwrap() {

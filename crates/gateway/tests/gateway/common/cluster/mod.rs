@@ -12,7 +12,7 @@ use roomkeeper_cluster::{Clock, Observer, ProofKey, SessionSecret};
 use roomkeeper_room::row::NameRow;
 use roomkeeper_room::{
     Applier, Batch, Command, Create, Forward, MemRows, NewMessage, Outcome, Payload, PayloadKind, Publish,
-    Quotas, Ran, RoomOptions, read,
+    Quotas, Ran, RoomOptions, Rules, read,
 };
 use roomkeeper_rooms::Hub;
 use roomkeeper_rooms::host::{Completion, Identity, SubmitError};
@@ -408,7 +408,7 @@ impl Cluster {
             let batch = Batch {
                 time: now(),
                 quotas: *self.0.quotas.lock(),
-                has_format_4: true,
+                rules: Rules::Format5,
                 commands: vec![command],
             };
             let mut applier = Applier::new(&state.rows, shard, self.count());
