@@ -12,6 +12,8 @@ case " $* " in
 *" --profile"*) kind=--release ;;
 *) kind=--debug ;;
 esac
+# LZ4's crate asks for -O3 in every profile, which takes half a minute.
+[ "$kind" = --release ] || export HOST_CFLAGS=-O1
 ROCKSDB_LIB_DIR=$(scripts/rocksdb.sh "$kind")
 export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1 CARGO_TARGET_DIR="$cache/target"
 exec scripts/lock.sh cargo "$@"
