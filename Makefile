@@ -19,17 +19,16 @@ DATA ?= roomkeeper-dev
 DEV ?= --nodes 3 --port 7700 --data $(DATA) --apps examples/apps
 SEED ?= 1
 DURATION ?= 60m
+# The parts of vitest.config.ts. TIER=all adds their slow files.
+SDK_PARTS := sdk-client sdk-console sdk-examples sdk-model sdk-others
+TIER ?= quick
 
-.PHONY: demo build build-pgo build-profiling dist dist-npm dist-python dist-test test test-all prepare format lint programs rust rust-all doctests console sdk sdk-all chaos-short dependencies \
-	python python-all centrifuge model chaos soak soak-clients timing compare sabotage fuzz fix
+.PHONY: demo build build-pgo build-profiling dist dist-npm dist-python dist-test test test-all prepare format clippy lint programs rust rust-all doctests console web sdk sdk-all chaos-short dependencies \
+	$(SDK_PARTS) python python-all centrifuge model chaos soak soak-clients timing compare sabotage fuzz fix
 
-# A three-node cluster on this machine, with the example apps and the team chat; prints the addresses to open. Built as the tests need it,
-# with one small test, so that `make test` continues from there. If npm cannot build the team chat, the cluster starts without it.
+# A three-node cluster on this machine, with the example apps and the team chat; prints the addresses to open.
 demo:
-	$(LOCK) sh -c '$(TEST) --test architecture --no-run && install -CD -t $(BIN) $(TARGET)/debug/roomkeeper'
-	@if scripts/npm.sh run --silent build -w clients/typescript -w clients/react -w examples/team-chat >/dev/null; \
-		then chat="node examples/team-chat/dist/server/demo.js"; else chat=; echo "The team chat was not built; starting without it." >&2; fi; \
-		exec $$chat $(BIN)/roomkeeper dev $(DEV)
+	@exec scripts/demo.sh $(DEV)
 
 # The optimised binary, to install and to measure; beside it what it is made of, as CycloneDX.
 build:
@@ -63,14 +62,16 @@ dist-python:
 dist-test: dist
 	scripts/dist/test.sh target/dist
 
-# What every commit has to pass. The dependencies are last, as they may have to say that something was not checked.
+# What every commit has to pass; scripts/phases.sh explains `+` and `,`.
+# The dependencies are last, as they may have to say that something was not checked.
 test:
-	@$(LOCK) scripts/phases.sh prepare programs lint rust doctests python sdk chaos-short dependencies
+	@$(LOCK) scripts/phases.sh prepare programs clippy rust+lint,web \
+		sdk-client,sdk-examples,doctests+sdk-console,sdk-model,python+sdk-others,chaos-short dependencies
 
 # Every test, with new seeds. The phases that `make test` lacks come first, because they are the likeliest to fail.
 test-all:
 	@SEED=$$(od -An -N3 -tu4 /dev/urandom | tr -d ' ') DURATION=2m \
-		$(LOCK) scripts/phases.sh prepare programs lint python-all centrifuge model chaos soak soak-clients rust-all doctests sdk-all dependencies
+		$(LOCK) scripts/phases.sh prepare programs lint python-all,centrifuge,doctests+model chaos soak soak-clients rust-all sdk-all dependencies
 
 # Installs what later phases need while the compiler works. They wait for it, and say what is wrong where it failed.
 prepare:
@@ -81,15 +82,18 @@ prepare:
 format:
 	$(CARGO) fmt --all --check
 
-# Needs the binary, from which docs/reference is generated.
-lint: format programs
+clippy:
 	$(CARGO) clippy --locked --workspace --all-targets -- -D warnings
+
+# Needs the binary, from which docs/reference is generated.
+lint: format clippy programs
 	scripts/lint.sh
 	scripts/reference.py --check
 
 # Compiles all tests, with `roomkeeper` and `chaos-tests` as they use them.
 programs:
-	$(LOCK) sh -c '$(TEST) --no-run --quiet && install -CD -t $(BIN) $(TARGET)/debug/roomkeeper $(TARGET)/debug/chaos-tests'
+	@echo "Compiling the tests; the first time, this takes several minutes …"
+	$(LOCK) sh -c '$(TEST) --no-run && install -CD -t $(BIN) $(TARGET)/debug/roomkeeper $(TARGET)/debug/chaos-tests'
 
 # Unit and integration tests, and a few tests of real processes: .config/nextest.toml selects them.
 rust:
@@ -99,19 +103,29 @@ rust-all:
 	PROPTEST_RNG_SEED=$(SEED) $(NEXTEST) --profile all
 
 doctests:
-	$(TEST) --doc --quiet
+	RUSTDOC=$(CURDIR)/scripts/rustdoc.sh $(TEST) --doc --quiet
 
 # Builds what the binary contains after a change in console/ or clients/: console/dist and clients/typescript/bundle. The
 # result is committed.
 console:
 	scripts/npm.sh run bundle --workspaces --if-present
 
-# The npm packages, with Node.js and Chromium against real nodes.
-sdk: programs
-	$(NPM) test
+# Builds the npm packages, and checks their types.
+web:
+	scripts/npm.sh run build
+	scripts/npm.sh run check
 
-sdk-all: programs
-	$(NPM) run test:all
+# Tests them, with Node.js and Chromium against real nodes.
+sdk: $(SDK_PARTS)
+
+$(SDK_PARTS): sdk-%: programs web
+	scripts/setup.sh browser
+	TEST_PART=$* $(NPM) exec --no -- vitest run --mode $(TIER)
+
+sdk-all:
+	scripts/setup.sh sdk
+	scripts/python.sh >/dev/null
+	$(MAKE) --keep-going sdk TIER=all
 
 # The Python package and its example. `python-all` adds the installed wheel across a killed owner, and Centrifugo's `cent`.
 python: programs
@@ -143,7 +157,8 @@ dependencies:
 chaos: programs
 	rm -rf chaos-runs/suite
 	format2=$$(scripts/release-binary.sh 89fa779) && format3=$$(scripts/release-binary.sh 62b355e) && \
-		$(CHAOS) suite --release "$$format2" --release "$$format3" --out chaos-runs/suite
+		format4=$$(scripts/release-binary.sh c704809) && \
+		$(CHAOS) suite --release "$$format2" --release "$$format3" --release "$$format4" --out chaos-runs/suite
 
 # Faults at random for as long as asked: make soak DURATION=60m
 soak: programs

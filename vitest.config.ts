@@ -12,6 +12,7 @@ const SLOW = [
   "console/test/readme.test.ts",
   "console/test/sign-in/sign-in.test.ts",
   "examples/test/apps.test.ts",
+  "examples/test/manual.test.ts",
   "examples/test/qt.test.ts",
   "examples/test/team-chat/browser.test.ts",
   "examples/test/team-chat/proxy.test.ts",
@@ -26,11 +27,23 @@ const STANDALONE = [
   "clients/typescript/test/transport/*.test.ts",
   "console/test/sign-in/*.test.ts",
   "examples/test/dev.test.ts",
+  "examples/test/manual.test.ts",
   "examples/test/packages.test.ts",
   "examples/test/runtime.test.ts",
   "examples/test/team-chat/*.test.ts",
   "examples/test/tutorial.test.ts",
 ];
+
+/**
+ * `make` runs these projects in separate processes, and the remaining ones as "others"; TEST_PART names one of those parts. In one
+ * process, every shared cluster would run from the first test to the last.
+ */
+const PARTS = ["client", "console", "examples", "model"];
+
+function isSelected({ test }: TestProjectInlineConfiguration): boolean {
+  const part = PARTS.find((name) => name === test?.name) ?? "others";
+  return part === (process.env["TEST_PART"] ?? part);
+}
 
 const CLUSTER = "clients/typescript/test/support/cluster.ts";
 const testsIn = (folder: string) => [`${folder}/**/*.test.{ts,tsx,js,mjs}`];
@@ -71,7 +84,7 @@ export default defineConfig(({ mode }) => {
         project("examples", { include: testsIn("examples"), exclude: STANDALONE, globalSetup: "examples/test/support/cluster.ts" }),
         project("standalone", { include: STANDALONE }),
         project("model", { include: testsIn("model-tests") }),
-      ],
+      ].filter(isSelected),
     },
   };
 });

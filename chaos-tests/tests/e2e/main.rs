@@ -1,5 +1,5 @@
 //! Tests on real nodes: every file states what it claims. One program, as each links the client and the harness anew.
-//! Run one test at a time: two clusters on a small machine disturb each other.
+//! Tests with relaxed timers run side by side. List a module with other timers in `.config/nextest.toml`, so that it runs alone.
 //!
 //! `make test` runs [`smoke`]; `make test-all` runs the rest too. Tests that need root are marked `#[ignore]`.
 
