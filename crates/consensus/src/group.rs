@@ -10,6 +10,7 @@ use openraft::async_runtime::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, ForwardToLeader, LinearizableReadError, RaftError};
 use openraft::impls::ProgressResponder;
+use openraft::metrics::{RaftMetrics, RaftServerMetrics};
 use openraft::raft::{ReadPolicy, TransferLeaderRequest};
 use openraft::{Raft, ServerState};
 use roomkeeper_storage::ReplicaStore;
@@ -338,9 +339,7 @@ struct Watched {
 }
 
 impl Watched {
-    fn read(raft: &Raft<Types, MachineAdapter>, applied_epoch: Epoch) -> Self {
-        let metrics = raft.metrics();
-        let metrics = metrics.borrow_watched();
+    fn of(metrics: &RaftMetrics<Types>, applied_epoch: Epoch) -> Self {
         Self {
             state: metrics.state,
             vote: metrics.vote,
@@ -349,6 +348,14 @@ impl Watched {
             committed_members_at: *metrics.committed_membership_config.log_id(),
             applied_epoch,
         }
+    }
+
+    fn agrees_with(&self, server: &RaftServerMetrics<Types>) -> bool {
+        self.state == server.state
+            && self.vote == server.vote
+            && self.leader == server.current_leader
+            && self.members_at == *server.membership_config.log_id()
+            && self.committed_members_at == *server.committed_membership_config.log_id()
     }
 }
 
@@ -360,20 +367,25 @@ async fn follow_status(
     tell: watch::Sender<Arc<Status>>,
 ) {
     let mut server = raft.server_metrics();
+    // A status comes from the full metrics, which openraft sends a moment after the server's, and far more often.
+    let mut full = raft.metrics();
+    let mut is_full_behind = false;
     let mut published = None;
     loop {
         let ended = tokio::select! {
             changed = server.changed() => changed.is_err(),
+            changed = full.changed(), if is_full_behind => changed.is_err(),
             changed = applied_epoch.changed() => changed.is_err(),
             () = tell.closed() => return,
         };
         let epoch = *applied_epoch.borrow_and_update();
+        let watched = Watched::of(&full.borrow_and_update(), epoch);
+        is_full_behind = !watched.agrees_with(&server.borrow_watched());
         // A follower's server metrics also change with every append and heartbeat.
-        let watched = Some(Watched::read(&raft, epoch));
-        if watched == published && !ended {
+        if published.as_ref() == Some(&watched) && !ended {
             continue;
         }
-        published = watched;
+        published = Some(watched);
         let mut now = status(&raft, replica, epoch);
         if ended {
             now.role = Role::Stopped;

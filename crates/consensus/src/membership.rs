@@ -33,7 +33,7 @@ impl Members {
 /// One step of a change of members. Each leaves a working group, regardless of which member leads it next.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Change {
-    /// Adds these as learners: they follow without a vote.
+    /// Adds these as learners: they follow without a vote. Also completes an interrupted change of voters.
     Learn(Vec<Member>),
     /// Makes exactly these the voters, through a joint membership. All must be members already. Former voters become
     /// learners.
@@ -59,7 +59,11 @@ impl Group {
         let change = match change {
             Change::Learn(members) => {
                 let homes = members.iter().map(|member| (member.replica.0, Home(member.node)));
-                ChangeMembers::AddNodes(homes.collect::<BTreeMap<_, _>>())
+                // Adding no voters ends a joint membership, which would need both majorities while the learners catch up.
+                ChangeMembers::Batch(vec![
+                    ChangeMembers::AddNodes(homes.collect()),
+                    ChangeMembers::AddVoterIds(BTreeSet::new()),
+                ])
             }
             Change::Vote(members) => return self.change_voters(expected, ids(members)).await,
             Change::Forget(members) => ChangeMembers::RemoveNodes(ids(members)),

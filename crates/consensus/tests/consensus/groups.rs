@@ -201,6 +201,29 @@ async fn change_of_a_single_voter_takes_a_joint_and_a_final_entry() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn new_learner_completes_an_interrupted_change_of_voters() {
+    let (cluster, nodes) = Cluster::three().await;
+    let lead = elect(&nodes).await;
+    let group = &nodes[lead].group;
+    let voters = Change::Vote(vec![nodes[lead].member, nodes[(lead + 1) % 3].member]);
+    let mut interrupted = Box::pin(change(group, voters));
+    assert!(futures::poll!(&mut interrupted).is_pending());
+    drop(interrupted);
+    let is_committed =
+        || Some(group.status()).filter(|status| status.joint && status.applied == status.members_at);
+    eventually("the joint membership", is_committed).await;
+
+    let learner = cluster.start(4, 40).await;
+    change(group, Change::Learn(vec![learner.member])).await.unwrap();
+    let status = eventually("the learner", || {
+        Some(group.status()).filter(|status| status.learners.contains(&learner.member))
+    })
+    .await;
+    assert!(!status.joint);
+    assert_eq!(status.voters.len(), 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn any_two_of_three_voters_begin_a_group_and_the_third_is_filled() {
     for missing in 1..=3 {
         let started: Vec<u32> = (1..=3).filter(|node| *node != missing).collect();

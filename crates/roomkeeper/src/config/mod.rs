@@ -210,8 +210,8 @@ settings! {
 
     /// Raft timers, the fallback when pings do not trigger a failover. Keep them the same on every node.
     Raft {
-        /// Interval between heartbeats from a shard's owner to its replicas. A follower's fsync adds to the round trip, and a
-        /// reply does not count after 500 ms or one interval, whichever is longer.
+        /// Interval between heartbeats from a shard's owner to its replicas. A replica gets its next heartbeat once it has
+        /// answered the last one, or after 2 s.
         shard_heartbeat: Time => shard.heartbeat,
         /// Minimum time without a heartbeat before a shard's replicas elect a new owner. This is the fallback if pings do not
         /// trigger a failover.
