@@ -31,6 +31,9 @@ const IDENTIFY_MS = 3_000;
 
 /** Connects to a cluster, and opens the data stored on this device. */
 export function createClient(options: ClientOptions = {}): Client {
+  if (options.token && typeof options.token !== "function") {
+    throw new TypeError("token: expected a function that returns the token, for example () => token");
+  }
   const client = new ClientState(options);
   return client.api;
 }

@@ -13,6 +13,10 @@ beforeAll(async () => {
 });
 afterAll(() => stop());
 
+it("a token that is not a function is refused at once", () => {
+  expect(() => createClient({ url, token: "text" as never })).toThrow(/token: expected a function/);
+});
+
 it("a node accepts a renewed token on the same connection", async () => {
   /** When the node says that each token expires. */
   const expiries: number[] = [];

@@ -9,7 +9,7 @@ use roomkeeper_meta::TooOld;
 pub enum DataDirError {
     /// A restore into the directory was interrupted.
     #[error(
-        "{path} holds an unfinished restore: run `serve --bootstrap --restore` again, or empty the directory"
+        "{path} holds an unfinished restore: repeat the `init` or `serve` command with --restore, or empty the directory"
     )]
     RestoreUnfinished {
         /// The data directory.

@@ -15,9 +15,9 @@ export function Delivery() {
           </button>
         </p>
       )}
-      {failed.map(({ id, data, error }) => (
+      {failed.map(({ id, action, data, error }) => (
         <p key={id}>
-          Not sent: “{String(data).slice(0, 40)}” ({error?.items[0]?.reason ?? error?.message})
+          {action === "redact" ? "Not deleted" : `Not sent: “${String(data).slice(0, 40)}”`} ({error?.items[0]?.reason ?? error?.message})
           <button type="button" onClick={() => retry(id)}>
             Send again
           </button>

@@ -79,7 +79,8 @@ pub(crate) async fn run(args: DevArgs) -> Result<()> {
     for warning in roomkeeper_platform::weaker_guarantees() {
         eprintln!("warning: {warning}");
     }
-    println!("Starting {} nodes; data and logs in {}", args.nodes, data.display());
+    let nodes = print::count(args.nodes.into(), "node");
+    println!("Starting {nodes}; data and logs in {}", data.display());
 
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
@@ -138,7 +139,7 @@ pub(crate) async fn run(args: DevArgs) -> Result<()> {
         }
     };
     drop(tasks);
-    println!("\nStopping {} nodes …", args.nodes);
+    println!("\nStopping {nodes} …");
     for child in children {
         child.stop().await;
     }
@@ -211,7 +212,6 @@ fn show(plans: &[Plan], children: &[Child], open: bool, restart_after: Option<Du
     }
     print::lines(&table.to_string());
     let url = plans.first().map(Plan::url).unwrap_or_default();
-    let victim = children.last().map(|child| child.pid().to_string()).unwrap_or_default();
     println!("Ready: {url}\n");
     if !open {
         println!(
@@ -225,9 +225,13 @@ fn show(plans: &[Plan], children: &[Child], open: bool, restart_after: Option<Du
          \x20 roomkeeper status --url {url}\n\
          \x20 roomkeeper room publish hello 'Hello, world' --url {url}\n\
          \x20 curl -iL{bearer} {url}/v1/rooms/hello/messages\n\
-         \x20 roomkeeper room tail hello --url {url}\n\
-         \x20 kill -9 {victim}        (a node dies; its rooms fail over)\n"
+         \x20 roomkeeper room tail hello --url {url}"
     );
+    // Fewer nodes would lose their majority.
+    if let [_, _, .., victim] = children {
+        println!("  kill -9 {}        (a node dies; its rooms fail over)", victim.pid());
+    }
+    println!();
     if open {
         println!(
             "WARNING: for development. Nobody is asked for a token: every program on this machine, and web pages that it serves,\n\

@@ -204,7 +204,7 @@ pub(crate) fn summary(picture: &Picture) -> String {
     if let Some(voter) = picture.only_voter().filter(|_| picture.meta_has_majority) {
         text += &format!(
             "; only {voter} votes in meta, which keeps nodes and placement: until there are three active nodes, it must not \
-             be lost (`roomkeeper node join`, or `roomkeeper node drain N --undo`)"
+             be lost (`roomkeeper invite` or `roomkeeper node join`, or `roomkeeper node drain N --undo`)"
         );
     }
     match first_step(picture) {
@@ -233,7 +233,7 @@ fn of_shards(shards: &[ShardState]) -> String {
     if few > 0 {
         text += &format!(
             "; {few} shards have fewer voters than cluster.replicas, and the next node that dies may take them down: \
-             add a node (`roomkeeper node join`)"
+             add a node (`roomkeeper invite` or `roomkeeper node join`)"
         );
     }
     let moving = count(&|shard| shard.moving_to.is_some());
