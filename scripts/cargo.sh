@@ -7,7 +7,7 @@ cache=${ROOMKEEPER_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/roomkeeper}
 [ "${1:-}" != nextest ] || PATH=$(scripts/nextest.sh):$PATH
 # Optimised builds are shipped or measured, so they always get our own build of RocksDB. nextest's --profile is not cargo's.
 case " $* " in
-*" --release "* | *" -r "* | *" --cargo-profile"* | " bench "* | " install "*) kind=--release ;;
+*" --release "* | *" -r"* | *" -"[qv]r* | *" --cargo-profile"* | " bench "* | " install "*) kind=--release ;;
 " nextest "*) kind=--debug ;;
 *" --profile"*) kind=--release ;;
 *) kind=--debug ;;

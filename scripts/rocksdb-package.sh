@@ -39,4 +39,9 @@ for library in snappy zstd z; do
     cp "$(g++ -print-file-name="lib$library.a")" lib
 done
 echo 'GROUP(libstdc++.a libsnappy.a libzstd.a libz.a)' >lib/libstdc++.so
+# LZ4 comes from another crate, so only its symbols may be missing.
+echo 'extern "C" void *rocksdb_options_create(); int main() { return !rocksdb_options_create(); }' >probe.cc
+g++ -fuse-ld=mold -Wl,--warn-unresolved-symbols probe.cc -Llib -lrocksdb -o probe 2>log || give_up "it does not link: $(head -n 3 log)"
+missing=$(awk '/undefined symbol/ && !/LZ4_/' log)
+[ -z "$missing" ] || give_up "it does not link: ${missing%%$'\n'*}"
 mv --no-target-directory lib "$dir"
