@@ -66,7 +66,7 @@ dist-test: dist
 # The dependencies are last, as they may have to say that something was not checked.
 test:
 	@$(LOCK) scripts/phases.sh prepare programs clippy rust+lint,web \
-		sdk-client,sdk-examples,doctests+sdk-console,sdk-model,python+sdk-others,chaos-short dependencies
+		sdk-client+sdk-console,sdk-model,python,sdk-examples+sdk-others,chaos-short,doctests dependencies
 
 # Every test, with new seeds. The phases that `make test` lacks come first, because they are the likeliest to fail.
 test-all:

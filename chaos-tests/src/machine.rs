@@ -90,6 +90,16 @@ impl Machine {
     /// Tries everything. Takes some tenths of a second and leaves nothing behind.
     #[must_use]
     pub fn look() -> Self {
+        Self::with_probe(|attempt| attempt())
+    }
+
+    /// Tries nothing, and so lacks every need. Trying adds a network interface, at which a browser on this machine aborts its requests.
+    #[must_use]
+    pub fn unprobed() -> Self {
+        Self::with_probe(|_| anyhow::bail!("this run does not look for it"))
+    }
+
+    fn with_probe(probe: fn(Attempt) -> anyhow::Result<()>) -> Self {
         let tries: [(Need, Attempt); 6] = [
             (Need::Partitions, partitions),
             (Need::PowerCuts, power_cuts),
@@ -99,7 +109,7 @@ impl Machine {
             (Need::Distance, crate::net::distance::probe),
         ];
         let failed =
-            |(need, attempt): (Need, Attempt)| attempt().err().map(|error| (need, format!("{error:#}")));
+            |(need, attempt): (Need, Attempt)| probe(attempt).err().map(|error| (need, format!("{error:#}")));
         let releases = Release::ALL.map(|release| {
             (
                 Need::Release(release),

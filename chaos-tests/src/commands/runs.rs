@@ -136,7 +136,8 @@ pub(crate) async fn all(args: SuiteArgs) -> Result<ExitCode> {
     let seed = seed_or(args.seed);
     let out = out_or(args.out, if args.short { "short" } else { "suite" }, seed);
     let chosen = if args.short { catalogue::SHORT } else { catalogue::SUITE };
-    Ok(code(suite(chosen, seed, &out, &args.machine.look()?).await?))
+    let machine = if args.short { Machine::unprobed() } else { args.machine.look()? };
+    Ok(code(suite(chosen, seed, &out, &machine).await?))
 }
 
 pub(crate) async fn long(args: SoakArgs) -> Result<ExitCode> {
