@@ -17,7 +17,8 @@ export class Program {
   constructor(commands: string, folder = repository, env: Record<string, string> = {}) {
     // Nodes take settings from such variables, and refuse those that they do not know. The scripts need the one that stays.
     const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith("ROOMKEEPER_") || name === "ROOMKEEPER_CACHE");
-    this.#child = spawn("bash", ["-euc", commands], {
+    // Its input is a socket, at which bash may read its start-up files and print their errors.
+    this.#child = spawn("bash", ["--norc", "-euc", commands], {
       cwd: folder,
       // Vite colours what it prints wherever CI is set.
       env: { ...Object.fromEntries(inherited), PYTHONUNBUFFERED: "1", NO_COLOR: "1", ...env },
