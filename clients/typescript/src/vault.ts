@@ -125,8 +125,9 @@ export class Vault {
     this.#isClosed = true;
     clearTimeout(this.#retryTimer);
     clearTimeout(this.#readTimer);
-    // Not `#inTime`, which would skip the call while an earlier one is late.
-    await within(this.storage.close(), ANSWER_MS);
+    // `flush` does not wait for a late disk. Its write is still queued, and needs the storage open, however long the caller waits.
+    const closed = this.#last.then(() => this.storage.close());
+    await within(closed, ANSWER_MS);
   }
 
   /**
@@ -180,6 +181,7 @@ export class Vault {
 
   /** One write at a time, so that an older value never replaces a newer one. */
   #save(): Promise<void> {
+    if (this.#isClosed) return this.#last;
     return (this.#next ??= this.#last =
       this.#last.then(() => {
         this.#next = undefined;
@@ -189,7 +191,7 @@ export class Vault {
 
   async #trySave(): Promise<void> {
     const all = [...this.#unsaved];
-    if (all.length === 0 || this.#isClosed) return;
+    if (all.length === 0) return;
     const attempt = async () => this.storage.write(all);
     const write = attempt().catch(async (error: unknown) => {
       if (!isFull(error)) throw error;
@@ -208,7 +210,7 @@ export class Vault {
     if (!this.#failure) return;
     this.#failure = this.#damage = undefined;
     this.host.changed();
-    this.host.recovered();
+    if (!this.#isClosed) this.host.recovered();
   }
 
   /** Waits for an answer of the disk: at most `ANSWER_MS`, and not at all while an earlier one is late. */
