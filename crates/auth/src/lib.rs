@@ -51,7 +51,7 @@ pub use pattern::{PatternError, RoomPattern};
 pub use peek::Peek;
 pub use provider::{Client, Provider, ProviderConfig, ProviderError, RuleVerdict};
 pub use published::{Metadata, PublishedError, PublishedKeys};
-pub use revocation::{Revocation, RevocationError, Revocations, Subject, TokenRef};
+pub use revocation::{Keeping, Revocation, RevocationError, Revocations, Subject, TokenRef};
 pub use role::{Role, UnknownRole};
 pub use roomkeeper_types::{Action, Actions};
 pub use rule::{RuleConfig, Texts};

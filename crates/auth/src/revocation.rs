@@ -1,5 +1,7 @@
 //! Revocation of tokens before they expire.
 
+use std::collections::BTreeSet;
+
 use roomkeeper_types::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -7,6 +9,12 @@ use crate::Identity;
 
 /// What stands for `auth.keys` where a provider's name would. No provider can be called so.
 pub(crate) const OWN_KEYS: &str = "auth.keys";
+/// The limit of [`Keeping::UntilEnd`].
+const COUNT_MAX: usize = 4_096;
+/// The limit of [`Keeping::WhileThereIsSpace`]. Nodes send each other the whole list, in one message of at most 8 MiB.
+const BYTES_MAX: usize = 4 << 20;
+/// The bytes of a revocation besides its two names: three times, two lengths and two tags.
+const FIXED_BYTES: usize = 36;
 
 /// What a token says of itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,7 +70,7 @@ pub struct Revocation {
     pub subject: Subject,
     /// Only those issued before this second, and those that do not say when they were; `None`: also those still to be issued.
     pub issued_before: Option<Timestamp>,
-    /// When the revocation ends, exclusive. The tokens have to be expired by then, or they are valid again.
+    /// When the revocation ends, exclusive. Tokens that are issued from then on are valid; those that it covered stay revoked.
     pub until: Timestamp,
     /// Who revoked them.
     pub by: String,
@@ -71,22 +79,50 @@ pub struct Revocation {
 }
 
 impl Revocation {
-    fn covers(&self, issued: Option<Timestamp>, now: Timestamp) -> bool {
+    fn covers(&self, issued: Option<Timestamp>, expires: Option<Timestamp>, now: Timestamp) -> bool {
         // Tokens count in seconds: one that replaces a revoked one may be issued in the same second.
         let second = |time: Timestamp| time.millis() / 1_000;
-        let is_older = |before| issued.is_none_or(|issued| second(issued) < second(before));
-        now < self.until && self.issued_before.is_none_or(is_older)
+        match issued {
+            Some(issued) => self.issued_before_at(now).is_none_or(|before| second(issued) < second(before)),
+            None if now < self.until => true,
+            // The token may be a new one, but not if it lasts longer than the operator said that tokens do.
+            None => {
+                let lifetime = self.until.millis().saturating_sub(self.at.millis());
+                expires.is_none_or(|expires| expires.millis().saturating_sub(now.millis()) > lifetime)
+            }
+        }
     }
+
+    /// [`Revocation::issued_before`], which is never later than the end once that has passed.
+    fn issued_before_at(&self, now: Timestamp) -> Option<Timestamp> {
+        match now < self.until {
+            true => self.issued_before,
+            false => Some(self.issued_before.map_or(self.until, |before| before.min(self.until))),
+        }
+    }
+
+    /// At least the bytes that it takes when it is stored or sent.
+    fn size(&self) -> usize {
+        self.subject.name().len() + self.by.len() + FIXED_BYTES
+    }
+}
+
+/// Which revocations a list keeps. Replicas agree on both rules: never change them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Keeping {
+    /// Up to format 4: at most 4,096, each until it ends.
+    UntilEnd,
+    /// 4 MiB of them. One that has ended stays until a newer one needs its space.
+    WhileThereIsSpace,
 }
 
 /// Why tokens are not revoked.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum RevocationError {
-    /// More than [`Revocations::MAX`].
+    /// The list is full of revocations that have not ended.
     #[error(
-        "there are {} revocations, which is the most that a cluster keeps: revoke a key's tokens with one of them, or end some \
-         with `roomkeeper token unrevoke`",
-        Revocations::MAX
+        "the cluster's list of revocations is full: finish its upgrade if one is pending, revoke a key's tokens with one \
+         revocation, or end some with `roomkeeper token unrevoke`"
     )]
     TooMany,
     /// No user, token or key has such a name.
@@ -107,9 +143,6 @@ pub struct Revocations {
 }
 
 impl Revocations {
-    /// Revocations that are kept.
-    pub const MAX: usize = 4_096;
-
     /// Which version of the list this is. Of two, the higher one is newer.
     #[must_use]
     pub fn version(&self) -> u64 {
@@ -127,35 +160,69 @@ impl Revocations {
         find(&self.all, subject).ok().map(|at| &self.all[at])
     }
 
-    /// Revokes tokens, and forgets revocations that have ended. One that is there already never gets weaker by it. The second time
+    /// Revokes tokens, and forgets revocations as `keeping` says. One that is there already never gets weaker by it. The second time
     /// changes nothing.
     ///
     /// # Errors
-    /// There are too many, or the name is invalid.
-    pub fn add(&mut self, new: Revocation) -> Result<(), RevocationError> {
+    /// There are too many, or the name is invalid. Nothing changes then.
+    pub fn add(&mut self, new: Revocation, keeping: Keeping) -> Result<(), RevocationError> {
         let name = new.subject.name();
         if !(1..=Subject::NAME_MAX).contains(&name.len()) || name.chars().any(char::is_control) {
             return Err(RevocationError::Name);
         }
-        let mut all = self.all.clone();
-        all.retain(|old| old.until > new.at);
-        match find(&all, &new.subject) {
-            Ok(at) => {
-                let old = &all[at];
-                let issued_before = old.issued_before.zip(new.issued_before).map(|(old, new)| old.max(new));
-                all[at] = Revocation { issued_before, until: old.until.max(new.until), ..new };
+        let old =
+            self.get(&new.subject).filter(|old| keeping == Keeping::WhileThereIsSpace || old.until > new.at);
+        let merged = match old {
+            Some(old) => {
+                let both = old.issued_before_at(new.at).zip(new.issued_before);
+                Revocation {
+                    issued_before: both.map(|(old, new)| old.max(new)),
+                    until: old.until.max(new.until),
+                    ..new
+                }
             }
-            Err(_) if all.len() >= Self::MAX => return Err(RevocationError::TooMany),
-            Err(at) => all.insert(at, new),
+            None => new,
+        };
+        let forgotten = self.to_forget(&merged, keeping)?;
+        if forgotten.is_empty() && self.get(&merged.subject) == Some(&merged) {
+            return Ok(());
         }
-        self.replace(all);
+        self.all.retain(|old| !forgotten.contains(&old.subject));
+        match find(&self.all, &merged.subject) {
+            Ok(at) => self.all[at] = merged,
+            Err(at) => self.all.insert(at, merged),
+        }
+        self.version += 1;
         Ok(())
+    }
+
+    /// The other revocations that have ended and make way for `new`.
+    fn to_forget(&self, new: &Revocation, keeping: Keeping) -> Result<BTreeSet<Subject>, RevocationError> {
+        let others = || self.all.iter().filter(|old| old.subject != new.subject);
+        let mut ended: Vec<&Revocation> = others().filter(|old| old.until <= new.at).collect();
+        match keeping {
+            Keeping::UntilEnd if others().count() - ended.len() >= COUNT_MAX => Err(RevocationError::TooMany),
+            Keeping::UntilEnd => Ok(ended.into_iter().map(|old| old.subject.clone()).collect()),
+            Keeping::WhileThereIsSpace => {
+                let mut bytes = others().chain([new]).map(Revocation::size).sum::<usize>();
+                let mut forgotten = BTreeSet::new();
+                while bytes > BYTES_MAX {
+                    let oldest = (0..ended.len()).min_by_key(|at| ended[*at].until);
+                    let oldest = ended.remove(oldest.ok_or(RevocationError::TooMany)?);
+                    bytes -= oldest.size();
+                    forgotten.insert(oldest.subject.clone());
+                }
+                Ok(forgotten)
+            }
+        }
     }
 
     /// Ends a revocation, if there is one: tokens that have not expired are valid again.
     pub fn remove(&mut self, subject: &Subject) {
-        let others = self.all.iter().filter(|revocation| revocation.subject != *subject);
-        self.replace(others.cloned().collect());
+        if let Ok(at) = find(&self.all, subject) {
+            self.all.remove(at);
+            self.version += 1;
+        }
     }
 
     /// Whether the token by which this client is known was revoked. A client without a token has none to revoke.
@@ -168,14 +235,7 @@ impl Revocations {
         let keys = names(&token.key).into_iter().flatten().map(Subject::Key);
         let subjects = ids.chain(keys).chain([Subject::User(identity.user().to_string())]);
         let mut revocations = subjects.filter_map(|subject| self.get(&subject));
-        revocations.any(|revocation| revocation.covers(token.issued, now))
-    }
-
-    fn replace(&mut self, all: Vec<Revocation>) {
-        if all != self.all {
-            self.version += 1;
-            self.all = all;
-        }
+        revocations.any(|revocation| revocation.covers(token.issued, identity.expires(), now))
     }
 }
 
@@ -184,111 +244,5 @@ fn find(all: &[Revocation], subject: &Subject) -> Result<usize, usize> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const HOUR: u64 = 3_600_000;
-
-    fn revocation(subject: Subject, issued_before: Option<u64>) -> Revocation {
-        let issued_before = issued_before.map(Timestamp);
-        Revocation { subject, issued_before, until: Timestamp(HOUR), by: "op".into(), at: Timestamp(1) }
-    }
-
-    fn user(name: &str) -> Subject {
-        Subject::User(name.into())
-    }
-
-    fn ann(issued: Option<u64>) -> Identity {
-        let (issuer, id, key) = (Some("corp".into()), Some("t1".into()), Some("main".into()));
-        let token = TokenRef { issuer, id, key, issued: issued.map(Timestamp) };
-        Identity::new("ann".parse().unwrap(), Vec::new(), None).with_token(token)
-    }
-
-    fn revokes(revocations: &[Revocation], identity: &Identity) -> bool {
-        let mut all = Revocations::default();
-        revocations.iter().for_each(|revocation| all.add(revocation.clone()).unwrap());
-        all.revokes(identity, Timestamp(2_000))
-    }
-
-    #[test]
-    fn token_is_revoked_by_its_user_id_or_key_and_by_no_other() {
-        for subject in [user("ann"), Subject::Id("t1".into()), Subject::Key("main".into())] {
-            assert!(revokes(&[revocation(subject.clone(), None)], &ann(Some(0))), "{subject}");
-        }
-        for subject in [user("Ann"), user("main"), Subject::Id("ann".into()), Subject::Key("t1".into())] {
-            assert!(!revokes(&[revocation(subject.clone(), None)], &ann(Some(0))), "{subject}");
-        }
-    }
-
-    #[test]
-    fn token_of_another_issuer_with_the_same_id_and_key_stays_valid() {
-        for (subject, is_revoked) in [
-            (Subject::Id("corp/t1".into()), true),
-            (Subject::Key("corp/main".into()), true),
-            (Subject::Id("google/t1".into()), false),
-            (Subject::Key("google/main".into()), false),
-            (Subject::Key("auth.keys/main".into()), false),
-        ] {
-            assert_eq!(revokes(&[revocation(subject.clone(), None)], &ann(Some(0))), is_revoked, "{subject}");
-        }
-    }
-
-    #[test]
-    fn token_issued_later_is_valid_and_one_that_does_not_say_when_is_not() {
-        let before = [revocation(user("ann"), Some(5_500))];
-        assert!(revokes(&before, &ann(Some(4_999))));
-        assert!(revokes(&before, &ann(None)));
-        // Issued in the same second, in place of the revoked one.
-        assert!(!revokes(&before, &ann(Some(5_000))));
-        assert!(!revokes(&before, &ann(Some(6_000))));
-    }
-
-    #[test]
-    fn client_without_a_token_has_none_that_is_revoked() {
-        let all = [revocation(user("ann"), None)];
-        assert!(!revokes(&all, &Identity::at_its_word("ann".parse().unwrap())));
-        // Another node has looked at its token.
-        assert!(!revokes(&all, &ann(None).without_end()));
-    }
-
-    #[test]
-    fn revocation_ends_and_is_forgotten_with_the_next_one() {
-        let mut all = Revocations::default();
-        all.add(revocation(user("ann"), None)).unwrap();
-        assert!(all.revokes(&ann(None), Timestamp(HOUR - 1)));
-        assert!(!all.revokes(&ann(None), Timestamp(HOUR)));
-        let later =
-            Revocation { at: Timestamp(HOUR), until: Timestamp(2 * HOUR), ..revocation(user("bob"), None) };
-        all.add(later).unwrap();
-        assert_eq!(all.iter().map(|left| &left.subject).collect::<Vec<_>>(), [&user("bob")]);
-    }
-
-    #[test]
-    fn revocation_never_gets_weaker_and_the_second_time_changes_nothing() {
-        let mut all = Revocations::default();
-        all.add(revocation(user("ann"), Some(9_000))).unwrap();
-        all.add(revocation(user("ann"), Some(3_000))).unwrap();
-        assert_eq!(all.get(&user("ann")).unwrap().issued_before, Some(Timestamp(9_000)));
-        all.add(revocation(user("ann"), None)).unwrap();
-        let before = all.clone();
-        all.add(revocation(user("ann"), Some(9_000))).unwrap();
-        assert_eq!(all, before);
-        all.remove(&user("ann"));
-        assert_eq!((all.iter().count(), all.version()), (0, before.version() + 1));
-        all.remove(&user("ann"));
-        assert_eq!(all.version(), before.version() + 1);
-    }
-
-    #[test]
-    fn revocations_have_a_bound_and_their_names_too() {
-        let mut all = Revocations::default();
-        for number in 0..Revocations::MAX {
-            all.add(revocation(user(&number.to_string()), None)).unwrap();
-        }
-        assert_eq!(all.add(revocation(user("ann"), None)), Err(RevocationError::TooMany));
-        assert_eq!(all.add(revocation(user("7"), Some(1))), Ok(()));
-        for name in ["", "a\nb", &"a".repeat(257)] {
-            assert_eq!(all.add(revocation(user(name), None)), Err(RevocationError::Name));
-        }
-    }
-}
+#[path = "revocation_test.rs"]
+mod tests;

@@ -66,7 +66,7 @@ impl Repository {
             // A revocation can be withdrawn, so only a cluster's newest list counts.
             let is_newest = clusters.insert(cluster);
             for revocation in removals.revocations.iter().filter(|it| is_newest && it.at >= manifest.time) {
-                if let Err(error) = merged.revocations.add(revocation.clone()) {
+                if let Err(error) = merged.revoke(revocation.clone()) {
                     tracing::warn!(subject = %revocation.subject, %error, "a revocation of a newer backup is not applied");
                 }
             }

@@ -154,7 +154,7 @@ impl Machine for MetaMachine {
                     None => MetaReply::Refused(Refusal::NotFounded),
                 },
                 MetaCommand::Revoke(order) => {
-                    revocations::change(Arc::make_mut(&mut self.revocations), order)
+                    revocations::change(Arc::make_mut(&mut self.revocations), order, self.state.format())
                 }
                 MetaCommand::NewProofKey(order) => {
                     proof_keys::add(Arc::make_mut(&mut self.proof_keys), order);

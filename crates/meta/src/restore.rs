@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use roomkeeper_auth::Revocations;
+use roomkeeper_auth::{Keeping, Revocation, RevocationError, Revocations};
 use roomkeeper_consensus::versioned;
 use roomkeeper_room::{Rows, RowsError, Write};
 use roomkeeper_types::{ClusterId, Timestamp};
@@ -102,6 +102,14 @@ impl Removals {
     pub fn is_related_to(&self, other: &Self) -> bool {
         self.ancestor == other.ancestor
             || self.session_keys.iter().any(|key| other.session_keys.contains(key))
+    }
+
+    /// Adds a revocation, by the rules of the newest format, which a restored cluster has.
+    ///
+    /// # Errors
+    /// The list is full.
+    pub fn revoke(&mut self, revocation: Revocation) -> Result<(), RevocationError> {
+        self.revocations.add(revocation, Keeping::WhileThereIsSpace)
     }
 
     /// The writes that replace the `stored` removals with these.

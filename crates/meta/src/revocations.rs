@@ -5,12 +5,13 @@
 //! ```
 
 use bytes::Bytes;
-use roomkeeper_auth::{Revocation, Revocations, Subject};
+use roomkeeper_auth::{Keeping, Revocation, Revocations, Subject};
 use roomkeeper_consensus::versioned;
 use roomkeeper_room::{Rows, RowsError, Write};
 use serde::{Deserialize, Serialize};
 
 use crate::command::{MetaReply, Refusal};
+use crate::format::Format;
 
 const KEY: &[u8] = &[0x05];
 const VERSION: u8 = 1;
@@ -35,9 +36,10 @@ pub(crate) fn write(revocations: &Revocations) -> Write {
 }
 
 /// Carries out an order. What is refused changes nothing.
-pub(crate) fn change(revocations: &mut Revocations, order: RevocationOrder) -> MetaReply {
+pub(crate) fn change(revocations: &mut Revocations, order: RevocationOrder, format: Format) -> MetaReply {
+    let keeping = if format >= Format(5) { Keeping::WhileThereIsSpace } else { Keeping::UntilEnd };
     match order {
-        RevocationOrder::Add(revocation) => match revocations.add(revocation) {
+        RevocationOrder::Add(revocation) => match revocations.add(revocation, keeping) {
             Ok(()) => MetaReply::Done,
             Err(refusal) => MetaReply::Refused(Refusal::Revocation(refusal)),
         },
@@ -64,10 +66,31 @@ mod tests {
         for (subject, issued_before) in subjects.into_iter().zip([None, Some(Timestamp(7)), None]) {
             let revocation =
                 Revocation { subject, issued_before, until: Timestamp(9), by: "op".into(), at: Timestamp(1) };
-            assert_eq!(change(&mut revocations, RevocationOrder::Add(revocation)), MetaReply::Done);
+            assert_eq!(
+                change(&mut revocations, RevocationOrder::Add(revocation), Format(5)),
+                MetaReply::Done
+            );
         }
         rows.apply_writes(&[write(&revocations)]);
         assert_eq!(read(&rows).unwrap(), revocations);
         assert_eq!(revocations.iter().count(), 3);
+    }
+
+    #[test]
+    fn ended_revocation_is_kept_from_format_5_on() {
+        for (format, kept) in [(Format(4), 1), (Format(5), 2)] {
+            let mut revocations = Revocations::default();
+            for time in [1, 5] {
+                let revocation = Revocation {
+                    subject: Subject::Id(time.to_string()),
+                    issued_before: None,
+                    until: Timestamp(time + 1),
+                    by: "op".into(),
+                    at: Timestamp(time),
+                };
+                change(&mut revocations, RevocationOrder::Add(revocation), format);
+            }
+            assert_eq!(revocations.iter().count(), kept);
+        }
     }
 }

@@ -52,7 +52,7 @@ enum UserCommand {
         /// Do not ask for confirmation
         #[arg(long)]
         yes: bool,
-        /// How long the users' existing tokens stay revoked; must exceed their lifetime
+        /// How long the revocation of the users' tokens lasts; choose their longest lifetime
         #[arg(long, default_value = "365d", value_name = "TIME", value_parser = humantime::parse_duration)]
         revoke_for: Duration,
         #[command(flatten)]

@@ -41,7 +41,7 @@ pub struct Revoke {
     /// Only those issued before then.
     #[serde(default)]
     pub issued_before: Option<Timestamp>,
-    /// When all of them have expired.
+    /// From when on new tokens are valid again.
     #[serde(default)]
     pub until: Option<Timestamp>,
 }

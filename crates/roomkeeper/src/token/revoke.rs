@@ -48,7 +48,7 @@ pub(super) struct RevokeArgs {
     /// revoked too
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     issued_before: Option<Timestamp>,
-    /// How long to keep the revocation; must exceed the lifetime of the affected tokens
+    /// How long the revocation lasts. Tokens that it has covered stay revoked afterwards
     #[arg(long, default_value = "365d", value_name = "TIME", value_parser = humantime::parse_duration)]
     keep: Duration,
     /// Revoke even if a node is unreachable; needed only by nodes of release 89fa779
@@ -108,11 +108,10 @@ pub(super) async fn revoke(args: RevokeArgs) -> Result<u8> {
     let until = timestamp(SystemTime::now().checked_add(args.keep).unwrap_or(SystemTime::now()));
     let body = Revoke { subject: subject.clone(), issued_before: args.issued_before, until: Some(until) };
     let path = format!("{PATH}?force={}", args.force);
-    let which = match args.issued_before {
-        Some(before) => format!("tokens issued before {} are", moment(before)),
-        None => "all tokens are".to_owned(),
+    let done = match args.issued_before {
+        Some(before) => format!("{subject}: tokens issued before {} are refused", moment(before.min(until))),
+        None => format!("{subject}: all tokens are refused until {}", moment(until)),
     };
-    let done = format!("{subject}: {which} refused until {}", moment(until));
     tell(args.admin.send(&args.connect, Method::POST, &path, &body).await?, &done)
 }
 

@@ -330,7 +330,9 @@ impl Cluster {
     pub(crate) fn revoke(&self, subject: Subject, issued_before: Option<Timestamp>) {
         let (until, by) = (Timestamp(u64::MAX), "op".to_owned());
         let revocation = Revocation { subject, issued_before, until, by, at: now() };
-        self.0.revocations.send_modify(|all| Arc::make_mut(all).add(revocation).unwrap());
+        self.0.revocations.send_modify(|all| {
+            Arc::make_mut(all).add(revocation, roomkeeper_auth::Keeping::WhileThereIsSpace).unwrap()
+        });
     }
 
     /// What users may keep from now on.
