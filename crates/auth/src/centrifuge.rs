@@ -17,9 +17,11 @@ use crate::{Claims, Identity, KeyId, Peek, Scope, TokenRef, Unverified, Verifier
 pub struct CentrifugoTokens {
     /// The key that verifies them. `None`: they are refused.
     pub key: Option<KeyId>,
-    /// The scopes of each.
+    /// The scopes of each user.
     pub scopes: Vec<Scope>,
-    /// Whether those that never expire are refused. They would outlast any revocation.
+    /// The scopes of visitors, whose tokens name no user. `None`: those of users.
+    pub visitor_scopes: Option<Vec<Scope>>,
+    /// Whether those that never expire are refused.
     pub must_expire: bool,
 }
 
@@ -78,7 +80,10 @@ impl CentrifugeToken {
                     key: Some(key.to_string()),
                     issued: claims.iat.map(millis),
                 };
-                (Identity::new(claims.sub, theirs.scopes.clone(), expires).with_token(known_by), all)
+                let user = Some(claims.sub).filter(|user| *user != UserId::anonymous());
+                let scopes =
+                    theirs.visitor_scopes.as_ref().filter(|_| user.is_none()).unwrap_or(&theirs.scopes);
+                (Identity::of_centrifugo(user, scopes.clone(), expires).with_token(known_by), all)
             }
             (identity, _) => (identity?, Peek::at(token)?.claims),
         };
@@ -134,22 +139,51 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::{Algorithm, VerifyingKey};
+    use crate::{Action, Algorithm, VerifyingKey};
 
-    #[test]
-    fn token_without_an_expiry_is_refused_where_tokens_must_expire() {
+    fn verify(claims: &Value, theirs: CentrifugoTokens) -> Result<CentrifugeToken, Unverified> {
         let secret = "0123456789abcdef0123456789abcdef";
         let id: KeyId = "k".parse().unwrap();
         let key = VerifyingKey::read(Algorithm::Hs256, secret).unwrap();
         let verifier = Verifier::new([(id.clone(), key)], None, None).unwrap();
+        let key = EncodingKey::from_secret(secret.as_bytes()).unwrap();
+        let token = jsonwebtoken::encode(&Header::default(), claims, &key).unwrap();
+        CentrifugeToken::verify(
+            &token,
+            &verifier,
+            &CentrifugoTokens { key: Some(id), ..theirs },
+            Timestamp(0),
+        )
+    }
+
+    #[test]
+    fn token_without_an_expiry_is_refused_where_tokens_must_expire() {
         let is_valid = |claims: Value, must_expire| {
-            let key = EncodingKey::from_secret(secret.as_bytes()).unwrap();
-            let token = jsonwebtoken::encode(&Header::default(), &claims, &key).unwrap();
-            let theirs = CentrifugoTokens { key: Some(id.clone()), scopes: Vec::new(), must_expire };
-            CentrifugeToken::verify(&token, &verifier, &theirs, Timestamp(0)).is_ok()
+            verify(&claims, CentrifugoTokens { must_expire, ..CentrifugoTokens::default() }).is_ok()
         };
         assert!(is_valid(json!({ "sub": "ann" }), false));
         assert!(!is_valid(json!({ "sub": "ann" }), true));
         assert!(is_valid(json!({ "sub": "ann", "exp": 60 }), true));
+    }
+
+    #[test]
+    fn visitors_have_the_scopes_of_users_only_without_scopes_of_their_own() {
+        let scopes = |room: &str| {
+            vec![Scope { rooms: room.parse().unwrap(), actions: [Action::Subscribe].into_iter().collect() }]
+        };
+        let seen_by = |claims: Value, visitor_scopes| {
+            let theirs =
+                CentrifugoTokens { scopes: scopes("members"), visitor_scopes, ..CentrifugoTokens::default() };
+            let identity = verify(&claims, theirs).unwrap().identity;
+            ["members", "public"]
+                .into_iter()
+                .filter(|room| identity.sees(&room.parse().unwrap()))
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(seen_by(json!({ "sub": "ann" }), Some(scopes("public"))), ["members"]);
+        for visitor in [json!({ "sub": "" }), json!({}), json!({ "sub": "anonymous" })] {
+            assert_eq!(seen_by(visitor.clone(), Some(scopes("public"))), ["public"]);
+            assert_eq!(seen_by(visitor, None), ["members"]);
+        }
     }
 }

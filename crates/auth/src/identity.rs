@@ -1,16 +1,20 @@
 //! A client's verified identity and permissions.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use roomkeeper_types::{ReservedName, RoomName, Timestamp, UserId, Via};
 use serde::{Deserialize, Serialize};
 
+use crate::holder::{Holder, api_sender};
 use crate::{Action, Actions, Role, Scope, TokenRef};
 
 /// Who a client is, and what it may do. Cheap to clone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
     user: UserId,
+    #[serde(default)]
+    holder: Holder,
     reach: Reach,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     expires: Option<Timestamp>,
@@ -19,6 +23,19 @@ pub struct Identity {
     /// What proves it. Only the node that the client is connected to looks at that.
     #[serde(skip)]
     token: Option<Arc<TokenRef>>,
+    /// Rooms that further tokens open. Only the client's node knows of those tokens: [`Identity::without_end`] turns them into scopes.
+    #[serde(skip)]
+    channels: Option<Arc<BTreeMap<RoomName, Channel>>>,
+    /// Whether `create` in its scopes gives a room only the default options. Only the client's node checks that.
+    #[serde(skip)]
+    only_opens: bool,
+}
+
+/// A scope for one room, which ends with the token that gave it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Channel {
+    actions: Actions,
+    given_by: Identity,
 }
 
 /// Which rooms, by what.
@@ -43,40 +60,91 @@ const IN_SESSION: [Action; 4] = [Action::Publish, Action::Subscribe, Action::His
 /// What operators may do in the room of the cluster's own. Nobody deletes it, or writes there but nodes.
 const IN_AUDIT: [Action; 3] = [Action::Subscribe, Action::History, Action::Presence];
 
+/// What the key of Centrifugo's HTTP API allows in a shared room. `manage` exempts it from grants.
+const OF_API: [Action; 5] =
+    [Action::Publish, Action::Create, Action::History, Action::Presence, Action::Manage];
+
 impl Identity {
     /// A user who may do what these scopes say, until `expires` at most.
     #[must_use]
     pub fn new(user: UserId, scopes: Vec<Scope>, expires: Option<Timestamp>) -> Self {
-        Self { expires, ..Self::who(user, Reach::Scopes(scopes.into())) }
+        Self { expires, ..Self::who(user, Holder::User, Reach::Scopes(scopes.into())) }
+    }
+
+    /// The holder of a token that was made for Centrifugo; without a user, a visitor. Its scopes come from the settings and are the
+    /// same for many clients, so none of those clients chooses a room's options.
+    pub(crate) fn of_centrifugo(
+        user: Option<UserId>,
+        scopes: Vec<Scope>,
+        expires: Option<Timestamp>,
+    ) -> Self {
+        let holder = if user.is_some() { Holder::User } else { Holder::Visitor };
+        let user = user.unwrap_or_else(UserId::anonymous);
+        Self { expires, only_opens: true, ..Self::who(user, holder, Reach::Scopes(scopes.into())) }
+    }
+
+    /// The holder of the key of Centrifugo's HTTP API, which reads this room unless it is a user's own.
+    #[must_use]
+    pub fn of_api_reader(room: &RoomName) -> Self {
+        let scope = Scope::of_room(room, OF_API.into_iter().collect());
+        Self::who(api_sender(), Holder::Service, Reach::Scopes(scope.into_iter().collect()))
+    }
+
+    /// The holder of that key, which publishes to this room, even if it is a user's own.
+    #[must_use]
+    pub fn of_api_publisher(room: &RoomName) -> Self {
+        // No scope reaches a user's own room.
+        if room.user().is_some() { Self::of_node(api_sender()) } else { Self::of_api_reader(room) }
     }
 
     /// A user who is taken at its word, where nobody is asked for a token: it may use all rooms but other users'
     /// own.
     #[must_use]
     pub fn at_its_word(user: UserId) -> Self {
-        Self::who(user, Reach::Shared)
+        Self::who(user, Holder::User, Reach::Shared)
     }
 
     /// A node of the cluster, for several of its clients at once: it has looked at what each of them may.
     #[must_use]
     pub fn of_node(name: UserId) -> Self {
-        Self::who(name, Reach::Everything)
+        Self::who(name, Holder::Service, Reach::Everything)
     }
 
     /// A room whose app tells another room something, or itself.
     #[must_use]
     pub fn of_app(room: &RoomName, via: Via) -> Self {
-        Self::who(UserId::from(room), Reach::App(via))
+        Self::who(UserId::from(room), Holder::Service, Reach::App(via))
     }
 
     /// The client of an app's session, which has this room.
     #[must_use]
     pub fn of_session(user: UserId, room: RoomName, expires: Timestamp) -> Self {
-        Self { expires: Some(expires), ..Self::who(user, Reach::Session(room)) }
+        Self { expires: Some(expires), ..Self::who(user, Holder::User, Reach::Session(room)) }
     }
 
-    fn who(user: UserId, reach: Reach) -> Self {
-        Self { user, reach, expires: None, role: None, token: None }
+    fn who(user: UserId, holder: Holder, reach: Reach) -> Self {
+        Self {
+            user,
+            holder,
+            reach,
+            expires: None,
+            role: None,
+            token: None,
+            channels: None,
+            only_opens: false,
+        }
+    }
+
+    /// Whether its token gives it the name that all visitors share. Nothing under that name is provably its own.
+    #[must_use]
+    pub fn shares_its_name(&self) -> bool {
+        matches!(self.reach, Reach::Scopes(_)) && self.user == UserId::anonymous()
+    }
+
+    /// Whether it is signed out.
+    #[must_use]
+    pub fn is_visitor(&self) -> bool {
+        self.holder == Holder::Visitor
     }
 
     /// Whether it is the client of a session, whom nobody needs to know.
@@ -118,11 +186,30 @@ impl Identity {
         Self { expires: Some(self.expires.map_or(end, |own| own.min(end))), ..self }
     }
 
-    /// The same with more scopes, if scopes govern it.
+    /// The same with more actions in one shared room, for as long as the token of `given_by` is valid. No effect unless scopes
+    /// govern the identity, and it lacks one of the actions.
     #[must_use]
-    pub fn with_scopes(mut self, more: impl IntoIterator<Item = Scope>) -> Self {
-        if let Reach::Scopes(scopes) = &mut self.reach {
-            *scopes = scopes.iter().cloned().chain(more).collect();
+    pub fn with_channel(mut self, room: RoomName, actions: Actions, given_by: &Self) -> Self {
+        let is_governed = matches!(self.reach, Reach::Scopes(_)) && room.user().is_none();
+        let lacks_one = actions.iter().any(|action| !self.allows(action, &room));
+        if is_governed && lacks_one && !self.has_forbidden_name() {
+            let channel = Channel { actions, given_by: given_by.clone() };
+            Arc::make_mut(self.channels.get_or_insert_default()).insert(room, channel);
+        }
+        self
+    }
+
+    /// The holder of the further token that opens this room, if there is one.
+    #[must_use]
+    pub fn opener_of(&self, room: &RoomName) -> Option<&Self> {
+        self.channel(room).map(|channel| &channel.given_by)
+    }
+
+    /// The same without the further token for this room.
+    #[must_use]
+    pub fn without_channel(mut self, room: &RoomName) -> Self {
+        if let Some(channels) = &mut self.channels {
+            Arc::make_mut(channels).remove(room);
         }
         self
     }
@@ -139,7 +226,12 @@ impl Identity {
     /// The same without an end: somebody else watches its token.
     #[must_use]
     pub fn without_end(self) -> Self {
-        Self { expires: None, token: None, ..self }
+        let mut endless = Self { expires: None, token: None, ..self };
+        if let (Some(channels), Reach::Scopes(scopes)) = (endless.channels.take(), &mut endless.reach) {
+            let added = channels.iter().filter_map(|(room, channel)| Scope::of_room(room, channel.actions));
+            *scopes = scopes.iter().cloned().chain(added).collect();
+        }
+        endless
     }
 
     /// The token that it is known by, if this node has looked at it.
@@ -187,6 +279,13 @@ impl Identity {
         (self.reach != Reach::Shared || room.user().is_some()) && self.allows(Action::Manage, room)
     }
 
+    /// Whether it may choose the options of the room when it creates it. A client that may only open the room gets the defaults.
+    #[must_use]
+    pub fn may_configure(&self, room: &RoomName) -> bool {
+        let own = self.own_actions(room);
+        own.has(Action::Create) && (!self.only_opens || own.has(Action::Manage))
+    }
+
     /// Whether the room may be seen in lists, and its place and size asked for.
     #[must_use]
     pub fn sees(&self, room: &RoomName) -> bool {
@@ -194,18 +293,32 @@ impl Identity {
         actions.has(Action::Subscribe) || actions.has(Action::History)
     }
 
-    /// All that may be done with the room. A client with a [`ReservedName`] may do nothing.
+    /// All that may be done with the room. A client with a [`ReservedName`] or a service's name may do nothing.
     #[must_use]
     pub fn actions(&self, room: &RoomName) -> Actions {
+        self.own_actions(room).and(self.channel(room).map_or(Actions::NONE, |channel| channel.actions))
+    }
+
+    fn channel(&self, room: &RoomName) -> Option<&Channel> {
+        self.channels.as_ref()?.get(room)
+    }
+
+    fn has_forbidden_name(&self) -> bool {
+        let is_reserved = self.via() == Via::Client && ReservedName::includes(self.user.as_str());
+        is_reserved || !self.holder.may_use(&self.user)
+    }
+
+    /// The actions that its own token allows.
+    fn own_actions(&self, room: &RoomName) -> Actions {
         match (&self.reach, room.user()) {
-            _ if self.via() == Via::Client && ReservedName::includes(self.user.as_str()) => Actions::NONE,
+            _ if self.has_forbidden_name() => Actions::NONE,
             (Reach::Scopes(_), _) if room.is_audit() && self.role.is_none() => Actions::NONE,
             (Reach::Scopes(_) | Reach::Shared, _) if room.is_audit() => IN_AUDIT.into_iter().collect(),
             (Reach::App(_), _) if room.is_audit() => Actions::NONE,
             (Reach::Everything | Reach::App(_), _) | (Reach::Shared, None) => Actions::ALL,
             (Reach::Session(own), _) if own == room => IN_SESSION.into_iter().collect(),
             (Reach::Session(_), _) => Actions::NONE,
-            (_, Some(_)) if room.belongs_to(&self.user) => Actions::ALL,
+            (_, Some(_)) if room.belongs_to(&self.user) && !self.is_visitor() => Actions::ALL,
             (_, Some(_)) => Actions::NONE,
             (Reach::Scopes(scopes), None) => {
                 let granting = scopes.iter().filter(|scope| scope.rooms.matches(room));
@@ -231,7 +344,9 @@ impl Identity {
                 let seeing = scopes.iter().filter(|scope| {
                     scope.actions.has(Action::Subscribe) || scope.actions.has(Action::History)
                 });
-                seeing.map(|scope| scope.rooms.prefix().to_owned()).collect()
+                let channels = self.channels.iter().flat_map(|channels| channels.keys());
+                let prefixes = seeing.map(|scope| scope.rooms.prefix().to_owned());
+                prefixes.chain(channels.map(ToString::to_string)).collect()
             }
         };
         prefixes.retain(|prefix| !prefix.starts_with(USERS));
@@ -266,176 +381,5 @@ pub struct RoomRange {
 }
 
 #[cfg(test)]
-mod tests {
-    use proptest::prelude::*;
-
-    use super::*;
-
-    fn room(name: &str) -> RoomName {
-        name.parse().unwrap()
-    }
-
-    fn scope(rooms: &str, actions: &[Action]) -> Scope {
-        Scope { rooms: rooms.parse().unwrap(), actions: actions.iter().copied().collect() }
-    }
-
-    fn ann(scopes: Vec<Scope>) -> Identity {
-        Identity::new("ann".parse().unwrap(), scopes, None)
-    }
-
-    #[test]
-    fn client_with_a_reserved_name_may_do_nothing() {
-        let lobby = room("lobby");
-        for name in ReservedName::ALL {
-            let clients = [
-                Identity::at_its_word(name.user()),
-                Identity::new(name.user(), vec![scope("*", &Action::ALL)], None),
-                Identity::of_session(name.user(), lobby.clone(), Timestamp(9)),
-            ];
-            assert_eq!(clients.map(|client| client.actions(&lobby)), [Actions::NONE; 3], "{name:?}");
-            assert!(Identity::of_app(&name.room(), Via::Room).allows(Action::Publish, &lobby));
-        }
-    }
-
-    #[test]
-    fn identity_may_do_what_any_of_its_scopes_grants() {
-        let ann = ann(vec![
-            scope("chat.*", &[Action::Publish, Action::Subscribe]),
-            scope("chat.log", &[Action::History]),
-        ]);
-        assert!(ann.allows(Action::Publish, &room("chat.log")));
-        assert!(ann.allows(Action::History, &room("chat.log")));
-        assert!(!ann.allows(Action::History, &room("chat.other")));
-        assert!(!ann.allows(Action::Create, &room("chat.log")));
-        assert!(!ann.allows(Action::Publish, &room("Chat.log")));
-        assert!(!ann.allows(Action::Publish, &room("chat")));
-    }
-
-    #[test]
-    fn identity_without_scopes_may_do_nothing_but_with_its_own_rooms() {
-        let ann = ann(Vec::new());
-        for action in Action::ALL {
-            assert!(!ann.allows(action, &room("chat")));
-            assert!(ann.allows(action, &room("~ann:notes")));
-        }
-    }
-
-    #[test]
-    fn room_of_another_user_is_out_of_reach_of_any_scope() {
-        let scopes = ["*", "~*", "~bob:*", "~bob:notes"].map(|rooms| scope(rooms, &Action::ALL));
-        let by_token = ann(scopes.to_vec());
-        let at_its_word = Identity::at_its_word("ann".parse().unwrap());
-        for identity in [by_token, at_its_word] {
-            for name in ["~bob:notes", "~Ann:notes", "~ann.:notes", "~anna:notes", "~..:ann:x"] {
-                assert!(identity.actions(&room(name)).is_empty(), "{name}");
-                assert!(!identity.sees(&room(name)), "{name}");
-            }
-            assert!(identity.allows(Action::Delete, &room("~ann:bob:notes")));
-            assert!(identity.allows(Action::Delete, &room("a~bob:notes")));
-        }
-    }
-
-    #[test]
-    fn clusters_own_room_is_written_by_nodes_and_read_by_operators() {
-        let audit = RoomName::audit();
-        let cluster = || Identity::new("cluster".parse().unwrap(), vec![scope("*", &Action::ALL)], None);
-        let app = Identity::of_app(&room("cluster:a"), Via::Room);
-        let session = Identity::of_session("cluster".parse().unwrap(), room("shop:1"), Timestamp(9));
-        for nobody in [cluster(), app, session] {
-            assert!(nobody.actions(&audit).is_empty() && !nobody.sees(&audit), "{nobody:?}");
-        }
-        for role in Role::ALL {
-            let reads: Vec<Action> = cluster().with_role(Some(role)).actions(&audit).iter().collect();
-            assert_eq!(reads, [Action::Subscribe, Action::History, Action::Presence], "{role}");
-        }
-        assert!(Identity::of_node("node 1".parse().unwrap()).allows(Action::Publish, &audit));
-        let anybody = Identity::at_its_word("cluster".parse().unwrap());
-        assert!(anybody.sees(&audit) && !anybody.allows(Action::Publish, &audit));
-        assert!(anybody.allows(Action::Delete, &room("~cluster:notes")));
-    }
-
-    #[test]
-    fn identity_of_a_node_reaches_every_room() {
-        let node = Identity::of_node("node 1".parse().unwrap());
-        assert!(node.allows(Action::Subscribe, &room("~bob:notes")) && node.sees(&room("chat")));
-    }
-
-    #[test]
-    fn identity_expires_at_that_very_moment() {
-        let until = |expires| Identity::new("ann".parse().unwrap(), Vec::new(), expires);
-        assert!(!until(Some(Timestamp(10))).is_expired(Timestamp(9)));
-        assert!(until(Some(Timestamp(10))).is_expired(Timestamp(10)));
-        assert!(!until(None).is_expired(Timestamp(u64::MAX)));
-    }
-
-    #[test]
-    fn ranges_are_sorted_and_none_is_within_another_or_among_other_users_rooms() {
-        let read = &[Action::History][..];
-        let ann = ann(vec![
-            scope("chat.*", read),
-            scope("chat.log", read),
-            scope("a*z", read),
-            scope("*", &[Action::Publish]),
-            scope("~bob:*", read),
-        ]);
-        let prefixes = |identity: &Identity| {
-            let ranges = identity.ranges().into_iter();
-            ranges.map(|range| (range.prefix, range.below.is_some())).collect::<Vec<_>>()
-        };
-        let shared = |prefix: &str| (prefix.to_owned(), true);
-        let own = ("~ann:".to_owned(), false);
-        assert_eq!(prefixes(&ann), [shared("a"), shared("chat."), own.clone()]);
-        let audit = ("~cluster:audit".to_owned(), false);
-        assert_eq!(prefixes(&ann.with_role(Some(Role::Viewer)))[2..], [own.clone(), audit.clone()]);
-        let operator =
-            |user: &str| Identity::new(user.parse().unwrap(), vec![], None).with_role(Some(Role::Viewer));
-        assert_eq!(prefixes(&operator("zoe")), [audit, ("~zoe:".to_owned(), false)]);
-        assert_eq!(prefixes(&operator("cluster")), [("~cluster:".to_owned(), false)]);
-        assert_eq!(prefixes(&Identity::at_its_word("ann".parse().unwrap())), [shared(""), own]);
-        assert_eq!(prefixes(&Identity::of_node("ann".parse().unwrap())), [(String::new(), false)]);
-    }
-
-    #[test]
-    fn identity_is_read_back_from_its_json() {
-        let by_token = Identity::new(
-            "ann".parse().unwrap(),
-            vec![scope("chat.*", &[Action::Publish])],
-            Some(Timestamp(7)),
-        );
-        let node = Identity::of_node("node 1".parse().unwrap());
-        let visitor = Identity::of_session("ann".parse().unwrap(), room("shop:1"), Timestamp(7));
-        for identity in [by_token, Identity::at_its_word("\u{e4}".parse().unwrap()), node, visitor] {
-            let json = serde_json::to_string(&identity).unwrap();
-            assert_eq!(serde_json::from_str::<Identity>(&json).unwrap(), identity, "{json}");
-        }
-    }
-
-    proptest! {
-        #[test]
-        fn room_that_is_seen_is_in_one_of_the_ranges(
-            patterns in prop::collection::vec("[ab~:*]{1,4}", 0..4),
-            name in "[ab][ab~:]{0,4}|~(ann|bob):[ab]{1,3}",
-        ) {
-            let ann = ann(patterns.iter().map(|rooms| scope(rooms, &[Action::History])).collect());
-            let is_in = |range: &RoomRange| {
-                name.starts_with(range.prefix.as_str()) && range.below.is_none_or(|below| name.as_str() < below)
-            };
-            let within = ann.ranges().iter().any(is_in);
-            prop_assert!(within || !ann.sees(&room(&name)));
-        }
-
-        #[test]
-        fn action_is_allowed_exactly_if_a_matching_scope_names_it(
-            scopes in prop::collection::vec(("[ab*]{1,4}", 0_usize..7), 0..4),
-            name in "[ab]{1,5}",
-            action in 0_usize..7,
-        ) {
-            let action = Action::ALL[action];
-            let granted = scopes.iter().any(|(rooms, granted)| {
-                Action::ALL[*granted] == action && rooms.parse::<crate::RoomPattern>().unwrap().matches(&room(&name))
-            });
-            let scopes = scopes.iter().map(|(rooms, granted)| scope(rooms, &[Action::ALL[*granted]])).collect();
-            prop_assert_eq!(ann(scopes).allows(action, &room(&name)), granted);
-        }
-    }
-}
+#[path = "identity_test.rs"]
+mod tests;

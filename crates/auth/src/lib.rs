@@ -24,6 +24,7 @@
 mod audience;
 mod centrifuge;
 mod claims;
+mod holder;
 mod identity;
 mod key;
 mod key_id;
@@ -43,6 +44,7 @@ mod vouch;
 
 pub use centrifuge::{CentrifugeToken, CentrifugoTokens};
 pub use claims::Claims;
+pub use holder::api_sender;
 pub use identity::{Identity, RoomRange};
 pub use key::{Algorithm, KeyError, KeyPair, SigningKey, VerifyingKey};
 pub use key_id::{KeyId, KeyIdError};

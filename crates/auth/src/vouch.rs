@@ -93,7 +93,8 @@ impl Vouching {
     /// Whether a voucher has room for this identity, in base64 and beside its other fields.
     #[must_use]
     pub fn has_room_for(identity: &Identity) -> bool {
-        serde_json::to_vec(identity).is_ok_and(|json| json.len() <= BYTES_MAX * 3 / 4 - 1024)
+        serde_json::to_vec(&identity.clone().without_end())
+            .is_ok_and(|json| json.len() <= BYTES_MAX * 3 / 4 - 1024)
     }
 
     /// What seals the tokens of sessions until an operator replaces it.

@@ -1,8 +1,8 @@
 //! The action that each command needs.
 
 use roomkeeper_auth::{Action, Identity};
-use roomkeeper_protocol::{Command, CommandKind, Commit, Error, ErrorCode};
-use roomkeeper_types::{AppName, ReservedName, RoomName, UserId};
+use roomkeeper_protocol::{Command, CommandKind, Commit, Create, Error, ErrorCode, NewMessage};
+use roomkeeper_types::{AppName, ItemKind, ReservedName, RoomName, UserId};
 
 use super::forbidden;
 
@@ -44,6 +44,10 @@ pub fn check(identity: &Identity, command: &Command, bound: Option<&RoomName>) -
     };
     let required = required_actions(command.kind());
     let room = command.room();
+    if identity.shares_its_name() && !room.or(bound).is_some_and(|room| identity.allows(Action::Manage, room))
+    {
+        check_shared_name(identity, command)?;
+    }
     match command {
         // A visitor's cursors would take room on the disks, and its session needs none.
         Command::Commit(_) if identity.is_of_session() => {
@@ -61,6 +65,9 @@ pub fn check(identity: &Identity, command: &Command, bound: Option<&RoomName>) -
         }
         Command::Create(create) => {
             any(required, room)?;
+            if let Some(room) = room.or(bound) {
+                check_options(identity, create, room)?;
+            }
             let named = room.or(bound).and_then(RoomName::app);
             let other = create.app.as_ref().filter(|app| Some(*app) != named.as_ref());
             other.map_or(Ok(()), |app| may_run_anywhere(identity, app))
@@ -73,10 +80,61 @@ pub fn check(identity: &Identity, command: &Command, bound: Option<&RoomName>) -
     }
 }
 
+/// Rooms recognise the owner of a message, hold, cursor or grant by name, and all visitors have the same one.
+fn check_shared_name(identity: &Identity, command: &Command) -> Result<(), Error> {
+    let changes_earlier = |new: &NewMessage| {
+        new.kind() != ItemKind::Message || new.attributes.as_ref().is_some_and(|it| it.is_part())
+    };
+    let needs_own_name = match command.kind() {
+        CommandKind::Publish => {
+            matches!(command, Command::Publish(publish) if publish.messages.iter().any(changes_earlier))
+        }
+        // A user whose token names it `anonymous` keeps these.
+        CommandKind::Commit
+        | CommandKind::Confirm
+        | CommandKind::Rollback
+        | CommandKind::Grant
+        | CommandKind::Revoke => identity.is_visitor(),
+        CommandKind::Hello
+        | CommandKind::Heartbeat
+        | CommandKind::Join
+        | CommandKind::Leave
+        | CommandKind::Credit
+        | CommandKind::Watch
+        | CommandKind::Unwatch
+        | CommandKind::Signal
+        | CommandKind::History
+        | CommandKind::Page
+        | CommandKind::Presence
+        | CommandKind::Rooms
+        | CommandKind::Create
+        | CommandKind::Delete
+        | CommandKind::Grants
+        | CommandKind::Life => false,
+    };
+    if needs_own_name {
+        let text =
+            "all visitors share the name anonymous, so this needs a token with a user's own name (sub)";
+        return Err(Error::new(ErrorCode::Forbidden, text));
+    }
+    Ok(())
+}
+
+/// The first reader of a channel must not decide who else reads it, or for how long.
+fn check_options(identity: &Identity, create: &Create, room: &RoomName) -> Result<(), Error> {
+    let has_defaults = *create == Create { room: create.room.clone(), ..Create::default() };
+    if has_defaults || identity.may_configure(room) {
+        return Ok(());
+    }
+    let text =
+        format!("this token opens {room} only with the default options: let your backend create the room");
+    Err(Error::new(ErrorCode::Forbidden, text))
+}
+
 /// An app may tell any room, so scopes protect its rooms. A room of another name must be no way around them.
 fn may_run_anywhere(identity: &Identity, app: &AppName) -> Result<(), Error> {
     // A scope for some of the app's rooms does not match this name; one for all of them does.
-    if format!("{app}:").parse().is_ok_and(|any| identity.allows(Action::Create, &any)) {
+    if format!("{app}:").parse().is_ok_and(|any| identity.may_configure(&any)) {
         return Ok(());
     }
     Err(Error::new(

@@ -1,5 +1,6 @@
 //! The identity of one connection's client, which may renew its token.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use roomkeeper_auth::{Identity, is_session_token};
@@ -126,6 +127,23 @@ impl Principal {
             _ if self.identity.is_expired(now) => Err(invalid()),
             _ => Ok(&self.identity),
         }
+    }
+
+    /// As [`Principal::current`] for a command in `room`, without the actions of a further token that has ended.
+    ///
+    /// # Errors
+    /// `unauthorized`.
+    pub fn current_in(&self, room: Option<&RoomName>, access: &Access) -> Result<Cow<'_, Identity>, Error> {
+        let identity = self.current(access.now())?;
+        Ok(match room.filter(|room| self.has_lost(room, access)) {
+            Some(room) => Cow::Owned(identity.clone().without_channel(room)),
+            None => Cow::Borrowed(identity),
+        })
+    }
+
+    /// Whether a further token opened the room, and has since expired, been revoked or lost its key.
+    pub fn has_lost(&self, room: &RoomName, access: &Access) -> bool {
+        self.identity.opener_of(room).is_some_and(|opener| !access.is_valid(opener))
     }
 
     /// Whether the client named its user without a token.

@@ -29,16 +29,13 @@ pub(crate) async fn run(args: DoctorArgs) -> Result<u8> {
     let picture = Picture::of(&views);
     // A frozen node accepts connections, so asking it would take a whole timeout.
     let admin = args.admin.except(views.iter().filter_map(|view| view.admin_if_silent(&views)));
-    let (examination, differences) = tokio::join!(
+    let (examination, of_settings) = tokio::join!(
         admin.get::<Examination>(&args.connect, ROUTE),
-        settings::differences_at(&admin, &args.connect)
+        settings::diagnose_at(&admin, &args.connect)
     );
     let examination = examination?;
     let mut findings = diagnose(&examination);
-    let advice = "Make it equal, and reload or restart the nodes. `roomkeeper config show` says where each value comes from.";
-    findings.extend(
-        differences?.into_iter().map(|text| Finding::problem(Topic::Settings, &[], text + ".", advice)),
-    );
+    findings.extend(of_settings?);
     findings.extend(picture.transfers.iter().filter_map(diagnose_transfer));
     if !picture.is_whole() {
         let summary = summary(&picture);

@@ -12,6 +12,7 @@ use roomkeeper_admin::{Route, Routes};
 use roomkeeper_auth::Role;
 use roomkeeper_cluster::{Description, Node};
 use roomkeeper_gateway::admin::parse_node;
+use roomkeeper_monitoring::doctor::{Finding, Topic};
 use roomkeeper_types::{ClusterId, NodeId};
 use serde::{Deserialize, Serialize};
 use toml::Value;
@@ -167,9 +168,29 @@ pub(crate) async fn compare(connect: &ConnectArgs, cluster: ClusterId, address: 
     Ok(differences(&report.nodes))
 }
 
-/// The same for any node that answers.
-pub(crate) async fn differences_at(admin: &AdminArgs, connect: &ConnectArgs) -> Result<Vec<String>> {
-    Ok(differences(&admin.get::<Report>(connect, ROUTE).await?.nodes))
+/// Asks any node that answers what `doctor` should say about the settings.
+pub(crate) async fn diagnose_at(admin: &AdminArgs, connect: &ConnectArgs) -> Result<Vec<Finding>> {
+    let nodes = admin.get::<Report>(connect, ROUTE).await?.nodes;
+    let advice = "Make it equal, and reload or restart the nodes. `roomkeeper config show` says where each value comes from.";
+    let problem = |text: String| Finding::problem(Topic::Settings, &[], text + ".", advice);
+    Ok(differences(&nodes).into_iter().map(problem).chain(unseparated_visitors(&nodes)).collect())
+}
+
+/// Warns of nodes that give Centrifuge's visitors the scopes of users. A note, as the backend may sign no tokens for visitors.
+fn unseparated_visitors(nodes: &[NodeSettings]) -> Option<Finding> {
+    let is_affected = |node: &&NodeSettings| {
+        let value = |key: &str| node.settings.iter().find(|shown| shown.key == key)?.value.as_ref();
+        value("centrifuge.enabled").and_then(Value::as_bool) == Some(true)
+            && value("centrifuge.scopes").and_then(Value::as_array).is_some_and(|scopes| !scopes.is_empty())
+            && value("centrifuge.visitor_scopes").is_none()
+    };
+    let affected: Vec<NodeId> = nodes.iter().filter(is_affected).map(|it| it.node).collect();
+    let text = format!(
+        "centrifuge.visitor_scopes is unset on {}, so a token without a user (sub) gets all of centrifuge.scopes.",
+        list(&affected)
+    );
+    let advice = "Set it to the scopes that signed-out visitors may have, or to [], and restart the nodes.";
+    (!affected.is_empty()).then(|| Finding::problem(Topic::Settings, &affected, text, advice).into_note())
 }
 
 fn differences(nodes: &[NodeSettings]) -> Vec<String> {
@@ -199,6 +220,23 @@ fn without_places(value: Value) -> Value {
 mod tests {
     use super::*;
     use crate::config::load_with_origins;
+
+    #[test]
+    fn visitors_with_the_scopes_of_users_are_named_until_they_have_their_own() {
+        let flags = [
+            ("centrifuge.enabled", "true"),
+            ("centrifuge.scopes", "[{ rooms = '*', actions = ['subscribe'] }]"),
+            ("centrifuge.visitor_scopes", "[]"),
+        ];
+        let is_named = |count: usize| {
+            let flags = flags[..count].iter().map(|(key, value)| (*key, (*value).to_owned())).collect();
+            let (config, origins) = load_with_origins(None, [], flags).unwrap();
+            let node =
+                NodeSettings { node: NodeId(1), settings: config.show(&origins).unwrap(), error: None };
+            unseparated_visitors(&[node]).is_some()
+        };
+        assert_eq!([0, 1, 2, 3].map(is_named), [false, false, true, false]);
+    }
 
     #[test]
     fn only_settings_that_should_be_equal_count_as_differences() {

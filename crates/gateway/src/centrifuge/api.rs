@@ -7,14 +7,14 @@ use axum::response::Response;
 use futures::{StreamExt, stream};
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, StatusCode};
-use roomkeeper_auth::{Action, Identity, Scope as TokenScope};
+use roomkeeper_auth::{Identity, api_sender};
 use roomkeeper_centrifuge::api::{self, Message, Outcome};
 use roomkeeper_centrifuge::wire::{HistoryResult, PresenceStatsResult};
 use roomkeeper_centrifuge::{Encoding, channel, history, presence};
 use roomkeeper_identity::Principal;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_rooms::{Delivery, Rooms, Scope, Setup};
-use roomkeeper_types::{MessageId, RoomName, Token, UserId};
+use roomkeeper_types::{MessageId, Token};
 use subtle::ConstantTimeEq;
 
 use super::commands::{Commands, Waiter};
@@ -24,8 +24,6 @@ use crate::http::request::body;
 use crate::http::response::{Rejection, json, long_json};
 
 pub(crate) const API_KEY_HEADER: &str = "x-api-key";
-/// The sender of the API's messages.
-const SENDER: &str = "~centrifuge:api";
 /// Publishes of one broadcast that are in flight.
 const CONCURRENT_PUBLISHES: usize = 64;
 
@@ -40,13 +38,13 @@ pub(crate) async fn call(
         let text = "expected the setting centrifuge.api_key in X-API-Key, or as `Authorization: apikey KEY`";
         return Err(Error::new(ErrorCode::Unauthorized, text).into());
     }
-    credentials::authenticated(&parts, &Caller::Client, &sender())?;
+    credentials::authenticated(&parts, &Caller::Client, &api_sender())?;
     let body = body(edge, edge.rooms.limits(false).max_frame, unread).await?;
     let response: api::Response = match api::Request::decode(&method, &body) {
         Ok(request) => run(&edge.rooms, request).await.into(),
         Err(error) => api::Response::Error(error),
     };
-    Ok(match response.may_be_long().then(|| edge.rooms.limiter.reply(&sender())) {
+    Ok(match response.may_be_long().then(|| edge.rooms.limiter.reply(&api_sender())) {
         None => json(StatusCode::OK, &response),
         Some(Ok(charge)) => long_json(charge, &response),
         Some(Err(exceeded)) => json(StatusCode::OK, &api::Response::Error(Error::from(exceeded).into())),
@@ -62,7 +60,7 @@ fn has_key(headers: &HeaderMap, key: &Token) -> bool {
 }
 
 async fn run(rooms: &Arc<Rooms>, request: api::Request) -> Result<Outcome, Error> {
-    let reader = |name: &str| Ok::<_, Error>(connect(rooms, backend(&channel::room(name)?)));
+    let reader = |name: &str| Ok::<_, Error>(connect(rooms, Identity::of_api_reader(&channel::room(name)?)));
     Ok(match request {
         api::Request::Publish(name, message) => publish(rooms, name, &message).await?,
         api::Request::Broadcast(names, message) => {
@@ -93,9 +91,7 @@ async fn run(rooms: &Arc<Rooms>, request: api::Request) -> Result<Outcome, Error
 
 async fn publish(rooms: &Arc<Rooms>, name: String, message: &Message) -> Result<Outcome, Error> {
     let room = channel::room(&name)?;
-    // No scope reaches a user's own room.
-    let identity = if room.user().is_some() { Identity::of_node(sender()) } else { backend(&room) };
-    let (commands, serving) = connect(rooms, identity);
+    let (commands, serving) = connect(rooms, Identity::of_api_publisher(&room));
     let id = message.id_in(&room).unwrap_or_else(MessageId::generate);
     tokio::pin!(serving);
     let offset = unless_closed(&mut serving, message.publish(&*commands, &room, id)).await?;
@@ -105,16 +101,6 @@ async fn publish(rooms: &Arc<Rooms>, name: String, message: &Message) -> Result<
         String::new()
     });
     Ok(Outcome::Publish { offset, epoch })
-}
-
-fn sender() -> UserId {
-    SENDER.parse().expect("it is a valid name")
-}
-
-/// The key's holder, who needs no grant in the room.
-fn backend(room: &RoomName) -> Identity {
-    let actions = [Action::Publish, Action::Create, Action::History, Action::Presence, Action::Manage];
-    Identity::new(sender(), Vec::from_iter(TokenScope::of_room(room, actions.into_iter().collect())), None)
 }
 
 /// A connection for one request, and the future that serves it until the node closes it.

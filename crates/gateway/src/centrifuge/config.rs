@@ -11,7 +11,7 @@ use crate::edge::Edge;
 /// The section `centrifuge` of the settings, which explains the fields.
 #[derive(Debug, Clone, Default)]
 pub struct CentrifugeConfig {
-    /// `key` and `scopes`.
+    /// `key`, `scopes`, `visitor_scopes` and `require_exp`.
     pub tokens: CentrifugoTokens,
     /// Actions that a token for a channel allows besides subscribing.
     pub subscriber_actions: Actions,

@@ -1,9 +1,11 @@
 //! One identity from a connection token and its subscription tokens. A token adds a scope, and never replaces a stored grant.
+//!
+//! The connection enforces the end of each token. The session only tells its client.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use roomkeeper_auth::{Action, Actions, CentrifugeToken, Identity, Scope, Vouching};
+use roomkeeper_auth::{Action, Actions, CentrifugeToken, Identity, Vouching};
 use roomkeeper_centrifuge::channel;
 use roomkeeper_identity::Access;
 use roomkeeper_protocol::{Error, ErrorCode};
@@ -37,22 +39,23 @@ impl Rights {
     }
 
     pub(super) fn identity(&self) -> Identity {
-        self.extend(self.connection.clone(), self.subscriptions.keys())
+        self.with_subscriptions(self.connection.clone())
     }
 
-    fn extend<'r>(&self, identity: Identity, rooms: impl Iterator<Item = &'r RoomName>) -> Identity {
-        let lacks = |room: &&RoomName| self.actions.iter().any(|action| !identity.allows(action, room));
-        let scopes: Vec<_> =
-            rooms.filter(lacks).filter_map(|room| Scope::of_room(room, self.actions)).collect();
-        identity.with_scopes(scopes)
+    fn with_subscriptions(&self, connection: Identity) -> Identity {
+        let subscriptions = self.subscriptions.iter();
+        subscriptions
+            .fold(connection, |all, (room, holder)| all.with_channel(room.clone(), self.actions, holder))
     }
 
     /// Takes a connection token, and returns the rooms of its channels.
     pub(super) fn connect(&mut self, token: CentrifugeToken) -> Result<Vec<RoomName>, Error> {
         let rooms: Vec<_> =
             token.channels.iter().map(|name| channel::room(name)).collect::<Result<_, _>>()?;
-        let connection = self.extend(token.identity, rooms.iter());
-        if !Vouching::has_room_for(&self.extend(connection.clone(), self.subscriptions.keys())) {
+        let open =
+            |all: Identity, room: &RoomName| all.with_channel(room.clone(), self.actions, &token.identity);
+        let connection = rooms.iter().fold(token.identity.clone(), open);
+        if !Vouching::has_room_for(&self.with_subscriptions(connection.clone())) {
             return Err(too_many());
         }
         self.connection = connection;

@@ -25,12 +25,14 @@ impl Config {
             let key = self.auth.keys.iter().find(|key| key.id.to_string() == *id);
             key.map(|key| key.id.clone()).ok_or_else(|| wrong("key", "expected the id of a key in auth.keys"))
         };
-        let scope = |scope: &ScopeConfig| {
-            Ok(Scope { rooms: scope.rooms.clone(), actions: actions("scopes", &scope.actions)? })
-        };
         let tokens = CentrifugoTokens {
             key: section.key.as_ref().map(find_key).transpose()?,
-            scopes: section.scopes.iter().map(scope).collect::<Result<_, ConfigError>>()?,
+            scopes: scopes("scopes", &section.scopes)?,
+            visitor_scopes: section
+                .visitor_scopes
+                .as_ref()
+                .map(|it| scopes("visitor_scopes", it))
+                .transpose()?,
             must_expire: section.require_exp,
         };
         let subscriber_actions = actions("subscriber_actions", &section.subscriber_actions)?;
@@ -57,6 +59,13 @@ impl Config {
     }
 }
 
+fn scopes(key: &str, configured: &[ScopeConfig]) -> Result<Vec<Scope>, ConfigError> {
+    let read = |scope: &ScopeConfig| {
+        Ok(Scope { rooms: scope.rooms.clone(), actions: actions(key, &scope.actions)? })
+    };
+    configured.iter().map(read).collect()
+}
+
 fn actions(key: &str, names: &[String]) -> Result<Actions, ConfigError> {
     names.iter().map(|name| name.parse::<Action>().map_err(|error| wrong(key, error))).collect()
 }
@@ -75,6 +84,7 @@ mod tests {
         for (key, value) in [
             ("centrifuge.key", "canary"),
             ("centrifuge.scopes", "[{ rooms = '*', actions = ['read'] }]"),
+            ("centrifuge.visitor_scopes", "[{ rooms = '*', actions = ['read'] }]"),
             ("centrifuge.subscriber_actions", "manage"),
             ("centrifuge.api_key", "canary"),
             ("centrifuge.api_key", "a canary that is long enough, but has blanks"),

@@ -289,7 +289,9 @@ settings! {
         key: Option<String>,
         /// Scopes of those tokens, such as [{ rooms = "chat:*", actions = ["subscribe", "create"] }].
         scopes: Vec<ScopeConfig>,
-        /// Whether those tokens are refused without an expiry, as they would outlast any revocation.
+        /// Scopes of such tokens that name no user (sub); []: none. Unset: visitors get all of centrifuge.scopes.
+        visitor_scopes: Option<Vec<ScopeConfig>>,
+        /// Whether those tokens are refused without an expiry.
         require_exp: bool,
         /// Actions that a token for a channel allows besides subscribe and create: publish, history, presence.
         subscriber_actions: Vec<String>,

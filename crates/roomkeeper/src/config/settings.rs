@@ -116,7 +116,7 @@ values! {
     Number: u32, usize, Limit<u32>, Limit<u64>;
     Switch: bool;
     List: Vec<String>, Vec<KeySpec>, Vec<HttpPort>;
-    Tables: Vec<ProviderConfig>, Vec<ScopeConfig>;
+    Tables: Vec<ProviderConfig>, Vec<ScopeConfig>, Option<Vec<ScopeConfig>>;
     Listener: SocketAddr, Option<SocketAddr>;
 }
 

@@ -340,7 +340,8 @@ impl Client {
     }
 
     /// The identity under which commands run.
-    pub(crate) fn identity(&self) -> Identity {
+    #[must_use]
+    pub fn identity(&self) -> Identity {
         self.who.lock().identity().clone()
     }
 
@@ -364,9 +365,9 @@ impl Client {
         if matches!(command, Command::Hello(_)) {
             return Ok(());
         }
-        let now = self.rooms.access.now();
         let mut who = self.who.lock();
-        self.rooms.authorise(who.current(now)?, command, bound)?;
+        let identity = who.current_in(command.room().or(bound), &self.rooms.access)?;
+        self.rooms.authorise(&identity, command, bound)?;
         // These are carried out at once, so the name may still change.
         if !matches!(command, Command::Rooms(_) | Command::Heartbeat(_)) {
             who.settle();
@@ -379,6 +380,11 @@ impl Client {
         let who = self.who.lock();
         // Without a change, every subscription is allowed.
         who.changes() == 0 || who.identity().allows(Action::Subscribe, room)
+    }
+
+    /// Whether the token that opened this one room has ended. The client's transport may not have noticed that yet.
+    pub(crate) fn has_lost(&self, room: &RoomName) -> bool {
+        self.who.lock().has_lost(room, &self.rooms.access)
     }
 
     /// Resolves when the client has not identified itself in time, or its token has expired, was revoked or lost its key; with the reason.

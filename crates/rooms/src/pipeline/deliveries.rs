@@ -134,7 +134,7 @@ impl Deliveries {
 
     fn apply(&mut self, outgoing: Outgoing) -> Option<Delivery> {
         let client = &self.client;
-        let may_receive = |room| !client.is_cut_off() && client.may_receive(room);
+        let may_receive = |room| !client.is_cut_off() && client.may_receive(room) && !client.has_lost(room);
         match outgoing {
             Outgoing::Reply(id, result, claim) => return Some(Delivery::Reply(id, result, claim)),
             Outgoing::Close(code, reason) => return Some(Delivery::Close(code, reason)),
@@ -207,7 +207,11 @@ impl Deliveries {
     async fn turn(&mut self, id: SubscriptionId) -> Option<Delivery> {
         // It may have ended since it was queued.
         let subscription = self.subscriptions.get_mut(&id).filter(|_| !self.client.is_cut_off())?;
-        let turn = subscription.turn(&self.client.rooms).await;
+        let turn = match self.client.has_lost(subscription.room()) {
+            // The join is refused, unless a fresh token arrives first.
+            true => Ok(Turn::Rejoin),
+            false => subscription.turn(&self.client.rooms).await,
+        };
         subscription.is_due = matches!(turn, Ok(Turn::Push(_) | Turn::Suspended));
         let room = || subscription.room().clone();
         let last_push = match turn {

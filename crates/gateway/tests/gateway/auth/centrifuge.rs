@@ -6,7 +6,7 @@ use roomkeeper_auth::Subject;
 use serde_json::{Value, json};
 
 use super::{master, nodes, nodes_asking_within, now, open, rest};
-use crate::common::{API_KEY, Centrifuge};
+use crate::common::{API_KEY, Centrifuge, uuid};
 
 fn subscribe(channel: &str, claims: Value) -> Value {
     json!({ "channel": channel, "token": Centrifuge::token(claims) })
@@ -70,6 +70,62 @@ async fn subscription_token_opens_one_channel_until_it_expires_or_is_revoked() {
     cluster.revoke(Subject::Id("j".into()), None);
     assert_eq!(ann.push("unsubscribe").await["code"], 2501);
     assert_eq!(ann.code("subscribe", json!({ "channel": "b" })).await, 103);
+}
+
+#[tokio::test(start_paused = true)]
+async fn reader_with_a_backlog_gets_nothing_once_its_subscription_token_is_revoked() {
+    let (cluster, owner, other) = nodes().await;
+    for (node, channel) in [(&owner, "a"), (&other, "b")] {
+        let append = |data| cluster.append(cluster.shard_of(channel), channel, data);
+        let mut ann = Centrifuge::connect(node, "ann").await;
+        ann.ok("subscribe", subscribe(channel, json!({ "sub": "ann", "channel": channel, "jti": channel })))
+            .await;
+        // Nothing runs between these calls, so the socket wakes up to deliveries and the revocation at once.
+        append(json!("before"));
+        cluster.revoke(Subject::Id(channel.into()), None);
+        append(json!("after"));
+        assert_eq!(ann.push("unsubscribe").await["code"], 2501);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn subscriber_opens_a_channel_but_chooses_none_of_its_options() {
+    let (_cluster, _owner, other) = nodes().await;
+    let mut eve = Centrifuge::connect(&other, "eve").await;
+    eve.ok("sub_refresh", subscribe("a", json!({ "sub": "eve", "channel": "a" }))).await;
+    let create = |data: Value| json!({ "method": "create", "data": data });
+    for data in [
+        json!({ "room": "a", "options": { "access": "granted" } }),
+        json!({ "room": "a", "options": { "retain_messages": 1 } }),
+        json!({ "room": "a", "app": "clock" }),
+    ] {
+        assert_eq!(eve.code("rpc", create(data.clone())).await, 103, "{data}");
+    }
+    eve.ok("rpc", create(json!({ "room": "a" }))).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn visitors_own_no_channel_and_change_no_message() {
+    let (_cluster, _owner, other) = nodes().await;
+    let mut visitor = Centrifuge::connect(&other, "").await;
+    assert_eq!(visitor.code("publish", json!({ "channel": "x#anonymous", "data": 1 })).await, 103);
+
+    // A token that names the user `anonymous` has the visitors' name too.
+    let token = super::token("anonymous", super::scope("a", &["publish", "create"]));
+    let mut namesake = open(&other, "/v1/ws", &token).await;
+    let id = uuid();
+    namesake
+        .ok("publish", json!({ "room": "a", "messages": [{ "id": id, "data": 1, "stream": "open" }] }))
+        .await;
+    for (command, message) in [
+        ("edit", json!({ "id": uuid(), "ref": id, "data": 2 })),
+        ("redact", json!({ "id": uuid(), "ref": id })),
+        ("publish", json!({ "id": uuid(), "ref": id, "data": 2, "stream": "part" })),
+    ] {
+        assert_eq!(namesake.code(command, json!({ "room": "a", "messages": [message] })).await, "forbidden");
+    }
+    let reply = json!({ "id": uuid(), "ref": id, "data": 2 });
+    namesake.ok("publish", json!({ "room": "a", "messages": [reply] })).await;
 }
 
 #[tokio::test(start_paused = true)]
