@@ -39,6 +39,10 @@ impl FallbackTable {
         self.0.lock().get(&id).cloned().inspect(|entry| entry.used.notify_one())
     }
 
+    pub(crate) fn has(&self, id: u128) -> bool {
+        self.0.lock().contains_key(&id)
+    }
+
     pub(crate) fn remove(&self, id: u128) {
         self.0.lock().remove(&id);
     }

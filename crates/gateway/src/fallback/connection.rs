@@ -51,16 +51,17 @@ pub(crate) async fn open(State(edge): State<Arc<Edge>>, request: Request) -> Res
     let (connection, mut deliveries) =
         edge.rooms.connect(Setup { principal, peer, scope: Scope::Multiplexed });
     let (bodies, received) = mpsc::channel(1);
-    let requests = stream::iter([hello]).chain(frames(received, connection.client().limits()));
+    let client = connection.client().clone();
+    let requests = stream::iter([hello]).chain(frames(received, client.limits()));
     let mut commands =
         AbortOnDropHandle::new(edge.rooms.spawn_for_client(connection.serve(requests.map(Ok))));
 
     let greeting = deliveries.wait().await;
     let mut output = Output::new(edge.clone(), deliveries);
     let mut first = Chunk::default();
-    let user = match &greeting {
+    match &greeting {
         Delivery::Reply(_, reply, _) => match &**reply {
-            Ok(Reply::Hello(welcome)) => welcome.user.clone(),
+            Ok(Reply::Hello(_)) => {}
             Ok(other) => unreachable!("hello is answered by {:?}", other.kind()),
             Err(error) => {
                 let close = Delivery::Close(close_code(error.code), error.message.clone().into());
@@ -71,11 +72,11 @@ pub(crate) async fn open(State(edge): State<Arc<Edge>>, request: Request) -> Res
         },
         Delivery::Close(_, reason) => return Err(Error::new(ErrorCode::Unavailable, reason.clone()).into()),
         Delivery::Push(_) => unreachable!("nothing is pushed before hello is answered"),
-    };
+    }
     let slot = edge.rooms.connections.reserve(Party::Client);
     let slot = slot.map_err(|error| Error::new(ErrorCode::Unavailable, error.to_string()))?;
     let id = rand::random();
-    let key = edge.rooms.access.seal(&Key { node: edge.rooms.host.identity().node, id, user })?;
+    let key = edge.rooms.access.seal(&Key::new(edge.rooms.host.identity().node, id, &client.identity()))?;
     first.events.field("event", "key").data(key.as_bytes());
     output.add(&mut first, greeting);
 

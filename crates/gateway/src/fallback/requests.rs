@@ -6,13 +6,14 @@ use std::time::Duration;
 use axum::extract::{FromRequest, Request, State};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use http::{StatusCode, Uri, request};
-use roomkeeper_auth::{Behalf, Sealed};
+use http::{Method, StatusCode, Uri, request};
+use roomkeeper_auth::{Behalf, Identity, Sealed, TokenRef};
+use roomkeeper_identity::Access;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_relay::{CONNECTION_HEADER, Destination, Forwarded};
 use roomkeeper_rooms::Rooms;
 use roomkeeper_rooms::metrics::RelayKind;
-use roomkeeper_types::{NodeId, UserId};
+use roomkeeper_types::{NodeId, Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -29,14 +30,44 @@ use crate::sse;
 const WAIT_MAX: Duration = Duration::from_secs(20);
 /// Longest wait for the connection's node.
 const RELAY_TIMEOUT: Duration = Duration::from_secs(25);
+/// The most bytes of a token's id, key and issuer that fit into a key.
+const TOKEN_NAMES_BYTES_MAX: usize = 256;
 
 /// Names a connection, and proves that a request is its client's.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Key {
-    pub(super) node: NodeId,
-    pub(super) id: u128,
+    node: NodeId,
+    id: u128,
     /// Whose network connections the requests count as.
-    pub(super) user: UserId,
+    user: UserId,
+    /// `None`: the token's names are too long, or a node of format 4 made the key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    first_token: Option<FirstToken>,
+}
+
+/// The token with which a connection began. The connection may have a newer one by now.
+#[derive(Serialize, Deserialize)]
+struct FirstToken {
+    expires: Option<Timestamp>,
+    known_by: Option<TokenRef>,
+}
+
+impl Key {
+    pub(super) fn new(node: NodeId, id: u128, client: &Identity) -> Self {
+        let known_by = client.token().cloned();
+        let names = known_by.iter().flat_map(|token| [&token.id, &token.key, &token.issuer]).flatten();
+        let fits = names.map(String::len).sum::<usize>() <= TOKEN_NAMES_BYTES_MAX;
+        let first_token = fits.then_some(FirstToken { expires: client.expires(), known_by });
+        Self { node, id, user: client.user().clone(), first_token }
+    }
+
+    /// Whether the key's holder could still prove to be its user.
+    fn has_valid_token(&self, access: &Access) -> bool {
+        self.first_token.as_ref().is_some_and(|FirstToken { expires, known_by }| {
+            let holder = Identity::new(self.user.clone(), Vec::new(), *expires);
+            access.is_valid(&known_by.iter().cloned().fold(holder, Identity::with_token))
+        })
+    }
 }
 
 impl Sealed for Key {
@@ -60,13 +91,25 @@ impl FromRequest<Arc<Edge>> for KeyedRequest {
         let key =
             key.ok_or_else(|| Error::bad_request("Roomkeeper-Connection: expected the connection's key"))?;
         let key = key.to_str().ok().and_then(|key| rooms.access.unseal(key));
-        let Key { node, id, user } = key.ok_or_else(|| gone("the key is not valid"))?;
+        let key: Key = key.ok_or_else(|| gone("the key is not valid"))?;
         let caller = Caller::of(rooms, &parts);
-        credentials::authenticated(&parts, &caller, &user)?;
+        let is_here = key.node == rooms.host.identity().node;
+        // A key outlasts its connection and its token. It must not use up its user's connections then.
+        let is_proven = if is_here { edge.fallbacks.has(key.id) } else { key.has_valid_token(&rooms.access) };
+        if is_proven || caller.is_relay() {
+            credentials::authenticated(&parts, &caller, &key.user)?;
+        }
         let body = body(edge, rooms.limits(caller.is_relay()).max_frame, unread).await?;
         match caller {
-            _ if node == rooms.host.identity().node => Ok(Self { id, uri: parts.uri, body }),
-            Caller::Client => Err(relay(rooms, node, parts, body).await?.into()),
+            _ if is_here => Ok(Self { id: key.id, uri: parts.uri, body }),
+            Caller::Client => {
+                let response = relay(rooms, key.node, &parts, body).await?;
+                // The connection is open under a newer token. `DELETE` succeeds without one.
+                if !is_proven && response.status().is_success() && parts.method == Method::POST {
+                    credentials::authenticated(&parts, &caller, &key.user)?;
+                }
+                Err(response.into())
+            }
             Caller::Relay(_) | Caller::Unproven | Caller::Untimely => {
                 Err(gone("the connection is at another node").into())
             }
@@ -74,12 +117,17 @@ impl FromRequest<Arc<Edge>> for KeyedRequest {
     }
 }
 
-async fn relay(rooms: &Rooms, node: NodeId, parts: request::Parts, body: Bytes) -> Result<Response, Error> {
+async fn relay(rooms: &Rooms, node: NodeId, parts: &request::Parts, body: Bytes) -> Result<Response, Error> {
     let url =
         rooms.host.client_url(node).ok_or_else(|| gone("the connection's node has left the cluster"))?;
     let path = relay_path(&parts.uri);
-    let forwarded =
-        Forwarded { method: parts.method, path, headers: parts.headers, body, behalf: Behalf::Client };
+    let forwarded = Forwarded {
+        method: parts.method.clone(),
+        path,
+        headers: parts.headers.clone(),
+        body,
+        behalf: Behalf::Client,
+    };
     rooms.metrics.relayed(RelayKind::Http);
     let relaying =
         rooms.peers.send(Destination { node, url: &url }, &forwarded, Instant::now() + RELAY_TIMEOUT);

@@ -2,13 +2,16 @@
 
 use std::time::Duration;
 
+use http::Method;
 use roomkeeper_auth::{SigningKey, Subject};
+use roomkeeper_rooms::GatewayConfig;
 use roomkeeper_types::Timestamp;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use super::life::connected;
-use super::{KEY, nodes, now, open, rest, scope};
+use super::{KEY, nodes, nodes_with, now, open, rest, scope};
+use crate::common::{Fallback, config};
 
 /// Long before any of these tokens expires. Real nodes are measured elsewhere.
 const SOON: Duration = Duration::from_secs(5);
@@ -91,4 +94,23 @@ async fn session_that_a_revoked_user_began_is_over_and_its_token_begins_no_other
     let mut page = owner.client("/v1/ws").await;
     let hello = page.ok("hello", json!({ "token": again.body["token"] })).await;
     assert!(hello["user"].as_str().unwrap().starts_with("visitor-"), "{hello}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn key_of_a_revoked_tokens_connection_uses_up_no_connection_of_its_user() {
+    let config = GatewayConfig { max_connections_per_user: Some(3), ..config() };
+    let (cluster, owner, other) = nodes_with(config, SOON).await;
+    let hello = json!({ "token": token("ann", "lost", now()) });
+    let Fallback { key, .. } = Fallback::open(&owner, &owner, hello, true).await;
+    cluster.revoke(Subject::Id("lost".into()), None);
+
+    for node in [&owner, &other] {
+        // Each client keeps its network connection open.
+        let holders: Vec<_> = (0..4).map(|_| node.rest().with("roomkeeper-connection", &key)).collect();
+        for holder in &holders {
+            assert_eq!(holder.delete("/v1/connection").await.status, 204);
+            assert_eq!(holder.send(Method::POST, "/v1/connection/send?seq=1", "").await.code(), "gone");
+        }
+        assert_eq!(rest(node, Some(&token("ann", "new", now()))).get("/v1/rooms").await.status, 200);
+    }
 }

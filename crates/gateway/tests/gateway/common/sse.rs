@@ -68,6 +68,7 @@ impl Events {
 }
 
 pub(crate) struct Fallback {
+    pub(crate) key: String,
     /// Has the connection's key.
     pub(crate) rest: Rest,
     pub(crate) events: Events,
@@ -85,6 +86,7 @@ impl Fallback {
         let key = events.expect("key").await.data;
         assert!(events.expect("").await.data["ok"].is_object());
         Self {
+            key: key.as_str().unwrap().to_owned(),
             rest: via.rest().with("roomkeeper-connection", key.as_str().unwrap()),
             events,
             sent: 0,
