@@ -213,7 +213,7 @@ groups:
 
       - alert: RoomkeeperRateLimited
         expr: |
-          sum by (instance, limit) (rate(roomkeeper_gateway_limited_total{limit=~"connection_commands|connection_bytes|connection_messages|user_messages|room_messages|socket_rooms|unread_bytes|user_rooms|user_cursors|user_holds"}[5m])) > 1
+          sum by (instance, limit) (rate(roomkeeper_gateway_limited_total{limit=~"connection_commands|connection_bytes|connection_messages|user_messages|room_messages|customer_messages|customer_bytes|socket_rooms|unread_bytes|user_rooms|user_cursors|user_holds"}[5m])) > 1
         for: 10m
         labels: {severity: ticket}
         annotations:

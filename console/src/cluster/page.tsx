@@ -7,6 +7,7 @@ import { Nodes } from "./nodes.js";
 import { about, Ring } from "./ring.js";
 import { useCluster } from "./use-cluster.js";
 import { Jobs } from "./jobs.js";
+import { Limits } from "./limits.js";
 import { Webhooks } from "./webhooks.js";
 import { isBehindProxy } from "../nodes.js";
 import { adminOrigin } from "../operator-page.js";
@@ -100,6 +101,7 @@ export function ClusterPage({ access, address }: ClusterPageProps): ReactNode {
           <Jobs />
           <Webhooks />
           <Events />
+          <Limits />
         </>
       ) : (
         <section className="panel">

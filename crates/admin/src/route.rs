@@ -46,7 +46,7 @@ impl Route {
         Self { query, ..self }
     }
 
-    /// Sets [`Route::is_private`], for a route that returns the content of rooms.
+    /// Sets [`Route::is_private`], for a route that returns the content of rooms, or deletes a user's.
     #[must_use]
     pub const fn private(self) -> Self {
         Self { is_private: true, ..self }

@@ -16,6 +16,16 @@ use crate::{ConnectArgs, admin_answer, admin_url, is_loopback};
 /// Longer than a node waits for meta's leader.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
+/// A text as a segment of a path, or as a value in a query.
+#[must_use]
+pub fn percent_encode(text: &str) -> String {
+    let encode = |byte: u8| match char::from(byte) {
+        c if c.is_ascii_alphanumeric() || "-._~:".contains(c) => c.to_string(),
+        _ => format!("%{byte:02X}"),
+    };
+    text.bytes().map(encode).collect()
+}
+
 /// The `--admin` flag.
 #[derive(Debug, Clone, Args)]
 pub struct AdminArgs {

@@ -211,7 +211,8 @@ async fn count(State(edge): State<Arc<Edge>>, request: Request, next: Next) -> R
 fn admit(edge: &Edge, parts: &request::Parts, now: Instant) -> Result<(), Error> {
     match parts.extensions.get::<Peer>() {
         Some(peer) if edge.rooms.limiter.limits_commands() && !Caller::of(&edge.rooms, parts).is_relay() => {
-            Ok(edge.rooms.limiter.command(&peer.meter, 0, now)?)
+            let admitted = edge.rooms.limiter.command(&peer.meter, 0, now).map_err(Error::from);
+            admitted.inspect_err(|error| edge.rooms.customers.note_error(&peer.address.ip(), error))
         }
         _ => Ok(()),
     }

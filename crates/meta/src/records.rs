@@ -15,6 +15,7 @@ use roomkeeper_room::{Rows, RowsError, Write};
 use serde::{Deserialize, Serialize};
 
 use crate::command::{MetaReply, Refusal};
+use crate::format::Format;
 
 const PREFIX: u8 = 0x09;
 const VERSION: u8 = 1;
@@ -33,15 +34,26 @@ pub enum RecordTable {
     Erasures = 1,
     /// The services that apps call, by name.
     Services = 2,
+    /// The limits of users and of prefixes of rooms, by subject.
+    Limits = 3,
 }
 
 impl RecordTable {
-    const ALL: [Self; 3] = [Self::Webhooks, Self::Erasures, Self::Services];
+    const ALL: [Self; 4] = [Self::Webhooks, Self::Erasures, Self::Services, Self::Limits];
+
+    /// The first format that has the table.
+    pub const fn since(self) -> Format {
+        match self {
+            Self::Webhooks | Self::Erasures | Self::Services => Format(3),
+            Self::Limits => Format(5),
+        }
+    }
 
     /// The most records that the table holds.
     pub const fn records_max(self) -> usize {
         match self {
             Self::Webhooks | Self::Services => 32,
+            Self::Limits => 1_000,
             Self::Erasures => 10_000,
         }
     }
@@ -53,6 +65,7 @@ impl fmt::Display for RecordTable {
             Self::Webhooks => "webhooks",
             Self::Erasures => "erasures",
             Self::Services => "services",
+            Self::Limits => "limits",
         })
     }
 }

@@ -14,6 +14,7 @@ mod config;
 mod dev;
 mod doctor;
 mod events;
+mod limit;
 mod login;
 mod manual;
 mod node;
@@ -84,6 +85,9 @@ enum Command {
     Room(room::RoomArgs),
     /// Export or erase everything that a user has stored
     User(user::UserArgs),
+    /// Limit one user or one prefix of rooms, and show their usage
+    #[command(subcommand)]
+    Limit(limit::LimitCommand),
     /// Send the messages of rooms to your backend
     Webhook(webhook::WebhookArgs),
     /// Name the HTTP services that apps may call
@@ -195,6 +199,7 @@ async fn run(command: Command) -> ExitCode {
         Command::Recover(args) => recover::run(args).await,
         Command::Room(args) => room::run(args).await.map(|()| FINE),
         Command::User(args) => user::run(args).await,
+        Command::Limit(command) => limit::run(command).await,
         Command::Webhook(args) => webhook::run(args).await,
         Command::Service(args) => service::run(args).await,
         Command::App(args) => app::run(args).await,

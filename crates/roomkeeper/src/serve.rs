@@ -310,14 +310,14 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     let cluster_runtime =
         ClusterRuntime::new().map_err(|error| ServeError::System("cannot start threads", error))?;
     let start = async {
-        founding::decide(&config, &mut node_config).await?;
-        Ok::<_, ServeError>(cluster_runtime.start_node(node_config, peer, hub.clone()).await?)
+        let founds = founding::decide(&config, &mut node_config).await?;
+        Ok::<_, ServeError>((cluster_runtime.start_node(node_config, peer, hub.clone()).await?, founds))
     };
-    let node = tokio::select! {
+    let (node, founds) = tokio::select! {
         node = start => node?,
         () = asked.stop.cancelled() => return Ok(()),
     };
-    founding::finish(&config.data_dir);
+    founding::finish(&node, &config.data_dir, founds).await;
     node.describe(description);
     drop(starting);
     let relay_key = tokio::select! {
@@ -365,12 +365,15 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     let webhooks =
         roomkeeper_webhooks::start(node.clone(), rooms.clone(), outbound, &mut registry, stop.clone());
     let erasure = roomkeeper_erasure::start(node.clone(), rooms.clone(), stop.clone());
+    let limits = roomkeeper_gateway::admin::limits::start(node.clone(), rooms.clone(), stop.clone());
+    rooms.customers.register_metrics(&mut registry);
     let figures = metrics::routes(registry);
     let for_operators = roomkeeper_gateway::admin::routes(node.clone(), self::apps(false, |_| {}))
         .merge(backups::routes(backups))
         .merge(webhooks)
         .merge(roomkeeper_services::routes(node.clone()))
         .merge(erasure)
+        .merge(limits)
         .merge(figures.clone())
         .merge(monitor.routes())
         .merge(settings::routes(node.clone()));

@@ -27,6 +27,7 @@ mod rooms;
 mod app_runtime;
 pub mod audit;
 mod config;
+pub mod customers;
 mod draining;
 pub mod errors;
 mod fanout;

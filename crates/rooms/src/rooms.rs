@@ -19,6 +19,7 @@ use tokio_util::task::TaskTracker;
 use crate::app_runtime::AppRuntime;
 use crate::audit::Audit;
 use crate::config::GatewayConfig;
+use crate::customers::Customers;
 use crate::draining::Draining;
 use crate::errors;
 use crate::fanout::Hub;
@@ -46,6 +47,8 @@ pub struct Rooms {
     pub connections: Connections,
     /// Rate limits and budgets.
     pub limiter: Limiter,
+    /// The limits of single users and prefixes of rooms.
+    pub customers: Customers,
     pub(crate) admission: Admission,
     pub(crate) publishes: PublishBudget,
     /// Verifies clients.
@@ -123,6 +126,7 @@ impl Rooms {
         let audit = Audit::new(node, host.clock());
         Arc::new(Self {
             summaries: Summaries::new(&hub, reads.clone()),
+            customers: Customers::new(&hub),
             tenures: Tenures::new(host.clone()),
             host,
             admission: Admission::new(&config, metrics.limited.clone()),

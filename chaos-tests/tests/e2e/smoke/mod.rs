@@ -7,6 +7,7 @@ mod apps;
 mod backups;
 mod balancer;
 mod clients;
+mod customers;
 mod failover;
 mod input;
 mod interface;

@@ -48,7 +48,12 @@ impl Node {
         self.ask_handler(node, Request::UserExport(request), timeout).await
     }
 
-    async fn ask_handler(&self, node: NodeId, request: Request, timeout: Duration) -> Result<Bytes, String> {
+    pub(crate) async fn ask_handler(
+        &self,
+        node: NodeId,
+        request: Request,
+        timeout: Duration,
+    ) -> Result<Bytes, String> {
         let asked = self.shared.consensus.ask_bulk(node, request.encode(), timeout).await;
         match Answer::decode(&asked.map_err(|error| error.to_string())?).map_err(|error| error.to_string())? {
             Answer::Backup(answer) => Ok(answer),

@@ -7,9 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use parking_lot::Mutex;
-use roomkeeper_meta::{
-    Format, MetaCommand, MetaReply, RecordRefusal, RecordTable, Records, Refusal, SetRecord,
-};
+use roomkeeper_meta::{MetaCommand, MetaReply, RecordRefusal, RecordTable, Records, Refusal, SetRecord};
 use roomkeeper_types::NodeId;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
@@ -19,8 +17,6 @@ use crate::meta::MetaError;
 use crate::node::Node;
 use crate::peer::message::{Answer, Request};
 
-/// The first format with records.
-const SINCE: Format = Format(3);
 /// Longest wait for meta's leader.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest wait until this node has applied a change, and for another node's progress.
@@ -50,7 +46,7 @@ impl Node {
     /// repetition succeeds too. Waits up to two seconds for [`Node::records`] to show the outcome.
     ///
     /// # Errors
-    /// [`OperateError`]: the upgrade to format 3 is not finished, or a limit is exceeded.
+    /// [`OperateError`]: the upgrade to the table's format is not finished, or a limit is exceeded.
     pub async fn set_record(
         &self,
         table: RecordTable,
@@ -60,10 +56,11 @@ impl Node {
     ) -> Result<bool, OperateError> {
         let (meta, deadline) = (&self.shared.meta, Instant::now() + TIMEOUT);
         let unavailable = |error: MetaError| OperateError::Unavailable(error.to_string());
-        if meta.state().format() < SINCE && meta.fresh(deadline).await.map_err(unavailable)?.format() < SINCE
+        let since = table.since();
+        if meta.state().format() < since && meta.fresh(deadline).await.map_err(unavailable)?.format() < since
         {
             let why = format!(
-                "{table} need format {SINCE}: upgrade every node, then run `roomkeeper upgrade finish`"
+                "{table} need format {since}: upgrade every node, then run `roomkeeper upgrade finish`"
             );
             return Err(OperateError::Refused(why));
         }

@@ -103,6 +103,8 @@ pub(crate) enum Request {
     UserExport(Bytes),
     /// Which rooms are the largest in the page that begins at this life? For the owner of its shard. Releases before format 4 refuse it.
     LargestRooms { from: LifeId, limit: u16 },
+    /// For the node's handler of customers' usage. From format 5 on.
+    Usage(Bytes),
 }
 
 /// A node that wants in.
@@ -176,7 +178,7 @@ pub(crate) enum Answer {
     Members(Vec<LoggedMembers>),
     /// To `Version`.
     Version(Version),
-    /// To `Backup` and `UserExport`.
+    /// To `Backup`, `UserExport` and `Usage`.
     Backup(Bytes),
     /// To `LargestRooms`.
     LargestRooms(LargestRooms),

@@ -184,6 +184,7 @@ impl Shared {
             Request::Members(replicas) => Ok(Answer::Members(self.quarantine.members_of(&replicas))),
             Request::Backup(request) => Ok(delegate(self.backups.handler.get(), request).await),
             Request::UserExport(request) => Ok(delegate(self.backups.user_exports.get(), request).await),
+            Request::Usage(question) => Ok(delegate(self.backups.usage.get(), question).await),
             Request::LargestRooms { from, limit } => {
                 Ok(self.read_sizes(from, limit).await.map_or_else(Answer::Later, Answer::LargestRooms))
             }

@@ -2,6 +2,8 @@
 
 mod apps;
 mod guard;
+pub mod limits;
+mod own_rooms;
 mod revocations;
 mod sizes;
 

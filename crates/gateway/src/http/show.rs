@@ -175,7 +175,7 @@ struct RoomBody {
 
 /// A room's options, including those that it took from the cluster's defaults.
 #[derive(Serialize)]
-pub(super) struct OptionsBody {
+pub(crate) struct OptionsBody {
     #[serde(skip_serializing_if = "Option::is_none")]
     retain_ms: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -22,6 +22,7 @@ mod conformance;
 mod connections;
 mod crowd;
 mod cursors;
+mod customers;
 mod deleted;
 mod disk_full;
 mod drain;

@@ -1,12 +1,14 @@
 //! `roomkeeper room …`: manages, reads and writes rooms.
 
+mod activity;
 mod full_disk;
 mod grants;
 mod inbox;
 mod largest;
+mod own_rooms;
 mod publish;
 mod read;
-mod set;
+pub(crate) mod set;
 mod tail;
 mod top;
 pub(crate) mod transfer;
@@ -22,7 +24,9 @@ use roomkeeper_client::{Client, LocalCopy, NewRoom, RoomDetails, RoomInfo};
 use serde_json::json;
 
 use self::full_disk::unless_full;
+use self::own_rooms::Retry;
 use self::tail::{members_json, since};
+use crate::cli::admin::AdminArgs;
 use crate::cli::{ConnectArgs, print};
 
 /// Rooms of one page of the list.
@@ -98,7 +102,7 @@ enum RoomCommand {
     Export(transfer::ExportArgs),
     /// Create a room from an export, with the same ids, authors, times and offsets
     Import(transfer::ImportArgs),
-    /// Show the busiest rooms and users
+    /// Show the busiest rooms and users, and the clients that reach a limit
     Top(top::TopArgs),
     /// Delete a room and all its messages
     Delete {
@@ -107,6 +111,8 @@ enum RoomCommand {
         /// Do not ask for confirmation
         #[arg(long)]
         yes: bool,
+        #[command(flatten)]
+        admin: AdminArgs,
     },
     /// Print messages in their latest state: the newest, around one, from a time on, or of a thread
     Read(read::ReadArgs),
@@ -218,11 +224,11 @@ pub(crate) async fn run(args: RoomArgs) -> Result<()> {
         RoomCommand::Grant(grant) => grants::grant(&client, grant, args.json).await,
         RoomCommand::Revoke { room, member } => grants::revoke(&client, &room, member, args.json).await,
         RoomCommand::Grants { room } => grants::grants(&client, &room, args.json).await,
-        RoomCommand::Set(set) => set::set(&client, set, args.json).await,
+        RoomCommand::Set(set) => set::set(&client, &args.connect, set, args.json).await,
         RoomCommand::Export(export) => transfer::export(&client, export).await,
         RoomCommand::Import(import) => transfer::import(&client, import, args.json).await,
-        RoomCommand::Top(top) => top::top(&client, top, args.json).await,
-        RoomCommand::Delete { room, yes } => delete(&client, room, yes).await,
+        RoomCommand::Top(top) => top::top(&client, &args.connect, top, args.json).await,
+        RoomCommand::Delete { room, yes, admin } => delete(&client, &args.connect, &admin, room, yes).await,
         RoomCommand::Read(read) => read::read(&client, read, args.json).await,
         RoomCommand::Inbox { follow } => inbox::inbox(&client, follow, args.json).await,
         RoomCommand::Tail(tail) => tail::tail(&client, tail, args.json).await,
@@ -372,7 +378,13 @@ async fn create(client: &Client, room: RoomName, settings: NewRoom, json: bool) 
     Ok(())
 }
 
-async fn delete(client: &Client, room: RoomName, yes: bool) -> Result<()> {
+async fn delete(
+    client: &Client,
+    connect: &ConnectArgs,
+    admin: &AdminArgs,
+    room: RoomName,
+    yes: bool,
+) -> Result<()> {
     if !yes {
         if !std::io::stdin().is_terminal() {
             bail!("deleting {room} loses all its messages: pass --yes to skip the confirmation");
@@ -385,7 +397,9 @@ async fn delete(client: &Client, room: RoomName, yes: bool) -> Result<()> {
             bail!("the name does not match: nothing was deleted");
         }
     }
-    client.room(room.clone()).delete().await?;
+    if let Err(refusal) = client.room(room.clone()).delete().await {
+        Retry { admin, connect, room: &room, refusal }.delete().await?;
+    }
     println!("{room} deleted");
     Ok(())
 }

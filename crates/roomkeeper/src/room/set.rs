@@ -11,7 +11,9 @@ use roomkeeper_client::types::{OptionsChange, RoomName};
 use serde_json::json;
 
 use super::options_in_words;
-use crate::cli::print;
+use super::own_rooms::Retry;
+use crate::cli::admin::AdminArgs;
+use crate::cli::{ConnectArgs, print};
 
 /// Flags of `room set`.
 #[derive(Debug, Args)]
@@ -20,6 +22,8 @@ pub(super) struct SetArgs {
     room: RoomName,
     #[command(flatten)]
     limits: LimitArgs,
+    #[command(flatten)]
+    admin: AdminArgs,
 }
 
 #[derive(Debug, Args)]
@@ -41,7 +45,7 @@ struct LimitArgs {
 
 /// A limit, or the word `none`.
 #[derive(Debug, Clone)]
-struct Limit<T>(Option<T>);
+pub(crate) struct Limit<T>(pub(crate) Option<T>);
 
 impl<T: FromStr<Err: Display>> FromStr for Limit<T> {
     type Err = String;
@@ -56,7 +60,7 @@ impl<T: FromStr<Err: Display>> FromStr for Limit<T> {
     }
 }
 
-fn size_limit(text: &str) -> Result<Limit<NonZeroU64>, String> {
+pub(crate) fn size_limit(text: &str) -> Result<Limit<NonZeroU64>, String> {
     if text == "none" {
         return Ok(Limit(None));
     }
@@ -65,14 +69,18 @@ fn size_limit(text: &str) -> Result<Limit<NonZeroU64>, String> {
     Ok(Limit(Some(bytes)))
 }
 
-pub(super) async fn set(client: &Client, SetArgs { room, limits }: SetArgs, json: bool) -> Result<()> {
+pub(super) async fn set(client: &Client, connect: &ConnectArgs, args: SetArgs, json: bool) -> Result<()> {
+    let SetArgs { room, limits, admin } = args;
     let millis = |time: humantime::Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     let mut change = OptionsChange::default();
     change.retain_ms = limits.retain.map(|limit| limit.0.map(millis));
     change.retain_messages = limits.retain_messages.map(|limit| limit.0.map(NonZeroU64::get));
     change.retain_bytes = limits.retain_bytes.map(|limit| limit.0.map(NonZeroU64::get));
     change.max_members = limits.max_members.map(|limit| limit.0.map(NonZeroU32::get));
-    let options = client.set_options(&room, change).await?;
+    let options = match client.set_options(&room, change).await {
+        Ok(options) => options,
+        Err(refusal) => Retry { admin: &admin, connect, room: &room, refusal }.set_options(change).await?,
+    };
     if json {
         return print::json(&json!({ "room": room, "options": options }));
     }

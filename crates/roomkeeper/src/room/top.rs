@@ -1,4 +1,4 @@
-//! `roomkeeper room top`: finds the busiest rooms and users by listing the rooms twice.
+//! `roomkeeper room top`: finds the busiest rooms and users by asking an admin port, or else by listing the rooms twice.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -12,8 +12,9 @@ use roomkeeper_client::types::{Offset, RoomName, UserId};
 use serde_json::json;
 use tokio::time::{Instant, sleep_until};
 
-use super::PAGE;
-use crate::cli::print;
+use super::{PAGE, activity};
+use crate::cli::admin::AdminArgs;
+use crate::cli::{ConnectArgs, print};
 
 /// Most rooms that are compared.
 const ROOMS_MAX: usize = 200_000;
@@ -25,16 +26,30 @@ const SAMPLE: u32 = 500;
 pub(super) struct TopArgs {
     /// Consider only names with this prefix
     #[arg(long)]
-    prefix: Option<String>,
+    pub(super) prefix: Option<String>,
     /// How long to measure
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = humantime::parse_duration)]
-    during: Duration,
+    pub(super) during: Duration,
     /// Show this many rooms and users
     #[arg(long, value_name = "N", default_value_t = 10)]
-    limit: usize,
+    pub(super) limit: usize,
+    #[command(flatten)]
+    pub(super) admin: AdminArgs,
 }
 
-pub(super) async fn top(client: &Client, args: TopArgs, json: bool) -> Result<()> {
+pub(super) async fn top(client: &Client, connect: &ConnectArgs, args: TopArgs, json: bool) -> Result<()> {
+    match activity::measure(connect, &args).await {
+        Ok(activity) => activity::show(client, &activity, &args, json).await,
+        Err(error) => {
+            compare_lists(client, args, json).await?;
+            eprintln!("note: only an admin port shows users' own rooms and limited clients: {error:#}");
+            Ok(())
+        }
+    }
+}
+
+/// Needs no role, and sees only the rooms that the token can list.
+async fn compare_lists(client: &Client, args: TopArgs, json: bool) -> Result<()> {
     let begun = Instant::now();
     let before = list(client, args.prefix.as_ref()).await?;
     sleep_until(begun + args.during).await;

@@ -3,16 +3,17 @@
 use std::io::ErrorKind;
 use std::path::Path;
 
-use roomkeeper_cluster::{BOOTSTRAP_FILE, NodeConfig, Start, StartError, has_identity};
+use roomkeeper_cluster::{BOOTSTRAP_FILE, Node, NodeConfig, Start, StartError, has_identity};
+use roomkeeper_gateway::admin::limits;
 
 use super::ServeError;
 use crate::config::Config;
 
 /// Makes the node a founder if `roomkeeper init` has left its file in the data directory, or if it is the first of
-/// `cluster.initial_peers` and the others have no data either.
-pub(super) async fn decide(config: &Config, node: &mut NodeConfig) -> Result<(), ServeError> {
+/// `cluster.initial_peers` and the others have no data either. Returns whether it did.
+pub(super) async fn decide(config: &Config, node: &mut NodeConfig) -> Result<bool, ServeError> {
     if has_identity(&node.data_dir) {
-        return Ok(());
+        return Ok(false);
     }
     let founds = match node.start {
         Start::Existing => node.data_dir.join(BOOTSTRAP_FILE).exists(),
@@ -21,7 +22,7 @@ pub(super) async fn decide(config: &Config, node: &mut NodeConfig) -> Result<(),
     if founds {
         node.start = config.bootstrap()?;
     }
-    Ok(())
+    Ok(founds)
 }
 
 /// Whether the node is the first of `cluster.initial_peers`, and the others have no data.
@@ -31,9 +32,15 @@ pub(super) async fn is_founding_peer(config: &Config, node: &NodeConfig) -> Resu
     Ok(is_first && uses_peers && node.are_all_seeds_empty().await?)
 }
 
-/// Deletes the file of `roomkeeper init`, once the node has an identity.
-pub(super) fn finish(data_dir: &Path) {
+/// Once the node has an identity: sets a new cluster's first limit, and deletes the file of `roomkeeper init`.
+pub(super) async fn finish(node: &Node, data_dir: &Path, founds: bool) {
     let path = data_dir.join(BOOTSTRAP_FILE);
+    // The file is still there if the founder's first start ended early.
+    if (founds || path.exists())
+        && let Err(error) = limits::set_initial(node).await
+    {
+        tracing::warn!(%error, "users' own rooms have no limit: run `roomkeeper limit set --own-rooms`");
+    }
     if let Err(error) = std::fs::remove_file(&path)
         && error.kind() != ErrorKind::NotFound
     {

@@ -55,8 +55,7 @@ where
             let claim = if reply == ReplySize::Short { claim } else { claim.with_long_reply(charge) };
             Responder::new(id, (kind, now), client.clone(), claim)
         };
-        let within_rates =
-            if received.is_metered { client.count_command(received.bytes, now) } else { Ok(()) };
+        let within_rates = if received.is_metered { client.check_rates(received.bytes, now) } else { Ok(()) };
         let charged =
             within_rates.and_then(|()| if reply == ReplySize::Page { client.charge() } else { Ok(None) });
         match (received.request, charged) {

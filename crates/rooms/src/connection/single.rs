@@ -34,7 +34,8 @@ impl SingleCommand {
         rooms.authorise(&identity, &command, room)?;
         validate(&command, &rooms.config().limits)?;
         let is_page = command.properties().reply == ReplySize::Page;
-        let charge = is_page.then(|| rooms.limiter.reply(identity.user())).transpose()?;
+        let charge = is_page.then(|| rooms.limiter.reply(identity.user()).map_err(Error::from)).transpose();
+        let charge = charge.inspect_err(|error| rooms.customers.note_error(identity.user(), error))?;
         Ok(Self { identity, command, charge })
     }
 
@@ -56,7 +57,8 @@ impl SingleCommand {
         deadline: Instant,
     ) -> Result<Reply, Failure> {
         room.check_rates(&self.identity, self.command.properties().messages, attempt)?;
-        room.execute((&self.identity, address), self.command.clone(), deadline).await
+        let reply = room.execute((&self.identity, address), self.command.clone(), deadline).await;
+        reply.inspect_err(|failure| room.rooms.customers.note_error(self.identity.user(), &failure.error))
     }
 
     /// The encoded reply. A page counts against the node's budget until the last copy of its bytes is dropped.
@@ -80,6 +82,7 @@ impl LocalRoom {
             return Ok(());
         }
         let by = Publisher { meter: None, user: Some(identity.user()), room: Some(&self.name) };
-        Ok(self.rooms.limiter.publish(by, messages, Instant::now())?)
+        let admitted = self.rooms.limiter.publish(by, messages, Instant::now()).map_err(Error::from);
+        admitted.inspect_err(|error| self.rooms.customers.note_error(identity.user(), error))
     }
 }

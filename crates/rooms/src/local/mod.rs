@@ -2,6 +2,7 @@
 
 mod app_rows;
 mod grants;
+mod limits;
 mod list;
 mod page;
 mod proofs;
@@ -200,7 +201,10 @@ impl LocalRoom {
             }
             Command::Grants(ask) => Reply::Grants(self.grants(identity, ask).await?),
             Command::Life(_) => Reply::Life(self.life(identity).await?),
-            Command::Confirm(hold) => Reply::Confirm(self.confirm(user, hold).await?),
+            Command::Confirm(hold) => {
+                let reservation = self.admit_confirm(identity, &hold).await?;
+                Reply::Confirm(self.confirm(user, hold, reservation).await?)
+            }
             Command::Rollback(hold) => self.rollback(user, hold).await.map(|()| Reply::Rollback)?,
             Command::Presence(presence) => Reply::Presence(self.presence(identity, &presence).await?),
             Command::Signal(signal) => self.signal(identity, signal).await.map(|()| Reply::Signal)?,

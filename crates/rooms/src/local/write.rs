@@ -25,6 +25,7 @@ use tokio::time::Instant;
 use super::LocalRoom;
 use super::proofs::check_proofs_enabled;
 use crate::audit;
+use crate::customers::Reservation;
 use crate::errors;
 use crate::fanout::SharedPush;
 use crate::fanout::to_protocol;
@@ -196,7 +197,10 @@ impl LocalRoom {
         deadline: Instant,
     ) -> Result<PublishOk, Failure> {
         let count = publish.messages.len();
-        let outcome = self.submit_until(self.publish_command(identity, publish, create), deadline).await?;
+        let admitted = self.admit_publish(identity, &publish, Instant::now(), None).await;
+        let reservation = admitted.map_err(|denied| denied.error)?;
+        let command = self.publish_command(identity, publish, create);
+        let outcome = self.submit_until(command, deadline, reservation).await?;
         let cause = match &outcome {
             Outcome::Refused(Refusal::Invalid { cause, .. }) => Some(*cause),
             _ => None,
@@ -249,17 +253,30 @@ impl LocalRoom {
     }
 
     pub(super) async fn submit(&self, command: Command) -> Result<Outcome, Error> {
-        match self.submit_until(command, Instant::now() + self.rooms.config().command_timeout).await {
+        self.submit_reserved(command, Reservation::default()).await
+    }
+
+    async fn submit_reserved(&self, command: Command, reservation: Reservation) -> Result<Outcome, Error> {
+        let deadline = Instant::now() + self.rooms.config().command_timeout;
+        match self.submit_until(command, deadline, reservation).await {
             Ok(Outcome::Refused(refusal)) => Err(self.refused(&refusal)),
             other => other,
         }
     }
 
-    async fn submit_until(&self, command: Command, deadline: Instant) -> Result<Outcome, Error> {
+    async fn submit_until(
+        &self,
+        command: Command,
+        deadline: Instant,
+        reservation: Reservation,
+    ) -> Result<Outcome, Error> {
         let (done, outcome) = oneshot::channel();
         let ended = async {
             // After a timeout the receiver is gone, and the client was told that the outcome is unknown.
-            let done = Completion::new(move |outcome| drop(done.send(outcome)));
+            let done = Completion::new(move |outcome| {
+                drop(reservation);
+                drop(done.send(outcome));
+            });
             self.propose(command, deadline, done.traced(self.trace.clone())).await;
             outcome.await
         };
@@ -445,8 +462,13 @@ impl LocalRoom {
     ///
     /// # Errors
     /// `not_found`, `recreated`, `conflict`, `forbidden`, `gone`; `unavailable`, …
-    pub(crate) async fn confirm(&self, user: UserId, hold: HoldRef) -> Result<HoldOk, Error> {
-        match self.submit(Command::Confirm(self.hold_entry(user, hold))).await? {
+    pub(crate) async fn confirm(
+        &self,
+        user: UserId,
+        hold: HoldRef,
+        reservation: Reservation,
+    ) -> Result<HoldOk, Error> {
+        match self.submit_reserved(Command::Confirm(self.hold_entry(user, hold)), reservation).await? {
             Outcome::Confirmed { offsets, .. } => Ok(HoldOk { offsets }),
             other => Err(unexpected(&other)),
         }

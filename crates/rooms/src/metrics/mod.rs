@@ -1,7 +1,7 @@
 //! Metrics of commands, limits and fan-out, and the building blocks for the metrics of other crates.
 //!
 //! Each counter is an atomic at a fixed position, so a message takes no lock and no look-up by label. Rooms and users are never
-//! labels, because there may be millions of them.
+//! labels here, because there may be millions of them.
 
 mod publish_times;
 mod table;
@@ -67,6 +67,10 @@ label! {
         UserConnections = "user_connections",
         /// `rates.messages_per_room`.
         RoomMessages = "room_messages",
+        /// `roomkeeper limit set --messages`.
+        CustomerMessages = "customer_messages",
+        /// `roomkeeper limit set --bytes`.
+        CustomerBytes = "customer_bytes",
         /// `max_connections`: the client was refused.
         Connections = "connections",
         /// `max_rooms_per_socket`.

@@ -220,11 +220,23 @@ impl Client {
         self.sends_heartbeats.load(Ordering::Relaxed)
     }
 
-    /// Counts a command against the connection's rates. Only a transport that translates its client's commands calls this itself.
+    /// Counts a command against the connection's rates, for a transport that translates its client's commands.
     ///
     /// # Errors
     /// A rate is exceeded.
     pub fn count_command(&self, bytes: usize, now: Instant) -> Result<(), Exceeded> {
+        self.check_rates(bytes, now).inspect_err(|exceeded| self.note_error(&(*exceeded).into()))
+    }
+
+    /// Names the client to the operator if a limit has refused it. A relay's client is named at its own node.
+    pub(crate) fn note_error(&self, error: &roomkeeper_protocol::Error) {
+        if !self.is_relay {
+            self.rooms.customers.note_error(&self.user(), error);
+        }
+    }
+
+    /// As [`Client::count_command`], for a command whose reply notes the refusal.
+    pub(crate) fn check_rates(&self, bytes: usize, now: Instant) -> Result<(), Exceeded> {
         self.meter().map_or(Ok(()), |meter| self.rooms.limiter.command(meter, bytes, now))
     }
 

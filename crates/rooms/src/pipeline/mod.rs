@@ -33,6 +33,7 @@ use roomkeeper_types::{LifeId, RoomName};
 use tokio::time::{Instant, Sleep, timeout_at};
 
 use crate::call::Deadline;
+use crate::customers::{Denial, Reservation};
 use crate::errors;
 use crate::limits::{Exceeded, Publisher};
 use crate::local::LocalRoom;
@@ -98,6 +99,8 @@ pub(crate) struct Pipeline {
     leaving: Option<Instant>,
     /// The limit that refused a publish, and until when. Later publishes are refused too, so that none overtakes it.
     limited: Option<(Exceeded, Instant)>,
+    /// The same for the limit of a customer, which lets retries of stored messages pass.
+    denied: Option<Box<Denial>>,
     /// Shared with the multiplexer.
     exemption: Arc<Exemption>,
     timer: Pin<Box<Sleep>>,
@@ -126,6 +129,7 @@ impl Pipeline {
             relays,
             leaving: None,
             limited: None,
+            denied: None,
             exemption: Arc::default(),
             timer: Box::pin(tokio::time::sleep(Duration::ZERO)),
             armed: None,
@@ -149,7 +153,12 @@ impl Pipeline {
 
     /// Whether a rate limit still refuses its publishes.
     fn is_limited(&self) -> bool {
-        self.limited.is_some_and(|(_, until)| Instant::now() < until)
+        self.limited.is_some_and(|(_, until)| Instant::now() < until) || self.denial().is_some()
+    }
+
+    /// The limit of a customer that still refuses its publishes.
+    fn denial(&self) -> Option<&Denial> {
+        self.denied.as_deref().filter(|denial| denial.until.is_some_and(|until| Instant::now() < until))
     }
 
     /// Gives up the upstream of an idle pipeline.
@@ -333,7 +342,11 @@ impl Pipeline {
         }
         let life = publish.room.life.or(self.life);
         let publish = Publish { room: RoomRef { life, ..publish.room }, ..publish };
-        let entered = self.window.enter(responder, deadline, publish.clone());
+        let reservation = match self.admit_customer(&publish, responder.taken()).await {
+            Ok(reservation) => reservation,
+            Err(error) => return responder.answer(Err(error)),
+        };
+        let entered = self.window.enter(responder, deadline, publish.clone(), reservation);
         if self.armed.is_none_or(|armed| deadline < armed) {
             self.arm(Some(deadline));
         }
@@ -359,6 +372,17 @@ impl Pipeline {
         let admitted = limiter.publish(by, messages, now);
         self.limited = admitted.err().and_then(|exceeded| Some((exceeded, exceeded.until(now)?)));
         admitted
+    }
+
+    /// Checks the limits of customers, if this node owns the room.
+    async fn admit_customer(&mut self, publish: &Publish, arrived: Instant) -> Result<Reservation, Error> {
+        let Some(Upstream::Local(upstream)) = &self.upstream else { return Ok(Reservation::default()) };
+        let (room, identity) = (&*upstream.room, self.client.identity());
+        let earlier = self.denial();
+        room.admit_publish(&identity, publish, arrived, earlier).await.map_err(|denied| {
+            self.denied = Some(Box::new(denied.denial));
+            denied.error
+        })
     }
 
     /// Finds an upstream for a publish. If there is no owner in time, the outcome is unknown and the client has to join

@@ -18,6 +18,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::client::{Claim, Client, Outgoing};
+use crate::customers::Reservation;
 use crate::errors;
 use crate::host::Sequence;
 use crate::limits::Slot;
@@ -75,6 +76,7 @@ impl Window {
         responder: Responder,
         deadline: Instant,
         publish: Publish,
+        reservation: Reservation,
     ) -> Option<InFlight> {
         let mut state = self.state.lock();
         if state.fenced.is_some() {
@@ -95,6 +97,7 @@ impl Window {
             deadline,
             sequence,
             trace,
+            reservation,
         })
     }
 
@@ -111,8 +114,15 @@ impl Window {
             pending.cause = None;
             let (deadline, sequence) = (pending.deadline, sequence.clone());
             let trace = pending.responder.trace.clone();
-            let answer =
-                InFlight { window: Some(self.clone()), number: *number, round, deadline, sequence, trace };
+            let answer = InFlight {
+                window: Some(self.clone()),
+                number: *number,
+                round,
+                deadline,
+                sequence,
+                trace,
+                reservation: Reservation::default(),
+            };
             (pending.publish.clone(), answer)
         });
         again.collect()
@@ -290,6 +300,8 @@ pub(crate) struct InFlight {
     pub(super) deadline: Instant,
     pub(super) sequence: Sequence,
     pub(super) trace: Trace,
+    /// Held until the log has decided, even if the client was told `timeout` before.
+    reservation: Reservation,
 }
 
 impl InFlight {
@@ -298,6 +310,7 @@ impl InFlight {
     }
 
     fn complete(&mut self, result: impl FnOnce() -> Result<Reply, Error>) {
+        drop(std::mem::take(&mut self.reservation));
         if let Some(window) = self.window.take() {
             window.complete((self.round, self.number), result());
         }
@@ -378,6 +391,9 @@ impl Responder {
         let metrics = &self.client.rooms.metrics;
         let asked = self.kind.map_or(Asked::Unreadable, Asked::Command);
         metrics.answered(asked, result.as_ref().err());
+        if let Err(error) = &result {
+            self.client.note_error(error);
+        }
         if self.kind == Some(CommandKind::Publish) {
             metrics.publish_took(self.served_by, self.taken.elapsed());
             self.served_by.note_in(&self.trace);

@@ -1,0 +1,176 @@
+//! The limits of customers: their records, their usage, and the activity that shows whom to limit.
+
+use std::num::{NonZeroU32, NonZeroU64};
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::{Extension, Path, Query, State};
+use axum::http::StatusCode;
+use bytes::Bytes;
+use roomkeeper_admin::Method::{Delete, Get, Put};
+use roomkeeper_admin::{Note, Refused, Route, Routes};
+use roomkeeper_auth::Role;
+use roomkeeper_cluster::{BackupHandler, Node, OperateError, RecordTable};
+use roomkeeper_rooms::Rooms;
+use roomkeeper_rooms::customers::{Activity, Exchange, Limit, LimitChange, Listing, Subject};
+use roomkeeper_types::RoomName;
+use serde::Deserialize;
+use tokio_util::sync::CancellationToken;
+
+use super::own_rooms;
+
+const TABLE: RecordTable = RecordTable::Limits;
+/// What a cluster from `init` allows in each user's own rooms.
+const INITIAL: Limit =
+    Limit { messages_per_second: NonZeroU32::new(1_000), bytes: NonZeroU64::new(1_000_000_000) };
+
+const LIST: Route = Route::new(
+    Get,
+    "/v1/limits",
+    Role::Viewer,
+    "The `limits` with their usage, the users who are nearest to the limit of `own_rooms`, and `errors` for missing figures.",
+);
+const SET: Route = Route::new(
+    Put,
+    "/v1/limits/{subject}",
+    Role::Operator,
+    r#"Takes `{"messages_per_second"?, "bytes"?}` for `user:NAME`, `prefix:TEXT` or `own-rooms`, and returns the limit. A missing field stays, and `null` removes it."#,
+);
+const REMOVE: Route = Route::new(Delete, "/v1/limits/{subject}", Role::Operator, "Removes the limit.");
+/// It names private rooms, so viewers may not read it.
+const ACTIVITY: Route = Route::new(
+    Get,
+    "/v1/cluster/activity",
+    Role::Operator,
+    "Counts for up to 5,000 ms, and returns the busiest `rooms` and `users`, the clients that were `limited`, and `errors` for missing nodes.",
+)
+.with_query(&["during_ms", "prefix"]);
+
+#[derive(Clone)]
+struct Limits {
+    node: Node,
+    rooms: Arc<Rooms>,
+    exchange: Arc<Exchange>,
+}
+
+/// Enforces the cluster's limits on this node until `stop`, and returns their routes for the admin port.
+pub fn start(node: Node, rooms: Arc<Rooms>, stop: CancellationToken) -> Routes {
+    let exchange = Exchange::new(rooms.clone(), node.clone());
+    let handler: Arc<dyn BackupHandler> = exchange.clone();
+    node.serve_usage(Arc::downgrade(&handler));
+    let mut records = node.records();
+    let limits = Limits { node, rooms: rooms.clone(), exchange };
+    // Before the first client is served.
+    limits.load();
+    let running = limits.clone();
+    tokio::spawn(stop.run_until_cancelled_owned(async move {
+        let following = async {
+            while records.changed().await.is_ok() {
+                running.load();
+            }
+        };
+        tokio::join!(following, running.exchange.run());
+    }));
+    Routes::default()
+        .route(LIST, list)
+        .route(SET, set)
+        .route(REMOVE, remove)
+        .route(ACTIVITY, activity)
+        .with_state(limits)
+        .merge(own_rooms::routes(rooms))
+}
+
+/// Gives a new cluster its limit for each user's own rooms, unless it has one.
+///
+/// # Errors
+/// Meta did not store it.
+pub async fn set_initial(node: &Node) -> Result<(), OperateError> {
+    node.set_record(TABLE, Subject::OwnRooms.to_string(), None, Some(INITIAL.encode())).await.map(drop)
+}
+
+impl Limits {
+    fn load(&self) {
+        let records = self.node.records().borrow().clone();
+        let limits = records.range((TABLE, String::new())..).take_while(|((table, _), _)| *table == TABLE);
+        self.rooms.customers.set_limits(limits.map(|((_, subject), record)| (subject.as_str(), record)));
+    }
+
+    fn record(&self, subject: &Subject) -> Option<Bytes> {
+        self.node.records().borrow().get(&(TABLE, subject.to_string())).cloned()
+    }
+
+    async fn replace(
+        &self,
+        subject: &Subject,
+        present: Option<Bytes>,
+        new: Option<Bytes>,
+    ) -> Result<(), Refused> {
+        let is_set = self.node.set_record(TABLE, subject.to_string(), present, new).await?;
+        is_set
+            .then_some(())
+            .ok_or_else(|| Refused::conflict(format!("the limit {subject} has just been changed: try again")))
+    }
+}
+
+async fn list(State(limits): State<Limits>) -> Json<Listing> {
+    Json(limits.exchange.list().await)
+}
+
+async fn set(
+    State(limits): State<Limits>,
+    Path(subject): Path<String>,
+    body: Bytes,
+) -> Result<(Extension<Note>, Json<Limit>), Refused> {
+    let subject = parse(&subject)?;
+    let change: LimitChange = serde_json::from_slice(&body).map_err(|error| {
+        Refused::bad_request(format!(
+            r#"{error}; an example is {{"messages_per_second": 100, "bytes": 1000000}}"#
+        ))
+    })?;
+    let present = limits.record(&subject);
+    let former = present.as_deref().map(Limit::decode).transpose();
+    let former = former.map_err(|why| Refused::conflict(format!("{why}: remove the limit first")))?;
+    let limit = change.apply(former.unwrap_or_default());
+    limits.replace(&subject, present, Some(limit.encode())).await?;
+    Ok((Note::new(serde_json::json!(limit)), Json(limit)))
+}
+
+async fn remove(State(limits): State<Limits>, Path(subject): Path<String>) -> Result<StatusCode, Refused> {
+    let subject = parse(&subject)?;
+    let unknown =
+        || Refused::conflict(format!("there is no limit {subject}: `roomkeeper limit list` shows all"));
+    let present = limits.record(&subject).ok_or_else(unknown)?;
+    limits.replace(&subject, Some(present), None).await.map(|()| StatusCode::NO_CONTENT)
+}
+
+fn parse(subject: &str) -> Result<Subject, Refused> {
+    subject.parse().map_err(|why| Refused::bad_request(format!("subject: {why}")))
+}
+
+#[derive(Deserialize)]
+struct Period {
+    during_ms: Option<u64>,
+    #[serde(default)]
+    prefix: String,
+}
+
+async fn activity(
+    State(limits): State<Limits>,
+    Query(Period { during_ms, prefix }): Query<Period>,
+) -> Result<Json<Activity>, Refused> {
+    let during = during_ms.map_or(Activity::DURING_MAX, Duration::from_millis);
+    if during.is_zero() || during > Activity::DURING_MAX {
+        return Err(Refused::bad_request(format!(
+            "during_ms: expected 1 to {}",
+            Activity::DURING_MAX.as_millis()
+        )));
+    }
+    if prefix.len() > RoomName::MAX_LEN {
+        return Err(Refused::bad_request(format!("prefix: expected at most {} bytes", RoomName::MAX_LEN)));
+    }
+    if limits.node.format() < TABLE.since().0 {
+        return Err(Refused::conflict("nodes count their activity only after `roomkeeper upgrade finish`"));
+    }
+    Ok(Json(limits.exchange.activity(during, prefix).await))
+}

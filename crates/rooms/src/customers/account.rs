@@ -1,0 +1,320 @@
+//! What one node knows about one account. Pure: the caller brings the time.
+
+use std::num::{NonZeroU32, NonZeroU64};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::rules::Limit;
+
+const SECOND: Duration = Duration::from_secs(1);
+/// How long a measurement of bytes lets this node fill its share of the free space.
+const MEASUREMENT_VALID: Duration = Duration::from_secs(2);
+/// An account that is written to is measured at least this often.
+const MEASURE_EVERY: Duration = Duration::from_secs(60);
+/// Longest wait that a client is told, so that it soon notices a higher limit.
+const WAIT_MAX: Duration = Duration::from_secs(3);
+/// From this limit on, a node writes a thousandth of it without a measurement. So ordinary use of a generous limit never waits.
+const SLACK_FROM: u64 = 64 << 20;
+
+/// What a command adds to an account.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Load {
+    pub(crate) messages: u64,
+    /// 0: the limit of bytes does not apply.
+    pub(crate) bytes: u64,
+    /// When the command arrived. Only a later measurement can refuse it.
+    pub(crate) arrived: Instant,
+}
+
+/// Whether bytes fit into an account.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Space {
+    /// They do.
+    Free,
+    /// Only a new measurement can tell; `fits` is the estimate.
+    Uncertain { fits: bool },
+    /// They do not, and no earlier attempt of the command is in flight here.
+    Full { stored: u64 },
+}
+
+/// Counts events in the last second.
+#[derive(Debug, Clone, Copy)]
+struct Recent {
+    began: Instant,
+    current: f64,
+    previous: f64,
+}
+
+impl Recent {
+    fn at(self, now: Instant) -> Self {
+        match now.saturating_duration_since(self.began).as_secs() {
+            0 => self,
+            1 => Self { began: self.began + SECOND, current: 0.0, previous: self.current },
+            _ => Self { began: now, current: 0.0, previous: 0.0 },
+        }
+    }
+
+    fn per_second(self, now: Instant) -> f64 {
+        let Self { began, current, previous } = self.at(now);
+        current + previous * (1.0 - now.saturating_duration_since(began).as_secs_f64())
+    }
+}
+
+/// The bytes of an account in the whole cluster.
+#[derive(Debug, Clone, Copy)]
+struct Measurement {
+    bytes: u64,
+    began: Instant,
+}
+
+/// What all nodes have answered about an account.
+pub(super) struct Findings {
+    /// When they were asked.
+    pub(super) began: Instant,
+    /// [`Account::unmeasured`] at that time.
+    pub(super) unmeasured: u64,
+    /// `None`: bytes were not asked for.
+    pub(super) stored: Option<Stored>,
+    /// The messages a second that each other node wants.
+    pub(super) demands: Vec<f64>,
+}
+
+/// A sum of bytes over shards.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Stored {
+    pub(super) bytes: u64,
+    /// Whether it covers every shard.
+    pub(super) is_complete: bool,
+}
+
+/// One account at one node.
+#[derive(Debug)]
+pub(super) struct Account {
+    /// When a command was last checked.
+    pub(super) used: Instant,
+    /// Messages admitted.
+    pub(super) messages: u64,
+    /// Commands refused.
+    pub(super) refused: u64,
+    /// When the other nodes were last asked.
+    asked: Option<Instant>,
+
+    recent: Recent,
+    /// Messages that may be sent now. Negative after a batch above a second's worth.
+    tokens: f64,
+    /// Until when this node wants more than its share.
+    throttled_until: Instant,
+    /// The other nodes' demands that are not zero, ascending.
+    demands: Vec<f64>,
+
+    measurement: Option<Measurement>,
+    /// Bytes written here since the measurement began.
+    unmeasured: u64,
+    /// Bytes admitted here, whose commands have no outcome yet.
+    in_flight: u64,
+}
+
+impl Account {
+    pub(super) fn new(now: Instant) -> Self {
+        Self {
+            used: now,
+            messages: 0,
+            refused: 0,
+            asked: None,
+            recent: Recent { began: now, current: 0.0, previous: 0.0 },
+            tokens: f64::INFINITY,
+            throttled_until: now,
+            demands: Vec::new(),
+            measurement: None,
+            unmeasured: 0,
+            in_flight: 0,
+        }
+    }
+
+    /// Adds the tokens since the last command.
+    pub(super) fn refill(&mut self, limit: Limit, now: Instant) {
+        self.tokens = match limit.messages_per_second {
+            Some(rate) => {
+                let share = self.share(rate);
+                let elapsed = now.saturating_duration_since(self.used).as_secs_f64();
+                (self.tokens + share * elapsed).min(share.max(1.0))
+            }
+            None => f64::INFINITY,
+        };
+        self.used = now;
+    }
+
+    /// This node's part of the rate: what the others leave, and at least an equal part (max-min fairness).
+    fn share(&self, rate: NonZeroU32) -> f64 {
+        let mut left = f64::from(rate.get());
+        let mut nodes = self.demands.len() as f64 + 1.0;
+        for demand in &self.demands {
+            if *demand < left / nodes {
+                left -= demand;
+                nodes -= 1.0;
+            }
+        }
+        left / nodes
+    }
+
+    /// How long the messages have to wait, if at all. A full bucket admits a batch of any size.
+    pub(super) fn wait_for(&mut self, rate: NonZeroU32, messages: u64, now: Instant) -> Option<Duration> {
+        let share = self.share(rate);
+        let missing = (messages as f64).min(share.max(1.0)) - self.tokens;
+        if messages == 0 || missing <= 0.0 {
+            return None;
+        }
+        let wait = Duration::from_secs_f64((missing / share).min(WAIT_MAX.as_secs_f64()));
+        self.throttled_until = now + wait + SECOND;
+        Some(wait)
+    }
+
+    /// Whether the load fits into `limit`, which `nodes` nodes fill at once.
+    pub(super) fn space(&self, limit: NonZeroU64, load: Load, nodes: u64, now: Instant) -> Space {
+        let pending = self.unmeasured + self.in_flight;
+        let added = pending + load.bytes;
+        let free = limit.get().saturating_sub(self.measurement.map_or(0, |measured| measured.bytes));
+        let fits = added <= free;
+        if fits && added <= slack(limit) {
+            return Space::Free;
+        }
+        let Some(Measurement { bytes: stored, began }) = self.measurement else {
+            return Space::Uncertain { fits };
+        };
+        let is_newer = began > load.arrived;
+        let is_within_share = added <= free / nodes && now <= began + MEASUREMENT_VALID;
+        if is_within_share || (fits && is_newer && pending == 0) {
+            Space::Free
+        } else if is_newer && load.bytes > free && self.in_flight == 0 {
+            Space::Full { stored }
+        } else {
+            Space::Uncertain { fits }
+        }
+    }
+
+    /// Counts an admitted load. Its bytes stay in flight until [`Account::settle`].
+    pub(super) fn admit(&mut self, load: Load, now: Instant) {
+        self.messages += load.messages;
+        self.tokens -= load.messages as f64;
+        self.recent = self.recent.at(now);
+        self.recent.current += load.messages as f64;
+        self.in_flight += load.bytes;
+    }
+
+    /// Notes that an admitted command has its outcome. Its bytes count until the next measurement, even if it was refused.
+    pub(super) fn settle(&mut self, bytes: u64) {
+        self.in_flight -= bytes;
+        self.unmeasured += bytes;
+    }
+
+    /// Whether the other nodes should be asked, although no command waits for that.
+    pub(super) fn is_due(&self, limit: Limit, nodes: u64, now: Instant) -> bool {
+        if self.asked.is_some_and(|asked| now < asked + SECOND) {
+            return false;
+        }
+        // Within an equal part of the rate, the others' demands make no difference.
+        let needs_demands = |rate: NonZeroU32| {
+            !self.demands.is_empty() || self.demand(now) * nodes as f64 > f64::from(rate.get())
+        };
+        let needs_bytes = |limit| {
+            self.unmeasured + self.in_flight > slack(limit) / 2
+                || self.measurement.is_none_or(|measured| now >= measured.began + MEASURE_EVERY)
+        };
+        limit.messages_per_second.is_some_and(needs_demands) || limit.bytes.is_some_and(needs_bytes)
+    }
+
+    /// Notes that all nodes are asked now. Returns [`Findings::unmeasured`].
+    pub(super) fn begin_round(&mut self, now: Instant) -> u64 {
+        self.asked = Some(now);
+        self.unmeasured
+    }
+
+    pub(super) fn end_round(&mut self, findings: Findings) {
+        self.demands = findings.demands;
+        self.demands.retain(|demand| *demand > 0.0);
+        self.demands.sort_by(f64::total_cmp);
+        if let Some(Stored { bytes, is_complete }) = findings.stored {
+            // A shard without an owner must not make room.
+            let former = self.measurement.filter(|_| !is_complete).map_or(0, |measured| measured.bytes);
+            self.measurement = Some(Measurement { bytes: bytes.max(former), began: findings.began });
+            self.unmeasured = self.unmeasured.saturating_sub(findings.unmeasured);
+        }
+    }
+
+    /// Messages admitted in the last second.
+    pub(super) fn messages_per_second(&self, now: Instant) -> f64 {
+        self.recent.per_second(now)
+    }
+
+    /// The messages a second that this node wants: more than any limit while it refuses some.
+    pub(super) fn demand(&self, now: Instant) -> f64 {
+        let is_in_debt = self.tokens < 0.0 && now < self.used + WAIT_MAX;
+        if is_in_debt || now < self.throttled_until {
+            f64::from(u32::MAX)
+        } else {
+            self.messages_per_second(now)
+        }
+    }
+
+    /// The bytes that this node believes the account to have.
+    pub(super) fn estimate(&self) -> u64 {
+        self.measurement.map_or(0, |measured| measured.bytes) + self.unmeasured
+    }
+
+    /// Whether it can be forgotten after `idle` without a command.
+    pub(super) fn is_idle(&self, idle: Duration, now: Instant) -> bool {
+        self.in_flight == 0 && now >= self.used + idle
+    }
+}
+
+fn slack(limit: NonZeroU64) -> u64 {
+    if limit.get() >= SLACK_FROM { limit.get() / 1_000 } else { 0 }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn measure(account: &mut Account, bytes: u64, is_complete: bool, began: Instant) {
+        let unmeasured = account.begin_round(began);
+        let stored = Some(Stored { bytes, is_complete });
+        account.end_round(Findings { began, unmeasured, stored, demands: Vec::new() });
+    }
+
+    #[test]
+    fn node_gets_what_the_others_leave_and_at_least_an_equal_part() {
+        let now = Instant::now();
+        for (demands, share) in [(vec![0.0, 0.0], 90.0), (vec![1e9, 10.0], 40.0), (vec![50.0, 1e9], 30.0)] {
+            let mut account = Account::new(now);
+            account.end_round(Findings { began: now, unmeasured: 0, stored: None, demands });
+            assert_eq!(account.share(NonZeroU32::new(90).unwrap()), share);
+        }
+    }
+
+    #[test]
+    fn generous_limit_needs_no_measurement_for_a_thousandth_of_it() {
+        let now = Instant::now();
+        let limit = NonZeroU64::new(1_000_000_000).unwrap();
+        let load = Load { messages: 1, bytes: 600_000, arrived: now };
+        let mut account = Account::new(now);
+        assert_eq!(account.space(limit, load, 3, now), Space::Free);
+        account.admit(load, now);
+        assert_eq!(account.space(limit, load, 3, now), Space::Uncertain { fits: true });
+    }
+
+    #[test]
+    fn only_a_later_measurement_refuses_and_only_a_complete_one_makes_room() {
+        let now = Instant::now();
+        let later = now + SECOND;
+        let limit = NonZeroU64::new(1_000).unwrap();
+        let load = Load { messages: 1, bytes: 100, arrived: now };
+        let mut account = Account::new(now);
+        measure(&mut account, 950, true, now);
+        assert_eq!(account.space(limit, load, 3, now), Space::Uncertain { fits: false });
+        measure(&mut account, 0, false, later);
+        assert_eq!(account.space(limit, load, 3, later), Space::Full { stored: 950 });
+        measure(&mut account, 900, true, later);
+        assert_eq!(account.space(limit, load, 3, later), Space::Free);
+    }
+}

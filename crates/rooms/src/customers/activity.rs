@@ -1,0 +1,224 @@
+//! The busiest rooms and users, and the clients that reach a limit. Nodes count only while an operator asks.
+
+use std::collections::{HashMap, HashSet};
+use std::fmt::Display;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use parking_lot::{Mutex, RwLock};
+use roomkeeper_room::Effect;
+use roomkeeper_types::{NodeId, ShardId};
+use serde::{Deserialize, Serialize};
+use tokio::time::sleep;
+
+use super::exchange::{Exchange, Question};
+use super::stored::owned_shards;
+use crate::rooms::Rooms;
+
+/// Recordings that a node runs at once.
+const RECORDINGS_MAX: usize = 4;
+/// Names in one table of a recording. A full table drops its less active half.
+const NAMES_MAX: usize = 20_000;
+
+/// The response to `GET /v1/cluster/activity`. Each list has the highest count first.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Activity {
+    /// Messages stored, by room.
+    pub rooms: Vec<Tally>,
+    /// Messages stored, by sender.
+    pub users: Vec<Tally>,
+    /// Commands that a limit refused, by user, or by address if the user is not known yet.
+    pub limited: Vec<Tally>,
+    /// What the figures lack.
+    pub errors: Vec<String>,
+}
+
+/// What one room, user or client did.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Tally {
+    /// Its name.
+    pub name: String,
+    /// Messages or refusals.
+    pub count: u64,
+    /// The bytes of the messages' data.
+    pub bytes: u64,
+    /// A node that counted them: for a room, its owner.
+    pub node: NodeId,
+    /// The limit behind the latest refusal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+}
+
+impl Activity {
+    /// The longest time that one question may cover.
+    pub const DURING_MAX: Duration = Duration::from_secs(5);
+    /// The longest list.
+    pub const LISTED_MAX: usize = 1_000;
+
+    /// Adds the activity of another node or period.
+    pub fn merge(&mut self, other: Self) {
+        merge(&mut self.rooms, other.rooms);
+        merge(&mut self.users, other.users);
+        merge(&mut self.limited, other.limited);
+        self.errors.extend(other.errors);
+        self.errors.sort();
+        self.errors.dedup();
+    }
+}
+
+fn merge(tallies: &mut Vec<Tally>, more: Vec<Tally>) {
+    let mut table = Table::default();
+    std::mem::take(tallies).into_iter().chain(more).for_each(|tally| table.add(tally));
+    *tallies = table.take_top();
+}
+
+/// Tallies by name.
+#[derive(Default)]
+struct Table(HashMap<String, Tally>);
+
+impl Table {
+    fn add(&mut self, tally: Tally) {
+        if let Some(sum) = self.0.get_mut(&tally.name) {
+            *sum = Tally { count: sum.count + tally.count, bytes: sum.bytes + tally.bytes, ..tally };
+            return;
+        }
+        if self.0.len() >= NAMES_MAX {
+            let mut counts: Vec<u64> = self.0.values().map(|tally| tally.count).collect();
+            let median = *counts.select_nth_unstable(NAMES_MAX / 2).1;
+            self.0.retain(|_, tally| tally.count > median);
+        }
+        self.0.insert(tally.name.clone(), tally);
+    }
+
+    fn take_top(&mut self) -> Vec<Tally> {
+        let mut top: Vec<Tally> = std::mem::take(&mut self.0).into_values().collect();
+        top.sort_by(|one, other| other.count.cmp(&one.count).then_with(|| one.name.cmp(&other.name)));
+        top.truncate(Activity::LISTED_MAX);
+        top
+    }
+}
+
+/// What one node counts for one question.
+struct Recording {
+    node: NodeId,
+    /// The shards that the node owned at the beginning. Its other replicas apply the same messages as their owners.
+    shards: HashSet<ShardId>,
+    prefix: String,
+    tables: Mutex<Tables>,
+}
+
+#[derive(Default)]
+struct Tables {
+    rooms: Table,
+    users: Table,
+    limited: Table,
+}
+
+impl Recording {
+    fn tally(&self, name: &dyn Display, count: usize, bytes: usize) -> Tally {
+        Tally {
+            name: name.to_string(),
+            count: count as u64,
+            bytes: bytes as u64,
+            node: self.node,
+            reason: None,
+        }
+    }
+
+    fn applied(&self, effects: &[Effect]) {
+        for effect in effects {
+            if let Effect::Appended { room, items, .. } = effect
+                && room.as_str().starts_with(&self.prefix)
+            {
+                let mut tables = self.tables.lock();
+                for run in items.chunk_by(|one, next| one.from == next.from) {
+                    let bytes = run.iter().map(|item| item.payload.bytes.len()).sum();
+                    tables.rooms.add(self.tally(room, run.len(), bytes));
+                    tables.users.add(self.tally(&run[0].from, run.len(), bytes));
+                }
+            }
+        }
+    }
+}
+
+/// The running recordings of one node.
+#[derive(Default)]
+pub(super) struct Recorder(RwLock<Vec<Weak<Recording>>>);
+
+impl Recorder {
+    /// Runs on the apply threads.
+    pub(super) fn applied(&self, shard: ShardId, effects: &[Effect]) {
+        for recording in self.0.read().iter().filter_map(Weak::upgrade) {
+            if recording.shards.contains(&shard) {
+                recording.applied(effects);
+            }
+        }
+    }
+
+    pub(super) fn refused(&self, client: &dyn Display, reason: &str) {
+        for recording in self.0.read().iter().filter_map(Weak::upgrade) {
+            let tally = Tally { reason: Some(reason.to_owned()), ..recording.tally(client, 1, 0) };
+            recording.tables.lock().limited.add(tally);
+        }
+    }
+
+    /// Feeds the recording until it is dropped.
+    fn start(&self, recording: &Arc<Recording>) -> Result<(), String> {
+        let mut running = self.0.write();
+        running.retain(|recording| recording.strong_count() > 0);
+        if running.len() >= RECORDINGS_MAX {
+            return Err(format!("it records for {RECORDINGS_MAX} other operators; try again"));
+        }
+        running.push(Arc::downgrade(recording));
+        Ok(())
+    }
+}
+
+/// Counts at this node for a while.
+pub(super) async fn record(rooms: &Rooms, during: Duration, prefix: String) -> Result<Activity, String> {
+    let recording = Arc::new(Recording {
+        node: rooms.host.identity().node,
+        shards: owned_shards(rooms).iter().map(|owned| owned.shard()).collect(),
+        prefix,
+        tables: Mutex::default(),
+    });
+    rooms.customers.recorder.start(&recording)?;
+    sleep(during.min(Activity::DURING_MAX)).await;
+    let mut tables = std::mem::take(&mut *recording.tables.lock());
+    Ok(Activity {
+        rooms: tables.rooms.take_top(),
+        users: tables.users.take_top(),
+        limited: tables.limited.take_top(),
+        errors: Vec::new(),
+    })
+}
+
+impl Exchange {
+    /// Has all nodes count for `during`, which is at most [`Activity::DURING_MAX`]. Messages count only in rooms with this prefix.
+    pub async fn activity(&self, during: Duration, prefix: String) -> Activity {
+        let (answers, errors) = self.ask(&Question::Activity { during, prefix }, during).await;
+        let mut activity = Activity { errors, ..Activity::default() };
+        answers.into_iter().for_each(|(_, part)| activity.merge(part));
+        activity
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn busy_name_outlasts_any_number_of_quiet_ones() {
+        let tally = |name: String| Tally { name, count: 1, bytes: 0, node: NodeId(1), reason: None };
+        let mut table = Table::default();
+        for quiet in 0..3 * NAMES_MAX {
+            table.add(tally(quiet.to_string()));
+            if quiet % 100 == 0 {
+                table.add(tally("busy".to_owned()));
+            }
+            assert!(table.0.len() <= NAMES_MAX);
+        }
+        let top = table.take_top();
+        assert_eq!((top[0].name.as_str(), top[0].count), ("busy", 600));
+    }
+}

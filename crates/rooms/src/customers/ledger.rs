@@ -1,0 +1,317 @@
+//! All accounts of one node: admits commands, and tracks which accounts the other nodes have to be asked about.
+
+use std::collections::{HashMap, HashSet, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use parking_lot::Mutex;
+use roomkeeper_protocol::{Error, ErrorCode};
+use roomkeeper_types::{RoomName, UserId};
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use super::account::{Account, Findings, Load, Space};
+use super::rules::{AccountId, Bound, Rules};
+use crate::metrics::Limit as LimitLabel;
+
+/// How long an account outlasts its last command …
+const IDLE: Duration = Duration::from_secs(600);
+/// … and how long if there are more than [`CROWDED`] accounts.
+const IDLE_IF_CROWDED: Duration = Duration::from_secs(5);
+const CROWDED: usize = 100_000;
+/// Accounts that one round asks about.
+const ROUND_MAX: usize = 1_000;
+/// When to retry a command whose account could not be measured in time.
+const UNMEASURED_WAIT: Duration = Duration::from_millis(500);
+
+/// The limits, and this node's accounts.
+#[derive(Default)]
+pub(crate) struct Ledger {
+    pub(super) rules: ArcSwap<Rules>,
+    /// How many nodes the cluster has.
+    pub(super) nodes: AtomicU64,
+    state: Mutex<State>,
+    /// Notified when an account is due.
+    pub(super) due: Notify,
+    /// Notifies all waiters when a round has ended.
+    pub(crate) measured: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    accounts: HashMap<AccountId, Account>,
+    /// Accounts for the next rounds, each once. Those that a command waits for come first.
+    queue: VecDeque<Bound>,
+    queued: HashSet<AccountId>,
+    own_rooms: Totals,
+}
+
+/// Counts since the node started.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Totals {
+    pub(super) messages: u64,
+    pub(super) refused: u64,
+}
+
+/// What becomes of a command.
+pub(crate) enum Verdict {
+    /// It may be proposed.
+    Admitted(Reservation),
+    /// Ask again after [`Ledger::measured`].
+    Measuring,
+    /// It exceeds a limit.
+    Denied(Denial),
+}
+
+/// Why a command exceeds a limit.
+#[derive(Debug, Clone)]
+pub(crate) struct Denial {
+    account: AccountId,
+    reason: Reason,
+    /// From when the command may be sent again. `None`: waiting does not help.
+    pub(crate) until: Option<Instant>,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Reason {
+    Rate { limit: u32 },
+    Full { stored: u64, limit: u64 },
+    NearlyFull { limit: u64 },
+}
+
+/// The bytes of an admitted command. Drop it when the command has its outcome.
+#[derive(Default)]
+pub(crate) struct Reservation(Option<Box<Reserved>>);
+
+struct Reserved {
+    ledger: Arc<Ledger>,
+    accounts: Vec<AccountId>,
+    bytes: u64,
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        let Some(reserved) = self.0.take() else { return };
+        let mut state = reserved.ledger.state.lock();
+        for id in &reserved.accounts {
+            // No account is forgotten while it has bytes in flight.
+            if let Some(account) = state.accounts.get_mut(id) {
+                account.settle(reserved.bytes);
+            }
+        }
+    }
+}
+
+impl State {
+    fn account(&mut self, id: &AccountId, now: Instant) -> &mut Account {
+        self.accounts.entry(id.clone()).or_insert_with(|| Account::new(now))
+    }
+
+    fn enqueue(&mut self, bound: &Bound, is_urgent: bool) {
+        match (self.queued.insert(bound.account.clone()), is_urgent) {
+            (true, true) => self.queue.push_front(bound.clone()),
+            (true, false) => self.queue.push_back(bound.clone()),
+            (false, _) => {}
+        }
+    }
+}
+
+impl Ledger {
+    pub(super) fn set_rules(&self, rules: Rules) {
+        if rules != **self.rules.load() {
+            rules.errors.iter().for_each(|error| tracing::error!(error, "a limit is unreadable"));
+            self.rules.store(Arc::new(rules));
+        }
+    }
+
+    /// The accounts that a publish of `sender` to `room` is charged to.
+    pub(crate) fn bounds(&self, sender: &UserId, room: &RoomName) -> Vec<Bound> {
+        self.rules.load().bounds(sender, room)
+    }
+
+    /// Charges a load to all accounts, or to none. Unless it `may_wait` for a measurement, estimates decide.
+    pub(crate) fn admit(self: &Arc<Self>, bounds: &[Bound], load: Load, may_wait: bool) -> Verdict {
+        let nodes = self.nodes.load(Ordering::Relaxed).max(1);
+        let mut state = self.state.lock();
+        let now = Instant::now();
+        let verdict = check(&mut state, bounds, load, may_wait, nodes, now)
+            .unwrap_or_else(|| Verdict::Admitted(self.charge(&mut state, bounds, load, now)));
+        for bound in bounds {
+            if state.account(&bound.account, now).is_due(bound.limit, nodes, now) {
+                state.enqueue(bound, false);
+            }
+        }
+        if !state.queue.is_empty() {
+            self.due.notify_one();
+        }
+        verdict
+    }
+
+    fn charge(
+        self: &Arc<Self>,
+        state: &mut State,
+        bounds: &[Bound],
+        load: Load,
+        now: Instant,
+    ) -> Reservation {
+        let mut accounts = Vec::new();
+        for Bound { account: id, .. } in bounds {
+            let stores = load.bytes > 0 && id.prefix().is_some();
+            state.account(id, now).admit(Load { bytes: if stores { load.bytes } else { 0 }, ..load }, now);
+            accounts.extend(stores.then(|| id.clone()));
+            if matches!(id, AccountId::OwnRooms(_)) {
+                state.own_rooms.messages += load.messages;
+            }
+        }
+        Reservation(Some(Box::new(Reserved { ledger: self.clone(), accounts, bytes: load.bytes })))
+    }
+
+    /// Counts a denial that its client is told.
+    pub(crate) fn count(&self, denial: &Denial) {
+        let mut state = self.state.lock();
+        state.account(&denial.account, Instant::now()).refused += 1;
+        if matches!(denial.account, AccountId::OwnRooms(_)) {
+            state.own_rooms.refused += 1;
+        }
+    }
+
+    /// Takes the accounts of the next round, each with its [`Findings::unmeasured`].
+    pub(super) fn begin_round(&self, now: Instant) -> Vec<(Bound, u64)> {
+        let mut state = self.state.lock();
+        let mut round = Vec::new();
+        while round.len() < ROUND_MAX
+            && let Some(bound) = state.queue.pop_front()
+        {
+            state.queued.remove(&bound.account);
+            let unmeasured = state.account(&bound.account, now).begin_round(now);
+            round.push((bound, unmeasured));
+        }
+        round
+    }
+
+    pub(super) fn end_round(&self, findings: Vec<(AccountId, Findings)>) {
+        let mut state = self.state.lock();
+        for (id, findings) in findings {
+            state.account(&id, findings.began).end_round(findings);
+        }
+        drop(state);
+        self.measured.notify_waiters();
+    }
+
+    /// Reads an account, if this node has it.
+    pub(super) fn read<T>(&self, id: &AccountId, read: impl FnOnce(&Account) -> T) -> Option<T> {
+        self.state.lock().accounts.get(id).map(read)
+    }
+
+    /// The counts of all users' own rooms together.
+    pub(super) fn own_rooms(&self) -> Totals {
+        self.state.lock().own_rooms
+    }
+
+    /// The prefixes of the `count` accounts of own rooms with the highest `key`, with that key.
+    pub(super) fn top_own_rooms(&self, count: usize, key: impl Fn(&Account) -> u64) -> Vec<(String, u64)> {
+        let state = self.state.lock();
+        let own = state.accounts.iter().filter_map(|(id, account)| match id {
+            AccountId::OwnRooms(prefix) => Some((key(account), prefix)),
+            AccountId::Sender(_) | AccountId::Prefix(_) => None,
+        });
+        let mut top: Vec<_> = own.filter(|(key, _)| *key > 0).collect();
+        if top.len() > count {
+            top.select_nth_unstable_by(count, |one, other| other.cmp(one));
+            top.truncate(count);
+        }
+        top.into_iter().map(|(key, prefix)| (prefix.clone(), key)).collect()
+    }
+
+    /// Forgets idle accounts.
+    pub(super) fn sweep(&self, now: Instant) {
+        let rules = self.rules.load();
+        let State { accounts, queue, queued, .. } = &mut *self.state.lock();
+        let idle = if accounts.len() > CROWDED { IDLE_IF_CROWDED } else { IDLE };
+        accounts.retain(|id, account| !account.is_idle(idle, now) || rules.names(id));
+        accounts.shrink_to(2 * accounts.len());
+        queue.retain(|bound| accounts.contains_key(&bound.account));
+        queued.retain(|id| accounts.contains_key(id));
+    }
+}
+
+/// `None`: the load is within all limits. Bytes come first, so that a full account's refusals leave its rate to redactions.
+fn check(
+    state: &mut State,
+    bounds: &[Bound],
+    load: Load,
+    may_wait: bool,
+    nodes: u64,
+    now: Instant,
+) -> Option<Verdict> {
+    let deny = |bound: &Bound, reason, wait: Option<Duration>| {
+        let until = wait.map(|wait| now + wait);
+        Some(Verdict::Denied(Denial { account: bound.account.clone(), reason, until }))
+    };
+    let mut is_measuring = false;
+    for bound in bounds {
+        let account = state.account(&bound.account, now);
+        account.refill(bound.limit, now);
+        let Some(limit) = bound.limit.bytes.filter(|_| load.bytes > 0) else { continue };
+        match account.space(limit, load, nodes, now) {
+            Space::Uncertain { .. } if may_wait => {
+                is_measuring = true;
+                state.enqueue(bound, true);
+            }
+            Space::Free | Space::Uncertain { fits: true } => {}
+            Space::Uncertain { fits: false } => {
+                return deny(bound, Reason::NearlyFull { limit: limit.get() }, Some(UNMEASURED_WAIT));
+            }
+            Space::Full { stored } => return deny(bound, Reason::Full { stored, limit: limit.get() }, None),
+        }
+    }
+    if is_measuring {
+        return Some(Verdict::Measuring);
+    }
+    bounds.iter().find_map(|bound| {
+        let rate = bound.limit.messages_per_second?;
+        let wait = state.account(&bound.account, now).wait_for(rate, load.messages, now)?;
+        deny(bound, Reason::Rate { limit: rate.get() }, Some(wait))
+    })
+}
+
+impl Denial {
+    /// Its label in `roomkeeper_gateway_limited_total`.
+    pub(crate) fn label(&self) -> LimitLabel {
+        match self.reason {
+            Reason::Rate { .. } => LimitLabel::CustomerMessages,
+            Reason::Full { .. } | Reason::NearlyFull { .. } => LimitLabel::CustomerBytes,
+        }
+    }
+
+    /// The same denial, but one that a retry may overcome.
+    pub(crate) fn provisional(self, now: Instant) -> Self {
+        Self { until: self.until.or(Some(now + UNMEASURED_WAIT)), ..self }
+    }
+
+    /// The client's error. A full account is `too_large`: outboxes would retry `rate_limited` without end, and never send the
+    /// redactions behind the message.
+    pub(crate) fn error(&self, now: Instant) -> Error {
+        let account = &self.account;
+        let what = match self.reason {
+            Reason::Rate { limit } => format!("messages per second of {account}: at most {limit}"),
+            Reason::Full { limit, .. } | Reason::NearlyFull { limit } => {
+                format!("stored bytes of {account}: at most {limit}")
+            }
+        };
+        let Some(until) = self.until else {
+            let used = match self.reason {
+                Reason::Full { stored, .. } => format!("{stored} are used: "),
+                Reason::Rate { .. } | Reason::NearlyFull { .. } => String::new(),
+            };
+            let advice = "delete a room, trim or redact messages, or ask the operator for a higher limit";
+            return Error::new(ErrorCode::TooLarge, format!("{what}; {used}{advice}"));
+        };
+        // Rounded up, or the retry would come too early.
+        let ms = until.saturating_duration_since(now).as_millis() + 1;
+        let text = format!("{what}; try again in {ms} ms");
+        Error { retry_after_ms: u32::try_from(ms).ok(), ..Error::new(ErrorCode::RateLimited, text) }
+    }
+}
