@@ -116,3 +116,24 @@ def test_bad_option_is_named(dead_url: str, name: str, value: Any) -> None:
 
 def test_both_clients_have_the_same_methods() -> None:
     assert [name for name in dir(Client) if name[0] != "_"] == [name for name in dir(AsyncClient) if name[0] != "_"]
+
+
+def test_unexpected_failure_after_sending_is_an_unknown_outcome(fake: FakeNodes, client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("roomkeeper._wire.decode_object", Mock(side_effect=RuntimeError("surprise")))
+    fake.answers = [ok(offsets=[1])]
+    with pytest.raises(UnknownOutcomeError, match="surprise") as unknown:
+        client.publish("room", 1)
+    assert unknown.value.ids == [json.loads(fake.received[0].body)["messages"][0]["id"]]
+
+
+def test_reply_without_its_result_is_an_unknown_outcome(fake: FakeNodes, client: Client) -> None:
+    fake.answers = [ok()]
+    with pytest.raises(UnknownOutcomeError, match="offset"):
+        client.grant("room", "bob")
+
+
+def test_closed_client_refuses_before_sending(fake: FakeNodes, client: Client) -> None:
+    client.close()
+    with pytest.raises(RuntimeError, match="closed"):
+        client.publish("room", 1)
+    assert not fake.received

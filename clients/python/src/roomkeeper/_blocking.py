@@ -66,7 +66,7 @@ class _Commands(AsyncClient):
 
 
 class Client:
-    """A blocking client, which threads may share. It has the arguments and methods of `AsyncClient`."""
+    """A blocking client, which threads and forked processes may share. It has the arguments and methods of `AsyncClient`."""
 
     def __init__(
         self,

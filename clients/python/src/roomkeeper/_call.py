@@ -65,7 +65,12 @@ class Call:
         # With a short timeout, a silent node must leave time for another.
         share = self._nodes.timeout / min(len(self._nodes.urls), 2)
         seconds = max(0.05, min(ATTEMPT_SECONDS, share, self._seconds_left()))
-        return await self._nodes.send(self.url, request, token, seconds)
+        encoded = self._nodes.encode(self.url, request, token, request.silence or seconds)
+        try:
+            return await self._nodes.send(request, encoded)
+        except Exception as error:
+            self._may_have_run |= not isinstance(error, (RefusedError, *NOT_SENT))
+            raise
 
     async def _prevent_creation(self, token: str | None) -> None:
         """Binds a retry to the room's present life, or raises `not_found`: the room may have been deleted since the first attempt."""
@@ -107,7 +112,6 @@ class Call:
         self._nodes.avoid(self.url)
         self._failures += 1
         self._has_new_token = False
-        self._may_have_run |= not isinstance(error, NOT_SENT)
         if "CERTIFICATE_VERIFY_FAILED" in reason:
             self._untrusted.add(self.url)
             if len(self._untrusted) == len(self._nodes.urls):

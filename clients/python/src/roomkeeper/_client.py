@@ -19,7 +19,7 @@ TRANSFER_SILENCE_SECONDS = 120.0
 
 
 class AsyncClient:
-    """A client for one asyncio event loop. Cancelling a write leaves its outcome unknown.
+    """A client for asyncio, which event loops and forked processes may share. Cancelling a write leaves its outcome unknown.
 
     A command with `life` applies only to that life of the room. `start` is the protocol's `from`.
     """
@@ -46,8 +46,8 @@ class AsyncClient:
         self._nodes = Nodes(self._io, urls, token, user, ca, timeout)
 
     async def close(self) -> None:
-        """Closes the connections."""
-        await self._nodes.io.close()
+        """Closes the connections of this process. Further calls raise `RuntimeError`."""
+        await self._nodes.close()
 
     async def __aenter__(self) -> Self:
         return self
@@ -94,8 +94,8 @@ class AsyncClient:
 
     async def confirm(self, room: str, ids: Sequence[str | UUID], *, life: str | None = None) -> list[int]:
         """Appends held messages, and returns their offsets."""
-        reply = await self._post(room, "confirm", life, encode_fields(ids=list(map(str, ids))), is_idempotent=True)
-        return list(reply["offsets"])
+        body = encode_fields(ids=list(map(str, ids)))
+        return list(await self._post(room, "confirm", life, body, is_idempotent=True, result="offsets"))
 
     async def rollback(self, room: str, ids: Sequence[str | UUID], *, life: str | None = None) -> None:
         """Drops held messages."""
@@ -179,7 +179,7 @@ class AsyncClient:
     ) -> int:
         """Moves a cursor forward, or with `reset` anywhere, and returns its position."""
         body = encode_fields(consumer=consumer, offset=offset, reset=reset, user=user)
-        return int((await self._post(room, "cursors", life, body, is_idempotent=not reset))["committed"])
+        return int(await self._post(room, "cursors", life, body, is_idempotent=not reset, result="committed"))
 
     async def cursor(self, room: str, consumer: str, *, user: str | None = None, life: str | None = None) -> types.Cursor:
         """Reads a cursor."""
@@ -205,8 +205,8 @@ class AsyncClient:
 
     async def set_options(self, room: str, options: types.Limits, *, life: str | None = None) -> types.Options:
         """Changes limits, and returns all options."""
-        reply = await self._call(Request("PATCH", ["rooms", room], {"life": life}, encode_fields(options=options)))
-        return cast(types.Options, reply["options"])
+        request = Request("PATCH", ["rooms", room], {"life": life}, encode_fields(options=options))
+        return cast(types.Options, await self._call(request.returning("options")))
 
     async def delete(self, room: str, *, life: str | None = None) -> None:
         """Deletes a room with its messages, cursors and grants."""
@@ -244,11 +244,11 @@ class AsyncClient:
         life: str | None = None,
     ) -> int:
         """Replaces a user's actions, and returns the offset of the change."""
-        return int((await self._post(room, "grant", life, encode_fields(user=user, actions=actions, since=since)))["offset"])
+        return int(await self._post(room, "grant", life, encode_fields(user=user, actions=actions, since=since), result="offset"))
 
     async def revoke(self, room: str, user: str | None = None, *, life: str | None = None) -> int:
         """Removes a grant, by default your own, and returns the offset of the change."""
-        return int((await self._post(room, "revoke", life, encode_fields(user=user)))["offset"])
+        return int(await self._post(room, "revoke", life, encode_fields(user=user), result="offset"))
 
     async def grants(self, room: str, *, after: str | None = None, limit: int | None = None, life: str | None = None) -> types.Grants:
         """Lists grants. Pass `next` as `after`."""
@@ -337,8 +337,11 @@ class AsyncClient:
         request = Request("POST", ["rooms", room, route], {"life": life}, body, is_idempotent=True, creates=creates, ids=ids)
         return cast(types.Published, await self._call(request) | {"ids": ids})
 
-    async def _post(self, room: str, route: str, life: str | None, body: bytes, *, is_idempotent: bool = False) -> Any:
-        return await self._call(Request("POST", ["rooms", room, route], {"life": life}, body, is_idempotent=is_idempotent))
+    async def _post(
+        self, room: str, route: str, life: str | None, body: bytes, *, is_idempotent: bool = False, result: str | None = None
+    ) -> Any:
+        request = Request("POST", ["rooms", room, route], {"life": life}, body, is_idempotent=is_idempotent)
+        return await self._call(request if result is None else request.returning(result))
 
     async def _get(self, path: Sequence[str], query: Mapping[str, object]) -> Any:
         return await self._call(Request("GET", path, query))

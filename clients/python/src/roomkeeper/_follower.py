@@ -12,6 +12,7 @@ from ._events import EventStream
 from ._io import Response
 from ._lineage import Life, find_divergence
 from ._nodes import Nodes
+from ._pool import Scope
 from ._wire import AttemptError, Request, classify_error, encode_fields
 from .types import Item
 
@@ -45,6 +46,7 @@ class AsyncFollower:
         self._last = last
         self._life: Life | None = None if life is None else {"life": life}
         self._stream: EventStream | None = None
+        self._scope: Scope | None = None
         self._url = nodes.current
         self._failures = 0
         self._has_started = False
@@ -120,6 +122,7 @@ class AsyncFollower:
 
     async def _receive(self) -> tuple[str, dict[str, Any]] | None:
         """Returns `ready` or the next item, or `None` after a failure that another stream may overcome."""
+        self._drop_foreign_stream()
         was_connected = self._stream is not None
         try:
             self._stream = stream = self._stream or await self._connect()
@@ -206,7 +209,15 @@ class AsyncFollower:
             self._failures += 1
             await self._nodes.io.sleep(backoff_seconds(self._failures))
 
+    def _drop_foreign_stream(self) -> None:
+        """After a fork or in another event loop, the follower needs a new stream, and must not touch the old one."""
+        scope = self._nodes.io.scope()
+        if scope != self._scope:
+            self._scope = scope
+            self._stream = None
+
     async def _disconnect(self) -> None:
+        self._drop_foreign_stream()
         stream, self._stream = self._stream, None
         if stream is not None:
             await stream.close()

@@ -8,16 +8,17 @@ import asyncio
 import inspect
 import ssl
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Coroutine, Iterator
 from dataclasses import dataclass
+from functools import partial
 from typing import IO, Any, Protocol, TypeVar, cast
 
 import httpx
 
+from ._pool import Pool, Scope
+
 T = TypeVar("T")
 CHUNK_BYTES = 1 << 16
-# Each follower occupies a connection. With a limit, they could leave none for their own commits.
-POOL = httpx.Limits(max_connections=None, max_keepalive_connections=20)
 
 
 @dataclass(frozen=True)
@@ -27,11 +28,15 @@ class Response:
     status: int
     content_type: str
     read: Callable[[], Awaitable[bytes]]
+    # Call it once: it passes the connection on to the next request.
     close: Callable[[], Awaitable[None]]
 
 
 class Io(Protocol):
-    def __init__(self, verify: ssl.SSLContext | bool) -> None: ...
+    def __init__(self, verify: ssl.SSLContext) -> None: ...
+
+    def scope(self) -> Scope:
+        """The caller's scope. A response may be read and closed only in the scope of its request."""
 
     async def send(self, request: httpx.Request) -> Response: ...
 
@@ -48,17 +53,57 @@ class Io(Protocol):
 
 
 class AsyncIo:
-    def __init__(self, verify: ssl.SSLContext | bool) -> None:
-        self._http = httpx.AsyncClient(verify=verify, limits=POOL)
+    def __init__(self, verify: ssl.SSLContext) -> None:
+        self._create = partial(httpx.AsyncClient, verify=verify)
+        # Each pool with its `_close_with_loop`. Inherited ones stay untouched: closing them would end the parent's connections.
+        self._pools: dict[Scope, tuple[Pool[httpx.AsyncClient], AsyncGenerator[None, None]]] = {}
+
+    def scope(self) -> Scope:
+        return Scope(asyncio.get_running_loop())
 
     async def send(self, request: httpx.Request) -> Response:
-        response = await self._http.send(request, stream=True)
+        pool = await self._find_pool()
+        http = pool.take()
+        try:
+            response = await http.send(request, stream=True)
+        except BaseException:
+            await http.aclose()
+            raise
         chunks = response.aiter_bytes()
 
         async def read() -> bytes:
             return await anext(chunks, b"")
 
-        return Response(response.status_code, response.headers.get("content-type", ""), read, response.aclose)
+        async def close() -> None:
+            await response.aclose()
+            if not pool.give_back(http):
+                await http.aclose()
+
+        return Response(response.status_code, response.headers.get("content-type", ""), read, close)
+
+    async def _find_pool(self) -> Pool[httpx.AsyncClient]:
+        scope = self.scope()
+        if known := self._pools.get(scope):
+            return known[0]
+        for other in self._pools.copy():
+            # This loop was closed without a shutdown, so only the garbage collector can close its sockets.
+            if other.loop is not None and other.loop.is_closed() and not other.is_inherited:
+                self._pools.pop(other, None)
+        pool = Pool(self._create)
+        closer = self._close_with_loop(scope, pool)
+        self._pools[scope] = (pool, closer)
+        await anext(closer)
+        return pool
+
+    async def _close_with_loop(self, scope: Scope, pool: Pool[httpx.AsyncClient]) -> AsyncGenerator[None, None]:
+        """asyncio has no callback for a loop's end. But a loop closes its generators then, and also when they are dropped."""
+        try:
+            yield
+        finally:
+            if not scope.is_inherited:
+                self._pools.pop(scope, None)
+                for http in pool.drain():
+                    await http.aclose()
 
     async def read_chunks(self, file: IO[bytes]) -> AsyncIterator[bytes]:
         while chunk := await asyncio.to_thread(file.read, CHUNK_BYTES):
@@ -74,15 +119,30 @@ class AsyncIo:
         await asyncio.sleep(seconds)
 
     async def close(self) -> None:
-        await self._http.aclose()
+        for scope, (_, closer) in self._pools.copy().items():
+            if scope == self.scope():
+                await closer.aclose()
+            elif not scope.is_inherited:
+                self._pools.pop(scope, None)
 
 
 class BlockingIo:
-    def __init__(self, verify: ssl.SSLContext | bool) -> None:
-        self._http = httpx.Client(verify=verify, limits=POOL)
+    def __init__(self, verify: ssl.SSLContext) -> None:
+        self._create = partial(httpx.Client, verify=verify)
+        # Inherited pools stay untouched: another thread may have held their locks during the fork.
+        self._pools: dict[Scope, Pool[httpx.Client]] = {}
+
+    def scope(self) -> Scope:
+        return Scope()
 
     async def send(self, request: httpx.Request) -> Response:
-        response = self._http.send(request, stream=True)
+        pool = self._find_pool()
+        http = pool.take()
+        try:
+            response = http.send(request, stream=True)
+        except BaseException:
+            http.close()
+            raise
         chunks = response.iter_bytes()
 
         async def read() -> bytes:
@@ -90,8 +150,14 @@ class BlockingIo:
 
         async def close() -> None:
             response.close()
+            if not pool.give_back(http):
+                http.close()
 
         return Response(response.status_code, response.headers.get("content-type", ""), read, close)
+
+    def _find_pool(self) -> Pool[httpx.Client]:
+        scope = self.scope()
+        return self._pools.get(scope) or self._pools.setdefault(scope, Pool(self._create))
 
     def read_chunks(self, file: IO[bytes]) -> Iterator[bytes]:
         while chunk := file.read(CHUNK_BYTES):
@@ -109,7 +175,8 @@ class BlockingIo:
         time.sleep(seconds)  # noqa: ASYNC251 (no event loop runs this)
 
     async def close(self) -> None:
-        self._http.close()
+        for http in self._find_pool().drain():
+            http.close()
 
 
 def run_blocking(call: Coroutine[Any, Any, T]) -> T:

@@ -19,7 +19,7 @@ CONNECT_SECONDS = 3.0
 
 
 class Nodes:
-    """Requests use one node until it fails. Threads may share this: a race only costs an attempt or a token."""
+    """Requests use one node until it fails. Threads and event loops may share this: a race only costs an attempt or a token."""
 
     def __init__(
         self, io: type[Io], urls: str | Sequence[str], token: Token | None, user: str | None, ca: Authority | None, timeout: float
@@ -32,7 +32,12 @@ class Nodes:
         self._user = user
         self._fetch_token = token if callable(token) else None
         self._token = None if token is None or callable(token) else _parse_token(token)
-        self.io = io(True if ca is None else _load_authority(ca))
+        self._is_closed = False
+        self.io = io(httpx.create_ssl_context() if ca is None else _load_authority(ca))
+
+    async def close(self) -> None:
+        self._is_closed = True
+        await self.io.close()
 
     def avoid(self, url: str) -> None:
         if self.current == url:
@@ -53,9 +58,9 @@ class Nodes:
             token = self._token = _parse_token(await self.io.resolve(self._fetch_token()))
         return token
 
-    async def send(self, url: str, request: Request, token: str | None, seconds: float) -> Any:
+    async def send(self, request: Request, encoded: httpx.Request) -> Any:
         """Makes one attempt. Raises `RefusedError`, `AttemptError` or an error of httpx."""
-        response = await self.io.send(self._encode(url, request, token, request.silence or seconds))
+        response = await self.io.send(encoded)
         try:
             if not 200 <= response.status < 300:
                 raise await read_error(response)
@@ -68,7 +73,10 @@ class Nodes:
         await response.close()
         return reply
 
-    def _encode(self, url: str, request: Request, token: str | None, seconds: float) -> httpx.Request:
+    def encode(self, url: str, request: Request, token: str | None, seconds: float) -> httpx.Request:
+        """Prepares one attempt. If this raises, nothing was sent."""
+        if self._is_closed:
+            raise RuntimeError("the client is closed: create a new one")
         headers = {"user-agent": b"roomkeeper-python"}
         if token is not None:
             headers["authorization"] = f"Bearer {token}".encode()

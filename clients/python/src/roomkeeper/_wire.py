@@ -3,6 +3,7 @@
 import json
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import IO, Any, Self
 from urllib.parse import quote
 
@@ -28,6 +29,13 @@ async def read_body(response: Response) -> bytes:
 
 async def read_object(response: Response) -> dict[str, Any]:
     return decode_object(await read_body(response))
+
+
+async def read_field(name: str, response: Response) -> Any:
+    reply = await read_object(response)
+    if name not in reply:
+        raise AttemptError(f"the reply has no `{name}`")
+    return reply[name]
 
 
 def decode_object(text: bytes) -> dict[str, Any]:
@@ -96,6 +104,10 @@ class Request:
     silence: float | None = None
     # `None` returns the open response.
     decode: Callable[[Response], Awaitable[Any]] | None = read_object
+
+    def returning(self, name: str) -> Self:
+        """Decodes only this field of the reply. A reply without it settles nothing."""
+        return replace(self, decode=partial(read_field, name))
 
     def in_life(self, life: str) -> Self:
         return replace(self, query={**self.query, "life": life})
