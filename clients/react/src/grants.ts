@@ -60,7 +60,7 @@ export function useGrants(name: string): Grants {
     const run = async () => {
       const list = await load(room, pages);
       if (isOver) return;
-      if (list.error?.retry) timer = setTimeout(run, list.error.retryAfterMs ?? RETRY_MS);
+      if (list.error?.retry) timer = setTimeout(run, Math.min(list.error.retryAfterMs ?? RETRY_MS, 2 ** 31 - 1));
       else setLoaded({ room, list });
     };
     void run();

@@ -30,7 +30,13 @@ export function useWindow<T = Json>(name: string, options: WindowOptions & Omit<
   const window = room?.window(options);
   const snapshot = useReadable<WindowSnapshot<T>>(window, INITIAL);
   return useMemo(
-    () => ({ ...snapshot, ...actionsOf(room), loadOlder: window?.loadOlder ?? noClient, loadNewer: window?.loadNewer ?? noClient }),
+    () => ({
+      ...snapshot,
+      ...actionsOf(room),
+      loadOlder: window?.loadOlder ?? noClient,
+      loadNewer: window?.loadNewer ?? noClient,
+      markRead: window?.markRead ?? noClient,
+    }),
     [room, window, snapshot],
   );
 }

@@ -64,6 +64,20 @@ test("a window follows its options, and shows what is sent", async () => {
   await client.close();
 });
 
+test("a window's markRead is not the room's", async () => {
+  const client = createClient({ url: "http://127.0.0.1:9", user: "ann", connect: false, storage: memoryStorage() });
+  let markRead: unknown;
+  function Hit(): ReactNode {
+    markRead = useWindow("a", { time: 1 }).markRead;
+    return null;
+  }
+  const root = createRoot(page);
+  await act(async () => root.render(<App client={client}><Hit /></App>));
+  expect(markRead).toBe(client.room("a").window({ time: 1 }).markRead);
+  await act(async () => root.unmount());
+  await client.close();
+});
+
 test("shows what is there, and each change", async () => {
   const root = createRoot(page);
   fake.room("a").add("one");

@@ -157,6 +157,11 @@ export class RoomCache {
     await Promise.all([this.vault.write([[this.metaKey, { ...ENDED, isOpen, user: this.account.writer }]]), this.forget()]);
   }
 
+  /** Deletes everything. */
+  async erase(): Promise<void> {
+    await Promise.all([this.vault.write([[this.metaKey, undefined]]), this.forget()]);
+  }
+
   get #prefix(): string {
     return rowsPrefix(this.metaKey);
   }

@@ -13,6 +13,7 @@ import { memoryStorage } from "./memory.js";
 import { Notices } from "./notices.js";
 import { SocketPool } from "./pool.js";
 import { Queue } from "./queue.js";
+import { Registry } from "./room/registry.js";
 import { RoomState } from "./room/state.js";
 import { Summaries, SUMMARY_VIEW } from "./summaries.js";
 import { Tabs } from "./tabs.js";
@@ -28,20 +29,23 @@ import type { Push } from "./wire.js";
 const DISCARD_MS = 2_000;
 /** How long `close` and `wipe` wait for a token callback that is running, if they need to know the user. */
 const IDENTIFY_MS = 3_000;
+/** The default of `recentRooms` outside browsers. A storage that survives the process is meant for offline use. */
+const RECENT_ROOMS = 10;
+const RECENT_ROOMS_DURABLE = 1_000;
 
 /** Connects to a cluster, and opens the data stored on this device. */
 export function createClient(options: ClientOptions = {}): Client {
   if (options.token && typeof options.token !== "function") {
     throw new TypeError("token: expected a function that returns the token, for example () => token");
   }
+  if (options.log && typeof options.log !== "function") throw new TypeError("log: expected a function, for example console.log");
   const client = new ClientState(options);
   return client.api;
 }
 
 class ClientState {
   readonly api: Client;
-  readonly #rooms = new Map<string, RoomState<unknown>>();
-  readonly #caches = new Map<string, RoomCache>();
+  readonly #rooms: Registry;
   readonly #vault: Vault;
   readonly #account: Account;
   readonly #known: KnownRooms;
@@ -66,8 +70,19 @@ class ClientState {
 
   constructor(private readonly options: ClientOptions) {
     const storage = options.storage ?? defaultStorage(options.profile ?? options.user ?? "default");
+    const isBrowser = globalThis.document !== undefined || storage.sharedAs !== undefined;
+    const { recentRooms = isBrowser ? Number.POSITIVE_INFINITY : storage.durable ? RECENT_ROOMS_DURABLE : RECENT_ROOMS } = options;
+    this.#rooms = new Registry(recentRooms, {
+      createCache: (name) => new RoomCache(name, this.#account, this.#vault, this.#expiry),
+      createRoom: (name) => this.#createRoom(name),
+      release: (name, cache, isWhole) => this.#release(name, cache, isWhole),
+    });
     this.#vault = new Vault(storage, {
-      changed: () => this.#queue.store.changed(),
+      changed: () => {
+        const error = this.#vault.problem;
+        if (error) this.#connection.log({ level: "warn", message: "the storage failed", error });
+        this.#queue.store.changed();
+      },
       recovered: () => this.#recovered(),
       kept: () => [...this.#queue.entries(), ...this.#loaded().map(({ name, copy }) => [this.#cache(name).metaKey, copy.meta] as const)],
     });
@@ -95,8 +110,12 @@ class ClientState {
         this.#summaries.resume();
       },
       revoked: () => this.#forgetHistory(),
-      // Ends the promises of `drained`.
-      failed: () => this.#queue.store.changed(),
+      failed: () => {
+        // Ends the promises of `drained` and `ask`.
+        this.#queue.store.changed();
+        for (const room of this.#rooms.values()) room.connectionChanged();
+        this.#inbox.connectionChanged();
+      },
       online: () => this.#online(),
       offline: () => this.#offline(),
       push: (push) => this.#push(push),
@@ -106,6 +125,7 @@ class ClientState {
       changed: (room) => this.#rooms.get(room)?.changed(),
       stored: (groups) =>
         groups.flatMap(([group, offset]) => {
+          this.#rooms.remember(group.room);
           this.#delivery.reached.add(group.room);
           if (group.action === "redact") this.#redact(group.room, new Set([group.messages[0]!.ref!]));
           return this.#rooms.get(group.room)?.stored(group, offset) ?? [];
@@ -113,6 +133,8 @@ class ClientState {
     });
     this.#delivery = new Delivery(this.#queue, this.#connection, this.#known, {
       isLeading: () => this.#tabs.isLeading,
+      isExclusive: () => this.#tabs.isExclusive,
+      whileNobodySends: (task) => this.#tabs.whileNobodySends(task),
       nudge: () => this.#tabs.nudge(),
       recover: (room) => this.#recover(room),
       answered: (answers) => this.#tabs.tell({ answers }),
@@ -127,7 +149,7 @@ class ClientState {
       discardElsewhere: (id) => this.#discardElsewhere(id),
     });
     this.#notices = new Notices(this.#account, this.#connection, this.#vault, {
-      room: (name) => this.#room(name),
+      room: (name) => this.#rooms.open(name),
       loaded: () => this.#loaded().map((room) => room.name),
       isOpen: (name) => this.#isOpen(name),
       advanced: () => void this.#inbox.update(),
@@ -180,11 +202,11 @@ class ClientState {
       connection: this.#connection.state,
       outbox: this.#delivery.api,
       // An app's types exist only at compile time.
-      room: ((name: string, options?: RoomOptions<unknown>) => this.#room(name, options).api) as Client["room"],
+      room: ((name: string, options?: RoomOptions<unknown>) => this.#rooms.open(name, options).api) as Client["room"],
       rooms: async (query = {}) => {
         this.#flushMarks();
         const page = await listRooms(this.#connection, query);
-        void this.#known.addPrivate(page.rooms.filter((room) => room.actions).map((room) => room.name));
+        void this.#addPrivate(page.rooms.filter((room) => room.actions).map((room) => room.name));
         return page;
       },
       grantedRooms: this.#inbox.api,
@@ -210,39 +232,51 @@ class ClientState {
     };
   }
 
-  #room(name: string, options: RoomOptions<unknown> = {}): RoomState<unknown> {
-    let room = this.#rooms.get(name);
-    if (!room) {
-      room = new RoomState(name, {
-        account: this.#account,
-        connection: this.#connection,
-        queue: this.#queue,
-        delivery: this.#delivery,
-        vault: this.#vault,
-        cache: this.#cache(name),
-        known: this.#known,
-        expiry: this.#expiry,
-        notices: this.#notices,
-        pool: this.#pool,
-        summaries: this.#summaries,
-        summarize: () => this.#inbox.roomChanged(name),
-        outdated: () => this.#inbox.outdated(name),
-        forget: () => this.#forget(name),
-        redacted: (ids) => this.#redact(name, ids),
-        revoked: (error) => this.#revoked(name, error),
-        verify: () => this.#suspect(name),
-        read: (offset, life) => this.#tabs.tell({ read: [name, offset, life] }),
-      });
-      this.#rooms.set(name, room);
-    }
-    room.configure(options);
-    return room;
+  #createRoom(name: string): RoomState<unknown> {
+    return new RoomState(name, {
+      account: this.#account,
+      connection: this.#connection,
+      queue: this.#queue,
+      delivery: this.#delivery,
+      vault: this.#vault,
+      cache: this.#cache(name),
+      known: this.#known,
+      expiry: this.#expiry,
+      notices: this.#notices,
+      pool: this.#pool,
+      summaries: this.#summaries,
+      hold: (isHeld) => this.#rooms.hold(name, isHeld),
+      expire: () => {
+        this.#rooms.get(name)?.copy.expire();
+        this.#inbox.roomChanged(name);
+      },
+      summarize: () => this.#inbox.roomChanged(name),
+      outdated: () => this.#inbox.outdated(name),
+      forget: () => this.#forget(name),
+      redacted: (ids) => this.#redact(name, ids),
+      revoked: (error) => this.#revoked(name, error),
+      verify: () => this.#suspect(name),
+      read: (offset, life) => this.#tabs.tell({ read: [name, offset, life] }),
+    });
   }
 
   #cache(name: string): RoomCache {
-    let cache = this.#caches.get(name);
-    if (!cache) this.#caches.set(name, (cache = new RoomCache(name, this.#account, this.#vault, this.#expiry)));
-    return cache;
+    return this.#rooms.cache(name);
+  }
+
+  /** Deletes the messages of a room that has left memory. Without its life, nothing asks the server about it any more. */
+  #release(name: string, cache: RoomCache, isWhole: boolean): void {
+    this.#expiry.cancel(cache, cache.metaKey);
+    if (this.#account.user !== undefined && this.#known.has(name)) void (isWhole ? cache.erase() : cache.end(!this.#known.mayBePrivate(name)));
+    if (!isWhole) return;
+    this.#known.delete(name);
+    this.#delivery.reached.delete(name);
+  }
+
+  /** Records rooms with grants. */
+  #addPrivate(names: readonly string[]): Promise<void> {
+    for (const name of names) this.#rooms.remember(name);
+    return this.#known.addPrivate(names);
   }
 
   /** Removes the content of these messages and of their edits from memory and from this device. */
@@ -269,7 +303,7 @@ class ClientState {
       this.#known.set(name, { ...ENDED, isOpen });
       await this.#cache(name).end(isOpen);
     }
-    if (!isOpen) await this.#known.addPrivate([name]);
+    if (!isOpen) await this.#addPrivate([name]);
   }
 
   /** Deletes the messages of a closed room. Its life stays, so that opening it reports a deletion or a restore. */
@@ -409,11 +443,11 @@ class ClientState {
   }
 
   #joined(): RoomState<unknown>[] {
-    return [...this.#rooms.values()].filter((room) => room.subscription.isJoined);
+    return this.#rooms.values().filter((room) => room.subscription.isJoined);
   }
 
   #loaded(): RoomState<unknown>[] {
-    return [...this.#rooms.values()].filter((room) => room.copy.meta.life !== undefined);
+    return this.#rooms.values().filter((room) => room.copy.meta.life !== undefined);
   }
 
   /** Whether something subscribes to a room. */
@@ -492,8 +526,6 @@ class ClientState {
     this.#expiry.close();
     this.#disconnect("closed");
     for (const room of this.#rooms.values()) room.close();
-    // Ends promises that wait for messages to be stored.
-    this.#queue.store.changed();
     // Messages without an author are not sent by the next client.
     if (this.#account.isAnonymous && !this.#queue.isEmpty) await within(this.#connection.identified, IDENTIFY_MS);
     await this.#delivery.saved;

@@ -4,13 +4,13 @@ import { Addresses } from "./addresses.js";
 import { RoomkeeperError } from "./errors.js";
 import { explain } from "./lineage.js";
 import { type Request, Retry, RetryBudget } from "./retry.js";
-import { Store } from "./store.js";
-import { atLeast, background } from "./time.js";
+import { guard, Store } from "./store.js";
+import { atLeast, background, later } from "./time.js";
 import { claimOf, parseToken } from "./token.js";
 import { FallbackSocket } from "./transport/fallback.js";
 import { TransportSelector } from "./transport/selector.js";
 import { BROKEN, type Endpoint, type Listener } from "./transport/socket.js";
-import type { ClientOptions, ConnectionSnapshot } from "./types.js";
+import type { ClientOptions, ConnectionSnapshot, LogEntry } from "./types.js";
 import { ServerError } from "./wire.js";
 import type { Commands, Feature, Frame, HelloOk, Push, Target } from "./wire.js";
 
@@ -38,8 +38,6 @@ const RETRY_MS_MAX = 20_000;
 const RENEW_MS_MIN = 1_000;
 /** The retry delay starts over after a connection that lasted this long. */
 const STABLE_MS = 5_000;
-/** Longest delay that `setTimeout` supports. */
-const TIMER_MS_MAX = 2 ** 31 - 1;
 
 /** Callbacks into the client. */
 export interface Host {
@@ -53,7 +51,7 @@ export interface Host {
   renewed: () => void;
   /** The token was revoked, which is also the first step of erasing a user. */
   revoked: () => void;
-  /** The status is `failed`. */
+  /** `failure` or `isClosed` has changed. */
   failed: () => void;
   /** `hello` was answered: commands can be sent. */
   online: () => void;
@@ -138,6 +136,24 @@ export class Connection {
 
   get isClosed(): boolean {
     return this.#snapshot.status === "closed";
+  }
+
+  /** The error of a connection that does not recover by itself. */
+  get failure(): RoomkeeperError | undefined {
+    const { status, error } = this.#snapshot;
+    return status === "failed" || status === "signed-out" ? error : undefined;
+  }
+
+  /** Shows the connection's failure in a snapshot that would wait for it. */
+  withFailure<S extends { readonly status: string }>(snapshot: S): S {
+    const error = this.failure;
+    return error && (snapshot.status === "loading" || snapshot.status === "stale") ? { ...snapshot, status: "failed", error } : snapshot;
+  }
+
+  /** Calls the application's log hook, once the client has finished its current change. */
+  log(entry: LogEntry): void {
+    const { log } = this.options;
+    if (log) queueMicrotask(() => guard(() => log(entry)));
   }
 
   /** The server's time, in milliseconds since the Unix epoch. This device's clock may be wrong by days. */
@@ -230,7 +246,11 @@ export class Connection {
         taken?.(ok);
         resolve(ok);
       };
-      link.waiting.set(id, { size: text.length, resolve: settle, reject });
+      const fail = (error: RoomkeeperError) => {
+        if (error instanceof ServerError) this.log({ level: "debug", message: `${command} failed`, room: (fields as Partial<Target>).room, error });
+        reject(error);
+      };
+      link.waiting.set(id, { size: text.length, resolve: settle, reject: fail });
       try {
         link.socket.send(text);
       } catch (error) {
@@ -284,7 +304,7 @@ export class Connection {
     const { user } = this.options;
     const id = this.#nextId++;
     const hello = JSON.stringify({ id, hello: { client: CLIENT, device, ...(token && { token }), ...(user && { user }) } });
-    const endpoint = { url, hello, WebSocket: this.options.WebSocket ?? globalThis.WebSocket, maxFrame: () => this.limits.max_frame };
+    const endpoint = { url, hello, WebSocket: this.options.WebSocket ?? globalThis.WebSocket, maxFrame: () => this.limits.max_frame, pollLimit: this.transports.pollLimit };
     const transports = this.transports.candidates(endpoint);
     if (transports.length === 0) {
       const message = 'there is no WebSocket here: install the package "ws" and pass its class, as in createClient({ WebSocket })';
@@ -433,10 +453,9 @@ export class Connection {
   #stop(status: "signed-out" | "failed", error: RoomkeeperError): void {
     if (this.#snapshot.status === status && this.#snapshot.error?.message === error.message) return;
     // A script would otherwise hang or exit without a word.
-    if (!this.#isObserved) console.error(`Roomkeeper: the connection is ${status}: ${error.message}`);
+    if (!this.#isObserved && !this.options.log) console.error(`Roomkeeper: the connection is ${status}: ${error.message}`);
     this.#show({ status, error });
-    if (status === "failed") this.host.failed();
-    else this.host.noToken("signed-out");
+    if (status === "signed-out") this.host.noToken("signed-out");
   }
 
   /** Schedules the next attempt, by default with full jitter, so that the clients of a failed node do not reconnect all at once. */
@@ -449,7 +468,7 @@ export class Connection {
     }
     const status = globalThis.navigator?.onLine === false ? "offline" : "waiting";
     this.#show({ status, error, retryAt: Date.now() + delay });
-    this.#retryTimer = setTimeout(() => this.#open(), delay);
+    this.#retryTimer = later(() => this.#open(), delay);
   }
 
   /** Closes the socket and rejects its pending commands. */
@@ -465,7 +484,7 @@ export class Connection {
 
   #scheduleBeat([min, max]: [number, number]): void {
     const wait = min + Math.random() * (max - min) * 0.8;
-    this.#beatTimer = setTimeout(() => {
+    this.#beatTimer = later(() => {
       const link = this.#link;
       // A reconnect would reject the pending commands.
       if (this.transports.canUpgrade && link?.waiting.size === 0) return this.#reconnect();
@@ -503,13 +522,13 @@ export class Connection {
     if (expires === undefined || !this.options.token) return;
     const left = expires - this.now();
     const wait = left - Math.min(left * 0.2, 30_000);
-    this.#tokenTimer = setTimeout(() => void this.#renew(expires), Math.min(Math.max(wait, 0), TIMER_MS_MAX));
+    this.#tokenTimer = later(() => void this.#renew(expires), wait);
   }
 
   async #renew(expires: number): Promise<void> {
     const link = this.#link!;
     // In case this attempt fails or hangs. When the token expires, the server closes the connection, and the next attempt reports the error.
-    this.#tokenTimer = setTimeout(() => void this.#renew(expires), Math.max((expires - this.now()) / 2, RENEW_MS_MIN));
+    this.#tokenTimer = later(() => void this.#renew(expires), Math.max((expires - this.now()) / 2, RENEW_MS_MIN));
     const reconnect = () => this.#lose(link, BROKEN, "another user has signed in");
     try {
       const token = parseToken(await this.options.token!());
@@ -532,9 +551,13 @@ export class Connection {
   }
 
   #show(next: ConnectionSnapshot): void {
-    const { user, node } = this.#snapshot;
+    const { user, node, status } = this.#snapshot;
+    const { failure } = this;
     this.#snapshot = { ...(user !== undefined && { user }), ...(node !== undefined && { node }), ...next };
     this.state.changed();
+    const { error, url } = next;
+    if (next.status !== status || error) this.log({ level: this.failure ? "error" : error ? "warn" : "info", message: `the connection is ${next.status}`, url, error });
+    if (failure !== this.failure || this.isClosed) this.host.failed();
   }
 
   #stopTimers(): void {

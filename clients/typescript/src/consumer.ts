@@ -59,7 +59,7 @@ export class RoomConsumer<T> implements Subscriber {
     const socket = this.#socket;
     if (!socket) return;
     if (this.main.isClosed) this.#close();
-    this.#error ??= failureOf(this.main) ?? failureOf(socket);
+    this.#error ??= this.main.failure ?? socket.failure;
     if (!socket.isOnline) this.#restart();
     else if (this.#state === "idle" && !this.#error) void this.#join(socket, 0);
     this.#wake();
@@ -202,7 +202,7 @@ export class RoomConsumer<T> implements Subscriber {
       } catch (error) {
         if (life !== this.#life?.life || this.#continues(error)) continue;
         if (!(error instanceof RoomkeeperError) || (!isUnknown(error) && !error.retry)) throw error;
-        const failure = failureOf(this.main) ?? failureOf(socket);
+        const failure = this.main.failure ?? socket.failure;
         if (failure) throw failure;
         await retry.wait(error);
       }
@@ -216,12 +216,6 @@ export class RoomConsumer<T> implements Subscriber {
     this.pool.remove(this.room, this);
     this.#wake();
   }
-}
-
-/** The error of a connection that does not recover by itself. */
-function failureOf(connection: Connection): RoomkeeperError | undefined {
-  const { status, error } = connection.state.getSnapshot();
-  return status === "failed" || status === "signed-out" ? error : undefined;
 }
 
 /** Every offset becomes an item, because the loop has to commit it to get more credit. */

@@ -1,8 +1,9 @@
 /** Publishes the queue: for each room in order, with one publish in flight. */
+import { amend } from "./amend.js";
 import { closed, unsupported } from "./connection.js";
 import type { Connection } from "./connection.js";
 import { RoomkeeperError } from "./errors.js";
-import { isExtended, isPart, isStreamed } from "./group.js";
+import { isExtended, isIdle, isPart, isStreamed } from "./group.js";
 import type { Group } from "./group.js";
 import type { KnownRooms } from "./known.js";
 import { continuationOf, currentOf } from "./lineage.js";
@@ -32,6 +33,10 @@ export type Answers = readonly (readonly [id: string, answer: Json | undefined])
 
 export interface DeliveryHost {
   isLeading: () => boolean;
+  /** Whether no other tab can begin to send a message now. */
+  isExclusive: () => boolean;
+  /** Runs a task unless a tab sends, and keeps tabs from sending until it has ended. */
+  whileNobodySends: (task: () => Promise<void>) => void;
   /** Wakes the sending tab, or replaces it if it is frozen. */
   nudge: () => void;
   /** After a publish with an unknown result, the server refuses further ones until the client joins or leaves the room. */
@@ -88,6 +93,7 @@ export class Delivery {
     const needsRoom = draft.needsRoom || this.rooms.mayBePrivate(room) || (this.reached.has(room) && !this.connection.isOnline);
     const group = this.queue.add(room, { ...draft, needsRoom, privateLife: draft.privateLife ?? this.rooms.privateLife(room) });
     if (this.#unsaved.push(group) === 1) this.saved = this.#flush();
+    if (draft.action && this.queue.isLoaded) this.#amend(room);
     return group.messages.map((message) => message.id);
   }
 
@@ -123,6 +129,7 @@ export class Delivery {
     const retry = this.connection.retrying({ kind: "write", room });
     for (;;) {
       if (user !== this.queue.user) throw otherUser();
+      if (this.connection.failure) throw this.connection.failure;
       try {
         // No room expects offset 2^53 - 1, so a new room of that name does not store it.
         const fields = { room, messages: [...messages], expect: Number.MAX_SAFE_INTEGER };
@@ -144,10 +151,11 @@ export class Delivery {
       const look = () => {
         const group = this.queue.get(id);
         last = group ?? last;
-        if (group && !group.ended && !this.connection.isClosed) return;
+        const { failure, isClosed } = this.connection;
+        if (group && !group.ended && !isClosed && !failure) return;
         stop();
-        if (this.connection.isClosed) reject(closed());
-        else if (group?.ended) reject(errorOf(group.ended));
+        if (isClosed) reject(closed());
+        else if (group) reject(group.ended ? errorOf(group.ended) : failure);
         else if (last.user !== this.queue.user) reject(otherUser());
         // Only a group that was never tried can be discarded.
         else if (last.tried === undefined) reject(new RoomkeeperError("client_closed", "the message was discarded", false));
@@ -214,7 +222,7 @@ export class Delivery {
     if (tried !== undefined && OF_ALL.includes(ended.code)) {
       if (this.connection.isClosed) throw closed();
       const bound = life && { life: life.life, created: life.created };
-      const again = { ...first, messages, order: uuid(), privateLife, ...bound, ...(needsRoom && { needsRoom }) };
+      const again = { ...first, messages, order: uuid(), mayBeStored: true as const, privateLife, ...bound, ...(needsRoom && { needsRoom }) };
       void Promise.all([this.queue.save([again]), this.queue.remove(groups.slice(1))]).then(() => {
         this.pump(room);
         this.host.nudge();
@@ -237,15 +245,19 @@ export class Delivery {
     await this.queue.loaded;
     return new Promise((resolve, reject) => {
       const look = () => {
-        const { status, error = closed() } = this.connection.state.getSnapshot();
+        const { failure, isClosed } = this.connection;
         if (this.queue.isDrained) resolve();
-        else if (status === "failed" || status === "closed") reject(error);
+        else if (isClosed || (failure && this.queue.isLoaded)) reject(failure ?? closed());
         else return;
         stop();
       };
       const stop = this.queue.store.subscribe(look);
       look();
     });
+  }
+
+  #amend(room: string): void {
+    void amend(this.queue, room, this.host.isExclusive());
   }
 
   #canSend(): boolean {
@@ -256,20 +268,24 @@ export class Delivery {
   async #flush(): Promise<void> {
     // Their place is behind what is there.
     await this.queue.loaded;
+    const rooms = [...new Set(this.#unsaved.map((group) => group.room))];
+    const changed = new Set(this.#unsaved.filter((group) => group.action).map((group) => group.room));
+    for (const room of changed) this.#amend(room);
     // As they are now: an attempt may have begun since.
     const groups = new Set(this.#unsaved.flatMap((group) => this.queue.get(group.id) ?? []));
     this.#unsaved = [];
-    const rooms = [...new Set([...groups].map((group) => group.room))];
     const isNext = (room: string) => !this.#busy.has(room) && this.queue.waiting(room).every((group) => groups.has(group));
     const ready = new Set(this.#canSend() ? rooms.filter(isNext) : []);
     const tried = this.connection.now();
     await this.queue.save([...groups].map((group) => (ready.has(group.room) ? { ...group, tried } : group)));
     for (const room of rooms) this.pump(room);
+    for (const room of changed) this.host.whileNobodySends(() => amend(this.queue, room, true));
     this.host.nudge();
   }
 
   async #drain(room: string): Promise<void> {
     while (this.#canSend()) {
+      this.#amend(room);
       let batch = this.#nextBatch(room);
       if (batch.length === 0) return;
       const [feature, needsIt] = this.connection.has("edits") ? (["pages", isStreamed] as const) : (["edits", isExtended] as const);
@@ -439,7 +455,9 @@ export class Delivery {
     }
   }
 
-  async #end(groups: readonly Group[], state: "refused" | "uncertain", { code, message, retry, items }: RoomkeeperError): Promise<void> {
+  async #end(groups: readonly Group[], state: "refused" | "uncertain", error: RoomkeeperError): Promise<void> {
+    const { code, message, retry, items } = error;
+    this.connection.log({ level: "warn", message: `a message is ${state}`, room: groups[0]?.room, error });
     const ended = { state, code, message, retry, items };
     // `redact` may have emptied a part while it was in flight.
     const isRedacted = (group: Group) => code === "gone" && (group.action === "edit" || this.queue.get(group.id)?.ended?.code === "gone");
@@ -453,11 +471,6 @@ function streamOf(part: Group): string | undefined {
 
 function emptied(group: Group): Group {
   return { ...group, messages: group.messages.map((message) => ({ ...message, data: null })) };
-}
-
-/** Whether no attempt to send a group is open. */
-function isIdle(group: Group): boolean {
-  return group.ended !== undefined || group.tried === undefined;
 }
 
 function otherUser(): RoomkeeperError {

@@ -52,6 +52,10 @@ export class Expiry {
     this.#wakeAt(due);
   }
 
+  cancel(...keys: unknown[]): void {
+    for (const key of keys) this.#tasks.delete(key);
+  }
+
   /** Runs the tasks that are due. */
   check(): void {
     clearTimeout(this.#timer);

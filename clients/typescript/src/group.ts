@@ -36,6 +36,8 @@ export interface Group {
    * and are published together again.
    */
   readonly tried?: number;
+  /** Set if it was queued again under the ids of an attempt whose result is unknown. */
+  readonly mayBeStored?: true;
   /** Stored with the group before it or not at all, if neither was tried before. */
   readonly together?: boolean;
   /** Set if it is a part that may follow a refused part of its stream. */
@@ -66,6 +68,11 @@ export function isStreamed({ messages }: Group): boolean {
 /** Whether a group only continues a stream. */
 export function isPart({ messages }: Group): boolean {
   return messages.every(({ stream }) => stream === "part" || stream === "end");
+}
+
+/** Whether no attempt to send a group is open. */
+export function isIdle(group: Group): boolean {
+  return group.ended !== undefined || group.tried === undefined;
 }
 
 /** Older clients read only `o/`. They would publish an edit as a message, or drop `ref` and `unread` on a retry. */

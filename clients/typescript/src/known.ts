@@ -49,6 +49,11 @@ export class KnownRooms {
     this.#rooms.set(this.#keyOf(name), { life, isOpen });
   }
 
+  delete(name: string): void {
+    this.#lives.delete(name);
+    this.#rooms.delete(this.#keyOf(name));
+  }
+
   /** Records rooms with grants, which the client may never have joined. */
   async addPrivate(names: readonly string[]): Promise<void> {
     const { user } = this.account;

@@ -86,8 +86,7 @@ export class Queue {
     for (const entry of entries ?? this.vault.unsaved(OUTBOX)) {
       const [, value] = entry;
       if (!isGroup(value)) await this.vault.setAside(entry);
-      // The copy in memory is newer.
-      else if (!this.#groups.has(value.id)) this.#admit(value);
+      else if (isNews(value, this.#groups.get(value.id))) this.#admit(value);
     }
     if (entries && !this.#isRead) {
       this.#isRead = true;
@@ -133,14 +132,19 @@ export class Queue {
     return [...this.#rooms.keys()];
   }
 
+  /** A room's groups, in order. */
+  of(room: string): readonly Group[] {
+    return this.#rooms.get(room) ?? [];
+  }
+
   /** The groups to send to a room, in order. */
   waiting(room: string): Group[] {
-    return (this.#rooms.get(room) ?? []).filter((group) => !group.ended);
+    return this.of(room).filter((group) => !group.ended);
   }
 
   /** A room's groups that refer to one of these messages. */
   referring(room: string, ids: { has: (id: string) => boolean }): Group[] {
-    return (this.#rooms.get(room) ?? []).filter((group) => group.messages.some(({ ref }) => ref !== undefined && ids.has(ref)));
+    return this.of(room).filter((group) => group.messages.some(({ ref }) => ref !== undefined && ids.has(ref)));
   }
 
   get isEmpty(): boolean {
@@ -229,6 +233,13 @@ export class Queue {
     this.tabs.tell({ removed });
   }
 
+  /** Removes groups and saves another in one write, and has their content removed from the medium. */
+  async replace(groups: readonly Group[], successor: Group | undefined): Promise<void> {
+    if (successor) this.#put(successor);
+    await Promise.all([successor && this.save([successor]), this.remove(groups.filter(({ id }) => id !== successor?.id))]);
+    this.vault.compact();
+  }
+
   /** Removes all groups of the user, in all tabs. */
   clear(): Promise<void> {
     return this.remove([...this.#groups.values()]);
@@ -256,7 +267,7 @@ export class Queue {
 
   /** The unsent messages of a room, in order. */
   unsent(room: string): readonly UnsentMessage[] {
-    return (this.#rooms.get(room) ?? []).flatMap((group) => this.#view(group));
+    return this.of(room).flatMap((group) => this.#view(group));
   }
 
   /**
@@ -338,6 +349,11 @@ export class Queue {
 
 export function errorOf({ code, message, retry, items = [] }: Ended): RoomkeeperError {
   return new RoomkeeperError(code, message, retry, { items });
+}
+
+/** Whether a group on disk replaces the one in memory. That one is newer, unless a tab froze before it could tell of its attempt. */
+function isNews(saved: Group, known: Group | undefined): boolean {
+  return !known || (saved.tried !== undefined && known.tried === undefined && !known.mayBeStored);
 }
 
 function placeOf(group: Group): string {

@@ -3,7 +3,7 @@
  * queue, which releases one probe at growing intervals and two more requests for each retry that the server answers.
  */
 import { RoomkeeperError } from "./errors.js";
-import { atLeast, backoff } from "./time.js";
+import { atLeast, backoff, later } from "./time.js";
 import { isUnknown } from "./wire.js";
 
 /** Up to this many rooms retry independently: their refusals say little about the cluster. */
@@ -98,7 +98,7 @@ class RetryQueue {
 
   add(waiter: Waiter, backoffMs: number, isFree: boolean): void {
     this.#waiters.add(waiter);
-    waiter.timer = setTimeout(() => {
+    waiter.timer = later(() => {
       if (isFree || this.#isIndependent(waiter)) return this.#release(waiter);
       waiter.isDue = true;
       if (this.isOutage) waiter.timer = setTimeout(() => this.#release(waiter), atLeast(OUTAGE_WAIT_MS));

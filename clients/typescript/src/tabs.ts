@@ -34,6 +34,8 @@ export class Tabs {
   #channel: BroadcastChannel | undefined;
   /** Web Locks or BroadcastChannel are missing or refused: this tab sends for itself. */
   #isAlone = false;
+  /** Whether another tab has shown itself to one that sends for itself. */
+  #hasCompany = false;
   #release: (() => void) | undefined;
   #isAwake = true;
   #nudgeTimer: ReturnType<typeof setTimeout> | undefined;
@@ -54,7 +56,11 @@ export class Tabs {
     try {
       this.#channel = new BroadcastChannel(name);
       this.#channel.onmessage = ({ data }: MessageEvent<News>) => {
-        if (this.#isAlone && !data.wiped) return;
+        if (this.#isAlone && !data.wiped) {
+          this.#hasCompany = true;
+          if (data.ask) this.tell({ awake: true });
+          return;
+        }
         // Without unsent messages this tab cannot help: the other one has missed an ack, or has a message that only it knows.
         if (data.ask && this.isLeading && this.host.isWaiting()) this.tell({ awake: true });
         if (data.awake || data.stored) this.#isAwake = true;
@@ -69,12 +75,27 @@ export class Tabs {
   }
 
   tell(news: News): void {
-    if (this.#isAlone && !news.wiped) return;
+    if (this.#isAlone && !news.wiped && !news.ask && !news.awake) return;
     try {
       this.#channel?.postMessage(news);
     } catch {
       this.#goAlone();
     }
+  }
+
+  /** Whether no other tab can begin to send a message now. */
+  get isExclusive(): boolean {
+    if (this.sharedAs === undefined) return true;
+    return this.#isAlone ? this.#channel !== undefined && !this.#hasCompany : this.isLeading;
+  }
+
+  /** Runs a task under the lock of the sending tab, if no tab has it. */
+  whileNobodySends(task: () => Promise<void>): void {
+    if (!this.#channel || this.#isAlone || this.isLeading) return;
+    const request = async () => navigator.locks.request(this.#name!, { ifAvailable: true }, (lock) => lock && task());
+    request().catch(() => {
+      // The lock was refused or stolen. The tab that sends does the same work first.
+    });
   }
 
   /** Waits for the lock of the sending tab, or steals it. Only tabs with a connection compete. */

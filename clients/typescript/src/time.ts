@@ -1,5 +1,13 @@
+/** Longest delay that `setTimeout` supports: nearly 25 days. With a longer one, it fires at once. */
+const TIMER_MS_MAX = 2 ** 31 - 1;
+
+/** A timer for a delay that comes from the server or from a message. It fires early if the delay is too long for `setTimeout`. */
+export function later(call: () => void, ms: number): ReturnType<typeof setTimeout> {
+  return setTimeout(call, Math.min(Math.max(ms, 0), TIMER_MS_MAX));
+}
+
 export function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
+  return new Promise((resolve) => later(resolve, ms));
 }
 
 /** Waits for a promise, but at most `ms`. */
@@ -10,7 +18,7 @@ export async function within(promise: Promise<unknown> | undefined, ms: number):
 
 /** A timer that does not keep Node.js running. */
 export function background(call: () => void, ms: number): ReturnType<typeof setTimeout> {
-  const timer = setTimeout(call, ms);
+  const timer = later(call, ms);
   (timer as { unref?: () => void }).unref?.();
   return timer;
 }

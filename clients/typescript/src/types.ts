@@ -56,6 +56,30 @@ export interface ClientOptions {
   readonly WebSocket?: WebSocketConstructor;
   /** The transports that the client may use. It takes the best that works. Default: all, or only `websocket` if `WebSocket` is set. */
   readonly transports?: readonly Transport[];
+  /**
+   * How many recently used rooms the client keeps. It forgets any other room, with its cached messages, once nothing subscribes to it and the
+   * program has no reference to it. Default: all in browsers, 1,000 with a durable `storage`, and otherwise 10.
+   */
+  readonly recentRooms?: number;
+  /** Receives what the client does and what fails. It replaces the client's own output to the console. */
+  readonly log?: (entry: LogEntry) => void;
+}
+
+/** An event for {@link ClientOptions.log}. */
+export interface LogEntry {
+  /**
+   * - `error`: the connection is `failed` or `signed-out`.
+   * - `warn`: a connection was lost or could not be made, a message is `refused` or `uncertain`, or the storage failed.
+   * - `info`: any other status of the connection.
+   * - `debug`: the server answered a command with an error, which the client may handle by itself.
+   */
+  readonly level: "debug" | "info" | "warn" | "error";
+  /** A short text without variable data, such as "the connection is online". */
+  readonly message: string;
+  readonly room?: string | undefined;
+  /** The node that the client has connected to. */
+  readonly url?: string | undefined;
+  readonly error?: RoomkeeperError | undefined;
 }
 
 /** How frames travel, best first: a WebSocket, server-sent events with HTTP requests, or polling. All features work on each. */
@@ -264,7 +288,7 @@ export interface RoomSnapshot<T = Json> {
    * - `live`: up to date.
    * - `stale`: shows stored messages until the room is joined again.
    * - `deleted`: the room was deleted, and so was this device's copy. `rejoin` joins a new room of that name.
-   * - `failed`: the server refused the join; `error` says why. `rejoin` tries again.
+   * - `failed`: the server refused the join; `error` says why. `rejoin` tries again. Also while the connection is `failed` or `signed-out`.
    */
   readonly status: "idle" | "loading" | "live" | "stale" | "deleted" | "failed";
   readonly error?: RoomkeeperError;
@@ -323,7 +347,7 @@ export interface ViewSnapshot<V = Json> {
    * - `live`: up to date.
    * - `stale`: shows the last value until the client is connected again, or the room has an owner.
    * - `failed`: the app refused to show it or failed, or the room was deleted; `error` says why. It is `live` again as soon as
-   *   there is a value.
+   *   there is a value. Also while the connection is `failed` or `signed-out`.
    */
   readonly status: "idle" | "loading" | "live" | "stale" | "failed";
   /** The last value. */
@@ -372,8 +396,8 @@ export interface Room<T = Json> extends Readable<RoomSnapshot<T>> {
   readonly sendAll: Send<readonly T[], readonly string[]>;
   /**
    * Sends a message as `send` does, and returns what the room's app answered; `null` if it gave no answer. Rejects with a
-   * `RoomkeeperError` if the message is refused (`invalid`: by the app) or discarded. The message survives a reload, the promise does
-   * not.
+   * `RoomkeeperError` if the message is refused (`invalid`: by the app) or discarded. The message survives a reload and a connection that
+   * is `failed` or `signed-out`; the promise does not.
    */
   readonly ask: Send<T, Promise<Json>>;
   /** Sends a message that grows, such as a model's answer. Windows show it as one message with `parts`. Otherwise like `send`. */
@@ -384,11 +408,12 @@ export interface Room<T = Json> extends Readable<RoomSnapshot<T>> {
    */
   readonly window: (options?: WindowOptions) => RoomWindow<T>;
   /**
-   * Replaces the content of the message `id`, which may still be unsent. The list shows the edit immediately, and the outbox delivers it
-   * like a message. If the server refuses it, the former content returns and the message's `change` says why. Returns the edit's id.
+   * Replaces the content of the message `id`. The list shows the edit immediately, and the outbox delivers it like a message. If the
+   * server refuses it, the former content returns and the message's `change` says why. Returns the edit's id. A message that is untried or
+   * `refused` is changed in the outbox instead.
    */
   readonly edit: (id: string, data: T) => string;
-  /** Removes the content of the message `id` and of its edits, on the server and on all devices. Otherwise like `edit`. */
+  /** Removes the content of the message `id` and of its edits, on the server and on all devices. An untried or `refused` one is discarded. Otherwise like `edit`. */
   readonly redact: (id: string) => string;
   /**
    * Adds a user to a granted room, or changes the user's actions. Needs `manage` and a connection. Like `revoke` and `grants`, it rejects
@@ -414,10 +439,11 @@ export interface Room<T = Json> extends Readable<RoomSnapshot<T>> {
   readonly loadOlder: () => Promise<void>;
   /**
    * Iterates over new messages, and gaps between them, as they are stored: `for await (const item of room.follow())`. Joins
-   * the room until the loop ends. Throws a `RoomkeeperError` if the room is deleted or cannot be joined.
+   * the room until the loop ends, as it does with `Client.close`. Throws a `RoomkeeperError` if the room is deleted or cannot be joined, or the
+   * connection is `failed` or `signed-out`.
    */
   readonly follow: () => AsyncGenerator<Item<T>, never, void>;
-  /** Marks all messages in the list as read. `unread` drops at once; the user's other devices may learn of it some seconds later. */
+  /** Marks the whole room as read; a window has its own `markRead`. `unread` drops at once; the user's other devices may learn of it some seconds later. */
   readonly markRead: () => void;
   /** Marks the messages up to this offset as read, like `markRead`. The read position never moves back. */
   readonly markReadUpTo: (offset: number) => void;
@@ -482,7 +508,7 @@ export interface Outbox extends Readable<OutboxSnapshot> {
   readonly discard: (id: string) => Promise<boolean>;
   /**
    * Resolves when no message is `queued` or `sending`; those that remain in the snapshot are `refused` or `uncertain`. Rejects with a
-   * `RoomkeeperError` if messages wait and the connection is `failed` or `closed`.
+   * `RoomkeeperError` if messages wait and the connection is `failed`, `signed-out` or `closed`.
    */
   readonly drained: () => Promise<void>;
 }
@@ -514,7 +540,7 @@ export interface GrantedRoomsSnapshot {
    * - `loading`: nothing to show yet.
    * - `live`: follows the user's grants.
    * - `stale`: shows the last list until the client is connected. The device does not store `last`.
-   * - `failed`: the server refused the list; `error` says why.
+   * - `failed`: the server refused the list, or the connection is `failed` or `signed-out`; `error` says why.
    */
   readonly status: "idle" | "loading" | "live" | "stale" | "failed";
   readonly error?: RoomkeeperError;

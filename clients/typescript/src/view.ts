@@ -29,10 +29,14 @@ export class View {
     private readonly ref: ViewRef,
     private readonly connection: Connection,
     private readonly known: KnownRooms,
+    onUse: (used: boolean) => void,
   ) {
     this.store = new Store(
-      () => this.#snapshot,
-      (used) => this.#use(used),
+      () => connection.withFailure(this.#snapshot),
+      (used) => {
+        onUse(used);
+        this.#use(used);
+      },
     );
   }
 

@@ -159,17 +159,19 @@ describe("redacted content", () => {
 });
 
 describe("the outbox", () => {
-  it("shows changes of unsent messages at once, and sends them in order after a reload", async () => {
-    const offline = await page({ connect: false });
+  it("shows unsent changes at once, and sends them in order after a reload", async () => {
+    const offline = await page();
     const [kept, dropped] = ["one", "two"].map(offline.room.send);
+    await pass();
+    offline.client.disconnect();
     offline.room.edit(kept!, "uno");
     offline.room.edit(kept!, "eins");
     offline.room.redact(dropped!);
     offline.room.send("like", { ref: kept!, unread: false });
     expect(shown(offline.room)).toEqual(["eins", "(ann)", "like"]);
     await close(offline.client);
-    // An older client would publish the others as plain messages.
-    expect(await storage.read("o/", "o/\uffff")).toHaveLength(2);
+    // An older client would publish them as plain messages.
+    expect(await storage.read("o/", "o/\uffff")).toEqual([]);
 
     const { client, room } = await page();
     expect(server.items.map(({ kind, ref }) => [kind, ref])).toEqual([
@@ -198,18 +200,21 @@ describe("the outbox", () => {
     expect(room.getSnapshot().messages[1]).not.toHaveProperty("change");
   });
 
-  it("lets an edit follow its target when that is retried or discarded", async () => {
+  it("sends an edit after its retried target, and discards it with that", async () => {
     const { client, room } = await page();
     server.intercept = (command) => {
       if (command === "publish") throw new Refusal("forbidden");
     };
     const [retried, discarded] = ["one", "two"].map(room.send);
-    const edit = room.edit(retried!, "uno");
-    room.edit(discarded!, "dos");
     await pass();
     server.intercept = () => {};
+    client.disconnect();
+    // After this retry, the changes wait behind their targets: an earlier attempt may have stored those.
+    for (const id of [retried!, discarded!]) client.outbox.retry(id);
+    room.edit(retried!, "uno");
+    room.edit(discarded!, "dos");
     await client.outbox.discard(discarded!);
-    for (const id of [retried!, edit]) client.outbox.retry(id);
+    client.connect();
     await pass();
     expect([shown(room), unsent(client)]).toEqual([["uno"], []]);
   });
@@ -226,6 +231,7 @@ it("a server without the features gets nothing that it would ignore", async () =
   server.features = [];
   const { client, room } = await page();
   const id = room.send("plain");
+  await pass();
   room.send("reply", { ref: id });
   room.send("quiet", { unread: false });
   room.redact(id);

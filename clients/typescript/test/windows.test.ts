@@ -1,7 +1,7 @@
 /** Windows and summaries against real nodes. The model test adds grants, retention, erasures and restores. */
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { WebSocket } from "ws";
-import { type Client, createClient, type Readable, type RoomWindow } from "../src/index.js";
+import { type Client, createClient, type Readable, type RoomWindow, type WindowOptions } from "../src/index.js";
 import { newRoom, stored } from "./support/data.js";
 import { allReady, killOwner, url } from "./support/nodes.js";
 
@@ -50,6 +50,27 @@ it("a window opens around a message or a time, stays current, and grows to both 
   expect(texts(await open(theirs.window({ time: 0 })))).toEqual([0, 1, 2]);
   const unknown = await open(theirs.window({ around: crypto.randomUUID() }), "failed");
   expect(unknown.getSnapshot().error?.code).toBe("not_found");
+});
+
+it("a window marks only what it shows as read", async () => {
+  const { room, ids, sent, theirs } = await setUp(8);
+  const readIn = async (options: WindowOptions) => {
+    (await open(theirs.window(options))).markRead();
+    return theirs.getSnapshot().read;
+  };
+  theirs.window({ around: ids[1] }).markRead();
+  expect(theirs.getSnapshot().read).toBe(0);
+  expect(await readIn({ around: ids[1] })).toBe(3);
+  room.send("like", { ref: ids[0]!, unread: false });
+  await sent();
+  await expect.poll(() => readIn({})).toBe(9);
+
+  room.send("reply", { ref: ids[0]! });
+  room.send("elsewhere");
+  room.send("later reply", { ref: ids[0]! });
+  await sent();
+  await expect.poll(() => theirs.getSnapshot().unread).toBe(3);
+  expect(await readIn({ ref: ids[0] })).toBe(10);
 });
 
 it("a room opens with a page of messages, and a stream from its first word", async () => {

@@ -72,7 +72,7 @@ export class Inbox {
 
   constructor(private readonly host: InboxHost) {
     this.#store = new Store(
-      () => ({ status: this.#status, rooms: this.#lines.all(), ...(this.#error && { error: this.#error }) }),
+      () => host.connection.withFailure({ status: this.#status, rooms: this.#lines.all(), ...(this.#error && { error: this.#error }) }),
       (used) => this.#use(used),
     );
     this.#lines = new Lines(new SavedValue("rooms", host.account, host.vault), host.expiry, () => this.#store.changed());
@@ -99,6 +99,11 @@ export class Inbox {
     for (const name of this.#names) this.#awaited.set(name, undefined);
     this.#lines.flush();
     if (this.#status === "live") this.#show("stale");
+  }
+
+  /** The connection has failed, or is tried again. */
+  connectionChanged(): void {
+    this.#store.changed();
   }
 
   /** The user has changed or signed out. */

@@ -128,7 +128,7 @@ export class RoomCopy<T> {
     if (JSON.stringify({ ...meta, ...facts }) !== JSON.stringify(meta)) this.save(facts);
     else known.set(this.name, meta);
     if (meta.retainMs !== ok.retain_ms) void expiry.sweep(cache.metaKey);
-    this.#expire();
+    this.expire();
   }
 
   /** Changes the meta, also on the device. */
@@ -145,7 +145,7 @@ export class RoomCopy<T> {
     const fresh = this.log.add(rows);
     // After a long absence the log has a gap instead of them.
     for (const [id, { row }] of this.acked) if (row.offset <= (this.log.last ?? 0)) this.acked.delete(id);
-    this.#expire();
+    this.expire();
     return fresh;
   }
 
@@ -170,7 +170,7 @@ export class RoomCopy<T> {
       this.#ack(row);
       return row;
     });
-    this.#expire();
+    this.expire();
     return this.host.cache.entries(rows, last, this.meta);
   }
 
@@ -189,7 +189,7 @@ export class RoomCopy<T> {
   }
 
   /** Drops expired rows from memory, now and when the next one expires. */
-  #expire(): void {
+  expire(): void {
     const { expiry } = this.host;
     const { retainMs } = this.meta;
     this.changed();
@@ -200,10 +200,7 @@ export class RoomCopy<T> {
       if (hasExpired(row)) this.acked.delete(id);
       else oldest = Math.min(oldest, row.time);
     }
-    expiry.schedule(this, oldest, retainMs, () => {
-      this.#expire();
-      this.host.summarize();
-    });
+    expiry.schedule(this.host.cache, oldest, retainMs, this.host.expire);
   }
 
   /** Drops the log, and the acked rows before an offset. */

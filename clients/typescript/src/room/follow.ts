@@ -1,3 +1,4 @@
+import type { Connection } from "../connection.js";
 import type { Item, Readable, RoomSnapshot } from "../types.js";
 import type { RoomCopy } from "./copy.js";
 import type { Subscription } from "./subscription.js";
@@ -7,6 +8,7 @@ export async function* follow<T>(
   store: Readable<RoomSnapshot<T>>,
   copy: RoomCopy<T>,
   subscription: Subscription<T>,
+  connection: Connection,
 ): AsyncGenerator<Item<T>, never, void> {
   let wake = () => {};
   let last: number | undefined;
@@ -31,6 +33,9 @@ export async function* follow<T>(
         last = item.kind === "gap" ? item.last : item.offset!;
         yield item;
       }
+      // A rejection would crash programs that close their client at exit. The type stays, so that `next().value` is an item.
+      if (connection.isClosed) return undefined as never;
+      if (connection.failure) throw connection.failure;
       await changed;
     }
   } finally {

@@ -24,6 +24,10 @@ export interface RoomHost {
   notices: Notices;
   pool: SocketPool;
   summaries: Summaries;
+  /** Counts the reasons to keep the room in memory, even if the program drops it. */
+  hold: (isHeld: boolean) => void;
+  /** Drops the room's expired messages from memory. As a task of `expiry`, it does not keep the room alive. */
+  expire: () => void;
   /** The unread count or the last message may have changed. */
   summarize: () => void;
   /** The room was deleted or restored, so lists are outdated. */

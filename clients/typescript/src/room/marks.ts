@@ -1,9 +1,9 @@
 /** Sends a room's read position to the server. Marks that follow each other closely become one commit. */
-import type { Connection } from "../connection.js";
 import type { RoomkeeperError } from "../errors.js";
 import { background } from "../time.js";
 import { READER } from "../wire.js";
 import type { RoomCopy } from "./copy.js";
+import type { RoomHost } from "./host.js";
 
 /** The pause after a commit grows with the room, so that up to 1,500 members commit 50 times a second together. */
 const MEMBER_MS = 20;
@@ -18,16 +18,17 @@ export class ReadMarks<T> {
   #pause: ReturnType<typeof setTimeout> | undefined;
   readonly #room: string;
   readonly #copy: RoomCopy<T>;
-  readonly #connection: Connection;
+  readonly #host: RoomHost;
 
-  constructor(room: string, copy: RoomCopy<T>, connection: Connection) {
+  constructor(room: string, copy: RoomCopy<T>, host: RoomHost) {
     this.#room = room;
     this.#copy = copy;
-    this.#connection = connection;
+    this.#host = host;
   }
 
   /** The read position is ahead of the server's: commits it now, or when the pause ends. */
   commit(): void {
+    if (!this.#isDue) this.#host.hold(true);
     this.#isDue = true;
     if (this.#pause === undefined) this.flush();
   }
@@ -36,8 +37,9 @@ export class ReadMarks<T> {
   flush(): void {
     const copy = this.#copy;
     const { read: offset, life } = copy.meta;
-    if (!this.#isDue || life === undefined || !this.#connection.isOnline) return;
+    if (!this.#isDue || life === undefined || !this.#host.connection.isOnline) return;
     this.#isDue = false;
+    this.#host.hold(false);
     clearTimeout(this.#pause);
     this.#pause = background(
       () => {
@@ -46,7 +48,7 @@ export class ReadMarks<T> {
       },
       Math.min(Math.max(this.members * MEMBER_MS, PAUSE_MS_MIN), PAUSE_MS_MAX),
     );
-    this.#connection.request("commit", { room: this.#room, life, consumer: READER, offset }).then(
+    this.#host.connection.request("commit", { room: this.#room, life, consumer: READER, offset }).then(
       () => copy.meta.life === life && copy.meta.read === offset && copy.save({ isReadUnsent: undefined }),
       // After a refusal, the next join tries again.
       (error: RoomkeeperError) => error.retry && this.commit(),

@@ -26,6 +26,7 @@ export class RoomState<T> {
   readonly api: Room<T>;
   readonly copy: RoomCopy<T>;
   readonly subscription: Subscription<T>;
+  options: RoomOptions<T> = {};
   readonly #older: OlderPages<T>;
   readonly #store: Store<RoomSnapshot<T>>;
   readonly #people: People;
@@ -33,7 +34,6 @@ export class RoomState<T> {
   readonly #views = new Map<string, View>();
   readonly #signalListeners = new Set<(signal: Signal) => void>();
   readonly #windows: Windows<T>;
-  #options: RoomOptions<T> = {};
   /** Number of subscribed stores that show messages: the room's own, and its windows. */
   #readers = 0;
   /** While the room watches its summary: the copy's `resets` when it began. */
@@ -45,7 +45,7 @@ export class RoomState<T> {
     private readonly host: RoomHost,
   ) {
     const reader: Reader<T> = {
-      parse: (data) => (this.#options.parse ? this.#options.parse(data) : (data as T)),
+      parse: (data) => (this.options.parse ? this.options.parse(data) : (data as T)),
       isOwn: (user) => user === host.account.user,
     };
     const changed = () => this.changed();
@@ -67,9 +67,10 @@ export class RoomState<T> {
       subscription.use(used);
       if (used) this.changed();
     };
+    const markRead = (offset: number) => this.markRead(offset);
     this.#older = new OlderPages(copy, history, host, changed);
-    this.#store = new Store(() => this.#snapshot(), use);
-    this.#windows = new Windows({ name, host, copy, subscription, history, older: this.#older, use, changed });
+    this.#store = new Store(() => host.connection.withFailure(this.#snapshot()), use);
+    this.#windows = new Windows({ name, host, copy, subscription, history, older: this.#older, use, changed, markRead });
     this.#people = new People((used) => {
       subscription.use(used);
       this.#joinAgain();
@@ -88,7 +89,7 @@ export class RoomState<T> {
       redact: (id) => host.delivery.send(name, { ...toChange("redact", id, null), life: subscription.life })[0]!,
       consume: (consumer, options = {}) => new RoomConsumer(name, consumer, options, reader, host.connection, host.pool, host.known).api,
       loadOlder: () => this.#older.load(),
-      follow: () => follow(this.#store, copy, subscription),
+      follow: () => follow(this.#store, copy, subscription, host.connection),
       markRead: () => this.markRead(copy.log.last ?? 0),
       markReadUpTo: (offset) => {
         if (!Number.isSafeInteger(offset)) throw new TypeError(`offset: ${offset} is not an integer; pass the offset of a stored message`);
@@ -99,6 +100,8 @@ export class RoomState<T> {
       rejoin: () => {
         subscription.hasRejoined = true;
         subscription.rejoin();
+        // A listener that calls this after each `failed` must not spin.
+        if (host.connection.failure) return;
         for (const window of this.#windows.active) window.retry();
         this.#watchAgain();
       },
@@ -111,17 +114,17 @@ export class RoomState<T> {
 
   /** Takes the options that no earlier call has set. */
   configure({ parse, page, together }: RoomOptions<T>): void {
-    const former = this.#options;
-    this.#options = {
+    const former = this.options;
+    this.options = {
       ...(parse && { parse }),
       ...(page !== undefined && { page }),
       ...(together !== undefined && { together }),
       ...former,
     };
-    this.copy.page = this.#options.page ?? this.copy.page;
-    const hasNewParse = this.#options.parse !== former.parse;
+    this.copy.page = this.options.page ?? this.copy.page;
+    const hasNewParse = this.options.parse !== former.parse;
     if (hasNewParse) for (const part of [this.copy.log, ...this.#windows.active]) part.parseAgain();
-    if (hasNewParse || this.#options.page !== former.page) this.changed();
+    if (hasNewParse || this.options.page !== former.page) this.changed();
   }
 
   /** This room's part of a heartbeat. */
@@ -135,6 +138,12 @@ export class RoomState<T> {
     queueMicrotask(() => this.#serveReaders());
     this.#store.changed();
     for (const window of this.#windows.active) window.changed();
+  }
+
+  /** The connection has failed, has ended, or is tried again. */
+  connectionChanged(): void {
+    this.changed();
+    for (const view of this.#views.values()) view.store.changed();
   }
 
   summary(summary: Summary): void {
@@ -279,7 +288,9 @@ export class RoomState<T> {
   #view(view: string, args: Json | undefined): View {
     const key = keyOf(view, args);
     const ref = { room: this.name, view, ...(args !== undefined && { args }) };
-    if (!this.#views.has(key)) this.#views.set(key, new View(ref, this.host.connection, this.host.known));
+    const { connection, known } = this.host;
+    // The callback's `this` also keeps the room alive for a program that has only the view.
+    if (!this.#views.has(key)) this.#views.set(key, new View(ref, connection, known, (used) => this.host.hold(used)));
     return this.#views.get(key)!;
   }
 
@@ -293,7 +304,7 @@ export class RoomState<T> {
   }
 
   #queue(messages: Draft["messages"], allowGaps?: boolean): readonly string[] {
-    const together = this.#options.together ?? false;
+    const together = this.options.together ?? false;
     return this.host.delivery.send(this.name, { messages, life: this.subscription.life, together, allowGaps });
   }
 

@@ -60,7 +60,7 @@ export class Subscription<T> {
     private readonly host: RoomHost,
     private readonly subscriber: Subscriber,
   ) {
-    this.marks = new ReadMarks(room, copy, host.connection);
+    this.marks = new ReadMarks(room, copy, host);
   }
 
   get isUsed(): boolean {
@@ -81,6 +81,7 @@ export class Subscription<T> {
   /** Counts the reasons to stay joined. */
   use(used: boolean): void {
     this.#uses += used ? 1 : -1;
+    this.host.hold(used);
     clearTimeout(this.#leaveTimer);
     if (this.#uses === 0) this.#leaveTimer = setTimeout(() => this.#leave(), LEAVE_MS);
     else if (this.#uses === 1 && used && !this.isJoined) this.join();

@@ -68,13 +68,24 @@ export class HttpSocket implements Socket {
 
   async #poll(): Promise<void> {
     await this.#connect("?poll=true");
+    const { pollLimit } = this.#endpoint;
+    // A gateway may end a poll with an empty success. The node then drops the connection, and the next poll fails at once.
+    let emptyMs = 0;
     while (this.#key !== undefined) {
       const after = this.#framesReceived;
       const mayWait = await this.#slot.acquire();
       const hasSent = new Promise<void>((resolve) => {
         this.#endPause = resolve;
       });
-      await this.#read(await this.#post(`/poll?after=${after}${mayWait ? "" : "&wait_ms=0"}`));
+      const waitMs = mayWait ? pollLimit.waitMs : 0;
+      const start = Date.now();
+      try {
+        await this.#read(await this.#post(`/poll?after=${after}${waitMs === undefined ? "" : `&wait_ms=${waitMs}`}`));
+      } catch (error) {
+        if (mayWait && this.#listener) pollLimit.cut(Math.max(Date.now() - start, emptyMs));
+        throw error;
+      }
+      emptyMs = this.#framesReceived > after ? 0 : Date.now() - start;
       this.#pauseMs = this.#framesReceived > after ? PAUSE_MS_MIN : Math.min(3 * this.#pauseMs, PAUSE_MS_MAX);
       if (!mayWait) await within(hasSent, this.#pauseMs);
       // A proxy that ends polls at once must not cause a busy loop.

@@ -5,6 +5,7 @@
 import { atLeast } from "../time.js";
 import type { ClientOptions, Transport } from "../types.js";
 import { FallbackSocket, HEAD_START_MS } from "./fallback.js";
+import { PollLimit } from "./poll-limit.js";
 import { BROKEN, type Endpoint } from "./socket.js";
 
 /** Best first. */
@@ -20,6 +21,7 @@ const CUT_MS = 150_000;
 const isBetter = (one: Transport, other: Transport): boolean => TRANSPORTS.indexOf(one) < TRANSPORTS.indexOf(other);
 
 export class TransportSelector {
+  readonly pollLimit = new PollLimit();
   readonly #allowed: readonly Transport[];
   /** Where the next attempt starts. */
   #preferred: Transport = "websocket";

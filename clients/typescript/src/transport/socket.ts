@@ -1,5 +1,6 @@
 /** The interface that all transports share, and its implementation with a WebSocket. */
 import type { WebSocketConstructor } from "../types.js";
+import type { PollLimit } from "./poll-limit.js";
 
 const SUBPROTOCOL = "roomkeeper.v1.json";
 /** The close code of a connection that ended without one. */
@@ -12,6 +13,7 @@ export interface Endpoint {
   readonly WebSocket: WebSocketConstructor;
   /** The node's `max_frame`, which the reply to `hello` announces. */
   readonly maxFrame: () => number;
+  readonly pollLimit: PollLimit;
 }
 
 export interface Socket {

@@ -63,6 +63,11 @@ export interface RoomWindow<T = Json> extends Readable<WindowSnapshot<T>> {
   readonly loadOlder: () => Promise<void>;
   /** Loads the page after the last message, like `loadOlder`. */
   readonly loadNewer: () => Promise<void>;
+  /**
+   * Moves the room's read position to the end of this window. In a thread, it stops before the first unread message that the thread does not
+   * show.
+   */
+  readonly markRead: () => void;
 }
 
 /** Writes one growing message through the outbox. Both functions throw like `send`, and after `end`. */

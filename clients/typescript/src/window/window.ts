@@ -1,6 +1,7 @@
 /** A live window: decides when to read which page. Until it has one, and wherever it can get none, it shows the room's copy. */
 import { unsupported } from "../connection.js";
 import { RoomkeeperError } from "../errors.js";
+import { isCounted } from "../roles.js";
 import type { RoomCopy } from "../room/copy.js";
 import type { History } from "../room/history.js";
 import type { RoomHost } from "../room/host.js";
@@ -31,6 +32,7 @@ export interface WindowRoom<T> {
   /** Counts the room's readers. */
   readonly use: (used: boolean) => void;
   readonly changed: () => void;
+  readonly markRead: (offset: number) => void;
 }
 
 export class LiveWindow<T> {
@@ -62,12 +64,13 @@ export class LiveWindow<T> {
     private readonly active: Set<LiveWindow<T>>,
   ) {
     this.#store = new Store(
-      () => this.#snapshot(),
+      () => room.host.connection.withFailure(this.#snapshot()),
       (used) => this.#use(used),
     );
     const { subscribe, getSnapshot } = this.#store;
     const load = (direction: Direction) => this.#run(direction, () => this.#loadMore(direction));
-    this.api = { subscribe, getSnapshot, loadOlder: () => load("backward"), loadNewer: () => load("forward") };
+    const markRead = () => room.markRead(this.#readUpTo());
+    this.api = { subscribe, getSnapshot, loadOlder: () => load("backward"), loadNewer: () => load("forward"), markRead };
   }
 
   /** The offset after its messages. */
@@ -98,6 +101,22 @@ export class LiveWindow<T> {
   retry(): void {
     this.#error = undefined;
     this.changed();
+  }
+
+  /** The read position of a user who has read this window. */
+  #readUpTo(): number {
+    this.#follow();
+    const { log, meta, reader } = this.room.copy;
+    const range = this.#range;
+    if (!range) return 0;
+    if (this.options.ref === undefined) return Math.max(range.next - 1, (range.isAtEnd && log.last) || 0);
+    // The room has one position, which a thread must not move past unread messages elsewhere.
+    let offset = Math.max(meta.read, log.first - 1);
+    for (const row of log.rows(offset + 1)) {
+      if (row.offset !== offset + 1 || (isCounted(row) && !reader.isOwn(row.from) && !range.get(row.id))) break;
+      offset++;
+    }
+    return offset;
   }
 
   get #page(): number {
@@ -159,10 +178,10 @@ export class LiveWindow<T> {
 
   /** Applies retention and the time limit of streams, now and when the next one is due. */
   #age(range: MessageRange<T>): void {
-    const { name, copy, host, subscription, changed } = this.room;
+    const { copy, host, subscription } = this.room;
     const { retainMs } = copy.meta;
     range.trim(copy.log.first, (time) => host.expiry.hasExpired(time, retainMs));
-    if (range.oldest) host.expiry.schedule(`windows/${name}`, range.oldest.time, retainMs, changed);
+    if (range.oldest) host.expiry.schedule(host.cache, range.oldest.time, retainMs, host.expire);
     clearTimeout(this.#streamTimer);
     // Offline, a silent stream may well be growing.
     if (!subscription.isLive) return;

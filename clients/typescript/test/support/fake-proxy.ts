@@ -34,6 +34,14 @@ class Session {
     this.#response = undefined;
   }
 
+  /** Answers a poll that waits at most this long. */
+  poll(waitMs: number): Response {
+    const response = this.respond(true, true);
+    const waiting = this.#response;
+    setTimeout(() => this.#response === waiting && this.cut(), waitMs);
+    return response;
+  }
+
   respond(isPoll: boolean, mayWait: boolean): Response {
     const start = (body: ReadableStreamDefaultController<Uint8Array>) => {
       this.#response = { body, isPoll };

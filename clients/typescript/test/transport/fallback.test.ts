@@ -205,6 +205,40 @@ describe.each(["sse", "poll"] as const)("a connection over %s", (transport) => {
   });
 });
 
+describe("polls", () => {
+  it.each<[string, () => Response]>([
+    ["504", () => new Response("", { status: 504 })],
+    ["an empty success", () => new Response("", { headers: { "Content-Type": "text/event-stream" } })],
+  ])("adapt to a gateway that ends them with %s, and grow again later", async (_, respond) => {
+    const dropped = new Set<number>();
+    proxy.intercept = (line) => {
+      const session = proxy.sessions.length - 1;
+      if (!line.includes("/poll?")) return undefined;
+      if (dropped.has(session)) return new Response("", { status: 410 });
+      const waitMs = Number(/wait_ms=(\d+)/.exec(line)?.[1] ?? 20_000);
+      if (waitMs < 3_000) return proxy.sessions[session]!.poll(waitMs);
+      return new Promise((resolve) => setTimeout(() => resolve(dropped.add(session) && respond()), 3_000));
+    };
+    const client = await start({ transports: ["poll"] });
+    await pass(600_000);
+    expect([state(client).status, proxy.sessions.length]).toEqual(["online", 3]);
+    expect(requests("POST /poll").at(-1)?.line).toMatch(/wait_ms=15\d\d$/);
+    proxy.intercept = () => undefined;
+    await pass(3_100_000);
+    expect(requests("POST /poll").at(-1)?.line).not.toContain("wait_ms");
+  });
+
+  it("stay long after a single failure", async () => {
+    proxy.intercept = (line) =>
+      line.includes("/poll?") && proxy.sessions.length === 1
+        ? new Promise((_, reject) => setTimeout(reject, 3_000, new Error("reset")))
+        : undefined;
+    await start({ transports: ["poll"] });
+    await pass(10_000);
+    expect([proxy.sessions.length, requests("POST /poll").filter(({ line }) => line.includes("wait_ms"))]).toEqual([2, []]);
+  });
+});
+
 it("a comment is answered with an empty send", async () => {
   await start({ transports: ["sse"] });
   proxy.sessions[0]!.write(":\n\n");

@@ -1,0 +1,50 @@
+/** Applies edits and redactions to messages that are still in the outbox, so that their former content never leaves the device. */
+import { type Group, isIdle, isPart } from "./group.js";
+import type { Queue } from "./queue.js";
+
+/**
+ * Applies a room's waiting changes to its refused messages, and to its untried ones.
+ * @param isExclusive no other tab can begin an attempt now. Otherwise, changes of untried messages wait for the tab that sends them.
+ */
+export async function amend(queue: Queue, room: string, isExclusive: boolean): Promise<void> {
+  const isLocal = ({ action, ended, tried, mayBeStored }: Group) =>
+    !action && (ended ? ended.state === "refused" : isExclusive && tried === undefined && !mayBeStored);
+  const changes = queue.waiting(room).filter(({ action, tried }) => action && tried === undefined);
+  if (changes.length === 0) return;
+  const groupOf = new Map<string | undefined, Group>();
+  const index = (group: Group) => {
+    for (const { id } of group.messages) groupOf.set(id, group);
+  };
+  queue.of(room).filter(isLocal).forEach(index);
+  const writes: Promise<void>[] = [];
+  for (const change of changes) {
+    const { ref } = change.messages[0]!;
+    const target = groupOf.get(ref);
+    const result = target && apply(queue, change, target);
+    if (!result) continue;
+    groupOf.delete(ref);
+    if (result.successor) index(result.successor);
+    writes.push(queue.replace([target, ...result.obsolete], result.successor));
+  }
+  await Promise.all(writes);
+}
+
+/** Returns what becomes of `target`, and the changes and parts that need no sending; `undefined` if everything stays as it is. */
+function apply(queue: Queue, change: Group, target: Group): { successor: Group | undefined; obsolete: Group[] } | undefined {
+  const { ref, data } = change.messages[0]!;
+  const message = target.messages.find(({ id }) => id === ref)!;
+  // Of a stream, only the first item can be redacted, and none can be edited. The server says so.
+  if (message.stream && (message.stream !== "open" || change.action === "edit")) return undefined;
+  const followers = queue.referring(target.room, new Set([ref])).filter((group) => (group.action || isPart(group)) && isIdle(group));
+  if (change.action === "redact") {
+    const messages = target.messages.filter((other) => other !== message);
+    const successor = messages[0] && { ...target, id: messages[0].id, messages };
+    // Until the writer is known, the account recognizes the group by its id.
+    return successor && target.candidates && !target.ended ? undefined : { successor, obsolete: followers };
+  }
+  // Programs of earlier releases expect a message of `sendAll` to arrive as edited, so its last edit is still sent.
+  const keepsEdit = target.messages.length > 1 && !target.ended;
+  const obsolete = followers.slice(0, followers.indexOf(change) + (keepsEdit ? 0 : 1));
+  if (obsolete.length === 0 && message.data === data) return undefined;
+  return { successor: { ...target, messages: target.messages.map((other) => (other === message ? { ...other, data } : other)) }, obsolete };
+}
