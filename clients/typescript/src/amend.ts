@@ -42,9 +42,11 @@ function apply(queue: Queue, change: Group, target: Group): { successor: Group |
     // Until the writer is known, the account recognizes the group by its id.
     return successor && target.candidates && !target.ended ? undefined : { successor, obsolete: followers };
   }
-  // Programs of earlier releases expect a message of `sendAll` to arrive as edited, so its last edit is still sent.
-  const keepsEdit = target.messages.length > 1 && !target.ended;
+  // Programs of earlier releases expect a message of `sendAll` to arrive as edited, so its last edit is still sent, also if
+  // the rest of the group is redacted later.
+  const isApplied = JSON.stringify(message.data) === JSON.stringify(data);
+  const keepsEdit = !target.ended && (target.messages.length > 1 || isApplied);
   const obsolete = followers.slice(0, followers.indexOf(change) + (keepsEdit ? 0 : 1));
-  if (obsolete.length === 0 && message.data === data) return undefined;
+  if (obsolete.length === 0 && isApplied) return undefined;
   return { successor: { ...target, messages: target.messages.map((other) => (other === message ? { ...other, data } : other)) }, obsolete };
 }
