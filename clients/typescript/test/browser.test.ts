@@ -79,6 +79,20 @@ it("a tab that dies between the ack and its arrival leaves a message that is not
   network.close();
 });
 
+it("a message that one offline tab takes back is not sent by another", async () => {
+  const name = newRoom();
+  const person = await pages.person();
+  const open = () => pages.tab(person, { url: url(), user: "ann", room: name, connect: false });
+  const [writer, other] = [await open(), await open()];
+  const id = await writer.evaluate(() => ["secret", "kept"].map(room.send)[0]!);
+  await expect.poll(() => shown(other)).toEqual(["secret queued", "kept queued"]);
+  await other.evaluate((id) => room.redact(id), id);
+  await expect.poll(() => writer.evaluate(() => client.outbox.getSnapshot().messages.map(({ data }) => data))).toEqual(["kept"]);
+  await writer.evaluate(() => client.connect());
+  await drained(writer);
+  expect(await itemsOf(name)).toMatchObject([{ data: "kept" }]);
+});
+
 it("a frozen tab does not keep others from sending", async () => {
   const name = newRoom();
   const person = await pages.person();
