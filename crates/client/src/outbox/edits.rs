@@ -23,7 +23,10 @@ impl Outbox {
         self.shared().send(room, drafts, Kind::New)
     }
 
-    /// Gives one of the user's messages new content, also an unsent one. Timelines show it at once.
+    /// Gives one of the user's messages new content. Timelines show it at once.
+    ///
+    /// An untried message is changed in the outbox. If it is alone in its group, no edit is sent, and the receipt gets the message's
+    /// result. A refused message is changed for [`Outbox::retry`], and the receipt has no offset.
     ///
     /// If the message is redacted or discarded first, the edit is deleted, and its receipt fails with `gone` or [`Error::Discarded`].
     ///
@@ -35,7 +38,8 @@ impl Outbox {
 
     /// Removes the content of a message and of its edits and parts. Timelines hide it at once.
     ///
-    /// A message that is alone in its group and has not left this device is discarded instead. The receipt then has no offset.
+    /// An untried or refused message is discarded instead, and the receipt has no offset. In an untried group of several messages,
+    /// it is sent as `null`, and then redacted.
     ///
     /// # Errors
     /// As [`Outbox::send_all`].
@@ -53,25 +57,6 @@ impl Outbox {
 }
 
 impl State {
-    /// Completes a new redaction at once if its target was never sent: both are deleted.
-    pub(super) fn withdraw_target(&mut self, redaction: &Group) {
-        let Some(target) = redaction.target_of(ItemKind::Redaction) else { return };
-        let [message] = &self.queue.together(target)[..] else { return };
-        let is_single = message.messages.len() == 1 && message.kind() == ItemKind::Message;
-        if !is_single || message.room != redaction.room || message.tried.is_some() {
-            return;
-        }
-        self.delete(std::slice::from_ref(message), &Error::Discarded);
-        self.delete_content_of(&redaction.room, &HashSet::from([target]), &Error::Discarded);
-        self.queue.remove(redaction.id());
-        self.resolve(redaction, Ok(Vec::new()));
-        if let Some(asked) = self.answers.remove(&redaction.id()) {
-            // The application may have dropped the receipt.
-            let _ = asked.send(Vec::new());
-        }
-        self.must_purge = true;
-    }
-
     /// Takes groups out of the queue, and fails their receipts.
     pub(super) fn delete(&mut self, groups: &[Arc<Group>], error: &Error) {
         for group in groups {

@@ -8,7 +8,7 @@
 //! line  = checksum of what follows (xxh3, 16 hex digits), space, JSON, line feed
 //! JSON  = {"format": 1 | 2 | 3, "users"?: {"first", "last"}} in the first line, then [change, …]
 //! change = {"put": {"publish": {"room", "life"?, "messages"}, "user"?, "subject"?, "unknown_author"?, "written", "tried"?, "together"?,
-//!          "ended"?, "destination"?, "attributes"?: [{"kind", "ref", "quiet", "stream"?}, … one for each message]}} | {"drop": id}
+//!          "may_be_stored"?, "ended"?, "destination"?, "attributes"?: [{"kind", "ref", "quiet", "stream"?}, … one for each message]}} | {"drop": id}
 //! ```
 //!
 //! A file has the lowest format that its groups allow: 2 with `attributes`, 3 with `stream`. Earlier releases would send an edit as a
@@ -121,6 +121,8 @@ struct Saved {
     tried: Option<Timestamp>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     together: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    may_be_stored: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     ended: Option<Ended>,
     /// All that is known of the life that `publish` names.
@@ -347,6 +349,7 @@ impl Change {
             written,
             tried,
             together,
+            may_be_stored: group.may_be_stored,
             ended,
             destination: group.life.clone(),
             attributes,
@@ -368,6 +371,7 @@ impl Saved {
             author: Identity { user, subject, is_unknown: unknown_author },
             written,
             tried,
+            may_be_stored: self.may_be_stored,
             together,
             ended,
         };

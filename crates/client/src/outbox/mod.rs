@@ -1,9 +1,10 @@
 //! Messages that are delivered once, in order, now or after a restart: an outbox on disk.
 //!
 //! [`queue`] is its content, [`journal`] its folder, [`writer`] the task that keeps the two equal, [`sender`] the task that
-//! publishes a room's messages while there are any. [`identity`] keeps users apart, and [`edits`] changes messages.
-//! docs/sdk.md specifies all of it.
+//! publishes a room's messages while there are any. [`identity`] keeps users apart, [`edits`] changes stored
+//! messages, and [`amend`] unsent ones. docs/sdk.md specifies all of it.
 
+mod amend;
 mod destination;
 mod edits;
 mod identity;
@@ -334,7 +335,8 @@ pub enum Delivery {
 /// result was known; the next one opened there goes on.
 #[derive(Debug)]
 pub struct Receipt {
-    group: Arc<Group>,
+    /// With the changes that were applied in the outbox.
+    group: Arc<Mutex<Arc<Group>>>,
     ids: Vec<MessageId>,
     revision: u64,
     generation: u64,
@@ -374,9 +376,9 @@ impl Receipt {
         }
         // The room knows the messages, so that this only asks again. No room expects this offset, so that a new one of that name does
         // not store them.
-        let room =
-            self.shared.open_room(self.generation, self.group.room.clone(), None, watch::Sender::default());
-        Ok(room.send(self.group.messages.clone(), Some(Offset::MAX), None).await?.await?.answers)
+        let group = self.group.lock().clone();
+        let room = self.shared.open_room(self.generation, group.room.clone(), None, watch::Sender::default());
+        Ok(room.send(group.messages.clone(), Some(Offset::MAX), None).await?.await?.answers)
     }
 }
 
@@ -386,6 +388,13 @@ impl Future for Receipt {
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         Pin::new(&mut self.outcome).poll(cx).map(|outcome| outcome.unwrap_or(Err(Error::Stopped)))
     }
+}
+
+/// The outbox's end of a [`Receipt`].
+#[derive(Debug)]
+struct Waiter {
+    group: Arc<Mutex<Arc<Group>>>,
+    outcome: oneshot::Sender<Result<Vec<Offset>, Error>>,
 }
 
 /// How messages are sent.
@@ -433,7 +442,8 @@ struct State {
     queue: Queue,
     /// Counts changes of the queue that are to be written.
     revision: u64,
-    receipts: HashMap<MessageId, oneshot::Sender<Result<Vec<Offset>, Error>>>,
+    /// By group: its own receipt, and those of the edits whose content it carries.
+    receipts: HashMap<MessageId, Vec<Waiter>>,
     /// Who waits for what the room's app answers. A room may deliver messages before their publish is answered.
     answers: HashMap<MessageId, oneshot::Sender<Vec<Bytes>>>,
     /// Rooms whose messages are being sent, and how to wake who does it.
@@ -496,9 +506,11 @@ impl State {
     }
 
     fn resolve(&mut self, group: &Group, outcome: Result<Vec<Offset>, Error>) {
-        if let Some(receipt) = self.receipts.remove(&group.id()) {
+        let waiters = self.receipts.remove(&group.id()).unwrap_or_default();
+        let outcomes = std::iter::repeat_n(outcome, waiters.len());
+        for (waiter, outcome) in waiters.into_iter().zip(outcomes) {
             // The application may have dropped the receipt.
-            let _ = receipt.send(outcome);
+            let _ = waiter.outcome.send(outcome);
         }
     }
 }
@@ -539,14 +551,15 @@ impl Shared {
         let (resolve, outcome) = oneshot::channel();
         let (answer, answers) = oneshot::channel();
         let room = &group.room;
-        state.receipts.insert(group.id(), resolve);
+        let current = Arc::new(Mutex::new(group.clone()));
+        state.receipts.insert(group.id(), vec![Waiter { group: current.clone(), outcome: resolve }]);
         state.answers.insert(group.id(), answer);
-        state.withdraw_target(&group);
+        state.amend(&group);
         let (revision, generation) = (self.changed(&mut state, room), *self.generation.borrow());
         drop(state);
         self.wake(room);
         let ids = group.messages.iter().map(|message| message.id).collect();
-        Receipt { group, ids, revision, generation, shared: self.clone(), outcome, answers }
+        Receipt { group: current, ids, revision, generation, shared: self.clone(), outcome, answers }
     }
 
     /// Deletes a message with all that is sent together with it, unless an attempt may have stored them.

@@ -32,6 +32,8 @@ pub(super) struct Group {
     pub(super) written: Timestamp,
     /// The server's time at the first attempt. Groups with the same one were published together, and are again.
     pub(super) tried: Option<Timestamp>,
+    /// Whether it was queued again under the ids of an attempt whose result is unknown.
+    pub(super) may_be_stored: bool,
     /// Stored with the group before it or not at all, if neither was tried before.
     pub(super) together: bool,
     /// Why it is not sent any more.
@@ -192,7 +194,17 @@ impl Queue {
         let messages =
             drafts.into_iter().map(|draft| draft.into_message(self.new_id(now), Some(now))).collect();
         let (written, tried, ended) = (now, None, None);
-        let group = Arc::new(Group { room, messages, author, life, written, tried, together, ended });
+        let group = Arc::new(Group {
+            room,
+            messages,
+            author,
+            life,
+            written,
+            tried,
+            may_be_stored: false,
+            together,
+            ended,
+        });
         self.put(group.clone());
         group
     }
@@ -213,6 +225,7 @@ impl Queue {
             life,
             author,
             tried: None,
+            may_be_stored: groups.iter().any(|group| group.tried.is_some() || group.may_be_stored),
             together: false,
             ended: None,
             ..groups[0].as_ref().clone()
@@ -230,7 +243,8 @@ impl Queue {
         MessageId(id.to_be_bytes())
     }
 
-    fn put(&mut self, group: Arc<Group>) {
+    /// Adds a group, or replaces the one with its id.
+    pub(super) fn put(&mut self, group: Arc<Group>) {
         let id = group.id();
         let last = group.messages.last().map_or(id, |message| message.id);
         let number = u128::from_be_bytes(last.0);

@@ -263,6 +263,7 @@ impl Sender<'_> {
             };
             state.resolve(group, Err(error));
         }
+        state.amend_all(self.room);
         self.shared.changed(&mut state, self.room);
     }
 }

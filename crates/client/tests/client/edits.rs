@@ -203,6 +203,62 @@ async fn message_that_is_redacted_before_it_was_sent_never_leaves_the_device() {
 }
 
 #[tokio::test]
+async fn untried_messages_are_sent_without_their_former_content() {
+    let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
+    let outbox = online(&cluster, folder.path()).await;
+    outbox.disconnect();
+    let single = outbox.send(&room(), text("secret1")).unwrap();
+    let group = outbox.send_all(&room(), vec![text("secret2"), text("secret3")]).unwrap();
+    group.saved().await.unwrap();
+    let edit = outbox.edit(&room(), single.ids()[0], text("a")).unwrap();
+    let replaced = outbox.edit(&room(), group.ids()[0], text("secret4")).unwrap();
+    outbox.edit(&room(), group.ids()[0], text("b")).unwrap();
+    outbox.redact(&room(), group.ids()[1]).unwrap().saved().await.unwrap();
+    assert!(!on_disk(folder.path()).contains("secret"));
+
+    outbox.connect();
+    assert_eq!((single.await.unwrap(), edit.await.unwrap()), (vec![Offset(1)], vec![Offset(1)]));
+    assert_eq!((group.await.unwrap().len(), replaced.await.unwrap()), (2, vec![Offset(4)]));
+    outbox.drained().await;
+    shows(&outbox.timeline(&room()), "a b* -").await;
+}
+
+#[tokio::test]
+async fn refused_messages_are_changed_in_the_outbox() {
+    let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
+    let outbox = online(&cluster, folder.path()).await;
+    let sent = outbox.send_all(&room(), vec![text(crate::support::REFUSED), text("typo")]).unwrap();
+    let ids = sent.ids().to_vec();
+    sent.await.unwrap_err();
+    assert!(outbox.redact(&room(), ids[0]).unwrap().await.unwrap().is_empty());
+    assert!(outbox.edit(&room(), ids[1], text("a")).unwrap().await.unwrap().is_empty());
+    assert_eq!(crate::outbox::texts(&outbox.view()), ["a"]);
+    outbox.retry(ids[1]).unwrap().unwrap().await.unwrap();
+    shows(&outbox.timeline(&room()), "a").await;
+}
+
+#[tokio::test]
+async fn redaction_waits_for_a_message_that_an_earlier_attempt_may_have_stored() {
+    let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
+    let outbox = online(&cluster, folder.path()).await;
+    cluster.revoke();
+    let sent = outbox.send(&room(), text("a")).unwrap();
+    let target = sent.ids()[0];
+    sent.await.unwrap_err();
+    outbox.disconnect();
+    outbox.retry(target).unwrap().unwrap();
+    outbox.close().await;
+
+    let outbox = online(&cluster, folder.path()).await;
+    outbox.disconnect();
+    let redaction = outbox.redact(&room(), target).unwrap();
+    assert_eq!(outbox.view().messages.len(), 2);
+    outbox.connect();
+    assert!(redaction.await.unwrap().is_empty(), "the second refusal settles it");
+    assert!(outbox.view().messages.is_empty());
+}
+
+#[tokio::test]
 async fn refused_edit_is_not_shown_and_goes_with_its_message() {
     let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
     let target = say(&cluster, "ann", "a");
