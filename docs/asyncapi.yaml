@@ -112,6 +112,7 @@ components:
         ref: {description: "The message that it replies to, edits or redacts.", $ref: "#/components/schemas/Uuid"}
         unread: {description: Whether a message counts as unread., type: boolean, default: true}
         stream: {description: "Its place in a stream. A part or end names the opening message in `ref`.", enum: [open, part, end]}
+        part_index: {description: "In a part or end: how many parts precede it. It is refused if the stream has fewer.", type: integer, minimum: 0, maximum: 4294967295}
     Start:
       oneOf:
         - enum: [latest, beginning, committed]

@@ -1017,6 +1017,7 @@ components:
               ref: {description: The message that it replies or reacts to. Not checked., $ref: "#/components/schemas/Uuid"}
               unread: {description: Whether it counts as unread., type: boolean, default: true}
               stream: {description: "Its place in a stream. A part or end names the opening message in `ref`.", enum: [open, part, end]}
+              part_index: {description: "In a part or end: how many parts precede it. It is refused if the stream has fewer.", type: integer, minimum: 0, maximum: 4294967295}
         expect: {$ref: "#/components/schemas/Offset"}
         hold_ms: {type: integer, minimum: 1, maximum: 86400000}
         timeout_ms: {description: The server accepts 1 or more, but a time below 500 mostly ends in `timeout`., type: integer, minimum: 500, maximum: 60000}

@@ -27,6 +27,8 @@ def test_messages_and_pages(admin: Client) -> None:
     assert (edited["data"], edited["sent"], redacted["redacted"]) == ("Hello", 5, True)
     assert admin.page("chat", ref=first.id, only="reactions")["items"][0]["data"] == "+1"
     opened = admin.publish("chat", "a", stream="open")
+    with pytest.raises(RefusedError, match="lacks an earlier part"):
+        admin.publish("chat", "c", stream="end", ref=opened["ids"][0], part_index=1)
     admin.publish("chat", "b", stream="end", ref=opened["ids"][0])
     assert admin.page("chat", last=1)["items"][0]["parts"] == ["b"]
 

@@ -107,6 +107,18 @@ def test_restore_rewinds_to_the_shared_history(fake: FakeNodes, client: Client, 
     assert (positions(fake)[1], positions(fake)[-1]) == (("a", None), ("b", position))
 
 
+def test_stored_position_continues_in_a_life_that_does_not_know_its_own(fake: FakeNodes, client: Client) -> None:
+    fake.answers = [stream(ready(30, origin=26), item(30))]
+    fake.answers += [error("recreated"), ok(life="b"), stream(ready(40, "b", origin=28)), stream(ready(26, "b", origin=28), item(26))]
+    with client.follow("room") as items:
+        next(items)
+    with client.follow("room", start=31, life=items.lineage) as items:
+        assert next(items)["offset"] == 26
+    assert (positions(fake)[1], positions(fake)[-1]) == (("a", "31"), ("b", "26"))
+    with pytest.raises(ValueError, match="life: expected"):
+        client.follow("room", life="a~1~origin")
+
+
 def test_cancelled_read_resumes(fake: FakeNodes) -> None:
     fake.answers = [stream(ready(1), "data: {", stays_open=True), stream(ready(1), item(1))]
 

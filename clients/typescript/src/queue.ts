@@ -330,7 +330,7 @@ export class Queue {
     const state = ended?.state ?? (isSending ? "sending" : "queued");
     const from = group.user ?? this.user ?? "";
     const shared = { room, state, from, own: true, time, ...(action && { action }), ...(why && { error: why }) } as const;
-    const messages = group.messages.map((message): UnsentMessage => ({ kind: "message", ...message, ...shared }));
+    const messages = group.messages.map(({ part_index, ...message }): UnsentMessage => ({ kind: "message", ...message, ...shared }));
     this.#views.set(group.id, { group, isSending, error, messages });
     return messages;
   }

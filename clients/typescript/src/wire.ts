@@ -79,6 +79,8 @@ export interface NewMessage {
   readonly ref?: string;
   readonly unread?: false;
   readonly stream?: "open" | "part" | "end";
+  /** How many parts the stream must have before this part or end. */
+  readonly part_index?: number;
 }
 
 /** What `hello` lists if the server has it. An older server would ignore some of the fields. */

@@ -93,6 +93,28 @@ it("a refused part does not take other messages with it", async () => {
   expect(stored(await open(theirs))).toEqual([0, "plain"]);
 });
 
+it.each([
+  ["kept all parts", [], { parts: ["Do ", "sign ", "it"], progress: "ended" }, []],
+  ["lost a part", ["NOT "], { parts: ["Do "], progress: "streaming" }, ["gone", "gone"]],
+])("a stream ends only if it is whole, after a restore that %s", async (_, lost, message, refusals) => {
+  const { room, sent, theirs } = await setUp(1);
+  const path = `${url(1).replace(/^ws/, "http")}/v1/rooms/${room.name}`;
+  const stream = room.stream("answer");
+  stream.append("Do ");
+  await sent();
+  const body = await (await fetch(`${path}/export`)).text();
+  for (const part of lost) stream.append(part);
+  await sent();
+  // After a deletion, only the writer knows how long the stream was.
+  expect((await fetch(path, { method: "DELETE" })).ok).toBe(true);
+  expect((await fetch(`${path}/import`, { method: "POST", body })).ok).toBe(true);
+  stream.append("sign ");
+  stream.end("it");
+  await sent();
+  expect(clients[0]!.outbox.getSnapshot().messages.map(({ error }) => error?.code)).toEqual(refusals);
+  expect((await open(theirs.window())).getSnapshot().messages.at(-1)).toMatchObject(message);
+});
+
 it("two devices agree on unread messages that they have not loaded", async () => {
   const { room, ids, theirs } = await setUp(20);
   const other = await open(connect("bob").room(room.name, { page: 3 }));

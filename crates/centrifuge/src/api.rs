@@ -173,5 +173,5 @@ impl Message {
 /// # Errors
 /// As `life`.
 pub async fn epoch(runner: &impl Runner, room: &RoomName) -> Result<String, Error> {
-    Ok(runner::life(runner, room).await?.life.to_string())
+    Ok(runner.epoch(&(&runner::life(runner, room).await?).into()))
 }

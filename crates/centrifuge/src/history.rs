@@ -5,7 +5,7 @@ use std::ops::Range;
 use roomkeeper_protocol::{
     Command, Error, ErrorCode, From, History, HistoryOk, Isolation, Item, Reply, RoomRef,
 };
-use roomkeeper_types::{Life, Offset};
+use roomkeeper_types::{Life, Lineage, Offset};
 
 use crate::codes::unrecoverable;
 use crate::publication::{self, Content};
@@ -52,12 +52,16 @@ pub async fn read(
         let text = format!("none of the next {SKIPPED_MAX} items is a message: move `since` by that many");
         return Err(Error::new(ErrorCode::TooLarge, text));
     }
-    Ok(HistoryResult { publications: page.publications, epoch: life.life.to_string(), offset: head - 1 })
+    Ok(HistoryResult {
+        publications: page.publications,
+        epoch: runner.epoch(&(&life).into()),
+        offset: head - 1,
+    })
 }
 
-/// Whether a position is of this life, or of the part of an earlier one that it continues.
+/// Whether a position is of this life, or of the part of another one that it shares.
 fn is_in(life: &Life, position: &Position) -> bool {
-    let shared = position.epoch.parse().ok().and_then(|earlier| life.shares_with(earlier));
+    let shared = position.epoch.parse().ok().and_then(|earlier: Lineage| earlier.fork(life));
     position.epoch.is_empty() || shared.is_some_and(|end| position.offset < end.get())
 }
 

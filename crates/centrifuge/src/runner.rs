@@ -1,12 +1,15 @@
 //! The way from a translated request to the rooms.
 
 use roomkeeper_protocol::{Command, Error, Reply, RoomRef};
-use roomkeeper_types::{Life, RoomName};
+use roomkeeper_types::{Life, Lineage, RoomName};
 
 /// Runs commands as one client.
 pub trait Runner: Sync {
     /// Runs a command. A successful reply is of the command's kind.
     fn run(&self, command: Command) -> impl Future<Output = Result<Reply, Error>> + Send;
+
+    /// The epoch of the positions that have this history.
+    fn epoch(&self, lineage: &Lineage) -> String;
 }
 
 /// The life that has a room's name now.

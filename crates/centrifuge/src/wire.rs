@@ -152,7 +152,7 @@ messages! {
         offset: u64 = [uint64, tag = 3],
     }
 
-    /// A position in a channel. Its `epoch` is our life.
+    /// A position in a channel. Its `epoch` is our life, with its lineage.
     Position {
         offset: u64 = [uint64, tag = 1],
         epoch: String = [string, tag = 2],

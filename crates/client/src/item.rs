@@ -111,6 +111,8 @@ impl Draft {
 
     /// Appends JSON to a stream that this user has opened. The server refuses it with `not_found` for any other id, with `gone` after
     /// an end, a redaction or 15 minutes of silence, and with `too_large` after 4,096 parts or 1 MiB.
+    ///
+    /// An outbox numbers the parts of the streams that it opens. Without one, see [`Draft::at_part_index`].
     pub fn part(stream: MessageId, data: Data) -> Self {
         Self::step(StreamStep::Part, Some(stream), data)
     }
@@ -118,6 +120,13 @@ impl Draft {
     /// The last part of a stream. An outbox withholds it after a refused part. Without one, check the parts' results first.
     pub fn end(stream: MessageId, data: Data) -> Self {
         Self::step(StreamStep::End, Some(stream), data)
+    }
+
+    /// Says how many parts precede this part or end. The server refuses it with `gone` if the stream has fewer, for example after a
+    /// restore. A part without an index is refused after any restore that may have lost parts.
+    pub fn at_part_index(mut self, index: u32) -> Self {
+        self.attributes = self.attributes.at_part_index(Some(index));
+        self
     }
 
     fn step(step: StreamStep, stream: Option<MessageId>, data: Data) -> Self {

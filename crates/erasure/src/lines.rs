@@ -112,7 +112,7 @@ impl Visitor for Collector {
                     write(Line::PrivateRoom { room, created: row.created })?;
                 }
                 if let Some(grant) = read::grant(rows, *life, user)? {
-                    write(Line::Grant { room, actions: grant.actions, since: grant.since })?;
+                    write(Line::Grant { room, actions: grant.actions, since: grant.since.offset() })?;
                 }
             }
             Entry::Cursor(cursor, offset) if cursor.user == *user => {

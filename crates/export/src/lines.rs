@@ -9,8 +9,8 @@ use roomkeeper_room::row::HoldRow;
 use roomkeeper_room::transfer::{Header, Record};
 use roomkeeper_room::{Item, NewMessage, Payload, PayloadKind, RoomOptions, Sender};
 use roomkeeper_types::{
-    Access, Ancestor, AppName, AppVersion, ConsumerId, Epoch, LINEAGE_MAX, MessageId, Offset, RoomName,
-    Timestamp, UserId, Via,
+    Access, Ancestor, AppName, AppVersion, ConsumerId, Epoch, GrantStart, LINEAGE_MAX, MessageId, Offset,
+    Origin, RoomName, Timestamp, UserId, Via,
 };
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
@@ -19,7 +19,7 @@ use crate::attributes::{AttributeFields, actions, names};
 use crate::removals::AsOf;
 
 /// A new field or kind of line takes the next version, since readers refuse what they do not know.
-pub(crate) const VERSION: u64 = 2;
+pub(crate) const VERSION: u64 = 3;
 
 type Json = Box<RawValue>;
 
@@ -78,6 +78,8 @@ pub(crate) enum Line {
         user: UserId,
         actions: Vec<String>,
         since: Offset,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        origin: Option<Origin>,
     },
     Row {
         key: String,
@@ -267,7 +269,9 @@ impl Line {
             Record::Cursor { user, consumer, offset } => {
                 Self::Cursor { user, consumer: consumer.as_str().to_owned(), offset }
             }
-            Record::Grant { user, actions, since } => Self::Grant { user, actions: names(actions), since },
+            Record::Grant { user, actions, since } => {
+                Self::Grant { user, actions: names(actions), since: since.offset(), origin: since.origin() }
+            }
             Record::Lineage(_) => return Err("a lineage belongs in the header".to_owned()),
             Record::Author(user) => Self::Author(user),
             Record::Sender(offset, Sender { from, via }) => Self::Sender { offset, from, via },
@@ -338,8 +342,8 @@ impl Line {
                     ConsumerId::from_stored(&consumer).map_err(|error| format!("consumer: {error}"))?;
                 Record::Cursor { user, consumer, offset }
             }
-            Self::Grant { user, actions: names, since } => {
-                Record::Grant { user, actions: actions(&names)?, since }
+            Self::Grant { user, actions: names, since, origin } => {
+                Record::Grant { user, actions: actions(&names)?, since: GrantStart::new(since, origin) }
             }
             Self::Author(user) => Record::Author(user),
             Self::Sender { offset, from, via } => Record::Sender(offset, Sender { from, via }),

@@ -5,7 +5,7 @@ use std::io::{self, BufRead, Read};
 
 use roomkeeper_room::transfer::{Header, Record};
 use roomkeeper_text::Lines;
-use roomkeeper_types::{Ancestor, Offset, RoomName};
+use roomkeeper_types::{Ancestor, GrantStart, Offset, Origin, RoomName};
 use serde::Deserialize;
 
 use crate::lines::{Line, VERSION};
@@ -204,7 +204,13 @@ impl Reader {
                 Ok(None)
             }
             (line, _) => {
-                let record = line.into_record()?;
+                let mut record = line.into_record()?;
+                if let Record::Grant { since: GrantStart::At { offset, origin: origin @ None }, .. } =
+                    &mut record
+                {
+                    *origin =
+                        self.lineage.first().map(|exported| Origin { life: exported.life, offset: *offset });
+                }
                 if record.size() > RECORD_MAX {
                     return Err("it holds more than 4 MiB of data".to_owned());
                 }

@@ -25,7 +25,13 @@ impl Writer {
     pub fn open(rows: &impl Rows, room: &RoomName, has_lineage: bool) -> Result<Option<Self>, RowsError> {
         let Some(records) = Records::open(rows, room)? else { return Ok(None) };
         // The oldest version that can say all of it, so that earlier releases import it.
-        let version = if has_lineage || records.need_format_4(rows)? { 2 } else { 1 };
+        let version = if records.need_format_5(rows)? {
+            3
+        } else if has_lineage || records.need_format_4(rows)? {
+            2
+        } else {
+            1
+        };
         let lineage = if has_lineage { records.lineage(rows)? } else { Vec::new() };
         let header = HeaderLine::new(version, room, records.header(), records.next_offset(), lineage);
         Ok(Some(Self { header: Some(header), records: Some(records), count: 0 }))

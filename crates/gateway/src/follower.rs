@@ -5,7 +5,8 @@
 use std::time::Duration;
 
 use roomkeeper_protocol::{Command, Error, ErrorCode, From, Join, JoinOk, Push, Reply, RoomRef};
-use roomkeeper_types::{Life, LifeId};
+use roomkeeper_rooms::Rooms;
+use roomkeeper_types::{Life, LifeId, Lineage, Offset};
 
 /// The pause after a failed join. It doubles with each further one.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -15,6 +16,10 @@ const FAILURES_MAX: u8 = 7;
 pub(crate) struct Follower {
     /// Has the position once a join has succeeded, so that no later one creates the room.
     join: Join,
+    /// The history of the position.
+    lineage: Option<Lineage>,
+    /// The position that a restored room has refused as `trimmed`, while a join finds out whether only the grant hides it.
+    refused: Option<(From, Error)>,
     state: State,
     continuity: Continuity,
     /// `None` until a join has succeeded: the client repeats the first one itself.
@@ -37,8 +42,8 @@ pub(crate) enum Continuity {
     Same,
     /// A new life, which has all items before the position.
     Restored,
-    /// A new life, which lacks some of them.
-    Rewound,
+    /// A new life, which lacks those from this offset on.
+    Rewound(Offset),
 }
 
 /// The transport's next action.
@@ -61,9 +66,31 @@ pub(crate) enum Verdict {
     Rejoin(Duration),
 }
 
+/// How event ids and Centrifuge's epochs name a position's history. Nodes before format 5 read only the id of a life.
+pub(crate) fn label(lineage: &Lineage, rooms: &Rooms) -> String {
+    if rooms.host.has_format_5() { lineage.to_string() } else { lineage.life().to_string() }
+}
+
 impl Follower {
-    pub(crate) fn new(join: Join) -> Self {
-        Self { join, state: State::Waiting, continuity: Continuity::Same, failures: None }
+    /// `lineage` is the history of the position in `join`, if the client has named one.
+    pub(crate) fn new(mut join: Join, lineage: Option<Lineage>) -> Self {
+        join.room.life = lineage.as_ref().map(Lineage::life);
+        Self {
+            join,
+            lineage,
+            refused: None,
+            state: State::Waiting,
+            continuity: Continuity::Same,
+            failures: None,
+        }
+    }
+
+    /// The history of the position.
+    ///
+    /// # Panics
+    /// Before the first [`Step::Joined`].
+    pub(crate) fn lineage(&self) -> &Lineage {
+        self.lineage.as_ref().expect("a follower that has joined knows its life")
     }
 
     /// The life of the position.
@@ -81,6 +108,8 @@ impl Follower {
     pub(crate) fn join_latest(&mut self) -> Command {
         self.join.from = From::Latest;
         self.join.room.life = None;
+        self.lineage = None;
+        self.refused = None;
         self.continuity = Continuity::Same;
         self.join()
     }
@@ -93,6 +122,10 @@ impl Follower {
             (Err(error), _) if error.code == ErrorCode::Recreated => {
                 Step::Send(Command::Life(RoomRef { life: None, ..self.join.room.clone() }))
             }
+            (Err(error), _) if error.code == ErrorCode::Trimmed && self.may_be_hidden() => {
+                self.refused = Some((std::mem::replace(&mut self.join.from, From::Beginning), error));
+                Step::Send(self.join())
+            }
             (Err(error), Some(failures)) if error.code.is_retryable() && failures < FAILURES_MAX => {
                 self.failures = Some(failures + 1);
                 self.state = State::Waiting;
@@ -103,7 +136,18 @@ impl Follower {
         }
     }
 
+    /// Whether a restore may have brought back items from before the reader's grant, which leave no gap.
+    fn may_be_hidden(&self) -> bool {
+        self.continuity != Continuity::Same && self.refused.is_none()
+    }
+
     fn joined(&mut self, joined: JoinOk) -> Step {
+        if let Some((_, trimmed)) = self.refused.take()
+            && joined.since != Some(joined.from)
+        {
+            return Step::Failed(trimmed);
+        }
+        self.lineage = Some(joined.current.as_deref().map_or(joined.life.into(), Lineage::from));
         self.join.room.life = Some(joined.life);
         self.join.from = From::Offset(joined.from);
         if self.state == State::Overtaken {
@@ -115,17 +159,21 @@ impl Follower {
     }
 
     fn continue_in(&mut self, life: &Life) -> Step {
-        let Some(parting) = self.life().and_then(|former| life.shares_with(former)) else {
+        let Some(parting) = self.lineage.as_ref().and_then(|former| former.fork(life)) else {
             return Step::Failed(Error::new(
                 ErrorCode::Recreated,
                 "the room was deleted, and another one has its name",
             ));
         };
+        if let Some((from, _)) = self.refused.take() {
+            self.join.from = from;
+        }
         self.join.room.life = Some(life.life);
+        self.lineage = Some(life.into());
         self.continuity = self.continuity.max(Continuity::Restored);
         if matches!(self.join.from, From::Offset(from) if from > parting) {
             self.join.from = From::Offset(parting);
-            self.continuity = Continuity::Rewound;
+            self.continuity = Continuity::Rewound(parting);
         }
         Step::Send(self.join())
     }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{
-    Access, AppLimitError, Attributes, Offset, ReservedName, RoomName, RowWrite, UserId, Via,
+    Access, AppLimitError, Attributes, GrantStart, Offset, ReservedName, RoomName, RowWrite, UserId, Via,
 };
 
 use crate::apply::{Applier, Stop};
@@ -249,7 +249,7 @@ impl OpenRoom {
         for change in &ran.grants {
             let (from, id) =
                 (UserId::from(&self.row.name), ran.id(self.life, TellId { at: self.row.next, place: 0 }));
-            let by = Granter { sender: (&from, Via::Room), since: Offset::FIRST, id };
+            let by = Granter { sender: (&from, Via::Room), since: GrantStart::Beginning, id };
             self.change_grant(run, change, by, stamp, &mut effects)?;
         }
         Ok(effects)

@@ -23,7 +23,7 @@ use crate::overlay::{Overlay, Place, Run, Slot, Stamp};
 use crate::restore::salt;
 use crate::row::{RoomApp, RoomRow};
 use crate::staging::Stagings;
-use crate::streams::check_parts;
+use crate::streams::{check_parts, take_part_indexes};
 use crate::{
     Batch, Command, Create, Delete, Forward, HoldId, NewMessage, Publish, RoomOptions, Rows, RowsError,
     Rules, Write,
@@ -231,6 +231,7 @@ impl<'r, R: Rows> Applier<'r, R> {
         effects: &mut Vec<Effect>,
     ) -> Result<Outcome, Stop> {
         let kind = self.scratch.check_messages(&publish.messages)?;
+        let part_indexes = take_part_indexes(&mut publish.messages);
         if publish.ran.as_ref().is_some_and(|ran| ran.handled.len() != publish.messages.len()) {
             return Err(Refusal::Malformed("an app handles each message of a publish once").into());
         }
@@ -279,7 +280,7 @@ impl<'r, R: Rows> Applier<'r, R> {
                 (Offset::FIRST, options)
             }
         };
-        check_parts(self.overlay.open(slot), &publish, stamp.time)?;
+        check_parts(self.overlay.open(slot), &publish, &part_indexes, stamp.time)?;
         if let Some(expected) = publish.expect.filter(|expected| *expected != next) {
             return Err(Refusal::Expected { expected, next }.into());
         }

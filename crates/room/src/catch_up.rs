@@ -1,7 +1,7 @@
 //! Applies to a staged room what its original has removed while the import ran. This is part of the command that names the room, so no
 //! removal falls between the two.
 
-use roomkeeper_types::{Attributes, ItemKind, LifeId, Offset, UserId, Via};
+use roomkeeper_types::{Attributes, GrantStart, ItemKind, LifeId, Lineage, Offset, RestoredLog, UserId, Via};
 
 use crate::apply::{Applier, Stop};
 use crate::open::OpenRoom;
@@ -9,7 +9,7 @@ use crate::overlay::{Run, Stamp};
 use crate::ran::derived_id;
 use crate::row::GrantRow;
 use crate::transfer::{CATCH_UP_MAX, CatchUp, Position};
-use crate::{Effect, Import, Rows, RowsError, TellId};
+use crate::{Effect, Import, Rows, RowsError, Rules, TellId};
 
 /// Bytes of the replaced room's newest items that one command reads. Replicas agree on it: never change it.
 const TAIL_BYTES_MAX: usize = 16 << 20;
@@ -34,11 +34,14 @@ impl<R: Rows> Applier<'_, R> {
             (_, Some(_)) => None,
             (_, None) => Some(Vec::new()),
         };
+        let present = self.overlay.open(slot).map(|(present, run)| present.describe(run)).transpose()?;
+        let present = present.as_ref().map(Lineage::from);
         let (staging, run) = self.staged(&import.room, life)?;
         staging.check_leaves()?;
         let Some(tail) = tail.filter(|_| redactions.len() <= CATCH_UP_MAX) else { return Ok(false) };
         let room = &mut staging.room;
-        let end = room.row.next;
+        let ancestors = room.describe(run)?.lineage.unwrap_or_default();
+        let log = RestoredLog { ancestors: &ancestors, end: room.row.next };
         for change in
             redactions.into_iter().map(|id| Attributes::of_target(ItemKind::Redaction, id)).chain(tail)
         {
@@ -60,7 +63,7 @@ impl<R: Rows> Applier<'_, R> {
                     if keeps_grants && room.is_granted() =>
                 {
                     let current = run.grant(seen.life, user)?.filter(|_| change.kind == ItemKind::Grant);
-                    room.copy_grant(run, user, current, end)?;
+                    room.copy_grant(run, user, current, present.as_ref(), log)?;
                 }
                 _ => {}
             }
@@ -91,21 +94,26 @@ impl OpenRoom {
         Ok((changes.len() as u64 == expected).then_some(changes))
     }
 
-    /// Gives a user the grant that it has in the replaced room. A new one that hides any history hides all items below `end`.
+    /// Gives a user the grant that it has in the replaced room, whose history is `present`.
     fn copy_grant<R: Rows>(
         &mut self,
         run: &mut Run<'_, R>,
         user: &UserId,
         current: Option<GrantRow>,
-        end: Offset,
+        present: Option<&Lineage>,
+        log: RestoredLog<'_>,
     ) -> Result<(), RowsError> {
         let staged = run.grant(self.life, user)?;
         if let Some(staged) = staged {
             self.remove_grant(run, user, staged)?;
         }
         if let Some(GrantRow { actions, since, .. }) = current {
-            let since =
-                if since == Offset::FIRST { since } else { staged.map_or(end, |staged| staged.since) };
+            let staged = staged.map(|staged| staged.since);
+            let since = match since {
+                _ if run.rules >= Rules::Format5 => since.carry(present, log, staged),
+                GrantStart::Beginning => since,
+                GrantStart::At { .. } => staged.unwrap_or(GrantStart::new(log.end, None)),
+            };
             self.add_grant(run, user, actions, since);
         }
         Ok(())

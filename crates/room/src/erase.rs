@@ -1,6 +1,6 @@
 //! Applies the steps of erasing a user from a room. The shard's owner finds the user's data outside the log, and each step checks it again.
 
-use roomkeeper_types::{Actions, Attributes, ItemKind, Offset, UserId, Via};
+use roomkeeper_types::{Actions, Attributes, GrantStart, ItemKind, Offset, UserId, Via};
 
 use crate::apply::{Applier, Stop};
 use crate::grants::Granter;
@@ -30,7 +30,13 @@ impl<R: Rows> Applier<'_, R> {
 
         let id = derived_id(&seed.0, *life, TellId { at: next, place: 0 });
         let revocation = GrantChange { user: user.clone(), actions: Actions::NONE, since: None };
-        room.change_grant(run, &revocation, Granter { sender, since: Offset::FIRST, id }, stamp, effects)?;
+        room.change_grant(
+            run,
+            &revocation,
+            Granter { sender, since: GrantStart::Beginning, id },
+            stamp,
+            effects,
+        )?;
 
         let mut messages = 0;
         for offset in offsets {

@@ -5,8 +5,8 @@
 
 use bytes::Bytes;
 use roomkeeper_types::{
-    Access, Action, Actions, Attributes, ItemKind, LifeId, MessageId, Offset, RoomName, Since, Timestamp,
-    UserId, Via,
+    Access, Action, Actions, Attributes, GrantStart, ItemKind, LifeId, MessageId, Offset, Origin, RoomName,
+    Since, Timestamp, UserId, Via,
 };
 
 use crate::apply::{Applier, Stop, check_life};
@@ -15,7 +15,9 @@ use crate::open::OpenRoom;
 use crate::overlay::{Place, Run, Stamp};
 use crate::ran::derived_id;
 use crate::row::{self, GrantRow, SlotRow, TellRow};
-use crate::{Due, DueKind, Effect, Grant, GrantChange, Outcome, Refusal, Rows, RowsError, TellId, keys};
+use crate::{
+    Due, DueKind, Effect, Grant, GrantChange, Outcome, Refusal, Rows, RowsError, Rules, TellId, keys,
+};
 
 /// Most grants of a room. Replicas agree on it: never change it.
 pub const GRANTS_MAX: u32 = 1_000_000;
@@ -40,8 +42,8 @@ pub fn is_notice_room(room: &RoomName) -> bool {
 #[derive(Clone, Copy)]
 pub(crate) struct Granter<'a> {
     pub(crate) sender: (&'a UserId, Via),
-    /// The first offset that it may read itself, and so may show to others.
-    pub(crate) since: Offset,
+    /// What it may read itself, and so may show to others.
+    pub(crate) since: GrantStart,
     /// The id of the change's item.
     pub(crate) id: MessageId,
 }
@@ -61,7 +63,7 @@ impl<R: Rows> Applier<'_, R> {
         }
         let is_leaving = change.user == *from && change.actions.is_empty();
         let since = match run.grant(room.life, from)? {
-            _ if *is_exempt => Offset::FIRST,
+            _ if *is_exempt => GrantStart::Beginning,
             Some(own) if is_leaving || own.actions.has(Action::Manage) => own.since,
             // It may be a retry. The room's size is none of this user's business.
             None if is_leaving => return Ok(Outcome::Granted { offset: Offset(0) }),
@@ -152,7 +154,7 @@ impl OpenRoom {
     /// Gives the creator of a new room all actions, if the room has grants.
     pub(crate) fn grant_creator<R: Rows>(&mut self, run: &mut Run<'_, R>, creator: &UserId, now: Timestamp) {
         if self.is_granted() {
-            self.add_grant(run, creator, Actions::ALL, Offset::FIRST);
+            self.add_grant(run, creator, Actions::ALL, GrantStart::Beginning);
             run.announce((&self.row.name, self.life), (creator, true), Offset(0), now);
         }
     }
@@ -169,13 +171,16 @@ impl OpenRoom {
         let (former, at) = (run.grant(self.life, user)?, self.row.next);
         match former {
             None if actions.is_empty() => return Ok(()),
-            None => {
-                self.add_grant(run, user, *actions, if *since == Some(Since::Now) { at } else { by.since })
+            None if *since == Some(Since::Now) => {
+                let origin = (run.rules >= Rules::Format5).then_some(Origin { life: self.life, offset: at });
+                self.add_grant(run, user, *actions, GrantStart::new(at, origin));
             }
+            None => self.add_grant(run, user, *actions, by.since),
             Some(former) if actions.is_empty() => self.remove_grant(run, user, former)?,
             Some(former) => {
-                let lifted = (*since == Some(Since::Beginning)).then(|| former.since.min(by.since));
-                let grant = GrantRow { actions: *actions, since: lifted.unwrap_or(former.since), ..former };
+                let is_lifted = *since == Some(Since::Beginning) && by.since.is_before(former.since);
+                let since = if is_lifted { by.since } else { former.since };
+                let grant = GrantRow { actions: *actions, since, ..former };
                 if grant == former {
                     return Ok(());
                 }
@@ -203,7 +208,7 @@ impl OpenRoom {
         run: &mut Run<'_, R>,
         user: &UserId,
         actions: Actions,
-        since: Offset,
+        since: GrantStart,
     ) {
         let slot = self.row.tallies.grants;
         run.put(keys::grant(self.life, user), GrantRow { actions, since, slot }.encode());

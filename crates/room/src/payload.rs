@@ -1,8 +1,11 @@
 //! Payloads that carry attributes beside their content: replies, edits, redactions, and changes of grants.
 //!
 //! ```text
-//! kind u8 │ u8: 1 quiet + 2 redacted + 4 × step of a stream │ ref? (16) │ user? │ actions u8 │ the content's kind u8 │ content …
+//! kind u8 │ u8: 1 quiet + 2 redacted + 4 × step of a stream + 16 indexed │ ref? (16) │ user? │ actions u8
+//!   │ the part's index u32, if indexed │ the content's kind u8 │ content …
 //! ```
+//!
+//! Only entries of format 5 have a part's index. Applying removes it.
 //!
 //! Entries, rows, holds and hashes treat these bytes as they treat any payload, so a plain message pays nothing for them.
 
@@ -15,6 +18,7 @@ use crate::{Payload, PayloadKind};
 const QUIET: u8 = 1;
 const REDACTED: u8 = 2;
 const STEP: u8 = 4;
+const INDEXED: u8 = 16;
 
 impl Payload {
     /// A payload with these attributes. `content` has none of its own.
@@ -28,12 +32,16 @@ impl Payload {
         let kind = ItemKind::STORED.iter().position(|kind| *kind == attributes.kind);
         out.put_u8(kind.map_or(u8::MAX, |kind| kind as u8));
         let step = attributes.stream.map_or(0, |step| step as u8 + 1);
-        out.put_u8(
-            u8::from(attributes.is_quiet) * QUIET + u8::from(attributes.is_redacted) * REDACTED + step * STEP,
-        );
+        let flags = u8::from(attributes.is_quiet) * QUIET
+            + u8::from(attributes.is_redacted) * REDACTED
+            + u8::from(attributes.part_index.is_some()) * INDEXED;
+        out.put_u8(flags + step * STEP);
         out.put_option(attributes.reference, |out, id| out.put_slice(&id.0));
         out.put_option(attributes.user.as_ref(), |out, user| out.put_name(user.as_str()));
         out.put_u8(attributes.actions.bits());
+        if let Some(index) = attributes.part_index {
+            out.put_u32(index);
+        }
         out.put_u8(content.kind.code());
         out.put_slice(&content.bytes);
         Self { kind: PayloadKind::Extended, bytes: out.into() }
@@ -81,11 +89,12 @@ impl Payload {
         read.kind = *ItemKind::STORED.get(usize::from(parts.u8()?)).ok_or("the item's kind is unknown")?;
         let flags = parts.u8()?;
         (read.is_quiet, read.is_redacted) = (flags & QUIET != 0, flags & REDACTED != 0);
-        if let Some(step) = usize::from(flags / STEP).checked_sub(1) {
+        if let Some(step) = usize::from((flags & !INDEXED) / STEP).checked_sub(1) {
             read.stream = Some(*StreamStep::ALL.get(step).ok_or("the item's flags are unknown")?);
         }
         (read.reference, read.user) = (parts.option(Reader::message_id)?, parts.option(Reader::user)?);
         read.actions = parts.actions()?;
+        read.part_index = (flags & INDEXED != 0).then(|| parts.u32()).transpose()?;
         let content = Self { kind: parts.kind()?, bytes: self.bytes.slice_ref(parts.bytes(parts.left())?) };
 
         let has_content = content.kind != PayloadKind::Withheld;
@@ -98,6 +107,7 @@ impl Payload {
         let is_valid = fits_kind
             && (read.stream.is_none() || read.kind == ItemKind::Message)
             && (!read.is_part() || (read.reference.is_some() && content.kind != PayloadKind::Binary))
+            && (read.part_index.is_none() || read.is_part())
             && content.kind != PayloadKind::Extended
             && !(read.is_redacted && has_content)
             && (read.kind == ItemKind::Grant) != read.actions.is_empty();

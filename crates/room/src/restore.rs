@@ -64,9 +64,10 @@ impl RestoreTag {
             let mut writes = Vec::new();
             for (life, next) in rooms {
                 let former = Self(self.0.wrapping_neg()).life(life);
-                let mut row = LineageRow::read(rows, life)?
-                    .unwrap_or(LineageRow { original: untagged(former), ancestors: Vec::new() });
-                row.ancestors = Ancestor { life: former, next }.before(&row.ancestors);
+                let (original, earlier) = LineageRow::read(rows, life)?
+                    .map_or((untagged(former), Vec::new()), |row| (row.original, row.ancestors));
+                let ancestors = Ancestor { life: former, next }.before(&earlier);
+                let row = LineageRow { original, ancestors, uncertain_below: None };
                 writes.push(Write::Put(keys::lineage(life).into(), row.encode()));
             }
             write(&writes)?;

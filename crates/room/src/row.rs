@@ -14,6 +14,7 @@ use roomkeeper_types::{Offset, Timestamp};
 
 pub use app::{RoomApp, TellRow, decode_app_row, encode_app_row};
 pub use grant::{GrantRow, SlotRow};
+pub(crate) use grant::{put_start, read_start, version_for};
 pub use hold::HoldRow;
 pub(crate) use hold::data_bytes;
 pub(crate) use relations::RelationCounts;

@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use roomkeeper_types::{
-    Actions, ConsumerId, Epoch, ItemKind, MessageId, Offset, RowWrite, Timestamp, UserId, Via,
+    Actions, ConsumerId, Epoch, GrantStart, ItemKind, MessageId, Offset, Origin, RowWrite, Timestamp, UserId,
+    Via,
 };
 
 use crate::apply::Stop;
@@ -133,12 +134,18 @@ impl Staging {
         run: &mut Run<'_, R>,
         user: &UserId,
         actions: Actions,
-        since: Offset,
+        since: GrantStart,
     ) -> Result<(), Stop> {
         let room = &mut self.room;
         require(room.is_granted(), "only a room with the access granted has grants")?;
         require(!actions.is_empty(), "actions: expected at least one")?;
-        require((Offset::FIRST..=room.row.next).contains(&since), "since: expected an offset of the room")?;
+        let is_in_room = (Offset::FIRST..=room.row.next).contains(&since.offset());
+        require(is_in_room, "since: expected an offset of the room")?;
+        let is_offset = |origin: Origin| (Offset::FIRST..=Offset::MAX).contains(&origin.offset);
+        require(
+            since.origin().is_none_or(is_offset),
+            "origin: expected an offset of 1 or more, and below 2^53",
+        )?;
         require(run.grant(room.life, user)?.is_none(), "the user has a grant already")?;
         require(room.row.tallies.grants < GRANTS_MAX, "the room has too many grants")?;
         room.add_grant(run, user, actions, since);

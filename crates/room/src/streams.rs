@@ -1,7 +1,7 @@
 //! Decides whether a stream takes another part. `docs/reading.md` describes streams.
 
-use std::collections::HashMap;
 use std::collections::hash_map::Entry;
+use std::collections::{BTreeMap, HashMap};
 
 use roomkeeper_types::{MessageId, Progress, StreamStep, Timestamp, UserId, Via};
 
@@ -9,7 +9,9 @@ use crate::apply::Stop;
 use crate::hash::Digest;
 use crate::open::OpenRoom;
 use crate::overlay::Run;
-use crate::{NewMessage, Publish, Refusal, Rows, RowsError, Target, TargetError};
+use crate::{
+    NewMessage, Payload, PayloadKind, Publish, Refusal, Rows, RowsError, Rules, Target, TargetError,
+};
 
 /// Most parts of a stream before its end: a redaction rewrites them all. Replicas agree on it: never change it.
 pub const PARTS_MAX: usize = 4_096;
@@ -21,12 +23,29 @@ pub const STREAM_BYTES_MAX: usize = 1 << 20;
 struct OpenStream {
     parts: u64,
     bytes: u64,
+    /// Whether a restore may have lost its latest parts. Then only a part with an index continues it.
+    is_uncertain: bool,
+}
+
+/// Removes the indexes from the parts of a publish, and returns them by id. A retry is then the same message with or without its index.
+pub(crate) fn take_part_indexes(messages: &mut [NewMessage]) -> BTreeMap<MessageId, u32> {
+    let mut indexes = BTreeMap::new();
+    for new in messages.iter_mut().filter(|new| new.payload.kind == PayloadKind::Extended) {
+        if let (Some(mut attributes), content) = new.payload.split()
+            && let Some(index) = attributes.part_index.take()
+        {
+            indexes.insert(new.id, index);
+            new.payload = Payload::with(&attributes, content);
+        }
+    }
+    indexes
 }
 
 /// Checks the parts of a publish, whose earlier messages may open their streams. `room` is `None` if the publish creates it.
 pub(crate) fn check_parts<R: Rows>(
     mut room: Option<(&mut OpenRoom, &mut Run<'_, R>)>,
     publish: &Publish,
+    part_indexes: &BTreeMap<MessageId, u32>,
     now: Timestamp,
 ) -> Result<(), Stop> {
     // Looked up only.
@@ -52,6 +71,13 @@ pub(crate) fn check_parts<R: Rows>(
         };
         let refuse = |error| Refusal::Target { index, id: new.id, target, error };
         let open = stream.as_mut().map_err(|error| refuse(*error))?;
+        match part_indexes.get(&new.id) {
+            Some(before) if u64::from(*before) > open.parts => {
+                return Err(refuse(TargetError::StreamGap).into());
+            }
+            None if open.is_uncertain => return Err(refuse(TargetError::StreamRestored).into()),
+            Some(_) | None => open.is_uncertain = false,
+        }
         open.parts += 1;
         open.bytes += new.payload.bytes.len() as u64;
         if step == StreamStep::End {
@@ -73,6 +99,7 @@ impl OpenRoom {
         now: Timestamp,
     ) -> Result<Result<OpenStream, TargetError>, RowsError> {
         let counts = self.relation_counts(run, id)?;
+        let mut is_uncertain = false;
         let is_over = if publish.via == Via::Client {
             let Target::Kept(opening) = self.target(run, id)? else { return Ok(Err(TargetError::NoStream)) };
             let attributes = opening.attributes();
@@ -82,6 +109,7 @@ impl OpenRoom {
                 return Ok(Err(TargetError::NoStream));
             }
             let newest = self.log.item(run.rows, counts.last_part.max(opening.offset))?;
+            is_uncertain = run.rules >= Rules::Format5 && newest.offset < self.uncertain_below(run)?;
             attributes.is_redacted || newest.progress(now) != Progress::Streaming
         } else {
             // A call goes on when retention has trimmed the beginning of its answer.
@@ -89,7 +117,7 @@ impl OpenRoom {
         };
         Ok(match is_over {
             true => Err(TargetError::StreamOver),
-            false => Ok(OpenStream { parts: counts.parts, bytes: counts.part_bytes }),
+            false => Ok(OpenStream { parts: counts.parts, bytes: counts.part_bytes, is_uncertain }),
         })
     }
 

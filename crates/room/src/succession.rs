@@ -7,37 +7,60 @@ use crate::hash::Digest;
 use crate::lineage::LineageRow;
 use crate::open::OpenRoom;
 use crate::overlay::Run;
-use crate::{Outcome, Publish, Refusal, Rows, RowsError, keys};
+use crate::{Outcome, Publish, Refusal, Rows, RowsError, Rules, keys};
 
 impl OpenRoom {
-    fn describe<R: Rows>(&self, run: &mut Run<'_, R>) -> Result<Life, RowsError> {
+    fn lineage<R: Rows>(&self, run: &mut Run<'_, R>) -> Result<Option<LineageRow>, RowsError> {
         let key = keys::lineage(self.life);
-        let row = run.get(&key)?.map(|value| LineageRow::decode(&key, &value)).transpose()?;
-        let lineage = row.map(|row| row.ancestors);
+        run.get(&key)?.map(|value| LineageRow::decode(&key, &value)).transpose()
+    }
+
+    pub(crate) fn describe<R: Rows>(&self, run: &mut Run<'_, R>) -> Result<Life, RowsError> {
+        let lineage = self.lineage(run)?.map(|row| row.ancestors);
         Ok(Life { life: self.life, created: self.row.created, access: self.row.options.access, lineage })
+    }
+
+    /// See [`LineageRow::uncertain_below`].
+    pub(crate) fn uncertain_below<R: Rows>(&self, run: &mut Run<'_, R>) -> Result<Offset, RowsError> {
+        Ok(self.lineage(run)?.map_or(Offset::FIRST, |row| row.uncertain_below()))
     }
 
     /// Sets the lineage of a staged room.
     pub(crate) fn set_lineage<R: Rows>(&self, run: &mut Run<'_, R>, ancestors: Vec<Ancestor>) {
-        run.put(keys::lineage(self.life), LineageRow { original: self.life, ancestors }.encode());
+        let row = LineageRow { original: self.life, ancestors, uncertain_below: None };
+        run.put(keys::lineage(self.life), row.encode());
     }
 
     /// Adds the room that a staged room replaces to its lineage, if they are related. Clients that know only that life's id need this.
     pub(crate) fn succeed<R: Rows>(&self, run: &mut Run<'_, R>, replaced: &Self) -> Result<(), RowsError> {
-        let own = self.describe(run)?;
         let former = replaced.describe(run)?;
-        let Some(mut next) = own.continues(&former) else { return Ok(()) };
-        let Some(mut ancestors) = own.lineage else { return Ok(()) };
+        let Some(mut next) = self.describe(run)?.continues(&former) else { return Ok(()) };
+        let Some(mut row) = self.lineage(run)? else { return Ok(()) };
         if next == Offset::FIRST {
             next = self.find_fork(run, replaced)?;
         }
-        for ancestor in (Ancestor { life: former.life, next }).before(&former.lineage.unwrap_or_default()) {
-            if ancestors.len() < LINEAGE_MAX && ancestors.iter().all(|known| known.life != ancestor.life) {
-                ancestors.push(ancestor);
+        let is_format_5 = run.rules >= Rules::Format5;
+        if is_format_5 && next >= row.uncertain_below() && self.has_all_parts_of(replaced, next) {
+            row.uncertain_below = Some(replaced.uncertain_below(run)?.min(next));
+        }
+        // The oldest life stays last, where a full lineage keeps it.
+        let at_end = usize::from(is_format_5 && !row.ancestors.is_empty());
+        let lives =
+            [Ancestor { life: former.life, next }].into_iter().chain(former.lineage.unwrap_or_default());
+        for Ancestor { life, next: own_next } in lives.take(LINEAGE_MAX) {
+            if row.ancestors.len() < LINEAGE_MAX && row.ancestors.iter().all(|known| known.life != life) {
+                row.ancestors
+                    .insert(row.ancestors.len() - at_end, Ancestor { life, next: own_next.min(next) });
             }
         }
-        self.set_lineage(run, ancestors);
+        run.put(keys::lineage(self.life), row.encode());
         Ok(())
+    }
+
+    /// Whether the replaced room has no parts from `fork` on, where this room's copy of its log ends.
+    fn has_all_parts_of(&self, replaced: &Self, fork: Offset) -> bool {
+        let parts = |room: &Self| (room.row.first, room.row.relations.map_or(0, |index| index.parts));
+        replaced.row.next == fork || parts(self) == parts(replaced)
     }
 
     /// The offset after the last item that both logs keep, by binary search. Exports of version 1 name no life to compare.

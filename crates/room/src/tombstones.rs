@@ -4,16 +4,17 @@
 //!
 //! ```text
 //! version u8 = 1 │ expires u64 │ actions u8 │ since u64       a redaction has no actions
+//! version u8 = 2 │ as 1 │ origin: life │ offset u64           from format 5 on
 //! ```
 
 use bytes::BufMut;
-use roomkeeper_types::{Actions, MessageId, Offset, RoomName, Timestamp, UserId};
+use roomkeeper_types::{Actions, GrantStart, MessageId, RoomName, Timestamp, UserId};
 
 pub use crate::due::TombstoneId;
 use crate::open::OpenRoom;
 use crate::overlay::Run;
 use crate::retention::after;
-use crate::row::{V1, read_v1};
+use crate::row::{self, V2, put_start, read_start, version_for};
 use crate::wire::WriteExt;
 use crate::{Due, DueKind, Rows, RowsError, Rules, keys};
 
@@ -54,8 +55,8 @@ pub struct Tombstone {
     expires: Timestamp,
     /// The grant's latest actions.
     pub actions: Actions,
-    /// The first offset that they apply to.
-    pub since: Offset,
+    /// Its latest start.
+    pub since: GrantStart,
 }
 
 impl Tombstone {
@@ -69,8 +70,8 @@ impl Tombstone {
     }
 
     fn decode(key: &[u8], value: &[u8]) -> Result<Self, RowsError> {
-        read_v1(key, value, |row| {
-            Ok(Self { expires: row.time()?, actions: row.actions()?, since: row.offset()? })
+        row::read(key, value, V2, |version, row| {
+            Ok(Self { expires: row.time()?, actions: row.actions()?, since: read_start(row, version)? })
         })
     }
 }
@@ -78,7 +79,7 @@ impl Tombstone {
 impl OpenRoom {
     pub(crate) fn record_redaction<R: Rows>(&self, run: &mut Run<'_, R>, target: MessageId, now: Timestamp) {
         let id = TombstoneId::new(&self.row.name, self.row.created, Removed::Content(target));
-        self.put_tombstone(run, id, Actions::NONE, Offset::FIRST, now);
+        self.put_tombstone(run, id, Actions::NONE, GrantStart::Beginning, now);
     }
 
     /// Records a grant that has just changed, if it has lost one of the `former` actions now or has lost any before.
@@ -96,7 +97,13 @@ impl OpenRoom {
         let grant = run.grant(self.life, user)?;
         let actions = grant.map_or(Actions::NONE, |grant| grant.actions);
         if former.iter().any(|action| !actions.has(action)) || run.get(&keys::tombstone(id))?.is_some() {
-            self.put_tombstone(run, id, actions, grant.map_or(Offset::FIRST, |grant| grant.since), now);
+            self.put_tombstone(
+                run,
+                id,
+                actions,
+                grant.map_or(GrantStart::Beginning, |grant| grant.since),
+                now,
+            );
         }
         Ok(())
     }
@@ -125,14 +132,14 @@ impl OpenRoom {
         run: &mut Run<'_, R>,
         id: TombstoneId,
         actions: Actions,
-        since: Offset,
+        since: GrantStart,
         now: Timestamp,
     ) {
         let expires = after(now, TOMBSTONE_MS);
-        let mut value = vec![V1];
+        let mut value = vec![version_for(since)];
         value.put_time(expires);
         value.put_u8(actions.bits());
-        value.put_u64(since.get());
+        put_start(&mut value, since);
         run.put(keys::tombstone(id), value.into());
         run.put_due(Due { time: expires, life: self.life, what: DueKind::Tombstone(id) });
     }

@@ -60,6 +60,11 @@ pub trait Host: Send + Sync + 'static {
         !self.has_format_2()
     }
 
+    /// Whether the cluster has format 5.
+    fn has_format_5(&self) -> bool {
+        self.has_format_4()
+    }
+
     /// The records of erasures, as far as this node has applied them.
     fn erasures(&self) -> Vec<Bytes> {
         Vec::new()
@@ -260,6 +265,10 @@ impl Host for cluster::Node {
 
     fn has_format_4(&self) -> bool {
         self.has_format_4()
+    }
+
+    fn has_format_5(&self) -> bool {
+        self.has_format_5()
     }
 
     fn erasures(&self) -> Vec<Bytes> {

@@ -11,7 +11,7 @@ use roomkeeper_auth::Identity;
 use roomkeeper_export::{Part, Reader};
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::transfer::{Header, Record, Step};
-use roomkeeper_types::{LifeId, RoomName};
+use roomkeeper_types::{GrantStart, LifeId, RoomName};
 use serde::Serialize;
 use tokio::time::Instant;
 
@@ -193,7 +193,14 @@ impl Import {
 
     /// Stages records in one step.
     async fn add(&self, staged: &mut Staged, records: Vec<Numbered>) -> Result<(), Error> {
-        let (lines, records): (Vec<_>, Vec<_>) = records.into_iter().unzip();
+        let (lines, mut records): (Vec<_>, Vec<_>) = records.into_iter().unzip();
+        if !self.rooms.host.has_format_5() {
+            for record in &mut records {
+                if let Record::Grant { since, .. } = record {
+                    *since = GrantStart::new(since.offset(), None);
+                }
+            }
+        }
         if !records.is_empty() {
             self.step(Step::Add { life: staged.life, before: staged.records, records }, &lines).await?;
         }

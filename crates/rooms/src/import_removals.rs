@@ -10,7 +10,9 @@ use roomkeeper_export::removals::{Answer, Erased, Filter, FilterError, Grant, PA
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_room::GRANTS_MAX;
 use roomkeeper_room::transfer::{CATCH_UP_MAX, CatchUp, Header, Position, Record};
-use roomkeeper_types::{Access, MessageId, Offset, RoomName, Timestamp, UserId};
+use roomkeeper_types::{
+    Access, Ancestor, Lineage, MessageId, Offset, RestoredLog, RoomName, Timestamp, UserId,
+};
 use serde::Deserialize;
 use tokio::time::Instant;
 
@@ -45,6 +47,8 @@ pub(crate) struct Removals<'a> {
     /// The name in the export's header.
     exported: RoomName,
     created: Timestamp,
+    /// The lives that the export continues.
+    ancestors: Vec<Ancestor>,
     /// The replaced room first, which may be an earlier copy of the exported one.
     originals: Vec<Original>,
     filter: Filter,
@@ -65,6 +69,7 @@ impl<'a> Removals<'a> {
             import,
             exported: exported.clone(),
             created: header.created,
+            ancestors: reader.lineage().to_vec(),
             originals: Vec::new(),
             filter: Filter::new(&exported, header.clone(), reader.as_of(), erasures(import)?)
                 .map_err(refusal)?,
@@ -191,8 +196,9 @@ impl<'a> Removals<'a> {
                     grants.entry(latest.user).and_modify(|(_, grant)| {
                         grant.actions =
                             grant.actions.iter().filter(|action| latest.actions.has(*action)).collect();
-                        if latest.since > grant.since {
-                            grant.since = self.filter.next_offset();
+                        let since = latest.since.carry(None, self.log(), Some(grant.since));
+                        if !since.is_before(grant.since) {
+                            grant.since = since;
                         }
                     });
                 }
@@ -208,23 +214,21 @@ impl<'a> Removals<'a> {
             .collect())
     }
 
+    fn log(&self) -> RestoredLog<'_> {
+        RestoredLog { ancestors: &self.ancestors, end: self.filter.next_offset() }
+    }
+
     async fn current_grants(&self, original: &Original) -> Result<BTreeMap<UserId, (usize, Grant)>, Error> {
-        let end = self.filter.next_offset();
         let mut grants = BTreeMap::new();
         let mut after = None;
         loop {
-            let page = self.ask_again(original, Question::Grants(after)).await?.grants;
+            let Answer { life, described, grants: page, .. } =
+                self.ask_again(original, Question::Grants(after)).await?;
+            let present = described.as_ref().map(Lineage::from).or(life.map(Lineage::from));
             after = page.get(PAGE_MAX - 1).map(|last| last.user.clone());
             for mut grant in page {
-                // After an earlier restore, the original's offsets may name other messages. So a grant that hides any history shows
-                // no more than the export's grant did, and a later start hides the whole export.
-                if grant.since > Offset::FIRST {
-                    grant.since = self
-                        .saved
-                        .get(&grant.user)
-                        .filter(|(_, saved)| grant.since <= saved.since)
-                        .map_or(end, |(_, saved)| saved.since.min(end));
-                }
+                let saved = self.saved.get(&grant.user).map(|(_, saved)| saved.since);
+                grant.since = grant.since.carry(present.as_ref(), self.log(), saved);
                 grants.insert(grant.user.clone(), (0, grant));
             }
             if after.is_none() {

@@ -49,7 +49,7 @@ impl Reader {
             return Ok(Visibility { token, grant: Actions::ALL, since: Horizon::NONE });
         }
         Ok(match read::grant(rows, life, &self.user)? {
-            Some(grant) => Visibility { token, grant: grant.actions, since: Horizon(grant.since) },
+            Some(grant) => Visibility { token, grant: grant.actions, since: Horizon(grant.since.offset()) },
             None => Visibility { token, grant: Actions::NONE, since: Horizon(Offset::MAX) },
         })
     }
@@ -138,7 +138,9 @@ impl Anchors {
             let anchor = match (attributes.kind, attributes.content_of(), &attributes.user) {
                 // A later message may have reused a forgotten id.
                 (_, Some(id), _) => read::offset_of(rows, life, id)?.filter(|at| *at < item.offset),
-                (ItemKind::Grant, _, Some(user)) => read::grant(rows, life, user)?.map(|grant| grant.since),
+                (ItemKind::Grant, _, Some(user)) => {
+                    read::grant(rows, life, user)?.map(|grant| grant.since.offset())
+                }
                 _ => None,
             };
             anchors.extend(anchor.map(|anchor| (item.offset, anchor)));

@@ -109,6 +109,8 @@ pub struct Attributes {
     pub actions: Actions,
     /// Its place in a stream.
     pub stream: Option<StreamStep>,
+    /// Only in a publish, and never stored: how many parts the stream must have before this part or end.
+    pub part_index: Option<u32>,
     /// Only between nodes, and never stored: the offset of an edit's or a part's message, or the start of a grant.
     pub anchor: Option<Offset>,
 }
@@ -137,6 +139,13 @@ impl Attributes {
     pub fn in_stream(mut self, step: Option<StreamStep>) -> Self {
         self.stream = step;
         self.is_quiet |= self.is_part();
+        self
+    }
+
+    /// The same step with its [index](Self::part_index). Only a part or an end has one.
+    #[must_use]
+    pub fn at_part_index(mut self, index: Option<u32>) -> Self {
+        self.part_index = index.filter(|_| self.is_part());
         self
     }
 

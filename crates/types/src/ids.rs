@@ -21,7 +21,7 @@ pub struct ParseIdError {
 }
 
 impl ParseIdError {
-    fn new(what: &'static str, expected: &'static str, text: &str) -> Self {
+    pub(crate) fn new(what: &'static str, expected: &'static str, text: &str) -> Self {
         Self { what, expected, text: text.chars().take(64).collect() }
     }
 }
@@ -223,26 +223,30 @@ impl fmt::Display for LifeId {
 }
 
 /// Reads only the form that `{:x}` writes, and so neither `+1`, `01` nor `A`.
-fn canonical_hex(text: &str) -> Option<u64> {
+pub(crate) fn canonical_hex(text: &str) -> Option<u64> {
     let has_only_digits = text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
     let is_padded = text.len() > 1 && text.starts_with('0');
     u64::from_str_radix(text, 16).ok().filter(|_| has_only_digits && !is_padded)
 }
 
+impl LifeId {
+    /// Reads the id alone.
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let mut parts = text.split('-');
+        let mut part = || parts.next().and_then(canonical_hex);
+        let shard = ShardId(u32::try_from(part()?).ok()?);
+        let index = part()?;
+        let ordinal = u32::try_from(part()?).ok()?;
+        parts.next().is_none().then_some(Self { shard, index, ordinal })
+    }
+}
+
 impl FromStr for LifeId {
     type Err = ParseIdError;
 
+    /// Also reads a [`Lineage`](crate::Lineage), because clients take lives from event ids and from Centrifuge's epochs.
     fn from_str(text: &str) -> Result<Self, ParseIdError> {
-        let mut parts = text.split('-');
-        let mut part = || parts.next().and_then(canonical_hex);
-        let life = (|| {
-            let shard = ShardId(u32::try_from(part()?).ok()?);
-            let index = part()?;
-            let ordinal = u32::try_from(part()?).ok()?;
-            Some(Self { shard, index, ordinal })
-        })();
-        life.filter(|_| parts.next().is_none())
-            .ok_or_else(|| ParseIdError::new("life", "the opaque string that a join returned", text))
+        text.parse().map(|lineage: crate::Lineage| lineage.life())
     }
 }
 

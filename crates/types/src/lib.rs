@@ -7,6 +7,7 @@ mod access;
 mod action;
 mod app;
 mod attributes;
+mod grant_start;
 mod ids;
 pub mod json;
 mod lineage;
@@ -26,8 +27,9 @@ pub use app::{
     RefusalCause, RemovedApps, RowWrite, Tell, Via,
 };
 pub use attributes::{Attributes, ItemKind, ItemRole, StreamStep};
+pub use grant_start::{GrantStart, Origin, RestoredLog};
 pub use ids::{ClusterId, LifeId, MessageId, NodeId, ParseIdError, ReplicaId, ShardCount, ShardId};
-pub use lineage::{Ancestor, LINEAGE_MAX, Life};
+pub use lineage::{Ancestor, LINEAGE_MAX, Life, Lineage};
 pub use name::{ConsumerId, NameError, RoomName, UserId};
 pub use options::OptionsChange;
 pub use page::{Direction, Only, Progress, Start};

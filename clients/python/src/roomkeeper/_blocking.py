@@ -33,6 +33,11 @@ class Follower:
         """The life that the offsets belong to."""
         return self._inner.life
 
+    @property
+    def lineage(self) -> str | None:
+        """That life with its history. If you keep your own position, store this with it, and pass it to `follow` as `life`."""
+        return self._inner.lineage
+
     def __enter__(self) -> Self:
         run_blocking(self._inner.__aenter__())
         return self

@@ -66,12 +66,13 @@ class AsyncClient:
         ref: str | UUID | None = None,
         unread: bool | None = None,
         stream: types.StreamRole | None = None,
+        part_index: int | None = None,
         expect: int | None = None,
         hold_ms: int | None = None,
         life: str | None = None,
     ) -> types.Published:
         """Stores a JSON value or bytes. Without `life`, the first attempt may create the room."""
-        message = Message(data, id=choose_id(id), ref=ref, unread=unread, stream=stream)
+        message = Message(data, id=choose_id(id), ref=ref, unread=unread, stream=stream, part_index=part_index)
         return await self.publish_batch(room, [message], expect=expect, hold_ms=hold_ms, life=life)
 
     async def publish_batch(

@@ -10,7 +10,7 @@ from ._call import Call, backoff_seconds, log
 from ._errors import RefusedError, UnavailableError, UnknownOutcomeError
 from ._events import EventStream
 from ._io import Response
-from ._lineage import Life, find_divergence
+from ._lineage import Life, find_divergence, format_lineage, parse_lineage
 from ._nodes import Nodes
 from ._pool import Scope
 from ._wire import AttemptError, Request, classify_error, encode_fields
@@ -44,7 +44,7 @@ class AsyncFollower:
         # From the first `ready` on, this is the offset of the next item.
         self._position = start
         self._last = last
-        self._life: Life | None = None if life is None else {"life": life}
+        self._life: Life | None = None if life is None else parse_lineage(life)
         self._stream: EventStream | None = None
         self._scope: Scope | None = None
         self._url = nodes.current
@@ -55,8 +55,13 @@ class AsyncFollower:
 
     @property
     def life(self) -> str | None:
-        """The life that the offsets belong to. Store it with them, if you keep your own position."""
+        """The life that the offsets belong to."""
         return None if self._life is None else str(self._life["life"])
+
+    @property
+    def lineage(self) -> str | None:
+        """That life with its history. If you keep your own position, store this with it, and pass it to `follow` as `life`."""
+        return None if self._life is None else format_lineage(self._life)
 
     async def commit(self) -> bool:
         """Moves the consumer's cursor to the last item returned. Like reading, it waits out an outage.

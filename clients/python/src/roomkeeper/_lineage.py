@@ -19,5 +19,23 @@ def find_divergence(former: Life, current: Life) -> int | None:
     raise RefusedError({"code": "recreated", "message": "the room was deleted, and another room has its name", "retry": False})
 
 
+def format_lineage(life: Life) -> str:
+    """Returns a life with its ancestors, as the ids of events have it."""
+    ancestors = [f"{entry['life']}.{entry['next']:x}" for entry in life.get("lineage", [])]
+    return "~".join([life["life"], f"{life['created']:x}", *ancestors]) if ancestors else str(life["life"])
+
+
+def parse_lineage(text: str) -> Life:
+    """Reads a life's id, or the result of `format_lineage`."""
+    life, *history = text.split("~")
+    if not history:
+        return {"life": life}
+    try:
+        ancestors = [{"life": name, "next": int(end, 16)} for name, end in (entry.split(".") for entry in history[1:])]
+        return {"life": life, "created": int(history[0], 16), "lineage": ancestors}
+    except ValueError as error:
+        raise ValueError(f"life: expected the `life` or `lineage` of a follower, got {text!r}") from error
+
+
 def _ends(life: Life) -> dict[str, int]:
     return {entry["life"]: entry["next"] for entry in life.get("lineage", [])} | {life["life"]: NO_END}

@@ -34,6 +34,7 @@ class Message:
     ref: str | UUID | None = None
     unread: bool | None = None
     stream: StreamRole | None = None
+    part_index: int | None = None
     sent: int | None = None
 
 
@@ -41,5 +42,12 @@ def encode_message(message: Message) -> dict[str, Any]:
     if not isinstance(message, Message):
         raise TypeError("messages: expected roomkeeper.Message objects")
     ref = None if message.ref is None else str(message.ref)
-    fields = {"id": str(message.id), "ref": ref, "unread": message.unread, "stream": message.stream, "sent": message.sent}
+    fields = {
+        "id": str(message.id),
+        "ref": ref,
+        "unread": message.unread,
+        "stream": message.stream,
+        "part_index": message.part_index,
+        "sent": message.sent,
+    }
     return {name: value for name, value in fields.items() if value is not None} | encode_data(message.data)

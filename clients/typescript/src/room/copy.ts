@@ -162,7 +162,7 @@ export class RoomCopy<T> {
     const from = this.host.account.user;
     if (from === undefined || action === "redact" || (life !== undefined && life !== this.meta.life)) return [];
     const last = this.log.last ?? 0;
-    const rows = messages.flatMap(({ data, ...message }, at): Row | Row[] => {
+    const rows = messages.flatMap(({ data, part_index, ...message }, at): Row | Row[] => {
       const offset = first + at;
       // The device keeps what the room has delivered: no private input, and nothing that was redacted since.
       if (offset <= last) return this.log.at(offset) ?? [];

@@ -1,25 +1,28 @@
 import { toMessages } from "../drafts.js";
 import { RoomkeeperError } from "../errors.js";
 import { type Draft, errorOf, type Queue } from "../queue.js";
-import type { Json, SendOptions } from "../types.js";
+import type { Json, StreamOptions } from "../types.js";
 import type { StreamWriter } from "../window/types.js";
 
 /** Queues the first item of a stream with `send`, and returns the writer of its parts. */
 export function openStream(
   first: unknown,
-  options: SendOptions | undefined,
+  options: StreamOptions | undefined,
   queue: Queue,
   send: (messages: Draft["messages"]) => readonly string[],
 ): StreamWriter {
   const id = send([{ ...toMessages([first], options)[0]!, stream: "open" }])[0]!;
   let { user } = queue;
   let unsent = [id];
+  let parts = 0;
   let isEnded = false;
   const write = (data: Json, stream: "part" | "end") => {
     user ??= queue.user;
     if (isEnded) throw new RoomkeeperError("gone", "the stream has ended", false);
     if (user !== queue.user) throw new RoomkeeperError("forbidden", "another user has signed in since the stream was opened", false);
-    unsent.push(...send([{ ...toMessages([data])[0]!, ref: id, stream }]));
+    // The server refuses a part if the stream has fewer before it, for example after a restore.
+    unsent.push(...send([{ ...toMessages([data])[0]!, ref: id, stream, part_index: options?.allowGaps ? 0 : parts }]));
+    parts++;
     isEnded = stream === "end";
   };
   return {

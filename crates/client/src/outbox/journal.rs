@@ -8,7 +8,7 @@
 //! line  = checksum of what follows (xxh3, 16 hex digits), space, JSON, line feed
 //! JSON  = {"format": 1 | 2 | 3, "users"?: {"first", "last"}} in the first line, then [change, …]
 //! change = {"put": {"publish": {"room", "life"?, "messages"}, "user"?, "subject"?, "unknown_author"?, "written", "tried"?, "together"?,
-//!          "may_be_stored"?, "ended"?, "destination"?, "attributes"?: [{"kind", "ref", "quiet", "stream"?}, … one for each message]}} | {"drop": id}
+//!          "may_be_stored"?, "ended"?, "destination"?, "attributes"?: [{"kind", "ref", "quiet", "stream"?, "part_index"?}, … one for each message]}} | {"drop": id}
 //! ```
 //!
 //! A file has the lowest format that its groups allow: 2 with `attributes`, 3 with `stream`. Earlier releases would send an edit as a
@@ -140,12 +140,14 @@ struct SavedAttributes {
     quiet: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     stream: Option<StreamStep>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    part_index: Option<u32>,
 }
 
 impl SavedAttributes {
     fn of(message: &NewMessage) -> Self {
-        let Attributes { kind, reference, is_quiet, stream, .. } = Draft::of(message).attributes;
-        Self { kind: kind.name().to_owned(), reference, quiet: is_quiet, stream }
+        let Attributes { kind, reference, is_quiet, stream, part_index, .. } = Draft::of(message).attributes;
+        Self { kind: kind.name().to_owned(), reference, quiet: is_quiet, stream, part_index }
     }
 
     fn restore(self, message: &mut NewMessage) {
@@ -154,7 +156,7 @@ impl SavedAttributes {
         if attributes.kind == ItemKind::Redaction {
             message.data = Data::Withheld;
         }
-        message.attributes = attributes.boxed();
+        message.attributes = attributes.at_part_index(self.part_index).boxed();
     }
 }
 

@@ -10,6 +10,7 @@ mod edits;
 mod identity;
 mod journal;
 mod known_life;
+mod part_indexes;
 mod queue;
 mod sender;
 pub(crate) mod timeline;
@@ -594,7 +595,7 @@ impl Shared {
                 sent: message.sent,
                 via: Via::Client,
                 data: message.data.clone(),
-                attributes: message.attributes.clone(),
+                attributes: Draft::of(message).attributes.at_part_index(None).boxed(),
             });
             items.extend(stored.map(LogItem::from));
             state.resolve(group, Ok(offsets));

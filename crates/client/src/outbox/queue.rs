@@ -10,6 +10,7 @@ use roomkeeper_protocol::{Limits, NewMessage};
 use roomkeeper_types::{ItemKind, MessageId, RoomName, Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 
+use super::part_indexes::PartIndexes;
 use super::{Identity, KnownLife};
 use crate::Draft;
 
@@ -125,6 +126,7 @@ pub(super) struct Queue {
     bytes: usize,
     /// The time part of the last id.
     last: u64,
+    part_indexes: PartIndexes,
 }
 
 impl Queue {
@@ -133,6 +135,9 @@ impl Queue {
         let mut queue = Self::default();
         for group in groups {
             queue.put(group);
+        }
+        for message in queue.groups.values().flat_map(|group| &group.messages) {
+            queue.part_indexes.note(message);
         }
         queue.changed.clear();
         queue
@@ -191,8 +196,9 @@ impl Queue {
         together: bool,
         now: Timestamp,
     ) -> Arc<Group> {
-        let messages =
+        let mut messages: Vec<_> =
             drafts.into_iter().map(|draft| draft.into_message(self.new_id(now), Some(now))).collect();
+        messages.iter_mut().for_each(|message| self.part_indexes.assign(message));
         let (written, tried, ended) = (now, None, None);
         let group = Arc::new(Group {
             room,

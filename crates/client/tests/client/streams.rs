@@ -70,7 +70,26 @@ async fn retry_of_a_refused_stream_takes_its_parts_along() {
     submit(&outbox, Draft::end(refused, text("b")));
     let stream = outbox.retry(refused).unwrap().unwrap().ids()[0];
     let steps: Vec<_> = outbox.view().messages.iter().map(|it| outbox.attributes(it.id).unwrap()).collect();
-    assert_eq!(steps, [step(StreamStep::Open, None), step(StreamStep::End, Some(stream))]);
+    assert_eq!(
+        steps,
+        [step(StreamStep::Open, None), step(StreamStep::End, Some(stream)).at_part_index(Some(0))]
+    );
+}
+
+#[tokio::test]
+async fn outbox_numbers_the_parts_of_each_stream_across_a_restart() {
+    let folder = tempfile::tempdir().unwrap();
+    let outbox = offline(folder.path()).await;
+    let [first, second] = ["a", "b"].map(|words| submit(&outbox, Draft::stream(text(words))));
+    for stream in [first, second, first, id(1)] {
+        submit(&outbox, Draft::part(stream, text("part")));
+    }
+    outbox.close().await;
+    let outbox = offline(folder.path()).await;
+    submit(&outbox, Draft::end(first, text("end")));
+    let indexes: Vec<_> =
+        outbox.view().messages.iter().map(|it| outbox.attributes(it.id).unwrap().part_index).collect();
+    assert_eq!(indexes, [None, None, Some(0), Some(0), Some(1), None, Some(2)]);
 }
 
 #[tokio::test]

@@ -180,6 +180,12 @@ impl Node {
         self.shared.meta.state().format() >= roomkeeper_meta::Format(4)
     }
 
+    /// Whether the cluster has format 5, as far as this node knows.
+    #[must_use]
+    pub fn has_format_5(&self) -> bool {
+        self.shared.meta.state().format() >= roomkeeper_meta::Format(5)
+    }
+
     /// The cluster's time.
     #[must_use]
     pub fn clock(&self) -> &Clock {

@@ -3,7 +3,9 @@
 use roomkeeper_room::read::{self, RoomInfo};
 use roomkeeper_room::tombstones::{Removed, Tombstone, TombstoneId};
 use roomkeeper_room::{Rows, RowsError};
-use roomkeeper_types::{Access, Actions, ItemKind, LifeId, MessageId, Offset, RoomName, Timestamp, UserId};
+use roomkeeper_types::{
+    Access, Actions, GrantStart, ItemKind, Life, LifeId, MessageId, Offset, RoomName, Timestamp, UserId,
+};
 use serde::{Deserialize, Serialize};
 
 /// Most entries of a question or an answer.
@@ -47,6 +49,8 @@ pub enum Probe {
 pub struct Answer {
     /// The original's life, if it exists.
     pub life: Option<LifeId>,
+    /// That life's history, with a page of grants. Nodes before format 5 omit it.
+    pub described: Option<Life>,
     /// Whether it exists and has grants.
     pub is_granted: bool,
     /// How far the log was read.
@@ -75,8 +79,9 @@ pub struct Grant {
     pub user: UserId,
     /// None if it is revoked.
     pub actions: Actions,
-    /// The first offset that the user may read.
-    pub since: Offset,
+    /// What the user may read of the room's past.
+    #[serde(flatten)]
+    pub since: GrantStart,
 }
 
 impl Query {
@@ -94,6 +99,7 @@ impl Query {
             (Question::Log(_) | Question::Grants(_), None) => {}
             (Question::Log(from), Some(original)) => answer.read_log(rows, original, *from)?,
             (Question::Grants(after), Some(original)) => {
+                answer.described = Some(read::describe(rows, original)?);
                 for (user, grant) in read::grants(rows, original.life, after.as_ref(), PAGE_MAX)? {
                     answer.grants.push(Grant { user, actions: grant.actions, since: grant.since });
                 }

@@ -26,6 +26,16 @@ fn sample_of_version_2_keeps_its_records_and_lineage() {
 }
 
 #[test]
+fn sample_of_version_3_keeps_the_origin_of_a_grant() {
+    let sample = include_str!("version-3.jsonl");
+    let mut shard = Shard::new();
+    shard.import("team", sample, false).unwrap();
+    assert_eq!(shard.export("team"), sample);
+    let error = shard.import("other", &sample.replace(r#""offset":2"#, r#""offset":0"#), false).unwrap_err();
+    assert!(error.contains("origin: expected"), "{error}");
+}
+
+#[test]
 fn room_of_format_1_keeps_its_cursors_without_users() {
     let old = VERSION_1.replace(r#""creator":"ann","#, "").replace(r#""user":"ann","#, "");
     let mut shard = Shard::new();
@@ -63,7 +73,7 @@ fn line_without_an_end_is_refused_before_all_of_it_has_arrived() {
 fn error_names_the_line_and_the_fault() {
     let cursor = "{\"cursor\":{\"user\":\"ann\",\"consumer\":\"phone\",\"offset\":4}}\n";
     for (from, to, expected) in [
-        (r#""version":1"#, r#""version":3"#, "line 1: the export has version 3"),
+        (r#""version":1"#, r#""version":4"#, "line 1: the export has version 4"),
         (r#"{"export""#, r#"{"room""#, "line 1: it is not the header"),
         (r#""sent":590"#, r#""snet":590"#, "line 4: unknown field `snet`"),
         ("AP8KDQ==", "AP8!", "line 5: data_b64 is not base64"),

@@ -107,7 +107,7 @@ async fn publish(rooms: &Arc<Rooms>, name: String, message: &Message) -> Result<
 fn connect(rooms: &Arc<Rooms>, identity: Identity) -> (Arc<Commands>, impl Future<Output = Error> + use<>) {
     let setup = Setup { principal: Principal::proved(identity), peer: None, scope: Scope::Multiplexed };
     let (connection, mut deliveries) = rooms.connect(setup);
-    let (commands, requests) = Commands::new(connection.client().limits());
+    let (commands, requests) = Commands::new(rooms.clone(), connection.client().limits());
     let commands = Arc::new(commands);
     let waiting = commands.clone();
     let answering = async move {

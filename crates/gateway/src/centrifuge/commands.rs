@@ -1,14 +1,17 @@
 //! Sends translated commands to a connection, and finds who waits for each reply.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use futures::channel::{mpsc, oneshot};
 use futures::{Stream, StreamExt};
 use parking_lot::Mutex;
 use roomkeeper_centrifuge::Runner;
 use roomkeeper_protocol::{Command, CommandId, DecodeError, Error, Limits, Reply, Request, validate};
-use roomkeeper_rooms::{Received, Refusal, errors};
-use roomkeeper_types::RoomName;
+use roomkeeper_rooms::{Received, Refusal, Rooms, errors};
+use roomkeeper_types::{Lineage, RoomName};
+
+use crate::follower::label;
 
 /// A socket is not read while this many commands are unanswered …
 const UNANSWERED_MAX: usize = 256;
@@ -30,6 +33,7 @@ pub(super) enum Waiter {
 pub(super) struct Commands {
     /// Bounded through [`Commands::is_full`].
     queue: mpsc::UnboundedSender<Box<Received>>,
+    rooms: Arc<Rooms>,
     limits: Limits,
     unanswered: Mutex<Unanswered>,
 }
@@ -44,9 +48,15 @@ struct Unanswered {
 
 impl Commands {
     /// The sender, and the requests for its connection.
-    pub(super) fn new(limits: Limits) -> (Self, impl Stream<Item = Result<Received, Refusal>> + Unpin) {
+    pub(super) fn new(
+        rooms: Arc<Rooms>,
+        limits: Limits,
+    ) -> (Self, impl Stream<Item = Result<Received, Refusal>> + Unpin) {
         let (queue, requests) = mpsc::unbounded();
-        (Self { queue, limits, unanswered: Mutex::default() }, requests.map(|received| *received).map(Ok))
+        (
+            Self { queue, rooms, limits, unanswered: Mutex::default() },
+            requests.map(|received| *received).map(Ok),
+        )
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -90,5 +100,9 @@ impl Runner for Commands {
         let (caller, reply) = oneshot::channel();
         self.send(command, Waiter::Caller(caller));
         reply.await.unwrap_or_else(|_| Err(errors::no_owner()))
+    }
+
+    fn epoch(&self, lineage: &Lineage) -> String {
+        label(lineage, &self.rooms)
     }
 }

@@ -1,11 +1,11 @@
 //! One subscription of a socket: its recovery, its rejoins, and its pushes.
 
 use bytes::Bytes;
-use roomkeeper_centrifuge::Encoding;
 use roomkeeper_centrifuge::codes::unrecoverable;
 use roomkeeper_centrifuge::presence::Roster;
 use roomkeeper_centrifuge::publication::{self, Content};
 use roomkeeper_centrifuge::wire::{SubscribeRequest, SubscribeResult};
+use roomkeeper_centrifuge::{Encoding, Runner};
 use roomkeeper_protocol::{
     Command, CommandId, Error, ErrorCode, Frame, From, Join, JoinOk, Push, Reply, RoomRef,
 };
@@ -72,8 +72,8 @@ impl Subscription {
         request: &SubscribeRequest,
         commands: &Commands,
     ) -> Result<Self, Error> {
-        let life = request.epoch.parse().ok();
-        let is_ours = (life.is_some() || request.epoch.is_empty()) && request.offset < Offset::MAX.get();
+        let lineage = request.epoch.parse().ok();
+        let is_ours = (lineage.is_some() || request.epoch.is_empty()) && request.offset < Offset::MAX.get();
         let recovery = match (request.recover, is_ours, request.insists_on_recovery()) {
             (false, ..) => Recovery::NotAsked,
             (true, true, false) => Recovery::Wanted,
@@ -81,17 +81,21 @@ impl Subscription {
             (true, false, false) => Recovery::Failed,
             (true, false, true) => return Err(unrecoverable()),
         };
-        let (life, from) = match recovery {
-            Recovery::Wanted | Recovery::Required => (life, From::Offset(Offset(request.offset + 1))),
+        let (lineage, from) = match recovery {
+            Recovery::Wanted | Recovery::Required => (lineage, From::Offset(Offset(request.offset + 1))),
             Recovery::NotAsked | Recovery::Failed => (None, From::Latest),
         };
         let presence = request.join_leave.then_some(true);
-        let join =
-            Join { room: RoomRef { room: Some(room.clone()), life }, from, presence, ..Join::default() };
+        let join = Join {
+            room: RoomRef { room: Some(room.clone()), life: None },
+            from,
+            presence,
+            ..Join::default()
+        };
         let mut subscription = Self {
             room,
             origin,
-            follower: Follower::new(join),
+            follower: Follower::new(join, lineage),
             starting: Some(recovery),
             awaited: 0,
             due: Some(Instant::now() + REPLY_TIMEOUT),
@@ -146,8 +150,10 @@ impl Subscription {
             // Only a new `subscribe` can tell the client the new epoch.
             (Step::Joined(..), None) => return Some(Change::Ended(unrecoverable())),
             (Step::Failed(error), None) => return Some(Change::Ended(error)),
-            (Step::Joined(_, Continuity::Rewound), Some(_)) => return self.give_up_position(commands),
-            (Step::Joined(joined, _), Some(recovery)) => return Some(self.begin(&joined, recovery)),
+            (Step::Joined(_, Continuity::Rewound(_)), Some(_)) => return self.give_up_position(commands),
+            (Step::Joined(joined, _), Some(recovery)) => {
+                return Some(self.begin(&joined, recovery, commands));
+            }
             (Step::Failed(error), Some(Recovery::Wanted | Recovery::Required)) if self.is_gap(&error) => {
                 return self.give_up_position(commands);
             }
@@ -177,13 +183,13 @@ impl Subscription {
         None
     }
 
-    fn begin(&mut self, joined: &JoinOk, recovery: Recovery) -> Change {
+    fn begin(&mut self, joined: &JoinOk, recovery: Recovery, commands: &Commands) -> Change {
         self.starting = None;
         self.due = None;
         Change::Subscribed(SubscribeResult {
             recoverable: true,
             positioned: true,
-            epoch: joined.life.to_string(),
+            epoch: commands.epoch(self.follower.lineage()),
             offset: joined.from.get() - 1,
             was_recovering: recovery != Recovery::NotAsked,
             recovered: matches!(recovery, Recovery::Wanted | Recovery::Required),

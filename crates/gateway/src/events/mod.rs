@@ -12,12 +12,13 @@ use roomkeeper_auth::{Action, Identity, Ticket};
 use roomkeeper_identity::Principal;
 use roomkeeper_protocol::{Command, Error, ErrorCode, From, Join, RoomRef, validate};
 use roomkeeper_rooms::{Scope, Setup};
-use roomkeeper_types::{ConsumerId, LifeId, Offset};
+use roomkeeper_types::{ConsumerId, Lineage, Offset};
 use serde::Deserialize;
 
 use crate::edge::Edge;
+use crate::follower::Follower;
 use crate::http::credentials::{self, tokens};
-use crate::http::request::{RoomRequest, life, query};
+use crate::http::request::{RoomRequest, lineage, query};
 use crate::http::response::{Rejection, json, refused};
 use crate::sse;
 use stream::{END, RoomEvents, last_event};
@@ -63,21 +64,21 @@ async fn join(edge: Arc<Edge>, request: RoomRequest) -> Result<Response, Error> 
         Some(ticket) => holder(&edge, &request, ticket)?,
         None => request.allow_any(&edge, &[Action::Subscribe])?,
     };
-    let (life, from) = match request.parts.headers.get(LAST_EVENT_ID).filter(|id| !id.is_empty()) {
+    let (lineage, from) = match request.parts.headers.get(LAST_EVENT_ID).filter(|id| !id.is_empty()) {
         Some(id) => {
             let position = id.to_str().ok().and_then(position_after);
-            let (life, next) =
+            let (lineage, next) =
                 position.ok_or_else(|| Error::bad_request("Last-Event-ID: expected LIFE:OFFSET"))?;
-            (Some(life), From::Offset(next))
+            (Some(lineage), From::Offset(next))
         }
-        None => (life(&request.parts.uri)?, query.start()?),
+        None => (lineage(&request.parts.uri)?, query.start()?),
     };
-    let room = RoomRef { room: Some(request.room), life };
+    let room = RoomRef { room: Some(request.room), life: None };
     let join = Join { room, from, consumer: query.consumer, presence: Some(false), ..Join::default() };
     validate(&Command::Join(join.clone()), &edge.rooms.limits(false))?;
     let peer = request.parts.extensions.get().cloned();
     let setup = Setup { principal: Principal::proved(identity), peer, scope: Scope::Multiplexed };
-    RoomEvents::open(edge, setup, join).await.map(sse::streamed)
+    RoomEvents::open(edge, setup, Follower::new(join, lineage)).await.map(sse::streamed)
 }
 
 fn holder(edge: &Edge, request: &RoomRequest, ticket: &str) -> Result<Identity, Error> {
@@ -93,7 +94,7 @@ fn holder(edge: &Edge, request: &RoomRequest, ticket: &str) -> Result<Identity, 
     Ok(holder)
 }
 
-fn position_after(id: &str) -> Option<(LifeId, Offset)> {
+fn position_after(id: &str) -> Option<(Lineage, Offset)> {
     let (life, offset) = id.split_once(':')?;
     Some((life.parse().ok()?, Offset(offset.parse::<u64>().ok()?.checked_add(1)?)))
 }

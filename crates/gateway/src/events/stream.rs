@@ -7,15 +7,14 @@ use bytes::Bytes;
 use futures::channel::mpsc;
 use futures::{Stream, StreamExt, stream};
 use roomkeeper_protocol::{
-    CloseCode, Command, Error, ErrorCode, Join, JoinOk, Push, Reply, Request, encode_error_json,
-    encode_item_json, encode_reply_json, encode_signal_json,
+    CloseCode, Command, Error, ErrorCode, JoinOk, Push, Reply, Request, encode_error_json, encode_item_json,
+    encode_reply_json, encode_signal_json,
 };
 use roomkeeper_rooms::{Deliveries, Delivery, Received, Setup};
-use roomkeeper_types::LifeId;
 use tokio::time::{Instant, Sleep, sleep};
 
 use crate::edge::Edge;
-use crate::follower::{Continuity, Follower, Step, Verdict};
+use crate::follower::{Continuity, Follower, Step, Verdict, label};
 use crate::metrics::{ConnectionKind, OpenConnection};
 use crate::sse::{COMMENT, COMMENT_INTERVAL, Events};
 
@@ -40,7 +39,7 @@ impl RoomEvents {
     pub(super) async fn open(
         edge: Arc<Edge>,
         setup: Setup,
-        join: Join,
+        follower: Follower,
     ) -> Result<impl Stream<Item = Bytes>, Error> {
         let (connection, deliveries) = edge.rooms.connect(setup);
         let (commands, queued) = mpsc::unbounded::<Box<Command>>();
@@ -53,7 +52,7 @@ impl RoomEvents {
         let mut events = Box::new(Self {
             _open: edge.metrics.open(ConnectionKind::Events),
             edge,
-            follower: Follower::new(join),
+            follower,
             commands,
             deliveries,
             timer: Box::pin(sleep(COMMENT_INTERVAL)),
@@ -75,6 +74,10 @@ impl RoomEvents {
     fn join(&mut self) {
         let command = self.follower.join();
         self.send(command);
+    }
+
+    fn label(&self) -> String {
+        label(self.follower.lineage(), &self.edge.rooms)
     }
 
     fn send(&self, command: Command) {
@@ -108,8 +111,7 @@ impl RoomEvents {
         let step = match delivery {
             Delivery::Push(push) => match self.follower.on_push(push.push()) {
                 Verdict::Deliver => {
-                    let life = self.follower.life().expect("a follower that has joined knows its life");
-                    return Ok(push.encoded(|push| Encoded::of(push, life)).0.clone());
+                    return Ok(push.encoded(|push| Encoded::of(push, &self.label())).0.clone());
                 }
                 Verdict::Skip => return Ok(None),
                 Verdict::Rejoin(pause) => Step::Wait(pause),
@@ -127,9 +129,9 @@ impl RoomEvents {
                 self.timer.as_mut().reset(Instant::now() + pause.min(COMMENT_INTERVAL));
             }
             Step::Joined(_, Continuity::Same) if self.is_ready => {}
-            Step::Joined(joined, _) => {
+            Step::Joined(joined, continuity) => {
                 self.is_ready = true;
-                return Ok(Some(ready(joined)));
+                return Ok(Some(ready(joined, continuity, &self.label())));
             }
             Step::Failed(error) => return Err(error),
         }
@@ -141,7 +143,7 @@ impl RoomEvents {
 struct Encoded(Option<Bytes>);
 
 impl Encoded {
-    fn of(push: &Push, life: LifeId) -> Self {
+    fn of(push: &Push, life: &str) -> Self {
         let mut events = Events::default();
         match push {
             Push::Messages { items, .. } => {
@@ -160,13 +162,21 @@ impl Encoded {
 }
 
 /// Has an id, so that a reader who reconnects before the first item misses none.
-fn ready(joined: JoinOk) -> Bytes {
+fn ready(joined: JoinOk, continuity: Continuity, life: &str) -> Bytes {
+    let id = format!("{life}:{}", joined.from.get() - 1);
+    // The reader's grant hides the offsets of its lost items. It must drop those too.
+    let rewind = match continuity {
+        Continuity::Rewound(fork) if fork < joined.from => Some(JoinOk { from: fork, ..joined.clone() }),
+        Continuity::Same | Continuity::Restored | Continuity::Rewound(_) => None,
+    };
     let mut events = Events::default();
-    events
-        .field("retry", retry_ms())
-        .field("event", "ready")
-        .field("id", format!("{}:{}", joined.life, joined.from.get() - 1))
-        .data(&encode_reply_json(&Reply::Join(joined)));
+    for joined in rewind.into_iter().chain([joined]) {
+        events
+            .field("retry", retry_ms())
+            .field("event", "ready")
+            .field("id", &id)
+            .data(&encode_reply_json(&Reply::Join(joined)));
+    }
     events.into()
 }
 

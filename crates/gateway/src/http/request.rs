@@ -11,7 +11,7 @@ use http_body_util::{BodyExt, LengthLimitError, Limited};
 use roomkeeper_auth::{Action, Identity, Role};
 use roomkeeper_identity::forbidden;
 use roomkeeper_protocol::{Error, ErrorCode, SizeLimit};
-use roomkeeper_types::{LifeId, RoomName};
+use roomkeeper_types::{LifeId, Lineage, RoomName};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
@@ -144,6 +144,11 @@ fn with_integers(uri: &Uri) -> Option<Uri> {
 /// # Errors
 /// `bad_request`: it is none.
 pub(crate) fn life(uri: &Uri) -> Result<Option<LifeId>, Error> {
+    Ok(lineage(uri)?.map(|lineage| lineage.life()))
+}
+
+/// The same with the history that it carries, if it is from an event's id.
+pub(crate) fn lineage(uri: &Uri) -> Result<Option<Lineage>, Error> {
     #[derive(Deserialize)]
     struct Life {
         life: Option<String>,

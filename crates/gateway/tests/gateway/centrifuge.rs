@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::common::{Centrifuge, Log, one_node, one_node_with, two_nodes, uuid};
 use crate::metrics::until;
-use crate::transfer::{export, restore};
+use crate::transfer::{export, restore, restore_deleted};
 
 fn recover(epoch: &Value, offset: u64, flag: u8) -> Value {
     json!({ "channel": "a", "recover": true, "epoch": epoch, "offset": offset, "flag": flag })
@@ -64,6 +64,27 @@ async fn position_survives_a_restore_that_has_it() {
     assert_eq!(client.code("subscribe", recover(&epoch, 2, 2)).await, 112);
     let result = client.ok("subscribe", recover(&epoch, 1, 2)).await;
     assert!(result["recovered"] == true && result["epoch"] != epoch, "{result}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn position_survives_restores_that_know_nothing_of_each_other() {
+    let (_cluster, node) = one_node().await;
+    node.room("a").await.publish(None, json!("kept")).await;
+    let backup = export(&node, "a").await;
+    let mut epoch =
+        Centrifuge::connect(&node, "ann").await.ok("history", json!({ "channel": "a" })).await["epoch"]
+            .take();
+    for _ in 0..3 {
+        restore_deleted(&node, "a", &backup).await;
+        let mut client = Centrifuge::connect(&node, "ann").await;
+        client.ok("publish", json!({ "channel": "a", "data": "lost" })).await;
+        let since = json!({ "channel": "a", "limit": 1, "since": { "epoch": epoch, "offset": 1 } });
+        let history = client.ok("history", since).await;
+        assert_eq!(client.code("subscribe", recover(&epoch, 2, 2)).await, 112);
+        let mut result = client.ok("subscribe", recover(&epoch, 1, 2)).await;
+        assert!(result["recovered"] == true && result["epoch"] == history["epoch"], "{result}");
+        epoch = result["epoch"].take();
+    }
 }
 
 #[tokio::test(start_paused = true)]

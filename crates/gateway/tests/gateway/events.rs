@@ -1,10 +1,11 @@
 //! One room as server-sent events. `auth/plain_http.rs` has the tickets.
 
 use http::Method;
+use roomkeeper_room::RoomOptions;
 use serde_json::json;
 
 use crate::common::{Events, one_node, two_nodes, uuid};
-use crate::transfer::{export, restore};
+use crate::transfer::{export, restore, restore_deleted};
 
 const PATH: &str = "/v1/rooms/a/events";
 
@@ -77,6 +78,39 @@ async fn reader_goes_on_where_a_restored_history_parts_from_its_own() {
     writer.publish(Some("a"), json!("new")).await;
     assert_eq!(events.expect("ready").await.data["from"], 2);
     assert_eq!(events.expect("").await.data["data"], "new");
+}
+
+#[tokio::test(start_paused = true)]
+async fn id_continues_in_a_restored_life_that_does_not_know_its_own() {
+    let (cluster, node) = one_node().await;
+    node.room("a").await.publish(None, json!("kept")).await;
+    let backup = export(&node, "a").await;
+    let mut id = Events::open(node.rest(), PATH).await.expect("ready").await.id;
+    for _ in 0..3 {
+        restore_deleted(&node, "a", &backup).await;
+        cluster.append(cluster.shard_of("a"), "a", json!("lost"));
+        let (life, offset) = id.split_once(':').unwrap();
+        let query = format!("{PATH}?life={life}&from={}", offset.parse::<u64>().unwrap() + 1);
+        assert_eq!(Events::open(node.rest(), &query).await.expect("ready").await.data["from"], 2);
+        let mut events = Events::open(node.rest().with("last-event-id", &id), PATH).await;
+        assert_eq!(events.expect("ready").await.data["from"], 2);
+        id = events.expect("").await.id;
+    }
+    let (life, _) = id.split_once(':').unwrap();
+    assert_eq!(node.rest().get(&format!("/v1/rooms/a/messages?life={life}")).await.status, 200);
+    node.rest().delete("/v1/rooms/a").await;
+    node.room("a").await.publish(None, json!("another room")).await;
+    assert_eq!(Events::open(node.rest().with("last-event-id", &id), PATH).await.failure().await, "recreated");
+}
+
+#[tokio::test(start_paused = true)]
+async fn reader_is_told_of_items_that_a_restored_room_has_trimmed() {
+    let (cluster, node) = one_node().await;
+    cluster.create("a", RoomOptions { retain_messages: Some(1), ..RoomOptions::default() });
+    let id = Events::open(node.rest(), PATH).await.expect("ready").await.id;
+    (1..=2).for_each(|n| cluster.append(cluster.shard_of("a"), "a", json!(n)));
+    restore(&node, "a", &export(&node, "a").await).await;
+    assert_eq!(Events::open(node.rest().with("last-event-id", &id), PATH).await.failure().await, "trimmed");
 }
 
 #[tokio::test(start_paused = true)]

@@ -3,7 +3,8 @@
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::common::{Way, two_nodes};
+use crate::common::{Way, two_nodes, uuid};
+use crate::transfer::{export, restore};
 
 /// As a release without lineages writes it.
 fn as_version_1(export: &str) -> String {
@@ -22,7 +23,7 @@ async fn import_continues_the_room_that_it_replaces() {
             let mut ann = way.open(&owner, &other, "a", "ann").await;
             let created = ann.ok("create", json!({ "room": "a", "options": { "access": "granted" } })).await;
             ann.publish(Some("a"), json!("kept")).await;
-            let export = convert(&crate::transfer::export(&owner, "a").await);
+            let export = convert(&export(&owner, "a").await);
             ann.publish(Some("a"), json!("lost")).await;
             ann.ok("join", json!({ "room": "a" })).await;
             assert!(
@@ -41,6 +42,34 @@ async fn import_continues_the_room_that_it_replaces() {
             let mut eve = way.open(&owner, &other, "a", "eve").await;
             assert_eq!(eve.ok("life", json!({ "room": "a" })).await["lineage"][0]["next"], 1);
         }
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn stream_that_has_lost_a_part_gets_no_end_however_often_it_is_restored() {
+    Way::each(async |way| {
+        let (_cluster, owner, other) = two_nodes().await;
+        let stream = uuid();
+        let send = async |message: Value| {
+            let mut bot = way.open(&owner, &other, "a", "bot").await;
+            bot.call("publish", json!({ "room": "a", "messages": [message] })).await
+        };
+        let step = |step: &str, index: Option<u32>| {
+            json!({ "id": uuid(), "ref": stream, "stream": step, "part_index": index, "data": 0 })
+        };
+        send(json!({ "id": stream, "stream": "open", "data": 0 })).await.unwrap();
+        let backup = export(&owner, "a").await;
+        send(json!({ "id": uuid(), "data": "lost, but no part" })).await.unwrap();
+        restore(&owner, "a", &backup).await;
+        send(step("part", None)).await.unwrap();
+        for _ in 0..2 {
+            restore(&owner, "a", &backup).await;
+            for index in [None, Some(1)] {
+                assert_eq!(send(step("end", index)).await.unwrap_err()["code"], "gone", "{way:?} {index:?}");
+            }
+        }
+        send(step("end", Some(0))).await.unwrap();
     })
     .await;
 }

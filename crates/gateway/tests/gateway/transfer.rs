@@ -20,6 +20,13 @@ pub(crate) async fn restore(node: &Served, room: &str, export: &str) {
     assert!(answer.status.is_success(), "{answer:?}");
 }
 
+/// Deletes a room, and imports its export. As after the restore of a cluster, the new life knows nothing of the deleted one.
+pub(crate) async fn restore_deleted(node: &Served, room: &str, export: &str) {
+    let answer = node.rest().delete(&format!("/v1/rooms/{room}?route=proxy")).await;
+    assert!(answer.status.is_success(), "{answer:?}");
+    restore(node, room, export).await;
+}
+
 async fn import(node: &Served, room: &str, export: &str) -> Value {
     node.rest().send(Method::POST, &format!("/v1/rooms/{room}/import"), export).await.body
 }

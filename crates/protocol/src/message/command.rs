@@ -162,7 +162,7 @@ pub struct NewMessage {
     pub data: Data,
     /// When the client says it was written, in its own clock.
     pub sent: Option<Timestamp>,
-    /// Its kind, `ref`, `unread` and `stream`; `None` for a plain message. Only servers set the other attributes.
+    /// Its kind, `ref`, `unread`, `stream` and `part_index`; `None` for a plain message. Only servers set the other attributes.
     #[serde(skip)]
     pub attributes: Option<Box<Attributes>>,
 }
@@ -184,6 +184,11 @@ impl NewMessage {
     #[must_use]
     pub fn stream(&self) -> Option<StreamStep> {
         self.attributes.as_ref()?.stream
+    }
+
+    /// How many parts its stream must have before it.
+    pub(crate) fn part_index(&self) -> Option<u32> {
+        self.attributes.as_ref()?.part_index
     }
 
     /// Whether it says `"unread": false`.

@@ -64,6 +64,16 @@ fn history_that_asks_for_current_messages_is_a_page() {
 }
 
 #[test]
+fn only_a_part_or_an_end_keeps_its_index() {
+    for (step, index) in [("open", None), ("part", Some(7)), ("end", Some(7))] {
+        let fields =
+            format!(r#""messages":[{{"id":ID,"ref":ID,"stream":"{step}","part_index":7,"data":1}}]"#);
+        let Ok(Command::Publish(publish)) = decode("publish", &fields) else { panic!("{step}") };
+        assert_eq!(publish.messages[0].attributes.as_ref().unwrap().part_index, index);
+    }
+}
+
+#[test]
 fn bad_pages_and_parts_are_explained() {
     for (command, fields, reason) in [
         ("page", r#""from":{"id":7}"#, r#"{"id": UUID}"#),

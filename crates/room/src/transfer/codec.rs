@@ -17,6 +17,7 @@
 //!         12 │ offset u64 │ value                         sender
 //!         13 │ user?                                      author
 //!         15 │ count u32 │ (life │ next u64) …            lineage
+//!         16 │ as 8 │ life │ offset u64                   grant with its origin
 //!
 //! value, key, JSON    len u64, bytes; a value has the layout of its row
 //! ```
@@ -27,7 +28,7 @@ use roomkeeper_types::AppVersion;
 use super::{CatchUp, Header, Position, Record, Step};
 use crate::lineage::{ANCESTOR_LEN, put_ancestors, read_ancestors};
 use crate::message_log::KnownId;
-use crate::row::HoldRow;
+use crate::row::{HoldRow, V1, V2, put_start, read_start};
 use crate::wire::{Reader, Reason, WriteExt, messages_len};
 use crate::{Item, RowsError, Sender};
 
@@ -174,10 +175,10 @@ fn put_record(out: &mut Vec<u8>, record: &Record) {
             out.put_u64(offset.get());
         }
         Record::Grant { user, actions, since } => {
-            out.put_u8(8);
+            out.put_u8(if since.origin().is_some() { 16 } else { 8 });
             out.put_name(user.as_str());
             out.put_u8(actions.bits());
-            out.put_u64(since.get());
+            put_start(out, *since);
         }
         Record::Sender(offset, sender) => {
             out.put_u8(12);
@@ -222,10 +223,11 @@ fn read_record(step: &mut Reader<'_>, whole: &Bytes) -> Result<Record, Reason> {
         }
         6 => Record::Row { key: step.text(whole)?, value: step.text(whole)? },
         7 => Record::Timer { id: step.message_id()?, at: step.time()?, event: step.text(whole)? },
-        8 => Record::Grant { user: step.user()?, actions: step.actions()?, since: step.offset()? },
+        8 => Record::Grant { user: step.user()?, actions: step.actions()?, since: read_start(step, V1)? },
         12 => Record::Sender(step.offset()?, Sender::decode(&[], step.long_bytes()?).map_err(reason)?),
         13 => Record::Author(step.option(Reader::user)?),
         15 => Record::Lineage(read_ancestors(step)?),
+        16 => Record::Grant { user: step.user()?, actions: step.actions()?, since: read_start(step, V2)? },
         _ => return Err("unknown kind of record"),
     })
 }

@@ -12,7 +12,8 @@ mod read;
 
 use bytes::Bytes;
 use roomkeeper_types::{
-    Actions, Ancestor, AppName, AppVersion, ConsumerId, LifeId, MessageId, Offset, Timestamp, UserId,
+    Actions, Ancestor, AppName, AppVersion, ConsumerId, GrantStart, LifeId, MessageId, Offset, Timestamp,
+    UserId,
 };
 
 pub use read::Records;
@@ -100,8 +101,8 @@ pub enum Record {
         user: UserId,
         /// At least one.
         actions: Actions,
-        /// The first offset that the user may read.
-        since: Offset,
+        /// What the user may read of the room's past. It has an origin from format 5 on.
+        since: GrantStart,
     },
     /// A row of the room's app.
     Row {

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use roomkeeper_types::{Ancestor, ConsumerId, LifeId, Offset, RoomName, Via};
+use roomkeeper_types::{Ancestor, ConsumerId, GrantStart, LifeId, Offset, Origin, RoomName, Via};
 
 use super::{Header, Record};
 use crate::keys::{self, LIFE_END};
@@ -75,6 +75,27 @@ impl Records {
             })?;
         }
         Ok(has_row)
+    }
+
+    /// Whether some grant's record has an origin, which needs format 5.
+    ///
+    /// # Errors
+    /// The rows could not be read.
+    pub fn need_format_5<R: Rows>(&self, rows: &R) -> Result<bool, RowsError> {
+        let grants = Table::Grant.of_life(self.life);
+        let mut has_origin = false;
+        scan_while(rows, (&grants.start, &grants.end), Order::Forward, |key, value| {
+            has_origin = self.exported(GrantRow::decode(key, value)?.since).origin().is_some();
+            Ok(!has_origin)
+        })?;
+        Ok(has_origin)
+    }
+
+    /// Omits an origin that a reader of the export can derive: the start's own offset, in the exported life.
+    fn exported(&self, start: GrantStart) -> GrantStart {
+        let offset = start.offset();
+        let is_implied = offset > Offset::FIRST && start.origin() == Some(Origin { life: self.life, offset });
+        if is_implied { GrantStart::new(offset, None) } else { start }
     }
 
     /// The lineage that a copy of the room has.
@@ -151,7 +172,7 @@ impl Records {
             }
             Table::Grant => {
                 let GrantRow { actions, since, .. } = GrantRow::decode(key, value)?;
-                Some(Record::Grant { user: keys::read_user_key(key)?, actions, since })
+                Some(Record::Grant { user: keys::read_user_key(key)?, actions, since: self.exported(since) })
             }
             Table::App => {
                 let value = value.slice_ref(decode_app_row(key, value)?);

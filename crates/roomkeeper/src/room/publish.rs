@@ -151,13 +151,15 @@ async fn publish_stream(room: &Room, thread: Option<MessageId>, is_json: bool) -
     let ok = unless_full(room, opening).await.with_context(|| place(number))?;
     show_stored(&ok.offsets, &ok.answers);
     let rest = async {
+        let mut parts = 0;
         while let Some((number, data)) = next_part(&mut lines, is_json).await? {
-            unless_full(room, room.submit(alone(Draft::part(id, data))))
+            unless_full(room, room.submit(alone(Draft::part(id, data).at_part_index(parts))))
                 .await
                 .with_context(|| place(number))?;
+            parts += 1;
         }
         let nothing = data_of(if is_json { "null" } else { "" }, is_json)?;
-        unless_full(room, room.submit(alone(Draft::end(id, nothing)))).await?;
+        unless_full(room, room.submit(alone(Draft::end(id, nothing).at_part_index(parts)))).await?;
         anyhow::Ok(())
     };
     rest.await.context("the stream is unfinished")

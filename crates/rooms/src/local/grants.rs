@@ -144,8 +144,11 @@ impl LocalRoom {
         let has_more = found.len() > limit;
         found.truncate(limit);
         let next = found.last().filter(|_| has_more).map(|(user, _)| user.clone());
-        let grants =
-            found.into_iter().map(|(user, row)| GrantEntry { user, actions: row.actions, since: row.since });
+        let grants = found.into_iter().map(|(user, row)| GrantEntry {
+            user,
+            actions: row.actions,
+            since: row.since.offset(),
+        });
         Ok(GrantsOk { grants: grants.collect(), next })
     }
 }

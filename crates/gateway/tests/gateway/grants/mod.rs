@@ -5,6 +5,7 @@ mod hidden_edits;
 mod lists;
 mod presence;
 mod reading;
+mod restores;
 mod revocation;
 mod since;
 mod summaries;

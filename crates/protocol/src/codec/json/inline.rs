@@ -83,6 +83,7 @@ struct Extension {
     reference: Option<Option<MessageId>>,
     unread: Option<Option<bool>>,
     stream: Option<Option<StreamStep>>,
+    part_index: Option<Option<u32>>,
     redacted: Option<Option<bool>>,
     user: Option<Option<UserId>>,
     actions: Option<Option<Actions>>,
@@ -98,7 +99,7 @@ impl Extension {
         attributes.stream = self.stream.flatten();
         attributes.user = self.user.flatten();
         attributes.actions = self.actions.flatten().unwrap_or_default();
-        attributes.boxed()
+        attributes.at_part_index(self.part_index.flatten()).boxed()
     }
 }
 
@@ -107,7 +108,7 @@ pub(crate) trait Inline: Sized {
     /// Whether the fields `room` and `data` are parts.
     const WITH_ROOM: bool = false;
     const WITH_DATA: bool = false;
-    /// Whether `ref`, `unread` and `stream` are parts.
+    /// Whether `ref`, `unread`, `stream` and `part_index` are parts.
     const WITH_REF: bool = false;
     /// Whether it is an item: it may lack data, and the attributes that only servers set are parts.
     const IS_ITEM: bool = false;
@@ -276,6 +277,7 @@ impl<'de, A: MapAccess<'de>, T: Inline> MapAccess<'de> for Rest<A, T> {
                 "ref" if T::WITH_REF => once(&mut parts.extension().reference, "ref", map)?,
                 "unread" if T::WITH_REF => once(&mut parts.extension().unread, "unread", map)?,
                 "stream" if T::WITH_REF => once(&mut parts.extension().stream, "stream", map)?,
+                "part_index" if T::WITH_REF => once(&mut parts.extension().part_index, "part_index", map)?,
                 "kind" if T::IS_ITEM => once(&mut parts.extension().kind, "kind", map)?,
                 "redacted" if T::IS_ITEM => once(&mut parts.extension().redacted, "redacted", map)?,
                 "user" if T::IS_ITEM => once(&mut parts.extension().user, "user", map)?,

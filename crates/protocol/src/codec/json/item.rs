@@ -36,6 +36,7 @@ impl Serialize for NewMessage {
         write_unless_default(&mut map, "ref", &self.reference())?;
         write_unless_default(&mut map, "unread", &self.is_quiet().then_some(false))?;
         write_unless_default(&mut map, "stream", &self.stream())?;
+        write_unless_default(&mut map, "part_index", &self.part_index())?;
         write_data(&mut map, DATA, &self.data)?;
         write_unless_default(&mut map, "sent", &self.sent)?;
         map.end()

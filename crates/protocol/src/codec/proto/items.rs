@@ -153,6 +153,7 @@ impl Convert for NewMessage {
             r#ref: self.reference().write(),
             unread: self.is_quiet().then_some(false),
             stream: self.stream().write(),
+            part_index: self.part_index(),
         }
     }
 
@@ -163,7 +164,7 @@ impl Convert for NewMessage {
             id: read("id", form.id)?,
             data: read("data", form.data)?,
             sent: read("sent", form.sent)?,
-            attributes: attributes.boxed(),
+            attributes: attributes.at_part_index(form.part_index).boxed(),
         })
     }
 }

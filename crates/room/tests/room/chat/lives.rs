@@ -8,7 +8,7 @@ fn cluster(number: u128) -> ClusterId {
     ClusterId(number.to_be_bytes())
 }
 
-fn restored(backup: &Shard, number: u128) -> Shard {
+pub(super) fn restored(backup: &Shard, number: u128) -> Shard {
     let tag = RestoreTag::of(cluster(number));
     let mut rows = MemRows::default();
     for (key, value) in backup.rows.iter() {

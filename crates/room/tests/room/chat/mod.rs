@@ -138,7 +138,7 @@ impl Shard {
 
     fn grant_of(&self, name: &str) -> Option<(Actions, u64)> {
         let grant = read::grant(&self.rows, self.info().life, &user(name)).unwrap();
-        grant.map(|grant| (grant.actions, grant.since.get()))
+        grant.map(|grant| (grant.actions, grant.since.offset().get()))
     }
 
     /// Whether the index of the user's rooms has the room.

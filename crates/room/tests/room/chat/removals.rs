@@ -5,6 +5,7 @@ use roomkeeper_room::transfer::{CatchUp, Position, Records, Step};
 use roomkeeper_room::{
     Authorship, Commit, CursorId, DEDUPE_MIN_MS, Import, Table, TargetError, authorship, orphans,
 };
+use roomkeeper_types::{GrantStart, Origin};
 
 use super::*;
 
@@ -161,6 +162,16 @@ fn last_step_of_an_import_applies_the_removals_just_before_it() {
     assert!(!shard.stores("secret"));
     assert_eq!(shard.items().last().map(kind), Some(ItemKind::Redaction));
     assert_eq!(["bob", "kim"].map(|name| shard.grant_of(name)), [None, Some((Actions::MEMBER, 4))]);
+}
+
+#[test]
+fn grant_during_an_import_of_an_empty_room_does_not_start_at_the_beginning() {
+    let mut shard = Shard { rules: Rules::Format5, ..Shard::with(granted()) };
+    let origin = Some(Origin { life: shard.info().life, offset: Offset(2) });
+    let last = shard.stage();
+    shard.run(&[say("ann", 1, "secret"), grant("ann", 2, "kim", Actions::MEMBER, Some(Since::Now)), last]);
+    let grant = read::grant(&shard.rows, shard.info().life, &user("kim")).unwrap().unwrap();
+    assert_eq!(grant.since, GrantStart::At { offset: Offset::FIRST, origin });
 }
 
 #[test]

@@ -4,6 +4,7 @@ use roomkeeper_room::{PARTS_MAX, STREAM_BYTES_MAX, TargetError};
 use roomkeeper_types::Progress;
 use roomkeeper_types::StreamStep::{End, Part};
 
+use super::lives::restored;
 use super::*;
 
 /// Ann's stream 1 has one part.
@@ -35,6 +36,41 @@ fn only_its_sender_continues_a_stream_and_only_until_its_end() {
     assert!(matches!(shard.ok(end), Outcome::Published { duplicates, .. } if duplicates == [true]));
     assert_eq!(error(&mut shard, late), TargetError::StreamOver);
     assert_eq!(shard.page(ALL).messages[0].progress, Some(Progress::Ended));
+}
+
+/// A step of Ann's stream 1 that follows this many parts.
+fn indexed(number: u32, step: StreamStep, index: u32) -> Command {
+    let attributes = Attributes::of_message(Some(id(1)), true).in_stream(Some(step));
+    publish("ann", number, Payload::with(&attributes.at_part_index(Some(index)), json("x")))
+}
+
+#[test]
+fn part_is_refused_after_a_gap_and_its_index_is_not_stored() {
+    let mut shard = streaming(None);
+    let mut plain = shard.clone();
+    shard.ok(indexed(3, Part, 1));
+    plain.ok(part("ann", 3, 1, Part, "x"));
+    assert_eq!(shard.rows, plain.rows);
+    assert!(
+        matches!(plain.ok(indexed(3, Part, 1)), Outcome::Published { duplicates, .. } if duplicates == [true])
+    );
+    assert_eq!(error(&mut shard, indexed(4, End, 3)), TargetError::StreamGap);
+    assert_eq!(
+        error(&mut shard, together([indexed(4, Part, 2), indexed(5, End, 4)])),
+        TargetError::StreamGap
+    );
+    shard.ok(together([indexed(4, Part, 0), indexed(5, End, 3)]));
+}
+
+#[test]
+fn stream_in_a_restored_cluster_continues_only_where_its_index_shows_no_gap() {
+    let mut shard = restored(&restored(&streaming(None), 1), 2);
+    assert_eq!(error(&mut shard, indexed(4, End, 2)), TargetError::StreamGap);
+    assert_eq!(error(&mut shard, part("ann", 4, 1, End, "x")), TargetError::StreamRestored);
+    shard.ok(indexed(3, Part, 1));
+    shard.ok(part("ann", 4, 1, End, "x"));
+    shard.ok(open("ann", 5));
+    shard.ok(part("ann", 6, 5, End, "x"));
 }
 
 #[test]
