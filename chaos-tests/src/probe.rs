@@ -395,8 +395,13 @@ impl Socket {
     /// # Errors
     /// None comes in time, or the socket ends.
     pub async fn frame(&mut self) -> Result<Value> {
+        Ok(serde_json::from_str(&self.text().await?)?)
+    }
+
+    /// The next text frame as it is.
+    pub(crate) async fn text(&mut self) -> Result<String> {
         match self.next().await? {
-            Ok(Message::Text(text)) => Ok(serde_json::from_str(&text)?),
+            Ok(Message::Text(text)) => Ok(text.as_str().to_owned()),
             Ok(other) => bail!("expected a text frame, got {other:?}"),
             Err(end) => bail!("the socket ended: {end:?}"),
         }

@@ -7,7 +7,10 @@ use roomkeeper_types::{ConsumerId, Offset, ShardId};
 
 use super::apps::refusal;
 use super::i25_credit::against_limit;
-use super::{i33_revocation, i34_redaction, i35_webhooks, i36_calls};
+use super::{
+    chat_subscriptions, i33_revocation, i34_redaction, i35_webhooks, i36_calls, i37_pages, i38_summaries,
+    i39_readers_catch_up,
+};
 use crate::history::event::Change;
 use crate::history::features::Word;
 use crate::history::{At, Fault, History, Outcome, ReadOutcome, Room, SubEvent};
@@ -105,6 +108,27 @@ pub const STREAMS_COMPLETED: &str = "streams_completed";
 /// Streamed answers that a fault cut off.
 pub const STREAMS_INTERRUPTED: &str = "streams_interrupted";
 
+/// For each transport: items that its subscribers received.
+pub const ITEMS: &str = "items";
+/// For each transport: subscriptions that ended with their user's revocation.
+pub const REVOKED: &str = "revoked";
+/// For each transport: messages and edits that were requested and received after the ack of their redaction.
+pub const REDACTED_READ: &str = "redacted_read";
+/// For each transport: times that one connection received new items from one owner and then from the next.
+pub const OWNERS_OUTLIVED: &str = "owners_outlived";
+/// For each transport: summaries that its watchers received.
+pub const SUMMARIES: &str = "summaries";
+/// Watchers whose final summary has a read mark and unread messages.
+pub const FINAL_UNREAD_COUNTS: &str = "final_unread_counts";
+/// Pages that were read.
+pub const PAGES: &str = "pages";
+/// Edited messages in those pages.
+pub const PAGED_EDITS: &str = "paged_edits";
+/// Redacted messages in those pages.
+pub const PAGED_REDACTIONS: &str = "paged_redactions";
+/// Frames, events and pages that a reader could not parse.
+pub const MALFORMED: &str = "malformed";
+
 /// The name of the count of one nemesis' faults.
 #[must_use]
 pub fn of_nemesis(nemesis: &str) -> String {
@@ -166,6 +190,10 @@ pub fn counts(history: &History) -> BTreeMap<String, u64> {
     i34_redaction::count(history, &mut add);
     i35_webhooks::count(history, &mut add);
     i36_calls::count(history, &mut add);
+    i37_pages::count(history, &mut add);
+    i38_summaries::count(history, &mut add);
+    i39_readers_catch_up::count(history, &mut add);
+    chat_subscriptions::count(history, &mut add);
     add(ELECTIONS, elections(history).len());
     for fault in history.faults.iter().filter(|fault| fault.begin.nemesis == THROTTLE) {
         let (changes, unowned) = tenures(history, fault);

@@ -30,8 +30,11 @@ pub(super) fn check(history: &History, counts: &BTreeMap<String, u64>) -> Vec<St
 mod tests {
     use super::super::counts::counts;
     use super::super::sample::Story;
+    use super::super::sample::chat::Chat;
     use super::*;
     use crate::history::Gate;
+    use crate::history::readers::Transport;
+    use crate::scenario::catalogue::by_name;
 
     fn missing(story: &Story) -> Vec<String> {
         let history = story.load();
@@ -70,5 +73,19 @@ mod tests {
         assert_eq!(missing(&story), Vec::<String>::new());
         story.fault("kill", &[0]);
         assert!(missing(&story)[0].contains("none after kill"), "{:?}", missing(&story));
+    }
+
+    #[test]
+    fn run_of_readers_is_empty_if_one_transport_showed_nothing() {
+        for silent in Transport::ALL {
+            let mut chat = Chat::default();
+            chat.history.info.gates = (by_name("readers").unwrap().plan)(1).gates();
+            for transport in Transport::ALL {
+                chat.follow(transport, 1, if transport == silent { &[] } else { &[1; 200] });
+            }
+            let mut missing = check(&chat.history, &counts(&chat.history));
+            missing.retain(|line| line.contains(" items."));
+            assert_eq!(missing, [format!("0 {}, and at least 200 are asked for", silent.count("items"))]);
+        }
     }
 }

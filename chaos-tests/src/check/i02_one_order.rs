@@ -3,8 +3,12 @@
 
 use std::collections::HashMap;
 
+use roomkeeper_types::RoomName;
+
 use super::Findings;
-use crate::history::History;
+use super::chat_log::ChatLog;
+use crate::history::chat::{ChatEvent, Item, Kind, Path, Receipt};
+use crate::history::{At, History};
 
 pub(super) fn check(history: &History) -> Findings {
     let mut findings = Findings::default();
@@ -31,11 +35,43 @@ pub(super) fn check(history: &History) -> Findings {
             }
         }
     }
+    for (name, events) in &history.chat {
+        look_at_chat(&mut findings, name, events);
+    }
     findings
+}
+
+/// I37 and I38 compare pages and summaries, whose messages have the text of their edits.
+fn look_at_chat(findings: &mut Findings, name: &RoomName, events: &[(At, ChatEvent)]) {
+    let Some(log) = ChatLog::of(events) else { return };
+    for (at, event) in events {
+        let receipt = event.receipt().filter(|receipt| !matches!(receipt.path, Path::Page | Path::Summary));
+        let Some(Receipt { user, path, items, .. }) = receipt else { continue };
+        findings.look(items.len());
+        for item in items {
+            let stored = log.item(item.offset);
+            if !stored.is_some_and(|stored| is_same(item, stored)) {
+                findings.wrong(name, Some(*at), || {
+                    format!("{user} received {item:?} ({path:?}), but the final log has {stored:?}")
+                });
+            }
+        }
+    }
+}
+
+/// A later redaction may have removed the stored text, and a grant may hide the text of an edit.
+fn is_same(received: &Item, stored: &Item) -> bool {
+    let has_right_text = match received.text {
+        Some(text) => text == stored.id,
+        None => stored.text.is_none() || stored.kind != Kind::Message,
+    };
+    has_right_text && received.id == stored.id && received.from == stored.from && received.kind == stored.kind
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::sample::chat::{Chat, id};
+    use super::super::sample::readers::{logged, redacted, with_text};
     use super::super::sample::{Story, assert_fine, assert_found, seen};
     use super::*;
 
@@ -78,5 +114,20 @@ mod tests {
     fn copies_that_differ_are_found() {
         let story = Story::right().with_copies(&[(1, 5, "a"), (2, 5, "b"), (3, 5, "a")]);
         assert_found(&check(&story.load()), "the copies on n1 and n2 differ");
+    }
+
+    #[test]
+    fn chat_item_that_differs_from_the_final_log_is_found() {
+        let judge = |item| {
+            let mut chat = Chat::with_log();
+            chat.receive(At(0), item);
+            check(&chat.history)
+        };
+        for item in [logged(4), logged(5), redacted(5), redacted(6)] {
+            assert_fine(&judge(item), 1);
+        }
+        for item in [Item { id: id(2), ..logged(4) }, with_text(4, 2), redacted(4), logged(11)] {
+            assert_found(&judge(item), "but the final log has");
+        }
     }
 }

@@ -4,6 +4,7 @@
 use roomkeeper_types::{Offset, RoomName};
 
 use super::Findings;
+use super::chat_subscriptions::{Subscription, subscriptions};
 use crate::history::{Ending, History, Log, Sub, SubEvent};
 
 pub(super) fn check(history: &History) -> Findings {
@@ -15,7 +16,26 @@ pub(super) fn check(history: &History) -> Findings {
             look_at_sub(&mut findings, name, log, sub);
         }
     }
+    for (name, events) in &history.chat {
+        for subscription in subscriptions(events) {
+            look_at_chat_subscription(&mut findings, name, &subscription);
+        }
+    }
     findings
+}
+
+/// I39 checks that it reaches the head.
+fn look_at_chat_subscription(findings: &mut Findings, name: &RoomName, subscription: &Subscription<'_>) {
+    let mut expected = subscription.from;
+    for (at, item) in &subscription.items {
+        findings.look(1);
+        if item.offset > expected {
+            findings.wrong(name, Some(*at), || {
+                format!("subscriber {subscription} was sent {} where {expected} should come", item.offset)
+            });
+        }
+        expected = expected.max(item.offset.next());
+    }
 }
 
 fn look_at_log(findings: &mut Findings, name: &RoomName, log: &Log) {
@@ -70,8 +90,10 @@ fn look_at_sub(findings: &mut Findings, name: &RoomName, log: &Log, sub: &Sub) {
 
 #[cfg(test)]
 mod tests {
+    use super::super::sample::chat::Chat;
     use super::super::sample::{Story, assert_fine, assert_found};
     use super::*;
+    use crate::history::readers::Transport;
 
     #[test]
     fn dense_log_and_subscriber_are_fine() {
@@ -107,5 +129,16 @@ mod tests {
         story.deliver(sub, &[(1, 1), (2, 2)]);
         story.leave(sub);
         assert_found(&check(&story.load()), "was sent nothing from o3 on");
+    }
+
+    #[test]
+    fn gap_in_a_chat_subscription_is_found() {
+        let mut chat = Chat::default();
+        chat.follow(Transport::Events, 2, &[2, 3]);
+        assert_fine(&check(&chat.history), 2);
+        chat.follow(Transport::Events, 2, &[2, 4]);
+        chat.follow(Transport::Stream, 2, &[3]);
+        assert_found(&check(&chat.history), "(eve on Events) was sent o4 where o3 should come");
+        assert_found(&check(&chat.history), "(eve on Stream) was sent o3 where o2 should come");
     }
 }

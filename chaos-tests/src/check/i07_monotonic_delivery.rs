@@ -1,40 +1,60 @@
 //! I7, monotonic delivery: offsets that a subscriber is sent strictly increase, also across reconnects, since it
 //! comes back with the last offset it has.
 
+use std::fmt::Display;
+
+use roomkeeper_types::{Offset, RoomName};
+
 use super::Findings;
-use crate::history::History;
+use super::chat_subscriptions::subscriptions;
+use crate::history::{At, History};
 
 pub(super) fn check(history: &History) -> Findings {
     let mut findings = Findings::default();
     for (name, room) in &history.rooms {
         for sub in &room.subs {
-            let mut last = None;
-            for (at, item) in sub.items() {
-                findings.look(1);
-                if item.offset < sub.place.from {
-                    findings.wrong(name, Some(at), || {
-                        format!(
-                            "subscriber {} began at {} and was sent {}",
-                            sub.sub, sub.place.from, item.offset
-                        )
-                    });
-                }
-                if let Some(last) = last.filter(|last| item.offset <= *last) {
-                    findings.wrong(name, Some(at), || {
-                        format!("subscriber {} was sent {} after {last}", sub.sub, item.offset)
-                    });
-                }
-                last = last.max(Some(item.offset));
-            }
+            let offsets = sub.items().map(|(at, item)| (at, item.offset));
+            look_at_offsets(&mut findings, name, sub.sub, sub.place.from, offsets);
+        }
+    }
+    for (name, events) in &history.chat {
+        for subscription in subscriptions(events) {
+            let offsets = subscription.items.iter().map(|(at, item)| (*at, item.offset));
+            look_at_offsets(&mut findings, name, &subscription, subscription.from, offsets);
         }
     }
     findings
 }
 
+fn look_at_offsets(
+    findings: &mut Findings,
+    name: &RoomName,
+    subscriber: impl Display,
+    from: Offset,
+    offsets: impl Iterator<Item = (At, Offset)>,
+) {
+    let mut last = None;
+    for (at, offset) in offsets {
+        findings.look(1);
+        if offset < from {
+            findings.wrong(name, Some(at), || {
+                format!("subscriber {subscriber} began at {from} and was sent {offset}")
+            });
+        }
+        if let Some(last) = last.filter(|last| offset <= *last) {
+            findings
+                .wrong(name, Some(at), || format!("subscriber {subscriber} was sent {offset} after {last}"));
+        }
+        last = last.max(Some(offset));
+    }
+}
+
 #[cfg(test)]
 mod tests {
+    use super::super::sample::chat::Chat;
     use super::super::sample::{Story, assert_fine, assert_found};
     use super::*;
+    use crate::history::readers::Transport;
 
     #[test]
     fn increasing_offsets_are_fine() {
@@ -59,5 +79,14 @@ mod tests {
         let sub = story.subscribe(3, 5);
         story.deliver(sub, &[(2, 2)]);
         assert_found(&check(&story.load()), "began at o3 and was sent o2");
+    }
+
+    #[test]
+    fn repeat_in_a_chat_subscription_is_found() {
+        let mut chat = Chat::default();
+        chat.follow(Transport::Polling, 2, &[2, 3]);
+        assert_fine(&check(&chat.history), 2);
+        chat.follow(Transport::Polling, 2, &[2, 3, 3]);
+        assert_found(&check(&chat.history), "(eve on Polling) was sent o3 after o3");
     }
 }

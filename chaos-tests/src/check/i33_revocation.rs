@@ -7,7 +7,7 @@ use roomkeeper_types::{Offset, RoomName, Since, UserId};
 
 use super::Findings;
 use super::counts::{PUBLISHES_WITHOUT_GRANT, REVOKED_DIRECT, REVOKED_RELAYED, SIGNALS_HEARD};
-use crate::history::chat::{ChatEvent, Item, Kind, Path};
+use crate::history::chat::{ChatEvent, Item, Kind, Path, Receipt};
 use crate::history::{At, History};
 
 /// A grant, from its item to that of its revocation, both inclusive.
@@ -65,10 +65,12 @@ fn check_member(
                     });
                 }
             }
-            ChatEvent::Received { user, began, path, items } if user == member => {
+            _ => {
+                let receipt = event.receipt().filter(|receipt| receipt.user == member);
+                let Some(Receipt { user, began, path, items }) = receipt else { continue };
                 findings.look(items.len());
                 let may_hold =
-                    |it: &&Tenure| it.earliest <= *at && it.ended.is_none_or(|ended| *began <= ended);
+                    |it: &&Tenure| it.earliest <= *at && it.ended.is_none_or(|ended| began <= ended);
                 let held: Vec<&Tenure> = tenures.iter().filter(may_hold).collect();
                 for Item { offset, .. } in items {
                     let shows =
@@ -80,7 +82,6 @@ fn check_member(
                     }
                 }
             }
-            _ => {}
         }
     }
 }
@@ -125,6 +126,7 @@ pub(super) fn count(history: &History, add: &mut impl FnMut(&str, usize)) {
 #[cfg(test)]
 mod tests {
     use super::super::sample::chat::{Chat, item, user};
+    use super::super::sample::readers::{logged, summary};
     use super::super::sample::{assert_fine, assert_found};
     use super::*;
 
@@ -197,5 +199,12 @@ mod tests {
         chat.record(ChatEvent::Revoked { user: user("ann"), offset: Offset(8) });
         assert_found(&check(&chat.history), "ann stored o5 without a grant");
         assert_found(&check(&chat.history), "lacks the revocation of ann at o8");
+    }
+
+    #[test]
+    fn hidden_message_in_a_summary_is_found() {
+        let mut chat = Chat::with_log();
+        chat.watch("ann", &[summary(4, 0, logged(2))]);
+        assert_found(&check(&chat.history), "ann received o2 (Summary)");
     }
 }

@@ -6,8 +6,8 @@ use std::collections::HashMap;
 use roomkeeper_types::RoomName;
 
 use super::Findings;
-use super::counts::{REDACTED_EDITS_READ, REDACTED_MESSAGES_READ};
-use crate::history::chat::{ChatEvent, Item, Kind, Path};
+use super::counts::{REDACTED_EDITS_READ, REDACTED_MESSAGES_READ, REDACTED_READ};
+use crate::history::chat::{ChatEvent, Item, Kind, Path, Receipt};
 use crate::history::{At, History};
 
 pub(super) fn check(history: &History) -> Findings {
@@ -25,8 +25,11 @@ pub(super) fn check(history: &History) -> Findings {
 }
 
 pub(super) fn count(history: &History, add: &mut impl FnMut(&str, usize)) {
-    for_each_redacted(history, |_, _, _, item| {
+    for_each_redacted(history, |_, _, path, item| {
         add(if item.kind == Kind::Message { REDACTED_MESSAGES_READ } else { REDACTED_EDITS_READ }, 1);
+        if let Path::Over { transport, .. } = path {
+            add(&transport.count(REDACTED_READ), 1);
+        }
     });
 }
 
@@ -37,11 +40,11 @@ fn for_each_redacted(history: &History, mut visit: impl FnMut(&RoomName, At, Pat
         for (at, event) in events {
             if let ChatEvent::Redacted { target } = event {
                 redacted.entry(*target).or_insert(*at);
-            } else if let ChatEvent::Received { began, path, items, .. } = event {
+            } else if let Some(Receipt { began, path, items, .. }) = event.receipt() {
                 for item in items {
                     let message = if let Kind::Edit(target) = item.kind { target } else { item.id };
-                    if redacted.get(&message).is_some_and(|acked| acked < began) {
-                        visit(room, *at, *path, item);
+                    if redacted.get(&message).is_some_and(|acked| *acked < began) {
+                        visit(room, *at, path, item);
                     }
                 }
             }
@@ -52,8 +55,10 @@ fn for_each_redacted(history: &History, mut visit: impl FnMut(&RoomName, At, Pat
 #[cfg(test)]
 mod tests {
     use super::super::sample::chat::{Chat, id, item};
+    use super::super::sample::readers::{logged, summary};
     use super::super::sample::{assert_fine, assert_found};
     use super::*;
+    use crate::history::readers::Transport;
 
     #[test]
     fn content_is_found_only_in_reads_that_began_after_the_ack() {
@@ -70,5 +75,15 @@ mod tests {
         chat.receive(after, edit);
         assert_found(&check(&chat.history), "redacted message at o1");
         assert_found(&check(&chat.history), "redacted edit at o2");
+    }
+
+    #[test]
+    fn content_on_another_transport_or_in_a_summary_is_found() {
+        let mut chat = Chat::with_log();
+        chat.record(ChatEvent::Redacted { target: id(5) });
+        chat.follow(Transport::Centrifuge, 5, &[5]);
+        chat.watch("eve", &[summary(8, 3, logged(5))]);
+        assert_found(&check(&chat.history), "(Over { transport: Centrifuge");
+        assert_found(&check(&chat.history), "came with content (Summary)");
     }
 }

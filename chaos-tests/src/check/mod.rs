@@ -3,6 +3,8 @@
 
 mod acked_before;
 mod apps;
+mod chat_log;
+mod chat_subscriptions;
 pub mod counts;
 mod findings;
 mod gates;
@@ -42,6 +44,9 @@ mod i33_revocation;
 mod i34_redaction;
 mod i35_webhooks;
 mod i36_calls;
+mod i37_pages;
+mod i38_summaries;
+mod i39_readers_catch_up;
 mod lost;
 mod verdict;
 
@@ -122,6 +127,9 @@ pub const INVARIANTS: &[Invariant] = &[
     safety("I34", "redacted content never returns", i34_redaction::check),
     safety("I35", "webhooks get every message in order", i35_webhooks::check),
     safety("I36", "a call's result counts once", i36_calls::check),
+    safety("I37", "pages match the log", i37_pages::check),
+    safety("I38", "summaries match the log", i38_summaries::check),
+    liveness("I39", "readers catch up", i39_readers_catch_up::check),
 ];
 
 /// Judges a history by all invariants, and whether it could have shown that they are broken.

@@ -119,7 +119,9 @@ pub(crate) async fn one(args: RunArgs) -> Result<ExitCode> {
     let seed = seed_or(args.seed);
     let out = out_or(args.out, name, seed);
     let options = Options { seed, nodes: args.nodes, duration: args.duration, clients: args.clients, out };
-    Ok(match run(scenario, &options, &args.machine.look()?).await? {
+    let may_use_root = !scenario.is_plain() || scenario.prefers_partitions();
+    let machine = if may_use_root { args.machine.look()? } else { Machine::unprobed() };
+    Ok(match run(scenario, &options, &machine).await? {
         Outcome::Skipped(why) => {
             println!("skipped: {why}");
             code(Class::Empty)

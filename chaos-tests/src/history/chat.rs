@@ -6,7 +6,8 @@ use roomkeeper_client::protocol::Data;
 use roomkeeper_types::{Epoch, ItemKind, MessageId, Offset, ShardId, Since, UserId};
 use serde::{Deserialize, Serialize};
 
-use super::event::At;
+use super::event::{At, Id};
+use super::readers::{ReaderEvent, Transport};
 
 /// What happened in a chat room. Acks are stamped when the client knew.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -38,6 +39,35 @@ pub enum ChatEvent {
     Final(Vec<Item>),
     /// The room's app calls a service.
     Call(CallEvent),
+    /// One of the readers beside the load did or saw something.
+    Reader(ReaderEvent),
+}
+
+/// Items that a user received, from a read or subscription that was requested at `began`.
+#[derive(Debug)]
+pub(crate) struct Receipt<'h> {
+    pub(crate) user: &'h UserId,
+    pub(crate) began: At,
+    pub(crate) path: Path,
+    pub(crate) items: &'h [Item],
+}
+
+impl ChatEvent {
+    /// The items that it showed to a user, including the messages of pages and summaries.
+    pub(crate) fn receipt(&self) -> Option<Receipt<'_>> {
+        match self {
+            Self::Received { user, began, path, items } => {
+                Some(Receipt { user, began: *began, path: *path, items })
+            }
+            Self::Reader(ReaderEvent::Page { user, began, page, .. }) => {
+                Some(Receipt { user, began: *began, path: Path::Page, items: &page.items })
+            }
+            Self::Reader(ReaderEvent::Summary { user, began, summary, .. }) => {
+                Some(Receipt { user, began: *began, path: Path::Summary, items: summary.last.as_slice() })
+            }
+            _ => None,
+        }
+    }
 }
 
 /// What happened to calls. `ask` is the id of the event that started one.
@@ -91,6 +121,17 @@ pub enum Path {
     Direct,
     /// A subscription that began at another node.
     Relayed,
+    /// A subscription of one of the [readers](super::readers).
+    Over {
+        /// How it is connected.
+        transport: Transport,
+        /// Which subscription.
+        subscription: Id,
+    },
+    /// A page.
+    Page,
+    /// The last message of a summary.
+    Summary,
 }
 
 /// An item as a client received it.
@@ -106,6 +147,9 @@ pub struct Item {
     pub kind: Kind,
     /// Whether it came with content.
     pub has_content: bool,
+    /// That content. The text of each message and edit is its own id.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub text: Option<MessageId>,
 }
 
 /// What an item does.
@@ -116,23 +160,34 @@ pub enum Kind {
     Message,
     /// Edits this message.
     Edit(MessageId),
+    /// Redacts this message.
+    Redaction(MessageId),
     /// Grants this user.
     Grant(UserId),
     /// Revokes this user.
     Revocation(UserId),
-    /// Anything else, such as a redaction.
+    /// Anything else.
     Other,
+}
+
+impl Kind {
+    /// The kind of an item with these attributes.
+    pub(crate) fn new(kind: ItemKind, reference: Option<MessageId>, user: Option<UserId>) -> Self {
+        match (kind, reference, user) {
+            (ItemKind::Message, ..) => Self::Message,
+            (ItemKind::Edit, Some(target), _) => Self::Edit(target),
+            (ItemKind::Redaction, Some(target), _) => Self::Redaction(target),
+            (ItemKind::Grant, _, Some(user)) => Self::Grant(user),
+            (ItemKind::Revocation, _, Some(user)) => Self::Revocation(user),
+            _ => Self::Other,
+        }
+    }
 }
 
 impl From<LogItem> for Item {
     fn from(LogItem { offset, id, from, data, attributes, .. }: LogItem) -> Self {
-        let kind = match (attributes.kind, attributes.reference, attributes.user) {
-            (ItemKind::Message, ..) => Kind::Message,
-            (ItemKind::Edit, Some(target), _) => Kind::Edit(target),
-            (ItemKind::Grant, _, Some(user)) => Kind::Grant(user),
-            (ItemKind::Revocation, _, Some(user)) => Kind::Revocation(user),
-            _ => Kind::Other,
-        };
-        Self { offset, id, from, kind, has_content: data != Data::Withheld }
+        let kind = Kind::new(attributes.kind, attributes.reference, attributes.user);
+        let text = serde_json::from_slice(data.bytes()).ok();
+        Self { offset, id, from, kind, has_content: data != Data::Withheld, text }
     }
 }

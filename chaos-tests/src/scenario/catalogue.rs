@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{Scenario, Step, balancing, chat, cuts, mix, overload, regions, slow_rebuild, upgrade};
-use crate::check::counts::{OWNER_CHANGES, REBUILT_OWNERS, UNOWNED_MS_MAX};
+use crate::check::counts::{FINAL_UNREAD_COUNTS, MALFORMED, OWNER_CHANGES, REBUILT_OWNERS, UNOWNED_MS_MAX};
 use crate::cluster::Timers;
 use crate::disk::DiskKind;
 use crate::disk::wreck::{Damage, Part};
@@ -13,7 +13,7 @@ use crate::nemesis::{
     Means, OldCopy, Partition, Pause, PauseKill, PowerOff, ReconnectStorm, Replace, SILENT, Shape, SlowDisk,
     SlowSubscribers, Target, Throttle, Wipe,
 };
-use crate::workload::Plan;
+use crate::workload::{ChatFocus, Plan};
 
 /// Enough for some minutes of load, little enough to be filled in a second.
 const IMAGE: DiskKind = DiskKind::Image { mib: 512 };
@@ -94,7 +94,12 @@ fn with_apps(seed: u64) -> Plan {
 
 /// Grants, edits, redactions, a webhook and calls beside a plain room.
 fn with_chat(seed: u64) -> Plan {
-    Plan { seed, chat: true, pause: ms(50), ..Plan::new("r", 1) }
+    Plan { seed, chat: Some(ChatFocus::Backends), pause: ms(50), ..Plan::new("r", 1) }
+}
+
+/// Grants, edits and redactions with readers on every transport, beside a plain room.
+fn with_readers(seed: u64) -> Plan {
+    Plan { seed, chat: Some(ChatFocus::Readers), pause: ms(200), ..Plan::new("r", 1).with_relaxed_clients() }
 }
 
 /// Large messages: a database sets tens of MiB aside for its log, and lives on that while a disk is full.
@@ -217,6 +222,27 @@ pub const SUITE: &[Scenario] = &[
         steps: chat::steps,
         at_least: &[("kills", 6), ("elections", 4), (REBUILT_OWNERS, 1)],
         at_most: &[],
+    },
+    Scenario {
+        name: "readers",
+        about: "subscribers on every transport, pages and inboxes, in granted rooms under kills and planned moves",
+        needs: &[],
+        nodes: 3,
+        disk: DiskKind::Folder,
+        timers: Timers::Relaxed,
+        plan: with_readers,
+        // No step hits all nodes: that would reconnect every reader, and so hide a subscription that has stalled.
+        steps: |_, _| {
+            vec![
+                Step::new(Kill(Target::Owner), ms(2_000)),
+                Step::new(Drain(Target::Owner), ms(2_000)),
+                Step::new(Kill(Target::Follower), ms(500)),
+                Step::new(Drain(Target::Owner), ms(500)),
+                Step::new(Kill(Target::Owner), ms(2_000)),
+            ]
+        },
+        at_least: &[("kills", 3), ("faults.drain", 2), ("elections", 4), (FINAL_UNREAD_COUNTS, 6)],
+        at_most: &[(MALFORMED, 0)],
     },
     Scenario {
         name: "power-cuts",

@@ -1,4 +1,4 @@
-//! The faults of the scenario `chat`.
+//! The settings of the chat load, and the faults of the scenario `chat`.
 
 use std::time::Duration;
 
@@ -11,14 +11,22 @@ use super::Step;
 use crate::check::counts::REBUILT_OWNERS;
 use crate::machine::{Machine, Need};
 use crate::nemesis::{Attack, Field, Kill, Partition, Shape, Target};
-use crate::workload::{begin_burst, read_chat_room, shard_of};
+use crate::workload::{ChatFocus, begin_burst, read_chat_room, shard_of};
 
 /// A scrub purges a shard's Raft log up to its last redaction, so a replica that has missed one needs a snapshot.
-pub(super) const SCRUB_SETTING: (&str, &str) = ("ROOMKEEPER_DISK_SCRUB_INTERVAL", "4s");
+const SCRUB_SETTING: (&str, &str) = ("ROOMKEEPER_DISK_SCRUB_INTERVAL", "4s");
 /// Tried in turn, until one has been long enough for a redaction and the next scrub.
 const ABSENCES: [Duration; 3] = [Duration::from_secs(8), Duration::from_secs(16), Duration::from_secs(32)];
 /// Of the other kills.
 const DOWNTIME: Duration = Duration::from_millis(1_500);
+
+/// The setting that the nodes need for a chat load.
+pub(super) fn setting(focus: ChatFocus) -> (&'static str, &'static str) {
+    match focus {
+        ChatFocus::Backends => SCRUB_SETTING,
+        ChatFocus::Readers => ("ROOMKEEPER_CENTRIFUGE_ENABLED", "true"),
+    }
+}
 
 pub(super) fn steps(_: &mut StdRng, machine: &Machine) -> Vec<Step> {
     let kill = |target| Step::act("burst", move |field| Box::pin(kill_during_burst(field, target)));

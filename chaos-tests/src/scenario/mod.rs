@@ -22,7 +22,7 @@ use crate::cluster::{Setup, Timers};
 use crate::disk::DiskKind;
 use crate::machine::{Machine, Need};
 use crate::nemesis::{Act, Done, Field, Nemesis};
-use crate::workload::Plan;
+use crate::workload::{ChatFocus, Plan};
 
 /// One fault of a schedule.
 pub struct Step {
@@ -87,5 +87,11 @@ impl Scenario {
     #[must_use]
     pub fn is_plain(&self) -> bool {
         self.needs.is_empty()
+    }
+
+    /// Whether it adds partitions on a machine that allows them, although it does not need them.
+    #[must_use]
+    pub fn prefers_partitions(&self) -> bool {
+        (self.plan)(0).chat == Some(ChatFocus::Backends)
     }
 }

@@ -103,7 +103,7 @@ pub async fn run(scenario: &Scenario, options: &Options, machine: &Machine) -> R
     plan.seed = seed;
     let mut setup = scenario.setup(nodes);
     let mut info = info(scenario, options, &plan, nodes);
-    if plan.chat && machine.refuses(&[Need::Partitions]).is_none() {
+    if scenario.prefers_partitions() && machine.refuses(&[Need::Partitions]).is_none() {
         setup.bridged = true;
         info = info.with_gate("packets_dropped", 1);
     }
@@ -111,7 +111,7 @@ pub async fn run(scenario: &Scenario, options: &Options, machine: &Machine) -> R
     let settings = if setup.bridged { Vec::new() } else { crate::admission::of_trusting_node() };
     let mut settings: Vec<_> = settings.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
     settings.push(("ROOMKEEPER_LOG_FILTER", super::cuts::LOG_FILTER));
-    settings.extend(plan.chat.then_some(super::chat::SCRUB_SETTING));
+    settings.extend(plan.chat.map(super::chat::setting));
     let release = machine.release(scenario.needs);
     let cluster = Cluster::start_logging_to(out, setup, &settings, release).await?;
     let run = Run::begin(out, info)?;
@@ -123,7 +123,10 @@ pub async fn run(scenario: &Scenario, options: &Options, machine: &Machine) -> R
         0 => None,
         count => Some(Outboxes::start(count, &cluster.urls(), &out.join("outboxes"), seed).await?),
     };
-    let chat = if plan.chat { Some(Chat::start(&cluster, run.recorder(), &plan).await?) } else { None };
+    let chat = match plan.chat {
+        Some(focus) => Some(Chat::start(&cluster, run.recorder(), &plan, focus).await?),
+        None => None,
+    };
     let rooms = chat.as_ref().map_or(&plan.rooms[..], Chat::rooms).to_vec();
     let rng = StdRng::seed_from_u64(seed);
     let recorder = run.recorder().clone();

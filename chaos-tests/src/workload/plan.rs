@@ -7,9 +7,10 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 use roomkeeper_types::{RoomName, UserId};
 
-use super::apps;
+use super::{ChatFocus, apps};
 use crate::check::counts;
 use crate::history::Gate;
+use crate::history::readers::Transport;
 
 /// What to run. Everything random follows from `seed`.
 #[derive(Debug, Clone)]
@@ -57,8 +58,8 @@ pub struct Plan {
     pub members: bool,
     /// Whether guests try what their tokens do not allow: where nodes know the key of `admission`.
     pub guests: bool,
-    /// Whether a scenario also runs the [`Chat`](super::Chat) load.
-    pub chat: bool,
+    /// Whether a scenario also runs the [`Chat`](super::Chat) load, and with which focus.
+    pub chat: Option<ChatFocus>,
     /// Who all writers say they are: a message is known by its id only to the same sender.
     pub user: UserId,
     /// Decides sizes, ids and nodes.
@@ -101,7 +102,7 @@ impl Plan {
             features: 0,
             members: true,
             guests: false,
-            chat: false,
+            chat: None,
             user,
             seed: 1,
         }
@@ -167,6 +168,8 @@ impl Plan {
             (counts::PUBLISHES_WITHOUT_GRANT, 20),
             (counts::REDACTED_MESSAGES_READ, 50),
             (counts::REDACTED_EDITS_READ, 20),
+        ];
+        let backends: &[(&str, u64)] = &[
             (counts::WEBHOOK_REFUSALS, 20),
             (counts::BACKLOGS_INHERITED, 3),
             (counts::CALLS_ANSWERED_TWICE, 20),
@@ -184,7 +187,9 @@ impl Plan {
             gates(has_members, members),
             gates(self.guests, guests),
             gates(self.needs_apps(), apps),
-            gates(self.chat, chat),
+            gates(self.chat.is_some(), chat),
+            gates(self.chat == Some(ChatFocus::Backends), backends),
+            if self.chat == Some(ChatFocus::Readers) { reader_gates() } else { Vec::new() },
         ]
         .concat()
     }
@@ -201,4 +206,23 @@ impl Plan {
     pub(super) fn patience(&self) -> Duration {
         self.deadline
     }
+}
+
+/// Each transport has its own gates, so that the others cannot hide that it showed nothing.
+fn reader_gates() -> Vec<Gate> {
+    let mut gates = vec![
+        Gate::new(counts::PAGES, 30),
+        Gate::new(counts::PAGED_EDITS, 10),
+        Gate::new(counts::PAGED_REDACTIONS, 10),
+    ];
+    for transport in Transport::ALL {
+        gates.extend([
+            Gate::new(&transport.count(counts::ITEMS), 200),
+            Gate::new(&transport.count(counts::REVOKED), 2),
+            Gate::new(&transport.count(counts::REDACTED_READ), 2),
+            Gate::new(&transport.count(counts::OWNERS_OUTLIVED), 1),
+        ]);
+    }
+    gates.extend(Transport::WITH_VIEWS.map(|transport| Gate::new(&transport.count(counts::SUMMARIES), 20)));
+    gates
 }

@@ -20,7 +20,14 @@ pub(crate) fn id(offset: u8) -> MessageId {
 }
 
 pub(crate) fn item(offset: u8, from: &str, kind: Kind) -> Item {
-    Item { offset: Offset(offset.into()), id: id(offset), from: user(from), kind, has_content: true }
+    Item {
+        offset: Offset(offset.into()),
+        id: id(offset),
+        from: user(from),
+        kind,
+        has_content: true,
+        text: Some(id(offset)),
+    }
 }
 
 /// The id of the only call. Its event has `id(1)`.

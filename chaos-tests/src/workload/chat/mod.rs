@@ -1,7 +1,9 @@
-//! The chat load: granted rooms whose members come and go, edits, redactions, a webhook for all of it, and an app that calls a service.
+//! The chat load: granted rooms whose members come and go, edits, redactions, and a webhook for all of it.
+//! A [`ChatFocus`] adds an app that calls a service, or readers on every transport.
 
 mod calls;
 mod http;
+mod readers;
 mod receiver;
 mod service;
 mod users;
@@ -18,6 +20,7 @@ use tokio::task::JoinSet;
 
 pub(crate) use self::calls::begin_burst;
 use self::http::Server;
+use self::readers::Readers;
 use self::receiver::Receiver;
 use self::users::User;
 use super::{Plan, all_ended};
@@ -34,6 +37,22 @@ const MEMBERS: [(&str, Since); 2] = [("ann", Since::Beginning), ("bob", Since::N
 const DEADLINE: Duration = Duration::from_secs(5);
 const TOKEN_LIFETIME: Duration = Duration::from_secs(7 * 24 * 3_600);
 
+/// What a chat load has besides its members, edits and redactions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ChatFocus {
+    /// Outages of the webhook's receiver, quiet rooms with a backlog, and an app that calls a service.
+    Backends,
+    /// Subscribers on every transport, readers of pages, and watchers of summaries.
+    Readers,
+}
+
+/// What runs for a [`ChatFocus`].
+#[derive(Debug)]
+enum Extras {
+    Service(Server),
+    Readers(Readers),
+}
+
 /// A running chat load.
 #[derive(Debug)]
 pub struct Chat {
@@ -41,20 +60,24 @@ pub struct Chat {
     urls: Vec<String>,
     rooms: Vec<RoomName>,
     receiver: Receiver,
-    service: Server,
+    extras: Extras,
     stop: watch::Sender<bool>,
     tasks: JoinSet<()>,
 }
 
 impl Chat {
-    /// Adds the webhook, the service and the app, creates the rooms and starts their users.
+    /// Adds the webhook, creates the rooms, and starts their users and the extras of the focus.
     ///
     /// # Errors
     /// The harness cannot listen, or the cluster refuses one of these.
-    pub async fn start(cluster: &Cluster, recorder: &Recorder, plan: &Plan) -> Result<Self> {
+    pub async fn start(
+        cluster: &Cluster,
+        recorder: &Recorder,
+        plan: &Plan,
+        focus: ChatFocus,
+    ) -> Result<Self> {
         let receiver = Receiver::start(cluster.net().host(), recorder.clone()).await?;
         cluster.operate(&["webhook", "add", "chaos", "--rooms", "chat:*", "--url", receiver.url()]).await?;
-        let service = calls::install(cluster, recorder).await?;
         let rooms: Vec<RoomName> = ROOMS.iter().map(|name| name.parse()).collect::<Result<_, _>>()?;
         let (urls, stop, mut tasks) = (cluster.urls(), watch::Sender::new(false), JoinSet::new());
         for (number, room) in rooms.iter().enumerate() {
@@ -73,14 +96,24 @@ impl Chat {
                 tasks.spawn(until(&stop, member.talk(receiver.backlog())));
             }
             tasks.spawn(until(&stop, author.write(receiver.backlog(), plan.rng(AUTHOR, number))));
-            let asker = calls::asker(recorder, &urls, room)?;
-            tasks.spawn(until(&stop, asker.keep_asking(plan.rng("asker", number))));
         }
-        tasks.spawn(until(
-            &stop,
-            user(recorder, &urls, AUTHOR, &rooms[0])?.fill_quiet_rooms(receiver.backlog()),
-        ));
-        Ok(Self { recorder: recorder.clone(), urls, rooms, receiver, service, stop, tasks })
+        let extras = match focus {
+            ChatFocus::Backends => {
+                let service = calls::install(cluster, recorder).await?;
+                for (number, room) in rooms.iter().enumerate() {
+                    let asker = calls::asker(recorder, &urls, room)?;
+                    tasks.spawn(until(&stop, asker.keep_asking(plan.rng("asker", number))));
+                }
+                let author = user(recorder, &urls, AUTHOR, &rooms[0])?;
+                tasks.spawn(until(&stop, author.fill_quiet_rooms(receiver.backlog())));
+                Extras::Service(service)
+            }
+            ChatFocus::Readers => {
+                receiver.backlog().accept_all();
+                Extras::Readers(Readers::start(recorder, &urls, &rooms, plan).await?)
+            }
+        };
+        Ok(Self { recorder: recorder.clone(), urls, rooms, receiver, extras, stop, tasks })
     }
 
     /// The granted rooms.
@@ -89,21 +122,36 @@ impl Chat {
         &self.rooms
     }
 
-    /// Stops the users, records the final logs, and waits for the calls and the webhook.
+    /// Stops the users, waits for the calls or the readers, records the final logs, and waits for the webhook.
     ///
     /// # Errors
     /// A room cannot be read, a user panicked, or a server of the harness failed.
     pub async fn finish(mut self) -> Result<()> {
         self.stop.send_replace(true);
         all_ended(&mut self.tasks).await?;
+        let extras = self.extras.finish(&self.recorder, &self.urls, &self.rooms).await;
         for room in &self.rooms {
             let log = read_chat_room(&self.recorder, &self.urls, room).await?;
             self.recorder.record(Event::Chat { room: room.clone(), what: ChatEvent::Final(log) });
-            let asker = calls::asker(&self.recorder, &self.urls, room)?;
-            asker.settle_calls().await.with_context(|| format!("cannot read {}", asker.room))?;
         }
-        self.service.finish().context("the service failed")?;
+        // Only now, so that the checkers have the final logs in any case.
+        extras?;
         self.receiver.finish().await
+    }
+}
+
+impl Extras {
+    async fn finish(self, recorder: &Recorder, urls: &[String], rooms: &[RoomName]) -> Result<()> {
+        match self {
+            Self::Service(service) => {
+                for room in rooms {
+                    let asker = calls::asker(recorder, urls, room)?;
+                    asker.settle_calls().await.with_context(|| format!("cannot read {}", asker.room))?;
+                }
+                service.finish().context("the service failed")
+            }
+            Self::Readers(readers) => readers.finish().await,
+        }
     }
 }
 

@@ -42,6 +42,11 @@ struct Progress {
 }
 
 impl Backlog {
+    /// Ends the receiver's refusals.
+    pub(super) fn accept_all(&self) {
+        self.0.lock().is_draining = true;
+    }
+
     pub(super) fn expect(&self, room: &RoomName, offset: Offset) {
         let mut state = self.0.lock();
         let progress = state.rooms.entry(room.clone()).or_default();
@@ -113,7 +118,7 @@ impl Receiver {
 
     /// Accepts everything from now on, and waits for the backlog. I35 reports what is still missing then.
     pub(super) async fn finish(self) -> Result<()> {
-        self.backlog.0.lock().is_draining = true;
+        self.backlog.accept_all();
         let end = Instant::now() + DRAIN_LIMIT;
         while !self.backlog.is_empty() && Instant::now() < end {
             sleep(POLL).await;

@@ -27,7 +27,7 @@ const TURN_MS: Range<u64> = 500..1_500;
 /// Longer than a grant and the time until the next one.
 const OVERHEAR_FOR: Duration = Duration::from_secs(3);
 /// How far back a member asks: beyond the start of a new grant.
-const RECENT: u32 = 40;
+pub(super) const RECENT: u32 = 40;
 
 /// A user in one room.
 #[derive(Clone)]
@@ -98,7 +98,7 @@ impl User {
     pub(super) async fn talk(self, backlog: Backlog) {
         let room = self.open();
         loop {
-            self.store(&room, &backlog, MessageId::generate(), Draft::message(content())).await;
+            self.store(&room, &backlog, MessageId::generate(), Draft::message).await;
             sleep(MEMBER_PAUSE).await;
         }
     }
@@ -108,12 +108,13 @@ impl User {
         let (room, mut messages) = (self.open(), Vec::new());
         loop {
             let id = MessageId::generate();
-            if let Some(ok) = self.store(&room, &backlog, id, Draft::message(content())).await {
+            if let Some(ok) = self.store(&room, &backlog, id, Draft::message).await {
                 messages.push((id, ok.offsets[0]));
                 let index =
                     if rng.random() { messages.len() - 1 } else { rng.random_range(0..messages.len()) };
                 if rng.random() {
-                    let edit = Draft::edit(messages[index].0, content());
+                    let target = messages[index].0;
+                    let edit = move |text| Draft::edit(target, text);
                     self.store(&room, &backlog, MessageId::generate(), edit).await;
                 }
                 if rng.random_ratio(1, 3) {
@@ -129,7 +130,7 @@ impl User {
         let Some(ok) = self.note(room.redact(target).await) else { return };
         self.record(ChatEvent::Redacted { target });
         if repeats {
-            self.note(room.submit(vec![(target, Draft::message(content()))]).await);
+            self.note(room.submit(vec![(target, Draft::message(text_of(target)))]).await);
         }
         let (other, from) = (self.open(), From::Offset(offset));
         let last = ok.offsets[0].min(Offset(offset.get() + u64::from(RECENT)));
@@ -144,17 +145,24 @@ impl User {
     pub(super) async fn fill_quiet_rooms(self, backlog: Backlog) {
         for number in 0_u64.. {
             let room = format!("chat:quiet-{number}").parse().expect("a valid room name");
-            let (user, draft) = (Self { room, ..self.clone() }, Draft::message(content()));
-            if let Some(ok) = user.store(&user.open(), &backlog, MessageId::generate(), draft).await {
+            let user = Self { room, ..self.clone() };
+            if let Some(ok) = user.store(&user.open(), &backlog, MessageId::generate(), Draft::message).await
+            {
                 user.record(ChatEvent::Quiet { shard: shard_of(&user.room), epoch: ok.epoch });
             }
             sleep(QUIET_PAUSE).await;
         }
     }
 
-    async fn store(&self, room: &Room, backlog: &Backlog, id: MessageId, draft: Draft) -> Option<PublishOk> {
+    async fn store(
+        &self,
+        room: &Room,
+        backlog: &Backlog,
+        id: MessageId,
+        draft: impl FnOnce(Data) -> Draft,
+    ) -> Option<PublishOk> {
         let began = self.recorder.now();
-        let result = room.submit(vec![(id, draft)]).await;
+        let result = room.submit(vec![(id, draft(text_of(id)))]).await;
         if result.as_ref().is_err_and(Error::is_missing_grant) {
             self.record(ChatEvent::Refused);
         }
@@ -210,6 +218,7 @@ impl User {
     }
 }
 
-fn content() -> Data {
-    Data::json_string("hello")
+/// A unique text, so that the checkers can tell which edit a page shows.
+fn text_of(id: MessageId) -> Data {
+    Data::json_string(&id.to_string())
 }
