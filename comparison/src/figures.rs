@@ -47,6 +47,12 @@ pub(crate) enum Figure {
     /// The time from the end of a load to its last ack.
     DrainSeconds,
     P50BeforeMillis,
+    /// The p99 without a noisy neighbour, and the factor by which the neighbour raises it.
+    P99BeforeMillis,
+    P99Growth,
+    /// The neighbour's commands that were run, and those that a limit refused.
+    Served,
+    Refused,
     OwnerChanges,
     /// Sockets that the servers opened besides those of their clients.
     AddedSockets,

@@ -2,13 +2,14 @@
 //!
 //! [`rows`] lists what is measured. [`turns`] alternates between the [`systems`], and each [`run`] starts new [`servers`] and puts
 //! a [`load`] on them, whose clients speak the protocols in [`wire`]. [`table`] presents the [`figures`]. [`growth`] measures Roomkeeper
-//! alone, at several sizes of a load, and the [`trials`] its [`recovery`] and its [`scale`].
+//! alone, at several sizes of a load, and the [`trials`] its [`recovery`], its [`scale`] and a noisy [`neighbour`].
 
 mod args;
 mod figures;
 mod growth;
 mod load;
 mod machine;
+mod neighbour;
 mod perf;
 mod recovery;
 mod rows;

@@ -10,7 +10,7 @@ use crate::figures::{Figures, Summary};
 use crate::run::Settings;
 use crate::servers::Servers;
 use crate::table::format_figures;
-use crate::{recovery, scale};
+use crate::{neighbour, recovery, scale};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Trial {
@@ -28,6 +28,8 @@ pub(crate) enum Trial {
     LargeRoom,
     /// All load on one node's shards, for two minutes
     HotNode,
+    /// Another room's latency while one user repeats the most expensive commands, for half of --duration
+    NoisyNeighbour,
 }
 
 /// Runs the trials in turns, and prints the medians of each.
@@ -42,6 +44,7 @@ pub(crate) async fn measure(args: &Args, program: &Path, settings: &Settings) ->
                     recovery::rebuild(2_000_000_000, program, &mut servers, settings).await
                 }
                 Trial::Overload => recovery::overload(program, &mut servers, settings).await,
+                Trial::NoisyNeighbour => neighbour::measure(program, &mut servers, settings).await,
                 Trial::Clients => scale::clients(program, &mut servers).await,
                 Trial::LinkBytes => scale::link_bytes(program, &mut servers).await,
                 Trial::LargeRoom => scale::large_room(program, &mut servers).await,

@@ -93,11 +93,16 @@ impl Cluster for Roomkeeper {
 impl Roomkeeper {
     /// Starts a cluster with further sections of configuration.
     pub(crate) async fn start_with(program: &Path, servers: &mut Servers, sections: &str) -> Result<Self> {
+        Self::start_limited(program, servers, &[CONFIG, sections].concat()).await
+    }
+
+    /// Starts a cluster that has the default rate limits, with this configuration.
+    pub(crate) async fn start_limited(program: &Path, servers: &mut Servers, config: &str) -> Result<Self> {
         let addresses = free_addresses(3 * NODES)?;
         let (by_node, _) = addresses.as_chunks();
         let mut cluster = Self {
             program: program.to_owned(),
-            config: [CONFIG, sections].concat(),
+            config: config.to_owned(),
             seed: by_node[0][1],
             admins: by_node.iter().map(|[_, _, admin]| *admin).collect(),
             nodes: Vec::new(),

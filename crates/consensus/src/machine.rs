@@ -31,6 +31,8 @@ const RUN_ENTRIES: usize = 64;
 /// Larger runs are applied on a disk thread at once. With hundreds of ids, one lookup usually needs the disk, and the run would
 /// begin again.
 const INLINE_BYTES_MAX: usize = 32 << 10;
+/// More rows than this are written on a disk thread, too.
+const INLINE_WRITES_MAX: usize = 2_048;
 
 /// One committed entry. `payload` is `None` for Raft's own entries (blank, membership).
 #[derive(Debug, Clone)]
@@ -66,6 +68,7 @@ pub struct Run {
 ///
 /// - Rows that are not in memory are an error ([`RowsError::NotInMemory`]) to be passed on. The same entries are then
 ///   applied again, so that nothing may have changed before all rows are read.
+/// - Within [`from_memory`] it runs on Raft's runtime. There it returns the same error instead of doing much work.
 /// - The same entries yield the same writes and replies on every replica: no clock, randomness, local
 ///   configuration or map order.
 /// - An error means that rows could not be read: it takes the replica down. Bad input of one user is a reply.
@@ -209,11 +212,13 @@ fn payload_bytes(entries: &[Committed]) -> usize {
     entries.iter().flat_map(|entry| &entry.payload).map(Bytes::len).sum()
 }
 
-/// Writes rows: on this thread, unless that had to wait for the disk.
+/// Writes rows: on this thread, unless they are many or that had to wait for the disk.
 async fn write(store: &ReplicaStore, writes: &Arc<Vec<Write>>) -> Result<(), StorageError> {
-    match from_memory(|| store.write(writes)) {
-        Err(StorageError::NotInMemory) => {}
-        written => return written,
+    if writes.len() <= INLINE_WRITES_MAX {
+        match from_memory(|| store.write(writes)) {
+            Err(StorageError::NotInMemory) => {}
+            written => return written,
+        }
     }
     let (store, writes) = (store.clone(), writes.clone());
     let written = disk_threads::run(move || store.write(&writes)).await;

@@ -341,10 +341,17 @@ impl Worker<'_> {
     }
 
     /// Returns how many messages and edits lost their content.
-    async fn erase(&self, step: Erase) -> Result<u64, Error> {
-        match self.submit(Command::Erase(step)).await? {
-            Outcome::Erased { messages } => Ok(messages),
-            other => Err(Error::Outcome(other.into())),
+    async fn erase(&self, mut step: Erase) -> Result<u64, Error> {
+        let mut earlier = 0;
+        loop {
+            match self.submit(Command::Erase(step)).await? {
+                Outcome::Erased { messages } => return Ok(earlier + messages),
+                Outcome::PartlyErased { messages, rest } => {
+                    earlier += messages;
+                    step = *rest;
+                }
+                other => return Err(Error::Outcome(other.into())),
+            }
         }
     }
 

@@ -35,7 +35,7 @@ pub enum Effect {
 pub enum ReplySize {
     /// In proportion to the command.
     Short,
-    /// Rarely long. Only the connection reserves memory for it, because many clients ask at once when they reconnect.
+    /// Rarely long. It counts against the node's budget once its size is known, because many clients ask at once when they reconnect.
     Varying,
     /// A page. It also counts against the node's budget for unread replies.
     Page,

@@ -156,7 +156,11 @@ impl<R: Rows> Applier<'_, R> {
         let (mut bytes, mut rows) = (before, Vec::with_capacity(last.len()));
         for RowWrite { key, row } in last {
             let former = match &mut room {
-                Some((room, run)) => room.app_row_len(run, key)?,
+                Some((room, run)) => {
+                    let len = room.app_row_len(run, key)?;
+                    run.meter.count(0, len as usize)?;
+                    len
+                }
                 None => 0,
             };
             // What the app keeps is at least this row, if the rows make sense.

@@ -24,6 +24,7 @@ use crate::restore::salt;
 use crate::row::{RoomApp, RoomRow};
 use crate::staging::Stagings;
 use crate::streams::{check_parts, take_part_indexes};
+use crate::work::{EntryBudget, Payer};
 use crate::{
     Batch, Command, Create, Delete, Forward, HoldId, NewMessage, Publish, RoomOptions, Rows, RowsError,
     Rules, Write,
@@ -91,6 +92,13 @@ impl<'r, R: Rows> Applier<'r, R> {
         Self { salt: Some(salt(cluster)), ..self }
     }
 
+    /// Makes the run fail with [`RowsError::NotInMemory`] once it has done this much [work](crate::work). For a thread that others wait for.
+    #[must_use]
+    pub fn giving_up_after(mut self, units: Option<u64>) -> Self {
+        self.overlay.run().meter.run_units_max = units;
+        self
+    }
+
     /// Applies one entry. One outcome per command, in order; effects are appended to `effects` in log order.
     ///
     /// The decisions of a command fall in this order, and the first that refuses ends it: it is well formed;
@@ -104,6 +112,7 @@ impl<'r, R: Rows> Applier<'r, R> {
     ///   how the entries are cut into runs.
     /// - A refused command changes nothing, except that an app's refusal is remembered; a publish appends all its messages or none, and creates a room
     ///   only together with its first message, as a hold does.
+    /// - No command is applied after a deferred one of the same room, and the first command of an entry is never deferred.
     /// - A hold counts as dropped from its time on: nothing but effects depends on when it is swept.
     /// - The rows of a room's app follow from the room's log: they change only with an event that the app handled, in
     ///   the same command, and only if it saw them as they are.
@@ -125,8 +134,19 @@ impl<'r, R: Rows> Applier<'r, R> {
         let run = self.overlay.run();
         (run.quotas, run.is_format_1) = (batch.quotas, false);
         run.rules = batch.rules;
+        let mut budget = EntryBudget::default();
         let outcomes = self.apply_each(at, batch.time, batch.commands, |applier, stamp, command| {
-            applier.apply_command(stamp, command, effects)
+            let payer = Payer::of(&command);
+            if batch.rules >= Rules::Format5 && budget.defers(&command, &payer) {
+                return Ok(Outcome::Deferred);
+            }
+            let decided = applier.apply_command(stamp, command, effects);
+            let units = payer.extra(applier.overlay.run().meter.units());
+            if units > 0 {
+                budget.spend(&payer, units);
+                effects.extend(payer.user.map(|user| Effect::Worked { user, units }));
+            }
+            decided
         })?;
         effects.extend(std::mem::take(&mut self.overlay.run().has_noticed).then_some(Effect::Noticed));
         Ok(outcomes)
@@ -146,6 +166,7 @@ impl<'r, R: Rows> Applier<'r, R> {
         for (ordinal, command) in (0..).zip(commands) {
             let life = LifeId { shard: self.shard, index: at.index.get().wrapping_add(shift), ordinal };
             let hold = HoldId { index: at.index.get(), ordinal };
+            self.overlay.run().meter.begin_command();
             let decided = apply(self, Stamp { epoch: at.epoch, time, life, hold }, command);
             outcomes.push(match decided {
                 Ok(outcome) => outcome,

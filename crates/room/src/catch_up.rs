@@ -52,6 +52,9 @@ impl<R: Rows> Applier<'_, R> {
                     if room.row.app.is_some() {
                         return Ok(false);
                     }
+                    if run.is_overspent() {
+                        return Ok(false);
+                    }
                     room.redact(run, target)?;
                     room.redact_trimmed(run, target)?;
                     let id = derived_id(&target.0, life, TellId { at: room.row.next, place: 0 });
@@ -87,7 +90,7 @@ impl OpenRoom {
             if changes.len() as u64 == expected || bytes > TAIL_BYTES_MAX {
                 break;
             }
-            let payload = self.log.item(run.rows, Offset(offset))?.payload;
+            let payload = self.item(run, Offset(offset))?.payload;
             bytes += payload.bytes.len();
             changes.extend(payload.attributes().filter(|it| !it.is_counted()).map(|it| *it));
         }

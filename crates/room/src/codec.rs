@@ -32,7 +32,7 @@
 //! due                   time u64 │ life │ 1 │ hold id      or 2 │ message id (16)      or 3
 //!                                       or 4 │ consumer, 00      or 5 │ user, 00 │ consumer, 00
 //!                                       or 6 │ at: offset u64 │ place u32      or 7      or 8 │ timer u32      or 9 │ slot u32
-//!                                       or 10 │ publish id (16)      or 12 │ tombstone id (16)
+//!                                       or 10 │ publish id (16)      or 12 │ tombstone id (16)      or 13 │ message id (16)
 //! expect                offset u64                         life   16 bytes        ran   see `ran.rs`
 //! ```
 //!
@@ -89,6 +89,7 @@ const DUE_TIMERS: u8 = 8;
 const DUE_GRANTS: u8 = 9;
 const DUE_REFUSAL: u8 = 10;
 const DUE_TOMBSTONE: u8 = 12;
+const DUE_PARTS: u8 = 13;
 
 /// Bytes of the smallest command (a delete of a room with a name of one character), and of the smallest due: no
 /// count can be larger than the bytes left divided by these.
@@ -505,6 +506,10 @@ pub(crate) fn put_due(out: &mut Vec<u8>, due: &Due) {
             out.put_u8(DUE_ID);
             out.put_slice(&id.0);
         }
+        DueKind::Parts(stream) => {
+            out.put_u8(DUE_PARTS);
+            out.put_slice(&stream.0);
+        }
         DueKind::Age => out.put_u8(DUE_AGE),
         DueKind::FormerCursor(consumer) => {
             out.put_u8(DUE_FORMER_CURSOR);
@@ -545,6 +550,7 @@ pub(crate) fn read_due(bytes: &mut Reader<'_>) -> Result<Due, Reason> {
     let what = match bytes.u8()? {
         DUE_HOLD => DueKind::Hold(bytes.hold_id()?),
         DUE_ID => DueKind::Id(bytes.message_id()?),
+        DUE_PARTS => DueKind::Parts(bytes.message_id()?),
         DUE_AGE => DueKind::Age,
         DUE_FORMER_CURSOR => DueKind::FormerCursor(bytes.ended_consumer()?),
         DUE_CURSOR => {
@@ -564,7 +570,7 @@ pub(crate) fn read_due(bytes: &mut Reader<'_>) -> Result<Due, Reason> {
 pub(crate) fn due_len(due: &Due) -> usize {
     let what = match &due.what {
         DueKind::Hold(_) => 12,
-        DueKind::Id(_) | DueKind::Refusal(_) | DueKind::Tombstone(_) => 16,
+        DueKind::Id(_) | DueKind::Parts(_) | DueKind::Refusal(_) | DueKind::Tombstone(_) => 16,
         DueKind::Age | DueKind::Import => 0,
         DueKind::Timers(_) | DueKind::Grants(_) => 4,
         DueKind::FormerCursor(consumer) => consumer.as_str().len() + 1,

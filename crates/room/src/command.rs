@@ -31,7 +31,7 @@ pub enum Rules {
     Format3,
     /// Adds tombstones, the index of relations, and removals that reach trimmed messages.
     Format4,
-    /// Retention finishes trimming a long stream, and a repeated redaction skips a stream's parts.
+    /// Retention removes all parts of a stream, a repeated redaction skips them, and the [work](crate::work) of an entry is bounded.
     Format5,
 }
 

@@ -85,4 +85,6 @@ pub enum DueKind {
     Refusal(PublishId),
     /// Delete a tombstone, whether or not its life is over.
     Tombstone(TombstoneId),
+    /// Remove the content of the parts of this stream, which is trimmed. Needs format 5.
+    Parts(MessageId),
 }

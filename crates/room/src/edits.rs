@@ -132,7 +132,13 @@ impl OpenRoom {
     }
 
     pub(crate) fn target<R: Rows>(&self, run: &mut Run<'_, R>, id: MessageId) -> Result<Target, RowsError> {
-        Target::find(run.rows, &self.log, self.row.first, id, |key| run.get(key))
+        let target = Target::find(run.rows, &self.log, self.row.first, id, |key| run.get(key))?;
+        let bytes = match &target {
+            Target::Kept(item) | Target::Edited { oldest: item, .. } => item.payload.bytes.len(),
+            Target::Trimmed(_) | Target::Forgotten | Target::Unknown => 0,
+        };
+        run.meter.count(1, bytes)?;
+        Ok(target)
     }
 
     /// Carries out the redactions among items that were just appended.
@@ -155,18 +161,19 @@ impl OpenRoom {
         Ok(self.redacted(count))
     }
 
-    /// Removes the content of a message with its edits and parts, or of one of those. Returns how many items lost their content.
+    /// Removes the content of every item that has `id` among its [covering ids](Attributes::covering_ids). The indexes only say where
+    /// to look. Returns how many items lost their content.
     pub(crate) fn redact<R: Rows>(&mut self, run: &mut Run<'_, R>, id: MessageId) -> Result<u64, RowsError> {
-        let kept = self.offset_of(run, id)?.filter(|offset| *offset >= self.row.first);
+        let kept = self.kept_offset(run, id)?;
         let edits = if sabotage::is(Bug::EditNotRedacted) { Vec::new() } else { self.edits(run, id)? };
         if !edits.is_empty() {
             self.put_edits(run, id, &[]);
         }
         let mut count = 0;
         for offset in kept.into_iter().chain(edits).chain(self.parts_to_redact(run, id)?) {
-            let item = self.log.item(run.rows, offset)?;
+            let item = self.item(run, offset)?;
             let attributes = item.payload.attributes().unwrap_or_default();
-            if !item.has_content() {
+            if !item.has_content() || !attributes.covering_ids(item.id).any(|covering| covering == id) {
                 continue;
             }
             if Some(offset) == kept {
@@ -268,9 +275,16 @@ impl OpenRoom {
         Ok(has_edits || self.relation_counts(run, id)?.parts > 0)
     }
 
-    fn offset_of<R: Rows>(&self, run: &Run<'_, R>, id: MessageId) -> Result<Option<Offset>, RowsError> {
+    /// The offset of the item with this id, unless it is trimmed.
+    pub(crate) fn kept_offset<R: Rows>(
+        &self,
+        run: &Run<'_, R>,
+        id: MessageId,
+    ) -> Result<Option<Offset>, RowsError> {
         Ok(match self.log.id(run.rows, id)? {
-            Some(KnownId { state: IdState::Stored { offset, .. }, .. }) => Some(offset),
+            Some(KnownId { state: IdState::Stored { offset, .. }, .. }) if offset >= self.row.first => {
+                Some(offset)
+            }
             Some(_) | None => None,
         })
     }
@@ -293,5 +307,5 @@ impl OpenRoom {
 
 /// The message among whose edits an item is listed.
 fn listed_under(attributes: &Attributes) -> Option<MessageId> {
-    attributes.reference.filter(|_| attributes.kind == ItemKind::Edit && !attributes.is_redacted)
+    attributes.content_of().filter(|_| !attributes.is_part() && !attributes.is_redacted)
 }

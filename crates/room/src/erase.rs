@@ -39,9 +39,12 @@ impl<R: Rows> Applier<'_, R> {
         )?;
 
         let mut messages = 0;
-        for offset in offsets {
+        let mut offsets = offsets.iter();
+        while !run.is_spent()
+            && let Some(offset) = offsets.next()
+        {
             if (room.row.first..next).contains(offset) {
-                let item = room.log.item(run.rows, *offset)?;
+                let item = room.item(run, *offset)?;
                 if (&item.from, item.via) == (user, Via::Client) {
                     messages += room.redact(run, item.id)?;
                 }
@@ -55,14 +58,18 @@ impl<R: Rows> Applier<'_, R> {
                 room.remove_cursor(run, &id, cursor)?;
             }
         }
-        for id in holds {
+        let mut holds = holds.iter();
+        while !run.is_spent()
+            && let Some(id) = holds.next()
+        {
             if let Some(hold) = room.hold(run, *id)?.filter(|hold| hold.from == *user) {
                 effects.push(room.roll_back(run, *id, &hold, stamp.time)?);
                 effects.extend(room.redacted(1));
             }
         }
 
-        if *is_last && room.log.id(run.rows, *seed)?.is_none() {
+        let is_done = offsets.as_slice().is_empty() && holds.as_slice().is_empty();
+        if is_done && *is_last && room.log.id(run.rows, *seed)?.is_none() {
             let attributes = Attributes::of_user(ItemKind::Erasure, user.clone(), Actions::NONE);
             effects.push(room.append_empty(run, sender, (*seed, &attributes), stamp)?);
         }
@@ -72,6 +79,12 @@ impl<R: Rows> Applier<'_, R> {
         if room.row.next > next && !(lacks_authors && room.keeps_too_much()) {
             effects.extend(room.retain(run, 2, stamp.time)?);
         }
-        Ok(Outcome::Erased { messages })
+        if is_done {
+            return Ok(Outcome::Erased { messages });
+        }
+        let offsets = offsets.copied().collect();
+        let holds = holds.copied().collect();
+        let rest = Erase { offsets, holds, consumers: Vec::new(), ..erase.clone() };
+        Ok(Outcome::PartlyErased { messages, rest: Box::new(rest) })
     }
 }

@@ -140,6 +140,11 @@ pub(crate) fn relation_counts(life: LifeId, target: MessageId) -> Vec<u8> {
     under(Table::RelationCounts, life, &target.0)
 }
 
+pub(crate) fn read_relation_counts_key(key: &[u8]) -> Result<(LifeId, MessageId), RowsError> {
+    let read = |mut key: Reader<'_>| Ok((key.life()?, key.message_id()?));
+    read(Reader::new(&key[1..])).map_err(|reason| RowsError::corrupt(key, reason))
+}
+
 /// How an item relates to the message that its `ref` names. The numbers are stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Relation {

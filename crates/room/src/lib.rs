@@ -55,6 +55,8 @@ mod target;
 pub mod tombstones;
 pub mod transfer;
 mod trimmed;
+pub mod trimmed_parts;
+pub mod work;
 
 // Formats of earlier releases.
 mod released;

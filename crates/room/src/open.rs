@@ -4,17 +4,21 @@
 //! are looked up only, never iterated: their order is another on each replica.
 
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use roomkeeper_sabotage::{self as sabotage, Bug};
 use roomkeeper_types::{Attributes, ConsumerId, LifeId, MessageId, Offset, Timestamp, UserId, Via};
 
+use crate::apply::Stop;
 use crate::hash::Digest;
 use crate::message_log::{Accepted, IdState, KnownId, MessageLog};
 use crate::overlay::{Run, Stamp};
 use crate::row::{CursorRow, HoldRow, RoomRow, ShareRow};
-use crate::{CursorId, Due, DueKind, Effect, HoldId, Item, NewMessage, Payload, Rows, RowsError, keys};
+use crate::{
+    CursorId, Due, DueKind, Effect, HoldId, Item, NewMessage, Payload, Refusal, Rows, RowsError, keys,
+};
 
 /// A room that exists, as the run has left it so far.
 pub(crate) struct OpenRoom {
@@ -51,6 +55,13 @@ impl OpenRoom {
         }
     }
 
+    /// An item that is not trimmed. Counts as work.
+    pub(crate) fn item<R: Rows>(&self, run: &Run<'_, R>, offset: Offset) -> Result<Item, RowsError> {
+        let item = self.log.item(run.rows, offset)?;
+        run.meter.count(1, item.payload.bytes.len())?;
+        Ok(item)
+    }
+
     /// What the room knows of a message id at `now`, when a hold that ran out is dropped, whether it was swept or
     /// not: one get, unless the run itself wrote it, and one per hold.
     pub(crate) fn known<R: Rows>(
@@ -58,8 +69,13 @@ impl OpenRoom {
         run: &Run<'_, R>,
         id: MessageId,
         now: Timestamp,
-    ) -> Result<Option<KnownId>, RowsError> {
+    ) -> Result<Option<KnownId>, Stop> {
+        // No command may name the messages of several open holds, so it need not read them all.
+        if run.meter.has_read_many_holds() {
+            return Err(Refusal::NotOneHold(id).into());
+        }
         let Some(mut known) = self.log.id(run.rows, id)? else { return Ok(None) };
+        run.meter.count(0, known.answer.as_ref().map_or(0, Bytes::len))?;
         if let IdState::Held(hold) = known.state
             && self.held(run, hold)?.expires <= now
         {
@@ -77,7 +93,7 @@ impl OpenRoom {
     ) -> Result<Option<Payload>, RowsError> {
         match state {
             IdState::Stored { offset, .. } if offset >= self.row.first => {
-                Ok(Some(self.log.item(run.rows, offset)?.payload))
+                Ok(Some(self.item(run, offset)?.payload))
             }
             IdState::Held(hold) => Ok(self
                 .held(run, hold)?
@@ -95,12 +111,17 @@ impl OpenRoom {
         run: &Run<'_, R>,
         id: HoldId,
     ) -> Result<Option<Arc<HoldRow>>, RowsError> {
-        if let Some(hold) = self.holds.get(&id) {
-            return Ok(hold.clone());
+        let hold = match self.holds.entry(id) {
+            Entry::Occupied(known) => known.get().clone(),
+            Entry::Vacant(entry) => {
+                let key = keys::hold(self.life, id);
+                let hold = run.rows.get(&key)?.map(|value| HoldRow::decode(&key, &value)).transpose()?;
+                entry.insert(hold.map(Arc::new)).clone()
+            }
+        };
+        if let Some(hold) = hold.as_ref().filter(|_| run.meter.is_new_hold(id)) {
+            run.meter.count(hold.messages.len(), hold.bytes() as usize)?;
         }
-        let key = keys::hold(self.life, id);
-        let hold = run.rows.get(&key)?.map(|value| HoldRow::decode(&key, &value)).transpose()?.map(Arc::new);
-        self.holds.insert(id, hold.clone());
         Ok(hold)
     }
 
@@ -220,6 +241,7 @@ impl OpenRoom {
         self.changed = true;
         let items = self.log.append(run.rows, &mut run.writes, &mut self.row, accepted)?;
         self.index(run, &items)?;
+        self.remove_late_parts(run, &items, time)?;
         Ok(items)
     }
 

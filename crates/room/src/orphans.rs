@@ -62,6 +62,7 @@ impl DueKind {
             Self::Cursor(_) | Self::FormerCursor(_) | Self::Tell(_) => true,
             Self::Hold(_)
             | Self::Id(_)
+            | Self::Parts(_)
             | Self::Age
             | Self::Import
             | Self::Timers(_)

@@ -9,7 +9,7 @@ use roomkeeper_types::{
     Timestamp, UserId,
 };
 
-use crate::{EDITS_MAX, GRANTS_MAX, Item, QuotaError, RoomOptions};
+use crate::{EDITS_MAX, Erase, GRANTS_MAX, Item, QuotaError, RoomOptions};
 
 /// What became of one command.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -95,6 +95,13 @@ pub enum Outcome {
         /// How many messages and edits lost their content in it.
         messages: u64,
     },
+    /// The step of an erasure was too much work for one command.
+    PartlyErased {
+        /// How many messages and edits lost their content so far.
+        messages: u64,
+        /// The step that does the rest.
+        rest: Box<Erase>,
+    },
     /// The name is forwarded, since now or since before.
     Forwarded {
         /// The shard that it is forwarded to, whichever the command named.
@@ -102,6 +109,9 @@ pub enum Outcome {
     },
     /// Of the dues, those that were there and due were carried out.
     Swept,
+    /// Nothing was done, because the entry has done enough [work](crate::work). The owner proposes the command again, so its sender never
+    /// gets this.
+    Deferred,
     /// Nothing was done.
     Refused(Refusal),
 }
@@ -358,6 +368,13 @@ pub enum Effect {
         room: RoomName,
         /// Its life.
         life: LifeId,
+    },
+    /// A client's command took more [work](crate::work) than its size pays for, whether or not it was refused.
+    Worked {
+        /// Its sender.
+        user: UserId,
+        /// The extra work.
+        units: u64,
     },
     /// The entry gave the outbox notices about grants.
     Noticed,

@@ -18,6 +18,7 @@ use crate::read::{self, Found};
 use crate::row::{self, CountRow, NameRow, RoomRow, TellRow, encode_app_row};
 use crate::rows::WriteBuffer;
 use crate::table::{Deletion, Table};
+use crate::work::Meter;
 use crate::{Due, DueKind, HoldId, QuotaError, Quotas, Refusal, RoomOptions, Rows, RowsError, Rules, Write};
 
 /// Rooms that the run has met, over the rows as they were before it.
@@ -43,6 +44,7 @@ pub(crate) struct Run<'r, R> {
     /// [`Batch::rules`](crate::Batch::rules) of that entry.
     pub(crate) rules: Rules,
     pub(crate) writes: WriteBuffer,
+    pub(crate) meter: Meter,
     /// Whether the entry has given the outbox a notice.
     pub(crate) has_noticed: bool,
     /// What the run put into the due and tell tables, with the length of its value, or took out of them.
@@ -87,6 +89,7 @@ impl<'r, R: Rows> Overlay<'r, R> {
             is_format_1: false,
             rules: Rules::Format3,
             writes: WriteBuffer::new(),
+            meter: Meter::default(),
             dues: HashMap::new(),
             has_noticed: false,
             met: HashMap::new(),

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use roomkeeper_types::{Life, LifeId, MessageId, Offset, RoomName, ShardId, Timestamp, Via};
 
 pub use current::CurrentMessage;
+pub(crate) use current::Related;
 pub use grants::{grant, granted_names, grants};
 pub use items::{digest, last_message, message, offset_of, uncounted, unread};
 pub use page::{Page, PageError, PageQuery, page};

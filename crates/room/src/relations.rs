@@ -33,7 +33,7 @@ impl<R: Rows> Applier<'_, R> {
         let end = room.begin_index(room.row.next).from;
         let mut budget = Budget::of(STEP_BYTES);
         for offset in (room.row.first.get()..end.get()).rev().take(STEP_ITEMS).map(Offset) {
-            let item = room.log.item(run.rows, offset)?;
+            let item = room.item(run, offset)?;
             if !budget.takes(item.size()) {
                 break;
             }
@@ -64,14 +64,14 @@ impl OpenRoom {
     /// Where the index has an item, or should have it.
     fn relation(&self, item: &Item) -> Option<(MessageId, Relation)> {
         let attributes = item.payload.attributes()?;
-        let relation = match item.role() {
-            ItemRole::Part => Relation::Part,
+        let (target, relation) = match item.role() {
+            ItemRole::Part => (attributes.content_of()?, Relation::Part),
             _ if attributes.is_redacted => return None,
-            ItemRole::Message => Relation::Reply,
-            ItemRole::Reaction => Relation::Reaction,
+            ItemRole::Message => (attributes.reference?, Relation::Reply),
+            ItemRole::Reaction => (attributes.reference?, Relation::Reaction),
             ItemRole::Hidden => return None,
         };
-        (item.offset >= self.row.relations?.from).then_some((attributes.reference?, relation))
+        (item.offset >= self.row.relations?.from).then_some((target, relation))
     }
 
     /// Adds an item to the index, if it belongs there.
@@ -131,17 +131,28 @@ impl OpenRoom {
         run: &mut Run<'_, R>,
         stream: MessageId,
     ) -> Result<Vec<Offset>, RowsError> {
-        let counts = self.relation_counts(run, stream)?;
-        let mut parts = Vec::new();
         if run.rules >= Rules::Format5 {
+            let counts = self.relation_counts(run, stream)?;
             if counts.part_bytes == 0 {
-                return Ok(parts);
+                return Ok(Vec::new());
             }
             run.put(
                 keys::relation_counts(self.life, stream),
                 RelationCounts { part_bytes: 0, ..counts }.encode(),
             );
         }
+        self.parts(run, stream)
+    }
+
+    /// The retained parts of a stream, the newest first.
+    pub(crate) fn parts<R: Rows>(
+        &self,
+        run: &mut Run<'_, R>,
+        stream: MessageId,
+    ) -> Result<Vec<Offset>, RowsError> {
+        let counts = self.relation_counts(run, stream)?;
+        run.meter.count(counts.parts as usize, 0)?;
+        let mut parts = Vec::new();
         let mut offset = counts.last_part;
         for _ in 0..counts.parts {
             parts.push(offset);

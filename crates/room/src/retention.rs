@@ -1,10 +1,10 @@
 //! Which messages a room keeps, and for how long ids are known.
 //!
 //! What a room keeps too many of, or too many bytes of, goes with the append that made it so. What is too old
-//! goes when the room's due in the due table is swept. A command trims a bounded number of messages; what is
+//! goes when the room's due in the due table is swept. A command trims a bounded number of messages and bytes; what is
 //! left over is due at once.
 
-use roomkeeper_types::{MessageId, Offset, Timestamp};
+use roomkeeper_types::{MessageId, Offset, StreamStep, Timestamp};
 
 use crate::apply::{Applier, Stop, check_life};
 use crate::open::OpenRoom;
@@ -120,7 +120,8 @@ impl OpenRoom {
         let (first, mut trimmed) = (self.row.first, 0);
         // Messages before this offset were stored by that time.
         let mut stored = (self.row.first, Timestamp(0));
-        while trimmed < limit && self.row.first < self.row.next {
+        let mut streams = Vec::new();
+        while trimmed < limit && self.row.first < self.row.next && !run.has_spent_bytes() {
             let is_left_over = match trimmed {
                 0 => by_age && self.has_parts_to_sweep(run)?,
                 _ => self.begins_with_part(run)?,
@@ -138,7 +139,7 @@ impl OpenRoom {
                     break;
                 }
             }
-            let oldest = self.log.item(run.rows, offset)?;
+            let oldest = self.item(run, offset)?;
             self.row
                 .trim(oldest.payload.bytes.len() as u64)
                 .map_err(|reason| RowsError::corrupt(&keys::room(self.life), reason))?;
@@ -147,6 +148,7 @@ impl OpenRoom {
             if let Some(attributes) = &attributes {
                 self.unindex(run, offset, attributes)?;
                 self.unrelate(run, &oldest)?;
+                streams.extend((attributes.stream == Some(StreamStep::Open)).then_some(oldest.id));
             }
             self.remember_sender(run, &oldest, attributes.as_deref())?;
             let time = if run.rules >= Rules::Format4 {
@@ -161,12 +163,27 @@ impl OpenRoom {
             trimmed += 1;
         }
         self.log.trim(&mut run.writes, first..self.row.first);
+        for stream in streams {
+            self.remove_parts_later(run, stream, now)?;
+        }
         Ok(trimmed)
     }
 
     /// Whether the oldest item is a part. Parts follow their message, so that message is gone.
     fn begins_with_part<R: Rows>(&self, run: &Run<'_, R>) -> Result<bool, RowsError> {
-        Ok(self.row.parts() > 0 && self.log.item(run.rows, self.row.first)?.attributes().is_part())
+        Ok(self.row.parts() > 0 && self.item(run, self.row.first)?.attributes().is_part())
+    }
+
+    /// Makes the room due if its log begins with parts.
+    pub(crate) fn trim_leading_parts_soon<R: Rows>(
+        &mut self,
+        run: &mut Run<'_, R>,
+        now: Timestamp,
+    ) -> Result<(), RowsError> {
+        if self.begins_with_part(run)? {
+            self.set_age_due(run, self.row.age_due.into_iter().chain([now]).min());
+        }
+        Ok(())
     }
 
     /// Whether a sweep has to trim the rest of a stream. Format 4 left it until the next message was trimmed.
@@ -181,19 +198,19 @@ impl OpenRoom {
     /// time right.
     fn stored_by<R: Rows>(&self, run: &Run<'_, R>, now: Timestamp) -> Result<(Offset, Timestamp), RowsError> {
         let first = self.row.first;
-        let (oldest, mut right) = (self.log.item(run.rows, first)?.time, Offset(self.row.next.get() - 1));
-        if oldest <= now || run.is_format_1 || self.log.item(run.rows, right)?.time > now {
+        let (oldest, mut right) = (self.item(run, first)?.time, Offset(self.row.next.get() - 1));
+        if oldest <= now || run.is_format_1 || self.item(run, right)?.time > now {
             return Ok((first.next(), oldest));
         }
         let mut wrong = first;
         while wrong.next() < right {
             let middle = Offset(wrong.get().midpoint(right.get()));
-            match self.log.item(run.rows, middle)?.time > now {
+            match self.item(run, middle)?.time > now {
                 true => wrong = middle,
                 false => right = middle,
             }
         }
-        Ok((right, self.log.item(run.rows, right)?.time))
+        Ok((right, self.item(run, right)?.time))
     }
 
     /// Whether there are more messages or bytes than the options allow. A stream is one message, and the newest is never too much.

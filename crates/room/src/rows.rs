@@ -11,8 +11,8 @@ pub enum RowsError {
     /// The store could not read.
     #[error("cannot read rows: {0}")]
     Io(#[source] Box<dyn std::error::Error + Send + Sync>),
-    /// The store would have to wait for its disk, and the reader does not want that. Nothing is wrong: it reads again
-    /// where it may wait.
+    /// The store would have to wait for its disk, or there is much to read, and the reader does not want that. Nothing is wrong: it
+    /// reads again where it may wait.
     #[error("the rows are not in memory")]
     NotInMemory,
     /// A row's bytes make no sense.

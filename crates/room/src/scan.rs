@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 use crate::{Rows, RowsError};
 
 /// The bytes left for a page. Its first element always fits.
+#[derive(Clone, Copy)]
 pub(crate) struct Budget {
     left: usize,
     is_first: bool,
@@ -13,6 +14,11 @@ pub(crate) struct Budget {
 impl Budget {
     pub(crate) fn of(max_bytes: usize) -> Self {
         Self { left: max_bytes, is_first: true }
+    }
+
+    /// The bytes left for a page that has its first element already.
+    pub(crate) fn rest(bytes: usize) -> Self {
+        Self { left: bytes, is_first: false }
     }
 
     pub(crate) fn takes(&mut self, bytes: usize) -> bool {

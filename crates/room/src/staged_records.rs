@@ -62,7 +62,9 @@ impl Staging {
                 self.leaves += 1;
                 Ok(self.room.log.add_trimmed_leaf(run.rows, &mut run.writes, Offset(self.leaves), hash)?)
             }
-            Record::Message(item) => self.add_message(run, Item { epoch: lower(item.epoch), ..item }),
+            Record::Message(item) => {
+                self.add_message(run, Item { epoch: lower(item.epoch), ..item }, stamp.time)
+            }
             Record::Hold(hold) => {
                 // Nothing may be due before its entry's stamp. The hold counts as dropped either way.
                 let expires = hold.expires.max(stamp.time);
@@ -114,7 +116,7 @@ impl Staging {
         Ok(require(self.room.log.id(run.rows, id)?.is_none(), "an earlier message has the same id")?)
     }
 
-    fn add_message<R: Rows>(&mut self, run: &mut Run<'_, R>, item: Item) -> Result<(), Stop> {
+    fn add_message<R: Rows>(&mut self, run: &mut Run<'_, R>, item: Item, now: Timestamp) -> Result<(), Stop> {
         self.check_leaves()?;
         require(item.offset == self.room.row.next, "its offset does not follow the one before")?;
         check_times(item.sent.into_iter().chain([item.time]))?;
@@ -125,7 +127,8 @@ impl Staging {
         };
         let accepted = [Accepted { item, digest, answer: None }].into_iter();
         let items = self.room.log.append(run.rows, &mut run.writes, &mut self.room.row, accepted)?;
-        Ok(self.room.index(run, &items)?)
+        self.room.index(run, &items)?;
+        Ok(self.room.remove_late_parts(run, &items, now)?)
     }
 
     /// The grant is indexed and announced when the room has its name.

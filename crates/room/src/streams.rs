@@ -108,7 +108,7 @@ impl OpenRoom {
             {
                 return Ok(Err(TargetError::NoStream));
             }
-            let newest = self.log.item(run.rows, counts.last_part.max(opening.offset))?;
+            let newest = self.item(run, counts.last_part.max(opening.offset))?;
             is_uncertain = run.rules >= Rules::Format5 && newest.offset < self.uncertain_below(run)?;
             attributes.is_redacted || newest.progress(now) != Progress::Streaming
         } else {

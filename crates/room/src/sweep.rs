@@ -21,18 +21,28 @@ impl<R: Rows> Applier<'_, R> {
     ) -> Result<Outcome, RowsError> {
         let mut left = TRIM_MAX;
         for due in dues {
-            let waits = left == 0
+            let run = self.overlay.run();
+            run.meter.count(1, 0)?;
+            let waits = (left == 0 || run.is_spent())
                 && matches!(
                     due.what,
-                    DueKind::Hold(_) | DueKind::Age | DueKind::Timers(_) | DueKind::Grants(_)
+                    DueKind::Hold(_)
+                        | DueKind::Age
+                        | DueKind::Timers(_)
+                        | DueKind::Grants(_)
+                        | DueKind::Parts(_)
                 );
             if waits || (due.time > now && !self.is_orphan(due)?) {
                 continue;
             }
-            let Some(len) = self.overlay.run().due(due)? else { continue };
+            // The owner also finds parts for which nothing is scheduled.
+            let unscheduled = matches!(due.what, DueKind::Parts(_)).then_some(0);
+            let Some(len) = self.overlay.run().due(due)?.or(unscheduled) else { continue };
             if let DueKind::Grants(below) = due.what {
                 self.overlay.run().delete_due(due.clone());
-                left -= self.sweep_grants((due.life, below), left, now)?;
+                let done = self.sweep_grants((due.life, below), left, now)?;
+                self.overlay.run().meter.count(done, 0)?;
+                left -= done;
                 continue;
             }
             if let DueKind::Refusal(id) = due.what {
@@ -106,8 +116,11 @@ fn carry_out<R: Rows>(
         DueKind::Age if room.row.age_due == Some(due.time) => return room.age(run, limit, now),
         DueKind::Timers(from) => {
             run.delete_due(due.clone());
-            return Ok((run.release_timers(room.life, *from, now)?, None));
+            let released = run.release_timers(room.life, *from, now)?;
+            run.meter.count(released, 0)?;
+            return Ok((released, None));
         }
+        DueKind::Parts(stream) => room.remove_parts(run, *stream, now)?,
         // A tell was delivered, or refused for good. An import has finished.
         DueKind::Age | DueKind::FormerCursor(_) | DueKind::Tell(_) | DueKind::Import => {}
         // These need no room.

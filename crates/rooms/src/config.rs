@@ -72,7 +72,7 @@ pub struct GatewayConfig {
     pub max_concurrent_lists: u32,
     /// Unanswered publishes of all sockets, beyond a few for each. A large publish counts several times.
     pub max_pipelined_publishes: u32,
-    /// Bytes of long replies that clients have asked for and not read yet: histories, lists, members. One user may have an
+    /// Bytes of long replies that clients have asked for and not read yet: histories, lists, members, views. One user may have an
     /// eighth of them.
     pub max_unread_bytes: u64,
     /// Sessions of apps that may begin within an hour from one IPv4 address or IPv6 /64, 0: any number. Addresses that many
@@ -109,6 +109,8 @@ pub struct RateLimits {
     pub messages_per_room: u32,
     /// Signals to one room times its subscribers; kept by its owner, which drops further signals.
     pub signal_deliveries_per_room: u32,
+    /// Units of work that one user causes in the rooms that this node owns: one for each row, and one for each 4 KiB.
+    pub work_per_user: u32,
 }
 
 impl RateLimits {
@@ -120,6 +122,7 @@ impl RateLimits {
         messages_per_user: 0,
         messages_per_room: 0,
         signal_deliveries_per_room: 0,
+        work_per_user: 0,
     };
 }
 
@@ -132,6 +135,7 @@ impl Default for RateLimits {
             messages_per_user: 100_000,
             messages_per_room: 100_000,
             signal_deliveries_per_room: 100_000,
+            work_per_user: 50_000,
         }
     }
 }

@@ -95,6 +95,7 @@ impl Rooms {
         let connections = host.connections().unwrap_or_else(own_connections);
         let clients_max = connections.limits().parties[Party::Client as usize];
         let limiter = Limiter::new(&config, clients_max, metrics.limited.clone());
+        limiter.work.charge_writes(&hub, &host);
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
         let router = Arc::new(Router::new(host.clone(), reads.clone()));
         let cluster = host.clone();
@@ -125,7 +126,7 @@ impl Rooms {
         });
         let audit = Audit::new(node, host.clock());
         Arc::new(Self {
-            summaries: Summaries::new(&hub, reads.clone()),
+            summaries: Summaries::new(&hub, reads.clone(), limiter.work.clone()),
             customers: Customers::new(&hub),
             tenures: Tenures::new(host.clone()),
             host,

@@ -26,5 +26,5 @@ pub use checked_file::{read_checked, write_checked};
 pub use data::{DataOptions, DataStore, Reclaimed, ReplicaStore, SnapshotFiles, Throttle, Urgency, View};
 pub use error::Error;
 pub use log::{Done, GroupLog, LogEngine, LogOptions, LogState};
-pub use reads::from_memory;
+pub use reads::{from_memory, is_memory_only};
 pub use scrub::Extent;

@@ -30,7 +30,8 @@ pub fn from_memory<T>(action: impl FnOnce() -> T) -> T {
 }
 
 /// Whether this thread is in [`from_memory`].
-pub(crate) fn is_memory_only() -> bool {
+#[must_use]
+pub fn is_memory_only() -> bool {
     MEMORY_ONLY.get()
 }
 

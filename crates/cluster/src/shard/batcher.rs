@@ -5,6 +5,8 @@
 //! command that was submitted before that was known ends in the same way. So a client that sends them again in order has them
 //! stored in order. Each command carries the generation that it was submitted in, and a failure begins the next one. A caller may
 //! submit its next command between a failure and the completion of its last one: a [`Sequence`](super::completion::Sequence) covers that.
+//!
+//! Commands that an entry defers wait in the [`Backlog`]. Only commands of other rooms overtake them.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -22,6 +24,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Tuning;
+use crate::shard::backlog::Backlog;
 use crate::shard::completion::Completion;
 use crate::shard::ownership::SubmitError;
 use crate::shard::write_path::WritePath;
@@ -70,7 +73,14 @@ struct Job {
     done: Pending,
     generation: u64,
     submitted: Instant,
-    _bytes: OwnedSemaphorePermit,
+    /// Its share of the queue, until it is proposed.
+    _bytes: Option<OwnedSemaphorePermit>,
+}
+
+impl AsRef<Command> for Job {
+    fn as_ref(&self) -> &Command {
+        &self.command
+    }
 }
 
 /// A completion that is called exactly once, also when its task is dropped.
@@ -142,7 +152,13 @@ impl Queue {
         };
         match place.await {
             Some((bytes, slot)) => {
-                slot.send(Job { command, done: Pending(Some(done)), generation, submitted, _bytes: bytes });
+                slot.send(Job {
+                    command,
+                    done: Pending(Some(done)),
+                    generation,
+                    submitted,
+                    _bytes: Some(bytes),
+                });
             }
             None => {
                 let error = self.verdicts.of_unproposed(generation);
@@ -163,6 +179,7 @@ pub(crate) struct Batcher {
     verdicts: Arc<Verdicts>,
     /// A command that did not fit into the batch before.
     carried: Option<Job>,
+    backlog: Backlog<Job>,
     ended: CancellationToken,
     turn: Turn,
     answer_timeout: Duration,
@@ -202,6 +219,7 @@ impl Batcher {
             bytes,
             verdicts,
             carried: None,
+            backlog: Backlog::new(),
             ended,
             turn,
             answer_timeout: tuning.answer_timeout,
@@ -227,9 +245,9 @@ impl Batcher {
                 self.refuse(first);
             } else if let Some(first) = self.still_wanted(first) {
                 self.path.queue.observe(first.submitted.elapsed());
-                let (commands, waiting) = self.collect(first);
-                let _in_round = path.rounds.enter(commands.len());
-                self.propose(commands, waiting).await;
+                let jobs = self.collect(first);
+                let _in_round = path.rounds.enter(jobs.len());
+                self.propose(jobs).await;
             }
         }
         self.refuse_rest().await;
@@ -239,7 +257,7 @@ impl Batcher {
         if ended.is_cancelled() {
             return None;
         }
-        match self.carried.take() {
+        match self.backlog.pop_front().or_else(|| self.carried.take()) {
             Some(job) => Some(job),
             None => ended.run_until_cancelled(self.jobs.recv()).await.flatten(),
         }
@@ -272,30 +290,45 @@ impl Batcher {
         None
     }
 
-    /// The first command and what has queued behind it, as much as fits into an entry.
-    fn collect(&mut self, first: Job) -> (Vec<Command>, Vec<Pending>) {
+    /// The first command, the backlog's share, and what has queued behind them, as much as fits into an entry.
+    fn collect(&mut self, first: Job) -> Vec<Job> {
         let mut len = Batch::HEADER_LEN + first.command.encoded_len();
-        let mut commands = vec![first.command];
-        let mut waiting = vec![first.done];
-        while commands.len() < self.entry_commands_max {
-            let Ok(job) = self.jobs.try_recv() else { break };
+        let mut jobs = vec![first];
+        while jobs.len() < self.backlog.share().min(self.entry_commands_max) {
+            let Some(job) = self.backlog.pop_front() else { break };
             let Some(job) = self.still_wanted(job) else { continue };
+            if len + job.command.encoded_len() > self.entry_bytes_max {
+                self.backlog.push_front(job);
+                break;
+            }
+            len += job.command.encoded_len();
+            jobs.push(job);
+        }
+        while jobs.len() < self.entry_commands_max {
+            let Some(job) = self.carried.take().or_else(|| self.jobs.try_recv().ok()) else { break };
+            let Some(job) = self.still_wanted(job) else { continue };
+            if self.backlog.precedes(&job.command) {
+                self.backlog.push_back(job);
+                continue;
+            }
             len += job.command.encoded_len();
             if len > self.entry_bytes_max {
                 self.carried = Some(job);
                 break;
             }
-            commands.push(job.command);
-            waiting.push(job.done);
+            jobs.push(job);
         }
         if sabotage::is(Bug::BatchOutOfOrder) {
-            commands.reverse();
-            waiting.reverse();
+            jobs.reverse();
         }
-        (commands, waiting)
+        jobs
     }
 
-    async fn propose(&mut self, commands: Vec<Command>, waiting: Vec<Pending>) {
+    async fn propose(&mut self, jobs: Vec<Job>) {
+        // A failure begins the next generation, and only this task causes one.
+        let generation = self.verdicts.current.load(Ordering::Acquire);
+        let (commands, waiting): (Vec<_>, Vec<_>) =
+            jobs.into_iter().map(|job| (job.command, job.done)).unzip();
         waiting.iter().for_each(|done| done.end_stage("queue"));
         let (proposed, quotas) = (Instant::now(), *self.path.quotas.read());
         let rules = match self.meta.borrow().format() {
@@ -303,11 +336,11 @@ impl Batcher {
             Format(4) => Rules::Format4,
             Format(5..) => Rules::Format5,
         };
-        let payload = Batch { time: self.stamps.next(), quotas, rules, commands }.encode();
+        let batch = Batch { time: self.stamps.next(), quotas, rules, commands };
         let unknown = |why: String| Err(ProposeError::Unknown(why));
         let answer = tokio::select! {
             biased;
-            answer = self.group.propose(self.epoch, payload) => answer,
+            answer = self.group.propose(self.epoch, batch.encode()) => answer,
             () = given_up(&self.ended) => unknown("ownership ended before it was known to be committed".to_owned()),
             () = tokio::time::sleep(self.answer_timeout) => {
                 tracing::warn!(epoch = %self.epoch, timeout = ?self.answer_timeout, "batch got no answer");
@@ -318,16 +351,27 @@ impl Batcher {
         waiting.iter().for_each(|done| done.end_stage("commit"));
         let error = match answer {
             Ok(Reply::Outcomes(outcomes)) if outcomes.len() == waiting.len() => {
-                for (done, outcome) in waiting.into_iter().zip(outcomes) {
-                    done.complete(Ok(outcome));
+                let mut deferred = Vec::new();
+                for ((command, done), outcome) in batch.commands.into_iter().zip(waiting).zip(outcomes) {
+                    match outcome {
+                        Outcome::Deferred => deferred.push(self.requeue(command, done, generation)),
+                        outcome => done.complete(Ok(outcome)),
+                    }
                 }
-                return;
+                return self.backlog.end_entry(deferred);
             }
             Ok(_) => SubmitError::Unknown("the reply does not fit the batch".to_owned()),
             Err(ProposeError::NotLeader) => SubmitError::NotProposed,
             Err(ProposeError::Unknown(why)) => SubmitError::Unknown(why),
         };
         self.fail(error, waiting);
+    }
+
+    /// The job for a deferred command. It exceeds a full queue, because only this task can empty that.
+    fn requeue(&self, command: Command, done: Pending, generation: u64) -> Job {
+        let len = u32::try_from(command.encoded_len()).unwrap_or(u32::MAX);
+        let bytes = self.bytes.clone().try_acquire_many_owned(len).ok();
+        Job { command, done, generation, submitted: Instant::now(), _bytes: bytes }
     }
 
     fn fail(&self, error: SubmitError, waiting: Vec<Pending>) {
@@ -342,7 +386,7 @@ impl Batcher {
     async fn refuse_rest(mut self) {
         self.jobs.close();
         self.bytes.close();
-        if let Some(job) = self.carried.take() {
+        while let Some(job) = self.backlog.pop_front().or_else(|| self.carried.take()) {
             self.refuse(job);
         }
         while let Some(job) = self.jobs.recv().await {

@@ -437,3 +437,43 @@ async fn wait_for_the_previous_batch_and_the_commit_are_timed_apart() {
         assert_eq!((times.count(), times.count_above(ms(250))), (2, 1));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn deferred_commands_are_overtaken_only_by_those_of_other_rooms() {
+    let bench = Bench::new(|_| {});
+    bench.submit("first").await;
+    bench.submit("a a a a b").await;
+    bench.commit().await;
+    bench.said();
+    bench.submit("a c").await;
+    let done = || Outcome::Refused(Refusal::NotFound);
+    let outcomes = vec![done(), Outcome::Deferred, Outcome::Deferred, Outcome::Deferred, done()];
+    bench.take().2.send(Ok(Reply::Outcomes(outcomes))).unwrap();
+    settle().await;
+    assert_eq!(bench.said(), "a:ok b:ok");
+    assert_eq!(bench.commit().await, ["a", "c"]);
+    assert_eq!(bench.commit().await, ["a", "a"]);
+    assert_eq!(bench.commit().await, ["a"]);
+    assert_eq!((bench.said(), bench.proposals()), ("a:ok c:ok a:ok a:ok a:ok".to_owned(), 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn deferred_commands_end_like_a_later_failure_or_with_the_ownership() {
+    for (ends, said) in [(false, "b:unknown c:unknown"), (true, "b:ok c:not")] {
+        let bench = Bench::new(|_| {});
+        bench.submit("first").await;
+        bench.submit("a b c").await;
+        bench.commit().await;
+        let outcomes = vec![Outcome::Swept, Outcome::Deferred, Outcome::Deferred];
+        bench.take().2.send(Ok(Reply::Outcomes(outcomes))).unwrap();
+        settle().await;
+        bench.said();
+        if ends {
+            bench.ended.cancel();
+            bench.commit().await;
+        } else {
+            bench.fail(unknown()).await;
+        }
+        assert_eq!((bench.said().as_str(), bench.proposals()), (said, 0));
+    }
+}

@@ -9,7 +9,7 @@ use roomkeeper_room::garbage::removed_ranges;
 use roomkeeper_room::{
     Applier, CommandError, Effect, IdFilter, Outcome, Rows, RowsError, StoredBatch, Table, Write,
 };
-use roomkeeper_storage::{Extent, ReplicaStore};
+use roomkeeper_storage::{Extent, ReplicaStore, is_memory_only};
 use roomkeeper_telemetry::Histogram;
 use roomkeeper_types::{ClusterId, LogPosition, ShardCount, ShardId, Timestamp};
 use tokio::time::Instant;
@@ -23,6 +23,9 @@ use roomkeeper_detector::Stamps;
 /// milliseconds u64, big-endian.
 const STAMP_KEY: &[u8] = &[Table::Stamp.byte()];
 const STAMP_VERSION: u8 = 1;
+
+/// Most [work](roomkeeper_room::work) of a run on Raft's runtime. A run with more begins again on a disk thread.
+const INLINE_UNITS_MAX: u64 = 1_024;
 
 /// An entry that this node cannot carry out. The replica stops: going on would lose what the entry says.
 #[derive(Debug, thiserror::Error)]
@@ -61,7 +64,9 @@ impl ShardMachine {
 
     /// Applies a run over any rows.
     fn run<R: Rows>(&self, rows: &R, entries: &[Committed]) -> Result<Applied, RowsError> {
-        let mut applier = Applier::new(rows, self.shard, self.shards).in_cluster(self.cluster);
+        let mut applier = Applier::new(rows, self.shard, self.shards)
+            .in_cluster(self.cluster)
+            .giving_up_after(is_memory_only().then_some(INLINE_UNITS_MAX));
         let mut replies = Vec::with_capacity(entries.len());
         let mut effects = Vec::new();
         let (mut time, mut last_removal) = (None, None);
@@ -173,8 +178,11 @@ pub(crate) fn read_stamp<R: Rows>(rows: &R) -> Result<Option<Timestamp>, RowsErr
 #[cfg(test)]
 mod tests {
     use parking_lot::Mutex;
-    use roomkeeper_room::{Batch, Command, Create, Delete, MemRows, Quotas, RoomOptions, Rules};
-    use roomkeeper_types::{Epoch, LogIndex, RoomName};
+    use roomkeeper_room::{
+        Batch, Command, Create, Delete, Due, DueKind, MemRows, Quotas, RoomOptions, Rules,
+    };
+    use roomkeeper_storage::from_memory;
+    use roomkeeper_types::{Epoch, LifeId, LogIndex, RoomName};
 
     use super::*;
 
@@ -256,6 +264,20 @@ mod tests {
             |index| mark_for_scrub(&MemRows::default(), LogIndex(index), Extent::All).unwrap().remove(0);
         assert!(!writes(1).contains(&mark(1)));
         assert!(writes(3).contains(&mark(2)));
+    }
+
+    #[test]
+    fn small_entry_with_much_work_is_not_applied_on_the_runtime() {
+        let life = LifeId { shard: ShardId(0), index: 1, ordinal: 0 };
+        let sweep = |dues| {
+            let commands =
+                vec![Command::Sweep(vec![Due { time: Timestamp(1), life, what: DueKind::Age }; dues])];
+            let batch = Batch { time: Timestamp(6), quotas: Quotas::NONE, rules: Rules::Format3, commands };
+            machine().run(&MemRows::default(), &[entry(1, Some(batch.encode()))]).map(drop)
+        };
+        from_memory(|| sweep(1_000)).unwrap();
+        assert!(matches!(from_memory(|| sweep(1_100)), Err(RowsError::NotInMemory)));
+        sweep(1_100).unwrap();
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! This node's replicas of shards, and what it does as their owner.
 
+mod backlog;
 pub(crate) mod batcher;
 pub(crate) mod completion;
 pub(crate) mod local;

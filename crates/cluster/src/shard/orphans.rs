@@ -1,13 +1,13 @@
 //! Sweeps the [orphans](roomkeeper_room::orphans) of deleted rooms. An owner searches its shard once for those that earlier owners and
-//! releases have left, and again after deletions.
+//! releases have left, and again after deletions. It also searches once for the [parts of trimmed streams](trimmed_parts).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use roomkeeper_consensus::next_shared_tick;
-use roomkeeper_room::{Command, RowsError, Table, orphans};
+use roomkeeper_room::{Command, RowsError, Table, orphans, trimmed_parts};
 use roomkeeper_types::ShardCount;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
@@ -32,9 +32,32 @@ enum Error {
     Shard(#[from] SubmitError),
 }
 
+/// What a search looks for.
+#[derive(Clone, Copy)]
+enum Sought {
+    Orphans(Table),
+    Parts,
+}
+
 /// Works until the ownership ends. Each table has its own search, so that millions of other dues do not hold up the timers.
 pub(crate) async fn run(ownership: Ownership, traffic: Arc<Traffic>, shards: ShardCount) {
-    join_all(orphans::tables().map(|table| watch(&ownership, &traffic, table, shards))).await;
+    let tables = join_all(orphans::tables().map(|table| watch(&ownership, &traffic, table, shards)));
+    join(tables, search_parts(&ownership, shards)).await;
+}
+
+async fn search_parts(ownership: &Ownership, shards: ShardCount) {
+    while while_owned(ownership, sleep_until(next_shared_tick(POLL))).await.is_ok() {
+        if !ownership.has_format_5() {
+            continue;
+        }
+        match search(ownership, Sought::Parts, shards).await {
+            Ok(()) => return,
+            Err(_) if ownership.has_ended() => {}
+            Err(error) => {
+                tracing::warn!(shard = %ownership.shard(), %error, "cannot remove the parts of trimmed streams, will retry")
+            }
+        }
+    }
 }
 
 async fn watch(ownership: &Ownership, traffic: &Traffic, table: Table, shards: ShardCount) {
@@ -44,7 +67,7 @@ async fn watch(ownership: &Ownership, traffic: &Traffic, table: Table, shards: S
         if deletions == handled || !ownership.has_format_4() {
             continue;
         }
-        match search(ownership, table, shards).await {
+        match search(ownership, Sought::Orphans(table), shards).await {
             Ok(()) => handled = deletions,
             Err(_) if ownership.has_ended() => {}
             Err(error) => {
@@ -54,14 +77,18 @@ async fn watch(ownership: &Ownership, traffic: &Traffic, table: Table, shards: S
     }
 }
 
-async fn search(ownership: &Ownership, table: Table, shards: ShardCount) -> Result<(), Error> {
+async fn search(ownership: &Ownership, sought: Sought, shards: ShardCount) -> Result<(), Error> {
     let mut next = Some(Vec::new());
     while let Some(from) = next {
         let store = ownership.store().clone();
         let read = tokio::task::spawn_blocking(move || {
             let began = Instant::now();
-            orphans::page(&store.view().uncached(), table, &from, PAGE_BYTES)
-                .map(|page| (page, began.elapsed()))
+            let rows = store.view().uncached();
+            let page = match sought {
+                Sought::Orphans(table) => orphans::page(&rows, table, &from, PAGE_BYTES),
+                Sought::Parts => trimmed_parts::page(&rows, &from),
+            };
+            page.map(|page| (page, began.elapsed()))
         });
         // Awaited in any case: a read that outlives its task would keep the store open.
         let (page, took) = read.await.map_err(|stopped| RowsError::Io(stopped.into()))??;

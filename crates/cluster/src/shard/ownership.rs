@@ -123,6 +123,11 @@ impl Ownership {
         self.inner.meta.borrow().format() >= Format(4)
     }
 
+    /// The same for format 5.
+    pub(crate) fn has_format_5(&self) -> bool {
+        self.inner.meta.borrow().format() >= Format(5)
+    }
+
     /// When it began.
     #[must_use]
     pub fn begun(&self) -> Instant {

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use roomkeeper_protocol::{CloseCode, Codec};
+use roomkeeper_rooms::limits::Charge;
 use roomkeeper_rooms::{Claim, Deliveries, Delivery};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 
 use crate::edge::Edge;
@@ -13,14 +14,21 @@ use crate::fallback_table::Poll;
 use crate::metrics::Closed;
 use crate::sse::{COMMENT, COMMENT_INTERVAL, Events};
 
-/// A chunk ends after this many bytes.
-const CHUNK_BYTES: usize = 512 << 10;
+/// A chunk of a stream ends after this many bytes. More bytes of pushes count against the node's budget for unread bytes.
+const CHUNK_BYTES: usize = 32 << 10;
+/// The answer to a poll grows to this size while that budget has room.
+const POLL_BYTES: usize = 512 << 10;
 
 /// Events, and the claims of their replies, which last until the bytes are written.
 #[derive(Default)]
 pub(super) struct Chunk {
     pub(super) events: Events,
     claims: Vec<Claim>,
+    /// Bytes of the pushes among the events.
+    pushed: usize,
+    charge: Option<Charge>,
+    /// Dropped with the bytes.
+    written: Option<oneshot::Sender<()>>,
 }
 
 impl AsRef<[u8]> for Chunk {
@@ -58,9 +66,17 @@ impl Output {
                 permit.send(COMMENT);
                 continue;
             }
-            permit.send(self.next_chunk(comment_at, chunks.closed()).await);
+            let mut chunk = self.next_chunk(CHUNK_BYTES, comment_at, chunks.closed()).await;
+            let (sender, written) = oneshot::channel();
+            chunk.written = Some(sender);
+            permit.send(chunk.into());
             if let Some(code) = self.closed {
                 return code.into();
+            }
+            // So a client that does not read holds one chunk.
+            tokio::select! {
+                _ = written => {}
+                () = chunks.closed() => {}
             }
         }
         Closed::Gone
@@ -72,8 +88,8 @@ impl Output {
             if after != self.frames {
                 return Closed::SessionEnded;
             }
-            let chunk = self.next_chunk(Instant::now() + wait, events.closed()).await;
-            match (events.send(chunk), self.closed) {
+            let chunk = self.next_chunk(POLL_BYTES, Instant::now() + wait, events.closed()).await;
+            match (events.send(chunk.into()), self.closed) {
                 (Err(_), _) => return Closed::Gone,
                 (Ok(()), Some(code)) => return code.into(),
                 (Ok(()), None) => {}
@@ -84,10 +100,15 @@ impl Output {
     }
 
     /// The deliveries that are ready. Waits for the first one until `deadline`, or until the reader is `gone`.
-    async fn next_chunk(&mut self, deadline: Instant, gone: impl Future<Output = ()>) -> Bytes {
+    async fn next_chunk(
+        &mut self,
+        max_bytes: usize,
+        deadline: Instant,
+        gone: impl Future<Output = ()>,
+    ) -> Chunk {
         tokio::pin!(gone);
         let mut chunk = Chunk::default();
-        while chunk.as_ref().len() < CHUNK_BYTES && self.closed.is_none() {
+        while self.may_grow(&chunk, max_bytes) {
             match self.deliveries.next().await {
                 Some(delivery) => self.add(&mut chunk, delivery),
                 None if chunk.as_ref().is_empty() => tokio::select! {
@@ -99,7 +120,14 @@ impl Output {
             }
         }
         self.edge.metrics.bytes_sent.inc_by(chunk.as_ref().len() as u64);
-        chunk.into()
+        chunk.charge = (chunk.pushed > CHUNK_BYTES).then(|| self.deliveries.charge(chunk.pushed));
+        chunk
+    }
+
+    fn may_grow(&self, chunk: &Chunk, max_bytes: usize) -> bool {
+        self.closed.is_none()
+            && chunk.as_ref().len() < max_bytes
+            && (chunk.pushed < CHUNK_BYTES || self.deliveries.has_room(chunk.pushed))
     }
 
     pub(super) fn add(&mut self, chunk: &mut Chunk, delivery: Delivery) {
@@ -110,7 +138,11 @@ impl Output {
                 chunk.claims.push(claim);
                 Codec::Json.encode_reply(id, &result)
             }
-            Delivery::Push(push) => push.encoded(|push| Codec::Json.encode_push(push)).clone(),
+            Delivery::Push(push) => {
+                let frame = push.encoded(|push| Codec::Json.encode_push(push)).clone();
+                chunk.pushed += frame.bytes().len();
+                frame
+            }
             Delivery::Close(code, reason) => {
                 self.closed = Some(code);
                 let close = serde_json::json!({ "code": code.number(), "reason": reason });

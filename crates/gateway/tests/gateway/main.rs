@@ -20,6 +20,7 @@ mod closing;
 mod common;
 mod conformance;
 mod connections;
+mod costs;
 mod crowd;
 mod cursors;
 mod customers;

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use futures::SinkExt;
 use nix::sys::socket::{setsockopt, sockopt::TcpMaxSeg};
+use roomkeeper_rooms::GatewayConfig;
 use serde_json::{Value, json};
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::Instant;
 
-use crate::common::{API_KEY, Centrifuge, Served, one_node_with, uuid};
+use crate::common::{API_KEY, Centrifuge, Served, config, one_node_with, two_nodes, uuid};
 
 const PATH: &str = "/v1/rooms/a/messages?limit=1000";
 
@@ -123,4 +124,79 @@ async fn subscribers_that_never_read_are_dropped() {
         fill(&node).await;
     }
     until_open(0.0).await;
+}
+
+/// Eve's socket, which sends these commands and reads nothing.
+async fn stalled_socket(node: &Served, commands: impl Iterator<Item = Value>) -> impl Sized {
+    let url = format!("{}/v1/ws", node.url.replacen("http", "ws", 1));
+    let (mut socket, _) = tokio_tungstenite::client_async(url, narrow(node).await).await.unwrap();
+    for (id, mut command) in (1..).zip([json!({ "hello": { "user": "eve" } })].into_iter().chain(commands)) {
+        command["id"] = json!(id);
+        socket.send(command.to_string().into()).await.unwrap();
+    }
+    // Lets the node answer.
+    tokio::time::sleep(Duration::from_millis(500)).await;
+    socket
+}
+
+fn summary(consumer: usize) -> Value {
+    json!({ "room": "a", "view": "~cluster:summary", "args": { "consumer": format!("c{consumer}") } })
+}
+
+#[tokio::test(start_paused = true)]
+async fn unread_values_of_views_count_too_at_every_node() {
+    for is_first_value in [true, false] {
+        for is_relayed in [false, true] {
+            let (_cluster, owner, other) = two_nodes().await;
+            let node = if is_relayed { &other } else { &owner };
+            node.rooms.reconfigure(GatewayConfig { max_unread_bytes: 16 << 20, ..config() });
+            let mut writer = owner.room("a").await;
+            let large = || json!("x".repeat(60_000));
+            writer.publish(None, if is_first_value { large() } else { json!(1) }).await;
+            let stalled = stalled_socket(node, (0..60).map(|n| json!({ "watch": summary(n) }))).await;
+            if !is_first_value {
+                writer.publish(None, large()).await;
+                tokio::time::sleep(Duration::from_millis(500)).await;
+            }
+            let mut eve = node.client("/v1/ws").await;
+            eve.ok("hello", json!({ "user": "eve" })).await;
+            assert_eq!(eve.code("watch", summary(0)).await, "rate_limited", "{is_first_value}, {is_relayed}");
+            node.client("/v1/ws").await.ok("watch", summary(0)).await;
+            // The refused view has ended.
+            writer.publish(None, json!(2)).await;
+            assert!(eve.is_quiet_for(Duration::from_secs(1)).await);
+            drop(stalled);
+            tokio::time::sleep(Duration::from_secs(3)).await;
+            eve.ok("watch", summary(0)).await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn stalled_fallback_stream_holds_one_chunk_and_pays_for_it() {
+    let (_cluster, node) = one_node_with(|config| config.max_unread_bytes = 16 << 20).await;
+    for _ in 0..3 {
+        fill(&node).await;
+    }
+    let mut unread = Vec::new();
+    for _ in 0..16 {
+        let mut tcp =
+            ask(&node, "POST /v1/connection", "accept: */*", r#"{"id":1,"hello":{"user":"eve"}}"#).await;
+        let mut head = Vec::new();
+        let key = loop {
+            assert!(tcp.read_buf(&mut head).await.unwrap() > 0);
+            let text = String::from_utf8_lossy(&head);
+            if let Some((key, _)) = text.find("rkc_").and_then(|at| text[at..].split_once('\n')) {
+                break key.to_owned();
+            }
+        };
+        let join = json!({ "id": 2, "join": { "room": "a", "from": "beginning" } });
+        node.rest().with("roomkeeper-connection", &key).post("/v1/connection/send?seq=1", join).await;
+        unread.push(tcp);
+    }
+    until(&node, "eve", 429).await;
+    let delivered = node.scrape().value("messages_delivered_total");
+    assert!(delivered <= 16.0 * 4.0, "{delivered}");
+    drop(unread);
+    until(&node, "eve", 200).await;
 }

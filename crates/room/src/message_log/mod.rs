@@ -171,17 +171,22 @@ impl MessageLog {
 
     /// Rewrites a message without its content. Its id keeps only who sent it, so that any retry is a duplicate. The room's hash and
     /// tree stay.
-    pub(crate) fn redact(&mut self, writes: &mut WriteBuffer, room: &mut RoomRow, mut item: Item) {
-        let former = item.payload.bytes.len() as u64;
-        item.payload = item.payload.without_content(true);
-        room.bytes = room.bytes.saturating_sub(former) + item.payload.bytes.len() as u64;
-        writes.put(keys::message(self.life, item.offset), item.encode());
+    pub(crate) fn redact(&mut self, writes: &mut WriteBuffer, room: &mut RoomRow, item: Item) {
         let state = IdState::Stored { offset: item.offset, epoch: item.epoch };
         self.put_id(
             writes,
             item.id,
             KnownId { digest: Digest::of_redacted((&item.from, item.via)), state, answer: None },
         );
+        self.remove_content(writes, room, item);
+    }
+
+    /// The same, but the id stays as it is.
+    pub(crate) fn remove_content(&mut self, writes: &mut WriteBuffer, room: &mut RoomRow, mut item: Item) {
+        let former = item.payload.bytes.len() as u64;
+        item.payload = item.payload.without_content(true);
+        room.bytes = room.bytes.saturating_sub(former) + item.payload.bytes.len() as u64;
+        writes.put(keys::message(self.life, item.offset), item.encode());
         self.redacted.insert(item.offset, item);
     }
 

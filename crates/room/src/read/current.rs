@@ -118,7 +118,10 @@ impl CurrentMessage {
             let (_, content) = log.item(rows, offset)?.payload.split();
             bytes += content.bytes.len();
             self.cost += content.bytes.len() + PART_OVERHEAD;
-            self.parts.extend((content.kind == PayloadKind::Json).then_some(content.bytes));
+            if content.kind == PayloadKind::Json {
+                // A slice would keep the whole row in memory, which is many times as large as a short part.
+                self.parts.push(Bytes::copy_from_slice(&content.bytes));
+            }
             if bytes > max_bytes {
                 break;
             }
@@ -128,15 +131,15 @@ impl CurrentMessage {
 }
 
 /// The items that have one relation to one message.
-pub(super) struct Related {
-    pub(super) life: LifeId,
-    pub(super) target: MessageId,
-    pub(super) relation: Relation,
+pub(crate) struct Related {
+    pub(crate) life: LifeId,
+    pub(crate) target: MessageId,
+    pub(crate) relation: Relation,
 }
 
 impl Related {
     /// At most `limit` of their offsets within a range.
-    pub(super) fn offsets<R: Rows>(
+    pub(crate) fn offsets<R: Rows>(
         &self,
         rows: &R,
         within: Range<Offset>,

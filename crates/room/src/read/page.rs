@@ -29,7 +29,7 @@ pub struct PageQuery {
     pub only: Option<Only>,
     /// Most messages.
     pub limit: usize,
-    /// Most bytes of them. The first message in each direction always fits.
+    /// Most bytes of them. A larger message is a page by itself.
     pub max_bytes: usize,
     /// The shard's time, which tells abandoned streams.
     pub now: Timestamp,
@@ -67,18 +67,21 @@ pub fn page<R: Rows>(
     let pager = Pager { rows, room, query };
     let Some(split) = pager.split()? else { return Ok(Err(PageError::UnknownId)) };
     let PageQuery { limit, max_bytes, .. } = *query;
-    let backward = |limit, max_bytes| pager.walk(room.first..split, Order::Backward, limit, max_bytes);
-    let forward = |limit, max_bytes| pager.walk(split..room.next, Order::Forward, limit, max_bytes);
+    let backward = |limit, budget| pager.walk(room.first..split, Order::Backward, limit, budget);
+    let forward = |limit, budget| pager.walk(split..room.next, Order::Forward, limit, budget);
+    let whole = Budget::of(max_bytes);
+    let half = Budget::of(max_bytes / 2);
     let (older, newer) = match query.direction {
-        Direction::Forward => (backward(0, 0)?, forward(limit, max_bytes)?),
-        Direction::Backward => (backward(limit, max_bytes)?, forward(0, 0)?),
+        Direction::Forward => (backward(0, whole)?, forward(limit, whole)?),
+        Direction::Backward => (backward(limit, whole)?, forward(0, whole)?),
         Direction::Around => {
             // A side that ends early leaves its share to the other.
-            let newer = forward(limit.div_ceil(2), max_bytes / 2)?;
-            let older = backward(limit - newer.messages.len(), max_bytes / 2)?;
+            let newer = forward(limit.div_ceil(2), half)?;
+            let older = backward(limit - newer.messages.len(), newer.leaves(max_bytes))?;
             let left = limit - older.messages.len();
             let may_grow = left > newer.messages.len() && older.rest.is_none() && newer.rest.is_some();
-            (older, if may_grow { forward(left, max_bytes / 2)? } else { newer })
+            let newer = if may_grow { forward(left, older.leaves(max_bytes))? } else { newer };
+            (older, newer)
         }
     };
     let messages: Vec<_> = older.messages.into_iter().rev().chain(newer.messages).collect();
@@ -146,14 +149,13 @@ impl<R: Rows> Pager<'_, R> {
         range: Range<Offset>,
         order: Order,
         limit: usize,
-        max_bytes: usize,
+        mut budget: Budget,
     ) -> Result<Walk<CurrentMessage>, RowsError> {
         let selected = match self.query.thread {
-            Some(id) => self.select_thread(id, range, order, limit, Budget::of(max_bytes))?,
-            None => self.select(range, order, limit, Budget::of(max_bytes))?,
+            Some(id) => self.select_thread(id, range, order, limit, budget)?,
+            None => self.select(range, order, limit, budget)?,
         };
         let mut messages = Vec::with_capacity(selected.messages.len());
-        let mut budget = Budget::of(max_bytes);
         for item in selected.messages {
             let message = CurrentMessage::read(self.rows, self.room, item, Detail::Whole, self.query.now)?;
             if !budget.takes(message.cost) {
@@ -207,6 +209,16 @@ impl<R: Rows> Pager<'_, R> {
             }
         }
         Ok(walk)
+    }
+}
+
+impl Walk<CurrentMessage> {
+    /// What it leaves of a page's bytes to the other direction.
+    fn leaves(&self, max_bytes: usize) -> Budget {
+        match self.messages.iter().map(|message| message.cost).sum() {
+            0 => Budget::of(max_bytes),
+            taken => Budget::rest(max_bytes.saturating_sub(taken)),
+        }
     }
 }
 

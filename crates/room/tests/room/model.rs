@@ -31,6 +31,8 @@ fn apply(runs: &[&[(LogPosition, Batch)]]) -> Applied {
     let mut applied = Applied { rows: MemRows::default(), outcomes: Vec::new(), effects: Vec::new() };
     for run in runs {
         let (outcomes, writes) = apply_run(&applied.rows, run, &mut applied.effects).unwrap();
+        // The model counts no work.
+        applied.effects.retain(|effect| !matches!(effect, Effect::Worked { .. }));
         applied.outcomes.extend(outcomes);
         applied.rows.apply_writes(&writes);
     }

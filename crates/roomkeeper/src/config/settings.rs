@@ -211,7 +211,7 @@ const GATEWAY: &[(&str, Kind, &str)] = &[
     (
         "max_unread_bytes",
         Kind::Number,
-        "Maximum bytes of large replies that clients have requested but not yet read. One user may use an eighth of this.",
+        "Maximum bytes of large replies and values of views that clients have requested but not yet read. One user may use an eighth of this.",
     ),
     (
         "max_sessions_per_address",
@@ -267,6 +267,12 @@ const GATEWAY: &[(&str, Kind, &str)] = &[
         "rates.signal_deliveries_per_room",
         Kind::Number,
         "Signals per second to one room, times its subscribers. The room's owner drops further signals without an error.",
+    ),
+    (
+        "rates.work_per_user",
+        Kind::Number,
+        "Units of work per second that one user may cause in the rooms that this node owns. Looking up or rewriting a stored \
+         item is one unit, and so are 4 KiB of items.",
     ),
 ];
 

@@ -22,12 +22,13 @@ use crate::cert::LOCAL;
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Without rates a cluster on one machine shows what it can do. Those that the environment sets are kept.
-const RATES: [&str; 5] = [
+const RATES: [&str; 6] = [
     "ROOMKEEPER_GATEWAY_RATES_COMMANDS_PER_CONNECTION",
     "ROOMKEEPER_GATEWAY_RATES_BYTES_PER_CONNECTION",
     "ROOMKEEPER_GATEWAY_RATES_MESSAGES_PER_CONNECTION",
     "ROOMKEEPER_GATEWAY_RATES_MESSAGES_PER_USER",
     "ROOMKEEPER_GATEWAY_RATES_MESSAGES_PER_ROOM",
+    "ROOMKEEPER_GATEWAY_RATES_WORK_PER_USER",
 ];
 
 /// What became of a node.

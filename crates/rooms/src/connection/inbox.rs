@@ -7,6 +7,7 @@ use roomkeeper_protocol::{Command, ReplySize, Request};
 use tokio::time::Instant;
 
 use super::{Ended, Received, Refusal};
+use crate::limits::REPLY_BYTES;
 use crate::pipeline::{Claim, Client, Responder, units};
 
 /// The requests of one client.
@@ -56,8 +57,8 @@ where
             Responder::new(id, (kind, now), client.clone(), claim)
         };
         let within_rates = if received.is_metered { client.check_rates(received.bytes, now) } else { Ok(()) };
-        let charged =
-            within_rates.and_then(|()| if reply == ReplySize::Page { client.charge() } else { Ok(None) });
+        let charged = within_rates
+            .and_then(|()| if reply == ReplySize::Page { client.charge(REPLY_BYTES) } else { Ok(None) });
         match (received.request, charged) {
             (Ok(Request { id, command }), Ok(charge)) => {
                 let responder = responder(id, Some(command.kind()), charge);

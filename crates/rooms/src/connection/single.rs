@@ -33,8 +33,12 @@ impl SingleCommand {
     ) -> Result<Self, Error> {
         rooms.authorise(&identity, &command, room)?;
         validate(&command, &rooms.config().limits)?;
-        let is_page = command.properties().reply == ReplySize::Page;
-        let charge = is_page.then(|| rooms.limiter.reply(identity.user()).map_err(Error::from)).transpose();
+        let charge = match command.properties().reply {
+            ReplySize::Short => None,
+            ReplySize::Varying => Some(rooms.limiter.unread(identity.user(), 0)),
+            ReplySize::Page => Some(rooms.limiter.reply(identity.user())),
+        };
+        let charge = charge.transpose().map_err(Error::from);
         let charge = charge.inspect_err(|error| rooms.customers.note_error(identity.user(), error))?;
         Ok(Self { identity, command, charge })
     }
@@ -61,7 +65,7 @@ impl SingleCommand {
         reply.inspect_err(|failure| room.rooms.customers.note_error(self.identity.user(), &failure.error))
     }
 
-    /// The encoded reply. A page counts against the node's budget until the last copy of its bytes is dropped.
+    /// The encoded reply. A long one counts against the node's budget until the last copy of its bytes is dropped.
     #[must_use]
     pub fn hold_reply(self, reply: bytes::Bytes) -> bytes::Bytes {
         match self.charge {
@@ -81,6 +85,7 @@ impl LocalRoom {
         if messages == 0 || attempt.may_be_done {
             return Ok(());
         }
+        self.rooms.limiter.work.check(identity.user(), Instant::now())?;
         let by = Publisher { meter: None, user: Some(identity.user()), room: Some(&self.name) };
         let admitted = self.rooms.limiter.publish(by, messages, Instant::now()).map_err(Error::from);
         admitted.inspect_err(|error| self.rooms.customers.note_error(identity.user(), error))

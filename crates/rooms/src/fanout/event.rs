@@ -14,6 +14,7 @@ use roomkeeper_room::{Item as Stored, PayloadKind, read};
 use roomkeeper_types::{Attributes, ItemKind, MessageId, Offset, RoomName};
 use tokio::sync::OnceCell;
 
+use crate::limits::{Charge, Exceeded};
 use crate::visibility::Anchors;
 
 /// Most events that a ring keeps.
@@ -25,6 +26,8 @@ const BYTES_MAX: usize = 1 << 20;
 pub struct SharedPush {
     push: Push,
     encodings: Encodings,
+    /// Its share of the budget for unread bytes, if it is the value of a view.
+    charge: OnceLock<Box<Charge>>,
 }
 
 /// A list that grows without a lock. It has at most one entry of each type.
@@ -44,13 +47,13 @@ impl Encoding<dyn Any + Send + Sync> {
 
 impl SharedPush {
     pub(crate) fn new(push: Push) -> Arc<Self> {
-        Arc::new(Self { push, encodings: Encodings::default() })
+        Arc::new(Self { push, encodings: Encodings::default(), charge: OnceLock::new() })
     }
 
     /// A push from another node, which need not be encoded again for binary clients.
     pub(crate) fn relayed(push: Push, encoded: Protobuf) -> Arc<Self> {
         let encodings = Encodings(OnceLock::from(Encoding::last(encoded)));
-        Arc::new(Self { push, encodings })
+        Arc::new(Self { push, encodings, charge: OnceLock::new() })
     }
 
     /// The push.
@@ -74,6 +77,19 @@ impl SharedPush {
     /// The push in protobuf. All connections share its bytes.
     pub fn protobuf(&self) -> &Bytes {
         &self.encoded(|push| Protobuf(Codec::Proto.encode_push(push).into_bytes())).0
+    }
+
+    /// Charges for the push until it is dropped, unless another of the clients that share it has paid.
+    pub(crate) fn charge_once(
+        &self,
+        charge: impl FnOnce(usize) -> Result<Option<Charge>, Exceeded>,
+    ) -> Result<(), Exceeded> {
+        if self.charge.get().is_none()
+            && let Some(charge) = charge(self.bytes())?
+        {
+            self.charge.get_or_init(|| Box::new(charge));
+        }
+        Ok(())
     }
 
     /// Its approximate size in memory.

@@ -294,6 +294,7 @@ impl Observer for Hub {
                 | Effect::Redacted { .. }
                 | Effect::Imported { .. }
                 | Effect::CursorMoved { .. }
+                | Effect::Worked { .. }
                 | Effect::Noticed => {}
             }
         }

@@ -138,6 +138,17 @@ impl<K: Hash + Eq + Clone> Buckets<K> {
         }
     }
 
+    /// As [`Bucket::owe`].
+    pub(crate) fn owe(&self, key: &K, rate: Rate, amount: u64, now: Instant) {
+        self.stripe(key).lock().entry(key.clone()).or_default().owe(rate, amount, now);
+    }
+
+    /// How long it takes until a key's debt is paid off.
+    pub(crate) fn debt(&self, key: &K, now: Instant) -> Duration {
+        let stripe = self.stripe(key).lock();
+        stripe.get(key).map_or(Duration::ZERO, |bucket| bucket.missing(now).saturating_sub(BURST))
+    }
+
     /// Forgets those that are full.
     pub(crate) fn sweep(&self, now: Instant) {
         for stripe in &self.stripes {

@@ -10,6 +10,7 @@ mod bucket;
 mod connections;
 mod replies;
 mod starts;
+mod work;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,6 +33,7 @@ pub(crate) use bucket::{Bucket, Rate};
 pub use connections::Peer;
 pub use replies::Charge;
 pub(crate) use replies::{REPLY_BYTES, item_size, member_size, reply_size, room_size};
+pub(crate) use work::{Bill, WorkAccounts};
 
 /// How often buckets that are full again are forgotten.
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
@@ -49,6 +51,7 @@ pub struct Limiter {
     places: usize,
     connections: Arc<UserConnections>,
     replies: Arc<Replies>,
+    pub(crate) work: Arc<WorkAccounts>,
     sessions: Starts,
     sign_ins: Starts,
     limited: Limited,
@@ -120,6 +123,7 @@ impl Limiter {
             places,
             connections: Arc::default(),
             replies: Replies::new(config.max_unread_bytes),
+            work: WorkAccounts::new(limited.clone()),
             sessions: Starts::of_sessions(config.max_sessions_per_address, config.max_sessions_per_node),
             sign_ins: Starts::of_sign_ins(),
             limited,
@@ -138,6 +142,7 @@ impl Limiter {
         let part = || u32::try_from((self.places / USER_PART).max(1)).unwrap_or(u32::MAX);
         self.connections.set_most(config.max_connections_per_user.unwrap_or_else(part));
         self.replies.set_most(config.max_unread_bytes);
+        self.work.set_rate(config.rates.work_per_user);
         self.sessions.set_most(config.max_sessions_per_address, config.max_sessions_per_node);
     }
 
@@ -214,7 +219,22 @@ impl Limiter {
     /// # Errors
     /// The user, or all clients together, have too many unread bytes.
     pub fn reply(&self, user: &UserId) -> Result<Charge, Exceeded> {
-        self.replies.charge(user).ok_or_else(|| {
+        self.unread(user, REPLY_BYTES)
+    }
+
+    /// Charges a user for bytes that are in memory already, even beyond the budget.
+    pub(crate) fn overdraw(&self, user: &UserId, bytes: usize) -> Charge {
+        self.replies.overdraw(user, bytes)
+    }
+
+    /// Whether the budget has room for these bytes of a user.
+    pub(crate) fn has_room(&self, user: &UserId, bytes: usize) -> bool {
+        self.replies.charge(user, bytes).is_some()
+    }
+
+    /// Charges a user for bytes that wait to be read.
+    pub(crate) fn unread(&self, user: &UserId, bytes: usize) -> Result<Charge, Exceeded> {
+        self.replies.charge(user, bytes).ok_or_else(|| {
             self.limited.of(REPLIES.kind).inc();
             let most = u32::try_from(self.replies.most()).unwrap_or(u32::MAX);
             Exceeded { bound: REPLIES, most, wait: Some(REPLIES_WAIT) }
@@ -228,6 +248,7 @@ impl Limiter {
             let now = Instant::now();
             self.sessions.sweep(now);
             self.sign_ins.sweep(now);
+            self.work.sweep(now);
             self.users.sweep(now);
             self.rooms.sweep(now);
         }
@@ -295,6 +316,7 @@ mod tests {
         let limiter = limiter(|config| {
             config.rates = RateLimits {
                 signal_deliveries_per_room: 0,
+                work_per_user: 0,
                 commands_per_connection: 10,
                 bytes_per_connection: 1_000,
                 messages_per_connection: 20,

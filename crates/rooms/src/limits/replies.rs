@@ -2,10 +2,9 @@
 //!
 //! A request for something long is charged for the longest reply before it is made, and for its real size from then
 //! on until it is written. So clients that ask and do not read use up a bounded part of the node's memory, and leave
-//! the rest to others.
+//! the rest to others. The value of a view is usually short, so it is charged when it is made.
 
 use std::collections::HashMap;
-use std::collections::hash_map::Entry;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -66,21 +65,44 @@ impl Replies {
         (self.most() / USER_PART).max(2 * REPLY_BYTES as u64)
     }
 
-    /// Charges a user for the longest reply. `None`: the budget, or the user's part of it, is used up.
-    pub(super) fn charge(self: &Arc<Self>, user: &UserId) -> Option<Charge> {
-        let bytes = REPLY_BYTES as u64;
-        let user = Some(user).filter(|user| **user != UserId::anonymous()).cloned();
+    /// Charges a user. `None`: the budget, or the user's part of it, is used up.
+    pub(super) fn charge(self: &Arc<Self>, user: &UserId, bytes: usize) -> Option<Charge> {
+        let mut charge = self.empty_charge(user);
         let mut charged = self.charged.lock();
-        let of_user = user.as_ref().and_then(|user| charged.users.get(user)).copied().unwrap_or_default();
-        if charged.all + bytes > self.most() || of_user + bytes > self.most_of_user() {
-            return None;
-        }
-        charged.all += bytes;
-        if let Some(user) = &user {
-            charged.users.insert(user.clone(), of_user + bytes);
+        let of_user =
+            charge.user.as_ref().and_then(|user| charged.users.get(user)).copied().unwrap_or_default();
+        let bytes = bytes as u64;
+        let fits = charged.all + bytes <= self.most() && of_user + bytes <= self.most_of_user();
+        if fits {
+            charged.change(charge.user.as_ref(), 0, bytes);
+            charge.bytes = bytes;
         }
         drop(charged);
-        Some(Charge { replies: self.clone(), user, bytes })
+        fits.then_some(charge)
+    }
+
+    /// Charges a user, even beyond the budget.
+    pub(super) fn overdraw(self: &Arc<Self>, user: &UserId, bytes: usize) -> Charge {
+        let mut charge = self.empty_charge(user);
+        charge.settle(bytes);
+        charge
+    }
+
+    fn empty_charge(self: &Arc<Self>, user: &UserId) -> Charge {
+        let user = Some(user).filter(|user| **user != UserId::anonymous()).cloned();
+        Charge { replies: self.clone(), user, bytes: 0 }
+    }
+}
+
+impl Charged {
+    fn change(&mut self, user: Option<&UserId>, from: u64, to: u64) {
+        self.all = self.all + to - from;
+        let Some(user) = user else { return };
+        let of_user = self.users.entry(user.clone()).or_default();
+        *of_user = *of_user + to - from;
+        if *of_user == 0 {
+            self.users.remove(user);
+        }
     }
 }
 
@@ -88,7 +110,7 @@ impl Charge {
     /// Corrects the charge to the reply's actual size.
     pub(crate) fn settle(&mut self, bytes: usize) {
         let before = std::mem::replace(&mut self.bytes, bytes as u64);
-        self.change(before, self.bytes);
+        self.replies.charged.lock().change(self.user.as_ref(), before, self.bytes);
     }
 
     /// The reply's bytes, which are charged for until the last copy of them is dropped: when they are written.
@@ -104,24 +126,11 @@ impl Charge {
         self.settle(reply.len());
         Bytes::from_owner(Held(reply, self))
     }
-
-    fn change(&self, from: u64, to: u64) {
-        let mut charged = self.replies.charged.lock();
-        charged.all = charged.all + to - from;
-        if let Some(user) = &self.user
-            && let Entry::Occupied(mut of_user) = charged.users.entry(user.clone())
-        {
-            *of_user.get_mut() = *of_user.get() + to - from;
-            if *of_user.get() == 0 {
-                of_user.remove();
-            }
-        }
-    }
 }
 
 impl Drop for Charge {
     fn drop(&mut self) {
-        self.change(self.bytes, 0);
+        self.settle(0);
     }
 }
 
@@ -161,7 +170,7 @@ pub(crate) fn item_size(item: &Item) -> usize {
 
 fn message_size(CurrentMessage { item, relations }: &CurrentMessage) -> usize {
     let items: usize = relations.latest_reactions.iter().chain([item]).map(item_size).sum();
-    items + relations.parts.iter().map(Bytes::len).sum::<usize>()
+    items + relations.parts.iter().map(|part| size_of::<Bytes>() + part.len()).sum::<usize>()
 }
 
 pub(crate) fn room_size(room: &RoomSummary) -> usize {
@@ -187,15 +196,16 @@ mod tests {
     #[test]
     fn user_has_a_part_of_the_budget_and_the_others_the_rest() {
         let replies = Replies::new(32 * REPLY);
-        let eve: Vec<Charge> = std::iter::from_fn(|| replies.charge(&user("eve"))).collect();
+        let eve: Vec<Charge> = std::iter::from_fn(|| replies.charge(&user("eve"), REPLY_BYTES)).collect();
         assert_eq!(eve.len(), 4);
-        let mut bob = replies.charge(&user("bob")).unwrap();
+        let mut bob = replies.charge(&user("bob"), REPLY_BYTES).unwrap();
         bob.settle(7);
         assert_eq!(replies.charged.lock().all, 4 * REPLY + 7);
         // Anonymous users have no share of their own: only the node's budget limits them.
-        let nobody: Vec<Charge> = std::iter::from_fn(|| replies.charge(&UserId::anonymous())).collect();
+        let nobody: Vec<Charge> =
+            std::iter::from_fn(|| replies.charge(&UserId::anonymous(), REPLY_BYTES)).collect();
         assert_eq!(nobody.len(), 27);
-        assert!(replies.charge(&user("ann")).is_none());
+        assert!(replies.charge(&user("ann"), REPLY_BYTES).is_none());
         drop((eve, bob, nobody));
         let charged = replies.charged.lock();
         assert!(charged.all == 0 && charged.users.is_empty(), "{charged:?}");
@@ -204,7 +214,8 @@ mod tests {
     #[test]
     fn reply_is_charged_for_until_its_last_bytes_are_dropped() {
         let replies = Replies::new(8 * REPLY);
-        let bytes = replies.charge(&user("ann")).unwrap().hold(Bytes::from_static(b"0123456789"));
+        let bytes =
+            replies.charge(&user("ann"), REPLY_BYTES).unwrap().hold(Bytes::from_static(b"0123456789"));
         let rest = bytes.slice(4..);
         drop(bytes);
         assert_eq!((replies.charged.lock().all, &rest[..]), (10, &b"456789"[..]));

@@ -30,6 +30,8 @@ const LIMIT_DEFAULT: u32 = 100;
 /// Most names that a list examines in each shard, visible to its reader or not. Then it ends and says where to
 /// continue.
 const LOOKS_MAX: usize = 2_000;
+/// Most [work](roomkeeper_room::work) for the details of the rooms that one node lists. Then it ends in the same way.
+const DETAILS_UNITS_MAX: u64 = 16_384;
 
 /// How long a partial list waits for each node.
 const PARTIAL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -57,7 +59,9 @@ async fn own_rooms(
 ) -> Result<Page, Error> {
     let node = rooms.host.identity().node;
     let limit = ask.limit.unwrap_or(LIMIT_DEFAULT) as usize;
+    let bill = rooms.limiter.work.admit_read(reader.user()).await?;
     let views = try_join_all(shards.iter().map(|owned| current_view(rooms, owned))).await?;
+    let views: Vec<_> = views.into_iter().map(|view| bill.meter(view)).collect();
     let (reader, ask, hub) = (reader.clone(), ask.clone(), rooms.hub.clone());
     let (shards, settling) = (shards.to_vec(), rooms.config().presence_settling);
     let read = move || {
@@ -71,11 +75,12 @@ async fn own_rooms(
         found.sort_unstable();
         let mut page = Page { rooms: Vec::new(), next };
         let mut bytes_left = REPLY_BYTES;
+        let units_max = bill.units() + DETAILS_UNITS_MAX;
         for (name, index) in found {
             if page.next.as_ref().is_some_and(|next| name > *next) {
                 break;
             }
-            if page.rooms.len() == limit || bytes_left == 0 {
+            if page.rooms.len() == limit || bytes_left == 0 || bill.units() > units_max {
                 page.next = page.rooms.last().map(|room| room.room.clone());
                 break;
             }

@@ -22,10 +22,11 @@ use roomkeeper_relay::Failure;
 use roomkeeper_room::{GrantChange, Refusal, RowsError};
 use roomkeeper_telemetry::Trace;
 use roomkeeper_types::{Action, Actions, RoomName, ShardId};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::errors;
 use crate::host::{Owned, View};
+use crate::limits::Bill;
 use crate::rooms::Rooms;
 use crate::router::OWNERSHIP_ENDS;
 
@@ -53,6 +54,8 @@ pub struct LocalRoom {
     /// Records the stages of the command of a single request.
     pub trace: Trace,
     learned: Arc<Learned>,
+    /// Counts the rows that a client's command reads.
+    bill: Option<Arc<Bill>>,
 }
 
 /// Facts about a room that commands have learned, shared by all clones.
@@ -67,7 +70,7 @@ struct Learned {
 impl LocalRoom {
     /// The room of this name. `owned` is the shard that holds it, or would.
     pub(crate) fn new(rooms: Arc<Rooms>, owned: Owned, name: RoomName) -> Self {
-        Self { rooms, owned, name, trace: Trace::default(), learned: Arc::default() }
+        Self { rooms, owned, name, trace: Trace::default(), learned: Arc::default(), bill: None }
     }
 
     /// Whether it was placed on this shard, and does not belong there by its name's hash.
@@ -122,7 +125,14 @@ impl LocalRoom {
     /// # Errors
     /// `unavailable` without a quorum, `timeout`.
     async fn current_view(&self) -> Result<View, Error> {
-        current_view(&self.rooms, &self.owned).await
+        Ok(self.metered(current_view(&self.rooms, &self.owned).await?))
+    }
+
+    fn metered(&self, view: View) -> View {
+        match &self.bill {
+            Some(bill) => bill.meter(view),
+            None => view,
+        }
     }
 
     /// Reads rows, from memory if possible.
@@ -175,6 +185,39 @@ impl LocalRoom {
     /// # Errors
     /// As the command.
     pub async fn execute(
+        &self,
+        (identity, from): (&Identity, Option<IpAddr>),
+        command: Command,
+        deadline: Instant,
+    ) -> Result<Reply, Failure> {
+        let work = &self.rooms.limiter.work;
+        let bill = match command {
+            // A mirror reads for all clients of its node.
+            _ if identity.is_of_node() => None,
+            Command::History(_) | Command::Page(_) | Command::Grants(_) | Command::Watch(_) => {
+                Some(work.admit_read(identity.user()).await.map_err(Error::from)?)
+            }
+            // A former owner may have run these, so a refusal could be wrong.
+            Command::Confirm(_) | Command::Rollback(_) => {
+                self.wait_until_paid(identity, deadline).await?;
+                None
+            }
+            // The rates of messages include the check, and the other commands take little work.
+            _ => None,
+        };
+        Self { bill, ..self.clone() }.run((identity, from), command, deadline).await
+    }
+
+    async fn wait_until_paid(&self, identity: &Identity, deadline: Instant) -> Result<(), Error> {
+        let now = Instant::now();
+        let paid = now + self.rooms.limiter.work.debt(identity.user(), now);
+        if paid > now {
+            sleep_until(paid.min(deadline)).await;
+        }
+        if paid > deadline.max(now) { Err(errors::timed_out()) } else { Ok(()) }
+    }
+
+    async fn run(
         &self,
         (identity, from): (&Identity, Option<IpAddr>),
         command: Command,

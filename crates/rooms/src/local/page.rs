@@ -59,7 +59,7 @@ impl LocalRoom {
                 ));
             }
             self.submit(Command::Index(life)).await?;
-            view = self.owned.view();
+            view = self.metered(self.owned.view());
         }
     }
 }

@@ -63,6 +63,8 @@ label! {
         ConnectionMessages = "connection_messages",
         /// `rates.messages_per_user`.
         UserMessages = "user_messages",
+        /// `rates.work_per_user`.
+        UserWork = "user_work",
         /// `max_connections_per_user`.
         UserConnections = "user_connections",
         /// `rates.messages_per_room`.

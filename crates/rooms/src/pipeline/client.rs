@@ -89,6 +89,11 @@ impl Claim {
         Self { is_long: true, charge: charge.map(Box::new), ..self }
     }
 
+    /// Adds the charge for a reply whose size is known by now.
+    pub(super) fn add_charge(&mut self, charge: Option<Charge>) {
+        self.charge = charge.map(Box::new);
+    }
+
     /// The reply is made. A reply that could have been long now claims its real size.
     pub(crate) fn settle(&mut self, reply: &Result<Reply, Error>) {
         self.backlog = None;
@@ -305,15 +310,15 @@ impl Client {
         self.who.lock()
     }
 
-    /// Charges the client for a reply that may be long, if its limits are kept here.
+    /// Charges the client for bytes that wait to be read, if its limits are kept here.
     ///
     /// # Errors
     /// Too much is unread.
-    pub(crate) fn charge(&self) -> Result<Option<Charge>, Exceeded> {
+    pub(crate) fn charge(&self, bytes: usize) -> Result<Option<Charge>, Exceeded> {
         if !self.is_measured_here() {
             return Ok(None);
         }
-        self.rooms.limiter.reply(self.who.lock().identity().user()).map(Some)
+        self.rooms.limiter.unread(&self.user(), bytes).map(Some)
     }
 
     /// The client's address, unless another node relays for it.
@@ -466,7 +471,7 @@ impl Client {
 
     /// Queues a view's new value in place of an older one that is not delivered yet.
     pub(crate) fn show(&self, view: &Arc<ViewId>, value: NewValue) {
-        if self.watches.put(view, value) {
+        if self.watches.put(view, value, |bytes| self.charge(bytes)) {
             self.send(Outgoing::View(view.clone()));
         }
     }

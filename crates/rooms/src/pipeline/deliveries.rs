@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::client::{Claim, Client, Outgoing, Scope};
 use super::watches::Unwritten;
 use crate::fanout::{SharedPush, SubscriptionId};
-use crate::limits::Peer;
+use crate::limits::{Charge, Peer};
 use crate::rooms::Rooms;
 use crate::subscription::{Subscription, Turn};
 
@@ -114,6 +114,18 @@ impl Deliveries {
                 None => self.ready().await,
             }
         }
+    }
+
+    /// Whether the node's budget for unread bytes has room for so many more of this client's.
+    #[must_use]
+    pub fn has_room(&self, bytes: usize) -> bool {
+        self.client.rooms.limiter.has_room(&self.client.user(), bytes)
+    }
+
+    /// Counts a transport's own copy of pushes against that budget.
+    #[must_use]
+    pub fn charge(&self, bytes: usize) -> Charge {
+        self.client.rooms.limiter.overdraw(&self.client.user(), bytes)
     }
 
     fn next_due(&mut self) -> Option<SubscriptionId> {

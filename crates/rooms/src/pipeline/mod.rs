@@ -359,7 +359,7 @@ impl Pipeline {
     /// may have stored them, so a definite refusal would be wrong.
     fn admit(&mut self, messages: usize, now: Instant) -> Result<(), Exceeded> {
         let limiter = &self.client.rooms.limiter;
-        if !limiter.limits_messages() {
+        if !limiter.limits_messages() && !limiter.work.is_limited() {
             return Ok(());
         }
         if let Some((exceeded, until)) = self.limited.filter(|(_, until)| now < *until) {
@@ -369,7 +369,8 @@ impl Pipeline {
         let user = meter.map(|_| self.client.user());
         let room = matches!(self.upstream, Some(Upstream::Local(_))).then_some(&self.room);
         let by = Publisher { meter, user: user.as_ref(), room };
-        let admitted = limiter.publish(by, messages, now);
+        let has_paid = room.map_or(Ok(()), |_| limiter.work.check(&self.client.user(), now).map(drop));
+        let admitted = has_paid.and_then(|()| limiter.publish(by, messages, now));
         self.limited = admitted.err().and_then(|exceeded| Some((exceeded, exceeded.until(now)?)));
         admitted
     }

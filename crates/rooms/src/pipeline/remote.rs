@@ -257,13 +257,20 @@ impl RemoteUpstream {
         view: Arc<ViewId>,
         attempt: Attempt,
         watch: Watch,
-        responder: Responder,
+        mut responder: Responder,
     ) {
         let client = self.client.clone();
+        let relay = Arc::downgrade(&self.relay);
+        let room = self.named(None);
         let command = self.name(Command::Watch(watch));
         let done = move |reply: Result<Reply, Error>| {
-            if reply.is_err() {
-                client.watches.fail(&view, attempt);
+            let is_watched = reply.is_ok();
+            let reply = reply.and_then(|reply| responder.charge_value(reply));
+            if reply.is_err() && client.watches.fail(&view, attempt) && is_watched {
+                let ViewId { view, args, .. } = ViewId::clone(&view);
+                if let Some(relay) = relay.upgrade() {
+                    relay.channel.tell(Command::Unwatch(Watch { room, view, args }));
+                }
             }
             responder.answer(reply);
         };

@@ -17,6 +17,9 @@ use crate::app_runtime::{ViewId, Viewer};
 use crate::fanout::SharedPush;
 use crate::metrics::Limit;
 
+/// A socket may watch thousands of summaries. Longer arguments than any summary needs count as unread bytes while it is watched.
+const SUMMARY_ARGS_BYTES: usize = 256;
+
 impl Pipeline {
     /// Answers with a view's value. Each new one follows, until the client ends the view or is told that the room has moved.
     pub(super) async fn begin_view(&mut self, watch: Watch, responder: Responder) -> Unanswered {
@@ -27,7 +30,16 @@ impl Pipeline {
             // The relaying node limits its clients itself.
             false => usize::MAX,
         };
-        let Some(attempt) = self.client.watches.begin(&view, most) else {
+        let padding =
+            view.args.as_ref().map(Bytes::len).filter(|len| view.is_summary() && *len > SUMMARY_ARGS_BYTES);
+        let charge = match padding.map_or(Ok(None), |bytes| self.client.charge(bytes)) {
+            Ok(charge) => charge,
+            Err(exceeded) => {
+                responder.answer(Err(exceeded.into()));
+                return None;
+            }
+        };
+        let Some(attempt) = self.client.watches.begin(&view, most, charge) else {
             self.client.rooms.metrics.limited(Limit::SocketWatches);
             let text = format!("too many views on one socket, which has at most {most}: end some first");
             responder.answer(Err(Error::new(ErrorCode::RateLimited, text)));
@@ -74,12 +86,13 @@ impl LocalUpstream {
         client: &Arc<Client>,
         view: &Arc<ViewId>,
         life: Option<LifeId>,
-        responder: Responder,
+        mut responder: Responder,
     ) -> Option<Responder> {
         let room = self.room.clone();
-        let found = match view.is_summary() {
-            true => room.info(life).await,
-            false => room.open(&client.identity(), life).await,
+        let found = match room.rooms.limiter.work.admit_read(&client.user()).await {
+            Err(exceeded) => Err(exceeded.into()),
+            Ok(_) if view.is_summary() => room.info(life).await,
+            Ok(_) => room.open(&client.identity(), life).await,
         };
         if let Err(error) = found {
             if self.has_moved(&error, true).await {
@@ -96,10 +109,12 @@ impl LocalUpstream {
             let unanswered = match value {
                 Err(error) if error.code == ErrorCode::Unavailable => Some((error, responder)),
                 value => {
-                    if value.is_err() {
+                    let reply =
+                        value.and_then(|value| responder.charge_value(Reply::Watch(WatchOk { value })));
+                    if reply.is_err() {
                         to.watches.end(&its_view);
                     }
-                    responder.answer(value.map(|value| Reply::Watch(WatchOk { value })));
+                    responder.answer(reply);
                     None
                 }
             };

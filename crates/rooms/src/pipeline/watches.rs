@@ -10,9 +10,12 @@ use roomkeeper_types::RoomName;
 use crate::app_runtime::{ViewId, WatchGuard};
 use crate::fanout::SharedPush;
 use crate::host::Owned;
+use crate::limits::{Charge, Exceeded};
 
 /// Most bytes of values that wait for a client that does not read. Of further ones it is told that they are missing.
 const UNWRITTEN_MAX: usize = 4 << 20;
+/// Values beyond these bytes also count against the node's budget. So a client that reads gets short values whatever others hold.
+const UNCHARGED_MAX: usize = 16 << 10;
 
 /// The views that a client watches.
 #[derive(Default)]
@@ -40,6 +43,8 @@ struct Watch {
     unwritten: Option<NewValue>,
     /// `None`: at another node, or not yet.
     here: Option<WatchGuard>,
+    /// For its arguments.
+    charge: Option<Charge>,
 }
 
 /// A view's new value, as a push.
@@ -61,7 +66,7 @@ pub(crate) enum Unwritten {
 
 impl Watches {
     /// Adds a view, unless it is there. `None`: there are `most` others. Summaries are counted apart from the views of apps.
-    pub(crate) fn begin(&self, view: &Arc<ViewId>, most: usize) -> Option<Attempt> {
+    pub(crate) fn begin(&self, view: &Arc<ViewId>, most: usize, charge: Option<Charge>) -> Option<Attempt> {
         let State { views, summaries, attempts, .. } = &mut *self.0.lock();
         if !views.contains_key(view) {
             let others = if view.is_summary() { *summaries } else { views.len() - *summaries };
@@ -71,17 +76,20 @@ impl Watches {
             *summaries += usize::from(view.is_summary());
         }
         *attempts += 1;
-        views.entry(view.clone()).or_default().attempt = Attempt(*attempts);
+        let watch = views.entry(view.clone()).or_default();
+        watch.attempt = Attempt(*attempts);
+        watch.charge = charge;
         Some(Attempt(*attempts))
     }
 
-    /// Ends a view after this attempt has failed, unless the client has made another one since.
-    pub(crate) fn fail(&self, view: &ViewId, attempt: Attempt) {
+    /// Ends a view after this attempt has failed, unless the client has made another one since. Returns whether it has ended.
+    pub(crate) fn fail(&self, view: &ViewId, attempt: Attempt) -> bool {
         let mut state = self.0.lock();
         let is_last = state.views.get(view).is_some_and(|watch| watch.attempt == attempt);
         let ended = is_last.then(|| state.remove(view));
         drop(state);
         drop(ended);
+        is_last
     }
 
     /// Keeps what lets the client watch a view of this node's, as long as it does.
@@ -116,19 +124,27 @@ impl Watches {
         self.0.lock().views.keys().any(|view| view.room == *room)
     }
 
-    /// Puts a new value in the place of what is unwritten of the view. Returns whether The deliveries have to be told.
-    pub(super) fn put(&self, view: &ViewId, mut value: NewValue) -> bool {
+    /// Puts a new value in the place of what is unwritten of the view. Returns whether the deliveries have to be told.
+    pub(super) fn put(
+        &self,
+        view: &ViewId,
+        mut value: NewValue,
+        charge: impl FnOnce(usize) -> Result<Option<Charge>, Exceeded>,
+    ) -> bool {
         let State { views, bytes, .. } = &mut *self.0.lock();
         let Some(watch) = views.get_mut(view) else { return false };
         let former = watch.unwritten.take();
-        *bytes -= former.as_ref().map_or(0, |former| former.event.bytes());
-        if *bytes + value.event.bytes() > UNWRITTEN_MAX {
+        let was_queued = former.is_some();
+        // Dropping it frees its share of the budget for the new value.
+        *bytes -= former.map_or(0, |former| former.event.bytes());
+        let total = *bytes + value.event.bytes();
+        if total > UNWRITTEN_MAX || (total > UNCHARGED_MAX && value.event.charge_once(charge).is_err()) {
             let text = "the client has too many values to read: watch the view again";
             value.event = view.event(&Err(Error::new(ErrorCode::Unavailable, text)));
         }
         *bytes += value.event.bytes();
         watch.unwritten = Some(value);
-        former.is_none()
+        !was_queued
     }
 
     /// Takes what is to be written of a view.
@@ -180,22 +196,25 @@ mod tests {
     #[test]
     fn slow_client_gets_the_newest_value_alone() {
         let (watches, a) = (Watches::default(), view("1"));
-        assert_eq!([&a, &a, &view("2")].map(|view| watches.begin(view, 1).is_some()), [true, true, false]);
-        assert!(watches.put(&a, value(&a, 1)));
-        assert!(!watches.put(&a, value(&a, 2)), "it is queued already");
+        assert_eq!(
+            [&a, &a, &view("2")].map(|view| watches.begin(view, 1, None).is_some()),
+            [true, true, false]
+        );
+        assert!(watches.put(&a, value(&a, 1), |_| Ok(None)));
+        assert!(!watches.put(&a, value(&a, 2), |_| Ok(None)), "it is queued already");
         assert_eq!((written(&watches, &a), written(&watches, &a)), (Some(Ok(2)), None));
-        assert!(watches.put(&a, value(&a, 3)));
+        assert!(watches.put(&a, value(&a, 3), |_| Ok(None)));
         assert_eq!(watches.end_all(&a.room), vec![a.clone()]);
-        assert!(!watches.has(&a.room) && !watches.put(&a, value(&a, 4)));
+        assert!(!watches.has(&a.room) && !watches.put(&a, value(&a, 4), |_| Ok(None)));
         assert_eq!((written(&watches, &a), watches.0.lock().bytes), (None, 0));
     }
 
     #[test]
     fn only_the_last_attempt_ends_a_view_when_it_fails() {
         let (watches, a) = (Watches::default(), view("1"));
-        let unwatched = watches.begin(&a, 1).unwrap();
+        let unwatched = watches.begin(&a, 1, None).unwrap();
         watches.end(&a);
-        let [first, last] = [(); 2].map(|()| watches.begin(&a, 1).unwrap());
+        let [first, last] = [(); 2].map(|()| watches.begin(&a, 1, None).unwrap());
         watches.fail(&a, unwatched);
         watches.fail(&a, first);
         assert!(watches.has(&a.room));
@@ -206,12 +225,12 @@ mod tests {
     #[test]
     fn client_that_reads_nothing_is_told_what_it_misses() {
         let (watches, a, b) = (Watches::default(), view("1"), view("2"));
-        assert!(watches.begin(&a, 2).is_some() && watches.begin(&b, 2).is_some());
-        watches.put(&a, value(&a, UNWRITTEN_MAX - 1_000));
-        watches.put(&b, value(&b, 1_000));
+        assert!(watches.begin(&a, 2, None).is_some() && watches.begin(&b, 2, None).is_some());
+        watches.put(&a, value(&a, UNWRITTEN_MAX - 1_000), |_| Ok(None));
+        watches.put(&b, value(&b, 1_000), |_| Ok(None));
         assert_eq!(written(&watches, &b), Some(Err(ErrorCode::Unavailable)));
         assert_eq!(written(&watches, &a), Some(Ok(UNWRITTEN_MAX - 1_000)));
-        watches.put(&b, value(&b, 1_000));
+        watches.put(&b, value(&b, 1_000), |_| Ok(None));
         assert_eq!(written(&watches, &b), Some(Ok(1_000)));
         watches.end(&a);
         watches.end(&b);

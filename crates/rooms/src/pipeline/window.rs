@@ -21,7 +21,7 @@ use super::client::{Claim, Client, Outgoing};
 use crate::customers::Reservation;
 use crate::errors;
 use crate::host::Sequence;
-use crate::limits::Slot;
+use crate::limits::{Slot, reply_size};
 use crate::metrics::{Asked, ServedBy};
 use crate::subscription::Grant;
 
@@ -379,6 +379,15 @@ impl Responder {
     /// Notes which owner the command goes to.
     pub(crate) fn note_owner(&mut self, owner: ServedBy) {
         self.served_by = owner;
+    }
+
+    /// Charges the client for the first value of a view.
+    ///
+    /// # Errors
+    /// `rate_limited`: too much is unread. The view must end.
+    pub(super) fn charge_value(&mut self, reply: Reply) -> Result<Reply, Error> {
+        self.claim.add_charge(self.client.charge(reply_size(&reply))?);
+        Ok(reply)
     }
 
     /// Queues the reply.

@@ -24,6 +24,7 @@ use crate::app_runtime::{ViewId, Viewer, WatchGuard};
 use crate::errors;
 use crate::fanout::Hub;
 use crate::host::Owned;
+use crate::limits::WorkAccounts;
 use crate::visibility::Reader;
 use compute::summarise;
 use watchers::{Change, WatcherId, Watchers};
@@ -36,6 +37,7 @@ pub(crate) struct Summaries {
     /// One entry for each ownership, so more than one only while a former one ends.
     rooms: RwLock<HashMap<RoomName, Vec<Arc<WatchedRoom>>>>,
     reads: Reads,
+    work: Arc<WorkAccounts>,
 }
 
 struct WatchedRoom {
@@ -60,8 +62,8 @@ impl Drop for Watching {
 }
 
 impl Summaries {
-    pub(crate) fn new(hub: &Hub, reads: Reads) -> Arc<Self> {
-        let summaries = Arc::new(Self { rooms: RwLock::default(), reads });
+    pub(crate) fn new(hub: &Hub, reads: Reads, work: Arc<WorkAccounts>) -> Arc<Self> {
+        let summaries = Arc::new(Self { rooms: RwLock::default(), reads, work });
         let listener = Arc::downgrade(&summaries);
         hub.listen_to_effects(Box::new(move |_, effects| {
             if let Some(summaries) = listener.upgrade() {
@@ -169,7 +171,7 @@ impl Summaries {
             return;
         }
         let (ids, queries): (Vec<_>, Vec<_>) = round.queries.into_iter().unzip();
-        let rows = room.owned.view();
+        let rows = self.work.bill(round.askers).meter(room.owned.view());
         let now = room.owned.now();
         let name = room.name.clone();
         let mut moved = std::mem::take(tail);

@@ -46,9 +46,11 @@ impl<'e> Change<'e> {
             | Effect::RetentionChanged { room, .. } => Some((room, Self::Rewritten)),
             // A grant's item names its user.
             Effect::AccessChanged { .. } => None,
-            Effect::Held { .. } | Effect::RolledBack { .. } | Effect::Changed { .. } | Effect::Noticed => {
-                None
-            }
+            Effect::Held { .. }
+            | Effect::RolledBack { .. }
+            | Effect::Changed { .. }
+            | Effect::Worked { .. }
+            | Effect::Noticed => None,
         }
     }
 }
@@ -92,6 +94,8 @@ pub(super) struct Watchers {
 /// The summaries to compute now.
 pub(super) struct Round {
     pub(super) queries: Vec<(WatcherId, Query)>,
+    /// The users among them who get their first value. They pay for the round, as the others have not asked for it.
+    pub(super) askers: Vec<UserId>,
     /// Whether items may have lost their content since the last round.
     pub(super) is_redacted: bool,
     /// When more is due without a further change.
@@ -172,12 +176,15 @@ impl Watchers {
             ids.extend(self.queued.drain(self.queued.len().saturating_sub(ROUND_MAX)..));
             self.paused_until = Some(now + if self.queued.is_empty() { PAUSE } else { ROUND_PAUSE });
         }
+        let asks = |id: &&WatcherId| self.all.get(*id).is_some_and(|watcher| watcher.first.is_some());
+        let askers = ids.iter().filter(asks).map(|id| id.user.clone()).collect();
         let query = |id| {
             let watcher = self.all.get(&id)?;
             Some((id, Query { reader: (watcher.reader)(), args: watcher.args.clone() }))
         };
         Round {
             queries: ids.into_iter().filter_map(query).collect(),
+            askers,
             is_redacted: std::mem::take(&mut self.is_redacted),
             resumes: self.paused_until.filter(|_| self.has_backlog()),
         }

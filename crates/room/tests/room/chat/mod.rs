@@ -7,6 +7,7 @@ mod pages;
 mod random;
 mod removals;
 mod streams;
+mod work;
 
 use roomkeeper_room::garbage::{KeyRange, removed_ranges};
 use roomkeeper_room::read::{self, NameRange, Page, PageError, PageQuery, RoomInfo};

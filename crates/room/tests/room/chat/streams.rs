@@ -1,6 +1,6 @@
 //! A stream is one message, which only its sender continues.
 
-use roomkeeper_room::{PARTS_MAX, STREAM_BYTES_MAX, TargetError};
+use roomkeeper_room::{PARTS_MAX, STREAM_BYTES_MAX, TargetError, trimmed_parts};
 use roomkeeper_types::Progress;
 use roomkeeper_types::StreamStep::{End, Part};
 
@@ -137,4 +137,84 @@ fn repeated_redaction_reads_no_parts() {
     let key = roomkeeper_room::message_log::keys::message(shard.info().life, Offset(2));
     shard.rows.apply_writes(&[Write::Delete(key.to_vec().into())]);
     shard.ok(redact("ann", 4, 1));
+}
+
+/// Retention has trimmed Ann's stream 1, and kept the messages 3 and 5 before and after its end.
+fn trimmed_around_a_message(rules: Rules) -> Shard {
+    let mut shard = Shard { rules, ..streaming(Some(2)) };
+    shard.ok(say("bob", 3, "kept"));
+    shard.ok(part("ann", 4, 1, End, "secret"));
+    shard.ok(say("bob", 5, "kept"));
+    assert_eq!(shard.info().first, Offset(3));
+    shard
+}
+
+#[test]
+fn parts_behind_a_retained_message_lose_their_content_after_a_minute() {
+    let mut shard = trimmed_around_a_message(Rules::Format5);
+    let digest = |shard: &Shard| read::digest(&shard.rows, shard.info().life, id(4)).unwrap();
+    let before = digest(&shard);
+    shard.sweep();
+    assert!(shard.stores("secret"));
+    shard.index += trimmed_parts::GRACE_MS;
+    shard.sweep();
+    assert!(!shard.stores("secret"));
+    let items = shard.items();
+    assert_eq!(items.iter().map(Item::has_content).collect::<Vec<_>>(), [true, false, true]);
+    assert_eq!(shard.info().bytes, items.iter().map(|item| item.payload.bytes.len() as u64).sum::<u64>());
+    assert_eq!(digest(&shard), before, "a restore must not take it for a redaction");
+}
+
+#[test]
+fn parts_that_a_call_adds_to_a_trimmed_stream_lose_their_content_too() {
+    let mut shard = streaming(Some(2));
+    shard.ok(together((3..5).map(|number| say("bob", number, "kept"))));
+    let Command::Publish(late) = part("chat", 5, 1, Part, "secret") else { panic!() };
+    shard.ok(Command::Publish(Publish { via: Via::Room, ..late }));
+    shard.index += trimmed_parts::GRACE_MS;
+    shard.sweep();
+    assert!(shard.stores("kept") && !shard.stores("secret"));
+}
+
+#[test]
+fn owner_finds_the_parts_that_format_4_has_left() {
+    let mut leading = Shard { rules: Rules::Format4, ..streaming(Some(1)) };
+    leading.ok(together((3..1_103).map(|number| part("ann", number, 1, Part, "secret"))));
+    leading.ok(say("bob", 9_000, "kept"));
+    let search = |shard: &Shard| {
+        let mut page = trimmed_parts::page(&shard.rows, &[]).unwrap();
+        let mut found = page.orphans;
+        while let Some(from) = page.next {
+            page = trimmed_parts::page(&shard.rows, &from).unwrap();
+            found.extend(page.orphans);
+        }
+        found
+    };
+    for (mut shard, left) in [(leading, 1), (trimmed_around_a_message(Rules::Format4), 3)] {
+        shard.rules = Rules::Format5;
+        shard.index += trimmed_parts::GRACE_MS;
+        shard.sweep();
+        assert!(shard.stores("secret"));
+        shard.ok(Command::Sweep(search(&shard)));
+        shard.sweep();
+        assert!(shard.stores("kept") && !shard.stores("secret"));
+        assert_eq!((shard.items().len(), search(&shard)), (left, Vec::new()));
+    }
+    assert_eq!(search(&streaming(Some(2))), []);
+}
+
+#[test]
+fn redaction_removes_exactly_the_items_that_it_covers() {
+    let mut whole = streaming(None);
+    whole.ok(together([part("ann", 3, 1, End, "x"), reply("ann", 4, 1), react("ann", 5, 1)]));
+    whole.ok(edit("ann", 6, 1, "x"));
+    whole.ok(edit("ann", 7, 4, "x"));
+    for target in 1..=5 {
+        let mut shard = whole.clone();
+        shard.ok(redact("ann", 8, target));
+        for item in &shard.items()[..7] {
+            let is_covered = item.attributes().covering_ids(item.id).any(|covering| covering == id(target));
+            assert_eq!(item.has_content(), !is_covered, "{target}: {item:?}");
+        }
+    }
 }

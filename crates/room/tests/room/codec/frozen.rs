@@ -321,3 +321,27 @@ fn change_of_options_has_these_bytes() {
     let expected = [17, 1, b'a', 0, 1, 1, 0, 0, 0, 0, 0, 0, 0, 9, 0, 1, 0, 1, 1, 0, 0, 0, 7];
     assert_eq!(batch.encode()[Batch::HEADER_LEN..], expected);
 }
+
+#[test]
+fn first_byte_of_an_entry_names_its_rules() {
+    let (batch, _) = one_of_each();
+    let rest = batch.encode().slice(1..);
+    for (rules, byte) in [(Rules::Format3, 1), (Rules::Format4, 2), (Rules::Format5, 3)] {
+        let stored = Bytes::from([&[byte], &rest[..]].concat());
+        let batch = Batch { rules, ..batch.clone() };
+        assert_eq!(batch.encode(), stored);
+        assert_eq!(Batch::decode(stored), Ok(batch));
+    }
+}
+
+#[test]
+fn sweep_of_parts_has_these_bytes() {
+    let life = LifeId { shard: ShardId(3), index: 5, ordinal: 1 };
+    let due = Due { time: Timestamp(5), life, what: DueKind::Parts(MessageId([7; 16])) };
+    let commands = vec![Command::Sweep(vec![due.clone()])];
+    let batch = Batch { time: Timestamp(1000), quotas: Quotas::NONE, rules: Rules::Format5, commands };
+    let expected = "0000000000000005000000030000000000000005000000010d07070707070707070707070707070707";
+    assert!(hex(&batch.encode()).ends_with(expected), "{}", hex(&batch.encode()));
+    assert_eq!(hex(&keys::due(&due)[1..]), expected);
+    assert_eq!(Batch::decode(batch.encode()), Ok(batch));
+}

@@ -41,7 +41,10 @@ pub(crate) fn outcome(outcome: &Outcome) -> String {
         Outcome::OptionsSet(options) => format!("set {options:?}"),
         Outcome::Staged { life } => format!("staged {life}"),
         Outcome::Discarded { index, reason } => format!("discarded at record {index}: {reason}"),
-        Outcome::Granted { .. } | Outcome::Erased { .. } => format!("{outcome:?}"),
+        Outcome::Granted { .. }
+        | Outcome::Erased { .. }
+        | Outcome::PartlyErased { .. }
+        | Outcome::Deferred => format!("{outcome:?}"),
         Outcome::Swept => String::from("swept"),
         Outcome::Refused(refusal) => match refusal {
             // Their texts have the whole UUID.
@@ -83,6 +86,7 @@ pub(crate) fn effect(effect: &Effect) -> String {
         | Effect::CursorMoved { .. }
         | Effect::Redacted { .. }
         | Effect::Imported { .. }
+        | Effect::Worked { .. }
         | Effect::Noticed => format!("  {effect:?}\n"),
     }
 }
@@ -155,6 +159,7 @@ pub(crate) fn due(due: &Due) -> String {
         DueKind::Timers(from) => format!("timers-{from}"),
         DueKind::Grants(below) => format!("grants-{below}"),
         DueKind::Tombstone(_) => "tombstone".to_owned(),
+        DueKind::Parts(_) => "parts".to_owned(),
         DueKind::Refusal(id) => format!("refusal-{:032x}", u128::from_be_bytes(id.0)),
         DueKind::Tell(tell) => format!("tell-{}-{}", tell.at.get(), tell.place),
     };

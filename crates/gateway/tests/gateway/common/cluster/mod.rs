@@ -1,6 +1,7 @@
 //! A cluster in memory: shards with an owner each, whose rows all nodes share, as if replication took no time.
 //! What a real cluster does seldom it does on demand: lose owners, keep outcomes back, leave them unknown.
 
+mod counted;
 mod node;
 
 use std::sync::Arc;
@@ -24,6 +25,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use super::clock::{clock, now};
+use counted::{CountedRows, Counter, Counts};
 pub(crate) use node::FakeNode;
 
 /// What happens to commands that are submitted.
@@ -61,8 +63,7 @@ struct Shared {
     proof_keys: watch::Sender<Arc<Vec<ProofKey>>>,
     /// Versions of apps that were deployed.
     deployed: AtomicU64,
-    /// Range scans by owners.
-    scans: AtomicU64,
+    counter: Arc<Mutex<Counter>>,
     has_format_2: AtomicBool,
     has_format_3: AtomicBool,
 }
@@ -129,7 +130,7 @@ impl Cluster {
             revocations: watch::Sender::default(),
             proof_keys: watch::Sender::default(),
             deployed: AtomicU64::new(0),
-            scans: AtomicU64::new(0),
+            counter: Arc::default(),
             has_format_2: AtomicBool::new(false),
             has_format_3: AtomicBool::new(false),
         };
@@ -215,7 +216,12 @@ impl Cluster {
 
     /// How many ranges of rows the owners of all shards have scanned.
     pub(crate) fn scans(&self) -> u64 {
-        self.0.scans.load(Ordering::Relaxed)
+        self.0.counter.lock().scans
+    }
+
+    /// What they have read since the last call.
+    pub(crate) fn take_counts(&self) -> Counts {
+        self.0.counter.lock().take()
     }
 
     /// Waits until `count` commands were submitted.
@@ -413,7 +419,8 @@ impl Cluster {
                 rules: Rules::Format5,
                 commands: vec![command],
             };
-            let mut applier = Applier::new(&state.rows, shard, self.count());
+            let rows = CountedRows { rows: &state.rows, counter: self.0.counter.clone() };
+            let mut applier = Applier::new(&rows, shard, self.count());
             let outcome = applier.apply(at, batch, &mut effects).unwrap().remove(0);
             let writes = applier.into_writes();
             state.rows.apply_writes(&writes);

@@ -4,12 +4,11 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use bytes::Bytes;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use roomkeeper_auth::Revocations;
 use roomkeeper_cluster::{Clock, NodeEntry, NodeState, ProofKey, ReplicaEntry, SessionSecret, ShardEntry};
-use roomkeeper_room::{Command, MemRows, Rows, RowsError, Visitor};
+use roomkeeper_room::Command;
 use roomkeeper_rooms::Hub;
 use roomkeeper_rooms::host::{
     ClusterMap, Completion, Host, Identity, LocalCopy, LocateError, Located, Owner, Ownership, Route,
@@ -23,6 +22,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::Cluster;
+use super::counted::CountedRows;
 
 /// One node of the cluster.
 #[derive(Clone)]
@@ -339,24 +339,7 @@ impl Ownership for FakeOwnership {
 
 impl FakeOwnership {
     fn rows(&self) -> View {
-        View::new(CountedRows(self.cluster.shard(self.shard).state.lock().rows.clone(), self.cluster.clone()))
-    }
-}
-
-/// Rows that count their forward scans.
-struct CountedRows(MemRows, Cluster);
-
-impl Rows for CountedRows {
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, RowsError> {
-        self.0.get(key)
-    }
-
-    fn scan(&self, from: &[u8], to: &[u8], visit: Visitor<'_>) -> Result<(), RowsError> {
-        self.1.0.scans.fetch_add(1, Ordering::Relaxed);
-        self.0.scan(from, to, visit)
-    }
-
-    fn scan_back(&self, from: &[u8], to: &[u8], visit: Visitor<'_>) -> Result<(), RowsError> {
-        self.0.scan_back(from, to, visit)
+        let rows = self.cluster.shard(self.shard).state.lock().rows.clone();
+        View::new(CountedRows { rows, counter: self.cluster.0.counter.clone() })
     }
 }

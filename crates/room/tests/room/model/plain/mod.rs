@@ -257,6 +257,7 @@ impl Model {
             | DueKind::Timers(_)
             | DueKind::Grants(_)
             | DueKind::Refusal(_)
+            | DueKind::Parts(_)
             | DueKind::Tombstone(_) => {}
             DueKind::Age => room.age(now, &mut self.dues, effects),
             DueKind::Tell(_) => unreachable!("it is in a table of its own"),
