@@ -71,7 +71,7 @@ impl OpenRoom {
         now: Timestamp,
     ) -> Result<Option<KnownId>, Stop> {
         // No command may name the messages of several open holds, so it need not read them all.
-        if run.meter.has_read_many_holds() {
+        if run.has_read_many_holds() {
             return Err(Refusal::NotOneHold(id).into());
         }
         let Some(mut known) = self.log.id(run.rows, id)? else { return Ok(None) };

@@ -64,11 +64,6 @@ impl Meter {
         self.holds.borrow_mut().insert(hold)
     }
 
-    /// Whether the command has read much, and from more than one hold.
-    pub(crate) fn has_read_many_holds(&self) -> bool {
-        self.is_spent() && self.holds.borrow().len() > 1
-    }
-
     pub(crate) fn units(&self) -> u64 {
         self.items.get() + self.bytes.get() / UNIT_BYTES
     }
@@ -84,7 +79,12 @@ impl<R: Rows> Run<'_, R> {
         self.rules >= Rules::Format5 && self.meter.is_spent()
     }
 
-    /// The same for a command that fails if it stops, and so may do several times as much.
+    /// Whether the command has read much, and from more than one hold.
+    pub(crate) fn has_read_many_holds(&self) -> bool {
+        self.is_spent() && self.meter.holds.borrow().len() > 1
+    }
+
+    /// As [`Run::is_spent`], for a command that fails if it stops, and so may do several times as much.
     pub(crate) fn is_overspent(&self) -> bool {
         self.rules >= Rules::Format5 && self.meter.units() >= 4 * COMMAND_UNITS_MAX
     }
