@@ -17,9 +17,11 @@ use crate::common::{API_KEY, Centrifuge, Client, Cluster, Fallback, Log, Served,
 const SIZE: u64 = 1_000;
 const SECOND: Duration = Duration::from_secs(1);
 
+type Peer = (NodeId, Arc<Exchange>);
+
 /// The nodes' exchanges, which ask each other directly.
 #[derive(Clone, Default)]
-struct Peers(Arc<OnceLock<Vec<(NodeId, Arc<Exchange>)>>>);
+struct Peers(Arc<OnceLock<Vec<Peer>>>);
 
 impl Nodes for Peers {
     fn count(&self) -> usize {
