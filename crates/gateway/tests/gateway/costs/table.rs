@@ -93,7 +93,7 @@ pub(super) fn cases(kind: CommandKind) -> Vec<Case> {
             case("heartbeat", "that misses every message", async |eve| {
                 eve.fill(2_000, 1, json!({})).await;
                 eve.client.ok("join", json!({ "room": "a" })).await;
-                json!({ "rooms": { "a": { "seen": [] } } })
+                json!({ "rooms": { "a": { "here": true, "seen": [] } } })
             })
             .at_most(2_100, 128),
         ],
