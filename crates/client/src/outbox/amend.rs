@@ -62,7 +62,8 @@ impl State {
 
     fn withdraw(&mut self, redaction: &Group, target: &Arc<Group>, id: MessageId) {
         self.delete_content_of(&target.room, &HashSet::from([id]), &Error::Discarded);
-        if keeps_changes(target) {
+        // A part keeps its place, or the server would refuse the rest of its stream.
+        if keeps_changes(target) || (target.has_parts() && target.ended.is_none()) {
             return self.set_data(target, id, &Data::default());
         }
         self.delete(std::slice::from_ref(target), &Error::Discarded);

@@ -93,6 +93,19 @@ async fn outbox_numbers_the_parts_of_each_stream_across_a_restart() {
 }
 
 #[tokio::test]
+async fn redaction_of_an_unsent_part_leaves_no_gap() {
+    let folder = tempfile::tempdir().unwrap();
+    let outbox = offline(folder.path()).await;
+    let stream = submit(&outbox, Draft::stream(text("a")));
+    let part = submit(&outbox, Draft::part(stream, text("secret")));
+    let redaction = submit(&outbox, Draft::redaction(part));
+    let queued: Vec<_> = outbox.view().messages.iter().map(|message| message.id).collect();
+    assert_eq!(queued, [stream, part, redaction]);
+    outbox.close().await;
+    assert!(!on_disk(folder.path()).contains("secret"));
+}
+
+#[tokio::test]
 async fn redaction_removes_the_parts_of_a_stream_from_the_device() {
     let (cluster, folder) = (FakeCluster::start(1).await, tempfile::tempdir().unwrap());
     let [kept, secret] = ["kept", "secret"].map(|words| append_stream(&cluster, words, 1));
