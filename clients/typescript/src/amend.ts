@@ -33,10 +33,12 @@ export async function amend(queue: Queue, room: string, isExclusive: boolean): P
 function apply(queue: Queue, change: Group, target: Group): { successor: Group | undefined; obsolete: Group[] } | undefined {
   const { ref, data } = change.messages[0]!;
   const message = target.messages.find(({ id }) => id === ref)!;
-  // Of a stream, only the first item can be redacted, and none can be edited. The server says so.
-  if (message.stream && (message.stream !== "open" || change.action === "edit")) return undefined;
+  // The server says why a stream cannot be edited.
+  if (message.stream && change.action === "edit") return undefined;
   const followers = queue.referring(target.room, new Set([ref])).filter((group) => (group.action || isPart(group)) && isIdle(group));
-  if (change.action === "redact") {
+  // The server would refuse the parts after a missing one, so a redacted part is sent as `null`, and its redaction follows.
+  const keepsPart = isPart(target) && !target.ended;
+  if (change.action === "redact" && !keepsPart) {
     const messages = target.messages.filter((other) => other !== message);
     const successor = messages[0] && { ...target, id: messages[0].id, messages };
     // Until the writer is known, the account recognizes the group by its id.
@@ -45,8 +47,8 @@ function apply(queue: Queue, change: Group, target: Group): { successor: Group |
   // Programs of earlier releases expect a message of `sendAll` to arrive as edited, so its last edit is still sent, also if
   // the rest of the group is redacted later.
   const isApplied = JSON.stringify(message.data) === JSON.stringify(data);
-  const keepsEdit = !target.ended && (target.messages.length > 1 || isApplied);
-  const obsolete = followers.slice(0, followers.indexOf(change) + (keepsEdit ? 0 : 1));
+  const keepsChange = keepsPart || (!target.ended && (target.messages.length > 1 || isApplied));
+  const obsolete = followers.slice(0, followers.indexOf(change) + (keepsChange ? 0 : 1));
   if (obsolete.length === 0 && isApplied) return undefined;
   return { successor: { ...target, messages: target.messages.map((other) => (other === message ? { ...other, data } : other)) }, obsolete };
 }

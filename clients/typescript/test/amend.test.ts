@@ -52,6 +52,14 @@ it("the rest of a group keeps its place and its ids, also after a reload", async
   expect(received() + (await disk())).not.toContain("secret");
 });
 
+it("a redacted part keeps its place in the stream, without its content", async () => {
+  const { client, room } = await page({ connect: false });
+  room.stream("open").append("secret");
+  room.redact(client.outbox.getSnapshot().messages[1]!.id);
+  await pass();
+  expect(unsent(client).map(([action, data]) => action ?? data)).toEqual(["open", null, "redact"]);
+});
+
 it("a refused message is corrected for its retry, or deleted", async () => {
   listen();
   const { client, room } = await page();
