@@ -60,7 +60,7 @@ fn entry_defers_an_expensive_sender_and_its_rooms_but_no_others() {
 fn entry_defers_everything_after_four_expensive_senders() {
     let mut shard = Shard { rules: Rules::Format5, ..Shard::with(RoomOptions::default()) };
     let users = ["u1", "u2", "u3", "u4", "u5"];
-    for (stream, from) in (1..).zip(users) {
+    for (stream, from) in (1_u32..).zip(users) {
         let parts =
             (stream * FIRST_ID..).take(600).map(|number| part(from, number, stream, StreamStep::Part, "x"));
         shard.ok(together([open(from, stream)].into_iter().chain(parts)));
@@ -75,7 +75,7 @@ fn entry_defers_everything_after_four_expensive_senders() {
 fn ordinary_commands_are_neither_deferred_nor_charged() {
     let options = RoomOptions { retain_messages: Some(10), ..RoomOptions::default() };
     let mut shard = Shard { rules: Rules::Format5, ..Shard::with(options) };
-    let answer = |n| together([open("ann", 2 * n), part("ann", 2 * n + 1, 2 * n, StreamStep::End, "x")]);
+    let answer = |n: u32| together([open("ann", 2 * n), part("ann", 2 * n + 1, 2 * n, StreamStep::End, "x")]);
     let commands: Vec<_> = (1..2_000).map(answer).collect();
     assert!(!deferred(&shard, commands.clone()).contains(&true));
     shard.run(&commands);
