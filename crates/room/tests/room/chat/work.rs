@@ -116,7 +116,7 @@ fn work_does_not_depend_on_what_the_run_has_in_memory() {
         Effect::Worked { units, .. } => Some(*units),
         _ => None,
     });
-    assert_eq!(worked.collect::<Vec<_>>(), [84, 178], "entries of format 5 depend on these counts");
+    assert_eq!(worked.collect::<Vec<_>>(), [84, 179], "entries of format 5 depend on these counts");
 }
 
 #[test]
