@@ -2,14 +2,11 @@
 import assert from "node:assert/strict";
 import type { Client } from "@roomkeeper/client";
 import { assertSame, assertSubset } from "./assertions.js";
-import { type Entry, type Model, USERS, type User } from "./model.js";
+import { type Entry, type Model, texts, USERS, type User } from "./model.js";
+import { checkFollowers, checkFreshReaders } from "./readers.js";
 import { checkInbox, checkPages, checkWindows } from "./reading.js";
 import type { System } from "./system/system.js";
 import { fileContains, type Text, textsIn } from "./text.js";
-
-function texts(entries: Entry[]): Text[] {
-  return entries.map((entry) => entry.text);
-}
 
 function appTexts({ room }: Model): Text[] {
   return textsIn([room?.timers, room?.pinned]);
@@ -21,12 +18,14 @@ export async function check(model: Model, system: System): Promise<void> {
   model.synchronise(() => allowVisibleTexts(model, system, online));
   for (const user of online) await system.until(() => checkOutbox(system, user));
   await checkRoom(model, system);
+  await checkFreshReaders(model, system);
   await Promise.all(USERS.flatMap((user) => [checkReplies(model, system, user), checkPages(model, system, user)]));
   for (const user of online) {
     for (const checkPart of [checkDevice, checkWindows, checkInbox]) await system.until(() => checkPart(model, system, user));
     const { received, allowed } = system.devices[user];
     assertSubset(received, allowed, `a socket leaks: ${user} received`);
   }
+  await checkFollowers(model, system);
   await system.until(() => checkWebhook(model, system));
   await system.until(() => checkConsumer(model, system));
 }
@@ -46,7 +45,7 @@ function checkOutbox(system: System, user: User): void {
 }
 
 async function checkRoom(model: Model, system: System): Promise<void> {
-  const { status } = await system.read("operator", `/v1/rooms/${system.room}`);
+  const status = await system.locate();
   if (!model.room) return assertSame(status, 404, "a recovery created the room: its status is");
   assertSame(textsIn(await system.history()), texts(model.retained()), "the log is wrong: it has");
   if (!system.hasApp) return;
@@ -57,7 +56,7 @@ async function checkRoom(model: Model, system: System): Promise<void> {
 async function checkReplies(model: Model, system: System, user: User): Promise<void> {
   if (!model.room) return;
   const readable = model.visible(user).filter((entry) => !entry.isTrimmed);
-  const history = await system.read(user, `/v1/rooms/${system.room}/messages?limit=1000`);
+  const history = await system.log(user);
   assertSame(history.status, model.hasAccess(user) ? 200 : 403, `access is wrong: ${user} gets`);
   assertSubset(history.texts, texts(readable), `a history leaks: ${user} reads`);
   assertSame(history.texts, texts(readable), `a history is incomplete: ${user} reads`);
@@ -71,6 +70,9 @@ function allowVisibleTexts(model: Model, system: System, users: User[]): void {
     const { allowed } = system.devices[user];
     for (const { text } of model.visible(user)) allowed.add(text);
     if (model.room?.pinned && model.hasAccess(user)) allowed.add(model.room.pinned);
+  }
+  for (const user of model.followers.keys()) {
+    for (const { text } of model.visible(user, false)) system.followers.get(user)!.allowed.add(text);
   }
 }
 
@@ -134,13 +136,16 @@ function checkConsumer(model: Model, { worker }: System): void {
   }
 }
 
-/** Passes once the node has scrubbed its files and the devices have compacted theirs. */
+/** Passes once the nodes have scrubbed their files and the devices have compacted theirs. */
 export function checkFiles(model: Model, system: System, written: Text[]): void {
-  const files = system.node.files();
-  const found = written.filter((text) => files.some((file) => fileContains(file, text)));
-  // This also shows that the search works on the files' compression.
-  assertSubset([...texts(model.retained()), ...appTexts(model)], found, "the node's files lack a text:");
-  assertSubset(found, [...texts(model.log.filter((entry) => !entry.isRemoved)), ...appTexts(model)], "the node's files keep a text:");
+  const kept = [...texts(model.log.filter((entry) => !entry.isRemoved)), ...appTexts(model)];
+  for (const node of system.cluster.nodes) {
+    const files = node.files();
+    const found = written.filter((text) => files.some((file) => fileContains(file, text)));
+    // This also shows that the search works on the files' compression.
+    assertSubset([...texts(model.retained()), ...appTexts(model)], found, `a node's files lack a text: ${node.url} lacks`);
+    assertSubset(found, kept, `a node's files keep a text: ${node.url} has`);
+  }
   for (const user of USERS) {
     if (!model.devices[user].isOnline) continue;
 

@@ -2,13 +2,14 @@
 import assert from "node:assert/strict";
 import { test } from "vitest";
 import { freePorts } from "../clients/typescript/test/support/cluster.js";
-import { drawSequence, shrink } from "./search.js";
-import { type Outcome, runSequence } from "./sequence.js";
-import type { SystemOptions } from "./system/system.js";
+import { drawSequence, drawWorld, shrink } from "./search.js";
+import { formatReplay, type Outcome, parseReplay, runSequence, type World } from "./sequence.js";
 
 const { TEST_SEED, MODEL_DURATION, MODEL_REPLAY, MODEL_WITHOUT = "", MODEL_TIMEOUT = "60s" } = process.env;
 const SEEDS_MIN = 3;
 const port = await freePorts();
+/** `make model` names a duration, or a sequence. */
+const isThorough = Boolean(MODEL_DURATION || MODEL_REPLAY);
 
 function parseMs(duration: string): number {
   const [, count, unit] = /^(\d+)([smh])$/.exec(duration) ?? [];
@@ -16,14 +17,13 @@ function parseMs(duration: string): number {
   return Number(count) * { s: 1_000, m: 60_000, h: 3_600_000 }[unit as "s" | "m" | "h"];
 }
 
-function report({ executed, error }: Outcome, { hasApp }: SystemOptions): string {
-  return `${error?.message}\n  make model REPLAY='${[hasApp ? "app" : "plain", ...executed].join(", ")}'`;
+function report({ executed, error }: Outcome, world: World): string {
+  return `${error?.message}\n  make model REPLAY='${formatReplay(world, executed)}'`;
 }
 
 async function replay(sequence: string): Promise<void> {
-  const [room, ...steps] = sequence.trim().split(/\s*,\s*/);
-  assert(room === "app" || room === "plain", `REPLAY: expected "app" or "plain" first, not "${room}"`);
-  const options = { hasApp: room === "app", port, timeoutMs: parseMs(MODEL_TIMEOUT) };
+  const { world, steps } = parseReplay(sequence);
+  const options = { ...world, isThorough, port, timeoutMs: parseMs(MODEL_TIMEOUT) };
   const outcome = await runSequence(steps, options);
   if (outcome.error) throw new Error(report(outcome, options), { cause: outcome.error });
 }
@@ -32,8 +32,9 @@ async function search(): Promise<void> {
   const first = Number(TEST_SEED);
   const deadline = Date.now() + parseMs(MODEL_DURATION ?? "0s");
   for (let seed = first; seed < first + SEEDS_MIN || Date.now() < deadline; seed++) {
-    const options = { hasApp: seed % 2 === 0, port, timeoutMs: parseMs(MODEL_TIMEOUT) };
-    const outcome = await runSequence(drawSequence(seed, MODEL_WITHOUT.split(",")), options);
+    const options = { ...drawWorld(seed, isThorough), isThorough, port, timeoutMs: parseMs(MODEL_TIMEOUT) };
+    const steps = drawSequence(seed, isThorough).filter((step) => !MODEL_WITHOUT.split(",").includes(step.split(" ")[0]!));
+    const outcome = await runSequence(steps, options);
     if (outcome.error) {
       console.log(`seed ${seed} failed, and is being shrunk: ${report(outcome, options)}`);
       throw new Error(report(await shrink(outcome, options), options));

@@ -14,14 +14,16 @@ export interface Content {
   /** The message that it replies or reacts to. */
   ref?: Text;
   stream?: "open" | "part" | "end";
+  /** In a part: the item of the stream that its writer sent before it. */
+  previous?: Text;
 }
 
-/** What a user writes. */
+/** What a user writes. A redaction names a message, or one part. */
 export type Write = Content | { kind: "redaction"; message: Text };
 
 /** Stored content. It stays in the model when it is trimmed or removed. */
 export interface Entry extends Content {
-  author: User | "timer";
+  author: User | "timer" | "operator" | "backend" | "visitor";
   time: number;
   isTrimmed: boolean;
   /** Whether it was redacted or erased. */
@@ -50,6 +52,8 @@ interface Cluster {
   removals: Removal[];
   /** Each revocation, and each later grant of that user. `since` is infinite in a revocation. */
   revocations: { room: number; user: User; since: number }[];
+  /** Whether the room that was deleted last had grants. */
+  wasGranted: boolean;
 }
 
 export interface Backup {
@@ -71,6 +75,14 @@ export interface Device {
   refused: Write[];
 }
 
+export function texts(entries: Entry[]): Text[] {
+  return entries.map((entry) => entry.text);
+}
+
+function newCluster(founded: number): Cluster {
+  return { founded, removals: [], revocations: [], wasGranted: false };
+}
+
 function newDevice(): Device {
   return { isOnline: true, isExempt: false, opened: undefined, status: "detached", knowsOpenRoom: false, outbox: [], refused: [] };
 }
@@ -82,13 +94,19 @@ export class Model {
   consumed: number | undefined;
   /** Oldest first. */
   readonly backups: Backup[] = [];
-  /** After an import, the grants that may also start where the backup's did. Offsets decide that, so only the node knows. */
-  readonly earlierStarts = new Map<User, number>();
-  /** The starts that an import, and no grant, has set. */
-  readonly #importedStarts = new Set<number>();
-  #cluster: Cluster = { founded: 0, removals: [], revocations: [] };
+  /** The users whose other client is subscribed: to which room, and up to which time it is known to have all texts. */
+  readonly followers = new Map<User, { room: number; checked: number }>();
+  #cluster = newCluster(0);
   /** A logical clock, which no restore turns back. */
   #time = 0;
+
+  get time(): number {
+    return this.#time;
+  }
+
+  get wasGranted(): boolean {
+    return this.#cluster.wasGranted;
+  }
 
   get log(): Entry[] {
     return this.room?.log ?? [];
@@ -98,14 +116,15 @@ export class Model {
     return this.log.find((entry) => entry.text === text);
   }
 
-  hasAccess(user: User): boolean {
-    return this.#since(user) !== Infinity;
+  /** @param isExempt whether the token has `manage`. The default is that of the user's device. */
+  hasAccess(user: User, isExempt = this.devices[user].isExempt): boolean {
+    return this.#since(user, isExempt) !== Infinity;
   }
 
   /** What the user may see, including trimmed entries, which a device may keep. An edit or a part is hidden if its message is. */
-  visible(user: User): Entry[] {
+  visible(user: User, isExempt = this.devices[user].isExempt): Entry[] {
     if (this.room?.isExpired) return [];
-    return this.log.filter((entry) => !entry.isRemoved && this.entry(entry.message)!.time >= this.#since(user));
+    return this.log.filter((entry) => !entry.isRemoved && this.entry(entry.message)!.time >= this.#since(user, isExempt));
   }
 
   /** What the node must serve. */
@@ -124,6 +143,20 @@ export class Model {
 
   create(access: Access): void {
     this.room = { created: ++this.#time, access, log: [], grants: new Map(), timers: [], isExpired: false };
+  }
+
+  delete(): void {
+    this.#cluster.wasGranted = this.room!.access === "granted";
+    this.room = undefined;
+  }
+
+  /** Without an entry, trims them all. */
+  trimBefore(first: Entry | undefined): void {
+    for (const entry of this.log) entry.isTrimmed ||= entry.time < (first?.time ?? Infinity);
+  }
+
+  follow(user: User): void {
+    this.followers.set(user, { room: this.room!.created, checked: 0 });
   }
 
   grant(user: User, since: "now" | "beginning"): void {
@@ -146,6 +179,7 @@ export class Model {
   }
 
   erase(user: User): void {
+    this.followers.delete(user);
     this.revoke(user);
     this.#remove({ kind: "erasure", user, time: ++this.#time });
   }
@@ -172,20 +206,17 @@ export class Model {
     const original = this.room?.created === room.created ? this.room : undefined;
     this.room = room;
     for (const removal of [...this.#cluster.removals, ...erasures]) this.#apply(removal);
-    for (const entry of original?.log ?? []) if (entry.isRemoved) this.#apply({ kind: "redaction", message: entry.message });
+    for (const entry of original?.log ?? []) if (entry.isRemoved) this.#apply({ kind: "redaction", message: entry.text });
     if (grants === "current") this.#keepRevocations(room, original);
     for (const user of room.grants.keys()) if (this.#sinceAfterRevocation(user) === Infinity) this.#recordGrant(user);
   }
 
   #keepRevocations(room: Room, original: Room | undefined): void {
     if (original) {
-      // A grant that hides some history shows no more of the backup than the backup's grant did.
+      // A grant keeps its start. If it hides any history, it shows no more of the backup than the backup's grant did.
+      const end = (room.log.at(-1)?.time ?? 0) + 1;
       for (const [user, grant] of original.grants) {
-        if (grant.since === 0) continue;
-        const saved = room.grants.get(user);
-        if (saved && saved.since > 0 && this.#importedStarts.has(grant.since)) this.earlierStarts.set(user, saved.since);
-        grant.since = Math.max(grant.since, saved?.since ?? ++this.#time);
-        if (!saved) this.#importedStarts.add(grant.since);
+        if (grant.since > 0) grant.since = Math.max(grant.since, room.grants.get(user)?.since ?? end);
       }
       room.grants = original.grants;
     } else {
@@ -198,11 +229,14 @@ export class Model {
 
   replaceCluster(): void {
     this.room = undefined;
-    this.#cluster = { founded: ++this.#time, removals: [], revocations: [] };
+    this.#cluster = newCluster(++this.#time);
   }
 
   /** Lets each online device learn what became of its room, and send its outbox. Calls `observe` in each state on the way. */
   synchronise(observe: () => void): void {
+    for (const [user, { room }] of this.followers) {
+      if (room !== this.room?.created || !this.hasAccess(user, false)) this.followers.delete(user);
+    }
     observe();
     if (this.consumed !== this.room?.created) this.consumed = undefined;
     for (const user of USERS) {
@@ -233,6 +267,8 @@ export class Model {
         return true;
       case "part":
         if (!target || !this.retained().includes(target)) return false;
+        // A restore has lost a part, and the stream must not continue after that hole.
+        if (!this.entry(write.previous!)) return false;
         this.append(user, write.text, write);
         return true;
       case "edit":
@@ -246,10 +282,10 @@ export class Model {
     }
   }
 
-  /** The time of the first message that the user's current token and grant show. */
-  #since(user: User): number {
+  /** The time of the first message that the user's token and current grant show. */
+  #since(user: User, isExempt: boolean): number {
     if (!this.room) return Infinity;
-    if (this.room.access === "token" || this.devices[user].isExempt) return 0;
+    if (this.room.access === "token" || isExempt) return 0;
     return this.room.grants.get(user)?.since ?? Infinity;
   }
 
@@ -268,7 +304,7 @@ export class Model {
   #apply(removal: Removal): void {
     switch (removal.kind) {
       case "redaction":
-        for (const entry of this.log) entry.isRemoved ||= entry.message === removal.message;
+        for (const entry of this.log) entry.isRemoved ||= entry.message === removal.message || entry.text === removal.message;
         break;
       case "erasure":
         for (const entry of this.log) entry.isRemoved ||= entry.author === removal.user && entry.time < removal.time;

@@ -2,57 +2,27 @@
 import assert from "node:assert/strict";
 import { check, checkFiles } from "./checks.js";
 import { type Model, USERS, type User } from "./model.js";
-import { type Item, isPart } from "./system/receiver.js";
-import type { System } from "./system/system.js";
+import { ITEM_OPERATIONS } from "./operations/items.js";
+import { NODE_OPERATIONS } from "./operations/nodes.js";
+import { AGES, type Age, type Context, canWrite, type Operation, operation, pick, publish } from "./operations/operation.js";
+import { RIGHTS_OPERATIONS } from "./operations/rights.js";
 import { reversed, type Text, textsIn } from "./text.js";
 
-export interface Context {
-  model: Model;
-  system: System;
-  /** This step's unique text. */
-  text: Text;
-  /** The texts of all steps so far. */
-  written: Text[];
-}
-
-/** The possible values of each argument. */
-type Choices<Args> = { [Index in keyof Args]: readonly Args[Index][] };
-
-export interface Operation<Args extends string[] = string[]> {
-  /** Its relative frequency. */
-  weight: number;
-  args: Choices<Args>;
-  /** The step is skipped unless this returns a truthy value. */
-  when?(context: Context, ...args: Args): unknown;
-  run(context: Context, ...args: Args): void | Promise<void>;
-}
-
-/** Infers the types of the arguments. */
-function operation<const Args extends string[]>(definition: { args: Choices<Args> } & NoInfer<Operation<Args>>): Operation<Args> {
-  return definition;
-}
-
-const AGES = ["newest", "oldest"] as const;
-type Age = (typeof AGES)[number];
 const MONTH_MS = 30 * 86_400_000;
 
 function pickMessage(model: Model, age: Age, author?: User): Text | undefined {
   const entries = author ? model.visible(author).filter((entry) => entry.author === author) : model.log.filter((entry) => !entry.isRemoved);
-  return entries.at(age === "oldest" ? 0 : -1)?.message;
+  return pick(entries, age)?.message;
 }
 
 /** A message that the user can reply or react to. */
 function pickTarget(model: Model, age: Age, user: User): Text | undefined {
   const messages = model.visible(user).filter(({ kind, author }) => kind === "message" && author !== "timer");
-  return messages.at(age === "oldest" ? 0 : -1)?.text;
+  return pick(messages, age)?.text;
 }
 
 function pickBackup(model: Model, age: Age): number {
   return age === "oldest" ? 0 : model.backups.length - 1;
-}
-
-function canWrite({ model }: Context, user: User): boolean {
-  return model.devices[user].status === "live";
 }
 
 function canChange(context: Context, user: User, age: Age): boolean {
@@ -61,11 +31,6 @@ function canChange(context: Context, user: User, age: Age): boolean {
 
 function hasSavedRoom({ model }: Context, age: Age): boolean {
   return model.backups[pickBackup(model, age)]?.room !== undefined;
-}
-
-function publish({ model, system, text }: Context, user: User): void {
-  model.devices[user].outbox.push({ kind: "message", message: text, text });
-  system.devices[user].room.send({ type: "say", text });
 }
 
 function goOffline({ model, system }: Context, user: User): void {
@@ -77,24 +42,11 @@ function untilStored({ system, text }: Context): Promise<void> {
   return system.until(async () => assert(textsIn(await system.history()).includes(text), `a message is not stored: ${text}`));
 }
 
-/** Sets a limit, and waits until the room has at most `kept` items that `isCounted` selects. */
-async function retain({ system }: Context, options: object, kept: number, isCounted = (_: Item) => true): Promise<void> {
-  await system.request("PATCH", "", { options });
-  await system.until(async () => assert((await system.history()).filter(isCounted).length <= kept, "retention does not trim"));
-}
-
-/** Asks the node which of their two possible starts the grants have. */
-async function settleGrants(model: Model, system: System): Promise<void> {
-  for (const [user, start] of model.earlierStarts) {
-    const { grants } = await system.request<{ grants: { user: string; since: number }[] }>("GET", "/grants");
-    const { since } = grants.find((grant) => grant.user === user)!;
-    const shown = (await system.history()).filter(({ offset }) => offset >= since);
-    if (textsIn(shown).length > 0) model.room!.grants.get(user)!.since = start;
-  }
-  model.earlierStarts.clear();
-}
-
 export const OPERATIONS: Record<string, Operation> = {
+  ...ITEM_OPERATIONS,
+  ...RIGHTS_OPERATIONS,
+  ...NODE_OPERATIONS,
+
   publish: operation({ weight: 12, args: [USERS], when: canWrite, run: publish }),
 
   /** The node stores the message, but the device goes offline before it learns that. */
@@ -134,10 +86,11 @@ export const OPERATIONS: Record<string, Operation> = {
       const data = { type: "say", text };
       if (!device.stream || refused.some(({ message }) => message === device.stream?.message)) {
         outbox.push({ kind: "message", message: text, text, stream: "open" });
-        device.stream = { writer: device.room.stream(data), message: text };
+        device.stream = { writer: device.room.stream(data), message: text, last: text };
         return;
       }
-      outbox.push({ kind: "part", message: device.stream.message, text, stream });
+      outbox.push({ kind: "part", message: device.stream.message, text, stream, previous: device.stream.last });
+      device.stream.last = text;
       device.stream.writer[stream === "end" ? "end" : "append"](data);
       if (stream === "end") device.stream = undefined;
     },
@@ -225,46 +178,12 @@ export const OPERATIONS: Record<string, Operation> = {
     },
   }),
 
-  trim: operation({
-    weight: 3,
-    args: [["1", "3"]],
-    when: ({ model }) => model.retained().length > 0,
-    async run(context, kept) {
-      const { model, system } = context;
-      const isCounted = (item: Item) => !isPart(item);
-      const required = Math.min(Number(kept), (await system.history()).filter(isCounted).length);
-      await retain(context, { retain_messages: Number(kept) }, Number(kept), isCounted);
-      await system.request("PATCH", "", { options: { retain_messages: null } });
-      // An app may still receive events of an earlier step, so only the node knows where the log begins.
-      const items = await system.history();
-      assert(items.filter(isCounted).length >= required, "retention trims too much");
-      const remaining = textsIn(items);
-      for (const entry of model.log) entry.isTrimmed = !remaining.includes(entry.text);
-    },
-  }),
-
-  /** Everything passes `retain_ms`. The limit is then lifted, so that later steps do not depend on time. */
-  expire: operation({
-    weight: 1,
-    args: [],
-    when: ({ model }) => model.log.length > 0,
-    async run(context) {
-      const { model, system } = context;
-      await retain(context, { retain_ms: 1 }, 0);
-      for (const entry of model.log) entry.isTrimmed = true;
-      model.room!.isExpired = true;
-      await check(model, system);
-      await system.request("PATCH", "", { options: { retain_ms: null } });
-      model.room!.isExpired = false;
-    },
-  }),
-
   delete: operation({
     weight: 2,
     args: [],
     when: ({ model }) => model.room,
     async run({ model, system }) {
-      model.room = undefined;
+      model.delete();
       await system.request("DELETE", "");
     },
   }),
@@ -347,7 +266,6 @@ export const OPERATIONS: Record<string, Operation> = {
     async run({ model, system }, age) {
       model.restoreRoom(pickBackup(model, age), "current");
       await system.restoreRoom(pickBackup(model, age));
-      await settleGrants(model, system);
     },
   }),
 
@@ -368,7 +286,6 @@ export const OPERATIONS: Record<string, Operation> = {
     async run({ model, system }, age) {
       model.importRoom(pickBackup(model, age), "current");
       await system.importRoom(pickBackup(model, age));
-      await settleGrants(model, system);
     },
   }),
 
@@ -382,26 +299,20 @@ export const OPERATIONS: Record<string, Operation> = {
       model.importRoom(pickBackup(model, age), "saved");
       for (const user of USERS) system.devices[user].disconnect();
       system.worker?.client.disconnect();
-      await system.node.wipe();
+      await system.cluster.wipe();
       await system.startCluster();
       await system.importRoom(pickBackup(model, age));
       system.worker?.client.connect();
     },
   }),
 
-  restart: operation({
-    weight: 1,
-    args: [],
-    async run({ system }) {
-      await system.node.kill();
-      await system.node.start();
-    },
-  }),
-
   scrub: operation({
     weight: 1,
     args: [],
-    run: ({ model, system, written }) => system.until(() => checkFiles(model, system, written)),
+    async run({ model, system, written }) {
+      await system.cluster.start();
+      await system.until(() => checkFiles(model, system, written));
+    },
   }),
 
   offline: operation({ weight: 4, args: [USERS], when: ({ model }, user) => model.devices[user].isOnline, run: goOffline }),

@@ -115,14 +115,14 @@ export async function checkInbox(model: Model, system: System, user: User): Prom
   assertSame(names, model.room?.grants.has(user) ? [system.room] : [], `an inbox has the wrong rooms: ${user} has`);
   if (!model.hasAccess(user)) return;
 
-  const log = await system.read<Page>(user, `/v1/rooms/${system.room}/messages?limit=1000`);
+  const log = await system.log<Item>(user);
   const { body: summary } = await system.read<{ value: Summary }>(user, `/v1/rooms/${system.room}/views/~cluster:summary`);
   const { committed, unread } = summary.value;
   const isMessage = (item: Item) => {
     const [text] = textsIn(item);
     return text ? messagesOf(model, user).some((entry) => entry.text === text) : item.data && item.via !== "timer" && item.unread !== false;
   };
-  const messages = log.body.items.filter(isMessage);
+  const messages = log.items.filter(isMessage);
   const unreadAfter = (read: number) => messages.filter(({ offset, from }) => offset > read && from !== user).length;
   assertSame(unread, unreadAfter(committed), `a summary miscounts: ${user} has`);
 

@@ -15,6 +15,13 @@ const SEQUENCES = {
 
 test.each(Object.entries(SEQUENCES))("%s", async (_, sequence) => {
   const steps = sequence.split(", ");
-  const outcome = await runSequence(steps, { hasApp: false, port: await freePorts(), timeoutMs: 60_000 });
+  const outcome = await runSequence(steps, {
+    hasApp: false,
+    nodes: 1,
+    start: "private",
+    isThorough: false,
+    port: await freePorts(),
+    timeoutMs: 60_000,
+  });
   expect(outcome).toEqual({ executed: steps });
 });

@@ -1,8 +1,7 @@
 /** Draws a sequence from a seed, and shrinks it if it fails. */
 import fc from "fast-check";
 import { OPERATIONS } from "./operations.js";
-import { LAST_STEPS, type Outcome, runSequence, type Step } from "./sequence.js";
-import type { SystemOptions } from "./system/system.js";
+import { LAST_STEPS, type Outcome, type RunOptions, runSequence, type Step, type World } from "./sequence.js";
 
 const STEPS = 80;
 /** Without these, most other operations would be skipped. */
@@ -11,11 +10,18 @@ const ESSENTIAL = ["publish", "grant", "create", "backUp", "online", "rejoin"];
 const SHRINK_TIMEOUT_MS = 4_000;
 const SHRINK_MS_MAX = 300_000;
 
+/** Sixty consecutive seeds cover every combination. Only a thorough run has three nodes. */
+export function drawWorld(seed: number, isThorough: boolean): World {
+  const starts = ["open", "private", "private", "open", "empty"] as const;
+  return { hasApp: seed % 4 === 2, nodes: isThorough && seed % 3 === 0 ? 3 : 1, start: starts[seed % starts.length]! };
+}
+
 /** Each sequence omits some operations, so that the others meet more often (swarm testing). */
-export function drawSequence(seed: number, without: string[]): Step[] {
-  const optional = Object.keys(OPERATIONS).filter((name) => !ESSENTIAL.includes(name));
+export function drawSequence(seed: number, isThorough: boolean): Step[] {
+  const available = Object.keys(OPERATIONS).filter((name) => isThorough || !OPERATIONS[name]!.isCostly);
+  const optional = available.filter((name) => !ESSENTIAL.includes(name));
   const sequences = fc.subarray(optional, { minLength: 8 }).chain((chosen) => {
-    const names = [...ESSENTIAL, ...chosen].filter((name) => !without.includes(name));
+    const names = [...ESSENTIAL, ...chosen];
     const steps = names.map((name) => {
       const { weight, args } = OPERATIONS[name]!;
       const words = fc.tuple(fc.constant(name), ...args.map((values) => fc.constantFrom(...values)));
@@ -31,7 +37,7 @@ function brokenRule({ error }: Outcome): string | undefined {
 }
 
 /** Returns the shortest part of a failed sequence that fast-check finds to break the same rule. */
-export async function shrink(failure: Outcome, options: SystemOptions): Promise<Outcome> {
+export async function shrink(failure: Outcome, options: RunOptions): Promise<Outcome> {
   if (failure.executed.length === 0) return failure;
   const deadline = Date.now() + SHRINK_MS_MAX;
   const outcomes = new Map([[failure.executed.join(), failure]]);

@@ -2,12 +2,27 @@
 import assert from "node:assert/strict";
 import { check } from "./checks.js";
 import { Model, USERS } from "./model.js";
-import { OPERATIONS, type Operation } from "./operations.js";
+import type { Operation } from "./operations/operation.js";
+import { OPERATIONS } from "./operations.js";
 import { System, type SystemOptions } from "./system/system.js";
 import { type Text, textOf } from "./text.js";
 
 /** An operation's name and its arguments, such as `grant bob now`. */
 export type Step = string;
+
+/** The steps before a sequence. In a private room, Eve has no grant. In an empty one, nobody has. */
+export const STARTS = {
+  private: ["create granted", "grant ann beginning", "grant bob beginning"],
+  empty: ["create granted"],
+  open: ["create token"],
+} satisfies Record<string, Step[]>;
+
+/** What a sequence runs on. */
+export interface World extends Pick<SystemOptions, "hasApp" | "nodes"> {
+  start: keyof typeof STARTS;
+}
+
+export type RunOptions = World & SystemOptions;
 
 export interface Outcome {
   /** The steps that were not skipped, up to a failure. */
@@ -18,6 +33,18 @@ export interface Outcome {
 /** Brings every device back, so that a fault cannot hide in one that stays offline. */
 export const LAST_STEPS: Step[] = [...USERS.flatMap((user) => [`online ${user}`, `rejoin ${user}`]), "scrub"];
 
+/** Reads a sequence such as `plain, publish ann` or `app open three-nodes, publish ann`. */
+export function parseReplay(replay: string): { world: World; steps: Step[] } {
+  const [first = "", ...steps] = replay.trim().split(/\s*,\s*/);
+  const [, room, start = "private", three] = /^(plain|app)(?: (private|empty|open))?( three-nodes)?$/.exec(first) ?? [];
+  assert(room, `REPLAY: "${first}" is not a start, for example "plain" or "app open three-nodes"`);
+  return { world: { hasApp: room === "app", start: start as World["start"], nodes: three ? 3 : 1 }, steps };
+}
+
+export function formatReplay({ hasApp, start, nodes }: World, steps: Step[]): string {
+  return [`${hasApp ? "app" : "plain"} ${start}${nodes === 3 ? " three-nodes" : ""}`, ...steps].join(", ");
+}
+
 function parse(step: Step): { operation: Operation; args: string[] } {
   const [name = "", ...args] = step.split(" ");
   const operation = OPERATIONS[name];
@@ -26,11 +53,11 @@ function parse(step: Step): { operation: Operation; args: string[] } {
   return { operation, args };
 }
 
-/** Ann and Bob share a private room, and Eve has tried to open it. */
-async function setUp(model: Model, system: System): Promise<void> {
+/** Every user tries to open the room. */
+async function setUp(model: Model, system: System, steps: Step[]): Promise<void> {
   await system.receiver.start();
   await system.startCluster();
-  for (const { operation, args } of ["create granted", "grant ann beginning", "grant bob beginning"].map(parse)) {
+  for (const { operation, args } of steps.map(parse)) {
     await operation.run({ model, system, text: textOf(0), written: [] }, ...args);
   }
   for (const user of USERS) {
@@ -40,18 +67,18 @@ async function setUp(model: Model, system: System): Promise<void> {
   await check(model, system);
 }
 
-export async function runSequence(steps: Step[], options: SystemOptions): Promise<Outcome> {
+export async function runSequence(steps: Step[], options: RunOptions): Promise<Outcome> {
   const model = new Model();
   const system = new System(options);
   const executed: Step[] = [];
   const written: Text[] = [];
   try {
-    await setUp(model, system);
+    await setUp(model, system, STARTS[options.start]);
     for (const step of steps) {
       const { operation, args } = parse(step);
       const context = { model, system, text: textOf(executed.length + 1), written };
       if (operation.when && !operation.when(context, ...args)) continue;
-      executed.push(step);
+      system.step = executed.push(step);
       written.push(context.text);
       await operation.run(context, ...args);
       await check(model, system);

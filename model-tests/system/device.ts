@@ -7,7 +7,7 @@ import { createClient, fileStorage, filteredSocket } from "./sdk.js";
 
 interface DeviceOptions {
   folder: string;
-  url: string;
+  url: string[];
   room: string;
   hasApp: boolean;
   token: () => string;
@@ -18,8 +18,8 @@ export class Device {
   readonly room: Room;
   /** The newest messages without replies, in small pages. */
   readonly window: RoomWindow;
-  /** The stream that it is writing, and that stream's first text. */
-  stream: { writer: StreamWriter; message: Text } | undefined;
+  /** The stream that it is writing, with that stream's first and last text. */
+  stream: { writer: StreamWriter; message: Text; last: Text } | undefined;
   /** The texts in all frames since the last `disconnect`. */
   readonly received = new Set<Text>();
   /** What the model has allowed in that time. A frame may arrive some steps after it was sent. */

@@ -54,9 +54,10 @@ export class Receiver {
     if ((this.#idsByPosition.get(position) ?? item.id) !== item.id) this.reusedPositions.push(position);
     this.#idsByPosition.set(position, item.id);
     for (const text of textsIn(item)) this.received.set(text, item);
+    if (item.kind === undefined) return;
     for (const [text, earlier] of this.received) {
       const message = earlier.kind === "edit" || isPart(earlier) ? earlier.ref : earlier.id;
-      if (item.kind === "redaction" && item.ref === message) this.removed.add(text);
+      if (item.kind === "redaction" && (item.ref === message || item.ref === earlier.id)) this.removed.add(text);
       if (item.kind === "erasure" && item.user === earlier.from) this.removed.add(text);
     }
   }

@@ -1,15 +1,17 @@
-/** The real counterpart of the model: a node, the users' devices, two backends, and an operator who uses HTTP and the command line. */
+/** The real counterpart of the model: a cluster, the users' devices, two backends, and an operator who uses HTTP and the command line. */
 import assert from "node:assert/strict";
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { sign } from "../../clients/typescript/test/support/tokens.js";
-import type { User } from "../model.js";
+import { USERS, type User } from "../model.js";
 import { type Text, textsIn } from "../text.js";
+import { Cluster } from "./cluster.js";
 import { Device } from "./device.js";
-import { Node } from "./node.js";
+import { Follower } from "./follower.js";
 import { type Item, Receiver } from "./receiver.js";
+import { API_KEY, type Credential, READER_ACTIONS, tokenOf } from "./tokens.js";
+import type { TransportName } from "./transports.js";
 import { Worker } from "./worker.js";
 
 const APP = `
@@ -30,57 +32,108 @@ export default app({
 
 /** Users have `create`, so only the product keeps a recovery from creating a room. */
 const USER_ACTIONS = ["create", "publish", "subscribe", "history", "presence"];
+const OPERATOR: Credential = { user: "operator", rooms: "*", actions: [...USER_ACTIONS, "manage", "delete"], role: "admin" };
 const PLACE = "place";
+const PAGE_MAX = 1_000;
 
 export interface SystemOptions {
   hasApp: boolean;
-  /** The first of three free ports. */
+  nodes: 1 | 3;
+  /** Whether each step is followed by a fresh reader on every transport, or only on some. */
+  isThorough: boolean;
+  /** The first of thirty free ports. */
   port: number;
   /** How long `until` waits. */
   timeoutMs: number;
 }
 
+/** A user stands for the token of that user's device. */
+type Sender = User | "operator" | Credential;
+
+interface Reply<Body> {
+  status: number;
+  /** The error's code. */
+  error: string | undefined;
+  texts: Text[];
+  body: Body;
+}
+
 export class System {
   readonly hasApp: boolean;
+  readonly isThorough: boolean;
   readonly room: string;
-  readonly node: Node;
+  readonly cluster: Cluster;
   readonly receiver = new Receiver();
   readonly devices: Record<User, Device>;
+  /** Each user's latest follower, which may have ended. */
+  readonly followers = new Map<User, Follower>();
   worker: Worker | undefined;
+  /** The number of the current step. */
+  step = 0;
   /** The users whose next token has `manage`. */
   readonly exempt = new Set<User>();
-  /** The id of each message that `history` has returned. */
+  /** The id and the offset of each text that `history` has returned, and the id of its last result's newest item of each `kind`. */
   readonly ids = new Map<Text, string>();
+  readonly offsets = new Map<Text, number>();
+  readonly newestIds = new Map<string | undefined, string>();
+  /** The room's life and the ends of its log, as `locate` found them. They tell a reader where to stop. */
+  life: string | undefined;
+  first = 1;
+  head = 1;
+  /** The `jti` of each user's new tokens, and that of the last token which the user's device has asked for. */
+  readonly #tokenIds = new Map<User, string>(USERS.map((user) => [user, crypto.randomUUID()]));
+  readonly #deviceTokenIds = new Map<User, string | undefined>();
   readonly #folder = mkdtempSync(join(tmpdir(), "roomkeeper-model-"));
   readonly #backupIds: string[] = [];
   readonly #timeoutMs: number;
 
-  constructor({ hasApp, port, timeoutMs }: SystemOptions) {
+  constructor({ hasApp, nodes, isThorough, port, timeoutMs }: SystemOptions) {
     this.hasApp = hasApp;
+    this.isThorough = isThorough;
     this.room = hasApp ? "pad:team" : "team";
-    this.node = new Node(this.#folder, port);
+    this.cluster = new Cluster(this.#folder, port, nodes);
     this.#timeoutMs = timeoutMs;
-    const device = (user: User): Device =>
-      new Device({ folder: join(this.#folder, user), url: this.node.url, room: this.room, hasApp, token: () => this.#token(user) });
+    const device = (user: User): Device => {
+      const token = () => {
+        this.#deviceTokenIds.set(user, this.#tokenIds.get(user));
+        return this.#token(user);
+      };
+      return new Device({
+        folder: join(this.#folder, user),
+        url: this.cluster.urlsFrom(USERS.indexOf(user)),
+        room: this.room,
+        hasApp,
+        token,
+      });
+    };
     this.devices = { ann: device("ann"), bob: device("bob"), eve: device("eve") };
   }
 
   /** Starts an empty cluster, with the app and the webhook. */
   async startCluster(): Promise<void> {
-    await this.node.start();
+    await this.cluster.start();
     if (this.hasApp) await this.admin("PUT", "/v1/apps/pad", { entry: "pad.ts", files: { "pad.ts": APP } });
     await this.admin("PUT", "/v1/webhooks/model", { rooms: [this.room], url: this.receiver.url, secret: `whsec_${"A".repeat(32)}` });
   }
 
   async startWorker(): Promise<void> {
     await this.worker?.client.close();
-    this.worker = new Worker(this.node.url, this.room, () => this.#token("operator"));
+    this.worker = new Worker(this.cluster.urlsFrom(this.step), this.room, () => this.#token("operator"));
     // The model expects it to follow this room, and not a later one.
     await this.until(() => assert(this.worker?.hasJoined, "the consumer does not join"));
   }
 
+  follow(user: User, transport: TransportName, changes: Partial<Credential> = {}): Follower {
+    const credential = { user, id: this.#tokenIds.get(user)!, rooms: this.room, actions: READER_ACTIONS, ...changes };
+    const follower = new Follower(transport, { url: this.cluster.next().url, room: this.room, credential, from: "beginning" });
+    this.followers.get(user)?.reader.close();
+    this.followers.set(user, follower);
+    return follower;
+  }
+
   async stop(): Promise<void> {
-    await this.node.kill();
+    await this.cluster.kill();
+    for (const { reader } of this.followers.values()) reader.close();
     await this.worker?.client.close();
     for (const device of Object.values(this.devices)) await device.client.close();
     this.receiver.stop();
@@ -88,13 +141,12 @@ export class System {
   }
 
   /** Repeats `check` until it passes. After the timeout, throws its last error. */
-  async until(check: () => unknown): Promise<void> {
+  async until<Result>(check: () => Result | Promise<Result>): Promise<Result> {
     const deadline = Date.now() + this.#timeoutMs;
     for (let pauseMs = 2; ; pauseMs = Math.min(2 * pauseMs, 100)) {
       const isLastAttempt = Date.now() > deadline;
       try {
-        await check();
-        return;
+        return await check();
       } catch (error) {
         if (isLastAttempt) throw error;
       }
@@ -102,11 +154,46 @@ export class System {
     }
   }
 
+  /** Waits until no erasure or restore has anything left to append. */
+  async untilQuiet(): Promise<void> {
+    await this.until(async () => {
+      const erasures = await this.admin("GET", "/v1/erasures");
+      assert(!JSON.stringify(erasures).includes('"finished":null'), "an erasure is stuck");
+      if (!this.hasApp) return;
+      const { timers = [] } = await this.request<{ timers?: { at: number }[] }>("GET", "/rows");
+      const overdue = timers.filter(({ at }) => at <= Date.now());
+      assert(overdue.length === 0, `an app misses an event: ${JSON.stringify(overdue)}`);
+    });
+  }
+
   /** Reads a path of the client port. The reply may be an error. */
-  async read<Body>(reader: User | "operator", path: string): Promise<{ status: number; texts: Text[]; body: Body }> {
-    const reply = await fetch(this.node.url + path, { headers: { authorization: `Bearer ${this.#token(reader)}` } });
-    const body = (await reply.json()) as Body;
-    return { status: reply.status, texts: textsIn(body), body };
+  read<Body>(reader: Sender, path: string): Promise<Reply<Body>> {
+    return this.#fetch(reader, "GET", this.cluster.next().url + path);
+  }
+
+  /** A request to a path below the room. The reply may be an error. */
+  send<Body>(sender: Sender, method: string, path: string, body?: object): Promise<Reply<Body>> {
+    return this.#fetch(sender, method, `${this.cluster.next().url}/v1/rooms/${this.room}${path}`, body);
+  }
+
+  /** Updates `life`, `first` and `head`. Returns the reply's status. */
+  async locate(): Promise<number> {
+    const { status, body } = await this.send<{ life?: string; first?: number; next?: number }>("operator", "GET", "");
+    this.life = body.life;
+    this.first = body.first ?? 1;
+    this.head = body.next ?? 1;
+    return status;
+  }
+
+  /** Reads the whole log. Its items are small, so only the last page is short. */
+  async log<Row = Item>(reader: Sender): Promise<{ status: number; texts: Text[]; items: Row[] }> {
+    const items: Row[] = [];
+    for (let from = "beginning"; ; ) {
+      const { status, body } = await this.send<{ items?: Row[]; next: number }>(reader, "GET", `/messages?limit=${PAGE_MAX}&from=${from}`);
+      items.push(...(body.items ?? []));
+      if (body.items?.length !== PAGE_MAX) return { status, texts: textsIn(items), items };
+      from = String(body.next);
+    }
   }
 
   /** Moves a user's read position, as another device would. */
@@ -115,22 +202,60 @@ export class System {
   }
 
   /** The operator's request to a path below the room. */
-  request<Reply>(method: string, path: string, body?: object): Promise<Reply> {
-    return this.#operate(method, `${this.node.url}/v1/rooms/${this.room}${path}`, body);
+  async request<Body>(method: string, path: string, body?: object): Promise<Body> {
+    return accepted(await this.send<Body>("operator", method, path, body), `${method} of the room's ${path}`);
   }
 
-  admin<Reply>(method: string, path: string, body?: object): Promise<Reply> {
-    return this.#operate(method, this.node.adminUrl + path, body);
+  async admin<Body>(method: string, path: string, body?: object): Promise<Body> {
+    return accepted(await this.#fetch<Body>("operator", method, this.cluster.next().adminUrl + path, body), `${method} ${path}`);
   }
 
   async publish(data: object): Promise<void> {
-    await this.request("POST", "/messages", { messages: [{ id: crypto.randomUUID(), data }] });
+    await this.publishAll([{ data }]);
+  }
+
+  /** Returns the first offset. A message gets an id unless it has one. */
+  async publishAll(drafts: object[]): Promise<number> {
+    const messages = drafts.map((draft) => ({ id: crypto.randomUUID(), ...draft }));
+    return (await this.request<{ offsets: number[] }>("POST", "/messages", { messages })).offsets[0]!;
+  }
+
+  /** Publishes through Centrifuge's HTTP API. */
+  async announce(data: object): Promise<void> {
+    const body = JSON.stringify({ channel: this.room, data });
+    const reply = await fetch(`${this.cluster.next().url}/api/publish`, { method: "POST", headers: { "x-api-key": API_KEY }, body });
+    const text = await reply.text();
+    assert(reply.ok && JSON.parse(text).result, `the API refuses a publish: ${text}`);
   }
 
   async history(): Promise<Item[]> {
-    const { items } = await this.request<{ items: Item[] }>("GET", "/messages?limit=1000");
-    for (const item of items) for (const text of textsIn(item)) this.ids.set(text, item.id);
+    const { status, items } = await this.log("operator");
+    assert(status === 200, `the log is not readable: its status is ${status}`);
+    this.newestIds.clear();
+    for (const item of items) {
+      this.newestIds.set(item.kind, item.id);
+      for (const text of textsIn(item)) {
+        this.ids.set(text, item.id);
+        this.offsets.set(text, item.offset);
+      }
+    }
     return items;
+  }
+
+  async revokeToken(id: string): Promise<void> {
+    await this.admin("POST", "/v1/revocations", { subject: { id } });
+  }
+
+  /** The user's later tokens are valid. */
+  async revokeTokensOf(user: User): Promise<void> {
+    const id = this.#tokenIds.get(user)!;
+    this.#tokenIds.set(user, crypto.randomUUID());
+    await this.revokeToken(id);
+  }
+
+  /** Whether the user's device has asked for a token since `revokeTokensOf`. */
+  hasNewToken(user: User): boolean {
+    return this.#deviceTokenIds.get(user) === this.#tokenIds.get(user);
   }
 
   async backUp(): Promise<void> {
@@ -139,8 +264,8 @@ export class System {
   }
 
   async restoreCluster(backup: number): Promise<void> {
-    await this.node.wipe();
-    await this.node.start("--bootstrap", "--restore", PLACE, "--backup", this.#backupIds[backup]!);
+    await this.cluster.wipe();
+    await this.cluster.start("--bootstrap", "--restore", PLACE, "--backup", this.#backupIds[backup]!);
   }
 
   restoreRoom(backup: number, ...flags: string[]): Promise<void> {
@@ -156,24 +281,30 @@ export class System {
   }
 
   #command(...args: string[]): Promise<void> {
-    return this.node.command(this.#token("operator"), ...args);
+    return this.cluster.next().command(this.#token("operator"), ...args);
   }
 
-  async #operate<Reply>(method: string, url: string, body?: object): Promise<Reply> {
-    const headers = { authorization: `Bearer ${this.#token("operator")}`, "content-type": "application/json", "roomkeeper-admin": "1" };
-    const reply = await fetch(url, { method, headers, body: body ? JSON.stringify(body) : null });
-    const text = await reply.text();
-    assert(reply.ok, `${method} ${new URL(url).pathname} is refused: ${text}`);
-    return JSON.parse(text || "{}");
+  /** With three nodes, it repeats a request that is `unavailable`, because an election may outlast `gateway.hold`. */
+  async #fetch<Body>(sender: Sender, method: string, url: string, json?: object): Promise<Reply<Body>> {
+    const headers = { authorization: `Bearer ${this.#token(sender)}`, "content-type": "application/json", "roomkeeper-admin": "1" };
+    const deadline = Date.now() + this.#timeoutMs;
+    for (; ; await sleep(100)) {
+      const reply = await fetch(url, { method, headers, body: json ? JSON.stringify(json) : null });
+      const body = JSON.parse((await reply.text()) || "{}");
+      if (reply.status === 503 && this.cluster.nodes.length > 1 && Date.now() < deadline) continue;
+      return { status: reply.status, error: body.error?.code, texts: textsIn(body), body };
+    }
   }
 
-  #token(sub: User | "operator"): string {
-    const claims = (...actions: string[]): object => ({
-      sub,
-      iat: Math.floor(Date.now() / 1000),
-      scopes: [{ rooms: "*", actions: [...USER_ACTIONS, ...actions] }],
-    });
-    if (sub === "operator") return sign({ ...claims("manage", "delete"), cluster_role: "admin" });
-    return sign(this.exempt.has(sub) ? claims("manage") : claims());
+  #token(sender: Sender): string {
+    if (sender === "operator") return tokenOf(OPERATOR);
+    if (typeof sender === "object") return tokenOf(sender);
+    const actions = this.exempt.has(sender) ? [...USER_ACTIONS, "manage"] : USER_ACTIONS;
+    return tokenOf({ user: sender, id: this.#tokenIds.get(sender)!, rooms: "*", actions });
   }
+}
+
+function accepted<Body>({ status, body }: Reply<Body>, request: string): Body {
+  assert(status < 300, `${request} is refused: ${JSON.stringify(body)}`);
+  return body;
 }

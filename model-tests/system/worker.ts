@@ -10,7 +10,7 @@ export class Worker {
   hasJoined = false;
   readonly client: Client;
 
-  constructor(url: string, room: string, token: () => string) {
+  constructor(url: string[], room: string, token: () => string) {
     const WebSocket = filteredSocket((frame) => {
       this.hasJoined ||= JSON.parse(frame).ok?.room === room;
       return true;
