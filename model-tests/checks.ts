@@ -47,7 +47,7 @@ function checkOutbox(system: System, user: User): void {
 async function checkRoom(model: Model, system: System): Promise<void> {
   const status = await system.locate();
   if (!model.room) return assertSame(status, 404, "a recovery created the room: its status is");
-  assertSame(textsIn(await system.history()), texts(model.retained()), "the log is wrong: it has");
+  assertSame(model.withoutLingering(textsIn(await system.history())), texts(model.retained()), "the log is wrong: it has");
   if (!system.hasApp) return;
   const rows = await system.read("operator", `/v1/rooms/${system.room}/rows`);
   assertSame(rows.texts.sort(), appTexts(model).sort(), "the app's rows and timers are wrong: they have");
@@ -58,11 +58,12 @@ async function checkReplies(model: Model, system: System, user: User): Promise<v
   const readable = model.visible(user).filter((entry) => !entry.isTrimmed);
   const history = await system.log(user);
   assertSame(history.status, model.hasAccess(user) ? 200 : 403, `access is wrong: ${user} gets`);
-  assertSubset(history.texts, texts(readable), `a history leaks: ${user} reads`);
-  assertSame(history.texts, texts(readable), `a history is incomplete: ${user} reads`);
+  const found = model.withoutLingering(history.texts, user);
+  assertSubset(found, texts(readable), `a history leaks: ${user} reads`);
+  assertSame(found, texts(readable), `a history is incomplete: ${user} reads`);
   const list = await system.read(user, "/v1/rooms?page=100&last=true");
   assertSame(list.status, 200, `a list is refused: ${user} gets`);
-  assertSubset(list.texts, texts(readable), `a list leaks: ${user} reads`);
+  assertSubset(model.withoutLingering(list.texts, user), texts(readable), `a list leaks: ${user} reads`);
 }
 
 function allowVisibleTexts(model: Model, system: System, users: User[]): void {

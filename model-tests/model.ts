@@ -26,16 +26,30 @@ export interface Entry extends Content {
   author: User | "timer" | "operator" | "backend" | "visitor";
   time: number;
   isTrimmed: boolean;
+  /** A part whose message was trimmed while the part follows a retained item. It counts as trimmed, but the log may have it for a minute. */
+  isLingering: boolean;
   /** Whether it was redacted or erased. */
   isRemoved: boolean;
 }
+
+/** What a grant shows. Both times are 0 if that is everything. */
+interface Start {
+  /** When `since: "now"` set it. No restore changes this. */
+  origin: number;
+  /** The time of the first message that it shows in the present log. */
+  since: number;
+}
+
+const BEGINNING: Start = { origin: 0, since: 0 };
 
 export interface Room {
   /** Identifies the room: a restore or import keeps it, and a successor has another. */
   created: number;
   access: Access;
   log: Entry[];
-  grants: Map<User, { time: number; since: number }>;
+  grants: Map<User, { time: number; start: Start }>;
+  /** The times at which starts were placed in this log. */
+  starts: Set<number>;
   /** The texts of the app's pending timers. */
   timers: Text[];
   /** The text in the app's view. */
@@ -46,12 +60,18 @@ export interface Room {
 
 type Removal = { kind: "redaction"; message: Text } | { kind: "erasure"; user: User; time: number };
 
+interface GrantChange {
+  room: number;
+  user: User;
+  start: Start | undefined;
+}
+
 interface Cluster {
   /** Identifies the cluster and those restored from it. In another cluster, a name may belong to another person. */
   founded: number;
   removals: Removal[];
-  /** Each revocation, and each later grant of that user. `since` is infinite in a revocation. */
-  revocations: { room: number; user: User; since: number }[];
+  /** Each revocation, and each later grant of that user. A revocation has no start. */
+  revocations: GrantChange[];
   /** Whether the room that was deleted last had grants. */
   wasGranted: boolean;
 }
@@ -132,6 +152,13 @@ export class Model {
     return this.log.filter((entry) => !entry.isRemoved && !entry.isTrimmed);
   }
 
+  /** Leaves out the lingering parts that the user, or else the operator, may still read. */
+  withoutLingering(found: Text[], user?: User, isExempt?: boolean): Text[] {
+    const entries = user ? this.visible(user, isExempt) : this.log.filter((entry) => !entry.isRemoved);
+    const lingering = texts(entries.filter((entry) => entry.isLingering));
+    return found.filter((text) => !lingering.includes(text));
+  }
+
   /** The content of a message after its edits. */
   latest(message: Text): Text {
     return this.log.findLast((entry) => entry.message === message && entry.kind !== "part")!.text;
@@ -142,7 +169,7 @@ export class Model {
   }
 
   create(access: Access): void {
-    this.room = { created: ++this.#time, access, log: [], grants: new Map(), timers: [], isExpired: false };
+    this.room = { created: ++this.#time, access, log: [], grants: new Map(), starts: new Set(), timers: [], isExpired: false };
   }
 
   delete(): void {
@@ -152,7 +179,15 @@ export class Model {
 
   /** Without an entry, trims them all. */
   trimBefore(first: Entry | undefined): void {
-    for (const entry of this.log) entry.isTrimmed ||= entry.time < (first?.time ?? Infinity);
+    for (const entry of this.log) {
+      if (entry.time < (first?.time ?? Infinity)) {
+        entry.isTrimmed = true;
+        entry.isLingering = false;
+      } else if (entry.kind === "part" && !entry.isTrimmed && this.entry(entry.message)!.isTrimmed) {
+        entry.isTrimmed = true;
+        entry.isLingering = true;
+      }
+    }
   }
 
   follow(user: User): void {
@@ -160,14 +195,16 @@ export class Model {
   }
 
   grant(user: User, since: "now" | "beginning"): void {
-    const { grants } = this.room!;
+    const { grants, starts } = this.room!;
     const time = ++this.#time;
-    grants.set(user, { time, since: since === "beginning" ? 0 : (grants.get(user)?.since ?? time) });
-    if (this.#sinceAfterRevocation(user) !== undefined) this.#recordGrant(user);
+    const start = since === "beginning" ? BEGINNING : (grants.get(user)?.start ?? { origin: time, since: time });
+    grants.set(user, { time, start });
+    starts.add(start.since);
+    if (this.#lastChange(user)) this.#recordGrant(user);
   }
 
   append(author: Entry["author"], text: Text, content: Content = { kind: "message", text, message: text }): void {
-    this.room!.log.push({ ...content, author, time: ++this.#time, isTrimmed: false, isRemoved: false });
+    this.room!.log.push({ ...content, author, time: ++this.#time, isTrimmed: false, isLingering: false, isRemoved: false });
   }
 
   redact(message: Text): void {
@@ -208,23 +245,35 @@ export class Model {
     for (const removal of [...this.#cluster.removals, ...erasures]) this.#apply(removal);
     for (const entry of original?.log ?? []) if (entry.isRemoved) this.#apply({ kind: "redaction", message: entry.text });
     if (grants === "current") this.#keepRevocations(room, original);
-    for (const user of room.grants.keys()) if (this.#sinceAfterRevocation(user) === Infinity) this.#recordGrant(user);
+    for (const user of room.grants.keys()) {
+      const change = this.#lastChange(user);
+      if (change && !change.start) this.#recordGrant(user);
+    }
   }
 
   #keepRevocations(room: Room, original: Room | undefined): void {
     if (original) {
-      // A grant keeps its start. If it hides any history, it shows no more of the backup than the backup's grant did.
-      const end = (room.log.at(-1)?.time ?? 0) + 1;
-      for (const [user, grant] of original.grants) {
-        if (grant.since > 0) grant.since = Math.max(grant.since, room.grants.get(user)?.since ?? end);
-      }
+      for (const [user, grant] of original.grants) grant.start = this.#carry(grant.start, room.grants.get(user)?.start);
       room.grants = original.grants;
-    } else {
-      for (const [user, grant] of room.grants) {
-        grant.since = Math.max(grant.since, this.#sinceAfterRevocation(user) ?? 0);
-        if (grant.since === Infinity) room.grants.delete(user);
-      }
+      return;
     }
+    for (const [user, grant] of room.grants) {
+      const change = this.#lastChange(user);
+      if (!change) continue;
+      const start = change.start && this.#carry(change.start, grant.start);
+      if (!start) room.grants.delete(user);
+      else if (start.since >= grant.start.since) grant.start = start;
+    }
+  }
+
+  /** Finds a start in the restored log, where `saved` is the same user's. A log that lacks the start is hidden as a whole. */
+  #carry({ origin, since }: Start, saved: Start | undefined): Start {
+    if (origin === 0) return BEGINNING;
+    const { starts } = this.room!;
+    const known = [since, origin, ...(saved?.origin === origin ? [saved.since] : [])];
+    const found = known.find((time) => starts.has(time)) ?? ++this.#time;
+    starts.add(found);
+    return { origin, since: found };
   }
 
   replaceCluster(): void {
@@ -286,7 +335,7 @@ export class Model {
   #since(user: User, isExempt: boolean): number {
     if (!this.room) return Infinity;
     if (this.room.access === "token" || isExempt) return 0;
-    return this.room.grants.get(user)?.since ?? Infinity;
+    return this.room.grants.get(user)?.start.since ?? Infinity;
   }
 
   #erasuresInPlace(backup: number): Removal[] {
@@ -315,10 +364,10 @@ export class Model {
 
   #recordGrant(user: User): void {
     const { created, grants } = this.room!;
-    this.#cluster.revocations.push({ room: created, user, since: grants.get(user)?.since ?? Infinity });
+    this.#cluster.revocations.push({ room: created, user, start: grants.get(user)?.start });
   }
 
-  #sinceAfterRevocation(user: User): number | undefined {
-    return this.#cluster.revocations.findLast((change) => change.room === this.room?.created && change.user === user)?.since;
+  #lastChange(user: User): GrantChange | undefined {
+    return this.#cluster.revocations.findLast((change) => change.room === this.room?.created && change.user === user);
   }
 }

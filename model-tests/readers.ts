@@ -70,9 +70,10 @@ export async function checkReader(
   const who = `${credential.user} on ${name} from ${from}`;
   const refusal = refusalOf(model, system, credential, transport.action);
   const expected = refusal ? [] : texts(entries.filter(({ kind }) => !transport.isPlain || kind !== "edit"));
-  assertSubset(textsIn(items), expected, `a transport leaks: ${who} reads`);
+  const found = model.withoutLingering(textsIn(items), credential.user, false);
+  assertSubset(found, expected, `a transport leaks: ${who} reads`);
   assertSame(end, refusal, `a transport's access is wrong: ${who} gets`);
-  assertSame(textsIn(items), expected, `a transport is incomplete: ${who} reads`);
+  assertSame(found, expected, `a transport is incomplete: ${who} reads`);
   const misplaced = items.find(({ offset }, index) => offset !== start!.from + index);
   assert(transport.isPlain || !misplaced, `a transport has a gap or a repeat: ${who} gets offset ${misplaced?.offset}`);
 }
@@ -104,10 +105,9 @@ export async function checkFollowers(model: Model, system: System): Promise<void
         assert(isInterrupted || mayEnd.includes(end), `a follower is cut off: ${who} gets ${end}`);
         follower.reconnect(system.cluster.next().url);
       }
-      assert(
-        !end && start?.life === system.life && next >= system.head,
-        `a follower is stuck: ${who} is at ${next}, and its end is ${end}`,
-      );
+      // Centrifuge's epoch goes on with the lives that a restored room continues.
+      const isInLife = start?.life?.startsWith(system.life!);
+      assert(!end && isInLife && next >= system.head, `a follower is stuck: ${who} is at ${next}, and its end is ${end}`);
     });
     assertSubset(follower.received, follower.allowed, `a follower gets too much: ${who} received`);
     if (!following) continue;

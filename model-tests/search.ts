@@ -18,10 +18,11 @@ export function drawWorld(seed: number, isThorough: boolean): World {
 
 /** Each sequence omits some operations, so that the others meet more often (swarm testing). */
 export function drawSequence(seed: number, isThorough: boolean): Step[] {
-  const available = Object.keys(OPERATIONS).filter((name) => isThorough || !OPERATIONS[name]!.isCostly);
-  const optional = available.filter((name) => !ESSENTIAL.includes(name));
+  const costly = Object.keys(OPERATIONS).filter((name) => OPERATIONS[name]!.isCostly);
+  const required = isThorough && seed % 4 === 3 ? [...ESSENTIAL, ...costly] : ESSENTIAL;
+  const optional = Object.keys(OPERATIONS).filter((name) => !ESSENTIAL.includes(name) && !costly.includes(name));
   const sequences = fc.subarray(optional, { minLength: 8 }).chain((chosen) => {
-    const names = [...ESSENTIAL, ...chosen];
+    const names = [...required, ...chosen];
     const steps = names.map((name) => {
       const { weight, args } = OPERATIONS[name]!;
       const words = fc.tuple(fc.constant(name), ...args.map((values) => fc.constantFrom(...values)));

@@ -1,16 +1,19 @@
 /** Operations on the log: long runs of items, redactions of items that are not messages, and retention. */
 import assert from "node:assert/strict";
+import { setTimeout as sleep } from "node:timers/promises";
 import { assertSame } from "../assertions.js";
 import { check } from "../checks.js";
-import { type Entry, type Model, USERS, type User } from "../model.js";
+import { type Entry, type Model, texts, USERS, type User } from "../model.js";
 import { isPart } from "../system/receiver.js";
 import type { System } from "../system/system.js";
-import { textOf } from "../text.js";
+import { textOf, textsIn } from "../text.js";
 import { AGES, type Age, canWrite, type Operation, operation, pick } from "./operation.js";
 
 /** More than a page, a batch of an import or a round of retention holds. */
 const FILLER_BATCHES = 3;
 const FILLER_BATCH = 500;
+/** How long the parts of a trimmed stream keep their content. */
+const LINGER_MS = 60_000;
 
 /** A reaction to no message: an item without a text, which only the log shows. */
 function filler(): object {
@@ -96,6 +99,21 @@ export const ITEM_OPERATIONS: Record<string, Operation> = {
       model.trimBefore(first);
       await system.untilQuiet();
       await trimBefore(system, first ? system.offsets.get(first.text)! : await system.publishAll([filler()]));
+    },
+  }),
+
+  /** Waits until the parts of trimmed streams have lost their content. */
+  outlastParts: operation({
+    weight: 2,
+    args: [],
+    isCostly: true,
+    when: ({ model }) => model.log.some((entry) => entry.isLingering && !entry.isRemoved),
+    async run({ model, system }) {
+      for (const entry of model.log) entry.isLingering = false;
+      await sleep(LINGER_MS);
+      await system.until(async () => {
+        assertSame(textsIn(await system.history()), texts(model.retained()), "a trimmed stream stays: the log has");
+      });
     },
   }),
 
