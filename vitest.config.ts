@@ -19,6 +19,7 @@ const SLOW = [
   "examples/test/team-chat/reading.test.ts",
   "examples/test/team-chat/restore.test.ts",
   "examples/test/tutorial.test.ts",
+  "model-tests/stories.test.ts",
 ];
 
 /** Files that start their own nodes, in packages whose other files share a cluster. */

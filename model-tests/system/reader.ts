@@ -13,7 +13,7 @@ export interface Source {
 }
 
 /** After these, a client tries again. */
-const INTERRUPTIONS = ["closed", "moved", "unavailable", "timeout"];
+const INTERRUPTIONS = ["closed", "moved", "unavailable", "timeout", "rate_limited"];
 
 export class Reader {
   readonly items: Item[] = [];

@@ -284,14 +284,15 @@ export class System {
     return this.cluster.next().command(this.#token("operator"), ...args);
   }
 
-  /** With three nodes, it repeats a request that is `unavailable`, because an election may outlast `gateway.hold`. */
+  /** Repeats a request that is `rate_limited`. With three nodes also one that is `unavailable`: an election may outlast `gateway.hold`. */
   async #fetch<Body>(sender: Sender, method: string, url: string, json?: object): Promise<Reply<Body>> {
     const headers = { authorization: `Bearer ${this.#token(sender)}`, "content-type": "application/json", "roomkeeper-admin": "1" };
     const deadline = Date.now() + this.#timeoutMs;
     for (; ; await sleep(100)) {
       const reply = await fetch(url, { method, headers, body: json ? JSON.stringify(json) : null });
       const body = JSON.parse((await reply.text()) || "{}");
-      if (reply.status === 503 && this.cluster.nodes.length > 1 && Date.now() < deadline) continue;
+      const isRepeated = reply.status === 429 || (reply.status === 503 && this.cluster.nodes.length > 1);
+      if (isRepeated && Date.now() < deadline) continue;
       return { status: reply.status, error: body.error?.code, texts: textsIn(body), body };
     }
   }
