@@ -1,16 +1,30 @@
 /** Draws a sequence from a seed, and shrinks it if it fails. */
 import fc from "fast-check";
+import { USERS } from "./model.js";
 import { OPERATIONS } from "./operations.js";
 import { LAST_STEPS, type Outcome, type RunOptions, runSequence, type Step, type World } from "./sequence.js";
 
 const STEPS = 80;
 /** Without these, most other operations would be skipped. */
 const ESSENTIAL = ["publish", "grant", "create", "backUp", "online", "rejoin"];
+/** Each sequence draws one of these groups often, because many faults need five or more steps in one order. */
+const FOCUSES = [
+  ["follow", "backUp", "restoreCluster", "revokeToken"],
+  [],
+  ["stream", "redactPart", "backUp", "restoreRoom"],
+  ["announce", "visit", "changeForeign", "delete", "create", "openChannel"],
+  ["grant", "revoke", "publish", "backUp", "restoreRoom", "import"],
+  ["offline", "online", "publish", "revoke", "grant", "retry"],
+  ["edit", "trim", "fill", "redact", "backUp", "restoreRoom", "delete"],
+];
+const FOCUS_FACTOR = 8;
+/** Ann takes most steps, so that one user's steps build on each other. */
+const ACTORS = [...USERS, "ann", "ann"];
 /** Most failing attempts wait for the whole timeout, so shrinking has a shorter one. */
 const SHRINK_TIMEOUT_MS = 4_000;
 const SHRINK_MS_MAX = 300_000;
 
-/** Sixty consecutive seeds cover every combination. Only a thorough run has three nodes. */
+/** The periods have no common factor, so consecutive seeds cover every combination. Only a thorough run has three nodes. */
 export function drawWorld(seed: number, isThorough: boolean): World {
   const starts = ["open", "private", "private", "open", "empty"] as const;
   return { hasApp: seed % 4 === 2, nodes: isThorough && seed % 3 === 0 ? 3 : 1, start: starts[seed % starts.length]! };
@@ -18,15 +32,14 @@ export function drawWorld(seed: number, isThorough: boolean): World {
 
 /** Each sequence omits some operations, so that the others meet more often (swarm testing). */
 export function drawSequence(seed: number, isThorough: boolean): Step[] {
-  const costly = Object.keys(OPERATIONS).filter((name) => OPERATIONS[name]!.isCostly);
-  const required = isThorough && seed % 4 === 3 ? [...ESSENTIAL, ...costly] : ESSENTIAL;
-  const optional = Object.keys(OPERATIONS).filter((name) => !ESSENTIAL.includes(name) && !costly.includes(name));
+  const available = Object.keys(OPERATIONS).filter((name) => isThorough || !OPERATIONS[name]!.isCostly);
+  const focus = FOCUSES[seed % FOCUSES.length]!.filter((name) => available.includes(name));
+  const optional = available.filter((name) => !ESSENTIAL.includes(name));
   const sequences = fc.subarray(optional, { minLength: 8 }).chain((chosen) => {
-    const names = [...required, ...chosen];
-    const steps = names.map((name) => {
+    const steps = [...new Set([...ESSENTIAL, ...focus, ...chosen])].map((name) => {
       const { weight, args } = OPERATIONS[name]!;
-      const words = fc.tuple(fc.constant(name), ...args.map((values) => fc.constantFrom(...values)));
-      return { weight, arbitrary: words.map((step) => step.join(" ")) };
+      const words = fc.tuple(fc.constant(name), ...args.map((values) => fc.constantFrom(...(values === USERS ? ACTORS : values))));
+      return { weight: focus.includes(name) ? FOCUS_FACTOR * weight : weight, arbitrary: words.map((step) => step.join(" ")) };
     });
     return fc.array(fc.oneof(...steps), { minLength: STEPS, maxLength: STEPS });
   });

@@ -10,10 +10,10 @@ import { type Text, textOf } from "./text.js";
 /** An operation's name and its arguments, such as `grant bob now`. */
 export type Step = string;
 
-/** The steps before a sequence. In a private room, Eve has no grant. In an empty one, nobody has. */
+/** The steps before a sequence. In a private room, Eve has no grant. In an empty one, nobody has, and the oldest backup has no item. */
 export const STARTS = {
   private: ["create granted", "grant ann beginning", "grant bob beginning"],
-  empty: ["create granted"],
+  empty: ["create granted", "backUp"],
   open: ["create token"],
 } satisfies Record<string, Step[]>;
 

@@ -14,7 +14,7 @@ const STORIES = {
   "a stream does not continue after a lost part":
     "plain, stream ann part, stream ann part, backUp, stream ann part, restoreRoom newest, stream ann end",
   "a grant keeps its start through the restore of an empty room":
-    "plain empty, backUp, grant ann beginning, publish ann, grant eve now, backUp, restoreRoom oldest, restoreRoom newest",
+    "plain empty, grant ann beginning, publish ann, grant eve now, backUp, restoreRoom oldest, restoreRoom newest",
   "server-sent events continue through two restores":
     "plain, publish ann, backUp, follow ann events, restoreCluster newest, restoreCluster newest, publish bob",
   "a Centrifuge reader chooses no options": "plain open, delete, openChannel user access, delete, openChannel visitor retention",

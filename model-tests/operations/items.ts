@@ -45,7 +45,7 @@ async function trimBefore(system: System, first: number): Promise<void> {
 export const ITEM_OPERATIONS: Record<string, Operation> = {
   /** Writes 1,500 items. Only the first and the last have a text. */
   fill: operation({
-    weight: 4,
+    weight: 2,
     args: [["reactions", "parts"]],
     isCostly: true,
     when: ({ model, system }) => model.room && system.head - system.first < FILLER_BATCH,

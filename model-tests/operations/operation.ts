@@ -19,7 +19,7 @@ export interface Operation<Args extends string[] = string[]> {
   /** Its relative frequency. */
   weight: number;
   args: Choices<Args>;
-  /** Whether only every fourth sequence of a thorough run has it. */
+  /** Whether the quick tier leaves it out. */
   isCostly?: true;
   /** The step is skipped unless this returns a truthy value. */
   when?(context: Context, ...args: Args): unknown;

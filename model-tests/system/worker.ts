@@ -1,7 +1,9 @@
-/** A backend that reads the room through a consumer, and commits each item. */
+/** A backend that reads the room through a consumer, and commits after each text, and now and then between texts. */
 import type { Client } from "@roomkeeper/client";
 import { type Text, textsIn } from "../text.js";
 import { createClient, filteredSocket } from "./sdk.js";
+
+const COMMIT_EVERY = 50;
 
 export class Worker {
   readonly processed = new Set<Text>();
@@ -25,8 +27,9 @@ export class Worker {
     // A new name starts at the beginning, also in a restored room.
     const consumer = this.client.room(room).consume(crypto.randomUUID());
     for await (const item of consumer) {
-      for (const text of textsIn(item)) this.processed.add(text);
-      await consumer.commit();
+      const texts = textsIn(item);
+      for (const text of texts) this.processed.add(text);
+      if (texts.length > 0 || item.kind !== "message" || item.offset % COMMIT_EVERY === 0) await consumer.commit();
     }
   }
 }
