@@ -10,7 +10,7 @@ const STORIES = {
   "a trimmed stream's later parts go too": "plain, stream ann part, publish bob, stream ann part, trim 1, outlastParts",
   "a new reader does not get a redacted part": "plain open, stream ann part, stream ann part, redactPart ann newest",
   "restores keep the redaction of a part to that part":
-    "plain, stream ann part, stream ann part, stream ann end, backUp, redactPart ann oldest, restoreRoom newest, restoreRoom newest",
+    "plain, stream ann part, stream ann part, stream ann end, backUp, restart, redactPart ann oldest, restoreRoom newest, restoreRoom newest",
   "a stream does not continue after a lost part":
     "plain, stream ann part, stream ann part, backUp, stream ann part, restoreRoom newest, stream ann end",
   "a grant keeps its start through the restore of an empty room":
