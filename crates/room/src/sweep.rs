@@ -35,9 +35,10 @@ impl<R: Rows> Applier<'_, R> {
             if waits || (due.time > now && !self.is_orphan(due)?) {
                 continue;
             }
-            // The owner also finds parts for which nothing is scheduled.
-            let unscheduled = matches!(due.what, DueKind::Parts(_)).then_some(0);
-            let Some(len) = self.overlay.run().due(due)?.or(unscheduled) else { continue };
+            let Some(len) = self.overlay.run().due(due)? else {
+                self.schedule_found_parts(due, now)?;
+                continue;
+            };
             if let DueKind::Grants(below) = due.what {
                 self.overlay.run().delete_due(due.clone());
                 let done = self.sweep_grants((due.life, below), left, now)?;
@@ -69,6 +70,15 @@ impl<R: Rows> Applier<'_, R> {
             effects.extend(effect);
         }
         Ok(Outcome::Swept)
+    }
+
+    /// Schedules the parts that the owner's [search](crate::trimmed_parts::page) has found. Their stream may have been trimmed just now.
+    fn schedule_found_parts(&mut self, due: &Due, now: Timestamp) -> Result<(), RowsError> {
+        let DueKind::Parts(stream) = due.what else { return Ok(()) };
+        let slot = self.overlay.find_life(due.life)?;
+        let Some((room, run)) = slot.and_then(|slot| self.overlay.open(slot)) else { return Ok(()) };
+        room.remove_parts_later(run, stream, now)?;
+        room.trim_leading_parts_soon(run, now)
     }
 
     /// Whether a due may be swept early: see `orphans.rs`.

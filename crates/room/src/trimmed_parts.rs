@@ -82,7 +82,7 @@ impl OpenRoom {
 }
 
 /// Searches some of a shard's streams, beginning at the key `from`, for trimmed ones whose parts have content. A search begins at the
-/// empty key. The dues are in no table, and can be swept at once.
+/// empty key. The dues are in no table: sweeping one schedules the removal.
 ///
 /// # Errors
 /// The rows could not be read.
@@ -101,7 +101,7 @@ pub fn page<R: Rows>(rows: &R, from: &[u8]) -> Result<Page, RowsError> {
         if first > Offset::FIRST && read::offset_of(rows, life, stream)?.is_none_or(|offset| offset < first) {
             let due = Due { time: Timestamp(0), life, what: DueKind::Parts(stream) };
             page.orphans.extend(has_work(rows, life, first, stream)?.then_some(due));
-            // One stream can be all the work of a sweep.
+            // Examining one stream's parts can be all the work of a page.
             page.next = after(life, stream);
             break;
         }

@@ -197,6 +197,9 @@ fn owner_finds_the_parts_that_format_4_has_left() {
         assert!(shard.stores("secret"));
         shard.ok(Command::Sweep(search(&shard)));
         shard.sweep();
+        assert_eq!(shard.stores("secret"), left > 1, "parts behind a retained message get their minute");
+        shard.index += trimmed_parts::GRACE_MS;
+        shard.sweep();
         assert!(shard.stores("kept") && !shard.stores("secret"));
         assert_eq!((shard.items().len(), search(&shard)), (left, Vec::new()));
     }
