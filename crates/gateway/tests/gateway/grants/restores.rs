@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::{create_team, rest, socket};
 use crate::common::{Cluster, Events, Served, two_nodes};
-use crate::transfer::{export, restore, restore_deleted};
+use crate::transfer::{export, restore};
 
 /// The room `team`. Imports go through a node that does not own it.
 struct Team {
@@ -105,10 +105,10 @@ async fn new_grant_at_a_lower_offset_does_not_pass_for_the_saved_one() {
         team.restore(&empty).await;
         team.send("ann", "revoke", json!({ "user": "eve" })).await;
         team.invite_eve().await;
-        match is_deleted {
-            true => restore_deleted(&team.node, "team", &full).await,
-            false => team.restore(&full).await,
+        if is_deleted {
+            team.send("ann", "delete", json!({})).await;
         }
+        team.restore(&full).await;
         assert_eq!(team.read_by("eve").await, "", "deleted: {is_deleted}");
     }
 }
