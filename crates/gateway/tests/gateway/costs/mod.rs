@@ -105,7 +105,7 @@ async fn user_in_debt_is_refused_at_every_node_and_others_are_served() {
         eve.client.ok("join", json!({ "room": "a" })).await;
     }
     assert!(owner.scrape().value("limited_total{limit=\"user_work\"}") >= 12.0);
-    tokio::time::sleep(Duration::from_secs(20)).await;
+    limit_work(&owner, 0);
     eve.client.ok("publish", publish()).await;
 }
 

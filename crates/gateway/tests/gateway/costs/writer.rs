@@ -86,7 +86,7 @@ impl Writer {
     /// The pushes until the node has nothing more to send.
     pub(super) async fn pushes(&mut self) -> Vec<Value> {
         let mut pushes = Vec::new();
-        while !self.client.is_quiet_for(Duration::from_millis(300)).await {
+        while !self.client.is_quiet_for(Duration::from_millis(50)).await {
             pushes.extend(self.client.so_far());
         }
         pushes
