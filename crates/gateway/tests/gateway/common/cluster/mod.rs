@@ -426,7 +426,9 @@ impl Cluster {
             state.rows.apply_writes(&writes);
             outcome
         };
-        for (_, hub) in self.0.nodes.lock().iter() {
+        // Without the lock, because a hub's listeners may ask where a shard is.
+        let hubs: Vec<_> = self.0.nodes.lock().iter().map(|(_, hub)| hub.clone()).collect();
+        for hub in hubs {
             hub.applied(shard, effects.clone());
         }
         outcome
