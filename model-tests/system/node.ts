@@ -9,6 +9,7 @@ import { SECRET } from "../../clients/typescript/test/support/tokens.js";
 import { API_KEY } from "./tokens.js";
 
 const START_MS_MAX = 60_000;
+const PROBE_MS_MAX = 10_000;
 
 function binary(): string {
   const path = process.env["ROOMKEEPER_BIN"];
@@ -105,7 +106,7 @@ export class Node {
   }
 
   #isReady(): Promise<boolean> {
-    return fetch(`${this.url}/readyz`).then(
+    return fetch(`${this.url}/readyz`, { signal: AbortSignal.timeout(PROBE_MS_MAX) }).then(
       (reply) => reply.ok,
       () => false,
     );

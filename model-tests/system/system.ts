@@ -35,6 +35,8 @@ const USER_ACTIONS = ["create", "publish", "subscribe", "history", "presence"];
 const OPERATOR: Credential = { user: "operator", rooms: "*", actions: [...USER_ACTIONS, "manage", "delete"], role: "admin" };
 const PLACE = "place";
 const PAGE_MAX = 1_000;
+/** Longer than the nodes' `command_timeout`. */
+const REQUEST_MS_MAX = 60_000;
 
 export interface SystemOptions {
   hasApp: boolean;
@@ -289,7 +291,10 @@ export class System {
     const headers = { authorization: `Bearer ${this.#token(sender)}`, "content-type": "application/json", "roomkeeper-admin": "1" };
     const deadline = Date.now() + this.#timeoutMs;
     for (; ; await sleep(100)) {
-      const reply = await fetch(url, { method, headers, body: json ? JSON.stringify(json) : null });
+      const request = { method, headers, body: json ? JSON.stringify(json) : null, signal: AbortSignal.timeout(REQUEST_MS_MAX) };
+      const reply = await fetch(url, request).catch((cause: unknown) => {
+        throw new Error(`a request gets no reply: ${method} ${url}, ${cause}`, { cause });
+      });
       const body = JSON.parse((await reply.text()) || "{}");
       const isRepeated = reply.status === 429 || (reply.status === 503 && this.cluster.nodes.length > 1);
       if (isRepeated && Date.now() < deadline) continue;
