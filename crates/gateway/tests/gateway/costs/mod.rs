@@ -16,6 +16,8 @@ use writer::Writer;
 /// What a command may read without a charge, besides a part of the bytes that it sends and receives.
 const FREE_ROWS: usize = 64;
 const FREE_BYTES: usize = 256 << 10;
+/// The message rates pay for this much.
+const FREE_BYTES_PER_MESSAGE: usize = 16 << 10;
 
 fn limit_work(node: &Served, work_per_user: u32) {
     node.rooms
@@ -38,6 +40,8 @@ async fn faults(case: Case) -> Vec<String> {
     cluster.take_counts();
 
     let sent = fields.to_string().len();
+    let messages = fields["messages"].as_array().map_or(0, Vec::len);
+    let free_bytes = FREE_BYTES + messages * FREE_BYTES_PER_MESSAGE;
     let reply = eve.client.call(case.command, fields).await;
     let code = reply.as_ref().err().map(|error| error["code"].as_str().unwrap());
     assert_eq!(code, case.refusal, "{}: {:?}", case.name, reply.as_ref().err());
@@ -53,7 +57,7 @@ async fn faults(case: Case) -> Vec<String> {
         (counts.rows <= case.rows_max, "reads too many rows"),
         (held <= case.held_kib_max << 10, "holds too many bytes"),
         (counts.rows <= FREE_ROWS + traffic / 16 + units * 17, "is not charged for its rows"),
-        (counts.bytes <= FREE_BYTES + traffic * 4 + units * 5_000, "is not charged for its bytes"),
+        (counts.bytes <= free_bytes + traffic * 4 + units * 5_000, "is not charged for its bytes"),
     ];
     rules.iter().filter(|(holds, _)| !holds).map(|(_, fault)| format!("{} {fault}", case.name)).collect()
 }

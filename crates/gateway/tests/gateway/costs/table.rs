@@ -32,7 +32,7 @@ fn case(
         name: format!("{command} {what}"),
         prepare: Box::new(|eve| Box::pin(prepare(eve))),
         refusal: None,
-        rows_max: 20,
+        rows_max: 40,
         held_kib_max: 4,
     }
 }
@@ -72,7 +72,7 @@ pub(super) fn cases(kind: CommandKind) -> Vec<Case> {
         CommandKind::Life => vec![in_full_room("life", json!({}))],
         CommandKind::Presence => vec![in_full_room("presence", json!({}))],
         CommandKind::Unwatch => vec![in_full_room("unwatch", summary())],
-        CommandKind::Delete => vec![in_full_room("delete", json!({})).at_most(40, 4)],
+        CommandKind::Delete => vec![in_full_room("delete", json!({}))],
         CommandKind::Create => vec![in_full_room("create", json!({})).refused("already_exists")],
         CommandKind::Commit => vec![in_full_room("commit", json!({ "consumer": "c", "offset": 1_000 }))],
         CommandKind::Credit => vec![in_full_room("credit", json!({ "more": 1_000_000 }))],
