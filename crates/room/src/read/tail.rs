@@ -5,7 +5,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::ops::Range;
 
-use roomkeeper_types::{LifeId, Offset, Timestamp, UserId, Via};
+use roomkeeper_types::{ItemKind, LifeId, Offset, Timestamp, UserId, Via};
 
 use super::RoomInfo;
 use super::current::{CurrentMessage, Detail};
@@ -19,7 +19,7 @@ const ITEMS_MAX: u64 = 10_000;
 const BYTES_MAX: usize = 16 << 20;
 
 /// Which of a room's newest items are [unread](Item::is_unread), and whose they are. It reaches only as far back as its users
-/// need. Replace it after a redaction, and after an error.
+/// need. Replace it after a step of an erasure, which appends no item, and after an error.
 #[derive(Debug, Default)]
 pub struct Tail {
     life: Option<LifeId>,
@@ -41,6 +41,10 @@ impl Tail {
         if self.life == Some(room.life) && self.covered.end >= floor {
             let mut bytes = 0;
             MessageLog::scan(rows, room.life, self.covered.end..room.next, Order::Forward, |item| {
+                // Its target may be among the counted messages, so the tail begins again below.
+                if item.attributes().kind == ItemKind::Redaction {
+                    return false;
+                }
                 self.covered.end = item.offset.next();
                 bytes += item.size();
                 if item.is_unread() {

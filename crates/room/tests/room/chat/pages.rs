@@ -76,9 +76,8 @@ proptest! {
 
         let mut tail = Tail::default();
         for command in after.chunks(1) {
-            shard.effects.clear();
             shard.run(command);
-            if shard.effects.iter().any(|effect| matches!(effect, Effect::Redacted { .. })) {
+            if matches!(command, [Command::Erase(_)]) {
                 tail = Tail::default();
             }
             let (info, items) = (shard.info(), shard.items());
