@@ -76,17 +76,11 @@ export async function checkPages(model: Model, system: System, user: User): Prom
   assertSame(jump.status, isReadable ? 200 : 404, `a jump is wrong: ${user} gets`);
 }
 
-/** Only the inbox hears of every trim, so a user without a grant may still see trimmed messages. */
-function inWindow(model: Model, messages: readonly WindowMessage[], user: User): Shown[] {
-  const optional = model.room?.grants.has(user) ? [] : model.visible(user).filter(({ message }) => model.entry(message)?.isTrimmed);
-  return found(messages).filter(({ text }) => !optional.some((entry) => entry.text === text));
-}
-
-async function loadAll(model: Model, window: RoomWindow, user: User): Promise<Shown[]> {
+async function loadAll(window: RoomWindow, user: User): Promise<Shown[]> {
   if (window.getSnapshot().hasOlder) await window.loadOlder();
   const { status, error, messages } = window.getSnapshot();
   assert(status === "live", `a window is not live: that of ${user} is ${status}, with the error ${error}`);
-  return inWindow(model, messages, user);
+  return found(messages);
 }
 
 export async function checkWindows(model: Model, system: System, user: User): Promise<void> {
@@ -97,14 +91,14 @@ export async function checkWindows(model: Model, system: System, user: User): Pr
 
   const messages = messagesOf(model, user);
   const roots = messages.filter(({ ref }) => !ref);
-  assertSame(await loadAll(model, device.window, user), expected(model, roots), `a window is wrong: ${user} sees`);
+  assertSame(await loadAll(device.window, user), expected(model, roots), `a window is wrong: ${user} sees`);
   const root = threadRoot(model);
   if (!root) return;
   const thread = device.openThread(system.ids.get(root)!);
-  assertSame(await loadAll(model, thread, user), threadOf(model, user, root), `a thread's window is wrong: ${user} sees`);
+  assertSame(await loadAll(thread, user), threadOf(model, user, root), `a thread's window is wrong: ${user} sees`);
   const shown = thread.getSnapshot().root;
   const readable = messages.filter(({ text }) => text === root);
-  const shownRoots = inWindow(model, shown?.kind === "message" ? [shown] : [], user);
+  const shownRoots = found(shown?.kind === "message" ? [shown] : []);
   assertSame(shownRoots, expected(model, readable), `a thread's root is wrong: ${user} sees`);
 }
 

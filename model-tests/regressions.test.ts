@@ -9,6 +9,8 @@ const SEQUENCES = {
   "a grant that the flag brought back outlasts the room": "backUp, revoke bob, restoreWithGrants newest, delete, restoreRoom newest",
   "a device follows when a restored grant is lifted": "publish bob, backUp, grant eve now, restoreRoom oldest, grant eve beginning",
   "a grant shows its messages again when a restore is undone": "backUp, grant eve now, publish ann, backUp, import oldest, import newest",
+  "a window without the inbox drops trimmed messages that the user has read":
+    "toggleManage eve, publish ann, publish ann, read eve here, trim 1",
   "a later grant hides an export that is longer than the room":
     "backUp, publish ann, publish ann, backUp, import oldest, revoke bob, grant bob now, import newest",
 };

@@ -70,7 +70,8 @@ export class RoomState<T> {
     const markRead = (offset: number) => this.markRead(offset);
     this.#older = new OlderPages(copy, history, host, changed);
     this.#store = new Store(() => host.connection.withFailure(this.#snapshot()), use);
-    this.#windows = new Windows({ name, host, copy, subscription, history, older: this.#older, use, changed, markRead });
+    const watch = (view: string, args: Json) => this.#view(view, args).store;
+    this.#windows = new Windows({ name, host, copy, subscription, history, older: this.#older, use, changed, markRead, watch });
     this.#people = new People((used) => {
       subscription.use(used);
       this.#joinAgain();

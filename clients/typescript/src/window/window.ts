@@ -11,6 +11,7 @@ import { Store } from "../store.js";
 import { background, LEAVE_MS, pause } from "../time.js";
 import { type Current, LIMIT_MAX, type Page, type PageQuery } from "../wire.js";
 import { MessageRange } from "./range.js";
+import { type TrimmedRoom, watchTrims } from "./trims.js";
 import type { RoomWindow, WindowOptions, WindowSnapshot } from "./types.js";
 import { UnsentOverlay } from "./unsent.js";
 
@@ -22,7 +23,7 @@ const SPREAD_MS_MAX = 5_000;
 type Direction = "backward" | "forward";
 
 /** The parts of a room that its windows use. */
-export interface WindowRoom<T> {
+export interface WindowRoom<T> extends TrimmedRoom<T> {
   readonly name: string;
   readonly host: RoomHost;
   readonly copy: RoomCopy<T>;
@@ -56,6 +57,7 @@ export class LiveWindow<T> {
   readonly #tasks = new Map<Direction | "update", Promise<void>>();
   #leaveTimer: ReturnType<typeof setTimeout> | undefined;
   #streamTimer: ReturnType<typeof setTimeout> | undefined;
+  #unwatchTrims: (() => void) | undefined;
 
   /** @param active the windows that the room tells of its changes */
   constructor(
@@ -83,6 +85,7 @@ export class LiveWindow<T> {
     this.#store.changed();
     queueMicrotask(() => {
       this.#follow();
+      this.#watchTrims();
       if (this.#canRead && !this.#error && (!this.#isLoaded || this.#range?.nextOutdated(1)))
         void this.#run("update", () => this.#update());
     });
@@ -144,9 +147,21 @@ export class LiveWindow<T> {
     }
     this.#leaveTimer = background(() => {
       this.active.delete(this);
+      this.#watchTrims();
       this.#discard({ keepsPlace: false });
       this.#store.changed();
     }, LEAVE_MS);
+  }
+
+  /** Starts or ends the watch. The summary of the inbox already reports every trim. */
+  #watchTrims(): void {
+    const { name, host, subscription } = this.room;
+    if (this.active.has(this) && subscription.isLive && host.connection.has("pages") && !host.summaries.current(name)) {
+      this.#unwatchTrims ??= watchTrims(this.room);
+    } else {
+      this.#unwatchTrims?.();
+      this.#unwatchTrims = undefined;
+    }
   }
 
   #discard({ keepsPlace }: { keepsPlace: boolean }): void {
