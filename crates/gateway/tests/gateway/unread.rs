@@ -158,6 +158,9 @@ async fn unread_values_of_views_count_too_at_every_node() {
                 writer.publish(None, large()).await;
                 tokio::time::sleep(Duration::from_millis(500)).await;
             }
+            assert!(node.scrape().value("limited_total{limit=\"unread_bytes\"}") > 0.0);
+            // The socket's buffers have taken a few values, and freed their part of the budget.
+            node.rooms.reconfigure(GatewayConfig { max_unread_bytes: 8 << 20, ..config() });
             let mut eve = node.client("/v1/ws").await;
             eve.ok("hello", json!({ "user": "eve" })).await;
             assert_eq!(eve.code("watch", summary(0)).await, "rate_limited", "{is_first_value}, {is_relayed}");

@@ -93,12 +93,12 @@ async fn user_in_debt_is_refused_at_every_node_and_others_are_served() {
     ];
     for node in [&owner, &other] {
         let mut eve = Writer::new(node, "eve").await;
-        let mut bob = Writer::new(node, "bob").await;
         for (command, fields) in commands.clone() {
             let refused = eve.client.call(command, fields.clone()).await.unwrap_err();
             assert_eq!(refused["code"], "rate_limited", "{command}: {refused}");
             assert!(refused["retry_after_ms"].as_u64().unwrap() > 10_000, "{command}: {refused}");
-            bob.client.ok(command, fields).await;
+            // Another user each time, because these reads cause debts too at such a low rate.
+            Writer::new(node, &uuid()).await.client.ok(command, fields).await;
         }
         let answer = node
             .rest()

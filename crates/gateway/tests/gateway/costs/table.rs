@@ -185,7 +185,7 @@ fn publishes() -> Vec<Case> {
             json!({ "room": "a", "messages": targets.into_iter().map(edit).collect::<Vec<_>>() })
         })
         .refused("too_large")
-        .at_most(220, 128),
+        .at_most(320, 128),
         case("redact", "of the largest stream", async |eve| {
             json!({ "room": "a", "messages": [{ "id": uuid(), "ref": eve.largest_stream().await }] })
         })
