@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use roomkeeper_protocol::CommandKind;
 use roomkeeper_rooms::{GatewayConfig, RateLimits};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::common::{Served, config, one_node_with, two_nodes, uuid};
 use table::{Case, cases};
@@ -84,16 +84,18 @@ async fn user_in_debt_is_refused_at_every_node_and_others_are_served() {
     eve.client.ok("redact", json!({ "room": "a", "messages": [{ "id": uuid(), "ref": stream }] })).await;
 
     let publish = || json!({ "room": "a", "messages": [{ "id": uuid(), "data": 1 }] });
-    let commands: [(&str, Value); 5] = [
-        ("publish", publish()),
-        ("history", json!({ "room": "a", "from": "beginning" })),
-        ("page", json!({ "room": "a" })),
-        ("watch", json!({ "room": "a", "view": "~cluster:summary" })),
-        ("rooms", json!({})),
-    ];
+    let commands = || {
+        [
+            ("publish", publish()),
+            ("history", json!({ "room": "a", "from": "beginning" })),
+            ("page", json!({ "room": "a" })),
+            ("watch", json!({ "room": "a", "view": "~cluster:summary" })),
+            ("rooms", json!({})),
+        ]
+    };
     for node in [&owner, &other] {
         let mut eve = Writer::new(node, "eve").await;
-        for (command, fields) in commands.clone() {
+        for (command, fields) in commands() {
             let refused = eve.client.call(command, fields.clone()).await.unwrap_err();
             assert_eq!(refused["code"], "rate_limited", "{command}: {refused}");
             assert!(refused["retry_after_ms"].as_u64().unwrap() > 10_000, "{command}: {refused}");
