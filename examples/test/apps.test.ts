@@ -176,13 +176,14 @@ test("the owner of a time clock dies while it gets what was entered offline: tha
   const user = somebody("ann");
   const device = await openClock(user, 1);
   let victim: string | undefined;
-  device.page.on("websocket", (socket) =>
-    socket.on("framesent", ({ payload }) => {
-      if (victim === undefined || !String(payload).includes('"publish"')) return;
-      killNode(victim);
-      victim = undefined;
-    }),
-  );
+  const killAtPublish = (sent: unknown) => {
+    if (victim === undefined || !String(sent).includes('"publish"')) return;
+    killNode(victim);
+    victim = undefined;
+  };
+  device.page.on("websocket", (socket) => socket.on("framesent", ({ payload }) => killAtPublish(payload)));
+  // Advancing the page's clock can time out a WebSocket that is still opening. The SDK then uses the HTTP fallback.
+  device.page.on("request", (request) => killAtPublish(request.postData()));
   const tasks: string[] = [];
   for (let round = 1; round <= 3; round++) {
     await goOffline(device);
@@ -193,7 +194,7 @@ test("the owner of a time clock dies while it gets what was entered offline: tha
     victim = await ownerOf(`clock:${user}`);
     await goOnline(device);
     await shows(device, ...tasks.map((task, at) => `T – ${at === tasks.length - 1 ? "now" : "T"}  ${task}`).reverse());
-    expect(victim).toBeUndefined();
+    await expect.poll(() => victim).toBeUndefined();
     const expected = tasks.flatMap((task, at) => (at === 0 ? [`start ${task}`] : [`stop ${tasks[at - 1]}`, `start ${task}`]));
     expect(await events(user)).toEqual(expected);
     await allReady();
