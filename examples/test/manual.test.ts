@@ -3,8 +3,8 @@
  *
  * - A page's `console` blocks run in order, in one bash, in an empty folder that the output calls /home/ann.
  * - `$ ` begins a command, which a trailing `\` or a heredoc continues. The other lines are its stdout and stderr.
- * - `…` matches any text within a line, and a line of only `…` any lines. Times, durations, sizes and generated ids match any
- *   other of their kind. A later command may repeat such an id, and gets the real one.
+ * - `…` matches any text within a line, and a line of only `…` any lines. Times, durations, sizes, epochs and generated ids
+ *   match any other of their kind. A later command may repeat such an id, and gets the real one.
  * - A command must succeed, unless the output on the page contains "error", or the next command is `echo $?`.
  * - A command that ends in `&` runs until the page ends. The next one starts once the shown lines have appeared.
  * - A block with `title="FILE"` after its language is written to that file.

@@ -2,13 +2,12 @@
 //!
 //! ```text
 //! lineage    version u8 = 1 │ original life │ count u32 │ (life │ next u64) …
-//!            version u8 = 2 │ as 1 │ uncertain below u64                                 from format 5 on
 //! ```
 
 use bytes::{BufMut, Bytes};
-use roomkeeper_types::{Ancestor, LINEAGE_MAX, LifeId, Offset};
+use roomkeeper_types::{Ancestor, LINEAGE_MAX, LifeId};
 
-use crate::row::{self, V1, V2};
+use crate::row::{V1, read_v1};
 use crate::wire::{Reader, Reason, WriteExt};
 use crate::{Rows, RowsError, keys};
 
@@ -19,35 +18,18 @@ pub(crate) struct LineageRow {
     /// See [`original_life`].
     pub(crate) original: LifeId,
     pub(crate) ancestors: Vec<Ancestor>,
-    /// Replaces the default of [`LineageRow::uncertain_below`], if the import has seen that it lost no part.
-    pub(crate) uncertain_below: Option<Offset>,
 }
 
 impl LineageRow {
-    /// A stream whose newest item is below this offset may have lost parts in a restore. By default, that is any restored stream.
-    pub(crate) fn uncertain_below(&self) -> Offset {
-        let restored_end = self.ancestors.iter().map(|ancestor| ancestor.next).max();
-        self.uncertain_below.or(restored_end).unwrap_or(Offset::FIRST)
-    }
-
     pub(crate) fn encode(&self) -> Bytes {
-        let mut out = vec![if self.uncertain_below.is_some() { V2 } else { V1 }];
+        let mut out = vec![V1];
         out.put_life(self.original);
         put_ancestors(&mut out, &self.ancestors);
-        if let Some(offset) = self.uncertain_below {
-            out.put_u64(offset.get());
-        }
         out.into()
     }
 
     pub(crate) fn decode(key: &[u8], value: &[u8]) -> Result<Self, RowsError> {
-        row::read(key, value, V2, |version, row| {
-            Ok(Self {
-                original: row.life()?,
-                ancestors: read_ancestors(row)?,
-                uncertain_below: (version == V2).then(|| row.offset()).transpose()?,
-            })
-        })
+        read_v1(key, value, |row| Ok(Self { original: row.life()?, ancestors: read_ancestors(row)? }))
     }
 
     pub(crate) fn read<R: Rows>(rows: &R, life: LifeId) -> Result<Option<Self>, RowsError> {

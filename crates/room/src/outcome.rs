@@ -276,9 +276,6 @@ pub enum TargetError {
     /// The part's index shows that the stream lacks an earlier part (gone).
     #[error("is a stream that lacks an earlier part, which was refused or lost in a restore: open a new one")]
     StreamGap,
-    /// The part has no index, and the stream may lack an earlier one (gone).
-    #[error("is a stream that may have lost parts in a restore: send part_index, or open a new one")]
-    StreamRestored,
     /// The stream has reached its bounds (too large).
     #[error("is a stream that would exceed 4,096 parts or 1 MiB: end it, and open a new one")]
     StreamFull,

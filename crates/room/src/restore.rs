@@ -67,7 +67,7 @@ impl RestoreTag {
                 let (original, earlier) = LineageRow::read(rows, life)?
                     .map_or((untagged(former), Vec::new()), |row| (row.original, row.ancestors));
                 let ancestors = Ancestor { life: former, next }.before(&earlier);
-                let row = LineageRow { original, ancestors, uncertain_below: None };
+                let row = LineageRow { original, ancestors };
                 writes.push(Write::Put(keys::lineage(life).into(), row.encode()));
             }
             write(&writes)?;

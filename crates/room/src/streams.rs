@@ -9,9 +9,7 @@ use crate::apply::Stop;
 use crate::hash::Digest;
 use crate::open::OpenRoom;
 use crate::overlay::Run;
-use crate::{
-    NewMessage, Payload, PayloadKind, Publish, Refusal, Rows, RowsError, Rules, Target, TargetError,
-};
+use crate::{NewMessage, Payload, PayloadKind, Publish, Refusal, Rows, RowsError, Target, TargetError};
 
 /// Most parts of a stream before its end: a redaction rewrites them all. Replicas agree on it: never change it.
 pub const PARTS_MAX: usize = 4_096;
@@ -23,8 +21,6 @@ pub const STREAM_BYTES_MAX: usize = 1 << 20;
 struct OpenStream {
     parts: u64,
     bytes: u64,
-    /// Whether a restore may have lost its latest parts. Then only a part with an index continues it.
-    is_uncertain: bool,
 }
 
 /// Removes the indexes from the parts of a publish, and returns them by id. A retry is then the same message with or without its index.
@@ -71,12 +67,8 @@ pub(crate) fn check_parts<R: Rows>(
         };
         let refuse = |error| Refusal::Target { index, id: new.id, target, error };
         let open = stream.as_mut().map_err(|error| refuse(*error))?;
-        match part_indexes.get(&new.id) {
-            Some(before) if u64::from(*before) > open.parts => {
-                return Err(refuse(TargetError::StreamGap).into());
-            }
-            None if open.is_uncertain => return Err(refuse(TargetError::StreamRestored).into()),
-            Some(_) | None => open.is_uncertain = false,
+        if part_indexes.get(&new.id).is_some_and(|before| u64::from(*before) > open.parts) {
+            return Err(refuse(TargetError::StreamGap).into());
         }
         open.parts += 1;
         open.bytes += new.payload.bytes.len() as u64;
@@ -99,7 +91,6 @@ impl OpenRoom {
         now: Timestamp,
     ) -> Result<Result<OpenStream, TargetError>, RowsError> {
         let counts = self.relation_counts(run, id)?;
-        let mut is_uncertain = false;
         let is_over = if publish.via == Via::Client {
             let Target::Kept(opening) = self.target(run, id)? else { return Ok(Err(TargetError::NoStream)) };
             let attributes = opening.attributes();
@@ -109,7 +100,6 @@ impl OpenRoom {
                 return Ok(Err(TargetError::NoStream));
             }
             let newest = self.item(run, counts.last_part.max(opening.offset))?;
-            is_uncertain = run.rules >= Rules::Format5 && newest.offset < self.uncertain_below(run)?;
             attributes.is_redacted || newest.progress(now) != Progress::Streaming
         } else {
             // A call goes on when retention has trimmed the beginning of its answer.
@@ -117,7 +107,7 @@ impl OpenRoom {
         };
         Ok(match is_over {
             true => Err(TargetError::StreamOver),
-            false => Ok(OpenStream { parts: counts.parts, bytes: counts.part_bytes, is_uncertain }),
+            false => Ok(OpenStream { parts: counts.parts, bytes: counts.part_bytes }),
         })
     }
 

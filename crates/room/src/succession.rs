@@ -20,14 +20,9 @@ impl OpenRoom {
         Ok(Life { life: self.life, created: self.row.created, access: self.row.options.access, lineage })
     }
 
-    /// See [`LineageRow::uncertain_below`].
-    pub(crate) fn uncertain_below<R: Rows>(&self, run: &mut Run<'_, R>) -> Result<Offset, RowsError> {
-        Ok(self.lineage(run)?.map_or(Offset::FIRST, |row| row.uncertain_below()))
-    }
-
     /// Sets the lineage of a staged room.
     pub(crate) fn set_lineage<R: Rows>(&self, run: &mut Run<'_, R>, ancestors: Vec<Ancestor>) {
-        let row = LineageRow { original: self.life, ancestors, uncertain_below: None };
+        let row = LineageRow { original: self.life, ancestors };
         run.put(keys::lineage(self.life), row.encode());
     }
 
@@ -40,9 +35,6 @@ impl OpenRoom {
             next = self.find_fork(run, replaced)?;
         }
         let is_format_5 = run.rules >= Rules::Format5;
-        if is_format_5 && next >= row.uncertain_below() && self.has_all_parts_of(replaced, next) {
-            row.uncertain_below = Some(replaced.uncertain_below(run)?.min(next));
-        }
         // The oldest life stays last, where a full lineage keeps it.
         let at_end = usize::from(is_format_5 && !row.ancestors.is_empty());
         let lives =
@@ -55,12 +47,6 @@ impl OpenRoom {
         }
         run.put(keys::lineage(self.life), row.encode());
         Ok(())
-    }
-
-    /// Whether the replaced room has no parts from `fork` on, where this room's copy of its log ends.
-    fn has_all_parts_of(&self, replaced: &Self, fork: Offset) -> bool {
-        let parts = |room: &Self| (room.row.first, room.row.relations.map_or(0, |index| index.parts));
-        replaced.row.next == fork || parts(self) == parts(replaced)
     }
 
     /// The offset after the last item that both logs keep, by binary search. Exports of version 1 name no life to compare.

@@ -46,10 +46,9 @@ fn refused_as_a_whole(refusal: &Refusal) -> Error {
             TargetError::Trimmed { first } => {
                 Error { first: Some(first.get()), ..Error::new(ErrorCode::Trimmed, text) }
             }
-            TargetError::Redacted
-            | TargetError::StreamOver
-            | TargetError::StreamGap
-            | TargetError::StreamRestored => Error::new(ErrorCode::Gone, text),
+            TargetError::Redacted | TargetError::StreamOver | TargetError::StreamGap => {
+                Error::new(ErrorCode::Gone, text)
+            }
             TargetError::NotAuthor => Error::new(ErrorCode::Forbidden, text),
             TargetError::NotMessage => Error::bad_request(text),
             TargetError::TooManyEdits | TargetError::StreamFull => Error::new(ErrorCode::TooLarge, text),

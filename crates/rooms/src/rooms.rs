@@ -19,7 +19,7 @@ use tokio_util::task::TaskTracker;
 use crate::app_runtime::AppRuntime;
 use crate::audit::Audit;
 use crate::config::GatewayConfig;
-use crate::customers::Customers;
+use crate::customers::{Customers, Exchange, LocalNode, Nodes};
 use crate::draining::Draining;
 use crate::errors;
 use crate::fanout::Hub;
@@ -95,7 +95,7 @@ impl Rooms {
         let connections = host.connections().unwrap_or_else(own_connections);
         let clients_max = connections.limits().parties[Party::Client as usize];
         let limiter = Limiter::new(&config, clients_max, metrics.limited.clone());
-        limiter.work.charge_writes(&hub, &host);
+        hub.listen_to_effects(Box::new(limiter.work.charge_writes(&host)));
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
         let router = Arc::new(Router::new(host.clone(), reads.clone()));
         let cluster = host.clone();
@@ -150,6 +150,19 @@ impl Rooms {
             apps,
             imports: Semaphore::new(IMPORTS_MAX),
         })
+    }
+
+    /// The questions about customers between this node and `nodes`.
+    ///
+    /// # Panics
+    /// Outside a runtime.
+    pub fn exchange(&self, nodes: impl Nodes) -> Arc<Exchange> {
+        let local = LocalNode {
+            host: self.host.clone(),
+            reads: self.reads.clone(),
+            customers: self.customers.clone(),
+        };
+        Exchange::new(Arc::new(local), nodes)
     }
 
     /// The current settings of the section `gateway`.

@@ -572,6 +572,7 @@ impl Shared {
         };
         let Some(first) = groups.first().filter(|_| !groups.iter().any(may_be_stored)) else { return false };
         state.delete(&groups, &Error::Discarded);
+        state.queue.close_gaps(&groups);
         let ids = groups.iter().flat_map(|group| &group.messages).map(|message| message.id).collect();
         state.delete_content_of(&first.room, &ids, &Error::Discarded);
         self.changed(&mut state, &first.room);

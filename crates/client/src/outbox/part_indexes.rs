@@ -21,6 +21,11 @@ impl PartIndexes {
         self.note(message);
     }
 
+    /// Notes that one part of a stream was discarded.
+    pub(super) fn take_back(&mut self, stream: MessageId) {
+        self.0.entry(stream).and_modify(|next| *next = next.saturating_sub(1));
+    }
+
     /// Notes a queued message. Call it in the order of writing.
     pub(super) fn note(&mut self, message: &NewMessage) {
         let Some(attributes) = &message.attributes else { return };

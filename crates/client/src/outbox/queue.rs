@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use roomkeeper_protocol::{Limits, NewMessage};
-use roomkeeper_types::{ItemKind, MessageId, RoomName, Timestamp, UserId};
+use roomkeeper_types::{Attributes, ItemKind, MessageId, RoomName, Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 
 use super::part_indexes::PartIndexes;
@@ -278,6 +278,30 @@ impl Queue {
             }
         }
         Some(group)
+    }
+
+    /// Lowers the indexes of the parts that follow discarded ones, because the application wants their stream to go on without those.
+    pub(super) fn close_gaps(&mut self, discarded: &[Arc<Group>]) {
+        let place = |attributes: &Attributes| attributes.reference.zip(attributes.part_index);
+        let messages = discarded.iter().flat_map(|group| &group.messages);
+        let gaps: Vec<_> = messages.filter_map(|message| place(message.attributes.as_ref()?)).collect();
+        if gaps.is_empty() {
+            return;
+        }
+        gaps.iter().for_each(|(stream, _)| self.part_indexes.take_back(*stream));
+        let with_parts: Vec<_> = self.groups.values().filter(|group| group.has_parts()).cloned().collect();
+        for before in with_parts {
+            let mut group = Group::clone(&before);
+            for attributes in group.messages.iter_mut().filter_map(|message| message.attributes.as_mut()) {
+                if let Some((stream, index)) = place(attributes) {
+                    let earlier = gaps.iter().filter(|(of, gap)| *of == stream && *gap < index);
+                    attributes.part_index = Some(earlier.fold(index, |index, _| index.saturating_sub(1)));
+                }
+            }
+            if group != *before {
+                self.put(Arc::new(group));
+            }
+        }
     }
 
     /// Whether there is a group with this id.

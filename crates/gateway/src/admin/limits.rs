@@ -56,7 +56,7 @@ struct Limits {
 
 /// Enforces the cluster's limits on this node until `stop`, and returns their routes for the admin port.
 pub fn start(node: Node, rooms: Arc<Rooms>, stop: CancellationToken) -> Routes {
-    let exchange = Exchange::new(rooms.clone(), node.clone());
+    let exchange = rooms.exchange(node.clone());
     let handler: Arc<dyn BackupHandler> = exchange.clone();
     node.serve_usage(Arc::downgrade(&handler));
     let mut records = node.records();

@@ -48,8 +48,7 @@ impl Limited {
     async fn start(subject: &str, limit: Value) -> Self {
         let (cluster, owner, other) = two_nodes().await;
         let peers = Peers::default();
-        let exchanges =
-            [&owner, &other].map(|node| (node.id(), Exchange::new(node.rooms.clone(), peers.clone())));
+        let exchanges = [&owner, &other].map(|node| (node.id(), node.rooms.exchange(peers.clone())));
         for (_, exchange) in peers.0.get_or_init(|| exchanges.to_vec()).clone() {
             tokio::spawn(async move { exchange.run().await });
         }

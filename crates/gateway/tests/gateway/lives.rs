@@ -65,9 +65,7 @@ async fn stream_that_has_lost_a_part_gets_no_end_however_often_it_is_restored() 
         send(step("part", None)).await.unwrap();
         for _ in 0..2 {
             restore(&owner, "a", &backup).await;
-            for index in [None, Some(1)] {
-                assert_eq!(send(step("end", index)).await.unwrap_err()["code"], "gone", "{way:?} {index:?}");
-            }
+            assert_eq!(send(step("end", Some(1))).await.unwrap_err()["code"], "gone", "{way:?}");
         }
         send(step("end", Some(0))).await.unwrap();
     })

@@ -11,9 +11,9 @@ use roomkeeper_types::{NodeId, ShardId};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
+use super::LocalNode;
 use super::exchange::{Exchange, Question};
 use super::stored::owned_shards;
-use crate::rooms::Rooms;
 
 /// Recordings that a node runs at once.
 const RECORDINGS_MAX: usize = 4;
@@ -175,14 +175,14 @@ impl Recorder {
 }
 
 /// Counts at this node for a while.
-pub(super) async fn record(rooms: &Rooms, during: Duration, prefix: String) -> Result<Activity, String> {
+pub(super) async fn record(local: &LocalNode, during: Duration, prefix: String) -> Result<Activity, String> {
     let recording = Arc::new(Recording {
-        node: rooms.host.identity().node,
-        shards: owned_shards(rooms).iter().map(|owned| owned.shard()).collect(),
+        node: local.host.identity().node,
+        shards: owned_shards(local).iter().map(|owned| owned.shard()).collect(),
         prefix,
         tables: Mutex::default(),
     });
-    rooms.customers.recorder.start(&recording)?;
+    local.customers.recorder.start(&recording)?;
     sleep(during.min(Activity::DURING_MAX)).await;
     let mut tables = std::mem::take(&mut *recording.tables.lock());
     Ok(Activity {

@@ -16,10 +16,10 @@ use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep};
 
+use super::LocalNode;
 use super::account::{Findings, Stored};
 use super::rules::AccountId;
 use super::{activity, listing, stored};
-use crate::rooms::Rooms;
 
 /// Longest wait for a node's answer, beyond the time that the question itself takes.
 const ASK_TIMEOUT: Duration = Duration::from_millis(1_200);
@@ -118,7 +118,7 @@ impl Reports {
 
 /// Asks the other nodes about this node's accounts, and answers their questions.
 pub struct Exchange {
-    pub(super) rooms: Arc<Rooms>,
+    pub(super) local: Arc<LocalNode>,
     nodes: Box<dyn Nodes>,
     /// Questions arrive on Raft's runtime, which must not work on them.
     runtime: Handle,
@@ -130,8 +130,8 @@ impl Exchange {
     /// # Panics
     /// Outside a tokio runtime.
     #[must_use]
-    pub fn new(rooms: Arc<Rooms>, nodes: impl Nodes) -> Arc<Self> {
-        Arc::new(Self { rooms, nodes: Box::new(nodes), runtime: Handle::current() })
+    pub(crate) fn new(local: Arc<LocalNode>, nodes: impl Nodes) -> Arc<Self> {
+        Arc::new(Self { local, nodes: Box::new(nodes), runtime: Handle::current() })
     }
 
     /// Keeps this node's accounts up to date. Never returns.
@@ -140,7 +140,7 @@ impl Exchange {
     }
 
     async fn maintain(&self) {
-        let customers = &self.rooms.customers;
+        let customers = &self.local.customers;
         loop {
             customers.ledger.nodes.store(self.nodes.count() as u64, Ordering::Relaxed);
             customers.ledger.sweep(Instant::now());
@@ -148,14 +148,14 @@ impl Exchange {
             let rules = customers.ledger.rules.load_full();
             let prefixes =
                 rules.named().filter_map(|named| named.bytes.prefix().map(str::to_owned)).collect();
-            stored::measure(&self.rooms, prefixes).await;
+            stored::measure(&self.local, prefixes).await;
             sleep(MAINTAIN_EVERY).await;
         }
     }
 
     async fn run_rounds(&self) {
-        let ledger = &self.rooms.customers.ledger;
-        let me = self.rooms.host.identity().node;
+        let ledger = &self.local.customers.ledger;
+        let me = self.local.host.identity().node;
         loop {
             let began = Instant::now();
             let round = ledger.begin_round(began);
@@ -190,7 +190,7 @@ impl Exchange {
                 covered.extend(report.shards.iter().copied());
             }
         }
-        Reports { reports, shard_count: self.rooms.host.shards().get() as usize, errors }
+        Reports { reports, shard_count: self.local.host.shards().get() as usize, errors }
     }
 
     /// The answers, and an error for each node that has none. `takes` is the time that the question itself takes.
@@ -215,27 +215,27 @@ impl Exchange {
 
 impl BackupHandler for Exchange {
     fn answer(&self, question: Bytes) -> BoxFuture<'_, Bytes> {
-        let answering = self.runtime.spawn(answer(self.rooms.clone(), question));
+        let answering = self.runtime.spawn(answer(self.local.clone(), question));
         Box::pin(async { answering.await.unwrap_or_else(|error| failure(&error)) })
     }
 }
 
 /// Returns an encoded `Result`.
-async fn answer(rooms: Arc<Rooms>, question: Bytes) -> Bytes {
+async fn answer(local: Arc<LocalNode>, question: Bytes) -> Bytes {
     match serde_json::from_slice(&question) {
-        Ok(Question::Usage(asked)) => encode(&Ok::<_, String>(report(&rooms, &asked).await)),
-        Ok(Question::BusyOwnRooms) => encode(&Ok::<_, String>(listing::busy_own_rooms(&rooms))),
-        Ok(Question::Activity { during, prefix }) => encode(&activity::record(&rooms, during, prefix).await),
+        Ok(Question::Usage(asked)) => encode(&Ok::<_, String>(report(&local, &asked).await)),
+        Ok(Question::BusyOwnRooms) => encode(&Ok::<_, String>(listing::busy_own_rooms(&local))),
+        Ok(Question::Activity { during, prefix }) => encode(&activity::record(&local, during, prefix).await),
         Err(error) => failure(&error),
     }
 }
 
-async fn report(rooms: &Rooms, asked: &[Asked]) -> Report {
+async fn report(local: &LocalNode, asked: &[Asked]) -> Report {
     let prefixes = asked.iter().filter_map(Asked::prefix).map(str::to_owned).collect();
-    let measured = stored::measure(rooms, prefixes).await;
+    let measured = stored::measure(local, prefixes).await;
     let now = Instant::now();
     let figures = |asked: &Asked| {
-        let counted = rooms.customers.ledger.read(&asked.account, |account| Figures {
+        let counted = local.customers.ledger.read(&asked.account, |account| Figures {
             bytes: None,
             demand: account.demand(now),
             messages_per_second: account.messages_per_second(now),

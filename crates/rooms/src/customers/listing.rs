@@ -6,9 +6,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use super::LocalNode;
 use super::exchange::{Asked, Exchange, Question, Reports};
 use super::rules::{AccountId, Limit, Subject};
-use crate::rooms::Rooms;
 
 /// Users that are listed under the limit of all own rooms.
 const OWN_ROOMS_LISTED: usize = 10;
@@ -60,7 +60,7 @@ impl Listed {
 impl Exchange {
     /// Asks all nodes for the usage of each limit. Takes about two seconds at most.
     pub async fn list(&self) -> Listing {
-        let rules = self.rooms.customers.ledger.rules.load_full();
+        let rules = self.local.customers.ledger.rules.load_full();
         let mut listing = Listing { limits: Vec::new(), own_rooms: Vec::new(), errors: rules.errors.clone() };
         if rules.limits.is_empty() {
             return listing;
@@ -122,8 +122,8 @@ fn usage_at(reports: &Reports, index: usize) -> Usage {
 }
 
 /// The prefixes of the own rooms that are fullest or busiest, as far as this node knows.
-pub(super) fn busy_own_rooms(rooms: &Rooms) -> Vec<String> {
-    let ledger = &rooms.customers.ledger;
+pub(super) fn busy_own_rooms(local: &LocalNode) -> Vec<String> {
+    let ledger = &local.customers.ledger;
     let now = Instant::now();
     let fullest = ledger.top_own_rooms(OWN_ROOMS_LISTED, |account| account.estimate());
     let busiest = ledger.top_own_rooms(OWN_ROOMS_LISTED, |account| account.demand(now) as u64);

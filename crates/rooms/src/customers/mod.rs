@@ -23,9 +23,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use prometheus_client::registry::Registry;
+use roomkeeper_cluster::Reads;
 use roomkeeper_protocol::{Error, ErrorCode};
 
 use crate::fanout::Hub;
+use crate::host::Host;
 use activity::Recorder;
 use ledger::Ledger;
 use stored::Sizes;
@@ -39,7 +41,15 @@ pub(crate) use rules::Bound;
 pub use rules::{Limit, LimitChange, Subject};
 pub(crate) use stored::MESSAGE_OVERHEAD;
 
-/// One node's part in the limits of customers.
+/// The parts of this node that answer questions about customers.
+pub(crate) struct LocalNode {
+    pub(crate) host: Arc<dyn Host>,
+    pub(crate) reads: Reads,
+    pub(crate) customers: Customers,
+}
+
+/// One node's part in the limits of customers. Clones share it.
+#[derive(Clone)]
 pub struct Customers {
     pub(crate) ledger: Arc<Ledger>,
     sizes: Arc<Sizes>,

@@ -11,8 +11,8 @@ use roomkeeper_room::{Rows, RowsError};
 use roomkeeper_types::{RoomName, ShardId};
 use tokio::time::{Instant, timeout_at};
 
+use super::LocalNode;
 use crate::host::{Owned, Route, View};
-use crate::rooms::Rooms;
 
 /// What each stored message counts beyond its data: about what its id and offset take on disk. Otherwise empty messages were free.
 pub(crate) const MESSAGE_OVERHEAD: u64 = 64;
@@ -77,10 +77,10 @@ pub(super) struct Measured {
 }
 
 /// Measures these prefixes, unless their last scan is recent for its cost.
-pub(super) async fn measure(rooms: &Rooms, prefixes: Vec<String>) -> Measured {
-    let owned = owned_shards(rooms);
+pub(super) async fn measure(local: &LocalNode, prefixes: Vec<String>) -> Measured {
+    let owned = owned_shards(local);
     let shards: Arc<[ShardId]> = owned.iter().map(|owned| owned.shard()).collect();
-    let sizes = &rooms.customers.sizes;
+    let sizes = &local.customers.sizes;
     let deadline = Instant::now() + SCAN_WAIT;
     if !prefixes.is_empty()
         && let Ok(turn) = timeout_at(deadline, sizes.scanning.clone().lock_owned()).await
@@ -89,7 +89,7 @@ pub(super) async fn measure(rooms: &Rooms, prefixes: Vec<String>) -> Measured {
             prefixes.iter().filter(|prefix| !sizes.is_current(prefix, &shards)).cloned().collect();
         let views: Vec<View> = owned.iter().map(|owned| owned.view()).collect();
         let (sizes, shards) = (sizes.clone(), shards.clone());
-        let scanning = rooms.reads.wait(move || {
+        let scanning = local.reads.wait(move || {
             let _turn = turn;
             due.into_iter().try_for_each(|prefix| sizes.scan(prefix, &shards, &views))
         });
@@ -106,12 +106,12 @@ pub(super) async fn measure(rooms: &Rooms, prefixes: Vec<String>) -> Measured {
 }
 
 /// The shards that this node owns.
-pub(super) fn owned_shards(rooms: &Rooms) -> Vec<Owned> {
-    let owned = |shard| match rooms.host.route(shard) {
+pub(super) fn owned_shards(local: &LocalNode) -> Vec<Owned> {
+    let owned = |shard| match local.host.route(shard) {
         Route::Owned(owned) => Some(owned),
         Route::Elsewhere(_) | Route::Electing(_) => None,
     };
-    rooms.host.shards().iter().filter_map(owned).collect()
+    local.host.shards().iter().filter_map(owned).collect()
 }
 
 #[derive(Clone, Copy, Default)]

@@ -11,12 +11,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use roomkeeper_room::work::{FREE_UNITS, UNIT_BYTES};
 use roomkeeper_room::{Effect, Rows, RowsError, Visitor};
-use roomkeeper_types::UserId;
+use roomkeeper_types::{ShardId, UserId};
 use tokio::time::{Instant, sleep};
 
 use super::bucket::{Buckets, CurrentRate};
 use super::{Bound, Exceeded};
-use crate::fanout::Hub;
 use crate::host::{Host, Route, View};
 use crate::metrics::{Limit, Limited};
 
@@ -50,11 +49,14 @@ impl WorkAccounts {
         self.users.sweep(now);
     }
 
-    /// Charges the work of the entries that this node applies as their owner. A follower may be replaying old ones.
-    pub(crate) fn charge_writes(self: &Arc<Self>, hub: &Hub, host: &Arc<dyn Host>) {
+    /// A listener that charges the work of the entries that this node applies as their owner. A follower may be replaying old ones.
+    pub(crate) fn charge_writes(
+        self: &Arc<Self>,
+        host: &Arc<dyn Host>,
+    ) -> impl Fn(ShardId, &[Effect]) + Send + Sync + use<> {
         let accounts = Arc::downgrade(self);
         let host = Arc::downgrade(host);
-        hub.listen_to_effects(Box::new(move |shard, effects| {
+        move |shard, effects| {
             for effect in effects {
                 if let Effect::Worked { user, units } = effect
                     && let Some((accounts, host)) = accounts.upgrade().zip(host.upgrade())
@@ -63,7 +65,7 @@ impl WorkAccounts {
                     accounts.charge(user, *units);
                 }
             }
-        }));
+        }
     }
 
     pub(crate) fn charge(&self, user: &UserId, units: u64) {

@@ -25,6 +25,8 @@ const MEASURES = [
   /\b[12]\d{9}(?:\d{3})?\b/,
   // A duration, such as `0.4 ms` or `59m 58s`.
   /\b\d+(?:\.\d+)? ?(?:[nµm]?s|m|min|h|(?:second|minute|hour|day)s?)\b(?: \d+(?:ms|s|m|h)\b)*/,
+  // An epoch, which counts the elections that a shard has needed.
+  /\bepoch"?:? ?\d+\b/,
   // A size.
   /\b\d+(?:\.\d+)? (?:[KMGT]i)?B\b/,
 ];

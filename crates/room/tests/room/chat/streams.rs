@@ -63,10 +63,9 @@ fn part_is_refused_after_a_gap_and_its_index_is_not_stored() {
 }
 
 #[test]
-fn stream_in_a_restored_cluster_continues_only_where_its_index_shows_no_gap() {
+fn stream_in_a_restored_cluster_continues_unless_an_index_shows_a_gap() {
     let mut shard = restored(&restored(&streaming(None), 1), 2);
     assert_eq!(error(&mut shard, indexed(4, End, 2)), TargetError::StreamGap);
-    assert_eq!(error(&mut shard, part("ann", 4, 1, End, "x")), TargetError::StreamRestored);
     shard.ok(indexed(3, Part, 1));
     shard.ok(part("ann", 4, 1, End, "x"));
     shard.ok(open("ann", 5));
