@@ -174,11 +174,17 @@ timing:
 	$(LOCK) sh -c '$(CARGO) build --locked --release --bin roomkeeper && $(CARGO) run --locked --release -p chaos-tests --bin chaos-tests -- timing'
 
 # Roomkeeper, NATS JetStream and Redis in turns, as a table: about an hour and a half. ARGS=--help lists the flags; BINARY names a
-# Roomkeeper binary to measure instead of a new release build.
+# Roomkeeper binary to measure instead of a new release build. ARGS=--real-users measures a chat's users instead, without the peers.
 compare: $(if $(BINARY),,build)
 	$(LOCK) sh -c '$(CARGO) build --locked --profile profiling --bin comparison && install -CD -t target/profiling $(TARGET)/profiling/comparison'
+ifeq ($(filter --real-users,$(ARGS)),)
 	@NATS_SERVER=$$(scripts/peer.sh nats-server) && REDIS_SERVER=$$(scripts/peer.sh redis-server) && export NATS_SERVER REDIS_SERVER && \
 		exec target/profiling/comparison $(if $(BINARY),--binary "$(BINARY)") $(ARGS)
+else
+	scripts/npm.sh run build -w clients/typescript -w comparison/users
+	@NODE=$$(scripts/npm.sh exec --no -- node -p process.execPath) && export NODE && \
+		exec target/profiling/comparison $(if $(BINARY),--binary "$(BINARY)") $(ARGS)
+endif
 
 # Every bug that can be put in on purpose has to be caught. The program that has them is set aside, and the real one put
 # back in its place.

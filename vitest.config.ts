@@ -8,6 +8,7 @@ const SLOW = [
   "clients/typescript/test/browser.test.ts",
   "clients/typescript/test/other-clients.test.ts",
   "clients/typescript/test/soak.test.ts",
+  "comparison/users/test/run.test.ts",
   "console/test/browser.test.ts",
   "console/test/readme.test.ts",
   "console/test/sign-in/sign-in.test.ts",
@@ -26,6 +27,7 @@ const SLOW = [
 const STANDALONE = [
   "clients/typescript/test/other-clients.test.ts",
   "clients/typescript/test/transport/*.test.ts",
+  "comparison/users/test/*.test.ts",
   "console/test/sign-in/*.test.ts",
   "examples/test/dev.test.ts",
   "examples/test/manual.test.ts",

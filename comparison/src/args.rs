@@ -37,6 +37,15 @@ pub(crate) struct Args {
     /// Instead of the table, measure how Roomkeeper recovers and scales in these trials, comma-separated
     #[arg(long, value_name = "TRIAL,…", value_delimiter = ',', conflicts_with_all = ["rows", "against", "json", "hold", "growth"])]
     pub(crate) trials: Vec<Trial>,
+    /// The connections that the user of the trial noisy-neighbour may open to each node, and does
+    #[arg(long, value_name = "N", default_value_t = 1_000, value_parser = RangedU64ValueParser::<usize>::new().range(1..=16_384))]
+    pub(crate) noisy_connections: usize,
+    /// Instead of the table, measure the users of a team chat with the TypeScript SDK, TLS and tokens
+    #[arg(long, conflicts_with_all = ["rows", "json", "hold", "growth", "trials", "text"])]
+    pub(crate) real_users: bool,
+    /// Flags for --real-users, such as `--users 200`; `--real-users -- --help` lists them
+    #[arg(last = true, value_name = "FLAGS")]
+    pub(crate) load_flags: Vec<String>,
     /// Run a part of a trial's crowd, which this JSON describes
     #[arg(long, hide = true)]
     pub(crate) members: Option<String>,
@@ -61,6 +70,9 @@ pub(crate) struct Args {
     /// The Redis server
     #[arg(long, value_name = "FILE", env = "REDIS_SERVER", default_value = "redis-server")]
     pub(crate) redis_server: PathBuf,
+    /// Node.js, for --real-users
+    #[arg(long, value_name = "FILE", env = "NODE", default_value = "node")]
+    pub(crate) node: PathBuf,
 }
 
 impl Args {

@@ -50,7 +50,7 @@ pub(crate) enum Figure {
     /// The p99 without a noisy neighbour, and the factor by which the neighbour raises it.
     P99BeforeMillis,
     P99Growth,
-    /// The neighbour's commands that were run, and those that a limit refused.
+    /// The rounds of its habit that the neighbour completed, and its commands that a limit refused.
     Served,
     Refused,
     OwnerChanges,
@@ -95,7 +95,11 @@ pub(crate) struct Summary {
 impl Summary {
     /// `None`: no run has the figure.
     pub(crate) fn of(runs: &[Figures], figure: Figure) -> Option<Self> {
-        let mut values: Vec<f64> = runs.iter().filter_map(|run| run.get(&figure).copied()).collect();
+        Self::of_values(runs.iter().filter_map(|run| run.get(&figure).copied()))
+    }
+
+    pub(crate) fn of_values(values: impl Iterator<Item = f64>) -> Option<Self> {
+        let mut values: Vec<f64> = values.collect();
         values.sort_by(f64::total_cmp);
         let (min, max) = (*values.first()?, *values.last()?);
         Some(Self { min, median: values[(values.len() - 1) / 2].midpoint(values[values.len() / 2]), max })

@@ -3,6 +3,7 @@
 //! [`rows`] lists what is measured. [`turns`] alternates between the [`systems`], and each [`run`] starts new [`servers`] and puts
 //! a [`load`] on them, whose clients speak the protocols in [`wire`]. [`table`] presents the [`figures`]. [`growth`] measures Roomkeeper
 //! alone, at several sizes of a load, and the [`trials`] its [`recovery`], its [`scale`] and a noisy [`neighbour`].
+//! [`real_users`] measures the load of a chat, through the TypeScript SDK.
 
 mod args;
 mod figures;
@@ -11,6 +12,7 @@ mod load;
 mod machine;
 mod neighbour;
 mod perf;
+mod real_users;
 mod recovery;
 mod rows;
 mod run;

@@ -33,13 +33,9 @@ impl Side {
         Summary::of(&self.runs, figure).filter(|_| !self.has_failed)
     }
 
-    /// The median, and the range if the runs differ.
     fn cell(&self, figure: Figure) -> String {
         match self.summary(figure) {
-            Some(Summary { min, median, max }) if min < max => {
-                format!("{} ({} to {})", format_number(median), format_number(min), format_number(max))
-            }
-            Some(summary) => format_number(summary.median),
+            Some(summary) => format_summary(summary),
             None if self.has_failed => "**failed**".to_owned(),
             None => String::new(),
         }
@@ -95,12 +91,21 @@ pub(crate) fn render_counts(outcomes: &[Outcome]) -> String {
 }
 
 /// Empty if there are no lines.
-fn markdown(head: &[&str], lines: impl Iterator<Item = Vec<String>>) -> String {
+pub(crate) fn markdown(head: &[&str], lines: impl Iterator<Item = Vec<String>>) -> String {
     let body: String = lines.map(|cells| format!("| {} |\n", cells.join(" | "))).collect();
     if body.is_empty() {
         return body;
     }
     format!("| {} |\n{}|\n{body}\n", head.join(" | "), "|---".repeat(head.len()))
+}
+
+/// The median, and the range if the runs differ.
+pub(crate) fn format_summary(Summary { min, median, max }: Summary) -> String {
+    if min < max {
+        format!("{} ({} to {})", format_number(median), format_number(min), format_number(max))
+    } else {
+        format_number(median)
+    }
 }
 
 /// Figures with their names, for a line of progress.

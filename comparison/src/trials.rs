@@ -28,7 +28,7 @@ pub(crate) enum Trial {
     LargeRoom,
     /// All load on one node's shards, for two minutes
     HotNode,
-    /// Another room's latency while one user repeats the most expensive commands, for half of --duration
+    /// Another room's latency while one user repeats the most expensive commands, each for a quarter of --duration
     NoisyNeighbour,
 }
 
@@ -44,7 +44,9 @@ pub(crate) async fn measure(args: &Args, program: &Path, settings: &Settings) ->
                     recovery::rebuild(2_000_000_000, program, &mut servers, settings).await
                 }
                 Trial::Overload => recovery::overload(program, &mut servers, settings).await,
-                Trial::NoisyNeighbour => neighbour::measure(program, &mut servers, settings).await,
+                Trial::NoisyNeighbour => {
+                    neighbour::measure(args.noisy_connections, program, &mut servers, settings).await
+                }
                 Trial::Clients => scale::clients(program, &mut servers).await,
                 Trial::LinkBytes => scale::link_bytes(program, &mut servers).await,
                 Trial::LargeRoom => scale::large_room(program, &mut servers).await,

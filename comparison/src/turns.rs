@@ -15,13 +15,14 @@ use crate::run::{Settings, run};
 use crate::systems::{Kind, System};
 use crate::table::{self, Outcome, Side};
 use crate::text::Text;
-use crate::{growth, machine, scale, trials};
+use crate::{growth, machine, real_users, scale, trials};
 
 /// Does what the command line asks. A failed run fails the comparison, but only after the table.
 pub(crate) async fn compare(args: &Args) -> Result<()> {
     if let Some(plan) = &args.members {
         return scale::run_members(serde_json::from_str(plan).context("--members")?).await;
     }
+    ensure!(args.real_users || args.load_flags.is_empty(), "the flags after `--` need --real-users");
     let rows = args.rows();
     let text = Arc::new(Text::read(&args.text)?);
     let perf = Perf::find().await;
@@ -33,6 +34,9 @@ pub(crate) async fn compare(args: &Args) -> Result<()> {
         perf,
     };
     let ours = System::new("Roomkeeper", Kind::Roomkeeper, &args.binary).context("--binary")?;
+    if args.real_users {
+        return real_users::measure(args, ours).await;
+    }
     if !args.growth.is_empty() {
         return growth::measure(args, &ours.program, &settings).await;
     }

@@ -15,8 +15,8 @@ use serde_json::json;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::wire::json::SUBPROTOCOL;
-use crate::wire::{Connection, Dialect, Endpoint, Event, Handler, Message, Opcode, Upgrade};
+use crate::wire::json::unparsed_socket;
+use crate::wire::{Connection, Endpoint, Event};
 
 const REPORT_EVERY: Duration = Duration::from_millis(50);
 /// The members of a process first connect this far apart, for each of their rooms.
@@ -227,26 +227,8 @@ async fn exchange(
     Ok(frames)
 }
 
-/// A multiplexed socket that reports every frame as a reply.
+/// A user's socket, which reports every frame as a reply.
 pub(super) fn session(address: SocketAddr, user: usize) -> Endpoint {
-    let upgrade = Upgrade { path: "/v1/ws".into(), subprotocol: Some(SUBPROTOCOL), opcode: Opcode::Text };
     let hello = json!({"id": 1, "hello": {"user": format!("user{user}")}});
-    Endpoint {
-        address,
-        upgrade: Some(upgrade),
-        dialect: Box::new(Unparsed),
-        greeting: vec![hello.to_string().into()],
-    }
-}
-
-struct Unparsed;
-
-impl Dialect for Unparsed {
-    fn publish(&self, message: Message<'_>, out: &mut Vec<u8>) {
-        out.extend(message.payload);
-    }
-
-    fn parse(&mut self, frame: &[u8], handler: Handler<'_>) -> Result<usize> {
-        handler(Event::Reply(frame)).map(|()| frame.len())
-    }
+    unparsed_socket(address, vec![hello.to_string().into()])
 }

@@ -199,6 +199,13 @@ impl Roomkeeper {
             .any(|replica| replica["node"] == *node))
     }
 
+    /// Each change of owner adds at least one.
+    pub(crate) async fn sum_epochs(&self) -> Result<f64> {
+        let cluster = http(self.address(), "GET", "/v1/cluster").await?;
+        let shards = cluster["shards"].as_array().context("the list of shards is missing")?;
+        shards.iter().map(|shard| shard["epoch"].as_f64().context("a shard has no epoch")).sum()
+    }
+
     /// The size of the files with the first node's rows.
     pub(crate) fn table_bytes(servers: &Servers) -> Result<u64> {
         let files = std::fs::read_dir(servers.folder_of(0).join("node/data"))?;

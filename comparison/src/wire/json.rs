@@ -2,6 +2,7 @@
 //!
 //! Payloads contain no quotes, so a search for a key cannot match inside one.
 
+use std::net::SocketAddr;
 use std::sync::LazyLock;
 
 use anyhow::{Context, Result, bail, ensure};
@@ -10,7 +11,7 @@ use memchr::memmem::Finder;
 use serde_json::json;
 use uuid::Uuid;
 
-use super::{Dialect, Event, Handler, Message, parse_decimal, push_decimal};
+use super::{Dialect, Endpoint, Event, Handler, Message, Opcode, Upgrade, parse_decimal, push_decimal};
 
 pub(crate) const SUBPROTOCOL: &str = "roomkeeper.v1.json";
 
@@ -75,4 +76,22 @@ fn split_ok(frame: &[u8]) -> Option<(&[u8], &[u8])> {
     let rest = frame.strip_prefix(br#"{"id":"#)?;
     let (id, rest) = rest.split_at(memchr(b',', rest)?);
     Some((id, rest.strip_prefix(br#","ok":"#)?))
+}
+
+/// A multiplexed socket that reports every frame as a reply.
+pub(crate) fn unparsed_socket(address: SocketAddr, greeting: Vec<Vec<u8>>) -> Endpoint {
+    let upgrade = Upgrade { path: "/v1/ws".into(), subprotocol: Some(SUBPROTOCOL), opcode: Opcode::Text };
+    Endpoint { address, upgrade: Some(upgrade), dialect: Box::new(Unparsed), greeting }
+}
+
+struct Unparsed;
+
+impl Dialect for Unparsed {
+    fn publish(&self, message: Message<'_>, out: &mut Vec<u8>) {
+        out.extend(message.payload);
+    }
+
+    fn parse(&mut self, frame: &[u8], handler: Handler<'_>) -> Result<usize> {
+        handler(Event::Reply(frame)).map(|()| frame.len())
+    }
 }

@@ -1,0 +1,24 @@
+/** The load runs through all its phases. Its times depend on the machine, so only counts are checked. */
+import { execFile } from "node:child_process";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { expect, test } from "vitest";
+
+test("ten users go through every phase", { timeout: 600_000 }, async () => {
+  const sizes = "--users 10 --users-max 10 --rooms 20 --nodes 3 --seconds 2 --per-minute 30".split(" ");
+  const patience = ["failover.suspect_after=60s", "failover.quorum_age_max=60s", "disk.stall_max=60s"].flatMap((it) => ["--set", it]);
+  const main = join(import.meta.dirname, "../dist/main.js");
+  const args = [main, "--binary", process.env["ROOMKEEPER_BIN"]!, "--data", tmpdir(), ...sizes, ...patience];
+  const { stdout } = await promisify(execFile)(process.execPath, args);
+  const lines: { label: string; value: number }[] = JSON.parse(`[${stdout.trim().split("\n")}]`);
+  const figures = Object.fromEntries(lines.map(({ label, value }) => [label, value]));
+
+  expect(Object.keys(figures)).toHaveLength(lines.length);
+  // Nine members get 80 characters each.
+  expect(figures["A message to 10, with 3 reading: kB on sockets"]).toBeGreaterThan(0.72);
+  expect(figures["A message to 10, with 3 reading: Raft entries"]).toBeGreaterThan(0.9);
+  expect(figures["Opening again with nothing new: kB on sockets"]).toBeLessThan(figures["Opening on a new device: kB on sockets"]!);
+  expect(figures["A rolling restart: connection attempts of a user"]).toBeGreaterThanOrEqual(1);
+  expect(figures).toHaveProperty(["Capacity: users at a p99 of 250 ms"]);
+});
