@@ -609,6 +609,7 @@ components:
         rolled_back: {$ref: "#/components/schemas/push_rolled_back"}
         deleted: {$ref: "#/components/schemas/push_deleted"}
         view: {$ref: "#/components/schemas/push_view"}
+        resumed: {$ref: "#/components/schemas/push_resumed"}
         moved: {$ref: "#/components/schemas/Hint"}
         redirect: {$ref: "#/components/schemas/Hint"}
     push_messages:
@@ -664,6 +665,13 @@ components:
         value: {description: Any JSON value.}
         error: {$ref: "#/components/schemas/Error"}
       oneOf: [{required: [value]}, {required: [error]}]
+    push_resumed:
+      type: object
+      required: [room, owner, epoch]
+      properties:
+        room: {$ref: "#/components/schemas/RoomName"}
+        owner: {type: integer}
+        epoch: {type: integer}
     push_deleted:
       type: object
       required: [room, life]

@@ -130,7 +130,7 @@ impl Guests {
         for (name, fields) in push.as_object().into_iter().flatten() {
             // Where a room has gone says nothing of what is in it.
             let Ok(room) = fields["room"].as_str().unwrap_or_default().parse() else { continue };
-            if name == "moved" || name == "redirect" {
+            if ["moved", "redirect", "resumed"].contains(&name.as_str()) {
                 continue;
             }
             let items = fields["items"].as_array();

@@ -1,7 +1,7 @@
-//! A node that relays a session socket is suspended while the room moves.
+//! A node that relays a room is suspended while the room moves.
 //!
-//! The claim: **it does not deliver the stale frames that wait in its sockets.** Its clients hear that their room has moved,
-//! and nothing of the old epoch after it has woken.
+//! The claim: **it does not deliver the stale frames that wait in its sockets.** A room socket hears that its room has moved, and
+//! nothing of the old epoch after the node has woken. A multiplexed socket gets the message from the next owner.
 
 use std::time::{Duration, Instant};
 
@@ -41,9 +41,13 @@ async fn relay_that_was_stopped_does_not_take_what_waits_for_it_for_news() {
     let owner = cluster.owner_of(&room).await.unwrap();
     let (relay, nodes) = ((owner + 1) % 3, https(&cluster));
     let mut socket = Socket::open(&socket_url(&cluster.url(relay), "/v1/ws"), &[]).await.unwrap();
-    let first = socket.ok("join", json!({ "room": room })).await.unwrap();
+    let path = format!("/v1/rooms/{room}/ws?route=proxy");
+    let mut bound = Socket::open(&socket_url(&cluster.url(relay), &path), &[]).await.unwrap();
+    socket.ok("join", json!({ "room": room })).await.unwrap();
+    bound.ok("join", json!({})).await.unwrap();
     assert_eq!(publish(&nodes[owner..=owner], room.as_str()).await, 1);
     assert_eq!(socket.messages(room.as_str(), 1).await.unwrap()[0]["offset"], 1);
+    assert_eq!(bound.messages(room.as_str(), 1).await.unwrap()[0]["offset"], 1);
 
     cluster.pause(relay).unwrap();
     let paused = Instant::now();
@@ -54,17 +58,22 @@ async fn relay_that_was_stopped_does_not_take_what_waits_for_it_for_news() {
     sleep(STALE.saturating_sub(paused.elapsed())).await;
     cluster.resume(relay).unwrap();
 
-    let moved = socket.push().await.unwrap();
+    let moved = bound.push().await.unwrap();
     assert_eq!(moved["moved"]["room"], room.as_str(), "{moved}");
-    let begun = Instant::now();
-    let again = loop {
-        match socket.call("join", json!({ "room": room, "from": { "offset": 2 } })).await.unwrap() {
-            Ok(ok) => break ok,
-            Err(error) => assert!(error["retry"] == true && begun.elapsed() < LIMIT, "{error}"),
-        }
-    };
-    assert!(again["epoch"].as_u64() > first["epoch"].as_u64(), "{again}");
     assert_eq!(publish(&nodes[relay..=relay], room.as_str()).await, 3);
-    let items = socket.messages(room.as_str(), 2).await.unwrap();
-    assert_eq!((&items[0]["offset"], &items[1]["offset"]), (&json!(2), &json!(3)));
+    let mut offsets = Vec::new();
+    while offsets.len() < 2 {
+        let push = socket.push().await.unwrap();
+        offsets.extend(
+            push["messages"]["items"].as_array().into_iter().flatten().map(|item| item["offset"].clone()),
+        );
+        // The election has taken longer than a resumption waits.
+        if push["moved"].is_object() {
+            socket
+                .ok("join", json!({ "room": room, "from": { "offset": 2 + offsets.len() } }))
+                .await
+                .unwrap();
+        }
+    }
+    assert_eq!(offsets, [2, 3]);
 }

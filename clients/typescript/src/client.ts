@@ -430,13 +430,14 @@ class ClientState {
     if (!room?.isJoined) await this.#connection.request("leave", { room: name }).catch(() => undefined);
   }
 
-  #push({ messages, sync, presence, signal, deleted, moved, view }: Push): void {
+  #push({ messages, sync, presence, signal, deleted, resumed, moved, view }: Push): void {
     const news = messages ?? sync;
     if (news) this.#rooms.get(news.room)?.messages(news.items);
     if (presence) this.#rooms.get(presence.room)?.presence(presence);
     if (signal) this.#rooms.get(signal.room)?.signal(signal);
     if (view) this.#rooms.get(view.room)?.view(view);
     if (view?.view === SUMMARY_VIEW) this.#summaries.push(view);
+    if (resumed) this.#rooms.get(resumed.room)?.subscription.resumed(resumed.owner);
     if (moved) this.#summaries.moved(moved.room, moved.retry_after_ms);
     if (deleted) this.#rooms.get(deleted.room)?.subscription.lifeEnded(deleted.life);
     if (moved) this.#rooms.get(moved.room)?.moved(moved.retry_after_ms);

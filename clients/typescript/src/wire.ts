@@ -217,6 +217,7 @@ export interface Push {
   signal?: { room: string; from: string; data: Json };
   deleted?: { room: string; life: string };
   view?: ViewPush;
+  resumed?: { room: string; owner: number };
   moved?: { room: string; url?: string; retry_after_ms?: number };
 }
 

@@ -1,7 +1,7 @@
 """Checks the AsyncAPI document against a server: asyncapi.py DOCUMENT ws://127.0.0.1:7700
 
 Sends every command's example over a session socket, in order, beside a second client in the same room. Requests,
-replies and pushes have to fit their schemas, and every push but `moved` and `redirect` has to come."""
+replies and pushes have to fit their schemas, and every push but `resumed`, `moved` and `redirect` has to come."""
 import asyncio, json, sys
 import jsonschema_rs, websockets, yaml
 

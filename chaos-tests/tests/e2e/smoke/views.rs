@@ -47,8 +47,8 @@ async fn watch(socket: &mut Socket) -> Value {
     }
 }
 
-/// Shows the view through a node that stays. Reads all the time, as a client that does not is given up, and watches again when the room has
-/// moved.
+/// Shows the view through a node that stays. Reads all the time, as a client that does not is given up, and watches again after
+/// `moved`.
 async fn follow(url: String) -> Receiver<Value> {
     let open = async move || Socket::open(&socket_url(&url, "/v1/ws"), &[]).await.unwrap();
     let mut socket = open().await;

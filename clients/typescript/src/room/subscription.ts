@@ -126,7 +126,13 @@ export class Subscription<T> {
     this.#interrupt();
   }
 
-  /** The owner changed, which ended the subscription and the views. */
+  /** The subscription continues under another owner. */
+  resumed(owner: number): void {
+    this.owner = owner;
+    this.subscriber.changed();
+  }
+
+  /** The node has ended the subscription and the views. */
   async moved(retryAfterMs = 0): Promise<void> {
     // The answer to a join may have arrived in the same packet, and is handled after this. Its subscription has ended too.
     const wasJoined = this.isJoined || this.#joining !== undefined;

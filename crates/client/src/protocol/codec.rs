@@ -91,7 +91,7 @@ impl Codec {
     ) -> Result<Option<ServerFrame>, DecodeError> {
         let frame = self.current().decode_server(frame, |id| sent(id).map(CommandKind::current))?;
         Ok(frame.and_then(|frame| match frame {
-            current::ServerFrame::Push(push) => Some(ServerFrame::Push(push.into())),
+            current::ServerFrame::Push(push) => push.try_into().ok().map(ServerFrame::Push),
             current::ServerFrame::Reply(id, Err(error)) => Some(ServerFrame::Reply(id, Err(error))),
             current::ServerFrame::Reply(id, Ok(reply)) => {
                 reply.try_into().ok().map(|reply| ServerFrame::Reply(id, Ok(reply)))

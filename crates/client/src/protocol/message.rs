@@ -283,31 +283,57 @@ pub enum Push {
     Redirect(OwnerHint),
 }
 
-macro_rules! convert_push {
-    ($from:ty => $to:ty) => {
-        impl convert::From<$from> for $to {
-            fn from(push: $from) -> Self {
-                type Source = $from;
-                match push {
-                    Source::Messages { room, items } => Self::Messages { room, items: all(items) },
-                    Source::Sync { room, items } => Self::Sync { room, items: all(items) },
-                    Source::Presence(presence) => Self::Presence(presence),
-                    Source::Signal(signal) => Self::Signal(signal),
-                    Source::Held { room, items, expires } => Self::Held { room, items: all(items), expires },
-                    Source::RolledBack { room, ids } => Self::RolledBack { room, ids },
-                    Source::Deleted { room, life } => Self::Deleted { room, life },
-                    Source::View(view) => Self::View(view),
-                    Source::Moved(hint) => Self::Moved(hint),
-                    Source::Redirect(hint) => Self::Redirect(hint),
-                }
-            }
+impl convert::From<Push> for current::Push {
+    fn from(push: Push) -> Self {
+        match push {
+            Push::Messages { room, items } => Self::Messages { room, items: all(items) },
+            Push::Sync { room, items } => Self::Sync { room, items: all(items) },
+            Push::Presence(presence) => Self::Presence(presence),
+            Push::Signal(signal) => Self::Signal(signal),
+            Push::Held { room, items, expires } => Self::Held { room, items: all(items), expires },
+            Push::RolledBack { room, ids } => Self::RolledBack { room, ids },
+            Push::Deleted { room, life } => Self::Deleted { room, life },
+            Push::View(view) => Self::View(view),
+            Push::Moved(hint) => Self::Moved(hint),
+            Push::Redirect(hint) => Self::Redirect(hint),
         }
-    };
+    }
 }
 
-convert_push!(Push => current::Push);
-convert_push!(current::Push => Push);
-serde_through_current!(Push);
+impl TryFrom<current::Push> for Push {
+    type Error = Error;
+
+    fn try_from(push: current::Push) -> Result<Self, Error> {
+        use current::Push as Current;
+        Ok(match push {
+            Current::Messages { room, items } => Self::Messages { room, items: all(items) },
+            Current::Sync { room, items } => Self::Sync { room, items: all(items) },
+            Current::Presence(presence) => Self::Presence(presence),
+            Current::Signal(signal) => Self::Signal(signal),
+            Current::Held { room, items, expires } => Self::Held { room, items: all(items), expires },
+            Current::RolledBack { room, ids } => Self::RolledBack { room, ids },
+            Current::Deleted { room, life } => Self::Deleted { room, life },
+            Current::View(view) => Self::View(view),
+            Current::Moved(hint) => Self::Moved(hint),
+            Current::Redirect(hint) => Self::Redirect(hint),
+            Current::Resumed { .. } => return Err(too_new("resumed")),
+        })
+    }
+}
+
+impl Serialize for Push {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        Serialize::serialize(&current::Push::from(self.clone()), serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Push {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        <current::Push as Deserialize>::deserialize(deserializer)?
+            .try_into()
+            .map_err(serde::de::Error::custom)
+    }
+}
 
 /// The error for a part of the protocol that the released types cannot hold.
 pub(super) fn too_new(what: &str) -> Error {

@@ -131,7 +131,7 @@ impl<W> Session<W> {
             }
             Push::Deleted { .. } => None,
             // The session has seen to them.
-            Push::View(_) | Push::Moved(_) | Push::Redirect(_) => None,
+            Push::View(_) | Push::Resumed { .. } | Push::Moved(_) | Push::Redirect(_) => None,
         };
         self.effects.extend(event.map(Effect::Event));
     }

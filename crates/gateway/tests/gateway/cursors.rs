@@ -175,15 +175,16 @@ async fn credit_of_0_gets_nothing_until_it_is_granted() {
     }
 }
 
-/// The client sent it before it heard of the move. An error would end its subscription for good.
+/// The client sent it before it heard `moved`. An error would end its subscription for good.
 #[tokio::test(start_paused = true)]
 async fn credit_that_crosses_a_move_is_no_error() {
     // A room socket takes the same path, but may be closed before it has read the command.
     for way in [Way::Session, Way::FarSession] {
         let (cluster, owner, other) = two_nodes().await;
         let (mut socket, _) = way.join((&owner, &other), "a", "ann", json!({ "credit": 1 })).await;
-        cluster.set_owner(cluster.shard_of("a"), Some(other.id()));
+        cluster.set_owner(cluster.shard_of("a"), None);
         assert_eq!(socket.push().await.unwrap()["moved"]["room"], "a", "{way:?}");
+        cluster.set_owner(cluster.shard_of("a"), Some(other.id()));
         socket.ok("credit", json!({ "room": "a", "more": 1 })).await;
         // The next join starts with its own credit.
         socket.ok("join", json!({ "room": "a", "credit": 1 })).await;

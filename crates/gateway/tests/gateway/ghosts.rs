@@ -51,9 +51,9 @@ async fn member_whose_join_was_not_answered_by_an_owner_that_lost_the_room_is_no
             let refused = ann.call("join", json!({ "room": "a" })).await.unwrap_err();
             assert_eq!(refused["code"], "unavailable", "{way:?}");
 
+            while bob.push().await.unwrap()["moved"].is_null() {}
             let next = if next == "itself" { owner.id() } else { other.id() };
             cluster.set_owner(shard, Some(next));
-            while bob.push().await.unwrap()["moved"].is_null() {}
             bob.ok("join", json!({ "room": "a", "presence": true })).await;
             let picture = until(&mut bob, |presence| presence["members"].is_array()).await;
             assert_eq!(names(&picture["members"]), BTreeSet::from(["bob"]), "{way:?} {picture}");

@@ -116,8 +116,10 @@ async fn heartbeat_of_a_socket_that_outlived_the_owner_gets_what_the_former_one_
             way.join((&first, &second), "a", "ann", json!({ "from": { "offset": 5 } })).await;
         socket.offsets(16).await;
         cluster.set_owner(cluster.shard_of("a"), Some(second.id()));
-        while socket.push().await.unwrap()["moved"].is_null() {}
-        socket.ok("join", json!({ "room": "a", "from": { "offset": 21 } })).await;
+        socket.resumed("a").await;
+        // It covers nothing, as a heartbeat is about what was sent before the previous one.
+        socket.ok("heartbeat", without(&ids, &[])).await;
+        assert!(socket.is_quiet_for(QUIET).await, "{way:?}");
         socket.ok("heartbeat", without(&ids, &[1, 5, 9, 20])).await;
         assert_eq!(synced(&mut socket, 3).await, [5, 9, 20], "{way:?}: it began at 5");
         socket.ok("heartbeat", without(&ids, &[1])).await;

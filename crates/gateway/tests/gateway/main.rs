@@ -53,6 +53,7 @@ mod quotas;
 mod rates;
 mod relay;
 mod rest;
+mod resumption;
 mod room_socket;
 mod rooms;
 mod routes;

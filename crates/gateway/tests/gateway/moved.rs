@@ -91,21 +91,6 @@ async fn until_moved(socket: &mut Client, room: &str) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn multiplexed_socket_stays_when_a_room_moves_and_goes_on_after_a_join() {
-    let (cluster, first, second) = two_nodes().await;
-    let mut socket = first.client("/v1/ws").await;
-    let joined = socket.ok("join", json!({ "room": "a" })).await;
-    socket.publish(Some("a"), json!(1)).await;
-    assert_eq!(socket.offsets(1).await, [1]);
-    cluster.set_owner(cluster.shard_of("a"), Some(second.id()));
-    until_moved(&mut socket, "a").await;
-    let again = socket.ok("join", json!({ "room": "a", "from": { "offset": 2 } })).await;
-    assert_eq!((&again["owner"], &again["life"]), (&json!(2), &joined["life"]));
-    assert_eq!(socket.publish(Some("a"), json!(2)).await, 2);
-    assert_eq!(socket.offsets(1).await, [2]);
-}
-
-#[tokio::test(start_paused = true)]
 async fn multiplexed_socket_takes_no_publish_behind_an_unknown_one_until_it_joins() {
     let (cluster, node) = one_node().await;
     let shard = cluster.shard_of("a");

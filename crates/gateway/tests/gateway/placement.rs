@@ -189,10 +189,11 @@ async fn multiplexed_socket_at_any_node_serves_the_room_from_its_creation_to_its
         let history = socket.ok("history", json!({ "room": "a", "from": { "offset": 49 } })).await;
         assert_eq!(history["next"], 51);
         site.cluster.set_owner(site.idle, Some(site.nodes[0].id()));
-        let moved = socket.push().await.unwrap();
-        assert_eq!((&moved["moved"]["node"], &moved["moved"]["shard"]), (&json!(1), &json!(site.idle)));
+        assert_eq!(socket.resumed("a").await, 1);
         assert_eq!(socket.publish(Some("a"), json!("more")).await, 51);
+        assert_eq!(socket.offsets(1).await, [51]);
         socket.ok("delete", json!({ "room": "a" })).await;
+        assert_eq!(socket.push().await.unwrap()["deleted"]["room"], "a");
         assert_eq!(socket.code("history", json!({ "room": "a", "from": "beginning" })).await, "not_found");
         assert!(socket.rest_is_quiet().await);
     }

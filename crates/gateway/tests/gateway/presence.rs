@@ -314,12 +314,11 @@ async fn members_of_an_owner_that_comes_again_are_those_who_came_again() {
     let (cluster, first, second) = nodes(config).await;
     let shard = cluster.shard_of("a");
     let (mut ann, _) = Way::Session.join((&first, &second), "a", "ann", told()).await;
-    let (_bob, _) = Way::FarSession.join((&first, &second), "a", "bob", json!({})).await;
-    tokio::time::sleep(Duration::from_millis(20)).await;
+    let (_bob, _) = Way::ProxiedRoom.join((&first, &second), "a", "bob", json!({})).await;
+    while presence(&mut ann).await["count"] != 2 {}
     cluster.set_owner(shard, Some(second.id()));
     cluster.set_owner(shard, Some(first.id()));
-    while ann.push().await.unwrap()["moved"].is_null() {}
-    ann.ok("join", json!({ "room": "a", "presence": true })).await;
+    ann.resumed("a").await;
     let mut push = presence(&mut ann).await;
     if push["settled"] == false {
         push = presence(&mut ann).await;

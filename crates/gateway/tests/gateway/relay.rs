@@ -166,26 +166,10 @@ async fn join_of_a_range_or_with_credit_ends_where_it_should() {
     }
 }
 
-/// A client that joins again where it was each time its room moves.
-async fn follow_through(mut socket: Client, room: &str, last: u64) -> usize {
-    let (mut next, mut moves) = (1, 0);
-    while next <= last {
-        let push = socket.push().await.unwrap();
-        if push["moved"].is_object() {
-            moves += 1;
-            let from = json!({ "room": room, "from": { "offset": next } });
-            while let Err(error) = socket.call("join", from.clone()).await {
-                assert_eq!(error["code"], "unavailable", "{error}");
-            }
-            continue;
-        }
-        for item in push["messages"]["items"].as_array().unwrap() {
-            assert_eq!(item["offset"], next, "{push}");
-            next += 1;
-        }
-    }
+/// A client that only reads.
+async fn follow_through(mut socket: Client, last: usize) {
+    assert!(socket.offsets(last).await.into_iter().eq(1..=last as u64));
     assert!(socket.rest_is_quiet().await);
-    moves
 }
 
 #[tokio::test(start_paused = true)]
@@ -196,7 +180,7 @@ async fn clients_of_a_room_whose_owner_changes_under_load_get_exactly_what_they_
     let mut clients = Vec::new();
     for _ in 0..10 {
         let client = joined(&first, "a", json!("beginning")).await;
-        clients.push(tokio::spawn(follow_through(client, "a", COUNT as u64)));
+        clients.push(tokio::spawn(follow_through(client, COUNT)));
     }
     // Its publishes go to each next owner by themselves.
     let mut writer = third.client("/v1/ws").await;
@@ -215,7 +199,7 @@ async fn clients_of_a_room_whose_owner_changes_under_load_get_exactly_what_they_
         tokio::join!(moving, writing);
     }
     for client in clients {
-        assert!(client.await.unwrap() >= 1, "its room moved");
+        client.await.unwrap();
     }
     drop((first, second));
 }

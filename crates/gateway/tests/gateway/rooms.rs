@@ -219,8 +219,7 @@ async fn room_is_full_for_all_nodes_together_and_after_its_owner_changed() {
     // The next owner counts those who come back.
     cluster.set_owner(cluster.shard_of("a"), Some(nodes[2].id()));
     for socket in &mut members {
-        while socket.push().await.unwrap().get("moved").is_none() {}
-        socket.ok("join", join.clone()).await;
+        assert_eq!(socket.resumed("a").await, 3);
     }
     let mut late = session(&nodes[1], "late").await;
     assert_eq!(late.code("join", join.clone()).await, "rate_limited");

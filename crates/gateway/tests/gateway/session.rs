@@ -97,24 +97,6 @@ async fn remote_room_over_protobuf_is_the_same() {
     assert_eq!(seen, [0, 1, 2, 3]);
 }
 
-#[tokio::test(start_paused = true)]
-async fn remote_room_that_moves_here_is_joined_again_without_a_gap() {
-    let (cluster, first, second) = two_nodes().await;
-    let shard = cluster.shard_of("a");
-    let mut socket = second.client("/v1/ws").await;
-    socket.ok("join", json!({ "room": "a" })).await;
-    let mut writer = first.room("a").await;
-    writer.publish(None, json!(1)).await;
-    assert_eq!(socket.offsets(1).await, [1]);
-    cluster.set_owner(shard, Some(second.id()));
-    let moved = socket.push().await.unwrap();
-    assert_eq!((&moved["moved"]["room"], &moved["moved"]["node"]), (&json!("a"), &json!(2)));
-    second.room("a").await.publish(None, json!(2)).await;
-    let joined = socket.ok("join", json!({ "room": "a", "from": { "offset": 2 } })).await;
-    assert_eq!(joined["owner"], 2);
-    assert_eq!(socket.offsets(1).await, [2]);
-}
-
 /// The client's own node becomes the owner.
 #[tokio::test(start_paused = true)]
 async fn remote_publishes_in_flight_when_the_owner_is_lost_are_stored_by_the_next_one() {
@@ -133,8 +115,8 @@ async fn remote_publishes_in_flight_when_the_owner_is_lost_are_stored_by_the_nex
     for n in 1..=4 {
         assert_eq!(socket.reply().await["ok"]["offsets"], json!([n]));
     }
-    assert_eq!(socket.push().await.unwrap()["moved"]["node"], 2);
     assert_eq!(socket.publish(Some("a"), json!(5)).await, 5);
+    assert_eq!(socket.offsets(5).await, [1, 2, 3, 4, 5]);
     drop(first);
 }
 

@@ -169,7 +169,7 @@ async fn view_that_looks_at_who_watches_shows_everyone_their_own() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn watcher_is_told_that_the_room_has_moved_and_is_shown_what_the_next_owner_has() {
+async fn watcher_is_shown_what_the_next_owner_has_unless_its_socket_is_bound() {
     for way in [Way::Session, Way::FarSession, Way::FarProto] {
         let (cluster, owner, other) = two_nodes().await;
         cluster.deploy("board", BOARD);
@@ -181,9 +181,7 @@ async fn watcher_is_told_that_the_room_has_moved_and_is_shown_what_the_next_owne
             set(&mut writer, room, "a", n).await;
             assert_eq!(shown(&mut client).await, n, "{way:?}");
             cluster.set_owner(shard, Some(next.id()));
-            let push = client.push().await.unwrap();
-            assert_eq!(push["moved"]["room"], room, "{way:?}: {push}");
-            assert_eq!(watch(&mut client, &one(room, "a")).await, n, "{way:?}");
+            assert_eq!(shown(&mut client).await, n, "{way:?}");
         }
     }
     let (cluster, owner, other) = two_nodes().await;
@@ -220,6 +218,17 @@ async fn new_version_of_the_app_shows_its_views_at_once() {
     cluster.deploy("board", "this is no TypeScript");
     set(&mut client, "board:a", "a", 2).await;
     assert_eq!(shown(&mut client).await, json!([2]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn watch_of_a_deleted_room_does_not_create_it_under_the_next_owner() {
+    let (cluster, node, mut client) = with_board().await;
+    client.ok("watch", one("board:a", "a")).await;
+    client.ok("delete", json!({ "room": "board:a" })).await;
+    assert_eq!(client.push().await.unwrap()["view"]["error"]["code"], "not_found");
+    cluster.set_owner(cluster.shard_of("board:a"), Some(node.id()));
+    assert_eq!(client.push().await.unwrap()["moved"]["room"], "board:a");
+    assert_eq!(client.code("life", json!({ "room": "board:a" })).await, "not_found");
 }
 
 #[tokio::test(start_paused = true)]

@@ -59,7 +59,16 @@ pub enum Push {
     },
     /// A view that the client watches has changed.
     View(ViewPush),
-    /// The room has another owner, or none for a moment; the socket closes.
+    /// The subscription continues under this owner. The client need not act.
+    Resumed {
+        /// Its room.
+        room: RoomName,
+        /// The room's owner.
+        owner: NodeId,
+        /// The owner's epoch.
+        epoch: Epoch,
+    },
+    /// The subscription and the views of a room have ended, and a room socket closes.
     Moved(OwnerHint),
     /// The first push of a socket on a node that does not own the room; the socket closes.
     Redirect(OwnerHint),
@@ -75,6 +84,7 @@ impl Push {
             | Self::Held { room, .. }
             | Self::RolledBack { room, .. }
             | Self::Deleted { room, .. }
+            | Self::Resumed { room, .. }
             | Self::Presence(PresencePush { room, .. })
             | Self::Signal(SignalPush { room, .. })
             | Self::View(ViewPush { room, .. })

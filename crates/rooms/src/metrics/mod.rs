@@ -148,6 +148,8 @@ pub struct Metrics {
     pub(crate) messages_delivered: Counter,
     relays: Table<RelayKind, Counter>,
     pub(crate) log_pages: Counter,
+    pub(crate) resumptions: Counter,
+    pub(crate) resumptions_failed: Counter,
     pub(crate) limited: Limited,
     fan_out: FanOut,
 }
@@ -161,6 +163,8 @@ impl Metrics {
             messages_delivered: Counter::default(),
             relays: Table::default(),
             log_pages: Counter::default(),
+            resumptions: Counter::default(),
+            resumptions_failed: Counter::default(),
             limited: Limited::default(),
             fan_out,
         }
@@ -180,6 +184,11 @@ impl Metrics {
         registry.register("relays", "Requests and sockets relayed to a room's owner", self.relays.clone());
         let help = "Pages read from the log for subscribers that lag behind the messages in memory";
         registry.register("log_pages", help, self.log_pages.clone());
+        let help =
+            "Times that this node continued a client's subscription and views of one room under a new owner";
+        registry.register("resumptions", help, self.resumptions.clone());
+        let help = "Times that this node could not continue a client's subscription or views under a new owner, and told the client to join again";
+        registry.register("resumptions_failed", help, self.resumptions_failed.clone());
         registry.register("limited", "Times that a client reached a limit", self.limited.clone());
         registry.register("feeds", "Rooms with subscribers on this node", self.fan_out.feeds.clone());
         registry.register("subscriptions", "Open subscriptions", self.fan_out.subscriptions.clone());

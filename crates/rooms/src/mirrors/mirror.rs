@@ -10,8 +10,8 @@ use parking_lot::Mutex;
 use roomkeeper_auth::Behalf;
 use roomkeeper_identity::node_identity;
 use roomkeeper_protocol::{
-    Command, Error, From, Heartbeat, Hello, History, HistoryOk, Isolation, Join, JoinOk, PresencePush, Push,
-    Reply, RoomRef, SignalPush,
+    Command, Error, From, Heartbeat, Hello, History, HistoryOk, Isolation, Join, PresencePush, Push, Reply,
+    RoomRef, SignalPush,
 };
 use roomkeeper_relay::link::Lane;
 use roomkeeper_relay::{Carrier, Channel, Listener, Protobuf};
@@ -115,7 +115,8 @@ impl Mirror {
     /// Follows a room for one more subscriber. `None`: the mirror is over.
     pub(crate) fn follow(
         self: &Arc<Self>,
-        ok: &JoinOk,
+        room: &RoomName,
+        life: LifeId,
         waiter: Arc<Waiter>,
     ) -> Option<(Followed, Subscriber)> {
         let mut state = self.state.lock();
@@ -123,9 +124,11 @@ impl Mirror {
             return None;
         }
         // Under the lock that incoming messages take: what is not in the feed is below `next`.
-        let subscriber = self.hub.subscribe(&ok.room, ok.life, waiter);
-        let (following, next) = state.rooms.follow(&ok.room, ok.life);
-        subscriber.reached(next.max(ok.next));
+        let subscriber = self.hub.subscribe(room, life, waiter);
+        let (following, next) = state.rooms.follow(room, life);
+        if following.is_settled() {
+            subscriber.reached(next);
+        }
         drop(state);
         self.changed.notify_one();
         Some((Followed::new(self.clone(), following), subscriber))

@@ -20,9 +20,9 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use roomkeeper_protocol::{Error, ErrorCode, JoinOk};
+use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_relay::{Carrier, Peers};
-use roomkeeper_types::{LifeId, NodeId, Offset};
+use roomkeeper_types::{LifeId, NodeId, Offset, RoomName};
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio_util::sync::CancellationToken;
@@ -59,15 +59,16 @@ impl Mirrors {
         Self { node, nodes: Mutex::default() }
     }
 
-    /// Follows a room for a subscriber whose join the owner has answered with `ok`. From then on it misses nothing.
+    /// Follows a room for a subscriber, which misses nothing from its position on.
     pub(crate) fn follow(
         &self,
         owner: &Owner,
         carrier: Carrier,
-        ok: &JoinOk,
+        room: &RoomName,
+        life: LifeId,
         waiter: &Arc<Waiter>,
     ) -> (Followed, Subscriber) {
-        self.with_mirror(owner, carrier, |mirror| mirror.follow(ok, waiter.clone()))
+        self.with_mirror(owner, carrier, |mirror| mirror.follow(room, life, waiter.clone()))
     }
 
     /// Resolves when the owner cannot be reached, or gives no sign of life.

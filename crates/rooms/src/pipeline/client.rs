@@ -33,7 +33,7 @@ use crate::limits::{
 use crate::local::LocalRoom;
 use crate::metrics::{Asked, Limit};
 use crate::rooms::Rooms;
-use crate::subscription::{Grant, Subscription};
+use crate::subscription::{Attachment, Grant, Subscription};
 use crate::visibility::Reader;
 
 /// Units of work that one connection may have in flight; see [`Client::admit`].
@@ -58,6 +58,10 @@ pub(crate) enum Outgoing {
     View(Arc<ViewId>),
     /// Serves a subscription, in place of an earlier one to the same room.
     Subscribe(Box<Subscription>),
+    /// Continues the room's subscription with the messages of a new owner.
+    Reattach(Box<Attachment>),
+    /// Continues it with the messages and events of this join at a new owner.
+    Resume(Box<Subscription>),
     /// Ends the room's subscription.
     Unsubscribe(RoomName),
     /// The client's rights have changed: ends the subscriptions that it may not have any more.

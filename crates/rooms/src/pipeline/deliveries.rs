@@ -181,6 +181,8 @@ impl Deliveries {
                 // Its waiters may have fired before it arrived, and they fire only once until its turn.
                 self.update(id, |_| {});
             }
+            Outgoing::Reattach(to) => self.transfer(to.room().clone(), |it| it.reattach(*to)),
+            Outgoing::Resume(joined) => self.transfer(joined.room().clone(), |it| it.resume(*joined)),
             Outgoing::Unsubscribe(room) => {
                 self.unsubscribe(&room);
                 self.client.note_deleted(&room, false);
@@ -208,6 +210,19 @@ impl Deliveries {
         if !std::mem::replace(&mut subscription.is_due, true) {
             self.due.push_back(id);
         }
+    }
+
+    /// Moves the room's subscription to another owner, which gives it a new id. One that has ended meanwhile stays ended.
+    fn transfer(&mut self, room: RoomName, change: impl FnOnce(&mut Subscription)) {
+        let Some(mut subscription) = self.rooms.get(&room).and_then(|id| self.subscriptions.remove(id))
+        else {
+            return;
+        };
+        change(&mut subscription);
+        let id = subscription.id;
+        self.rooms.insert(room, id);
+        self.subscriptions.insert(id, subscription);
+        self.update(id, |_| {});
     }
 
     fn unsubscribe(&mut self, room: &RoomName) {

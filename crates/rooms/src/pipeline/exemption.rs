@@ -8,7 +8,6 @@ use tokio::time::Instant;
 
 use super::Pipeline;
 use super::client::Client;
-use super::upstream::Upstream;
 use crate::call::Deadline;
 
 /// Shared by a pipeline and whoever applies the client's new tokens.
@@ -41,20 +40,14 @@ impl Pipeline {
         // Even a client that is exempt again has to join: it may have missed pushes meanwhile.
         self.exemption.was_exempt.store(false, Ordering::Release);
         self.exemption.note_token(&self.client, &self.room);
-        let receives = self.joined || self.client.watches.has(&self.room);
-        if !receives || self.client.rooms.host.has_format_2() {
+        if !self.receives() || self.client.rooms.host.has_format_2() {
             return;
         }
         let room = RoomRef { room: None, life: self.life };
         let ask = Command::Grants(Grants { room, after: None, limit: Some(1) });
         let deadline = Deadline::of_command(&self.client.rooms.config(), Instant::now());
-        let reply = match &mut self.upstream {
-            Some(Upstream::Local(upstream)) => upstream.execute(&self.client, ask, deadline).await,
-            Some(Upstream::Remote(upstream)) => upstream.call(ask).await,
-            None => return,
-        };
         // A room with grants lists the client's own, or refuses it.
-        match reply {
+        match self.call(ask, deadline).await {
             Ok(Reply::Grants(page)) if page.grants.is_empty() => {}
             _ if self.client.is_bound => {
                 self.client.end(CloseCode::Moved, "the new token needs a grant: join again")

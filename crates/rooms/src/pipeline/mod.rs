@@ -7,6 +7,7 @@
 //! - `window`: the publishes in flight, and the rule that keeps their order.
 //! - `requests`: all other commands. `views`, `watches`: the views that a client watches. `exemption`: tokens that lose `manage`.
 //! - `upstream`, `remote`, `relays`: where commands go. `moves`: finding the owner, and following the room.
+//! - `resumption`, `resume`: continuing a subscription and its views under the next owner.
 //! - `client`, `multiplexer`, `deliveries`: what all pipelines of a client share.
 
 mod client;
@@ -17,6 +18,8 @@ mod multiplexer;
 mod relays;
 mod remote;
 mod requests;
+mod resume;
+mod resumption;
 mod upstream;
 mod views;
 mod watches;
@@ -32,6 +35,7 @@ use roomkeeper_protocol::{CloseCode, Command, Error, OwnerHint, Publish, Push, R
 use roomkeeper_types::{LifeId, RoomName};
 use tokio::time::{Instant, Sleep, timeout_at};
 
+use crate::app_runtime::ViewId;
 use crate::call::Deadline;
 use crate::customers::{Denial, Reservation};
 use crate::errors;
@@ -41,6 +45,7 @@ use crate::subscription::DeliveredFrom;
 use client::Outgoing;
 use exemption::Exemption;
 use relays::RelayPool;
+use resume::{Resumable, Resuming, Waited};
 use upstream::{LocalUpstream, Upstream};
 use window::{InFlight, Window};
 
@@ -63,7 +68,6 @@ pub(crate) enum Flow {
 }
 
 /// What can happen to a pipeline between two commands.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PipelineEvent {
     /// The upstream is lost, or a publish ended unknown.
     Over,
@@ -73,6 +77,8 @@ pub(crate) enum PipelineEvent {
     Left,
     /// The client has a new token, which needs a grant.
     NewToken,
+    /// A resumption can take its next step.
+    Resume(Waited),
 }
 
 /// One room for one client.
@@ -81,8 +87,12 @@ pub(crate) struct Pipeline {
     client: Arc<Client>,
     /// Where the room's commands go. `None`: the next command looks for the owner.
     upstream: Option<Upstream>,
-    /// Whether the client is subscribed through the upstream.
+    /// Whether the client is subscribed. That outlasts the upstream during a resumption.
     joined: bool,
+    /// The client's last join, if the node can repeat it.
+    resumable: Option<Resumable>,
+    /// Set while the subscription or a view has yet to reach the next owner.
+    resuming: Option<Box<Resuming>>,
     /// The life that the client joined. Commands without a `life` mean this one, also under a new owner.
     life: Option<LifeId>,
     /// The first offset delivered to the client, counting earlier owners.
@@ -121,6 +131,8 @@ impl Pipeline {
             client,
             upstream: None,
             joined: false,
+            resumable: None,
+            resuming: None,
             life: None,
             handed: None,
             has_credit: false,
@@ -148,7 +160,12 @@ impl Pipeline {
 
     /// Whether the client has joined the room, under this owner or a former one, or watches a view of it.
     fn is_subscribed(&self) -> bool {
-        self.life.is_some() || self.client.watches.has(&self.room)
+        self.life.is_some() || self.receives()
+    }
+
+    /// Whether the client expects messages or the values of a view.
+    fn receives(&self) -> bool {
+        self.joined || self.resuming.is_some() || self.client.watches.has(&self.room)
     }
 
     /// Whether a rate limit still refuses its publishes.
@@ -170,7 +187,7 @@ impl Pipeline {
 
     /// Whether the client is not joined, and nothing that it sent depends on the upstream.
     fn is_unused(&self) -> bool {
-        !self.joined && self.window.is_clear() && !self.client.watches.has(&self.room)
+        self.window.is_clear() && !self.receives()
     }
 
     /// Carries out a command. Returns when the pipeline can take the next one: publishes may still be in flight, every
@@ -192,6 +209,9 @@ impl Pipeline {
 
     /// Passes on what the client says it has received. A client that has not joined misses nothing.
     pub(crate) async fn beat(&mut self, seen: Seen) {
+        if let Some(resumable) = &mut self.resumable {
+            resumable.is_here = seen.here;
+        }
         if self.joined
             && let Some(upstream) = &mut self.upstream
         {
@@ -202,26 +222,43 @@ impl Pipeline {
     /// Ends the subscription and the views, as the client's new token does not allow them. The next join is refused and says
     /// why.
     pub(crate) fn forbid(&mut self) {
-        let has_views = self.upstream.as_ref().is_some_and(|upstream| self.end_views(upstream));
-        if !std::mem::take(&mut self.joined) && !has_views {
+        if !self.receives() {
             return;
         }
+        self.end_subscriptions();
         (self.life, self.handed) = (None, None);
-        self.client.send(Outgoing::Unsubscribe(self.room.clone()));
         if !self.client.is_relay {
             // The relaying node has checked the token itself.
             self.client.push(Push::Moved(OwnerHint::unknown(self.room.clone())));
+        }
+    }
+
+    /// Ends the subscription and the views, here and at the owner. The upstream stays.
+    fn end_subscriptions(&mut self) {
+        if !self.receives() {
+            return;
+        }
+        let views = self.unsubscribe();
+        if let Some(upstream) = &self.upstream {
+            upstream.end_views(views);
         }
         if let Some(Upstream::Remote(upstream)) = &mut self.upstream {
             upstream.unsubscribe();
         }
     }
 
+    /// Ends the subscription and the views at this node, and returns the views.
+    fn unsubscribe(&mut self) -> Vec<Arc<ViewId>> {
+        self.joined = false;
+        self.resuming = None;
+        self.client.send(Outgoing::Unsubscribe(self.room.clone()));
+        self.client.watches.end_all(&self.room)
+    }
+
     /// Disconnects a bound client whose new token does not allow its subscription or views.
     pub(crate) fn recheck_bound(&mut self) {
         self.exemption.note_token(&self.client, &self.room);
-        let receives = self.joined || self.client.watches.has(&self.room);
-        if receives && !self.client.may_receive(&self.room) {
+        if self.receives() && !self.client.may_receive(&self.room) {
             self.client.end(CloseCode::Forbidden, "the new token does not allow this subscription");
         }
     }
@@ -266,8 +303,15 @@ impl Pipeline {
                 None => pending().await,
             }
         };
+        let waited = async {
+            match &mut self.resuming {
+                Some(resuming) => resuming.waited().await,
+                None => pending().await,
+            }
+        };
         tokio::select! {
             () = lost => PipelineEvent::Over,
+            waited = waited => PipelineEvent::Resume(waited),
             () = timer => PipelineEvent::Deadline,
             () = left => PipelineEvent::Left,
         }
@@ -275,21 +319,20 @@ impl Pipeline {
 
     /// Handles an event of [`Pipeline::watch`].
     pub(crate) async fn react(&mut self, event: PipelineEvent) -> Flow {
-        if event == PipelineEvent::Left {
-            return self.close();
-        }
-        if event == PipelineEvent::NewToken {
-            Box::pin(self.recheck_exemption()).await;
-            return Flow::On;
-        }
-        if event == PipelineEvent::Deadline {
-            let next = self.window.expire(Instant::now());
-            self.arm(next);
-            if !self.window.is_fenced() {
-                return Flow::On;
+        match event {
+            PipelineEvent::Left => return self.close(),
+            PipelineEvent::Over => return self.let_go().await,
+            PipelineEvent::NewToken => Box::pin(self.recheck_exemption()).await,
+            PipelineEvent::Resume(waited) => Box::pin(self.resume(waited)).await,
+            PipelineEvent::Deadline => {
+                let next = self.window.expire(Instant::now());
+                self.arm(next);
+                if self.window.is_fenced() {
+                    return self.let_go().await;
+                }
             }
         }
-        self.let_go().await
+        Flow::On
     }
 
     /// Gives the upstream up, and closes a bound client that has nothing left to do.
@@ -398,6 +441,7 @@ impl Pipeline {
         let is_told =
             std::mem::replace(&mut self.fence_told, true) || self.leaving.is_some() || self.client.is_relay;
         if !is_told {
+            self.end_subscriptions();
             self.client.push(Push::Moved(OwnerHint::unknown(self.room.clone())));
         }
         if self.client.is_bound {

@@ -1,7 +1,8 @@
 //! How a pipeline finds its room's owner, and goes on when the room moves.
 //!
-//! The client is told where to go on. Publishes in flight go to the next owner from here, in their order: a planned move costs no publish
-//! its outcome. A bound client stays connected for that, and a little longer for commands that it sent before it heard of the move.
+//! Publishes in flight go to the next owner from here, in their order: a planned move costs no publish its outcome. A multiplexed client's
+//! subscription and views follow too (`resume`). A bound client is told where to go on. It stays connected for its publishes, and a little
+//! longer for commands that it sent before it heard of the move.
 
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use roomkeeper_types::RoomName;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use super::client::{Client, Outgoing};
+use super::client::Client;
 use super::upstream::{LocalUpstream, Upstream};
 use super::window::Responder;
 use super::{Flow, Pipeline};
@@ -140,7 +141,7 @@ const STOPPING: Duration = Duration::from_secs(1);
 const RETRY: Duration = Duration::from_millis(50);
 
 impl Pipeline {
-    /// Gives the upstream up: it is lost, or a publish was refused or has an unknown outcome. Tells the client where to
+    /// Gives the upstream up: it is lost, or a publish was refused or has an unknown outcome. Resumes the subscription or tells the client where to
     /// go on, and hands publishes in flight to the next owner, or answers them. [`Flow::End`]: the client must be
     /// closed.
     pub(crate) async fn lose(&mut self) -> Flow {
@@ -164,25 +165,26 @@ impl Pipeline {
         let fenced = (self.window.is_fenced() || (in_flight && !resend)) && !self.fence_told;
         self.fence_told |= fenced;
         self.arm(None);
-        self.client.send(Outgoing::Unsubscribe(self.room.clone()));
-        let has_views = self.end_views(&upstream);
-        if is_refused {
-            // Before `moved`, so that a relaying node learns the cause and does not resend.
-            self.window.give_up();
+        if resend && !fenced && self.can_resume(&upstream) {
+            self.resume_after(&upstream);
+        } else {
+            let received = self.receives();
+            upstream.end_views(self.unsubscribe());
+            if is_refused {
+                // Before `moved`, so that a relaying node learns the cause and does not resend.
+                self.window.give_up();
+            }
+            // A bound client would report `moved` instead of the full disk. Closing its socket is enough.
+            let needs_hint = if self.client.is_bound { !is_refused } else { received || fenced };
+            if self.leaving.is_none() && needs_hint {
+                let stale = moved.then(|| upstream.tenure());
+                let hint = match upstream.hint() {
+                    Some(hint) => hint,
+                    None => find_owner(&self.client, &self.room, stale, deadline).await,
+                };
+                self.client.push(Push::Moved(hint));
+            }
         }
-        // A bound client would report `moved` instead of the full disk. Closing its socket is enough.
-        let needs_hint = if self.client.is_bound { !is_refused } else { self.joined || has_views || fenced };
-        if self.leaving.is_none() && needs_hint {
-            let hint = match upstream.hint() {
-                Some(hint) => hint,
-                None => {
-                    let stale = moved.then(|| upstream.tenure());
-                    find_owner(&self.client, &self.room, stale, deadline).await
-                }
-            };
-            self.client.push(Push::Moved(hint));
-        }
-        self.joined = false;
         if !resend {
             // After `moved`, so that a relaying node brings them to the next owner.
             self.window.give_up();
@@ -231,6 +233,7 @@ impl Pipeline {
             None => {
                 self.window.give_up();
                 if !std::mem::replace(&mut self.fence_told, true) && !self.client.is_bound {
+                    self.end_subscriptions();
                     let hint = find_owner(&self.client, &self.room, Some(former), Instant::now()).await;
                     self.client.push(Push::Moved(hint));
                 }

@@ -235,7 +235,7 @@ impl Listener for RelayedRooms {
             | Push::Held { room, .. }
             | Push::RolledBack { room, .. } => room,
             Push::Presence(presence) => &presence.room,
-            Push::Redirect(_) | Push::View(_) => return,
+            Push::Redirect(_) | Push::Resumed { .. } | Push::View(_) => return,
         };
         if !self.takes(room, matches!(push, Push::Messages { .. })) {
             return;

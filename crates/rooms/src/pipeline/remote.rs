@@ -22,6 +22,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::client::{Client, Outgoing};
 use super::relays::{Relay, RelayState, RelayedRoom};
+use super::upstream::Start;
 use super::watches::Attempt;
 use super::window::{InFlight, Responder};
 use crate::app_runtime::ViewId;
@@ -53,6 +54,8 @@ pub(crate) struct RemoteUpstream {
     here: bool,
     /// Cancelled when the room has a newer owner, as this one may have died silently.
     overtaken: CancellationToken,
+    /// Shared with each `watch` of the client until the owner has answered it.
+    asked_views: Arc<()>,
     /// Known to be lost.
     is_over: bool,
 }
@@ -61,7 +64,18 @@ impl RemoteUpstream {
     pub(crate) fn new(client: Arc<Client>, relay: Arc<Relay>, room: RoomName, owner: Owner) -> Self {
         let state = relay.rooms.add(&room);
         let overtaken = client.rooms.tenures.overtaken(owner.tenure());
-        Self { client, relay, room, owner, state, followed: None, here: true, overtaken, is_over: false }
+        Self {
+            client,
+            relay,
+            room,
+            owner,
+            state,
+            followed: None,
+            here: true,
+            overtaken,
+            asked_views: Arc::default(),
+            is_over: false,
+        }
     }
 
     /// The ownership that the upstream depends on.
@@ -119,7 +133,7 @@ impl RemoteUpstream {
     pub(crate) async fn join(
         &mut self,
         join: Join,
-        past: Option<DeliveredFrom>,
+        start: Start,
         responder: Responder,
     ) -> Result<Option<DeliveredFrom>, Responder> {
         let is_linked = self.relay.channel.carrier() == Carrier::Link;
@@ -127,12 +141,15 @@ impl RemoteUpstream {
         let has_local_events = !whole && is_linked;
         let (joined, outcome) = oneshot::channel();
         let (client, rooms, room) = (self.client.clone(), self.relay.rooms.clone(), self.room.clone());
+        let is_new = matches!(start, Start::New { .. });
         let done = move |reply: Result<Reply, Error>| {
             let outcome = match reply {
                 Ok(Reply::Join(ok)) => {
                     rooms.set(&room, RelayState::Joined { whole });
-                    // Only messages of the new subscription follow the reply.
-                    client.send(Outgoing::Unsubscribe(room));
+                    if is_new {
+                        // Only messages of the new subscription follow the reply.
+                        client.send(Outgoing::Unsubscribe(room));
+                    }
                     if has_local_events {
                         Ok((ok, Some(responder)))
                     } else {
@@ -170,7 +187,7 @@ impl RemoteUpstream {
         if whole {
             self.followed = None;
         } else {
-            self.subscribe(&join, past, ok, &identity, unanswered).await?;
+            self.subscribe(&join, start, ok, &identity, unanswered).await?;
         }
         Ok(Some(delivered))
     }
@@ -180,7 +197,7 @@ impl RemoteUpstream {
     async fn subscribe(
         &mut self,
         join: &Join,
-        past: Option<DeliveredFrom>,
+        start: Start,
         ok: JoinOk,
         identity: &Identity,
         unanswered: Option<Responder>,
@@ -188,7 +205,9 @@ impl RemoteUpstream {
         let id = self.client.next_subscription();
         let waiter = Waiter::new(id, self.client.ready.clone());
         let carrier = self.relay.channel.carrier();
-        let (followed, subscriber) = self.client.rooms.mirrors.follow(&self.owner, carrier, &ok, &waiter);
+        let (followed, subscriber) =
+            self.client.rooms.mirrors.follow(&self.owner, carrier, &ok.room, ok.life, &waiter);
+        subscriber.reached(ok.next);
         let followed = Arc::new(followed);
         self.followed = Some(followed.clone());
         let mut answering = None;
@@ -210,14 +229,13 @@ impl RemoteUpstream {
         };
         let source = Source::Remote(followed, None);
         let credit = join.credit.map(|ahead| Credit::new(ahead, ok.from, join.consumer.clone()));
-        let mut subscription = Subscription::new(id, subscriber, waiter, source, (&ok, to), identity)
-            .with_credit(credit)
-            .with_past(past);
+        let mut subscription =
+            Subscription::new(id, subscriber, waiter, source, (&ok, to), identity).with_credit(credit);
         if let Some((responder, events)) = answering {
             subscription = subscription.with_events(events, &ok);
             responder.answer(Ok(Reply::Join(ok)));
         }
-        self.client.send(Outgoing::Subscribe(Box::new(subscription)));
+        self.client.send(start.serve(subscription));
         Ok(())
     }
 
@@ -263,7 +281,9 @@ impl RemoteUpstream {
         let relay = Arc::downgrade(&self.relay);
         let room = self.named(None);
         let command = self.name(Command::Watch(watch));
+        let asked = (!responder.is_internal()).then(|| self.asked_views.clone());
         let done = move |reply: Result<Reply, Error>| {
+            let _asked = asked;
             let is_watched = reply.is_ok();
             let reply = reply.and_then(|reply| responder.charge_value(reply));
             if reply.is_err() && client.watches.fail(&view, attempt) && is_watched {
@@ -275,6 +295,11 @@ impl RemoteUpstream {
             responder.answer(reply);
         };
         self.send(command, Box::new(done)).await;
+    }
+
+    /// Whether the owner has yet to answer a `watch` of the client.
+    pub(crate) fn awaits_view(&self) -> bool {
+        Arc::strong_count(&self.asked_views) > 1
     }
 
     /// Ends a view at the owner. Does not wait.

@@ -1,14 +1,19 @@
 //! The commands of a pipeline other than `publish`. Each is answered before the pipeline takes the next one, or is queued in order
 //! at the relay.
 
+use std::sync::Arc;
+
 use roomkeeper_identity::is_of_another;
 use roomkeeper_protocol::{Command, Credit, Effect, Error, Join, Reply};
 use tokio::time::Instant;
 
 use super::Pipeline;
 use super::client::Outgoing;
-use super::upstream::Upstream;
+use super::resume::Resumable;
+use super::resumption::Ask;
+use super::upstream::{Start, Upstream};
 use super::window::Responder;
+use crate::app_runtime::ViewId;
 use crate::call::Deadline;
 use crate::errors;
 use crate::subscription::{DeliveredFrom, Grant};
@@ -72,7 +77,10 @@ impl Pipeline {
             }
             let unanswered = match command.clone() {
                 Command::Join(join) => self.join(join, past, responder).await,
-                Command::Watch(watch) => self.begin_view(watch, responder).await,
+                Command::Watch(watch) => {
+                    self.forget(&Ask::Watch(ViewId::new(&self.room, &watch)));
+                    self.begin_view(watch, responder).await
+                }
                 other => self.execute(other, responder, deadline).await,
             };
             let Some(unanswered) = unanswered else { return };
@@ -86,11 +94,9 @@ impl Pipeline {
 
     async fn join(&mut self, join: Join, past: Option<DeliveredFrom>, responder: Responder) -> Unanswered {
         let has_credit = join.credit.is_some();
-        let joined = match &mut self.upstream {
-            Some(Upstream::Local(upstream)) => upstream.join(&self.client, join, past, responder).await,
-            Some(Upstream::Remote(upstream)) => upstream.join(join, past, responder).await,
-            None => Err(responder),
-        };
+        let alive = Arc::new(());
+        let resumable = Resumable::of(&join, &alive);
+        let joined = self.join_upstream(join, Start::New { past, alive }, responder).await;
         let DeliveredFrom { life, from } = match joined {
             Ok(joined) => joined?,
             Err(unanswered) => return Some(unanswered),
@@ -98,9 +104,34 @@ impl Pipeline {
         let past = past.filter(|past| past.life == life);
         self.handed = Some(DeliveredFrom { life, from: past.map_or(from, |past| past.from.min(from)) });
         (self.joined, self.life, self.has_credit) = (true, Some(life), has_credit);
+        self.resumable = resumable;
+        self.forget(&Ask::Join);
         self.window.reopen();
         self.fence_told = false;
         None
+    }
+
+    /// As [`LocalUpstream::join`](super::upstream::LocalUpstream::join).
+    pub(super) async fn join_upstream(
+        &mut self,
+        join: Join,
+        start: Start,
+        responder: Responder,
+    ) -> Result<Option<DeliveredFrom>, Responder> {
+        match &mut self.upstream {
+            Some(Upstream::Local(upstream)) => upstream.join(&self.client, join, start, responder).await,
+            Some(Upstream::Remote(upstream)) => upstream.join(join, start, responder).await,
+            None => Err(responder),
+        }
+    }
+
+    /// Runs a command that this node makes in the client's name.
+    pub(super) async fn call(&mut self, command: Command, deadline: Deadline) -> Result<Reply, Error> {
+        match &mut self.upstream {
+            Some(Upstream::Local(upstream)) => upstream.execute(&self.client, command, deadline).await,
+            Some(Upstream::Remote(upstream)) => upstream.call(command).await,
+            None => Err(errors::no_owner()),
+        }
     }
 
     async fn execute(&mut self, command: Command, responder: Responder, deadline: Deadline) -> Unanswered {
@@ -137,6 +168,7 @@ impl Pipeline {
 
     async fn leave(&mut self, responder: Responder) {
         let joined = std::mem::take(&mut self.joined);
+        self.forget(&Ask::Join);
         // A client that had not joined has only one reason to leave: it starts afresh, as others do with a join.
         let starts_afresh =
             self.life.is_none() && !self.client.is_bound && !self.window.is_fenced_since(responder.taken());

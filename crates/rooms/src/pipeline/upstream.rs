@@ -29,6 +29,31 @@ pub(crate) enum Upstream {
     Remote(RemoteUpstream),
 }
 
+/// What a join is for.
+pub(crate) enum Start {
+    /// The client has asked for a subscription.
+    New {
+        /// Where an earlier subscription on this connection began.
+        past: Option<DeliveredFrom>,
+        /// Kept until the subscription ends.
+        alive: Arc<()>,
+    },
+    /// The node continues the client's subscription under a new owner.
+    Resumed,
+}
+
+impl Start {
+    /// Hands the result of the join to the client's deliveries.
+    pub(super) fn serve(self, subscription: Subscription) -> Outgoing {
+        match self {
+            Self::New { past, alive } => {
+                Outgoing::Subscribe(Box::new(subscription.with_past(past).keeping(alive)))
+            }
+            Self::Resumed => Outgoing::Resume(Box::new(subscription)),
+        }
+    }
+}
+
 impl Upstream {
     /// The ownership that the upstream depends on.
     pub(crate) fn tenure(&self) -> Tenure {
@@ -83,6 +108,14 @@ impl Upstream {
         match self {
             Self::Local(_) => None,
             Self::Remote(upstream) => upstream.hint(),
+        }
+    }
+
+    /// Whether the owner has yet to answer a `watch` of the client.
+    pub(crate) fn awaits_view(&self) -> bool {
+        match self {
+            Self::Local(_) => false,
+            Self::Remote(upstream) => upstream.awaits_view(),
         }
     }
 
@@ -142,24 +175,25 @@ impl LocalUpstream {
         }
     }
 
-    /// Joins and answers; the client's deliveries then serve the subscription. `past` is where an earlier owner began to deliver. Returns
-    /// from where this subscription delivers, or `None` if the join was refused. Returns the responder unanswered if the ownership is over,
-    /// so that the next owner can be asked.
+    /// Joins and answers; the client's deliveries then serve the subscription. Returns from where it delivers, or `None` if the join was
+    /// refused. Returns the responder unanswered if the ownership is over, so that the next owner can be asked.
     pub(crate) async fn join(
         &mut self,
         client: &Arc<Client>,
         join: Join,
-        past: Option<DeliveredFrom>,
+        start: Start,
         responder: Responder,
     ) -> Result<Option<DeliveredFrom>, Responder> {
         match subscribe(&self.room, client, &join).await {
             Ok(_) if !self.is_current() => Err(responder),
             Ok((ok, subscription)) => {
                 let handed = DeliveredFrom { life: ok.life, from: ok.from };
-                // In this order, so that only messages of the new subscription follow the reply.
-                client.send(Outgoing::Unsubscribe(self.room.name.clone()));
+                if matches!(start, Start::New { .. }) {
+                    // First, so that only messages of the new subscription follow the reply.
+                    client.send(Outgoing::Unsubscribe(self.room.name.clone()));
+                }
                 responder.answer(Ok(Reply::Join(ok)));
-                client.send(Outgoing::Subscribe(Box::new(subscription.with_past(past))));
+                client.send(start.serve(subscription));
                 Ok(Some(handed))
             }
             Err(error) if self.has_moved(&error, true).await => Err(responder),

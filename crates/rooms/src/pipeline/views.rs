@@ -1,5 +1,5 @@
-//! Watching views of a room: its summary, and those of its app. Each client watches at the room's owner itself, as for presence: a view may depend on who watches. When
-//! the room moves the client is told so, and watches again.
+//! Watching views of a room: its summary, and those of its app. Each client watches at the room's owner, because a view may depend on
+//! who watches.
 
 use std::sync::Arc;
 
@@ -10,6 +10,7 @@ use tokio::sync::oneshot;
 
 use super::client::Client;
 use super::requests::Unanswered;
+use super::resumption::Ask;
 use super::upstream::{LocalUpstream, Upstream};
 use super::watches::NewValue;
 use super::{Pipeline, Responder};
@@ -63,18 +64,11 @@ impl Pipeline {
     pub(super) fn end_view(&mut self, watch: &Watch, responder: Responder) {
         let view = ViewId::new(&self.room, watch);
         self.client.watches.end(&view);
+        self.forget(&Ask::Watch(view.clone()));
         if let Some(upstream) = &self.upstream {
             upstream.end_views(vec![view]);
         }
         responder.answer(Ok(Reply::Unwatch));
-    }
-
-    /// Ends all views of the room, which `upstream` served. Returns whether there were any.
-    pub(super) fn end_views(&self, upstream: &Upstream) -> bool {
-        let views = self.client.watches.end_all(&self.room);
-        let has_any = !views.is_empty();
-        upstream.end_views(views);
-        has_any
     }
 }
 

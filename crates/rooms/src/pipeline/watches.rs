@@ -119,6 +119,17 @@ impl Watches {
         views
     }
 
+    /// Returns all views of a room, and lets go of those that this node served. The client still watches them.
+    pub(crate) fn release(&self, room: &RoomName) -> Vec<Arc<ViewId>> {
+        let mut state = self.0.lock();
+        let of_room = state.views.iter_mut().filter(|(view, _)| view.room == *room);
+        let (views, guards): (Vec<_>, Vec<_>) =
+            of_room.map(|(view, watch)| (view.clone(), watch.here.take())).unzip();
+        drop(state);
+        drop(guards);
+        views
+    }
+
     /// Whether the client watches any view of a room.
     pub(crate) fn has(&self, room: &RoomName) -> bool {
         self.0.lock().views.keys().any(|view| view.room == *room)

@@ -339,7 +339,11 @@ pub(crate) struct Responder {
     answered: bool,
     /// Credit that a commit grants if it succeeds, and the room.
     credit: Option<(RoomName, Grant)>,
+    /// Gets the reply in place of the client, if the node has made the command.
+    internal: Option<InternalReply>,
 }
+
+type InternalReply = Box<dyn FnOnce(Result<Reply, Error>) + Send + Sync>;
 
 impl Responder {
     /// For the command `id`, of this kind, that arrived at this time.
@@ -362,7 +366,23 @@ impl Responder {
             slot: None,
             answered: false,
             credit: None,
+            internal: None,
         }
+    }
+
+    /// For a command that the node makes in the client's name. `done` gets the reply, and the client does not.
+    pub(super) fn internal(
+        client: Arc<Client>,
+        done: impl FnOnce(Result<Reply, Error>) + Send + Sync + 'static,
+    ) -> Self {
+        let mut responder = Self::new(0, (None, Instant::now()), client, Claim::default());
+        responder.internal = Some(Box::new(done));
+        responder
+    }
+
+    /// Whether the node has made the command.
+    pub(super) fn is_internal(&self) -> bool {
+        self.internal.is_some()
     }
 
     /// When the command arrived. Its timeouts count from then.
@@ -397,6 +417,9 @@ impl Responder {
 
     fn send(&mut self, result: Result<Reply, Error>) {
         self.answered = true;
+        if let Some(done) = self.internal.take() {
+            return done(result);
+        }
         let metrics = &self.client.rooms.metrics;
         let asked = self.kind.map_or(Asked::Unreadable, Asked::Command);
         metrics.answered(asked, result.as_ref().err());

@@ -7,6 +7,7 @@ mod beat;
 mod credit;
 mod events;
 mod guard;
+mod resume;
 mod source;
 
 use std::ops::Range;
@@ -28,6 +29,7 @@ use guard::Guard;
 
 pub(crate) use credit::{Credit, Grant};
 pub(crate) use events::{Attendance, Events};
+pub(crate) use resume::Attachment;
 pub(crate) use source::{PAGE_BYTES, Source};
 
 /// Bytes a second that heartbeats may fetch. The next heartbeat finds what is still missing.
@@ -48,8 +50,12 @@ pub(crate) struct Subscription {
     /// The first offset that the client may read, and the room's next offset, when it joined.
     at_join: Range<Offset>,
     guard: Guard,
-    /// Whether the client was sent the item that ends its grant.
-    is_revoked: bool,
+    /// The retention that the client was told.
+    retain_ms: Option<u64>,
+    /// Whether the client was sent the item that ends its grant, or a new owner has another retention.
+    must_rejoin: bool,
+    /// Tells the pipeline that the subscription has not ended.
+    _alive: Option<Arc<()>>,
     /// `None`: unlimited.
     credit: Option<Credit>,
     heartbeats: HeartbeatState,
@@ -124,7 +130,9 @@ impl Subscription {
             to,
             at_join: ok.first..ok.next,
             guard: Guard::new(identity, ok),
-            is_revoked: false,
+            retain_ms: ok.retain_ms,
+            must_rejoin: false,
+            _alive: None,
             credit: None,
             heartbeats: HeartbeatState::new(from),
             beat: None,
@@ -145,6 +153,11 @@ impl Subscription {
     pub(crate) fn with_past(self, since: Option<DeliveredFrom>) -> Self {
         let since = since.filter(|since| since.life == self.subscriber.life());
         Self { heartbeats: self.heartbeats.since(since.map(|since| since.from)), ..self }
+    }
+
+    /// Keeps `alive` until the subscription ends.
+    pub(crate) fn keeping(self, alive: Arc<()>) -> Self {
+        Self { _alive: Some(alive), ..self }
     }
 
     /// Also delivers events, as far as the grant in the reply to the join, and each change of it, allows.
@@ -201,7 +214,7 @@ impl Subscription {
     /// # Errors
     /// The subscription cannot continue without skipping messages.
     pub(crate) async fn turn(&mut self, rooms: &Rooms) -> Result<Turn, LogGap> {
-        if self.is_revoked || self.subscriber.has_new_retention() {
+        if self.must_rejoin || self.subscriber.has_new_retention() {
             return Ok(Turn::Rejoin);
         }
         if self.source.readiness() == Readiness::Doubtful || self.has_lost_exemption() {
@@ -454,7 +467,7 @@ impl Subscription {
             sabotage::is(Bug::RelayIgnoresRevocation) && matches!(self.source, Source::Remote(..));
         let end = self.guard.follow_grants(&batch, from.max(self.at_join.end)).filter(|_| !is_sabotaged);
         let to = self.until(end.unwrap_or(last));
-        self.is_revoked = end == Some(to);
+        self.must_rejoin = end == Some(to);
         self.position = to.next();
         rooms.metrics.messages_delivered.inc_by(to.next().get() - from.get());
         if let Source::Remote(_, reading) = &mut self.source {

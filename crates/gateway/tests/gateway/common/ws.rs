@@ -19,6 +19,8 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 pub(crate) struct Client {
     pub(crate) socket: WebSocketStream<TcpStream>,
     pushes: VecDeque<Value>,
+    /// Kept apart from the other pushes, as they may come between any two of them.
+    resumed: Vec<Value>,
     replies: VecDeque<Value>,
     next: u32,
     /// Of a protobuf client: what it sent and has no reply to.
@@ -48,9 +50,14 @@ impl Client {
         let tcp = TcpStream::connect(address).await.unwrap();
         tcp.set_nodelay(true).unwrap();
         match client_async(request, tcp).await {
-            Ok((socket, _)) => {
-                Ok(Self { socket, pushes: VecDeque::new(), replies: VecDeque::new(), next: 0, sent: None })
-            }
+            Ok((socket, _)) => Ok(Self {
+                socket,
+                pushes: VecDeque::new(),
+                resumed: Vec::new(),
+                replies: VecDeque::new(),
+                next: 0,
+                sent: None,
+            }),
             Err(tungstenite::Error::Http(response)) => Err(response),
             Err(error) => panic!("{error}"),
         }
@@ -172,6 +179,17 @@ impl Client {
         }
     }
 
+    /// Waits until the node has resumed the subscription to a room, and returns its new owner. Other pushes stay to be taken.
+    pub(crate) async fn resumed(&mut self, room: &str) -> u64 {
+        loop {
+            assert!(self.pushes.iter().all(|push| push["moved"]["room"] != room), "{:?}", self.pushes);
+            if let Some(at) = self.resumed.iter().position(|resumed| resumed["room"] == room) {
+                return self.resumed.remove(at)["owner"].as_u64().unwrap();
+            }
+            self.read().await.unwrap_or_else(|ended| panic!("not resumed: {ended:?}"));
+        }
+    }
+
     /// The next `count` messages, one by one.
     pub(crate) async fn messages(&mut self, count: usize) -> Vec<Value> {
         let mut items = Vec::new();
@@ -236,6 +254,8 @@ impl Client {
     fn take(&mut self, frame: Value) {
         if frame.get("id").is_some() {
             self.replies.push_back(frame);
+        } else if let Some(resumed) = frame.get("resumed") {
+            self.resumed.push(resumed.clone());
         } else {
             self.pushes.push_back(frame);
         }

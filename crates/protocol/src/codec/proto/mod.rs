@@ -184,6 +184,11 @@ pub(super) fn encode_push(push: &Push) -> Bytes {
             WirePush::Deleted(pb::DeletedPush { room: room.write(), life: life.write() })
         }
         Push::View(view) => WirePush::View(view.write()),
+        Push::Resumed { room, owner, epoch } => WirePush::Resumed(pb::ResumedPush {
+            room: room.write(),
+            owner: owner.write(),
+            epoch: epoch.write(),
+        }),
         Push::Moved(hint) => WirePush::Moved(hint.write()),
         Push::Redirect(hint) => WirePush::Redirect(hint.write()),
     };
@@ -253,6 +258,11 @@ fn read_push(push: WirePush) -> Result<Option<Push>, Error> {
             Push::Deleted { room: Convert::read(room)?, life: Convert::read(life)? }
         }
         WirePush::View(view) => Push::View(Convert::read(view)?),
+        WirePush::Resumed(pb::ResumedPush { room, owner, epoch }) => Push::Resumed {
+            room: Convert::read(room)?,
+            owner: Convert::read(owner)?,
+            epoch: Convert::read(epoch)?,
+        },
         WirePush::Moved(hint) => Push::Moved(Convert::read(hint)?),
         WirePush::Redirect(hint) => Push::Redirect(Convert::read(hint)?),
     }))

@@ -209,6 +209,7 @@ pub(crate) fn rare_pushes() -> Vec<Push> {
         Push::Signal(SignalPush { room: room.clone(), from: user("ann"), data: Data::Binary(Bytes::new()) }),
         Push::Held { room: room.clone(), items: vec![held_item()], expires: Timestamp(1_700_000_060_000) },
         Push::RolledBack { room: room.clone(), ids: vec![id(1), id(2)] },
+        Push::Resumed { room: room.clone(), owner: roomkeeper_types::NodeId(2), epoch: Epoch(3) },
         Push::Deleted { room, life: life() },
         Push::View(view),
         Push::View(failed),

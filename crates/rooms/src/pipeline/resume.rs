@@ -1,0 +1,294 @@
+//! Continues a multiplexed client's subscription and views under the room's next owner, so that the client sees only a pause.
+//!
+//! 1. Once there is an owner, the subscription reads on from its position. That takes no request of its own: the node's mirror joins
+//!    the room once for all clients, and the log has each revocation that the client must not pass.
+//! 2. When the node admits it, the pipeline joins and watches in the client's name. That brings back signals, presence and views.
+//!
+//! The pipeline takes commands while it waits for either. [`Resumption`] decides what follows a failure.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use roomkeeper_protocol::{Command, Error, From, Isolation, Join, Push, Reply, RoomRef, Seen, Watch};
+use roomkeeper_relay::Carrier;
+use roomkeeper_types::{LifeId, Offset};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep_until};
+use tokio_util::task::AbortOnDropHandle;
+
+use super::Pipeline;
+use super::client::Outgoing;
+use super::resumption::{Ask, Failure, Resumption, Verdict};
+use super::upstream::{Start, Upstream};
+use super::watches::NewValue;
+use super::window::Responder;
+use crate::app_runtime::ViewId;
+use crate::call::Deadline;
+use crate::errors;
+use crate::fanout::Waiter;
+use crate::host::{Route, Tenure};
+use crate::limits::Slot;
+use crate::local::LocalRoom;
+use crate::subscription::{Attachment, Source};
+
+/// The pause after a refusal that names none.
+const BUSY_PAUSE: Duration = Duration::from_secs(1);
+
+/// What the node needs to repeat a client's join.
+pub(super) struct Resumable {
+    /// Lasts as long as the subscription, which a revocation or a trim ends without the pipeline.
+    alive: Weak<()>,
+    presence: Option<bool>,
+    /// As the last heartbeat said.
+    pub(super) is_here: bool,
+}
+
+impl Resumable {
+    /// `None` for a range and for a reader of held messages. Their owner keeps their position, and sends open holds with a join.
+    pub(super) fn of(join: &Join, alive: &Arc<()>) -> Option<Self> {
+        let is_resumable = join.isolation == Isolation::Committed && !matches!(join.from, From::Range(..));
+        is_resumable.then(|| Self { alive: Arc::downgrade(alive), presence: join.presence, is_here: true })
+    }
+
+    fn is_alive(&self) -> bool {
+        self.alive.strong_count() > 0
+    }
+}
+
+/// A resumption under way.
+pub(super) struct Resuming {
+    resumption: Resumption,
+    /// The last ownership that was tried.
+    tenure: Tenure,
+    /// A task, so that it keeps its place in the queue while the pipeline runs a command.
+    wait: Option<AbortOnDropHandle<Waited>>,
+}
+
+/// The end of a resumption's wait.
+pub(crate) enum Waited {
+    /// The room's shard is served there, or has no owner in time.
+    Route(Box<Route>),
+    /// The node has admitted the requests or not, after this time.
+    Queue(Box<Result<Option<Slot>, Error>>, Duration),
+    /// The task has ended without a result.
+    Failed,
+}
+
+impl Resuming {
+    /// Cancel-safe.
+    pub(super) async fn waited(&mut self) -> Waited {
+        let wait = self.wait.as_mut().expect("a resumption waits between its steps");
+        let waited = wait.await.unwrap_or(Waited::Failed);
+        self.wait = None;
+        waited
+    }
+}
+
+impl Pipeline {
+    /// Whether the client receives something through this lost upstream, and the node can continue all of it.
+    pub(super) fn can_resume(&self, lost: &Upstream) -> bool {
+        self.receives()
+            && !self.client.is_bound
+            && self.client.rooms.host.has_format_4()
+            && (!self.joined || self.resumable.as_ref().is_some_and(Resumable::is_alive))
+            // Its reply could follow a newer value.
+            && !lost.awaits_view()
+    }
+
+    /// Begins to resume, or begins again after a second loss.
+    pub(super) fn resume_after(&mut self, lost: &Upstream) {
+        let now = Instant::now();
+        let views = self.client.watches.release(&self.room);
+        let asks = self.joined.then_some(Ask::Join).into_iter().chain(views.iter().cloned().map(Ask::Watch));
+        let mut resumption = match self.resuming.take() {
+            Some(resuming) => resuming.resumption,
+            None => Resumption::new(now, self.client.rooms.config().hold),
+        };
+        // An answer of the lost owner may have ended the last view meanwhile.
+        if !self.joined && views.is_empty() && resumption.next().is_none() {
+            return;
+        }
+        let verdict = resumption.on_loss(asks, now);
+        lost.end_views(views);
+        self.resuming = Some(Box::new(Resuming { resumption, tenure: lost.tenure(), wait: None }));
+        self.follow(verdict);
+    }
+
+    /// The client has replaced or ended this request itself, or the owner has answered it.
+    pub(super) fn forget(&mut self, ask: &Ask) {
+        if let Some(resuming) = &mut self.resuming {
+            resuming.resumption.forget(ask);
+        }
+        self.resuming.take_if(|resuming| resuming.resumption.next().is_none());
+    }
+
+    /// Takes the next step of the resumption.
+    pub(super) async fn resume(&mut self, waited: Waited) {
+        let resuming = self.resuming.as_mut().expect("only a resumption waits");
+        let failure = match waited {
+            Waited::Failed => Failure::NoOwner,
+            Waited::Route(route) if matches!(*route, Route::Electing(_)) => Failure::NoOwner,
+            Waited::Route(route) => {
+                resuming.tenure = route.tenure();
+                if let Some(life) = self.life.filter(|_| resuming.resumption.next() == Some(Ask::Join))
+                    && let Some(attachment) = self.attach(*route, life).await
+                {
+                    self.client.send(Outgoing::Reattach(Box::new(attachment)));
+                }
+                return self.follow(Verdict::Queue(Instant::now()));
+            }
+            Waited::Queue(admitted, time) => {
+                resuming.resumption.on_queued(time);
+                match *admitted {
+                    Ok(_slot) => match self.ask_again().await {
+                        Ok(()) => {
+                            self.client.rooms.metrics.resumptions.inc();
+                            return;
+                        }
+                        Err(error) => Failure::Error(error),
+                    },
+                    Err(error) => Failure::Busy(
+                        error.retry_after_ms.map_or(BUSY_PAUSE, |ms| Duration::from_millis(ms.into())),
+                    ),
+                }
+            }
+        };
+        let resuming = self.resuming.as_ref().expect("a request has failed, so it is still open");
+        let verdict = resuming.resumption.on_failure(&failure, Instant::now());
+        tracing::debug!(room = %self.room, ?failure, ?verdict, "a resumption has failed");
+        self.follow(verdict);
+        if self.is_over() {
+            Box::pin(self.lose()).await;
+        }
+    }
+
+    fn follow(&mut self, verdict: Verdict) {
+        let resuming = self.resuming.as_mut().expect("only a resumption has a verdict");
+        let client = self.client.clone();
+        let Tenure { shard, epoch } = resuming.tenure;
+        let due = resuming.resumption.owner_due();
+        let wait = match verdict {
+            Verdict::FindOwner(until) => self.client.rooms.spawn_for_client(async move {
+                let host = &client.rooms.host;
+                Waited::Route(Box::new(match host.wait_route(shard, Some(epoch), until).await {
+                    Route::Electing(_) => host.wait_route(shard, None, due).await,
+                    newer => newer,
+                }))
+            }),
+            Verdict::Queue(at) => {
+                let room = self.room.clone();
+                let began = Instant::now();
+                self.client.rooms.spawn_for_client(async move {
+                    sleep_until(at).await;
+                    let mut deadline = Deadline::of_command(&client.rooms.config(), at);
+                    let admitted =
+                        client.rooms.admit_read(&room, Some(&client.queued_reads), &mut deadline).await;
+                    Waited::Queue(Box::new(admitted.map_err(Error::from)), began.elapsed())
+                })
+            }
+            Verdict::GiveUp => {
+                self.end_subscriptions();
+                let rooms = &client.rooms;
+                rooms.metrics.resumptions_failed.inc();
+                return client.push(Push::Moved(rooms.owner_hint(&self.room, &rooms.host.route(shard))));
+            }
+        };
+        resuming.wait = Some(AbortOnDropHandle::new(wait));
+    }
+
+    /// The room's messages at this owner. `None`: the join will find out what is wrong.
+    async fn attach(&mut self, route: Route, life: LifeId) -> Option<Attachment> {
+        let rooms = self.client.rooms.clone();
+        let id = self.client.next_subscription();
+        let waiter = Waiter::new(id, self.client.ready.clone());
+        match route {
+            Route::Owned(owned) => {
+                let subscriber = rooms.hub.subscribe(&self.room, life, waiter.clone());
+                let room = LocalRoom::new(rooms, owned.clone(), self.room.clone());
+                // After the registration, so that the feed has all that these rows lack.
+                let info = room.find_in(&owned.view(), Some(life)).await.ok()??;
+                subscriber.reached(info.next);
+                Some(Attachment { id, subscriber, waiter, source: Source::Local(owned) })
+            }
+            Route::Elsewhere(owner) => {
+                let (followed, subscriber) =
+                    rooms.mirrors.follow(&owner, Carrier::Link, &self.room, life, &waiter);
+                Some(Attachment { id, subscriber, waiter, source: Source::Remote(Arc::new(followed), None) })
+            }
+            Route::Electing(_) => None,
+        }
+    }
+
+    /// Makes the open requests, up to the first that fails.
+    async fn ask_again(&mut self) -> Result<(), Error> {
+        while let Some(resumption) = self.resuming.as_ref().map(|resuming| &resuming.resumption) {
+            let ask = resumption.next().expect("a resumption ends with its last request");
+            let mut deadline = Deadline::of_command(&self.client.rooms.config(), Instant::now());
+            deadline.owner = deadline.owner.min(resumption.owner_due());
+            self.ensure_upstream(None, deadline).await?;
+            match &ask {
+                Ask::Join => self.join_again().await?,
+                Ask::Watch(view) => self.watch_again(view.clone(), deadline).await?,
+            }
+            self.forget(&ask);
+        }
+        Ok(())
+    }
+
+    async fn join_again(&mut self) -> Result<(), Error> {
+        let resumable = self.resumable.as_ref().expect("only a resumable join is repeated");
+        let is_here = resumable.is_here;
+        let room = RoomRef { room: None, life: self.life };
+        // The subscription keeps its own position and credit.
+        let join = Join { room, from: From::Latest, presence: resumable.presence, ..Join::default() };
+        let (sender, reply) = oneshot::channel();
+        let responder = Responder::internal(self.client.clone(), move |reply| drop(sender.send(reply)));
+        // An unanswered responder says `unavailable` as it is dropped.
+        drop(self.join_upstream(join, Start::Resumed, responder).await);
+        let Reply::Join(ok) = self.reply(reply).await? else { return Err(errors::mixed_up()) };
+        if !is_here {
+            self.beat(Seen { here: false, seen: Vec::new(), upto: Some(Offset::MAX) }).await;
+        }
+        if self.resumable.as_ref().is_some_and(Resumable::is_alive) {
+            self.client.push(Push::Resumed { room: ok.room, owner: ok.owner, epoch: ok.epoch });
+        }
+        Ok(())
+    }
+
+    async fn watch_again(&mut self, view: Arc<ViewId>, deadline: Deadline) -> Result<(), Error> {
+        // The watch of an app's view would create a room that was deleted meanwhile, unless it names a life.
+        let life = match view.is_summary() {
+            true => None,
+            false => match self.call(Command::Life(RoomRef::default()), deadline).await? {
+                Reply::Life(life) => Some(life.life),
+                _ => return Err(errors::mixed_up()),
+            },
+        };
+        let watch =
+            Watch { room: RoomRef { room: None, life }, view: view.view.clone(), args: view.args.clone() };
+        let (sender, reply) = oneshot::channel();
+        let client = self.client.clone();
+        // Runs where the value arrives, before the next one can.
+        let responder = Responder::internal(self.client.clone(), move |reply| {
+            // A value that is no longer awaited may be older than one of the next owner.
+            if let Ok(Reply::Watch(ok)) = &reply
+                && !sender.is_closed()
+            {
+                client.show(&view, NewValue { event: view.event(&Ok(ok.value.clone())), owned: None });
+            }
+            drop(sender.send(reply));
+        });
+        drop(self.begin_view(watch, responder).await);
+        self.reply(reply).await.map(drop)
+    }
+
+    /// Waits for the reply to a request of this node, unless the upstream is lost first.
+    async fn reply(&mut self, reply: oneshot::Receiver<Result<Reply, Error>>) -> Result<Reply, Error> {
+        let upstream = self.upstream.as_mut().expect("the request went to an upstream");
+        tokio::select! {
+            biased;
+            reply = reply => reply.unwrap_or_else(|_| Err(errors::no_owner())),
+            () = upstream.lost() => Err(errors::no_owner()),
+        }
+    }
+}
