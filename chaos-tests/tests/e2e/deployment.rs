@@ -238,3 +238,63 @@ fn join_line_ends_with_its_withdrawal_or_a_restore() {
     }
     site.until("node3", &format!("{} --no-start", invite()));
 }
+
+#[test]
+fn retired_token_key_stays_retired_on_a_node_that_was_away_and_after_two_restores() {
+    let mut site = Site::new();
+    let line_in =
+        |said: String| said.split_whitespace().find(|word| word.starts_with("rk1.")).unwrap().to_owned();
+    site.line = line_in(site.until("node1", "roomkeeper init node1.example"));
+    site.until("node2", "roomkeeper join rk1.…");
+    site.until("node3", "roomkeeper join rk1.…");
+    site.until("node1", "roomkeeper status");
+    let sign = |machine: &str, key: &str| {
+        let command = format!("roomkeeper token create {key} --sub ann --rooms '*' --actions all");
+        site.until(machine, &command).trim().to_owned()
+    };
+    let publish = |machine: &str, token: &str| {
+        let url = format!("https://{machine}.example:7700");
+        format!("roomkeeper room publish lobby hello --url {url} --ca etc/ca.crt --token {token}")
+    };
+    let old = sign("node1", "--key etc/token.key --kid main");
+    site.until("node3", &publish("node3", &old));
+    site.until("node1", "roomkeeper backup create ../backups");
+    let before = site.until("node1", "ls ../backups/backups").trim().to_owned();
+
+    site.until("node3", "systemctl stop roomkeeper");
+    assert!(site.until("node2", "roomkeeper token rotate-key main-2").contains("The cluster has the key"));
+    assert!(site.until("node1", "roomkeeper token retire-key main").contains("not confirmed by n3"));
+    let new = sign("node2", "--key etc/token-2.key --kid main-2");
+    let assert_rotated = |machine: &str| {
+        let begun = Instant::now();
+        loop {
+            let (code, said) = site.run(machine, &publish(machine, &old));
+            assert_ne!(code, 0, "{machine} accepts the retired key");
+            if said.contains("token inspect") {
+                break;
+            }
+            assert!(begun.elapsed() < LIMIT, "{said}");
+        }
+        site.until(machine, &publish(machine, &new));
+    };
+    site.until("node3", "systemctl restart roomkeeper");
+    assert_rotated("node3");
+    site.until("node3", "roomkeeper profile create | roomkeeper profile import && roomkeeper status");
+    assert!(!site.until("node1", "roomkeeper status").contains("auth.keys"));
+    site.until("node3", "roomkeeper backup create ../backups");
+
+    // New machines have only the authority. The first restores the backup from before the rotation.
+    site.until("node1", "mkdir ../keys && cp etc/ca.* ../keys");
+    for machine in ["node1", "node2", "node3"] {
+        site.until(machine, "systemctl stop roomkeeper");
+    }
+    for (machine, choice) in [("node4", format!("--backup {before}")), ("node5", String::new())] {
+        let restore = format!(
+            "roomkeeper init {machine}.example --nodes 1 --keys ../keys --restore ../backups {choice}"
+        );
+        let (code, said) = site.run(machine, &restore);
+        assert_eq!(code, 0, "{said}");
+        assert_rotated(machine);
+        site.until(machine, "roomkeeper backup create ../backups && systemctl stop roomkeeper");
+    }
+}

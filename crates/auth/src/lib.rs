@@ -7,6 +7,7 @@
 //! - [`Identity`]: who a client is, and [`Identity::allows`].
 //! - [`Claims`]: what a token says.
 //! - [`KeyId`], [`VerifyingKey`], [`SigningKey`]: keys, each for one algorithm.
+//! - [`KeyRing`]: the keys that a cluster has added and retired.
 //! - [`Provider`]: an OpenID Connect provider, with the rules that say what its tokens allow. [`Metadata`], [`PublishedKeys`]: what
 //!   it publishes, which the caller fetches.
 //! - [`Verifier`]: from a token to an identity.
@@ -28,6 +29,7 @@ mod holder;
 mod identity;
 mod key;
 mod key_id;
+mod key_ring;
 mod note;
 mod pattern;
 mod peek;
@@ -48,6 +50,7 @@ pub use holder::api_sender;
 pub use identity::{Identity, RoomRange};
 pub use key::{Algorithm, KeyError, KeyPair, SigningKey, VerifyingKey};
 pub use key_id::{KeyId, KeyIdError};
+pub use key_ring::{Fingerprint, KeyRing, RingError, RingKey};
 pub use note::{Checkpoint, Note, NoteError, NoteKey, NoteSigner};
 pub use pattern::{PatternError, RoomPattern};
 pub use peek::Peek;

@@ -11,7 +11,10 @@ use serde::de::DeserializeOwned;
 use crate::claims::millis;
 use crate::revocation::OWN_KEYS;
 use crate::rule::SCOPES_MAX;
-use crate::{Claims, Identity, KeyId, Peek, Provider, ProviderError, PublishedKeys, TokenRef, VerifyingKey};
+use crate::{
+    Algorithm, Claims, Fingerprint, Identity, KeyId, KeyRing, Peek, Provider, ProviderError, PublishedKeys,
+    RingKey, TokenRef, VerifyingKey,
+};
 
 /// Longest token by a configured key, in bytes. Its scopes have to fit into a relay's voucher.
 const TOKEN_BYTES_MAX: usize = 8 << 10;
@@ -176,6 +179,26 @@ impl Verifier {
         let known = self.keys.keys().chain(&self.removed);
         let removed = known.filter(|id| !newer.keys.contains_key(*id)).cloned().collect();
         Self { removed, providers: self.providers.clone(), ..newer }
+    }
+
+    /// The configured keys, as a ring records them.
+    #[must_use]
+    pub fn configured_keys(&self) -> Vec<RingKey> {
+        self.keys.iter().map(|(id, key)| RingKey::configured(id.clone(), Fingerprint::of(key))).collect()
+    }
+
+    /// The same without the keys that the ring retires, and with those that it adds under a free id.
+    #[must_use]
+    pub fn with_ring(&self, ring: &KeyRing) -> Self {
+        let mut changed = self.clone();
+        changed.keys.retain(|_, key| !ring.is_retired(&Fingerprint::of(key)));
+        for (id, public_pem) in ring.added() {
+            // `KeyRing::add` has read it before.
+            if let Ok(key) = VerifyingKey::read(Algorithm::EdDsa, public_pem) {
+                changed.keys.entry(id.clone()).or_insert(key);
+            }
+        }
+        changed
     }
 
     /// The place of the provider whose token this claims to be.

@@ -27,6 +27,7 @@ mod protocol;
 
 pub use create::{Created, Sharing};
 pub use error::Error;
+pub use newer::OwnKeys;
 pub use node::Service;
 pub use protocol::{Cut, Source};
 pub use prune::{Pruned, Selection};

@@ -1,14 +1,23 @@
-//! Finds the erasures and revocations of tokens that newer backups record, so that restoring an older one does not undo them.
+//! Finds the erasures, revoked tokens and retired token keys that newer backups record, so that restoring an older one does not undo them.
 
 use std::collections::{BTreeMap, HashSet};
 
 use roomkeeper_export::removals::Erased;
-use roomkeeper_meta::{RecordTable, Removals};
+use roomkeeper_meta::{Fingerprint, KeyRing, RecordTable, Removals};
 use roomkeeper_room::Write;
 use roomkeeper_types::Timestamp;
 
 use crate::error::Error;
 use crate::store::{BackupId, Listed, Manifest, Repository};
+
+/// What the node that restores knows of token keys.
+#[derive(Debug, Clone, Default)]
+pub struct OwnKeys {
+    /// The keys that it is configured with, or can derive.
+    pub fingerprints: Vec<Fingerprint>,
+    /// Its copy of the former cluster's ring, which may be newer than all backups.
+    pub ring: KeyRing,
+}
 
 /// What a restore adds to its backup.
 pub(crate) struct LaterRemovals {
@@ -16,6 +25,8 @@ pub(crate) struct LaterRemovals {
     pub(crate) erasures: Vec<Erased>,
     /// The changes to meta's rows.
     pub(crate) writes: Vec<Write>,
+    /// The ring that they store.
+    pub(crate) token_keys: KeyRing,
 }
 
 impl Repository {
@@ -24,7 +35,7 @@ impl Repository {
     /// # Errors
     /// The storage failed, or the chosen backup is damaged.
     pub async fn later_erasures(&self, chosen: BackupId, manifest: &Manifest) -> Result<Vec<Erased>, Error> {
-        Ok(self.later_removals(chosen, manifest).await?.erasures)
+        Ok(self.later_removals(chosen, manifest, &OwnKeys::default()).await?.erasures)
     }
 
     /// Reads the backups after `chosen` that are of the same cluster, or of one that restores connect with it.
@@ -32,6 +43,7 @@ impl Repository {
         &self,
         chosen: BackupId,
         manifest: &Manifest,
+        own_keys: &OwnKeys,
     ) -> Result<LaterRemovals, Error> {
         let stored = self.removals(manifest).await?;
         let mut merged = stored.clone();
@@ -56,6 +68,7 @@ impl Repository {
             if !removals.is_related_to(&stored) {
                 continue;
             }
+            merged.token_keys.merge(removals.token_keys.keys());
             for (user, record) in removals.erasures {
                 let erased = Erased::decode(&record).map_err(Error::restore)?;
                 if erased.covers(manifest.time) && !erasures.contains_key(&user) {
@@ -79,10 +92,17 @@ impl Repository {
             }
         }
         forget_oldest(&mut merged)?;
-        Ok(LaterRemovals { erasures: erasures.into_values().collect(), writes: merged.replace(&stored) })
+        merged.token_keys = merged.token_keys.restored_with(&own_keys.fingerprints);
+        merged.token_keys.merge(own_keys.ring.keys());
+        let writes = merged.replace(&stored);
+        Ok(LaterRemovals {
+            erasures: erasures.into_values().collect(),
+            writes,
+            token_keys: merged.token_keys,
+        })
     }
 
-    async fn removals(&self, manifest: &Manifest) -> Result<Removals, Error> {
+    pub(crate) async fn removals(&self, manifest: &Manifest) -> Result<Removals, Error> {
         self.rows_of(&manifest.meta).await?.read(Removals::read).await
     }
 }

@@ -8,7 +8,7 @@ use futures::TryStreamExt;
 use roomkeeper_cluster::{ReplicaStore, RestoreDir};
 use roomkeeper_consensus::{Member, mark_for_scrub, seed_group};
 use roomkeeper_export::removals::Erased;
-use roomkeeper_meta::{FORMAT, FOUNDER, FOUNDER_META, Founded, RelayKey, StoredIdentity, refound};
+use roomkeeper_meta::{FORMAT, FOUNDER, FOUNDER_META, Founded, KeyRing, RelayKey, StoredIdentity, refound};
 use roomkeeper_room::offline::OfflineShard;
 use roomkeeper_room::restore::RestoreTag;
 use roomkeeper_room::{RowsError, Write};
@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::chunk;
 use crate::error::{Error, blocking};
-use crate::newer::LaterRemovals;
+use crate::newer::{LaterRemovals, OwnKeys};
 use crate::settle::settle;
 use crate::store::{BackupId, Index, Manifest, OnProgress, PACKS, Progress, Repository};
 
@@ -38,10 +38,12 @@ pub struct NewCluster {
     pub initial_nodes: u32,
     /// Applies the erasures that newer backups record.
     pub erase: Eraser,
+    /// Decides which token keys it accepts.
+    pub own_keys: OwnKeys,
 }
 
 impl Repository {
-    /// Restores a backup as a new cluster.
+    /// Restores a backup as a new cluster. Returns that cluster's token keys.
     ///
     /// # Errors
     /// The directory is empty again, or else marked as unfinished.
@@ -49,19 +51,22 @@ impl Repository {
         &self,
         id: BackupId,
         manifest: &Manifest,
-        NewCluster { dir, replicas, initial_nodes, erase }: NewCluster,
+        NewCluster { dir, replicas, initial_nodes, erase, own_keys }: NewCluster,
         on_progress: OnProgress<'_>,
         stop: &CancellationToken,
-    ) -> Result<(), Error> {
+    ) -> Result<KeyRing, Error> {
         let filling = async {
             let shards = ShardCount::try_from(manifest.shards.len() as u32).map_err(Error::Input)?;
             let (cluster, relay_key) = (ClusterId::generate(), RelayKey::draw());
             let founded = Founded { cluster, format: FORMAT, shards, relay_key, replicas, initial_nodes };
-            let later = self.later_removals(id, manifest).await?;
-            self.fill(manifest, &dir, founded, later, erase, on_progress).await.map(|()| founded)
+            let later = self.later_removals(id, manifest, &own_keys).await?;
+            let token_keys = later.token_keys.clone();
+            self.fill(manifest, &dir, founded, later, erase, on_progress)
+                .await
+                .map(|()| (founded, token_keys))
         };
         match stop.run_until_cancelled(filling).await.unwrap_or(Err(Error::Interrupted)) {
-            Ok(Founded { cluster, format, shards, relay_key, .. }) => {
+            Ok((Founded { cluster, format, shards, relay_key, .. }, token_keys)) => {
                 let identity = StoredIdentity {
                     cluster,
                     node: FOUNDER,
@@ -73,7 +78,7 @@ impl Repository {
                     surviving: None,
                     peers: Vec::new(),
                 };
-                blocking(move || Ok(dir.finish(&identity)?)).await
+                blocking(move || Ok(dir.finish(&identity)?)).await.map(|()| token_keys)
             }
             // A write may still be running, so the directory stays marked.
             Err(Error::Interrupted) => Err(Error::Interrupted),

@@ -46,10 +46,12 @@ pub const BOOTSTRAP_FILE: &str = "bootstrap";
 pub const RESTORED: &str = "restored";
 /// Exists while a restore writes to the directory.
 pub const UNFINISHED_RESTORE: &str = "unfinished-restore";
+/// A copy of the cluster's token keys, for the command line. From format 5 on.
+pub const TOKEN_KEYS: &str = "token-keys.json";
 /// An ext4 file system's own folder, where the data directory is a mount point.
 pub const LOST_AND_FOUND: &str = "lost+found";
 /// The entries that a node creates or expects.
-const OWN: [&str; 13] = [
+const OWN: [&str; 14] = [
     LOCK,
     LOG,
     DATA,
@@ -62,6 +64,7 @@ const OWN: [&str; 13] = [
     BALLAST,
     BOOTSTRAP_FILE,
     RESTORED,
+    TOKEN_KEYS,
     LOST_AND_FOUND,
 ];
 
@@ -279,6 +282,11 @@ fn set_aside(dir: &Path, database: &Path, name: &str, error: &StorageError) -> R
         .and_then(|()| File::open(&aside)?.sync_all())
         .and_then(|()| File::open(database.parent().unwrap_or(dir))?.sync_all());
     moved.map_err(|source| io(&to, source))
+}
+
+/// Whether a directory is marked with format 5 or a newer one. Blocks.
+pub fn has_format_5(path: &Path) -> std::io::Result<bool> {
+    Ok(path.try_exists()? && Format::of_directory(path)? >= Format(5))
 }
 
 /// Locks a directory for as long as the result is open. Blocks.

@@ -7,6 +7,9 @@ mod error;
 pub mod event_file;
 mod peer_positions;
 
-pub use directory::{BOOTSTRAP_FILE, DataDir, LOCK, LOST_AND_FOUND, RESTORED, UNFINISHED_RESTORE, take_lock};
+pub use directory::{
+    BOOTSTRAP_FILE, DataDir, LOCK, LOST_AND_FOUND, RESTORED, TOKEN_KEYS, UNFINISHED_RESTORE, has_format_5,
+    take_lock,
+};
 pub use error::DataDirError;
 pub use peer_positions::{Memory, RememberedPositions};

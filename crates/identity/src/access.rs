@@ -1,9 +1,11 @@
 //! How clients prove who they are, and how nodes vouch for them to each other.
 
+use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use roomkeeper_auth::{
     Behalf, CentrifugeToken, CentrifugoTokens, Identity, Invalid, Revocations, Sealed, SessionGrant,
@@ -24,10 +26,17 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// Stands for method and path when a node vouches for a `hello`.
 const HELLO: &str = "hello";
 
+/// Keeps the configured keys equal to the cluster's.
+pub trait KeyFollower: fmt::Debug + Send + Sync {
+    /// Learns the changes that this node may have missed while it was away. Returns at once otherwise, and always within seconds.
+    fn catch_up(&self) -> BoxFuture<'_, ()>;
+}
+
 /// How clients of a node prove who they are, and how the cluster's nodes vouch for them to each other.
 #[derive(Debug, Clone)]
 pub struct Access {
     tokens: Option<Tokens>,
+    key_follower: Option<Arc<dyn KeyFollower>>,
     is_token_needed: bool,
     timeout: Duration,
     vouching: Vouching,
@@ -45,6 +54,7 @@ impl Access {
     pub fn open(vouching: Vouching) -> Self {
         Self {
             tokens: None,
+            key_follower: None,
             is_token_needed: false,
             timeout: TIMEOUT,
             vouching,
@@ -69,6 +79,12 @@ impl Access {
     pub fn with_fetch(self, fetch: Fetch) -> Self {
         let tokens = self.tokens.map(|tokens| Tokens::new(tokens.verifier().as_ref().clone(), fetch));
         Self { tokens, ..self }
+    }
+
+    /// Lets `follower` catch up before a token is checked.
+    #[must_use]
+    pub fn with_key_follower(self, follower: Arc<dyn KeyFollower>) -> Self {
+        Self { key_follower: Some(follower), ..self }
     }
 
     /// Checks tokens by a cluster's clock and revocations, and the tokens of sessions with its secrets.
@@ -131,9 +147,12 @@ impl Access {
         self.tokens.is_some()
     }
 
-    /// Waits for the key of a token, if its provider has to be asked for it.
+    /// Waits for the key of a token, if its provider or the other nodes have to be asked for it.
     pub async fn find_key(&self, token: Option<&str>) {
         if let (Some(tokens), Some(token)) = (&self.tokens, token) {
+            if let Some(follower) = &self.key_follower {
+                follower.catch_up().await;
+            }
             tokens.find_key(token).await;
         }
     }

@@ -16,7 +16,7 @@ use roomkeeper_auth::Identity;
 use roomkeeper_protocol::{Error, ErrorCode};
 use roomkeeper_types::{NodeId, RoomName, UserId};
 
-pub use access::{Access, Hop};
+pub use access::{Access, Hop, KeyFollower};
 pub use client_secret::AUTHORIZATION_FIELD;
 pub use permissions::{check, is_of_another, required_actions};
 pub use principal::{HelloError, Principal};

@@ -36,16 +36,18 @@ pub enum RecordTable {
     Services = 2,
     /// The limits of users and of prefixes of rooms, by subject.
     Limits = 3,
+    /// The cluster's [`KeyRing`](roomkeeper_auth::KeyRing), in one record.
+    TokenKeys = 4,
 }
 
 impl RecordTable {
-    const ALL: [Self; 4] = [Self::Webhooks, Self::Erasures, Self::Services, Self::Limits];
+    const ALL: [Self; 5] = [Self::Webhooks, Self::Erasures, Self::Services, Self::Limits, Self::TokenKeys];
 
     /// The first format that has the table.
     pub const fn since(self) -> Format {
         match self {
             Self::Webhooks | Self::Erasures | Self::Services => Format(3),
-            Self::Limits => Format(5),
+            Self::Limits | Self::TokenKeys => Format(5),
         }
     }
 
@@ -53,6 +55,7 @@ impl RecordTable {
     pub const fn records_max(self) -> usize {
         match self {
             Self::Webhooks | Self::Services => 32,
+            Self::TokenKeys => 1,
             Self::Limits => 1_000,
             Self::Erasures => 10_000,
         }
@@ -66,6 +69,7 @@ impl fmt::Display for RecordTable {
             Self::Erasures => "erasures",
             Self::Services => "services",
             Self::Limits => "limits",
+            Self::TokenKeys => "token keys",
         })
     }
 }

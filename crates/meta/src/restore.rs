@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use roomkeeper_auth::{Keeping, Revocation, RevocationError, Revocations};
+use roomkeeper_auth::{Keeping, KeyRing, Revocation, RevocationError, Revocations};
 use roomkeeper_consensus::versioned;
 use roomkeeper_room::{Rows, RowsError, Write};
 use roomkeeper_types::{ClusterId, Timestamp};
@@ -70,6 +70,8 @@ pub struct Removals {
     pub erasures: BTreeMap<String, Bytes>,
     /// The revoked tokens.
     pub revocations: Revocations,
+    /// The token keys that were added and retired.
+    pub token_keys: KeyRing,
     ancestor: Option<ClusterId>,
     session_keys: Vec<RelayKey>,
 }
@@ -83,11 +85,16 @@ impl Removals {
         let state = read_state(rows)?;
         let relay_key =
             state.founded.map(|founded| founded.relay_key).filter(|key| *key != RelayKey::MISSING);
-        let erasures =
-            read_records(rows)?.into_iter().filter(|((table, _), _)| *table == RecordTable::Erasures);
+        let records = read_records(rows)?;
+        let token_keys = match records.get(&(RecordTable::TokenKeys, KeyRing::RECORD.to_owned())) {
+            Some(record) => KeyRing::decode(record).map_err(|error| RowsError::Io(Box::new(error)))?,
+            None => KeyRing::default(),
+        };
+        let erasures = records.into_iter().filter(|((table, _), _)| *table == RecordTable::Erasures);
         Ok(Self {
             erasures: erasures.map(|((_, user), record)| (user, record)).collect(),
             revocations: revocations::read(rows)?,
+            token_keys,
             ancestor: read_ancestor(rows, &state)?,
             session_keys: secrets::read(rows)?
                 .iter()
@@ -119,6 +126,8 @@ impl Removals {
             .keys()
             .chain(stored.erasures.keys().filter(|user| !self.erasures.contains_key(*user)));
         let erasures = users.map(|user| records::write(RecordTable::Erasures, user, self.erasures.get(user)));
-        erasures.chain([revocations::write(&self.revocations)]).collect()
+        let ring = (!self.token_keys.keys().is_empty()).then(|| Bytes::from(self.token_keys.encode()));
+        let ring = records::write(RecordTable::TokenKeys, KeyRing::RECORD, ring.as_ref());
+        erasures.chain([revocations::write(&self.revocations), ring]).collect()
     }
 }

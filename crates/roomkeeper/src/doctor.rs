@@ -8,8 +8,8 @@ use serde_json::json;
 use crate::cli::admin::AdminArgs;
 use crate::cli::trouble::{FINE, NO};
 use crate::cli::{ConnectArgs, print};
-use crate::settings;
 use crate::status::{Picture, ask_everyone, diagnose_transfer, summary};
+use crate::{settings, token_keys};
 
 /// Flags of `doctor`.
 #[derive(Debug, Args)]
@@ -36,6 +36,7 @@ pub(crate) async fn run(args: DoctorArgs) -> Result<u8> {
     let examination = examination?;
     let mut findings = diagnose(&examination);
     findings.extend(of_settings?);
+    findings.extend(token_keys::diagnose_at(&admin, &args.connect).await);
     findings.extend(picture.transfers.iter().filter_map(diagnose_transfer));
     if !picture.is_whole() {
         let summary = summary(&picture);

@@ -28,6 +28,7 @@ mod settings;
 mod setup;
 mod status;
 mod token;
+mod token_keys;
 mod upgrade;
 mod user;
 mod version;

@@ -45,6 +45,7 @@ use crate::config::{
     Config, ConfigError, LogFormat, Origins, Overrides, default_file, load, load_with_origins,
 };
 use crate::settings;
+use crate::token_keys::{self, Configured, Follower};
 
 /// Why a node does not serve. Each kind has an exit code of its own, so that a supervisor can tell a mistake
 /// from an accident.
@@ -333,7 +334,10 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
 
     let stop = CancellationToken::new();
     let vouching = Vouching::new(relay_key).map_err(|error| ServeError::Failed(error.to_string()))?;
-    let access = config.auth.access(tokens, vouching, private_roots.as_ref());
+    let access = config.auth.access(tokens.clone(), vouching, private_roots.as_ref());
+    let configured = Configured { config: config.clone(), origins: origins.clone(), verifier: tokens };
+    let key_follower = Follower::start(node.clone(), access.clone(), configured, stop.clone()).await;
+    let access = access.with_key_follower(key_follower.clone());
     let (for_clients, for_operators) = match config.console {
         true => (console::for_clients(), console::for_operators()),
         false => Default::default(),
@@ -376,6 +380,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
         .merge(limits)
         .merge(figures.clone())
         .merge(monitor.routes())
+        .merge(token_keys::routes(key_follower.clone()))
         .merge(settings::routes(node.clone()));
     let (current, reconfigure_gateway) = ((config.clone(), origins), Box::new(gateway.reconfigurer()));
     let reloader = Reloader {
@@ -384,6 +389,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
         log,
         node: node.clone(),
         rooms: rooms.clone(),
+        key_follower,
         reconfigure_gateway,
         monitor,
     };

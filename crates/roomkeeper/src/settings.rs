@@ -206,7 +206,7 @@ fn differences(nodes: &[NodeSettings]) -> Vec<String> {
 /// Machines may keep the same key in different places.
 fn without_places(value: Value) -> Value {
     match value {
-        Value::String(text) => match text.find("file:").or_else(|| text.find("env:")) {
+        Value::String(text) => match ["file:", "env:", "cluster:"].iter().find_map(|kind| text.find(kind)) {
             Some(at) if at == 0 || text[..at].ends_with(' ') => format!("{}…", &text[..at]).into(),
             _ => text.into(),
         },

@@ -228,6 +228,7 @@ fn nodes_rotate_to_the_same_token_key_and_accept_the_former_until_it_is_retired(
     };
     let former = stored();
     machine.refuses("roomkeeper token retire-key main", "is the only key");
+    machine.succeeds("echo '# my remark' >>other/roomkeeper.toml");
 
     assert!(machine.succeeds("roomkeeper token rotate-key").contains("rotate-key main-2"));
     let new = token_in(machine.succeeds("roomkeeper profile create 2>/dev/null"));
@@ -238,11 +239,29 @@ fn nodes_rotate_to_the_same_token_key_and_accept_the_former_until_it_is_retired(
     assert!(is_accepted(&former) && is_accepted(&new));
     machine.succeeds("roomkeeper token retire-key main --dir other");
     assert!(!is_accepted(&former) && is_accepted(&new) && is_accepted(&stored()));
+    assert!(fs::read_to_string(machine.path("other/roomkeeper.toml")).unwrap().contains("# my remark"));
+    machine.refuses("roomkeeper token rotate-key main --dir other", "is retired");
 
     machine.init("--dir restored --keys etc --token-keys main-2");
     let key = |name: &str| fs::read(machine.path(name)).unwrap();
     assert_eq!(key("restored/token-2.key"), key("etc/token-2.key"));
     assert_ne!(key("etc/token.key"), key("etc/token-2.key"));
+}
+
+#[test]
+fn restore_takes_the_token_keys_of_a_former_setup_whose_authority_has_changed() {
+    let machine = Machine::new();
+    machine.init("--token-keys main-2");
+    machine.init("--dir new");
+    for name in ["ca.crt", "ca.key"] {
+        fs::copy(machine.path("new").join(name), machine.path("etc").join(name)).unwrap();
+    }
+    // The set-up is written before the backup is read.
+    let (_, said) = machine.run("roomkeeper init $HOST --dir restored --keys etc --restore nowhere");
+    assert!(said.contains("nothing was restored"), "{said}");
+    let text = |name: &str| fs::read_to_string(machine.path(name)).unwrap();
+    assert_eq!(text("restored/token-2.key"), text("etc/token-2.key"));
+    assert!(!text("restored/roomkeeper.toml").contains("main EdDSA"));
 }
 
 #[test]

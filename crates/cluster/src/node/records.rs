@@ -97,7 +97,11 @@ impl Node {
         join_all(nodes.map(|node| async move { (node, self.progress_of(node, table).await) })).await
     }
 
-    async fn progress_of(&self, node: NodeId, table: RecordTable) -> Result<Bytes, String> {
+    /// The same for one node.
+    ///
+    /// # Errors
+    /// Why it did not answer.
+    pub async fn progress_of(&self, node: NodeId, table: RecordTable) -> Result<Bytes, String> {
         if node == self.identity().node {
             return self.shared.progress.of(table);
         }

@@ -7,7 +7,10 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
-use roomkeeper_auth::{Algorithm, KeyId, Provider, ProviderConfig, Verifier, VerifyingKey, Vouching};
+use roomkeeper_auth::{
+    Algorithm, Fingerprint, KeyId, KeyRing, Provider, ProviderConfig, RingKey, Verifier, VerifyingKey,
+    Vouching,
+};
 use roomkeeper_identity::Access;
 use roomkeeper_tls::Roots;
 use serde::{Deserialize, Serialize};
@@ -22,7 +25,7 @@ use crate::provider::fetch;
 pub(crate) struct KeySpec {
     pub(crate) id: KeyId,
     algorithm: Algorithm,
-    source: KeySource,
+    pub(crate) source: KeySource,
 }
 
 /// Where a key is.
@@ -32,6 +35,8 @@ pub(crate) enum KeySource {
     File(PathBuf),
     /// In this environment variable.
     Env(String),
+    /// The cluster has added this public key. No configuration file can name it.
+    Cluster(String),
 }
 
 impl KeySource {
@@ -51,6 +56,7 @@ impl KeySource {
                 })
             }
             Self::Env(name) => std::env::var(name).map_err(|_| format!("{self} is not set, or is not UTF-8")),
+            Self::Cluster(public_pem) => Ok(public_pem.clone()),
         }
     }
 }
@@ -60,6 +66,7 @@ impl fmt::Display for KeySource {
         match self {
             Self::File(path) => write!(f, "file:{}", path.display()),
             Self::Env(name) => write!(f, "env:{name}"),
+            Self::Cluster(_) => f.write_str("cluster:"),
         }
     }
 }
@@ -84,6 +91,11 @@ impl KeySpec {
         let key =
             VerifyingKey::read(self.algorithm, &text).map_err(|error| format!("{}: {error}", self.source))?;
         Ok((self.id.clone(), key))
+    }
+
+    /// `None`: this process cannot read the key. A node does not start then, but a command may lack its environment.
+    fn fingerprint(&self) -> Option<Fingerprint> {
+        self.load().ok().map(|(_, key)| Fingerprint::of(&key))
     }
 }
 
@@ -176,6 +188,26 @@ impl Auth {
     pub(crate) fn with_only(&self, id: &KeyId) -> Self {
         let keys = self.keys.iter().filter(|key| key.id == *id).cloned().collect();
         Self { keys, providers: Vec::new(), ..self.clone() }
+    }
+
+    /// The keys that this process can read, as a ring records them.
+    pub(crate) fn configured_keys(&self) -> Vec<RingKey> {
+        let keys = self.keys.iter();
+        keys.filter_map(|key| Some(RingKey::configured(key.id.clone(), key.fingerprint()?))).collect()
+    }
+
+    /// The same with the keys that a node accepts in a cluster with this ring, in the ring's order.
+    pub(crate) fn with_ring(&self, ring: &KeyRing) -> Self {
+        let mut keys = self.keys.clone();
+        keys.retain(|key| !key.fingerprint().is_some_and(|it| ring.is_retired(&it)));
+        for (id, public_pem) in ring.added() {
+            if keys.iter().all(|key| key.id != *id) {
+                let source = KeySource::Cluster(public_pem.to_owned());
+                keys.push(KeySpec { id: id.clone(), algorithm: Algorithm::EdDsa, source });
+            }
+        }
+        keys.sort_by_key(|key| ring.keys().iter().position(|known| known.id == key.id).unwrap_or(usize::MAX));
+        Self { keys, ..self.clone() }
     }
 
     /// Reads the keys and the secrets.

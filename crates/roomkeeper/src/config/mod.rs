@@ -4,6 +4,7 @@
 mod auth;
 mod backup;
 mod centrifuge;
+mod edit;
 mod load;
 mod monitoring;
 mod origin;
@@ -30,6 +31,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use auth::KeySource;
 use auth::KeySpec;
 use centrifuge::ScopeConfig;
+pub(crate) use edit::rewrite;
 pub(crate) use load::{Overrides, load, load_with_origins, set};
 pub(crate) use origin::{Origin, Origins, Shown};
 pub(crate) use reload::Reloaded;

@@ -56,6 +56,13 @@ impl Shared {
             files.push(KeySource::File(path.into()).read().map_err(anyhow::Error::msg)?);
             Ok((files.len() - 1).to_string())
         })?;
+        let entries = settings.get_mut("auth").and_then(|auth| auth.get_mut("keys")?.as_array_mut());
+        for (entry, key) in entries.into_iter().flatten().zip(&config.auth.keys) {
+            if let KeySource::Cluster(public_pem) = &key.source {
+                *entry = format!("{} EdDSA file:{}", key.id, files.len()).into();
+                files.push(public_pem.clone());
+            }
+        }
         Ok(Self { settings, files })
     }
 

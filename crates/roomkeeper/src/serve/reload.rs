@@ -12,6 +12,7 @@ use tokio::signal::unix::Signal;
 use super::ServeArgs;
 use crate::config::{Config, Origins, Reloaded};
 use crate::settings;
+use crate::token_keys::{Configured, Follower};
 
 /// The parts of a node that take new settings.
 pub(super) struct Reloader {
@@ -21,6 +22,7 @@ pub(super) struct Reloader {
     pub(super) log: Log,
     pub(super) node: Node,
     pub(super) rooms: Arc<Rooms>,
+    pub(super) key_follower: Arc<Follower>,
     pub(super) reconfigure_gateway: Box<dyn Fn(GatewayConfig) + Send + Sync>,
     pub(super) monitor: Arc<Monitor>,
 }
@@ -55,13 +57,17 @@ impl Reloader {
             tokens.is_some() == self.rooms.access.looks_at_tokens(),
             "auth.keys: adding the first key or removing the last one needs a restart"
         );
-        let description = settings::describe(&config, &origins)?;
+        // The follower describes the node, and must be able to.
+        settings::describe(&config, &origins)?;
 
-        tokens.into_iter().for_each(|tokens| self.rooms.access.replace_configured_keys(tokens));
         (self.reconfigure_gateway)(config.gateway.clone());
         self.node.set_quotas(quotas);
         self.log.set_filter(filter);
-        self.node.describe(description);
+        self.key_follower.configure(Configured {
+            config: config.clone(),
+            origins: origins.clone(),
+            verifier: tokens,
+        });
         tracing::info!(changed = changed.join(", "), "reloaded the configuration and the token keys");
         self.current = (config, origins);
         Ok(waiting)

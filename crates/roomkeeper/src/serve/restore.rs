@@ -16,6 +16,7 @@ use super::founding::is_founding_peer;
 use crate::cli::backups::{Bar, open, place};
 use crate::cli::input;
 use crate::config::{Config, ConfigError};
+use crate::token_keys;
 
 /// What the operator must do after a restore.
 pub(crate) const UNDONE: &str = "redactions and revoked grants after this backup are undone, and so are erasures after the newest \
@@ -119,6 +120,7 @@ impl RestoreArgs {
         }
         let key_file = self.key_file.as_deref().or(config.backup.key_file.as_deref());
         let repository = open(place, key_file, config.backup.credentials, false)?;
+        let own_keys = token_keys::own_keys(config).map_err(|error| Error::Input(format!("{error:#}")))?;
         let begin = async {
             let (id, manifest) = repository.choose_to_restore(self.backup).await?;
             Ok::<_, Error>((id, manifest, node.begin_restore(peers, format!("{id} {place}\n")).await?))
@@ -131,9 +133,15 @@ impl RestoreArgs {
             replicas: config.cluster.replicas,
             initial_nodes: config.cluster.initial_nodes,
             erase: roomkeeper_erasure::replay,
+            own_keys,
         };
-        repository.restore(id, &manifest, new, &|at| bar.show(at), stop).await?;
+        let ring = repository.restore(id, &manifest, new, &|at| bar.show(at), stop).await?;
         drop(bar);
+        if !ring.keys().is_empty()
+            && let Err(error) = token_keys::write_copy(&node.data_dir, &ring)
+        {
+            tracing::warn!(%error, "commands on this machine may sign with a retired token key");
+        }
         tracing::info!(backup = %id, "restored");
         tracing::warn!("{UNDONE}");
         Ok(())

@@ -10,14 +10,17 @@ use roomkeeper_types::ShardCount;
 use toml::Table;
 
 use super::folder::{Access, CA_CERTIFICATE, CA_KEY, CONFIG};
+use super::former_keys::FormerKeys;
 use super::join::{command, lifetime, terms};
-use super::keys::{Generation, Keys};
+use super::keys::Keys;
 use super::machine::{Machine, MachineArgs, address, host, peer};
 use super::profile;
 use super::restore::restore;
+use super::rotate::adopt_restored_keys;
 use crate::cli::input;
 use crate::config::{Config, load, set};
 use crate::serve::restore::{RestoreArgs, holds_node};
+use crate::token_keys::Generation;
 
 /// The first line has this many uses beyond the initial nodes, for mistakes and early replacements.
 const SPARE_USES: u8 = 3;
@@ -43,7 +46,7 @@ pub(crate) struct InitArgs {
     /// How long the join line is valid
     #[arg(long, default_value = "24h", value_name = "TIME", value_parser = lifetime, conflicts_with = "peers")]
     within: Duration,
-    /// Use the authority in this folder (ca.crt and ca.key) instead of creating one
+    /// Use the authority in this folder (ca.crt and ca.key) instead of creating one. With --restore, also use its token keys
     #[arg(long, value_name = "DIR", value_parser = input::path())]
     keys: Option<PathBuf>,
     /// The token keys to accept, such as main,main-2. They are derived from the authority's key, and profiles use the last one
@@ -81,6 +84,7 @@ pub(crate) async fn init(args: InitArgs) -> Result<u8> {
         let mut config = machine.folder.config()?;
         config.cluster.initial_nodes = nodes.into();
         restore(&args.restore, config).await?;
+        adopt_restored_keys(&machine.folder)?;
     }
 
     let uses = args.uses.unwrap_or((nodes - 1).saturating_add(SPARE_USES));
@@ -117,21 +121,21 @@ async fn set_up_first(args: &InitArgs, machine: &Machine, nodes: u8) -> Result<K
     let keys = args.keys.as_deref().map_or_else(Keys::generate, Keys::read_folder)?;
     if args.restore.is_given() && args.keys.is_none() {
         eprintln!("warning: without --keys, the former cluster's tokens and profiles stop working");
-    } else if args.restore.is_given() && args.token_keys == [Generation::FIRST] {
-        eprintln!(
-            "warning: only the token key main is accepted, even if you had retired it. After a rotation, pass --token-keys"
-        );
     }
-    let mut settings = machine.new_settings(&args.token_keys)?;
+    let FormerKeys { generations, mut files } = match args.keys.as_deref().filter(|_| args.restore.is_given())
+    {
+        Some(dir) => FormerKeys::read(dir, &keys, &args.token_keys)?,
+        None => FormerKeys { generations: args.token_keys.clone(), files: keys.files(&args.token_keys)? },
+    };
+    let mut settings = machine.new_settings(&generations)?;
     set_size(&mut settings, nodes.into(), args.expected_nodes)?;
     machine.folder.create_for_node(&machine.data_dir)?;
     let marker = machine.data_dir.join(BOOTSTRAP_FILE);
     let marker = marker.to_str().context("--data-dir is not UTF-8")?.to_owned();
-    let mut files = keys.files(&args.token_keys)?;
     if !args.restore.is_given() {
         files.insert(0, (marker, String::new(), Access::NodeOwns));
     }
-    machine.write(files, issue(&keys, machine)?, settings)?;
+    machine.write(files, issue(&keys, machine)?, settings, None)?;
     profile::remember(&machine.folder, profile::store(&machine.folder)?);
     Ok(keys)
 }
@@ -203,6 +207,6 @@ async fn set_up_peer(args: &InitArgs, machine: &Machine, keys: &Path) -> Result<
     set_size(&mut settings, nodes, args.expected_nodes)?;
     set(&mut settings, "cluster.initial_peers", peers.into())?;
     folder.create_for_node(&machine.data_dir)?;
-    machine.write(keys.files(&args.token_keys)?, issue(&keys, machine)?, settings)?;
+    machine.write(keys.files(&args.token_keys)?, issue(&keys, machine)?, settings, None)?;
     profile::store(folder).map(drop)
 }

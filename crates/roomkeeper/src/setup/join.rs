@@ -8,16 +8,17 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use roomkeeper_cluster::{EnrolError, JoinLine};
 use roomkeeper_tls::Issued;
-use toml::Table;
+use toml::{Table, Value};
 
 use super::folder::{
     Access, CA_CERTIFICATE, CA_KEY, CONFIG, DirArg, Folder, NODE_CERTIFICATE, check_writable,
 };
-use super::keys::{Generation, Keys};
+use super::keys::Keys;
 use super::machine::{DEFAULT_PORT, MachineArgs, address, check_no_node, host, peer};
 use super::profile;
 use crate::cli::{input, print};
 use crate::config::{Config, Shared, set};
+use crate::token_keys::Generation;
 
 /// Meta remembers a line's uses until it expires.
 const LIFETIME_MAX: Duration = Duration::from_secs(366 * 24 * 3600);
@@ -226,22 +227,32 @@ pub(crate) async fn join(args: JoinArgs) -> Result<u8> {
     })?;
     let keys = Keys::of(Issued { certificate: welcome.authorities, key: welcome.authority_key })?;
     let mut files = keys.files(&[Generation::FIRST])?;
-    let mut settings: Table = match earlier_text {
-        Some(text) => {
-            // The operator's settings and token keys stay, but the file loses its comments.
+    let shared: Shared = toml::from_str(&welcome.shared).ok().context("the node sent unreadable settings")?;
+    let mut derived = BTreeMap::new();
+    for generation in Generation::all() {
+        let public = keys.token_key(generation)?.public_pem.trim().to_owned();
+        derived.insert(public, generation);
+    }
+    let mut accepted: Vec<Generation> = Vec::new();
+    let mut settings: Table = match earlier_text.as_ref().zip(earlier.as_ref()) {
+        Some((text, earlier)) => {
+            // The operator's settings and token keys stay. The cluster's newer keys are added, so that the profile works.
             files.retain(|(name, ..)| name.starts_with("ca.") || !folder.path(name).exists());
-            files.push((format!("{CONFIG}.old"), text.clone(), Access::NodeReads));
-            text.parse()?
+            shared.unpack(|text| {
+                accepted.extend(derived.get(text.trim()).copied());
+                folder.dir().to_owned()
+            })?;
+            let newest = earlier.auth.keys.iter().filter_map(|key| Generation::of(&key.id)).max();
+            accepted.retain(|generation| newest.is_some_and(|newest| *generation > newest));
+            let mut settings: Table = text.parse()?;
+            if let Some(entries) =
+                settings.get_mut("auth").and_then(|auth| auth.get_mut("keys")?.as_array_mut())
+            {
+                entries.extend(accepted.iter().map(|generation| Value::from(generation.entry(folder.dir()))));
+            }
+            settings
         }
         None => {
-            let shared: Shared =
-                toml::from_str(&welcome.shared).ok().context("the node sent unreadable settings")?;
-            let mut derived = BTreeMap::new();
-            for generation in Generation::all() {
-                let public = keys.token_key(generation)?.public_pem.trim().to_owned();
-                derived.insert(public, generation);
-            }
-            let mut accepted = Vec::new();
             let mut number = 0;
             let mut settings = shared.unpack(|text| {
                 if let Some(&generation) = derived.get(text.trim()) {
@@ -253,13 +264,13 @@ pub(crate) async fn join(args: JoinArgs) -> Result<u8> {
                 files.push((name.clone(), text.to_owned(), Access::NodeReads));
                 folder.path(&name)
             })?;
-            for generation in accepted.into_iter().filter(|&generation| generation != Generation::FIRST) {
-                files.extend(keys.token_files(generation)?);
-            }
             machine.set_files(&mut settings)?;
             settings
         }
     };
+    for generation in accepted.into_iter().filter(|&generation| generation != Generation::FIRST) {
+        files.extend(keys.token_files(generation)?);
+    }
     if earlier.is_none() || is_moved {
         machine.set_addresses(&mut settings)?;
     }
@@ -272,7 +283,12 @@ pub(crate) async fn join(args: JoinArgs) -> Result<u8> {
             "note: this node schedules backups to {place} too. Give its service access to that place; `roomkeeper doctor` checks it."
         );
     }
-    machine.write(files, Issued { certificate: welcome.certificate, key }, settings)?;
+    machine.write(
+        files,
+        Issued { certificate: welcome.certificate, key },
+        settings,
+        earlier_text.as_deref(),
+    )?;
     profile::remember(folder, profile::store(folder)?);
     args.machine.start.run(&machine, &[]).await
 }

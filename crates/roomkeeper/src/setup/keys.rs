@@ -1,7 +1,6 @@
 //! The cluster's keys. One secret, the authority's key, determines them all.
 
 use std::path::Path;
-use std::str::FromStr;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
@@ -9,55 +8,13 @@ use roomkeeper_auth::KeyPair;
 use roomkeeper_tls::{Authority, Issued, replace_files};
 use tokio::time::Instant;
 
-use super::folder::{Access, CA_CERTIFICATE, CA_KEY, File, Folder};
+use super::folder::{Access, CA_CERTIFICATE, CA_KEY, File};
 use crate::cert::read;
+use crate::token_keys::Generation;
 
-/// Sealing this text yields the first token key's seed. Invitations and join lines begin with a version byte, so none begins with it.
-const TOKEN_KEY_LABEL: &str = "roomkeeper token key";
 const AUTHORITY_LIFE: Duration = Duration::from_secs(3650 * 24 * 3600);
 /// How long a node waits for the first peer to create the authority in a shared folder.
 const WAIT_MAX: Duration = Duration::from_secs(60);
-
-/// Which of the token keys that the authority's key yields: `main`, then `main-2` and so on.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Generation(u8);
-
-impl Generation {
-    pub(super) const FIRST: Self = Self(1);
-
-    pub(super) fn all() -> impl Iterator<Item = Self> {
-        (1..=u8::MAX).map(Self)
-    }
-
-    fn suffix(self) -> String {
-        if self == Self::FIRST { String::new() } else { format!("-{}", self.0) }
-    }
-
-    pub(super) fn id(self) -> String {
-        format!("main{}", self.suffix())
-    }
-
-    pub(super) fn private_file(self) -> String {
-        format!("token{}.key", self.suffix())
-    }
-
-    pub(super) fn public_file(self) -> String {
-        format!("{}.pub", self.private_file())
-    }
-
-    /// Its entry in `auth.keys`.
-    pub(super) fn entry(self, folder: &Folder) -> String {
-        format!("{} EdDSA file:{}", self.id(), folder.path(&self.public_file()).display())
-    }
-}
-
-impl FromStr for Generation {
-    type Err = &'static str;
-
-    fn from_str(id: &str) -> Result<Self, Self::Err> {
-        Self::all().find(|generation| generation.id() == id).ok_or("expected main, or main-2 to main-255")
-    }
-}
 
 /// The authority and the first token key.
 pub(super) struct Keys {
@@ -73,7 +30,7 @@ impl Keys {
 
     pub(super) fn of(pem: Issued) -> Result<Self> {
         let authority = Authority::read(&pem)?;
-        Ok(Self { tokens: KeyPair::of_seed(&authority.seal(TOKEN_KEY_LABEL.as_bytes()))?, authority, pem })
+        Ok(Self { tokens: Generation::FIRST.derive(&authority)?, authority, pem })
     }
 
     pub(super) fn read(certificate: &Path, key: &Path) -> Result<Self> {
@@ -108,8 +65,7 @@ impl Keys {
     }
 
     pub(super) fn token_key(&self, generation: Generation) -> Result<KeyPair> {
-        let label = format!("{TOKEN_KEY_LABEL}{}", generation.suffix());
-        Ok(KeyPair::of_seed(&self.authority.seal(label.as_bytes()))?)
+        Ok(generation.derive(&self.authority)?)
     }
 
     pub(super) fn token_files(&self, generation: Generation) -> Result<Vec<File>> {

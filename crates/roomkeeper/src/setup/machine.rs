@@ -13,16 +13,16 @@ use toml::{Table, Value};
 use super::folder::{
     Access, CA_CERTIFICATE, CA_KEY, CONFIG, DirArg, File, Folder, NODE_CERTIFICATE, NODE_KEY,
 };
-use super::keys::Generation;
 use super::service::StartArgs;
 use crate::cli::input;
 use crate::cli::profile::SETUP_DIR;
-use crate::config::{Config, set};
+use crate::config::{Config, rewrite, set};
 use crate::serve::load_with_environment;
+use crate::token_keys::Generation;
 
 pub(super) const DEFAULT_PORT: u16 = 7700;
 const DEFAULT_DATA_DIR: &str = "/var/lib/roomkeeper";
-pub(super) const HEADING: &str = "# This node's settings. `roomkeeper config default` explains all of them. SIGHUP reloads limits, keys and log.filter; others need a restart.";
+const HEADING: &str = "# This node's settings. `roomkeeper config default` explains all of them. SIGHUP reloads limits, keys and log.filter; others need a restart.";
 
 /// Flags of both `init` and `join`.
 #[derive(Debug, Args)]
@@ -193,7 +193,7 @@ impl Machine {
     /// The settings of a node that shares nothing with others but its keys.
     pub(super) fn new_settings(&self, token_keys: &[Generation]) -> Result<Table> {
         let mut settings = Table::new();
-        let keys: Vec<String> = token_keys.iter().map(|key| key.entry(&self.folder)).collect();
+        let keys: Vec<String> = token_keys.iter().map(|key| key.entry(self.folder.dir())).collect();
         set(&mut settings, "auth.keys", keys.into())?;
         self.set_files(&mut settings)?;
         self.set_addresses(&mut settings)?;
@@ -238,9 +238,18 @@ impl Machine {
         Ok(())
     }
 
-    /// Writes these files, the node's certificate and, last, its configuration.
-    pub(super) fn write(&self, mut files: Vec<File>, node: Issued, settings: Table) -> Result<()> {
-        let text = format!("{HEADING}\n{}", toml::to_string(&settings)?);
+    /// Writes these files, the node's certificate and, last, its configuration. An existing one keeps its comments.
+    pub(super) fn write(
+        &self,
+        mut files: Vec<File>,
+        node: Issued,
+        settings: Table,
+        former: Option<&str>,
+    ) -> Result<()> {
+        let text = match former {
+            Some(former) => rewrite(former, &settings)?,
+            None => format!("{HEADING}\n{}", toml::to_string(&settings)?),
+        };
         self.check(settings)?;
         files.extend([
             (NODE_KEY.to_owned(), node.key, Access::NodeOwns),

@@ -3,6 +3,7 @@
 //! Every node gets the authority's key, so that any of them can admit a machine and renew certificates (decision 14).
 
 mod folder;
+mod former_keys;
 mod init;
 mod join;
 mod keys;

@@ -13,14 +13,17 @@ use roomkeeper_auth::{Actions, Claims, KeyId, Role, Scope, SigningKey};
 use roomkeeper_types::{Timestamp, Token, UserId};
 
 use super::folder::{Access, DirArg, Folder, TOKEN_KEY};
-use super::keys::Generation;
+use super::keys::Keys;
 use super::machine::{address, peer};
 use crate::cli::profile::{FILE, Profile, user_file};
 use crate::cli::{ConnectArgs, input, print};
 use crate::config::Config;
+use crate::token_keys::{Generation, known_ring};
 
 const DEFAULT_USER: &str = "operator";
 const DEFAULT_TTL: &str = "365d";
+/// The life of a token that a command signs for itself.
+const COMMAND_TTL: Duration = Duration::from_secs(600);
 const PROFILE_MAX: u64 = 1 << 20;
 
 /// `roomkeeper profile`.
@@ -113,7 +116,7 @@ fn without_token(config: &Config) -> Result<Profile> {
     Ok(Profile { urls: vec![url], token: None, authority })
 }
 
-/// Signs a token with the last of `auth.keys` whose private key is here.
+/// Signs a token with the last of the cluster's keys that is here, or can be derived.
 fn token(config: &Config, args: &CreateArgs) -> Result<String> {
     ensure!(args.ttl >= Duration::from_secs(1), "--ttl: expected at least 1s");
     let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
@@ -129,6 +132,7 @@ fn token(config: &Config, args: &CreateArgs) -> Result<String> {
         scopes: (args.role == Role::Admin).then_some(all_rooms).into_iter().collect(),
         cluster_role: Some(args.role),
     };
+    let config = &Config { auth: config.auth.with_ring(&known_ring(config)?), ..config.clone() };
     let mut failures = Vec::new();
     for key in config.auth.keys.iter().rev() {
         match sign(config, &args.place.dir, &key.id, &claims, Timestamp(now * 1_000)) {
@@ -141,13 +145,38 @@ fn token(config: &Config, args: &CreateArgs) -> Result<String> {
 
 /// Signs as the key `id`, and checks that the node would accept the token. A key that the operator made is expected in `token.key`.
 fn sign(config: &Config, dir: &Path, id: &KeyId, claims: &Claims, now: Timestamp) -> Result<String> {
-    let derived = id.as_str().parse::<Generation>().ok().map(|it| dir.join(it.private_file()));
-    let path = derived.filter(|path| path.exists()).unwrap_or_else(|| dir.join(TOKEN_KEY));
-    let key = SigningKey::read(&input::read(&path)?).with_context(|| path.display().to_string())?;
-    let token = key.sign(id, claims)?;
     let verifier = config.auth.with_only(id).load()?.with_context(|| format!("auth.keys has no key {id}"))?;
-    verifier.verify(&token, now).with_context(|| format!("{} is another key", path.display()))?;
-    Ok(token)
+    let sign_with = |private_pem: &str| -> Result<String> {
+        let token = SigningKey::read(private_pem)?.sign(id, claims)?;
+        verifier.verify(&token, now).context("it is another key")?;
+        Ok(token)
+    };
+    let generation = Generation::of(id);
+    let own_file = generation.map(|it| dir.join(it.private_file()));
+    let path = own_file.filter(|path| path.exists()).unwrap_or_else(|| dir.join(TOKEN_KEY));
+    let from_file =
+        input::read(&path).and_then(|pem| sign_with(&pem).with_context(|| path.display().to_string()));
+    match (from_file, generation) {
+        // A key that another node has added has no file here.
+        (Err(error), Some(generation)) => Keys::read_folder(dir)
+            .and_then(|keys| sign_with(&keys.token_key(generation)?.private_pem))
+            .map_err(|_| error),
+        (signed, _) => signed,
+    }
+}
+
+/// Connects to the cluster of this set-up as an admin, for one command.
+pub(super) fn connect(folder: &Folder, config: &Config) -> Result<ConnectArgs> {
+    let mut urls = vec![config.validate()?.advertise.client_url];
+    let path = folder.path(FILE);
+    if path.exists() {
+        urls.extend(Profile::parse(&input::read(&path)?, &path)?.urls);
+        urls.dedup();
+    }
+    let place = DirArg { dir: folder.dir().to_owned() };
+    let args = CreateArgs { sub: DEFAULT_USER.parse()?, role: Role::Admin, ttl: COMMAND_TTL, place };
+    let ca = config.tls.ca.as_ref().map(|_| config.roots()).transpose()?;
+    Ok(ConnectArgs { urls, token: Some(Token::from(token(config, &args)?)), ca, ..ConnectArgs::nowhere() })
 }
 
 /// Writes the operator's profile into a set-up folder that has everything else.

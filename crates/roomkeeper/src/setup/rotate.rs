@@ -1,23 +1,29 @@
-//! `roomkeeper token rotate-key` and `retire-key` change `auth.keys` of this machine's node.
+//! `roomkeeper token rotate-key` and `retire-key`: change the cluster's token keys, and then this machine's files.
 //!
-//! Every node derives the same keys from the authority's key, so no secret is copied between machines.
+//! Every node derives the same keys from the authority's key, so no secret is copied between machines. Without a running cluster of
+//! format 5, the commands change only this machine.
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use roomkeeper_auth::KeyId;
+use reqwest::Method;
+use roomkeeper_auth::{KeyId, KeyRing};
+use roomkeeper_client::Error;
+use roomkeeper_datadir::{TOKEN_KEYS, has_format_5};
 use toml::Table;
 
 use super::folder::{Access, CA_CERTIFICATE, CA_KEY, CONFIG, DirArg, File, Folder};
-use super::keys::{Generation, Keys};
-use super::machine::HEADING;
+use super::keys::Keys;
 use super::{profile, service};
-use crate::cli::input;
-use crate::config::{Config, load, set};
+use crate::cli::admin::AdminArgs;
+use crate::cli::{ConnectArgs, input};
+use crate::config::{Config, KeySource, load, rewrite, set};
+use crate::token_keys::{Generation, Listing, PATH, known_ring};
 
 /// Flags of `token rotate-key`.
 #[derive(Debug, Args)]
 pub(crate) struct RotateArgs {
-    /// The new key's id, such as main-2 [default: the next one]
+    /// The new key's id, such as main-2 [default: the next one]. With the id of a key that the cluster has, only this machine's files
+    /// are written
     #[arg(value_parser = input::value::<Generation>)]
     id: Option<Generation>,
     #[command(flatten)]
@@ -27,52 +33,129 @@ pub(crate) struct RotateArgs {
 /// Flags of `token retire-key`.
 #[derive(Debug, Args)]
 pub(crate) struct RetireArgs {
-    /// The key's id in auth.keys, such as main
+    /// The key's id, such as main
     id: KeyId,
     #[command(flatten)]
     place: DirArg,
 }
 
-/// Adds a key. Profiles stay as they are, because the other nodes may not accept it yet.
+/// A cluster that stores its token keys.
+struct Cluster {
+    admin: AdminArgs,
+    connect: ConnectArgs,
+}
+
+impl Cluster {
+    /// `None`, after a warning: only this machine can be changed.
+    async fn find(folder: &Folder, config: &Config) -> Result<Option<Self>> {
+        let only_here = |why: String| {
+            eprintln!("warning: ONLY THIS NODE IS CHANGED, because {why}");
+            Ok(None)
+        };
+        let data_dir = &config.data_dir;
+        if !has_format_5(data_dir).with_context(|| format!("cannot read {}", data_dir.display()))? {
+            return only_here("it has never run, or `roomkeeper upgrade finish` is pending".to_owned());
+        }
+        let connect = match profile::connect(folder, config) {
+            Ok(connect) => connect,
+            Err(error) => return only_here(format!("{error:#}")),
+        };
+        match connect.map().await {
+            Ok(map) => {
+                let silent = map.nodes.into_iter().filter(|node| !node.alive).filter_map(|node| node.admin);
+                Ok(Some(Self { admin: AdminArgs::at(Vec::new()).except(silent), connect }))
+            }
+            Err(error @ Error::Server(_)) => {
+                Err(error).context("the cluster refuses this machine, so nothing was changed")
+            }
+            Err(error) => only_here(format!("the cluster does not answer: {error}")),
+        }
+    }
+
+    /// Adds or retires a key, and merges the cluster's keys into `ring`.
+    async fn change(&self, method: Method, id: &KeyId, ring: &mut KeyRing) -> Result<()> {
+        let answer = self.admin.send(&self.connect, method, &format!("{PATH}/{id}"), &()).await?;
+        let listing: Listing = serde_json::from_slice(&answer.map_err(anyhow::Error::msg)?)?;
+        ring.merge(&listing.ring_keys());
+        if !listing.unconfirmed.is_empty() {
+            let nodes: Vec<String> = listing.unconfirmed.iter().map(ToString::to_string).collect();
+            eprintln!("not confirmed by {}: a node learns of the change when it returns", nodes.join(", "));
+        }
+        Ok(())
+    }
+}
+
+/// Adds a key. Profiles stay as they are.
 pub(crate) async fn rotate_key(args: RotateArgs) -> Result<()> {
     let (folder, config) = open(&args.place)?;
     let keys = Keys::read(&folder.path(CA_CERTIFICATE), &folder.path(CA_KEY))
         .context("token keys are derived from the authority's key; without it, add one from `roomkeeper token key` to auth.keys")?;
-    let is_listed =
-        |generation: Generation| config.auth.keys.iter().any(|key| key.id.as_str() == generation.id());
+    let cluster = Cluster::find(&folder, &config).await?;
+    let mut ring = known_ring(&config)?;
+    if let Some(Cluster { admin, connect }) = &cluster {
+        ring.merge(&admin.get::<Listing>(connect, PATH).await?.ring_keys());
+    }
+    let ids = config.auth.keys.iter().map(|key| &key.id).chain(ring.keys().iter().map(|key| &key.id));
     // A retired key keeps its files, so that it is not chosen again.
-    let used = Generation::all().filter(|&it| is_listed(it) || folder.path(&it.public_file()).exists());
-    let newest = used.max().unwrap_or(Generation::FIRST);
+    let with_files = Generation::all().filter(|it| folder.path(&it.public_file()).exists());
+    let newest = ids.filter_map(Generation::of).chain(with_files).max().unwrap_or(Generation::FIRST);
     let new = args
         .id
         .or_else(|| Generation::all().find(|&it| it > newest))
         .context("all of this authority's token keys are used")?;
-    if !is_listed(new) {
-        let entries = config.auth.keys.iter().cloned().map(String::from).chain([new.entry(&folder)]);
-        write_keys(&folder, entries.collect(), keys.token_files(new)?)?;
+    let id: KeyId = new.id().parse()?;
+    let public_pem = keys.token_key(new)?.public_pem;
+    match &cluster {
+        Some(cluster) => cluster.change(Method::PUT, &id, &mut ring).await?,
+        None => ring.add(id.clone(), public_pem.clone(), &config.auth.configured_keys())?,
     }
-    let id = new.id();
-    println!("This node has the key {id}, and keeps its earlier keys.");
-    service::reload(&folder.path(CONFIG)).await?;
-    println!("\n1. On each other node, run: sudo roomkeeper token rotate-key {id}");
-    println!("2. Sign tokens with {} and the id {id}.", folder.path(&new.private_file()).display());
-    println!(
-        "3. Once the earlier tokens are replaced, run on each node: sudo roomkeeper token retire-key ID"
+    ensure!(
+        ring.added().any(|(_, added)| added == public_pem),
+        "the cluster has derived {id} from another ca.key than this machine's: finish changing the authority, and rotate again"
     );
+    folder.write(&keys.token_files(new)?)?;
+    write_keys(&folder, &config, &ring)?;
+    if cluster.is_some() {
+        println!("The cluster has the key {id}, and keeps its earlier keys.");
+    } else {
+        println!("This node has the key {id}, and keeps its earlier keys.");
+        service::reload(&folder.path(CONFIG)).await?;
+        println!("On each other node, run: sudo roomkeeper token rotate-key {id}");
+    }
+    println!("\n1. Sign tokens with {} and the id {id}.", folder.path(&new.private_file()).display());
+    println!("2. Once the earlier tokens are replaced, run: sudo roomkeeper token retire-key ID");
     Ok(())
 }
 
-/// Removes a key, and renews this machine's profiles with a remaining one.
+/// Retires a key, and renews this machine's profiles with a remaining one.
 pub(crate) async fn retire_key(RetireArgs { id, place }: RetireArgs) -> Result<()> {
     let (folder, config) = open(&place)?;
-    ensure!(config.auth.keys.iter().any(|key| key.id == id), "auth.keys has no key {id}");
-    let entries: Vec<String> =
-        config.auth.keys.into_iter().filter(|key| key.id != id).map(String::from).collect();
-    ensure!(!entries.is_empty(), "{id} is the only key: run `roomkeeper token rotate-key` first");
-    write_keys(&folder, entries, Vec::new())?;
-    println!("The key {id} is retired here. Its tokens work until every node has retired it.");
-    service::reload(&folder.path(CONFIG)).await?;
+    let mut ring = known_ring(&config)?;
+    if let Some(cluster) = Cluster::find(&folder, &config).await? {
+        cluster.change(Method::DELETE, &id, &mut ring).await?;
+        write_keys(&folder, &config, &ring)?;
+        println!("The key {id} is retired: the cluster refuses its tokens.");
+        println!(
+            "To renew a profile on another node, run: sudo roomkeeper profile create | roomkeeper profile import"
+        );
+    } else {
+        ring.retire(&id, &config.auth.configured_keys())?;
+        write_keys(&folder, &config, &ring)?;
+        println!("The key {id} is retired here. Its tokens work until every node has retired it.");
+        service::reload(&folder.path(CONFIG)).await?;
+    }
     profile::remember(&folder, profile::store(&folder)?);
+    Ok(())
+}
+
+/// Gives the set-up and its profiles the token keys of the cluster that was just restored.
+pub(super) fn adopt_restored_keys(folder: &Folder) -> Result<()> {
+    let config = load(Some(&folder.path(CONFIG)), [], Vec::new())?;
+    let ring = known_ring(&folder.config()?)?;
+    if !ring.keys().is_empty() {
+        write_keys(folder, &config, &ring)?;
+        profile::remember(folder, profile::store(folder)?);
+    }
     Ok(())
 }
 
@@ -93,12 +176,30 @@ fn open(place: &DirArg) -> Result<(Folder, Config)> {
     Ok((folder, config))
 }
 
-/// Writes the files, and then `auth.keys`. The configuration loses its comments, so a copy stays.
-fn write_keys(folder: &Folder, entries: Vec<String>, mut files: Vec<File>) -> Result<()> {
-    let former = input::read(&folder.path(CONFIG))?;
-    let mut settings: Table = former.parse()?;
-    set(&mut settings, "auth.keys", entries.into())?;
-    files.push((format!("{CONFIG}.old"), former, Access::NodeReads));
-    files.push((CONFIG.to_owned(), format!("{HEADING}\n{}", toml::to_string(&settings)?), Access::NodeReads));
+/// Writes a copy of the ring, the files of its keys that this machine can derive, and last `auth.keys`.
+fn write_keys(folder: &Folder, config: &Config, ring: &KeyRing) -> Result<()> {
+    let keys = folder.path(CA_KEY).exists().then(|| Keys::read_folder(folder.dir())).transpose()?;
+    let mut files: Vec<File> =
+        vec![(TOKEN_KEYS.to_owned(), serde_json::to_string_pretty(ring)?, Access::NodeReads)];
+    let mut entries: Vec<String> = Vec::new();
+    for key in config.auth.with_ring(ring).keys {
+        let KeySource::Cluster(public_pem) = &key.source else {
+            entries.push(key.into());
+            continue;
+        };
+        if let (Some(keys), Some(generation)) = (&keys, Generation::of(&key.id))
+            && keys.token_key(generation)?.public_pem == *public_pem
+        {
+            files.extend(keys.token_files(generation)?);
+            entries.push(generation.entry(folder.dir()));
+        }
+    }
+    // Without any key the node would check no tokens. It ignores a retired one.
+    if !entries.is_empty() {
+        let former = input::read(&folder.path(CONFIG))?;
+        let mut settings: Table = former.parse()?;
+        set(&mut settings, "auth.keys", entries.into())?;
+        files.push((CONFIG.to_owned(), rewrite(&former, &settings)?, Access::NodeReads));
+    }
     folder.write(&files)
 }

@@ -14,6 +14,7 @@ use crate::cli::input;
 use crate::cli::trouble::{FINE, NO};
 use crate::provider::fetch;
 use crate::serve::load_with_environment;
+use crate::token_keys::known_ring;
 
 /// Flags of `token explain`.
 #[derive(Debug, Args)]
@@ -30,7 +31,7 @@ pub(super) struct ExplainArgs {
 pub(super) async fn run(args: ExplainArgs) -> Result<u8> {
     let token = args.token.secret();
     let config = load_with_environment(args.config.as_deref(), Vec::new())?;
-    let Some(mut verifier) = config.auth.load()? else {
+    let Some(mut verifier) = config.auth.with_ring(&known_ring(&config)?).load()? else {
         println!(
             "this configuration has neither auth.keys nor auth.providers: nodes that use it ignore tokens"
         );

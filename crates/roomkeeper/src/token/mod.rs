@@ -1,7 +1,8 @@
-//! `roomkeeper token …`: creates keys and tokens. Only revocations contact a cluster.
+//! `roomkeeper token …`: creates keys and tokens. Only revocations and the cluster's keys need a cluster.
 
 mod explain;
 mod inspect;
+mod keys;
 mod revoke;
 
 use std::path::{Path, PathBuf};
@@ -16,6 +17,7 @@ use roomkeeper_client::types::{Timestamp, UserId};
 
 use self::explain::ExplainArgs;
 use self::inspect::{InspectArgs, inspect};
+use self::keys::KeysArgs;
 use self::revoke::{RevocationsArgs, RevokeArgs, UnrevokeArgs};
 use crate::cert::write_new;
 use crate::cli::trouble::FINE;
@@ -40,9 +42,11 @@ enum TokenCommand {
     Explain(ExplainArgs),
     /// Create a key for signing tokens
     Key(KeyArgs),
-    /// On each node: add the next token key; tokens of earlier keys stay valid
+    /// List the cluster's token keys
+    Keys(KeysArgs),
+    /// On any node: add the next token key to the cluster; tokens of earlier keys stay valid
     RotateKey(RotateArgs),
-    /// On each node: stop accepting the tokens of an earlier key
+    /// On any node: make the cluster refuse the tokens of an earlier key, for good
     RetireKey(RetireArgs),
     /// Revoke tokens before they expire, and close the sockets that use them
     Revoke(Box<RevokeArgs>),
@@ -59,6 +63,7 @@ pub(crate) async fn run(args: TokenArgs) -> Result<u8> {
         TokenCommand::Inspect(args) => inspect(args),
         TokenCommand::Explain(args) => explain::run(args).await,
         TokenCommand::Key(args) => make_keys(&args).map(|()| FINE),
+        TokenCommand::Keys(args) => keys::list(args).await.map(|()| FINE),
         TokenCommand::RotateKey(args) => rotate_key(args).await.map(|()| FINE),
         TokenCommand::RetireKey(args) => retire_key(args).await.map(|()| FINE),
         TokenCommand::Revoke(args) => revoke::revoke(*args).await,
