@@ -43,6 +43,26 @@ export interface ShardMove {
   readonly reason: string;
 }
 
+/** A failure that the cluster would not survive. */
+export interface Gap {
+  readonly kind: string;
+  readonly text: string;
+  /** How to close it, with the command. */
+  readonly remedy: string;
+  readonly is_deliberate: boolean;
+}
+
+/** The failures that the cluster would survive now. */
+export interface Survival {
+  /** How many more nodes it can lose, whichever they are. */
+  readonly nodes: number;
+  /** It can lose any one of these zones. */
+  readonly zones: readonly string[];
+  readonly backup_age_s: number | null;
+  readonly is_single_node: boolean;
+  readonly gaps: readonly Gap[];
+}
+
 export interface ClusterMap {
   readonly cluster: string;
   /** The node that answered. */
@@ -52,6 +72,8 @@ export interface ClusterMap {
   readonly shards: readonly ShardEntry[];
   readonly nodes: readonly NodeEntry[];
   readonly moves?: readonly ShardMove[];
+  /** Absent while the cluster is down. */
+  readonly survival?: Survival;
 }
 
 /** What happened to ownership and replicas. */

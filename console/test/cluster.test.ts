@@ -62,6 +62,24 @@ test("a cluster whose meta has no majority is down, whatever is known of the nod
   }
 });
 
+test("a gap is named with its remedy, and degrades the cluster unless it is deliberate or of backups", () => {
+  const thin = map(1, [{ ...shard(0, 1, 1), missing_voters: 2 }], [node(1)]);
+  const gap = (kind: string, is_deliberate: boolean) => ({ kind, is_deliberate, text: `No ${kind}.`, remedy: "Add one." });
+  const alone = { nodes: 0, zones: [], backup_age_s: null, is_single_node: true, gaps: [gap("node", true), gap("backup", false)] };
+  expect(health({ ...thin, survival: alone })).toEqual({
+    level: "healthy",
+    problems: [],
+    notes: ["No node. Add one.", "No backup. Add one."],
+  });
+
+  const uneven = { nodes: 1, zones: ["b"], backup_age_s: 10_800, is_single_node: false, gaps: [gap("zone", false)] };
+  expect(health({ ...map(1, [shard(0, 1, 1)], [node(1)]), survival: uneven })).toEqual({
+    level: "degraded",
+    problems: ["No zone. Add one."],
+    notes: ["It can lose any 1 of its nodes.", "It can lose any 1 of the zones b.", "The newest verified backup is 3 hours old."],
+  });
+});
+
 test("a node that holds nothing is drained", () => {
   const nodes = [node(1), node(4, { state: "draining" }), node(3, { state: "draining" })];
   expect(health(map(1, [shard(0, 1, 1)], nodes)).notes).toEqual([

@@ -81,8 +81,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, instance: late}
             exp_annotations:
-              summary: "The certificate of late expires in 5d 16h 53m 20s"
-              description: After that clients do not connect. Renew its file; the node takes it without a restart.
+              summary: "The certificate of late, or one of its chain, expires in 5d 16h 53m 20s"
+              description: After that clients do not connect. `roomkeeper status` names the certificate, and how to renew it.
       - eval_time: 2h
         alertname: RoomkeeperCertificateOutdated
         exp_alerts:
@@ -94,10 +94,12 @@ tests:
   - name: owners that keep changing raise an alert, a rolling restart does not
     interval: 1m
     input_series:
-      - series: 'roomkeeper_events_total{kind="election",cluster="flapping",instance="a"}'
+      - series: 'roomkeeper_unplanned_elections_total{cluster="flapping",instance="a"}'
         values: "0+1x60"
       - series: 'roomkeeper_events_total{kind="election",cluster="restarted",instance="b"}'
-        values: "0x10 32x50"
+        values: "0+8x60"
+      - series: 'roomkeeper_unplanned_elections_total{cluster="restarted",instance="b"}'
+        values: "0x60"
     alert_rule_test:
       - eval_time: 30m
         alertname: RoomkeeperOwnersKeepChanging
@@ -105,7 +107,96 @@ tests:
           - exp_labels: {severity: page, cluster: flapping}
             exp_annotations:
               summary: Shards have kept changing owners for 15 minutes
-              description: An unstable node or link, or a disk that hangs now and then. A rolling restart is shorter than this.
+              description: An unstable node or link, or a disk that hangs now and then. The hand-overs of a rolling restart do not count.
+
+  - name: a restarting node pages nobody, unless it stays away or another one dies
+    interval: 1m
+    input_series:
+      # b announces its stop at 1m, and never returns. c dies at 5m, and returns at 9m.
+      - series: 'up{job="roomkeeper",cluster="c",instance="b"}'
+        values: "1 0x20"
+      - series: 'up{job="roomkeeper",cluster="c",instance="c"}'
+        values: "1x4 0x3 1x12"
+      - series: 'roomkeeper_nodes{cluster="c",instance="a"}'
+        values: "5x21"
+      - series: 'roomkeeper_nodes_alive{cluster="c",instance="a"}'
+        values: "5 4x3 3x3 4x12"
+      - series: 'roomkeeper_nodes_restarting{cluster="c",instance="a"}'
+        values: "0 1x9 0x10"
+    promql_expr_test:
+      - expr: count(ALERTS{severity="page"})
+        eval_time: 4m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - {labels: '{alertname="RoomkeeperNodeDown"}', value: 2}
+          - {labels: '{alertname="RoomkeeperNodeSilent"}', value: 1}
+      - expr: count(ALERTS{severity="page"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 14m
+        exp_samples:
+          - {labels: '{alertname="RoomkeeperNodeDown"}', value: 1}
+          - {labels: '{alertname="RoomkeeperNodeSilent"}', value: 1}
+
+  - name: each gap raises an alert, unless a missing node or a schedule has its own
+    interval: 1m
+    input_series:
+      - series: 'roomkeeper_survival_gap{cluster="two-zones",instance="a",kind="zone"}'
+        values: "1x70"
+      - series: 'roomkeeper_survival_gap{cluster="two-nodes",instance="b",kind="node"}'
+        values: "1x70"
+      - series: 'roomkeeper_survival_gap{cluster="rollout",instance="c",kind="node"}'
+        values: "1x70"
+      - series: 'roomkeeper_nodes{cluster="rollout",instance="c"}'
+        values: "20x70"
+      - series: 'roomkeeper_nodes_alive{cluster="rollout",instance="c"}'
+        values: "19x70"
+      - series: 'roomkeeper_survival_gap{cluster="unscheduled",instance="d",kind="backup"}'
+        values: "1x70"
+      - series: 'roomkeeper_backup_interval_seconds{cluster="unscheduled",instance="d"}'
+        values: "0x70"
+      - series: 'roomkeeper_survival_gap{cluster="scheduled",instance="e",kind="backup"}'
+        values: "1x70"
+      - series: 'roomkeeper_backup_interval_seconds{cluster="scheduled",instance="e"}'
+        values: "3600x70"
+    promql_expr_test:
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
+        eval_time: 65m
+        exp_samples:
+          - {labels: '{alertname="RoomkeeperCannotLoseZone",cluster="two-zones"}', value: 1}
+          - {labels: '{alertname="RoomkeeperCannotLoseNode",cluster="two-nodes"}', value: 1}
+          - {labels: '{alertname="RoomkeeperBackupMissing",cluster="unscheduled"}', value: 1}
+
+  - name: a disk raises an alert before it is full, and pages only if it fills quickly
+    interval: 1m
+    input_series:
+      - series: 'roomkeeper_disk_free_bytes{instance="low"}'
+        values: "60x60"
+      - series: 'roomkeeper_disk_free_bytes{instance="filling"}'
+        values: "280-2x60"
+      - series: 'roomkeeper_disk_free_bytes{instance="new"}'
+        values: "990-5x60"
+      - series: 'roomkeeper_disk_reserve_bytes{instance="low"}'
+        values: "10x60"
+      - series: 'roomkeeper_disk_reserve_bytes{instance="filling"}'
+        values: "10x60"
+      - series: 'roomkeeper_disk_reserve_bytes{instance="new"}'
+        values: "10x60"
+      - series: 'roomkeeper_disk_size_bytes{instance="low"}'
+        values: "1000x60"
+      - series: 'roomkeeper_disk_size_bytes{instance="filling"}'
+        values: "1000x60"
+      - series: 'roomkeeper_disk_size_bytes{instance="new"}'
+        values: "1000x60"
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="RoomkeeperDiskLow",instance="low"}', value: 1}
+          - {labels: '{alertname="RoomkeeperDiskFillingUp",instance="filling"}', value: 1}
 
   - name: disks and shards
     interval: 15s

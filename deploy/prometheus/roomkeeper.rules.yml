@@ -4,7 +4,11 @@ groups:
   - name: roomkeeper-nodes
     rules:
       - alert: RoomkeeperNodeDown
-        expr: up{job="roomkeeper"} == 0
+        # A node that has announced its stop gets ten minutes to return.
+        expr: |
+          up{job="roomkeeper"} == 0
+            unless on (cluster)
+          max by (cluster) (roomkeeper_nodes_restarting) >= count by (cluster) (up{job="roomkeeper"} == 0)
         for: 1m
         labels: {severity: page}
         annotations:
@@ -20,7 +24,7 @@ groups:
           description: "GET /readyz says why. `roomkeeper status` shows all nodes."
 
       - alert: RoomkeeperNodeSilent
-        expr: max by (cluster) (roomkeeper_nodes - roomkeeper_nodes_alive) > 0
+        expr: max by (cluster) (roomkeeper_nodes - roomkeeper_nodes_alive - roomkeeper_nodes_restarting) > 0
         for: 2m
         labels: {severity: page}
         annotations:
@@ -36,6 +40,41 @@ groups:
         annotations:
           summary: The newest backup is older than two intervals, or there is none
           description: The log of a node with backup.place says why backups fail.
+
+      - alert: RoomkeeperBackupMissing
+        # RoomkeeperBackupOld covers clusters with a schedule.
+        expr: |
+          max by (cluster) (roomkeeper_survival_gap{kind="backup"}) == 1
+            unless on (cluster)
+          roomkeeper_backup_interval_seconds > 0
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: No backup is scheduled, and none was created in the last eight days
+          description: Run `roomkeeper backup create PLACE`, and set backup.place to schedule backups.
+
+      - alert: RoomkeeperCannotLoseNode
+        # A node that is away has its own alerts, and causes this gap in every rollout.
+        expr: |
+          max by (cluster) (roomkeeper_survival_gap{kind="node"}) == 1
+            unless on (cluster)
+          roomkeeper_nodes > roomkeeper_nodes_alive
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: The cluster would not survive the loss of one node
+          description: "`roomkeeper status` names the node. Add nodes with `roomkeeper invite` until three are active."
+
+      - alert: RoomkeeperCannotLoseZone
+        expr: |
+          max by (cluster) (roomkeeper_survival_gap{kind="zone"}) == 1
+            unless on (cluster)
+          roomkeeper_nodes > roomkeeper_nodes_alive
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: The cluster would not survive the loss of one zone
+          description: "`roomkeeper status` names the zone. Add a node in another one, with `roomkeeper invite` and `roomkeeper join --zone NAME`."
 
       - alert: RoomkeeperJobFailing
         expr: max by (cluster, kind, name) (roomkeeper_job_failing_seconds) > 900
@@ -57,8 +96,8 @@ groups:
         for: 1h
         labels: {severity: ticket}
         annotations:
-          summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          description: After that clients do not connect. Renew its file; the node takes it without a restart.
+          summary: "The certificate of {{ $labels.instance }}, or one of its chain, expires in {{ $value | humanizeDuration }}"
+          description: After that clients do not connect. `roomkeeper status` names the certificate, and how to renew it.
 
       - alert: RoomkeeperCertificateOutdated
         expr: roomkeeper_certificate_outdated == 1
@@ -107,12 +146,12 @@ groups:
           description: It is being rebuilt from the other nodes. `roomkeeper events` has the reason. Check the disk, since it may happen again.
 
       - alert: RoomkeeperOwnersKeepChanging
-        expr: sum by (cluster) (increase(roomkeeper_events_total{kind="election"}[5m])) > 0
+        expr: sum by (cluster) (increase(roomkeeper_unplanned_elections_total[5m])) > 0
         for: 15m
         labels: {severity: page}
         annotations:
           summary: Shards have kept changing owners for 15 minutes
-          description: An unstable node or link, or a disk that hangs now and then. A rolling restart is shorter than this.
+          description: An unstable node or link, or a disk that hangs now and then. The hand-overs of a rolling restart do not count.
 
       - alert: RoomkeeperSuspicions
         expr: sum by (instance) (increase(roomkeeper_events_total{kind="suspicion"}[10m])) > 6
@@ -139,6 +178,25 @@ groups:
 
   - name: roomkeeper-disk
     rules:
+      - alert: RoomkeeperDiskLow
+        expr: (roomkeeper_disk_free_bytes - roomkeeper_disk_reserve_bytes) / roomkeeper_disk_size_bytes < 0.1
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk left before it refuses writes"
+          description: Enlarge the disk, add a node, or find rooms to trim with `roomkeeper room largest`.
+
+      - alert: RoomkeeperDiskFillingUp
+        expr: |
+          predict_linear(roomkeeper_disk_free_bytes[1h], 4 * 3600) < roomkeeper_disk_reserve_bytes
+            and
+          (roomkeeper_disk_free_bytes - roomkeeper_disk_reserve_bytes) / roomkeeper_disk_size_bytes < 0.25
+        for: 10m
+        labels: {severity: page}
+        annotations:
+          summary: "At the rate of the last hour, {{ $labels.instance }} will refuse writes within four hours"
+          description: Enlarge the disk, or find the writer with `roomkeeper room top` and limit it with `roomkeeper limit set`.
+
       - alert: RoomkeeperDiskFull
         expr: roomkeeper_disk_full == 1
         labels: {severity: page}

@@ -20,7 +20,7 @@ sudo() { "$@"; }
 ssh() { local machine=$MACHINE/../node${1##*.}; shift; HOME=$machine ROOMKEEPER_SETUP_DIR=$machine/etc "$@"; }
 "#;
 
-struct Site {
+pub(crate) struct Site {
     /// Nodes end when this pipe closes.
     _alive: File,
     scratch: Scratch,
@@ -33,7 +33,7 @@ struct Site {
 }
 
 impl Site {
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let scratch = Scratch::new().unwrap();
         let (bin, alive) = (scratch.path().join("bin"), scratch.path().join("alive"));
         fs::create_dir(&bin).unwrap();
@@ -50,6 +50,11 @@ impl Site {
             line: String::new(),
             page: Vec::new(),
         }
+    }
+
+    /// The client port of the machine with this number. Programs on loopback may use it without TLS.
+    pub(crate) fn url(&self, number: usize) -> String {
+        format!("http://{}.{number}:7700", self.network)
     }
 
     fn folder(&self, machine: &str) -> PathBuf {
@@ -76,13 +81,13 @@ impl Site {
         shell
     }
 
-    fn run(&self, machine: &str, command: &str) -> (i32, String) {
+    pub(crate) fn run(&self, machine: &str, command: &str) -> (i32, String) {
         let output = self.shell(machine, command).output().unwrap();
         (output.status.code().unwrap(), String::from_utf8(output.stdout).unwrap())
     }
 
     /// Repeats a command until it succeeds, and returns its output.
-    fn until(&self, machine: &str, command: &str) -> String {
+    pub(crate) fn until(&self, machine: &str, command: &str) -> String {
         let begun = Instant::now();
         loop {
             match self.run(machine, command) {

@@ -19,6 +19,7 @@ mod deployment;
 mod distance;
 mod doctor;
 mod documents;
+mod drills;
 mod erasure;
 mod failover;
 mod first_install;

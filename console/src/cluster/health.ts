@@ -1,19 +1,21 @@
-import type { ClusterMap, NodeEntry, ShardEntry } from "../api.js";
+import type { ClusterMap, Gap, NodeEntry, ShardEntry, Survival } from "../api.js";
+import { span } from "../ui/numbers.js";
 
 /** How the cluster is, in the words of `roomkeeper status`. */
 export interface Health {
   readonly level: "healthy" | "degraded" | "down";
   /** What is wrong, one sentence each. */
   readonly problems: readonly string[];
-  /** What happens by itself. */
+  /** What happens by itself, and what the cluster would survive. */
   readonly notes: readonly string[];
 }
 
-export function health({ nodes, shards, meta_leader }: ClusterMap): Health {
+export function health({ nodes, shards, meta_leader, survival }: ClusterMap): Health {
   const dead = nodes.filter((node) => !node.alive);
   const alive = new Set(nodes.filter((node) => node.alive).map((node) => node.node));
   const ownerless = shards.filter(({ owner }) => owner === null || !alive.has(owner)).length;
-  const thin = shards.filter((shard) => (shard.missing_voters ?? 0) > 0).length;
+  const gaps = survival?.gaps ?? [];
+  const thin = survival?.is_single_node ? 0 : shards.filter((shard) => (shard.missing_voters ?? 0) > 0).length;
   const damaged = shards.filter((shard) => shard.replicas.some((replica) => replica.quarantined)).length;
   const moving = shards.filter((shard) => shard.moving_to).length;
   const problems = [
@@ -22,13 +24,32 @@ export function health({ nodes, shards, meta_leader }: ClusterMap): Health {
     ...(ownerless > 0 ? [`${of(ownerless, shards)} without an owner: their rooms wait.`] : []),
     ...(thin > 0 ? [`${of(thin, shards)} with fewer copies than they should have. Add a node.`] : []),
     ...(damaged > 0 ? [`${of(damaged, shards)} with a damaged copy.`] : []),
+    ...gaps.filter(degrades).map(describeGap),
   ];
   const notes = [
     ...(moving > 0 ? [`${of(moving, shards)} moving to other nodes.`] : []),
     ...nodes.filter((node) => node.state === "draining").map((node) => drained(node, shards)),
+    ...(survival === undefined ? [] : describeSurvival(survival)),
+    ...gaps.filter((gap) => !degrades(gap)).map(describeGap),
   ];
   const level = meta_leader === null || shards.length === 0 || ownerless > 0 ? "down" : problems.length > 0 ? "degraded" : "healthy";
   return { level, problems, notes };
+}
+
+function degrades({ kind, is_deliberate }: Gap): boolean {
+  return (kind === "node" || kind === "zone") && !is_deliberate;
+}
+
+function describeGap({ text, remedy }: Gap): string {
+  return `${text} ${remedy}`;
+}
+
+function describeSurvival({ nodes, zones, backup_age_s }: Survival): string[] {
+  const sentences: string[] = [];
+  if (nodes > 0) sentences.push(`It can lose any ${nodes} of its nodes.`);
+  if (zones.length > 0) sentences.push(`It can lose any 1 of the zones ${zones.join(", ")}.`);
+  if (backup_age_s !== null) sentences.push(`The newest verified backup is ${span(backup_age_s)} old.`);
+  return sentences;
 }
 
 function of(count: number, shards: readonly ShardEntry[]): string {

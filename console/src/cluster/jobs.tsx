@@ -2,7 +2,7 @@ import type { ReactNode } from "react";
 
 import { ask, COMMAND_MS } from "../api.js";
 import { home } from "../home.js";
-import { count } from "../ui/numbers.js";
+import { span } from "../ui/numbers.js";
 import { Problem } from "../ui/problem.js";
 import { useAnswer } from "../use-answer.js";
 import "./status-list.css";
@@ -69,9 +69,4 @@ function Entry({ title, statuses }: { readonly title: string; readonly statuses:
       ))}
     </li>
   );
-}
-
-function span(seconds: number): string {
-  if (seconds < 120) return count(seconds, "second");
-  return seconds < 7_200 ? count(Math.floor(seconds / 60), "minute") : count(Math.floor(seconds / 3_600), "hour");
 }

@@ -9,3 +9,9 @@ export function size(bytes: number): string {
   const scaled = (bytes / 1_000 ** power).toLocaleString("en", { maximumFractionDigits: 1 });
   return power === 0 ? count(bytes, "byte") : `${scaled} ${["kB", "MB", "GB"][power - 1]}`;
 }
+
+/** A duration in seconds, minutes or hours. */
+export function span(seconds: number): string {
+  if (seconds < 120) return count(seconds, "second");
+  return seconds < 7_200 ? count(Math.floor(seconds / 60), "minute") : count(Math.floor(seconds / 3_600), "hour");
+}

@@ -13,6 +13,8 @@ use crate::{http, input};
 pub const CUT_PATH: &str = "/v1/backup";
 /// The admin route that reads it.
 pub const STEP_PATH: &str = "/v1/backup/step";
+/// The admin route that records a complete backup.
+pub const NEWEST_PATH: &str = "/v1/backup/newest";
 
 /// Parses a flag or setting that names a place.
 pub fn place(text: &str) -> Result<Place, String> {

@@ -71,6 +71,11 @@ impl Flags {
     /// Fills in what the flags leave open. The profile applies only to its own URLs, and its token only under its own authority.
     fn with(self, profile: Option<(PathBuf, Profile)>) -> anyhow::Result<ConnectArgs> {
         let Self { urls, token, ca, cert } = self;
+        if cert.as_ref().is_some_and(Certificate::is_overdue) {
+            eprintln!(
+                "warning: the certificate of --cert expires soon, or has expired: `roomkeeper cert renew` renews it"
+            );
+        }
         let profile = profile.filter(|(_, profile)| profile.has_all(&urls));
         let urls = match &profile {
             _ if !urls.is_empty() => urls,

@@ -3,7 +3,9 @@
 //! [`ClusterMap`], [`NodeEntry`] and [`NodeState`] are not the node's own types: they must read the answers of older and newer
 //! releases, and a missing `peer` is an empty string here.
 
-pub use roomkeeper_protocol::admin::{NodeLoad, NodeVersion, ReplicaEntry, ShardEntry, ShardMove};
+pub use roomkeeper_protocol::admin::{
+    Gap, GapKind, NodeLoad, NodeVersion, ReplicaEntry, ShardEntry, ShardMove, Survival,
+};
 use roomkeeper_types::{ClusterId, Epoch, LifeId, NodeId, Offset, RoomName, ShardId};
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -48,6 +50,9 @@ pub struct NodeReport {
     /// The last move of each shard that was placed for load or disk space.
     #[serde(default)]
     pub moves: Vec<ShardMove>,
+    /// What the cluster would survive; `None` while it is down, and from nodes of c704809 or older.
+    #[serde(default)]
+    pub survival: Option<Survival>,
 }
 
 /// A node.

@@ -54,7 +54,9 @@ pub use roomkeeper_meta::{
     SessionSecret, TooOld, has_identity,
 };
 pub use roomkeeper_planner::Load;
-pub use roomkeeper_protocol::admin::{NodeLoad, NodeVersion as Version, ReplicaEntry, ShardEntry};
+pub use roomkeeper_protocol::admin::{
+    Gap, GapKind, NodeLoad, NodeVersion as Version, ReplicaEntry, ShardEntry, Survival,
+};
 pub use roomkeeper_room::Quotas;
 pub use roomkeeper_storage::{ReplicaStore, StorageBudget, from_memory};
 pub use roomkeeper_telemetry::{Event, EventKind, Job, JobKind, JobRegistry, Recorded, Told};
@@ -65,6 +67,7 @@ pub use admin::salvage::LostShard;
 pub use admin::upgrade::{NodeVersion, Upgrade};
 pub use config::{Advertise, ConfigError, NodeConfig, Start, Tuning};
 pub use disk::restoring::RestoreDir;
+pub use disk::space::DiskUsage;
 pub use error::{OperateError, StartError};
 pub use membership::url_check::process_id;
 pub use node::Node;

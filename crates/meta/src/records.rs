@@ -38,16 +38,19 @@ pub enum RecordTable {
     Limits = 3,
     /// The cluster's [`KeyRing`](roomkeeper_auth::KeyRing), in one record.
     TokenKeys = 4,
+    /// The newest backup of the cluster, in one record.
+    Backups = 5,
 }
 
 impl RecordTable {
-    const ALL: [Self; 5] = [Self::Webhooks, Self::Erasures, Self::Services, Self::Limits, Self::TokenKeys];
+    const ALL: [Self; 6] =
+        [Self::Webhooks, Self::Erasures, Self::Services, Self::Limits, Self::TokenKeys, Self::Backups];
 
     /// The first format that has the table.
     pub const fn since(self) -> Format {
         match self {
             Self::Webhooks | Self::Erasures | Self::Services => Format(3),
-            Self::Limits | Self::TokenKeys => Format(5),
+            Self::Limits | Self::TokenKeys | Self::Backups => Format(5),
         }
     }
 
@@ -55,7 +58,7 @@ impl RecordTable {
     pub const fn records_max(self) -> usize {
         match self {
             Self::Webhooks | Self::Services => 32,
-            Self::TokenKeys => 1,
+            Self::TokenKeys | Self::Backups => 1,
             Self::Limits => 1_000,
             Self::Erasures => 10_000,
         }
@@ -70,6 +73,7 @@ impl fmt::Display for RecordTable {
             Self::Services => "services",
             Self::Limits => "limits",
             Self::TokenKeys => "token keys",
+            Self::Backups => "records of backups",
         })
     }
 }

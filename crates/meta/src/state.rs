@@ -185,6 +185,11 @@ impl MetaState {
         wanted.saturating_sub(there(record.voting()).min(there(voters(record.wanted()))))
     }
 
+    /// Whether the cluster was founded to serve with one node, and has never had another.
+    pub fn is_single_node(&self) -> bool {
+        self.founded.is_some_and(|founded| founded.initial_nodes == 1) && self.next_node.0 == FOUNDER.0 + 1
+    }
+
     /// Whether shards are to be placed now.
     pub fn wants_placement(&self) -> bool {
         let initial_nodes = |founded: &Founded| founded.initial_nodes as usize;

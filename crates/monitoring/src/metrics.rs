@@ -17,7 +17,7 @@ use prometheus_client::registry::{Registry, Unit};
 use roomkeeper_admin::Method::Get;
 use roomkeeper_admin::{Route, Routes};
 use roomkeeper_auth::Role;
-use roomkeeper_cluster::{Counts, Node, StageTimes};
+use roomkeeper_cluster::{Counts, GapKind, Node, StageTimes, Survival};
 use roomkeeper_net::{Connections, Port, Usage};
 use roomkeeper_platform::{children, cpu_time, open_files, resident_bytes};
 
@@ -88,10 +88,13 @@ fn show_node(counts: &Counts, ready: bool, encoder: DescriptorEncoder<'_>) -> fm
     show.gauge("shards_held", "Shards with a replica on this node", counts.shards_held as u64)?;
     let help = "Shards without a live owner, as seen by this node";
     show.gauge("shards_without_owner", help, counts.shards_without_owner as u64)?;
-    let help = "Shards of the cluster with fewer voters than cluster.replicas";
+    let help = "Shards of the cluster with fewer voters than cluster.replicas; 0 on a deliberate single node";
     show.gauge("shards_under_replicated", help, counts.shards_under_replicated as u64)?;
     let help = "Shard ownership changes seen by this node";
     show.counter("epoch_changes", help, counts.epoch_changes)?;
+    let help = "Times that this node became the owner of a shard without a hand-over, as in a failover";
+    show.counter("unplanned_elections", help, counts.unplanned_elections)?;
+    show.survival(counts.survival.as_ref())?;
     let help = "Ownership and replica events seen by this node; a planned stop and return count as membership, not suspicion";
     let mut events = show.0.encode_descriptor("events", help, None, MetricType::Counter)?;
     for (kind, count) in &counts.events {
@@ -106,6 +109,12 @@ fn show_node(counts: &Counts, ready: bool, encoder: DescriptorEncoder<'_>) -> fm
     show.gauge("nodes", "Nodes of the cluster", counts.nodes as u64)?;
     let help = "Nodes heard from within the last 3 s, including this one";
     show.gauge("nodes_alive", help, counts.nodes_alive as u64)?;
+    let help = "Nodes that are away, and announced their stop less than 10 minutes ago";
+    show.gauge("nodes_restarting", help, counts.nodes_restarting as u64)?;
+    let help = "Size of the data directory's file system, without the blocks that are reserved for root";
+    show.bytes("disk_size", help, counts.disk.size)?;
+    show.bytes("disk_free", "Free space on the data directory's file system", counts.disk.free)?;
+    show.bytes("disk_reserve", "The free space below which this node refuses writes", counts.disk.reserve)?;
     let help = "1 if writes are refused because the disk is full or too many files are open";
     show.gauge("disk_full", help, u64::from(counts.disk_full))?;
     let help = "Seconds that the oldest pending disk operation has been waiting";
@@ -146,6 +155,20 @@ impl Show<'_> {
     fn counter(&mut self, name: &str, help: &str, value: u64) -> fmt::Result {
         let mut encoder = self.0.encode_descriptor(name, help, None, MetricType::Counter)?;
         encoder.encode_counter::<NoLabelSet, _, u64>(&value, None)
+    }
+
+    fn survival(&mut self, survival: Option<&Survival>) -> fmt::Result {
+        let help = "How many more nodes the cluster can lose, whichever they are";
+        self.gauge("survival_nodes", help, survival.map_or(0, |it| it.nodes as u64))?;
+        let help = "1 if the cluster would not survive the loss of a `node` or a `zone`, unless that is deliberate, or if it has no \
+                    recent `backup`; 0 while it is down";
+        let mut family = self.0.encode_descriptor("survival_gap", help, None, MetricType::Gauge)?;
+        let gaps = survival.map_or(&[][..], |it| &it.gaps[..]);
+        for (kind, label) in [(GapKind::Node, "node"), (GapKind::Zone, "zone"), (GapKind::Backup, "backup")] {
+            let is_open = gaps.iter().any(|gap| gap.kind == kind && !gap.is_deliberate);
+            family.encode_family(&[("kind", label)])?.encode_gauge(&u64::from(is_open))?;
+        }
+        Ok(())
     }
 
     fn stages(&mut self, times: &StageTimes) -> fmt::Result {
@@ -196,9 +219,9 @@ impl Collector for OfConnections {
         let encryption = self.0.encryption();
         let expires =
             encryption.expires().and_then(|it| it.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
-        let help = "Earliest expiry of the node's certificates, in Unix time; 0 without certificates";
+        let help = "Earliest expiry of the node's certificates, their intermediates and their authorities, in Unix time; 0 without certificates";
         show.seconds("certificate_expires_timestamp", help, expires.as_secs_f64())?;
-        let help = "1: a certificate should have been renewed by now, as less than a week and less than a sixth of its life are left";
+        let help = "1: a certificate should have been renewed by now, as less than a sixth of its life and less than a week are left; for an intermediate or an authority, 30 days";
         show.gauge("certificate_overdue", help, u64::from(encryption.is_overdue()))?;
         let help =
             "1: the files of a certificate have changed and cannot be used, so the former one is still shown";
@@ -248,7 +271,7 @@ fn files_max() -> Option<u64> {
 mod tests {
     use std::time::Duration;
 
-    use roomkeeper_cluster::{EventKind, Pauses, RoundTrip};
+    use roomkeeper_cluster::{DiskUsage, EventKind, Gap, Pauses, RoundTrip};
     use roomkeeper_telemetry::Histogram;
     use roomkeeper_types::NodeId;
 
@@ -260,18 +283,25 @@ mod tests {
             (0..count).for_each(|_| histogram.observe(Duration::from_millis(ms)));
             histogram.read()
         };
+        let mut survival = Survival::default();
+        survival.nodes = 1;
+        survival.gaps = vec![Gap::new(GapKind::Zone, "", "").deliberate(), Gap::new(GapKind::Backup, "", "")];
         Counts {
             shards_owned: 11,
             shards_held: 32,
             shards_without_owner: 2,
             shards_under_replicated: 4,
             epoch_changes: 40,
+            unplanned_elections: 7,
+            survival: Some(survival),
             events: EventKind::ALL.into_iter().zip(1..).collect(),
             apply_lag_max: 5,
             replication_lag_max: 6,
             unflushed_bytes: 4096,
             nodes: 3,
             nodes_alive: 2,
+            nodes_restarting: 1,
+            disk: DiskUsage { size: 900, free: 80, reserve: 90 },
             disk_full: true,
             stages: StageTimes {
                 queue: times(2, 1),
@@ -314,6 +344,14 @@ mod tests {
             "roomkeeper_unflushed_bytes 4096",
             "roomkeeper_nodes 3",
             "roomkeeper_nodes_alive 2",
+            "roomkeeper_nodes_restarting 1",
+            "roomkeeper_unplanned_elections_total 7",
+            "roomkeeper_survival_nodes 1",
+            "roomkeeper_survival_gap{kind=\"zone\"} 0",
+            "roomkeeper_survival_gap{kind=\"backup\"} 1",
+            "roomkeeper_disk_size_bytes 900",
+            "roomkeeper_disk_free_bytes 80",
+            "roomkeeper_disk_reserve_bytes 90",
             "roomkeeper_disk_full 1",
             "roomkeeper_disk_stalled_seconds 0.5",
             "roomkeeper_clock_ahead_seconds -3.5",

@@ -75,6 +75,77 @@ pub struct ShardMove {
     pub reason: String,
 }
 
+/// The failures that a cluster would survive now. It survives one if every shard and meta keep a majority.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Survival {
+    /// How many more nodes it can lose, whichever they are.
+    pub nodes: usize,
+    /// It cannot lose any one of these nodes.
+    pub critical_nodes: Vec<NodeId>,
+    /// It can lose any one of these zones.
+    pub zones: Vec<String>,
+    /// It cannot lose any one of these zones.
+    pub critical_zones: Vec<String>,
+    /// The age of the newest backup that was read back from its place. `None`: none is known, or the caller may not know.
+    pub backup_age_s: Option<u64>,
+    /// It was founded to serve with one node, and has never had another.
+    pub is_single_node: bool,
+    /// What it lacks.
+    pub gaps: Vec<Gap>,
+}
+
+/// A failure that a cluster would not survive.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Gap {
+    /// The kind of failure.
+    pub kind: GapKind,
+    /// The gap, as a sentence.
+    pub text: String,
+    /// How to close it, with the command.
+    pub remedy: String,
+    /// The operator has chosen it: a single node, one replica of each shard, or one zone.
+    pub is_deliberate: bool,
+}
+
+/// The kind of a [`Gap`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum GapKind {
+    /// The loss of one node.
+    Node,
+    /// The loss of one zone.
+    Zone,
+    /// The loss of data, because there is no recent backup.
+    Backup,
+    /// A kind of a later release.
+    #[serde(other)]
+    Other,
+}
+
+impl Gap {
+    /// A gap that the operator has not chosen.
+    #[must_use]
+    pub fn new(kind: GapKind, text: impl Into<String>, remedy: impl Into<String>) -> Self {
+        Self { kind, text: text.into(), remedy: remedy.into(), is_deliberate: false }
+    }
+
+    /// The same gap, chosen by the operator.
+    #[must_use]
+    pub fn deliberate(self) -> Self {
+        Self { is_deliberate: true, ..self }
+    }
+
+    /// Whether the cluster counts as degraded because of it.
+    #[must_use]
+    pub fn degrades(&self) -> bool {
+        matches!(self.kind, GapKind::Node | GapKind::Zone) && !self.is_deliberate
+    }
+}
+
 /// A shard's replica.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaEntry {

@@ -147,6 +147,7 @@ fn files_in(dir: &Path) -> (PathBuf, PathBuf) {
 fn init(args: &InitArgs) -> Result<()> {
     let (certificate, key) = files_in(&args.dir);
     let (_, own) = Authority::found(&args.name, in_days(args.days))?;
+    std::fs::create_dir_all(&args.dir).with_context(|| format!("cannot create {}", args.dir.display()))?;
     write_new(&key, &own.key, 0o600)?;
     write_new(&certificate, &own.certificate, 0o644)?;
     println!(

@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::cli::admin::AdminArgs;
 use crate::cli::trouble::{FINE, NO};
 use crate::cli::{ConnectArgs, print};
-use crate::status::{Picture, ask_everyone, diagnose_transfer, summary};
+use crate::status::{Picture, ask_everyone, diagnose_gaps, diagnose_transfer, summary, survival_lines};
 use crate::{settings, token_keys};
 
 /// Flags of `doctor`.
@@ -35,6 +35,9 @@ pub(crate) async fn run(args: DoctorArgs) -> Result<u8> {
     );
     let examination = examination?;
     let mut findings = diagnose(&examination);
+    for finding in &mut findings {
+        blame_certificate(finding, &picture);
+    }
     findings.extend(of_settings?);
     findings.extend(token_keys::diagnose_at(&admin, &args.connect).await);
     findings.extend(picture.transfers.iter().filter_map(diagnose_transfer));
@@ -49,15 +52,32 @@ pub(crate) async fn run(args: DoctorArgs) -> Result<u8> {
             format!("{step}."),
         ));
     }
+    if let Some(survival) = &picture.survival {
+        findings.extend(diagnose_gaps(survival, &findings));
+    }
     findings.sort_by_key(|finding| !finding.is_problem);
     match args.json {
-        true => print::json(&json!({ "findings": findings, "nodes": examination.nodes }))?,
-        false => show(&examination, &findings),
+        true => print::json(
+            &json!({ "findings": findings, "nodes": examination.nodes, "survival": picture.survival }),
+        )?,
+        false => show(&examination, &picture, &findings),
     }
     Ok(if findings.iter().any(|finding| finding.is_problem) { NO } else { FINE })
 }
 
-fn show(examination: &Examination, findings: &[Finding]) {
+/// To the other nodes, one whose certificate they refuse looks frozen. This command has seen the certificate itself.
+fn blame_certificate(finding: &mut Finding, picture: &Picture) {
+    let frozen = picture.nodes.iter().find(|it| finding.topic == Topic::Frozen && finding.nodes == [it.node]);
+    let Some(node) = frozen.filter(|node| !node.ready) else { return };
+    if let Some(why) = node.reason.iter().chain(&node.warnings).find(|why| why.contains("certificate")) {
+        let text = format!("{} runs, but its certificate is refused: {why}.", node.node);
+        let advice =
+            "Check that machine's clock, and renew the certificate there with `roomkeeper cert renew`.";
+        *finding = Finding::problem(Topic::SpaceOrCertificate, &[node.node], text, advice);
+    }
+}
+
+fn show(examination: &Examination, picture: &Picture, findings: &[Finding]) {
     let mut table = print::table([
         "NODE",
         ">PUBLISHES",
@@ -86,6 +106,10 @@ fn show(examination: &Examination, findings: &[Finding]) {
     }
     print::show(&table);
     println!("PUBLISH to APPLY are means of the last minute.");
+    if let Some(survival) = &picture.survival {
+        println!();
+        print::lines(&survival_lines(survival));
+    }
     for finding in findings {
         println!("\n{}: {}", if finding.is_problem { "PROBLEM" } else { "Note" }, finding.text);
         if !finding.advice.is_empty() {

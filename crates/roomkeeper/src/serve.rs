@@ -373,7 +373,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), ServeError> {
     rooms.customers.register_metrics(&mut registry);
     let figures = metrics::routes(registry);
     let for_operators = roomkeeper_gateway::admin::routes(node.clone(), self::apps(false, |_| {}))
-        .merge(backups::routes(backups))
+        .merge(backups::routes(backups, node.clone()))
         .merge(webhooks)
         .merge(roomkeeper_services::routes(node.clone()))
         .merge(erasure)

@@ -105,6 +105,23 @@ fn shards_follow_the_expected_nodes() {
 }
 
 #[test]
+fn init_schedules_backups_or_says_how() {
+    let machine = Machine::new();
+    machine.refuses("roomkeeper init $HOST --backup-place https://bucket", "expected a folder");
+    assert!(machine.succeeds("roomkeeper init $HOST --dir other").contains("No backups are scheduled"));
+    assert!(!machine.succeeds("roomkeeper init $HOST --backup-place saved").contains("No backups"));
+    let settings: toml::Table =
+        fs::read_to_string(machine.path("etc/roomkeeper.toml")).unwrap().parse().unwrap();
+    let place = Path::new(settings["backup"]["place"].as_str().unwrap());
+    assert!(place.is_absolute() && place.ends_with("saved"), "{place:?}");
+}
+
+#[test]
+fn authority_is_created_in_a_new_folder() {
+    Machine::new().succeeds("roomkeeper cert init --dir new/keys && roomkeeper init $HOST --keys new/keys");
+}
+
+#[test]
 #[ignore = "needs root"]
 fn user_of_the_service_owns_only_its_data_and_certificates() {
     let machine = Machine::new();

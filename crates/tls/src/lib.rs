@@ -45,6 +45,8 @@ macro_rules! signatures {
 mod authority;
 #[cfg(feature = "server")]
 mod certificate;
+#[cfg(feature = "server")]
+mod chain;
 mod failure;
 mod files;
 #[cfg(feature = "server")]
@@ -67,6 +69,8 @@ use rustls::crypto::{CryptoProvider, ring};
 pub use authority::{Authority, AuthorityError, Issued, names_in, new_key};
 #[cfg(feature = "server")]
 pub use certificate::{Certificate, expiry};
+#[cfg(feature = "server")]
+pub use chain::Signer;
 pub use failure::{explain, is_plain};
 pub use files::FileError;
 #[cfg(feature = "server")]

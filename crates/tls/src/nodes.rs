@@ -20,6 +20,7 @@ use tokio_rustls::{LazyConfigAcceptor, TlsConnector, TlsStream};
 use x509_parser::parse_x509_certificate;
 
 use crate::certificate::{Resolver, Shown, parse as parse_shown};
+use crate::chain::{Signer, signers};
 use crate::failure::fault;
 use crate::files::{File, Watched};
 use crate::issuer::{Issuer, IssuerChain, parse as parse_issuer};
@@ -193,6 +194,12 @@ impl NodeCertificate {
     #[must_use]
     pub fn expires(&self) -> SystemTime {
         self.shown.value().expires
+    }
+
+    /// Its intermediates and its authority.
+    #[must_use]
+    pub fn signers(&self) -> Vec<Signer> {
+        signers(&self.shown.value().key.cert, &self.authorities.value().certificates)
     }
 
     /// How long it is still valid.
@@ -371,6 +378,7 @@ impl<S> Stream<S> {
 struct Authorities {
     servers: Arc<WebPkiServerVerifier>,
     clients: Arc<dyn ClientCertVerifier>,
+    certificates: Vec<CertificateDer<'static>>,
 }
 
 fn parse(files: &[File]) -> Result<Authorities, FileError> {
@@ -381,6 +389,7 @@ fn parse(files: &[File]) -> Result<Authorities, FileError> {
     Ok(Authorities {
         servers: servers.map_err(|error| file.wrong(error))?,
         clients: clients.map_err(|error| file.wrong(error))?,
+        certificates: file.certificates("certificates of authorities")?,
     })
 }
 

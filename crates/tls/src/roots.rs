@@ -21,7 +21,14 @@ use crate::{FileError, Stream, provider};
 pub struct Roots {
     config: Arc<ClientConfig>,
     /// `None`: those of the system.
-    file: Option<Arc<Watched<Arc<WebPkiServerVerifier>>>>,
+    file: Option<Arc<Watched<Trusted>>>,
+}
+
+/// The authorities of a file.
+pub(crate) struct Trusted {
+    verifier: Arc<WebPkiServerVerifier>,
+    #[cfg(feature = "server")]
+    certificates: Vec<CertificateDer<'static>>,
 }
 
 impl Default for Roots {
@@ -96,6 +103,17 @@ impl Roots {
         ))
     }
 
+    /// The intermediates of a certificate, and its authority if that is in this file.
+    #[cfg(feature = "server")]
+    #[must_use]
+    pub fn signers_of(&self, certificate: &crate::Certificate) -> Vec<crate::Signer> {
+        let trusted = self.file.as_ref().map(|file| file.value());
+        crate::chain::signers(
+            &certificate.key().cert,
+            trusted.as_ref().map_or(&[][..], |it| &it.certificates[..]),
+        )
+    }
+
     /// The same for HTTP clients that are built on rustls.
     #[must_use]
     pub fn client_config(&self) -> ClientConfig {
@@ -116,11 +134,15 @@ impl Roots {
     }
 }
 
-fn parse(files: &[File]) -> Result<Arc<WebPkiServerVerifier>, FileError> {
+fn parse(files: &[File]) -> Result<Trusted, FileError> {
     let [file] = files else { return Err(FileError("expected one file".to_owned())) };
-    WebPkiServerVerifier::builder_with_provider(Arc::new(read_roots(file)?), provider())
-        .build()
-        .map_err(|error| file.wrong(error))
+    let verifier =
+        WebPkiServerVerifier::builder_with_provider(Arc::new(read_roots(file)?), provider()).build();
+    Ok(Trusted {
+        verifier: verifier.map_err(|error| file.wrong(error))?,
+        #[cfg(feature = "server")]
+        certificates: file.certificates("certificates of authorities")?,
+    })
 }
 
 /// The authorities in a file.
@@ -140,14 +162,14 @@ fn builder() -> ConfigBuilder<ClientConfig, WantsVerifier> {
     versions.expect("TLS 1.2 and 1.3")
 }
 
-fn config(file: Option<Arc<Watched<Arc<WebPkiServerVerifier>>>>) -> ClientConfig {
+fn config(file: Option<Arc<Watched<Trusted>>>) -> ClientConfig {
     let verifier = Arc::new(Current(file));
     builder().dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth()
 }
 
 /// Checks servers by the authorities that the file has now, or believes all of them without one.
 #[derive(Debug)]
-pub(crate) struct Current(pub(crate) Option<Arc<Watched<Arc<WebPkiServerVerifier>>>>);
+pub(crate) struct Current(pub(crate) Option<Arc<Watched<Trusted>>>);
 
 impl ServerCertVerifier for Current {
     fn verify_server_cert(
@@ -159,7 +181,9 @@ impl ServerCertVerifier for Current {
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         match &self.0 {
-            Some(file) => file.value().verify_server_cert(certificate, intermediates, name, ocsp, now),
+            Some(file) => {
+                file.value().verifier.verify_server_cert(certificate, intermediates, name, ocsp, now)
+            }
             None => Ok(ServerCertVerified::assertion()),
         }
     }

@@ -6,7 +6,7 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# Number of nodes; fewer than three run, but as a degraded cluster.
+# Number of nodes; fewer than three run, but survive no failure.
 # Before you lower it, drain and remove the nodes with the highest ordinals: docs/install.md.
 replicas: 3
 

@@ -1,14 +1,21 @@
 //! A node's counters, as plain numbers. The metrics endpoint names and formats them.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use roomkeeper_consensus::Role;
 use roomkeeper_detector::{Pauses, RoundTrip};
+use roomkeeper_protocol::admin::Survival;
 use roomkeeper_telemetry::{EventKind, Times};
+use roomkeeper_types::NodeId;
 
+use crate::disk::space::DiskUsage;
 use crate::node::map::lag;
 use crate::node::{Node, Shared};
 use crate::shard::write_path::WritePath;
+
+/// A node that announced its stop counts as restarting for this long. That is enough to reboot a machine.
+const RESTART_MAX: Duration = Duration::from_secs(10 * 60);
 
 /// Figures of a node: counted since its start, or as they are now.
 #[derive(Debug, Clone)]
@@ -19,10 +26,14 @@ pub struct Counts {
     pub shards_held: usize,
     /// Shards of which it knows no owner that is alive.
     pub shards_without_owner: usize,
-    /// Shards with fewer voters than `cluster.replicas`, in the whole cluster.
+    /// Shards with fewer voters than `cluster.replicas`, in the whole cluster. A deliberate single node has none.
     pub shards_under_replicated: usize,
     /// How often it heard of a higher epoch of any shard.
     pub epoch_changes: u64,
+    /// How often it became the owner of a shard without a hand-over.
+    pub unplanned_elections: u64,
+    /// What the cluster would survive, unless it is down.
+    pub survival: Option<Survival>,
     /// What happened to ownership and replicas, as this node saw it, by kind.
     pub events: Vec<(EventKind, u64)>,
     /// Entries that are not applied yet, in the slowest replica on this node.
@@ -35,6 +46,10 @@ pub struct Counts {
     pub nodes: usize,
     /// Nodes that were heard within the last 3 s.
     pub nodes_alive: usize,
+    /// Nodes that are not alive, and announced their stop less than ten minutes ago.
+    pub nodes_restarting: usize,
+    /// The space on its disk.
+    pub disk: DiskUsage,
     /// Writes are refused, as the disk is full or too many files are open.
     pub disk_full: bool,
     /// The steps of a write.
@@ -99,6 +114,11 @@ impl Shared {
         }
     }
 
+    fn is_restarting(&self, node: NodeId) -> bool {
+        let suspicion = self.pings.suspicion(node).filter(|_| !self.pings.is_alive(node));
+        suspicion.is_some_and(|it| it.planned && it.since.elapsed() < RESTART_MAX)
+    }
+
     fn counts(&self) -> Counts {
         let held = self.shards.all();
         let (mut apply_lag_max, mut replication_lag_max, mut unflushed_bytes) = (0, 0, 0);
@@ -126,15 +146,19 @@ impl Shared {
             shards_without_owner: self.shards_without_owner().len(),
             shards_under_replicated: state
                 .shards()
-                .filter(|(_, record)| state.missing_voters(record) > 0)
+                .filter(|(_, record)| !state.is_single_node() && state.missing_voters(record) > 0)
                 .count(),
             epoch_changes: self.table.epoch_changes(),
+            unplanned_elections: self.leadership.failover.unplanned_elections(),
+            survival: self.survival(),
             events: self.events.counts(),
             apply_lag_max,
             replication_lag_max,
             unflushed_bytes,
             nodes,
             nodes_alive: state.nodes.keys().filter(|node| self.pings.is_alive(**node)).count().max(1),
+            nodes_restarting: state.nodes.keys().filter(|node| self.is_restarting(**node)).count(),
+            disk: self.space.usage(),
             disk_full: self.space.is_full(),
             stages: self.stage_times(),
             round_trips: self.pings.round_trips(),

@@ -20,6 +20,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use roomkeeper_consensus::{Consensus, LogRoom};
 use roomkeeper_datadir::DataDir;
 use roomkeeper_detector::Pings;
@@ -66,6 +67,17 @@ impl Watermarks {
     }
 }
 
+/// The data directory's file system, in bytes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct DiskUsage {
+    /// Used or free for this process.
+    pub size: u64,
+    /// Free for this process. The space of a deleted ballast file does not count.
+    pub free: u64,
+    /// Writes are refused when less is free.
+    pub reserve: u64,
+}
+
 /// Whether there is room for more writes.
 #[derive(Debug, Default)]
 pub(crate) struct Space {
@@ -74,6 +86,7 @@ pub(crate) struct Space {
     /// This process may open fewer files than its reserve.
     few_files: AtomicBool,
     starved: AtomicBool,
+    usage: Mutex<DiskUsage>,
     /// Woken when there is no room any more.
     pub(crate) filled: Notify,
 }
@@ -95,6 +108,11 @@ impl Space {
             (false, true) => Some(files.to_owned()),
             (false, false) => None,
         }
+    }
+
+    /// The last measurement.
+    pub(crate) fn usage(&self) -> DiskUsage {
+        *self.usage.lock()
     }
 
     /// Not even entries of leaders elsewhere have room.
@@ -174,12 +192,13 @@ impl SpaceWatch {
             self.tell_files(left_files);
         }
         let path = self.dir.path();
-        let (free, total) = free_and_total(path)?;
+        let DiskSpace { available: free, reserved, total } = DiskSpace::of(path)?;
         let reserve = reserve_of(&self.tuning, total);
         let ballast = Ballast::new(self.dir.ballast(), self.tuning.disk_ballast.min(total / BALLAST_PART));
         let there = ballast.is_there();
         // Without the ballast its room is not to be written to.
         let left = if there { free } else { free.saturating_sub(ballast.bytes()) };
+        *self.space.usage.lock() = DiskUsage { size: total.saturating_sub(reserved), free: left, reserve };
         let marks = Watermarks::of_disk(reserve, total);
         if self.space.observe(left, marks) {
             self.tell(left, marks);

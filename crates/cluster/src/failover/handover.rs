@@ -14,6 +14,7 @@ use roomkeeper_telemetry::{Event, EventKind};
 use roomkeeper_types::{Epoch, NodeId, ShardId};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::failover::Reason;
 use crate::failover::leadership::Leadership;
 use crate::peer::message::{Answer, Request};
 
@@ -192,7 +193,8 @@ impl Leadership {
             return refused(format!("{replica} of {group} is not here"));
         };
         if let GroupId::Shard(shard) = group {
-            self.failover.set_reason(shard, format!("handed over by {from}"), Instant::now());
+            let text = format!("handed over by {from}");
+            self.failover.set_reason(shard, Reason { text, since: Instant::now(), is_hand_over: true });
         }
         match local.take_over(epoch).await {
             Ok(()) => Answer::Done,

@@ -19,6 +19,7 @@ pub(crate) mod offers;
 pub(crate) mod pursue;
 
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -34,8 +35,17 @@ const REASON_VALID: Duration = Duration::from_secs(5);
 pub(crate) struct Failover {
     /// Woken when another node accuses a leader: two that suspect the same should not wait for each other.
     accused: Notify,
-    /// Why this node campaigns for a shard, and since when its former owner was suspected.
-    reasons: Mutex<HashMap<ShardId, (String, Instant)>>,
+    reasons: Mutex<HashMap<ShardId, Reason>>,
+    /// How often this node became an owner without a hand-over.
+    unplanned: AtomicU64,
+}
+
+/// Why this node campaigns for a shard.
+pub(crate) struct Reason {
+    pub(crate) text: String,
+    /// When the former owner was first suspected, or asked for the hand-over.
+    pub(crate) since: Instant,
+    pub(crate) is_hand_over: bool,
 }
 
 impl Failover {
@@ -46,14 +56,38 @@ impl Failover {
     }
 
     /// This node campaigns for the shard, for this reason.
-    pub(crate) fn set_reason(&self, shard: ShardId, reason: String, since: Instant) {
-        self.reasons.lock().insert(shard, (reason, since));
+    pub(crate) fn set_reason(&self, shard: ShardId, reason: Reason) {
+        self.reasons.lock().insert(shard, reason);
     }
 
-    /// Why this node was elected, if it is known, and how long that took.
-    pub(crate) fn take_reason(&self, shard: ShardId) -> Option<(String, Duration)> {
-        let (reason, since) = self.reasons.lock().remove(&shard)?;
-        let took = since.elapsed();
-        (took < REASON_VALID).then_some((reason, took))
+    /// Counts that this node was elected. Returns why, if that is known, and how long it took.
+    pub(crate) fn note_election(&self, shard: ShardId) -> Option<(String, Duration)> {
+        let reason = self.reasons.lock().remove(&shard).filter(|it| it.since.elapsed() < REASON_VALID);
+        if !reason.as_ref().is_some_and(|it| it.is_hand_over) {
+            self.unplanned.fetch_add(1, Ordering::Relaxed);
+        }
+        reason.map(|it| (it.text, it.since.elapsed()))
+    }
+
+    /// How often this node became an owner without a hand-over.
+    pub(crate) fn unplanned_elections(&self) -> u64 {
+        self.unplanned.load(Ordering::Relaxed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn every_election_but_a_hand_over_is_unplanned() {
+        let (failover, shard) = (Failover::default(), ShardId(0));
+        let elect = |is_hand_over| {
+            failover.set_reason(shard, Reason { text: String::new(), since: Instant::now(), is_hand_over });
+            failover.note_election(shard);
+            failover.unplanned_elections()
+        };
+        assert_eq!([elect(true), elect(false), elect(true)], [0, 1, 1]);
+        assert_eq!((failover.note_election(shard), failover.unplanned_elections()), (None, 2));
     }
 }

@@ -14,6 +14,7 @@ use roomkeeper_telemetry::{Event, EventKind};
 use roomkeeper_types::NodeId;
 use tokio::time::Instant;
 
+use crate::failover::Reason;
 use crate::failover::accuse::Led;
 use crate::failover::leadership::Leadership;
 
@@ -141,7 +142,8 @@ async fn take_over(leadership: &Leadership, suspicion: Suspicion, suspect: NodeI
     let group = led.group.id();
     let reason = format!("took over from {suspect}: {}", suspicion.cause);
     if let GroupId::Shard(shard) = group {
-        leadership.failover.set_reason(shard, reason.clone(), suspicion.since);
+        let reason = Reason { text: reason.clone(), since: suspicion.since, is_hand_over: false };
+        leadership.failover.set_reason(shard, reason);
     }
     match led.group.take_over(led.epoch).await {
         Ok(()) if group == GroupId::Meta => {

@@ -2,7 +2,7 @@
 
 use roomkeeper_consensus::{Role, Status};
 use roomkeeper_meta::{MetaState, NodeRecord, NodeState, Override, Plan, ShardRecord};
-use roomkeeper_protocol::admin::{NodeLoad, ReplicaEntry, ShardEntry, ShardMove};
+use roomkeeper_protocol::admin::{NodeLoad, ReplicaEntry, ShardEntry, ShardMove, Survival};
 use roomkeeper_types::{ClusterId, NodeId, ReplicaId, ShardId, Transfer};
 use serde::Serialize;
 
@@ -34,6 +34,9 @@ pub struct ClusterMap {
     /// The last move of each shard that was placed for load or disk space, by shard id.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub moves: Vec<ShardMove>,
+    /// What the cluster would survive, unless it is down.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub survival: Option<Survival>,
 }
 
 /// One node.
@@ -83,6 +86,7 @@ impl Shared {
             nodes: state.nodes.iter().map(|(node, record)| self.node_entry(*node, record)).collect(),
             transfers: self.consensus.transfers(),
             moves: state.overrides.iter().map(|(shard, last)| shard_move(*shard, last)).collect(),
+            survival: self.survival(),
         }
     }
 

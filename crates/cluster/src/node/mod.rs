@@ -18,6 +18,7 @@ pub(crate) mod records;
 pub(crate) mod relay_key;
 pub(crate) mod relays;
 pub(crate) mod replicas;
+mod survival;
 mod usage;
 
 use std::sync::{Arc, OnceLock, Weak};

@@ -172,7 +172,7 @@ fn take(
     shared.tasks.spawn(sweeper::run(ownership.clone(), local.stamps.clone()));
     shared.tasks.spawn(orphans::run(ownership.clone(), local.traffic.clone(), shared.identity.shards));
     shared.announcer.announce(Fact { shard, epoch, owner: me });
-    let (reason, duration) = match shared.leadership.failover.take_reason(shard) {
+    let (reason, duration) = match shared.leadership.failover.note_election(shard) {
         Some((reason, took)) => (reason, Some(took)),
         None if from.is_some() => ("elected".to_owned(), None),
         None => ("elected, no other owner was known".to_owned(), None),

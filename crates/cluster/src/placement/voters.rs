@@ -1,19 +1,14 @@
-//! Who votes in meta: an odd number of nodes, five at most; the others learn.
+//! At meta's leader: changes meta's members to those that the planner chooses.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use roomkeeper_consensus::{GroupError, Member};
-use roomkeeper_meta::{MetaState, NodeState};
-use roomkeeper_planner::{Step, Wanted, next_step};
-use roomkeeper_types::NodeId;
+use roomkeeper_consensus::GroupError;
+use roomkeeper_planner::{Step, meta_members, next_step};
 
 use crate::backoff::Backoff;
 use crate::failover::leadership::Leadership;
 
-/// Most voters of meta: more cost every commit and tolerate failures that lose shards anyway.
-const VOTERS_MAX: usize = 5;
 /// Longest wait for one change of the membership.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 /// How often replicas are checked until they have caught up.
@@ -35,7 +30,7 @@ pub(crate) async fn reconcile_meta(leadership: Arc<Leadership>) {
             pause = Some(TICK);
             let status = group.status();
             let is_well = |node| leadership.pings.is_well(node);
-            let wanted = wanted(&state, &status.voters, is_well);
+            let wanted = meta_members(&state, &status.voters, is_well);
             let done = match next_step(&wanted, &status, is_well) {
                 Step::Nothing => Ok(()),
                 Step::Settle => {
@@ -76,43 +71,3 @@ pub(crate) async fn reconcile_meta(leadership: Arc<Leadership>) {
         }
     }
 }
-
-/// The members that meta is to have: everybody learns, and an odd number votes. Those that vote now stay before
-/// others come, and only nodes that are well do. With two nodes one votes, since two voters would both be needed.
-///
-/// A lost voter is replaced by an active node where there is one; where there is none it keeps its vote, since with
-/// one voter less the next failure would be fatal. For the same reason a voter that leaves waits for a successor that is not well.
-fn wanted(state: &MetaState, now: &[Member], is_well: impl Fn(NodeId) -> bool) -> Wanted {
-    let all: BTreeMap<Member, NodeState> = state
-        .nodes
-        .iter()
-        .map(|(node, record)| (Member { replica: record.meta_replica, node: *node }, record.state))
-        .collect();
-    let votes = |member: &Member| now.contains(member);
-    let mut candidates: Vec<(Member, NodeState)> = all
-        .iter()
-        .map(|(member, state)| (*member, *state))
-        .filter(|(member, state)| match state {
-            NodeState::Active => votes(member) || is_well(member.node),
-            NodeState::Lost => votes(member),
-            NodeState::Draining => false,
-        })
-        .collect();
-    // Stable: nodes stay in order among each other.
-    candidates.sort_by_key(|(member, state)| (*state == NodeState::Lost, !votes(member)));
-    let is_unwell = |(member, state): &(Member, NodeState)| {
-        *state == NodeState::Active && !votes(member) && !is_well(member.node)
-    };
-    let unwell = all.iter().map(|(member, state)| (*member, *state)).filter(is_unwell);
-    candidates.extend(unwell.take(now.len().saturating_sub(candidates.len())));
-    let count = candidates.len().min(VOTERS_MAX);
-    let odd = if count.is_multiple_of(2) { count.saturating_sub(1) } else { count };
-    let mut voters: Vec<Member> = candidates.into_iter().take(odd).map(|(member, _)| member).collect();
-    voters.sort();
-    let learners = all.into_keys().filter(|member| !voters.contains(member)).collect();
-    Wanted { voters, learners }
-}
-
-#[cfg(test)]
-#[path = "voters_test.rs"]
-mod tests;

@@ -35,7 +35,7 @@ async fn publish_on(nodes: Vec<Node>, room: RoomName, stop: Arc<AtomicBool>, sto
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn drained_node_owns_nothing_and_no_command_ends_unknown() {
-    let sites = three(8).await;
+    let mut sites = three(8).await;
     let nodes: Vec<Node> = sites.iter().map(|site| site.node().clone()).collect();
 
     let (stop, stored) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
@@ -88,6 +88,12 @@ async fn drained_node_owns_nothing_and_no_command_ends_unknown() {
     .await;
     let hand_overs = nodes[0].events(0).into_iter().filter(|event| event.event.kind == EventKind::HandOver);
     assert!(hand_overs.count() >= owned);
+    sites[0].stop().await;
+    until(|| match nodes[1].counts() {
+        counts if (counts.nodes_alive, counts.nodes_restarting) == (2, 1) => Ok(()),
+        counts => Err(format!("{counts:?}")),
+    })
+    .await;
     stop_all(sites).await;
 }
 

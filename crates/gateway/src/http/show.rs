@@ -53,8 +53,8 @@ struct NodeQuery {
     node: Option<NodeId>,
 }
 
-/// `GET /v1/cluster` for clients: every authenticated client may see it. Where only operators connect to is shown
-/// to tokens with a role. With `?node=`, that node answers, for those who reach the cluster at one address only.
+/// `GET /v1/cluster` for clients: every authenticated client may see it. Internal addresses and backups are shown
+/// only to tokens with a role. With `?node=`, that node answers, for those who reach the cluster at one address only.
 pub(crate) async fn map_for_clients(
     State(edge): State<Arc<Edge>>,
     request: Request,
@@ -69,6 +69,10 @@ pub(crate) async fn map_for_clients(
     if edge.rooms.access.is_token_needed() && identity.role().is_none() {
         for node in &mut map.nodes {
             (node.peer, node.admin) = (None, None);
+        }
+        if let Some(survival) = &mut map.survival {
+            survival.backup_age_s = None;
+            survival.gaps.retain(|gap| gap.kind != roomkeeper_cluster::GapKind::Backup);
         }
     }
     Ok(json(StatusCode::OK, &MapBody { map, not_ready: readiness(&edge).err() }))

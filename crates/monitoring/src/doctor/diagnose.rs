@@ -28,6 +28,8 @@ const ROUND_TRIP_MAX_MS: f64 = 200.0;
 const CLOCK_OFF_MS: f64 = 1_000.0;
 /// A mean time of publishes that needs an explanation.
 const SLOW_PUBLISH_MS: f64 = 100.0;
+/// A disk is nearly full when less than this part of it is left, as for the alert `RoomkeeperDiskLow`.
+const DISK_LOW_PART: u64 = 10;
 
 /// What a finding is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -50,6 +52,7 @@ pub enum Topic {
     Availability,
     Transfer,
     Job,
+    Survival,
 }
 
 /// Something that an operator should know.
@@ -102,6 +105,7 @@ pub fn diagnose(examination: &Examination) -> Vec<Finding> {
     let explained: BTreeSet<NodeId> = findings.iter().flat_map(|finding| finding.nodes.clone()).collect();
     for (&node, report) in &all {
         findings.extend(clock(node, report));
+        findings.extend(low_space(node, report));
         let warn =
             |warning| Finding::problem(Topic::SpaceOrCertificate, &[node], format!("{node}: {warning}"), "");
         findings.extend(report.warnings.iter().map(warn));
@@ -313,13 +317,24 @@ fn clock(node: NodeId, report: &Report) -> Option<Finding> {
     (off >= CLOCK_OFF_MS).then(|| Finding::problem(Topic::Clock, &[node], text, advice))
 }
 
+/// A full disk is among the node's warnings instead.
+fn low_space(node: NodeId, report: &Report) -> Option<Finding> {
+    let is_low = (1..report.disk_size_bytes / DISK_LOW_PART).contains(&report.disk_left_bytes);
+    let text = format!(
+        "{node}'s disk is nearly full: it refuses writes after {} MiB more.",
+        report.disk_left_bytes >> 20
+    );
+    let advice = "Enlarge the disk, add a node, or find rooms to trim with `roomkeeper room largest`.";
+    is_low.then(|| Finding::problem(Topic::SpaceOrCertificate, &[node], text, advice).into_note())
+}
+
 fn backup(reports: &Reports, are_all: bool) -> Option<Finding> {
     let schedules: Vec<_> =
         reports.iter().filter_map(|(node, it)| Some((*node, it.backup.as_ref()?))).collect();
     let Some(every_s) = schedules.iter().map(|(_, schedule)| schedule.every_s).max() else {
         let (text, advice) = (
             "No node schedules backups.",
-            "Set backup.place, unless you run `roomkeeper backup create` yourself.",
+            "Set backup.place, or run `roomkeeper backup create PLACE` regularly.",
         );
         return are_all.then(|| Finding::problem(Topic::Backup, &[], text.to_owned(), advice).into_note());
     };

@@ -145,6 +145,16 @@ fn wrong_clock_and_warnings_are_named() {
 }
 
 #[test]
+fn disk_is_named_before_it_is_full() {
+    let mut cluster = Cluster::new();
+    cluster.report(2).disk_size_bytes = 1_000 << 20;
+    cluster.report(2).disk_left_bytes = 100 << 20;
+    assert_eq!(diagnose(&cluster.0), []);
+    cluster.report(2).disk_left_bytes = 99 << 20;
+    cluster.assert_only(Topic::SpaceOrCertificate, &[2], "after 99 MiB more");
+}
+
+#[test]
 fn backup_is_old_only_if_no_node_knows_a_newer_one() {
     let mut cluster = Cluster::new();
     let old = ScheduleState { every_s: 86_400, age_s: Some(300_000), error: None };

@@ -126,6 +126,8 @@ impl Monitor {
             clock_ahead_ms: counts.clock_ahead_seconds * 1_000.0,
             certificate_left_s: expires
                 .map(|at| at.duration_since(SystemTime::now()).unwrap_or_default().as_secs()),
+            disk_size_bytes: counts.disk.size,
+            disk_left_bytes: counts.disk.free.saturating_sub(counts.disk.reserve),
             backup: self.backups.state(&self.node),
             warnings: self.node.resource_warnings(),
             reload: self.reload.lock().clone(),

@@ -79,8 +79,12 @@ pub struct Report {
     pub links: Vec<Link>,
     /// By how much its clock is ahead of the majority's; negative if it is behind.
     pub clock_ahead_ms: f64,
-    /// The time until its first certificate expires.
+    /// The time until the first of its certificates, their intermediates or their authorities expires.
     pub certificate_left_s: Option<u64>,
+    /// The size of its disk.
+    pub disk_size_bytes: u64,
+    /// What it can still store before it refuses writes.
+    pub disk_left_bytes: u64,
     /// Its schedule of backups, if it has one.
     pub backup: Option<ScheduleState>,
     /// Trouble with disk space or certificates, in words.

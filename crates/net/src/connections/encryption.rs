@@ -4,7 +4,7 @@ use std::io;
 use std::net::IpAddr;
 use std::time::SystemTime;
 
-use roomkeeper_tls::{Certificate, NodeCertificate, Reception, Roots};
+use roomkeeper_tls::{Certificate, NodeCertificate, Reception, Roots, Signer};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::{Connection, Port};
@@ -52,18 +52,29 @@ impl Encryption {
         }
     }
 
-    /// When the first of this node's certificates expires.
+    /// The intermediates and authorities of this node's certificates.
+    fn signers(&self) -> Vec<Signer> {
+        let mut signers = self.certificate.as_ref().map(|own| self.roots.signers_of(own)).unwrap_or_default();
+        let mut of_nodes = self.nodes.as_ref().map(NodeCertificate::signers).unwrap_or_default();
+        of_nodes.retain(|signer| !signers.contains(signer));
+        signers.extend(of_nodes);
+        signers
+    }
+
+    /// When the first of this node's certificates, their intermediates or their authorities expires.
     #[must_use]
     pub fn expires(&self) -> Option<SystemTime> {
         let nodes = self.nodes.as_ref().map(NodeCertificate::expires);
-        self.certificate.as_ref().map(Certificate::expires).into_iter().chain(nodes).min()
+        let signers = self.signers().into_iter().map(|signer| signer.expires);
+        self.certificate.as_ref().map(Certificate::expires).into_iter().chain(nodes).chain(signers).min()
     }
 
-    /// Whether one of them should have been renewed by now: less than a week and less than a sixth of its life are left.
+    /// Whether one of them should have been renewed by now.
     #[must_use]
     pub fn is_overdue(&self) -> bool {
         self.certificate.as_ref().is_some_and(Certificate::is_overdue)
             || self.nodes.as_ref().is_some_and(NodeCertificate::is_overdue)
+            || self.signers().iter().any(Signer::is_overdue)
     }
 
     /// Whether files of a certificate have changed and cannot be used, so that the former one is still shown.
@@ -80,7 +91,8 @@ impl Encryption {
         let nodes = self.nodes.as_ref().and_then(NodeCertificate::complaint);
         // They may have the same files.
         let nodes = nodes.filter(|nodes| Some(nodes) != own.as_ref());
-        own.into_iter().chain(operators).chain(self.roots.complaint()).chain(nodes)
+        let signers = self.signers().into_iter().filter_map(|signer| signer.complaint());
+        own.into_iter().chain(operators).chain(self.roots.complaint()).chain(nodes).chain(signers)
     }
 
     /// What connections to that port begin with, unless they are plain.

@@ -143,6 +143,11 @@ pub(crate) async fn run(command: BackupCommand) -> Result<u8> {
                     "warning: backup {previous} cannot be restored, so its damaged rows were copied again: {error}"
                 );
             }
+            if let Err(error) = source.report(&manifest).await {
+                eprintln!(
+                    "warning: the backup is complete, but `roomkeeper status` will not show it: {error:#}"
+                );
+            }
             let (bytes, added) = (HumanBytes(manifest.bytes()), HumanBytes(manifest.added_bytes));
             println!("Created backup {id} in {}: {bytes} of data, {added} newly stored.", place.place);
             Ok(FINE)

@@ -6,15 +6,18 @@ use anyhow::{Context, Result};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use reqwest::{Method, StatusCode};
-use roomkeeper_backup::{Cut, Source};
+use roomkeeper_backup::{Cut, Manifest, Source};
+use serde_json::json;
 use tokio::sync::Mutex;
 
 use crate::cli::admin::AdminArgs;
-use crate::cli::backups::{CUT_PATH, STEP_PATH};
+use crate::cli::backups::{CUT_PATH, NEWEST_PATH, STEP_PATH};
 use crate::cli::{ConnectArgs, admin_answer, admin_url};
 
 /// Longer than a node waits for another one.
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
+/// Clusters record their newest backup from this format on.
+const RECORDS_SINCE: u32 = 5;
 
 pub(super) struct Remote {
     connect: ConnectArgs,
@@ -26,6 +29,18 @@ pub(super) struct Remote {
 impl Remote {
     pub(super) fn new(connect: ConnectArgs, admin: AdminArgs) -> Self {
         Self { connect, admin, node: Mutex::default() }
+    }
+
+    /// Tells the cluster of a complete backup, so that `status` shows its age.
+    pub(super) async fn report(&self, manifest: &Manifest) -> Result<()> {
+        if manifest.format >= RECORDS_SINCE {
+            let body = json!({ "cluster": manifest.cluster, "time": manifest.time });
+            self.admin
+                .send(&self.connect, Method::PUT, NEWEST_PATH, &body)
+                .await?
+                .map_err(anyhow::Error::msg)?;
+        }
+        Ok(())
     }
 
     async fn take_cut(&self) -> Result<Cut> {

@@ -1,25 +1,52 @@
-//! The admin routes that `backup create` reads.
+//! The admin routes that `backup create` uses.
 
 use std::sync::Arc;
 
 use axum::extract::State;
+use axum::http::StatusCode;
 use axum::{Extension, Json};
 use bytes::Bytes;
-use roomkeeper_admin::Method::Post;
+use roomkeeper_admin::Method::{Post, Put};
 use roomkeeper_admin::{Continuation, Refused, Route, Routes};
 use roomkeeper_auth::Role;
 use roomkeeper_backup::{Cut, Service};
+use roomkeeper_cluster::Node;
+use roomkeeper_types::{ClusterId, Timestamp};
+use serde::Deserialize;
 
-use crate::cli::backups::{CUT_PATH, STEP_PATH};
+use crate::cli::backups::{CUT_PATH, NEWEST_PATH, STEP_PATH};
 
 const CUT: Route =
     Route::new(Post, CUT_PATH, Role::Admin, "Takes consistent views of all shards, for `backup create`.")
         .private();
 const STEP: Route =
     Route::new(Post, STEP_PATH, Role::Admin, "Reads a part of those views, in an internal format.").private();
+const NEWEST: Route = Route::new(
+    Put,
+    NEWEST_PATH,
+    Role::Admin,
+    "Records that a backup of this `cluster` and `time` is complete and verified, for `status`.",
+);
 
-pub(super) fn routes(service: Arc<Service>) -> Routes {
-    Routes::default().route(CUT, cut).route(STEP, step).with_state(service)
+/// The body of [`NEWEST`].
+#[derive(Deserialize)]
+struct Newest {
+    cluster: ClusterId,
+    time: Timestamp,
+}
+
+pub(super) fn routes(service: Arc<Service>, node: Node) -> Routes {
+    let reading = Routes::default().route(CUT, cut).route(STEP, step).with_state(service);
+    reading.merge(Routes::default().route(NEWEST, newest).with_state(node))
+}
+
+async fn newest(State(node): State<Node>, body: Bytes) -> Result<StatusCode, Refused> {
+    let Newest { cluster, time } = serde_json::from_slice(&body).map_err(Refused::bad_request)?;
+    if cluster != node.identity().cluster {
+        return Err(Refused::conflict(format!("the backup is of another cluster, {cluster}")));
+    }
+    node.report_backup(time).await?;
+    Ok(StatusCode::NO_CONTENT)
 }
 
 async fn cut(State(service): State<Arc<Service>>) -> Result<Json<Cut>, Refused> {

@@ -5,10 +5,12 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
+use roomkeeper_backup::Place;
 use roomkeeper_cluster::{BOOTSTRAP_FILE, JoinLine};
 use roomkeeper_types::ShardCount;
 use toml::Table;
 
+use super::backups;
 use super::folder::{Access, CA_CERTIFICATE, CA_KEY, CONFIG};
 use super::former_keys::FormerKeys;
 use super::join::{command, lifetime, terms};
@@ -17,6 +19,7 @@ use super::machine::{Machine, MachineArgs, address, host, peer};
 use super::profile;
 use super::restore::restore;
 use super::rotate::adopt_restored_keys;
+use crate::cli::backups::place;
 use crate::cli::input;
 use crate::config::{Config, load, set};
 use crate::serve::restore::{RestoreArgs, holds_node};
@@ -52,6 +55,9 @@ pub(crate) struct InitArgs {
     /// The token keys to accept, such as main,main-2. They are derived from the authority's key, and profiles use the last one
     #[arg(long, default_value = "main", value_name = "ID,…", value_delimiter = ',', value_parser = input::value::<Generation>)]
     token_keys: Vec<Generation>,
+    /// Schedule a daily backup to this folder or s3://BUCKET/PREFIX, on every node that joins too [default: ask, in a terminal]
+    #[arg(long, value_name = "PLACE", value_parser = place)]
+    backup_place: Option<Place>,
     /// For containers: the initial nodes, which all run this command at every start and need no join line. The first one
     /// founds the cluster if none of them has data
     #[arg(long, value_name = "HOST[:PORT],…", value_delimiter = ',', value_parser = peer, requires = "keys")]
@@ -105,6 +111,13 @@ pub(crate) async fn init(args: InitArgs) -> Result<u8> {
     }
     let started = args.machine.start.run(&machine, &[]).await;
     invite();
+    if machine.folder.config()?.backup.place.is_none() {
+        let config = machine.folder.path(CONFIG);
+        println!(
+            "\nNo backups are scheduled. For daily ones, set backup.place in {} and restart the node.",
+            config.display()
+        );
+    }
     started
 }
 
@@ -129,6 +142,9 @@ async fn set_up_first(args: &InitArgs, machine: &Machine, nodes: u8) -> Result<K
     };
     let mut settings = machine.new_settings(&generations)?;
     set_size(&mut settings, nodes.into(), args.expected_nodes)?;
+    let may_ask = args.backup_place.is_none() && !args.machine.start.serve;
+    let place = if may_ask { backups::ask_for_place().await? } else { args.backup_place.clone() };
+    backups::schedule(&mut settings, place)?;
     machine.folder.create_for_node(&machine.data_dir)?;
     let marker = machine.data_dir.join(BOOTSTRAP_FILE);
     let marker = marker.to_str().context("--data-dir is not UTF-8")?.to_owned();
@@ -147,6 +163,11 @@ fn reuse_setup(args: &InitArgs, machine: &Machine, former: &Config) -> Result<Ke
         !holds_node(&former.data_dir),
         "this machine is a node already; nothing was changed. To restore, stop it and empty {}",
         former.data_dir.display()
+    );
+    ensure!(
+        args.backup_place.is_none(),
+        "--backup-place: the set-up in {} is kept, so set backup.place there; nothing was changed",
+        dir.display()
     );
     let keys = Keys::read_folder(dir)?;
     let given = args.keys.as_deref().map(Keys::read_folder).transpose()?;
@@ -205,6 +226,7 @@ async fn set_up_peer(args: &InitArgs, machine: &Machine, keys: &Path) -> Result<
     let mut settings = machine.new_settings(&args.token_keys)?;
     let nodes = args.nodes.map_or(u32::try_from(peers.len())?, u32::from);
     set_size(&mut settings, nodes, args.expected_nodes)?;
+    backups::schedule(&mut settings, args.backup_place.clone())?;
     set(&mut settings, "cluster.initial_peers", peers.into())?;
     folder.create_for_node(&machine.data_dir)?;
     machine.write(keys.files(&args.token_keys)?, issue(&keys, machine)?, settings, None)?;

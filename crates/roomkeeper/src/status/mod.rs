@@ -5,6 +5,7 @@
 
 mod picture;
 mod survey;
+mod survival;
 mod text;
 mod transfers;
 
@@ -13,6 +14,7 @@ use clap::Args;
 pub(crate) use picture::{NodeState, Picture};
 use serde_json::json;
 pub(crate) use survey::{View, ask_everyone};
+pub(crate) use survival::{diagnose_gaps, survival_lines};
 pub(crate) use text::summary;
 pub(crate) use transfers::diagnose_transfer;
 

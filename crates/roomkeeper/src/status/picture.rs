@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use roomkeeper_client::types::{ClusterId, Epoch, NodeId, ReplicaId, ShardId, Transfer, TransferPhase};
-use roomkeeper_client::{ClusterMap, NodeLoad, NodeVersion, ShardEntry, ShardMove};
+use roomkeeper_client::{ClusterMap, Gap, NodeLoad, NodeVersion, ShardEntry, ShardMove, Survival};
 use serde::Serialize;
 
 use super::View;
@@ -22,6 +22,9 @@ pub(crate) struct Picture {
     pub(super) meta_has_majority: bool,
     pub(crate) nodes: Vec<NodeState>,
     pub(super) shards: Vec<ShardState>,
+    /// What the cluster would survive, unless it is down or its nodes do not tell.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) survival: Option<Survival>,
     /// The replicas that catch up, by shard.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) transfers: Vec<Transfer>,
@@ -148,6 +151,12 @@ impl Picture {
         let mut shards: Vec<ShardState> =
             entries.values().filter_map(|said| judge_shard(said, &answers)).collect();
         let answered = views.iter().filter(|view| view.map.is_ok());
+        let survival = survival(views);
+        if survival.is_some_and(|survival| survival.is_single_node) {
+            for shard in &mut shards {
+                shard.problems.retain(|problem| !matches!(problem, Problem::TooFewVoters(_)));
+            }
+        }
         let mut moves = newest_moves(answered.clone());
         shards.iter_mut().for_each(|shard| shard.moved = moves.remove(&shard.shard).cloned());
         let mut transfers: Vec<Transfer> = answered.flat_map(|view| view.transfers.clone()).collect();
@@ -158,7 +167,8 @@ impl Picture {
         let meta_has_majority =
             maps.iter().any(|(_, map)| map.meta_leader.is_some()) || nodes.iter().any(|node| node.ready);
         let whole = nodes.iter().all(|node| node.ready && node.warnings.is_empty())
-            && shards.iter().all(|shard| shard.problems.is_empty());
+            && shards.iter().all(|shard| shard.problems.is_empty())
+            && !survival.is_some_and(|survival| survival.gaps.iter().any(Gap::degrades));
         let is_served = meta_has_majority && shards.iter().all(ShardState::is_served);
         Self {
             status: match (is_served, whole) {
@@ -170,6 +180,7 @@ impl Picture {
             meta_has_majority,
             nodes,
             shards,
+            survival: survival.filter(|_| is_served).cloned(),
             transfers,
             different_settings: Vec::new(),
             settings_not_compared: None,
@@ -181,7 +192,7 @@ impl Picture {
         self.status != "down"
     }
 
-    /// It is healthy, apart from the nodes' warnings.
+    /// It is healthy, apart from the nodes' warnings and its gaps.
     pub(crate) fn is_whole(&self) -> bool {
         self.is_served()
             && self.nodes.iter().all(|it| it.ready)
@@ -203,7 +214,7 @@ impl Picture {
         voters.next().filter(|_| wants_more && voters.next().is_none())
     }
 
-    /// Every node is ready, without a warning, and every shard has an owner and all its replicas.
+    /// Every node is ready, without a warning, every shard has an owner and all its replicas, and no gap degrades it.
     pub(super) fn is_healthy(&self) -> bool {
         self.status == "healthy"
     }
@@ -350,6 +361,15 @@ fn judge_shard(said: &[(NodeId, &ShardEntry)], answers: &impl Fn(NodeId) -> bool
         moving_to,
         moved: None,
     })
+}
+
+/// What meta's leader says that the cluster would survive, or else another node that hears meta.
+fn survival(views: &[View]) -> Option<&Survival> {
+    let told = views.iter().filter_map(|view| {
+        let leader = view.map.as_ref().ok()?.meta_leader?;
+        Some((leader != view.node.node, view.survival.as_ref()?))
+    });
+    told.min_by_key(|(is_follower, _)| *is_follower).map(|(_, survival)| survival)
 }
 
 /// Each shard's newest move that any node knows of.

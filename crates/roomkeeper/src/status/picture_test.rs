@@ -1,6 +1,6 @@
 //! Each situation an operator may look at, and what the picture says of it.
 
-use roomkeeper_client::{NodeEntry, NodeLoad, ReplicaEntry};
+use roomkeeper_client::{GapKind, NodeEntry, NodeLoad, ReplicaEntry};
 
 use super::*;
 
@@ -52,6 +52,7 @@ fn view(id: u32, map: ClusterMap) -> View {
         version: None,
         transfers: Vec::new(),
         moves: Vec::new(),
+        survival: None,
         detour: None,
         node: node(id, true),
         map: Ok(map),
@@ -66,6 +67,7 @@ fn silent(id: u32) -> View {
         version: None,
         transfers: Vec::new(),
         moves: Vec::new(),
+        survival: None,
         detour: None,
         node: node(id, true),
         map: Err("connection refused".into()),
@@ -103,6 +105,34 @@ fn shard_with_too_few_voters_is_degraded_though_it_is_served() {
     let picture = Picture::of(&views);
     assert!(!picture.is_healthy());
     assert_eq!(picture.shards[0].problems, [Problem::TooFewVoters(2)]);
+}
+
+#[test]
+fn gap_degrades_the_cluster_unless_it_is_deliberate_or_of_backups() {
+    let gap = |kind| Gap::new(kind, "", "");
+    for (gap, status) in [
+        (gap(GapKind::Zone), "degraded"),
+        (gap(GapKind::Node), "degraded"),
+        (gap(GapKind::Zone).deliberate(), "healthy"),
+        (gap(GapKind::Backup), "healthy"),
+    ] {
+        let mut views = [3, 2, 1].map(|id| view(id, map(ALL, Some(1), 4, EVEN)));
+        views.iter_mut().for_each(|view| view.survival = Some(Survival::default()));
+        views[2].survival.as_mut().unwrap().gaps.push(gap.clone());
+        assert_eq!(Picture::of(&views).status, status, "meta's leader reports {gap:?}");
+    }
+}
+
+#[test]
+fn deliberate_single_node_is_healthy() {
+    let mut alone = map(ALL, Some(1), 4, EVEN);
+    alone.nodes.truncate(1);
+    alone.shards[0].replicas.truncate(1);
+    alone.shards[0].missing_voters = 2;
+    let mut survival = Survival::default();
+    survival.is_single_node = true;
+    let picture = Picture::of(&[View { survival: Some(survival), ..view(1, alone) }]);
+    assert!(picture.is_healthy() && picture.only_voter().is_none(), "{picture:?}");
 }
 
 #[test]

@@ -7,7 +7,9 @@ use anyhow::Result;
 use futures::future::{join_all, join3};
 use roomkeeper_client::protocol::ErrorCode;
 use roomkeeper_client::types::{ClusterId, NodeId, Transfer};
-use roomkeeper_client::{Client, ClientConfig, ClusterMap, Error, NodeEntry, NodeVersion, ShardMove};
+use roomkeeper_client::{
+    Client, ClientConfig, ClusterMap, Error, NodeEntry, NodeVersion, ShardMove, Survival,
+};
 
 use crate::cli::ConnectArgs;
 
@@ -29,6 +31,8 @@ pub(crate) struct View {
     pub(super) transfers: Vec<Transfer>,
     /// The moves for load or disk space that it knows of.
     pub(super) moves: Vec<ShardMove>,
+    /// What it says that the cluster would survive.
+    pub(super) survival: Option<Survival>,
     /// Whether it asks clients for a token. `None`: it did not say.
     pub(super) asks_for_token: Option<bool>,
     /// Why it is not reached at its own URL from here, if another node had to ask it.
@@ -85,6 +89,7 @@ pub(crate) async fn ask_everyone(connect: &ConnectArgs) -> Result<Vec<View>, Err
                         version: report.version,
                         transfers: report.transfers,
                         moves: report.moves,
+                        survival: report.survival,
                         detour: Some(detour),
                         ..direct.0
                     },
@@ -155,6 +160,7 @@ async fn ask(client: &Client, cluster: ClusterId, node: &NodeEntry) -> (View, Op
     let version = report.as_ref().ok().and_then(|report| report.version.clone());
     let transfers = report.as_ref().map(|report| report.transfers.clone()).unwrap_or_default();
     let moves = report.as_ref().map(|report| report.moves.clone()).unwrap_or_default();
+    let survival = report.as_ref().ok().and_then(|report| report.survival.clone());
     let map = report.map(|report| report.map);
     let distrust = map.as_ref().err().filter(|error| matches!(error, Error::Insecure { .. })).cloned();
     let view = View {
@@ -164,6 +170,7 @@ async fn ask(client: &Client, cluster: ClusterId, node: &NodeEntry) -> (View, Op
         version,
         transfers,
         moves,
+        survival,
         detour: None,
         ready: ready.map_err(|error| reason(&error)),
         asks_for_token: match for_stranger {

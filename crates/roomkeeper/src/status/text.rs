@@ -1,8 +1,10 @@
 //! Renders a [`Picture`] as tables, a summary and the next step.
 
+use roomkeeper_client::Gap;
 use roomkeeper_client::types::NodeId;
 
 use super::picture::{NodeState, Picture, Problem, ShardState};
+use super::survival::survival_lines;
 use crate::cli::print;
 
 /// Prints nodes, and shards where there is something to say, or all.
@@ -80,6 +82,15 @@ pub(super) fn show(picture: &Picture, all_shards: bool) {
     if !picture.transfers.is_empty() {
         println!();
         print::show(&super::transfers::table(&picture.transfers));
+    }
+    if let Some(survival) = &picture.survival {
+        println!();
+        print::lines(&survival_lines(survival));
+        for gap in &survival.gaps {
+            let label = if gap.degrades() { "WARNING" } else { "Note" };
+            println!();
+            print::lines(&format!("{label}: {}\n  {}", gap.text, gap.remedy));
+        }
     }
     println!();
     print::lines(&summary(picture));
@@ -206,6 +217,10 @@ pub(crate) fn summary(picture: &Picture) -> String {
             "; only {voter} votes in meta, which keeps nodes and placement: until there are three active nodes, it must not \
              be lost (`roomkeeper invite` or `roomkeeper node join`, or `roomkeeper node drain N --undo`)"
         );
+    }
+    let mut gaps = picture.survival.iter().flat_map(|survival| &survival.gaps);
+    if picture.is_whole() && gaps.any(Gap::degrades) {
+        text += "; one failure could stop it";
     }
     match first_step(picture) {
         Some(first) => text + "\n" + &first,

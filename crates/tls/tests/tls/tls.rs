@@ -141,6 +141,35 @@ async fn authorities_that_were_added_are_trusted() {
 }
 
 #[test]
+fn expiry_of_the_own_authority_and_of_intermediates_is_announced() {
+    let office = Office::open();
+    let write = |name: &str, text: &str| std::fs::write(office.file(name), text).unwrap();
+    let complaints = || {
+        let signers = office.roots().signers_of(&office.certificate());
+        signers.iter().filter_map(|signer| signer.complaint()).collect::<Vec<_>>()
+    };
+    // It has the same name as the office's authority, and begins to be valid an hour before now.
+    let (ending, own) = Authority::found("tests", SystemTime::now() + DAY / 24 / 6).unwrap();
+    let lasting = std::fs::read_to_string(office.file("ca.crt")).unwrap();
+    write("ca.crt", &format!("{}{lasting}", own.certificate));
+    office.issue(SystemTime::now() + 20 * DAY);
+    assert_eq!(complaints(), [""; 0], "the certificate does not depend on the ending authority");
+
+    let issued = ending.issue(&[HOST.to_owned()], SystemTime::now() + 20 * DAY).unwrap();
+    write("node.crt", &issued.certificate);
+    write("node.key", &issued.key);
+    assert!(complaints().concat().contains("authority (CN=tests) expires in 0 days"), "{:?}", complaints());
+    let [certificate, key, authorities] = &["node.crt", "node.key", "ca.crt"].map(|name| office.file(name));
+    let node =
+        NodeCertificate::read(NodeFiles { certificate, key, authorities, authority_key: None }).unwrap();
+    assert_eq!(node.signers(), office.roots().signers_of(&office.certificate()));
+
+    write("ca.crt", &lasting);
+    write("node.crt", &format!("{}{}", issued.certificate, own.certificate));
+    assert!(complaints().concat().contains("the intermediate (CN=tests)"), "{:?}", complaints());
+}
+
+#[test]
 fn files_that_cannot_be_used_are_named_with_the_reason() {
     let (office, other) = (Office::open(), Office::open());
     office.issue(SystemTime::now() + DAY);

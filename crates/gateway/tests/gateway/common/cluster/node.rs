@@ -194,6 +194,7 @@ impl Host for FakeNode {
         ClusterMap {
             transfers: Vec::new(),
             moves: Vec::new(),
+            survival: None,
             warnings: vec![],
             version: roomkeeper_cluster::Version::new(String::new(), 0, 0),
             cluster: self.cluster.0.id,

@@ -1,0 +1,82 @@
+//! The offer of `init` to schedule backups.
+
+use std::io::{IsTerminal, stderr, stdin};
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use roomkeeper_backup::Place;
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+use toml::Table;
+
+use crate::cli::backups::place;
+use crate::cli::input;
+use crate::config::set;
+
+/// A script that runs in a terminal continues after this time.
+const ANSWER_MAX: Duration = Duration::from_secs(60);
+
+/// Asks for a place, if a person is at the terminal. `None`: they want no schedule.
+pub(super) async fn ask_for_place() -> Result<Option<Place>> {
+    if !stdin().is_terminal() || !stderr().is_terminal() {
+        return Ok(None);
+    }
+    loop {
+        eprint!(
+            "Where should the nodes store a daily backup? Enter /FOLDER, s3://BUCKET/PREFIX, or nothing to decide later: "
+        );
+        let (sender, line) = oneshot::channel();
+        // The runtime would wait at its end for a blocking task that gets no answer.
+        std::thread::spawn(move || sender.send(stdin().lines().next().transpose()));
+        let Ok(line) = timeout(ANSWER_MAX, line).await else {
+            eprintln!();
+            return Ok(None);
+        };
+        match parse_answer(&line?.context("cannot read the answer")?.unwrap_or_default()) {
+            Ok(place) => return Ok(place),
+            Err(why) => eprintln!("error: {why}"),
+        }
+    }
+}
+
+/// Refuses relative paths, so that "yes" or "no" does not become a folder.
+fn parse_answer(line: &str) -> Result<Option<Place>, String> {
+    if input::bare(line).is_empty() {
+        return Ok(None);
+    }
+    match place(line)? {
+        Place::Folder(folder) if folder.is_relative() => Err("a folder must begin with /".to_owned()),
+        place => Ok(Some(place)),
+    }
+}
+
+/// Adds the schedule to a node's settings, and says what its service needs for it.
+pub(super) fn schedule(settings: &mut Table, place: Option<Place>) -> Result<()> {
+    let (place, needs) = match place {
+        None => return Ok(()),
+        Some(Place::Folder(folder)) => (
+            Place::Folder(std::path::absolute(folder)?),
+            "Each node's user must be able to write there; under systemd, add the folder to ReadWritePaths",
+        ),
+        Some(bucket @ Place::S3 { .. }) => (
+            bucket,
+            "Each node needs the AWS_… variables; under systemd, put them into /etc/roomkeeper/secret.env",
+        ),
+    };
+    set(settings, "backup.place", place.to_string().into())?;
+    eprintln!("note: backups go to {place}. {needs}. `roomkeeper doctor` checks it.");
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn answer_is_a_place_or_nothing() {
+        assert_eq!(parse_answer(" "), Ok(None));
+        assert_eq!(parse_answer("/mnt/backups"), Ok(Some(Place::Folder("/mnt/backups".into()))));
+        assert!(matches!(parse_answer("s3://bucket/chat"), Ok(Some(Place::S3 { .. }))));
+        assert!(parse_answer("no").is_err() && parse_answer("https://bucket").is_err());
+    }
+}
