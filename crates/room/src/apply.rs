@@ -192,6 +192,7 @@ impl<'r, R: Rows> Applier<'r, R> {
             Command::Grant(grant) => self.grant(stamp, &grant, effects),
             Command::Erase(erase) => self.erase(stamp, &erase, effects),
             Command::SetOptions(set) => self.set_options(stamp.time, &set, effects),
+            Command::Trim(trim) => self.trim(stamp.time, &trim, effects),
             Command::Import(import) => self.import(stamp, &import, effects),
             Command::Publish(publish) => self.publish(stamp, publish, effects),
             Command::Hold(hold) => self.hold(stamp, hold, effects),

@@ -26,6 +26,7 @@
 //!           21 │ room │ see `access_codec.rs`                                               erase
 //!           22 │ as 19                                                                      publish, refused by the app
 //!           23 │ life                                                                        index
+//!           24 │ room │ life │ before u64                                                    trim
 //!
 //! quotas                rooms, cursors, holds u32 each │ held bytes, ids u64 each
 //! messages, ids, dues   count u32, and as many
@@ -48,7 +49,7 @@ use crate::due::TombstoneId;
 use crate::wire::{Reader, Reason, WriteExt, messages_len, option_len, options_len};
 use crate::{
     Batch, Command, Commit, Create, CursorId, Delete, Due, DueKind, Erase, Forward, Grant, GrantChange, Hold,
-    HoldRef, Import, Publish, PublishId, Quotas, Ran, RoomOptions, Rules, SetOptions, TellId,
+    HoldRef, Import, Publish, PublishId, Quotas, Ran, RoomOptions, Rules, SetOptions, TellId, Trim,
 };
 
 const V1: u8 = 1;
@@ -77,6 +78,7 @@ const GRANT: u8 = 20;
 const ERASE: u8 = 21;
 const PUBLISH_REFUSED: u8 = 22;
 const INDEX: u8 = 23;
+const TRIM: u8 = 24;
 
 const DUE_HOLD: u8 = 1;
 const DUE_ID: u8 = 2;
@@ -161,6 +163,7 @@ impl Command {
             }
             Self::Delete(delete) => life(delete.life),
             Self::SetOptions(set) => life(set.life) + change_len(&set.change),
+            Self::Trim(_) => LifeId::LEN + 8,
             Self::Import(import) => 1 + 8 + import.step.len(),
             Self::Grant(grant) => grant.encoded_len(),
             Self::Erase(erase) => erase.encoded_len(),
@@ -218,6 +221,10 @@ impl Command {
             Self::SetOptions(set) => {
                 out.put_option(set.life, WriteExt::put_life);
                 put_change(out, &set.change);
+            }
+            Self::Trim(trim) => {
+                out.put_life(trim.life);
+                out.put_u64(trim.before.get());
             }
             Self::Import(import) => {
                 out.put_flag(import.placed);
@@ -288,6 +295,7 @@ impl Command {
             Self::Create(_) => CREATE_WITH,
             Self::Delete(_) => DELETE,
             Self::SetOptions(_) => SET_OPTIONS,
+            Self::Trim(_) => TRIM,
             Self::Import(_) => IMPORT,
             Self::Grant(_) => GRANT,
             Self::Erase(_) => ERASE,
@@ -421,6 +429,7 @@ pub(crate) fn read_numbered(entry: &mut Reader<'_>, bytes: &Bytes, number: u8) -
             let (room, life) = (entry.room()?, entry.option(Reader::life)?);
             Ok(Command::SetOptions(SetOptions { room, life, change: read_change(entry)? }))
         }
+        TRIM => Ok(Command::Trim(Trim { room: entry.room()?, life: entry.life()?, before: entry.offset()? })),
         IMPORT => Ok(Command::Import(Import {
             room: entry.room()?,
             placed: entry.flag()?,

@@ -44,6 +44,8 @@ pub enum Command {
     Delete(Delete),
     /// Change a room's limits.
     SetOptions(SetOptions),
+    /// Trim a room's oldest messages, by one step. Needs format 5.
+    Trim(Trim),
     /// Carry out a step of importing a room.
     Import(Import),
     /// Set or revoke a user's grant.
@@ -76,6 +78,7 @@ impl Command {
             Self::Create(create) => Some(&create.room),
             Self::Delete(delete) => Some(&delete.room),
             Self::SetOptions(set) => Some(&set.room),
+            Self::Trim(trim) => Some(&trim.room),
             Self::Import(import) => Some(&import.room),
             Self::Grant(grant) => Some(&grant.room),
             Self::Erase(erase) => Some(&erase.room),
@@ -160,6 +163,17 @@ pub struct SetOptions {
     pub life: Option<LifeId>,
     /// The new limits.
     pub change: OptionsChange,
+}
+
+/// Trim a room's oldest messages, whatever its limits are. One command trims a bounded number, so repeat it until none is left.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Trim {
+    /// The room.
+    pub room: RoomName,
+    /// The life that the offset belongs to.
+    pub life: LifeId,
+    /// The first offset to keep.
+    pub before: Offset,
 }
 
 /// Carry out a step of importing a room.

@@ -65,7 +65,7 @@ pub use apply::{Applier, Effect, Outcome, Refusal};
 pub use codec::CommandError;
 pub use command::{
     Batch, Command, Commit, Create, CursorId, Delete, Erase, Forward, Grant, GrantChange, Hold, HoldRef,
-    Import, NewMessage, Payload, PayloadKind, Publish, RoomOptions, Rules, SetOptions,
+    Import, NewMessage, Payload, PayloadKind, Publish, RoomOptions, Rules, SetOptions, Trim,
 };
 pub use cursors::CURSOR_IDLE_MS;
 pub use due::{Due, DueKind, HoldId, TellId};

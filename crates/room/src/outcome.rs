@@ -28,6 +28,11 @@ pub enum Outcome {
     },
     /// The room has these options now.
     OptionsSet(RoomOptions),
+    /// A step of trimming is done.
+    Trimmed {
+        /// The first offset that is still kept.
+        first: Offset,
+    },
     /// The step of an import is done, since now or since before.
     Staged {
         /// The life of the imported room.

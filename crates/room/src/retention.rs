@@ -10,7 +10,7 @@ use crate::apply::{Applier, Stop, check_life};
 use crate::open::OpenRoom;
 use crate::overlay::Run;
 use crate::quotas::remembered_ms;
-use crate::{Due, DueKind, Effect, Outcome, Refusal, Rows, RowsError, Rules, SetOptions, keys};
+use crate::{Due, DueKind, Effect, Outcome, Refusal, Rows, RowsError, Rules, SetOptions, Trim, keys};
 
 /// How many messages a command trims or drops at most, beside as many as it appends: an entry must not hold up
 /// its shard.
@@ -39,6 +39,23 @@ impl<R: Rows> Applier<'_, R> {
         effects.extend(room.age(run, TRIM_MAX, now)?.1);
         Ok(Outcome::OptionsSet(room.row.options))
     }
+
+    /// Trims at most [`TRIM_MAX`] of the messages before an offset.
+    pub(crate) fn trim(
+        &mut self,
+        now: Timestamp,
+        Trim { room, life, before }: &Trim,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Outcome, Stop> {
+        let slot = self.enter(room, false)?;
+        let (room, run) = self.overlay.open(slot).ok_or(Refusal::NotFound)?;
+        check_life(Some(*life), room.life)?;
+        let trimmed = room.trim(run, TRIM_MAX, now, false, *before)?;
+        effects.extend(room.trimmed(trimmed));
+        // Only moves the room's due to the message that is now the oldest.
+        room.age(run, 0, now)?;
+        Ok(Outcome::Trimmed { first: room.row.first })
+    }
 }
 
 impl OpenRoom {
@@ -52,7 +69,7 @@ impl OpenRoom {
         if !self.row.may_trim() {
             return Ok(None);
         }
-        let trimmed = self.trim(run, TRIM_MAX + appended, now, false)?;
+        let trimmed = self.trim(run, TRIM_MAX + appended, now, false, Offset::FIRST)?;
         let is_unfinished = self.keeps_too_much() || (trimmed > 0 && self.has_parts_to_sweep(run)?);
         let due = if is_unfinished { Some(now) } else { self.ages_at(now) };
         // One that stands is not later than what an append needs, but for what was left over.
@@ -68,7 +85,7 @@ impl OpenRoom {
         now: Timestamp,
     ) -> Result<(usize, Option<Effect>), RowsError> {
         self.set_age_due(run, None);
-        let trimmed = self.trim(run, limit, now, true)?;
+        let trimmed = self.trim(run, limit, now, true, Offset::FIRST)?;
         if self.keeps_too_much() || self.has_parts_to_sweep(run)? {
             self.set_age_due(run, Some(now));
         } else if self.row.options.retain_ms.is_some() && self.row.first < self.row.next {
@@ -108,7 +125,7 @@ impl OpenRoom {
         Ok(())
     }
 
-    /// Deletes the oldest messages for as long as there is too much, or, `by_age`, they are too old; at most
+    /// Deletes the oldest messages for as long as there is too much, they precede `before`, or, `by_age`, they are too old; at most
     /// `limit`. Returns how many.
     fn trim<R: Rows>(
         &mut self,
@@ -116,6 +133,7 @@ impl OpenRoom {
         limit: usize,
         now: Timestamp,
         by_age: bool,
+        before: Offset,
     ) -> Result<usize, RowsError> {
         let (first, mut trimmed) = (self.row.first, 0);
         // Messages before this offset were stored by that time.
@@ -126,7 +144,7 @@ impl OpenRoom {
                 0 => by_age && self.has_parts_to_sweep(run)?,
                 _ => self.begins_with_part(run)?,
             };
-            let too_much = is_left_over || self.keeps_too_much();
+            let too_much = is_left_over || self.row.first < before || self.keeps_too_much();
             if !too_much && !by_age {
                 break;
             }

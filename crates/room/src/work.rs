@@ -115,6 +115,7 @@ impl Payer {
             Command::Commit(commit) => (Some(&commit.cursor.user), &[][..]),
             Command::Delete(_)
             | Command::SetOptions(_)
+            | Command::Trim(_)
             | Command::Import(_)
             | Command::Erase(_)
             | Command::Forward(_)

@@ -402,7 +402,14 @@ impl Batcher {
 
 /// Whether a command leaves less on the disk than there was.
 fn makes_room(command: &Command) -> bool {
-    matches!(command, Command::Delete(_) | Command::SetOptions(_) | Command::Rollback(_) | Command::Sweep(_))
+    matches!(
+        command,
+        Command::Delete(_)
+            | Command::SetOptions(_)
+            | Command::Trim(_)
+            | Command::Rollback(_)
+            | Command::Sweep(_)
+    )
 }
 
 /// Returns when the outcome of a batch is not waited for any more.

@@ -12,6 +12,7 @@ use roomkeeper_room::row::{CursorRow, HoldRow, NameRow, RoomApp, RoomRow, ShareR
 use roomkeeper_room::{
     Batch, Command, Commit, Create, CursorId, Delete, Due, DueKind, Forward, Hold, HoldId, HoldRef, Item,
     NewMessage, Payload, PayloadKind, Publish, Quotas, Ran, RoomHash, RoomOptions, Rules, SetOptions, TellId,
+    Trim,
 };
 use roomkeeper_types::{
     Access, Actions, AppLimits, AppName, AppVersion, Epoch, Handled, LifeId, MessageId, Offset,
@@ -139,9 +140,12 @@ pub(crate) fn any_command() -> impl Strategy<Value = Command> {
             change.max_members = max_members;
             Command::SetOptions(SetOptions { room, life, change })
         });
+    let trim = (any_room(), any_life(), 1..Offset::MAX.get())
+        .prop_map(|(room, life, before)| Command::Trim(Trim { room, life, before: Offset(before) }));
     prop_oneof![
            2 => create,
            1 => set,
+           1 => trim,
            1 => (any_room(), any::<bool>(), any::<Vec<u8>>()).prop_map(|(room, placed, step)| {
     Command::Import(roomkeeper_room::Import { room, placed, step: step.into() })
     }),

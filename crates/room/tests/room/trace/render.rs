@@ -39,6 +39,7 @@ pub(crate) fn outcome(outcome: &Outcome) -> String {
         Outcome::Committed { life, offset } => format!("committed {life} {offset}"),
         Outcome::Forwarded { to } => format!("forwarded to {to}"),
         Outcome::OptionsSet(options) => format!("set {options:?}"),
+        Outcome::Trimmed { first } => format!("trimmed before {first}"),
         Outcome::Staged { life } => format!("staged {life}"),
         Outcome::Discarded { index, reason } => format!("discarded at record {index}: {reason}"),
         Outcome::Granted { .. }

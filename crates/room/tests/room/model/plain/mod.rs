@@ -100,6 +100,7 @@ impl Model {
                 Ok(Outcome::Deleted { life })
             }
             Command::Index(_) => unreachable!("`chat/pages.rs` tests it"),
+            Command::Trim(_) => unreachable!("the gateway's tests of `history_remove` cover it"),
             Command::SetOptions(set) => {
                 self.existing(&set.room, set.life)?;
                 Ok(self.rooms.get_mut(&set.room).unwrap().set_options(
