@@ -68,7 +68,7 @@ impl CentrifugeToken {
         let (identity, claims) = match (ours(), &theirs.key) {
             (Err(Unverified::NoKey | Unverified::UnknownKey), Some(key)) => {
                 let all = verifier.open_with(key, token)?;
-                let claims = read_claims(&all, now)?;
+                let claims = read_claims(&all, now, theirs.must_expire)?;
                 verifier.check_addresses(&claims)?;
                 let expires = expiry(&claims);
                 if theirs.must_expire && expires.is_none() {
@@ -96,7 +96,7 @@ impl CentrifugeToken {
     /// It is no JWT, or has expired.
     pub fn believe(token: &str, now: Timestamp) -> Result<Self, Unverified> {
         let all = Peek::at(token)?.claims;
-        let claims = read_claims(&all, now)?;
+        let claims = read_claims(&all, now, false)?;
         let identity = match expiry(&claims) {
             Some(expires) => Identity::at_its_word(claims.sub).until(expires),
             None => Identity::at_its_word(claims.sub),
@@ -112,8 +112,8 @@ impl CentrifugeToken {
     }
 }
 
-/// The registered claims of a token for Centrifugo, if its time has come and not passed.
-fn read_claims(all: &Map<String, Value>, now: Timestamp) -> Result<Claims, Unverified> {
+/// The registered claims of a token for Centrifugo, if its time has come and not passed. Their `exp` is the end of the access.
+fn read_claims(all: &Map<String, Value>, now: Timestamp, must_expire: bool) -> Result<Claims, Unverified> {
     let mut known = Map::new();
     known.insert("sub".to_owned(), UserId::anonymous().as_str().into());
     known.insert("exp".to_owned(), SECONDS_MAX.into());
@@ -122,10 +122,13 @@ fn read_claims(all: &Map<String, Value>, now: Timestamp) -> Result<Claims, Unver
         known.extend(value.map(|value| (name.to_owned(), value.clone())));
     }
     let mut claims = Claims::read(known).map_err(|_| Unverified::Claims)?;
-    if let Some(end) = all.get("expire_at").and_then(Value::as_u64).filter(|end| *end > 0) {
-        claims.exp = claims.exp.min(end);
-    }
     check_times(&claims, now)?;
+    // With `expire_at`, `exp` only limits when the token may be presented.
+    if let Some(end) = all.get("expire_at").and_then(Value::as_i64) {
+        let end = u64::try_from(end).ok().filter(|end| (1..SECONDS_MAX).contains(end));
+        claims.exp = end.unwrap_or(if must_expire { claims.exp } else { SECONDS_MAX });
+        check_times(&claims, now)?;
+    }
     Ok(claims)
 }
 
@@ -152,7 +155,7 @@ mod tests {
             &token,
             &verifier,
             &CentrifugoTokens { key: Some(id), ..theirs },
-            Timestamp(0),
+            Timestamp(10_000),
         )
     }
 
@@ -164,6 +167,21 @@ mod tests {
         assert!(is_valid(json!({ "sub": "ann" }), false));
         assert!(!is_valid(json!({ "sub": "ann" }), true));
         assert!(is_valid(json!({ "sub": "ann", "exp": 60 }), true));
+    }
+
+    #[test]
+    fn expire_at_replaces_exp_once_the_token_is_accepted() {
+        let end = |exp: u64, expire_at: u64, must_expire| {
+            let claims = json!({ "sub": "ann", "exp": exp, "expire_at": expire_at });
+            let token = verify(&claims, CentrifugoTokens { must_expire, ..CentrifugoTokens::default() });
+            token.map(|token| token.identity.expires().map(|time| time.millis() / 1_000))
+        };
+        assert_eq!(end(60, 30, false), Ok(Some(30)));
+        assert_eq!(end(60, 90, true), Ok(Some(90)));
+        assert_eq!(end(60, 0, false), Ok(None));
+        assert_eq!(end(60, 0, true), Ok(Some(60)));
+        assert_eq!(end(5, 90, false), Err(Unverified::Expired));
+        assert_eq!(end(60, 5, false), Err(Unverified::Expired));
     }
 
     #[test]
